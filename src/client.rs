@@ -110,7 +110,8 @@ impl<M: Replicated, C: Codec> Client<M, C> {
     ///
     /// # Errors
     /// [`Error::outcome`] covers all attempts of this call. `Invalid`, `TooLarge`, `Rejected` and
-    /// `ReplyLost` come at once, every other error at the timeout.
+    /// `ReplyLost` come at once. So does `Unknown` if the cluster may have forgotten the key between
+    /// two attempts. Every other error comes at the timeout.
     ///
     /// # Cancel safety
     /// Dropping the future abandons the reply; the command may still be applied.
@@ -220,13 +221,12 @@ impl Calls {
 
     async fn propose(&self, key: Bytes, command: Encoded) -> Result<Bytes> {
         let (required_version, command) = (command.program, Bytes::from(command.bytes));
-        let send = |Attempt { node, timeout_ms, since, is_retry }| {
+        let send = |Attempt { node, timeout_ms, since }| {
             let request = wire::ProposeRequest {
                 command: command.clone(),
                 key: key.clone(),
                 // 0 would turn the check off.
                 since: since.max(1),
-                is_retry,
                 required_version,
                 cluster_id: node.cluster_id.clone(),
                 timeout_ms,

@@ -32,6 +32,7 @@ use crate::error::{Error, Result, legacy};
 use crate::host::Phase;
 use crate::node::envelope::{self, V2};
 use crate::node::event::{Again, Applied, Event, Freshness, Proposal};
+use crate::protocol::KEY_HORIZON;
 use crate::reply::clock::{self, Time};
 use crate::reply::{Admission, Reply, Waiter};
 use crate::status::alarm::Kind;
@@ -150,14 +151,24 @@ impl Mailbox {
         key: impl AsRef<[u8]>,
         message: impl Into<Bytes>,
     ) -> Result<Answer> {
-        let message = message.into();
+        self.propose_since(key.as_ref(), 0, message.into()).await
+    }
+
+    /// As [`Mailbox::propose_once`]. Unless `since` is 0, the command is rejected if its key is
+    /// unknown and the key horizon is above that index (R39).
+    pub(crate) async fn propose_since(
+        &self,
+        key: &[u8],
+        since: Index,
+        message: Bytes,
+    ) -> Result<Answer> {
         self.check(&message)?;
-        let data = envelope::with_key(key.as_ref(), &message).map_err(Error::Invalid)?;
+        let data = envelope::with_key(key, since, &message).map_err(Error::Invalid)?;
         self.group.key_tracking.check()?;
         let is_first = matches!(self.group.key_tracking, KeyTracking::Store)
             && !self.group.status.borrow().uses_keys;
         let program = if is_first { self.group.host.config.program_version } else { 0 };
-        let left = self.await_versions(V2, program).await?;
+        let left = self.await_versions(if since > 0 { KEY_HORIZON } else { V2 }, program).await?;
         let waiter = self.post(data, true)?;
         Ok(self.await_proposal(waiter, left).await.map_err(legacy::keyed_error)?.into())
     }

@@ -20,8 +20,6 @@ pub(crate) mod digest;
 pub(crate) mod durable;
 pub(crate) mod feed;
 pub(crate) mod idempotency;
-#[cfg(feature = "client")]
-pub(crate) mod key_window;
 pub(crate) mod skipping;
 pub(crate) mod stream;
 pub(crate) mod token;
@@ -61,6 +59,8 @@ pub struct Command<'a> {
     /// The idempotency key given to [`Mailbox::propose_once`](crate::Mailbox::propose_once). Only a
     /// Store that persists its own state receives it: see [`Store::remembers_answers`].
     pub key: Option<&'a [u8]>,
+    /// For a client's command, an index that was committed before its first attempt. Otherwise 0.
+    pub(crate) since: Index,
     pub(crate) handling: Handling,
     /// Its position in an entry that is skipped in part or split, from 1. Otherwise 0.
     pub(crate) position: u32,
@@ -71,7 +71,8 @@ pub struct Command<'a> {
 impl<'a> Command<'a> {
     /// Creates a command, for testing a Store.
     pub fn new(data: &'a [u8], context: Context) -> Self {
-        Self { data, context, key: None, handling: Handling::Batched, position: 0, is_no_op: false }
+        let handling = Handling::Batched;
+        Self { data, context, key: None, since: 0, handling, position: 0, is_no_op: false }
     }
 
     /// Adds an idempotency key.

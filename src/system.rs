@@ -4,7 +4,9 @@
 #[cfg(any(test, feature = "internal"))]
 pub(crate) use simulated::Simulation;
 #[cfg(any(test, feature = "internal"))]
-use simulated::with;
+pub use simulated::advance_wall_clock;
+#[cfg(any(test, feature = "internal"))]
+use simulated::{AHEAD, with};
 use std::io;
 use std::time::{Duration, SystemTime};
 
@@ -35,16 +37,25 @@ pub(crate) fn wall_clock() -> Duration {
     if let Some(time) = with(|simulation| (simulation.wall_clock)()) {
         return time;
     }
-    SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default()
+    let now = SystemTime::now();
+    #[cfg(any(test, feature = "internal"))]
+    let now = now + AHEAD.get();
+    now.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default()
 }
 
 #[cfg(any(test, feature = "internal"))]
 mod simulated {
-    use std::cell::RefCell;
+    use std::cell::{Cell, RefCell};
     use std::time::Duration;
 
     thread_local! {
         static CURRENT: RefCell<Option<Simulation>> = const { RefCell::new(None) };
+        pub(super) static AHEAD: Cell<Duration> = const { Cell::new(Duration::ZERO) };
+    }
+
+    /// Advances the wall clock of the nodes whose event loop runs on this thread.
+    pub fn advance_wall_clock(by: Duration) {
+        AHEAD.set(AHEAD.get() + by);
     }
 
     /// The simulator's replacements for the operating system's random generator and wall clock.

@@ -10,13 +10,12 @@ use tonic::{Code, Status};
 use super::wire::{self, failure::Kind};
 use crate::error::Error;
 use crate::store::feed::Missed;
+use crate::store::idempotency::horizon::KEY_FORGOTTEN;
 use crate::types::Index;
 
 const TRAILER: &str = "raftline-failure-bin";
 /// Longer messages are truncated, in characters, because clients limit the size of trailers.
 const MAX_TEXT: usize = 500;
-const KEY_EXPIRED: &str = "the node cannot rule out that the cluster has forgotten the command's \
-    idempotency key since the first attempt, so it has not proposed the command";
 
 /// Why one attempt failed.
 #[derive(Debug)]
@@ -39,7 +38,7 @@ impl From<Failure> for Error {
     fn from(failure: Failure) -> Self {
         match failure {
             Failure::Error(error) | Failure::Applied(error, _) => error,
-            Failure::KeyExpired(_) => Self::NotReady { reason: KEY_EXPIRED.to_owned() },
+            Failure::KeyExpired(_) => Self::NotReady { reason: KEY_FORGOTTEN.to_owned() },
             Failure::Missed(missed) => Self::NotReady { reason: missed.to_string() },
         }
     }

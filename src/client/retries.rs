@@ -3,8 +3,8 @@
 //! Invariants:
 //! - Once an attempt of a proposal has ended with an unknown outcome, the call ends with a reply,
 //!   with an error that means "applied", or with `Unknown`.
-//! - From then on `since` is fixed, so that no node applies the command after the cluster may have
-//!   forgotten its key.
+//! - From then on `since` is fixed, so that the replicas refuse an attempt whose key they may have
+//!   forgotten.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -38,8 +38,6 @@ pub(super) struct Attempt {
     pub(super) timeout_ms: u64,
     /// An index that was committed before any attempt that may have been applied.
     pub(super) since: Index,
-    /// Whether there is such an attempt.
-    pub(super) is_retry: bool,
 }
 
 /// Whether a call can change the state.
@@ -73,14 +71,14 @@ pub(super) async fn call<T, F: Future<Output = Result<T, Failure>>>(
                 }
                 let for_node = time - MAX_GRACE.min(time / 4);
                 let since = doubt.as_ref().map_or_else(|| nodes.index(), |(since, _)| *since);
-                let (timeout_ms, is_retry) = (for_node.as_millis().max(1) as u64, doubt.is_some());
-                let attempt = Attempt { node: node.clone(), timeout_ms, since, is_retry };
+                let timeout_ms = for_node.as_millis().max(1) as u64;
+                let attempt = Attempt { node: node.clone(), timeout_ms, since };
                 let failure = match timeout_at(now + time, send(attempt)).await {
                     Ok(Ok(value)) => return Ok(value),
                     Ok(Err(failure)) => failure,
                     Err(_) => silent(&node, time).into(),
                 };
-                if is_final(&failure, is_retry) {
+                if is_final(&failure, doubt.is_some()) {
                     return Err(failure);
                 }
                 if now.elapsed() >= for_node {
@@ -88,8 +86,12 @@ pub(super) async fn call<T, F: Future<Output = Result<T, Failure>>>(
                 }
                 if let Failure::KeyExpired(index) = failure {
                     nodes.saw_index(index);
+                    // The horizon only rises, so every replica would refuse each further attempt.
+                    if let Some((_, first)) = doubt {
+                        return Err(conclude(Some(first), failure.into()).into());
+                    }
                 }
-                if leaves(&failure, is_retry, attempts) {
+                if leaves(&failure, attempts) {
                     nodes.leave(&node);
                 }
                 last = Some(match (Error::from(failure), effect) {
@@ -128,17 +130,17 @@ fn is_final(failure: &Failure, is_retry: bool) -> bool {
 }
 
 /// Whether the next attempt should go to another node.
-fn leaves(failure: &Failure, is_retry: bool, attempts: u32) -> bool {
+fn leaves(failure: &Failure, attempts: u32) -> bool {
     match failure {
         Failure::Error(Error::Overloaded { .. } | Error::DiskFull { .. }) => {
             attempts.is_multiple_of(OVERLOADED_ATTEMPTS)
         }
-        Failure::KeyExpired(_) => is_retry,
+        Failure::KeyExpired(_) => false,
         Failure::Error(_) | Failure::Applied(..) | Failure::Missed(_) => true,
     }
 }
 
-/// The error of a call whose deadline has passed.
+/// The error of a call that makes no further attempt.
 fn conclude(doubt: Option<String>, last: Error) -> Error {
     match doubt {
         Some(first) if !last.outcome_unknown() => Error::unknown(format!(

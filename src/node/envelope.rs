@@ -9,6 +9,7 @@
 //! commands:   from version 2 on: length of all commands, u32 LE
 //!             { length u32 LE, bytes } *
 //!             from version 2 on: the top bit of a length marks an idempotency key (`with_key`)
+//!             { length u16 LE, key, from version 3 on: u64 LE if `SINCE` is set in the length }
 //!             from version 2 on: pb::Notes
 //! membership: pb::MembershipChange
 //! raise:      u32 LE, the first release that reads the version (`protocol::Release`)
@@ -21,8 +22,8 @@ use bytes::Bytes;
 use prost::Message as _;
 
 use crate::pb;
-use crate::protocol::{self, Release, VITALS, WAKES};
-use crate::types::{BackupId, sessions};
+use crate::protocol::{self, KEY_HORIZON, Release, VITALS, WAKES};
+use crate::types::{BackupId, Index, sessions};
 
 const COMMANDS: u8 = 1;
 const MEMBERSHIP: u8 = 2;
@@ -39,6 +40,8 @@ const LENGTH: usize = 4;
 /// A flag in the length of a command: it starts with an idempotency key. `max_entry_size` leaves
 /// this bit free.
 const KEYED: u32 = 1 << 31;
+/// A flag in the length of a key: `Command::since` follows the key.
+const SINCE: u16 = 1 << 15;
 /// The maximum size of an idempotency key, in bytes.
 pub(crate) const MAX_KEY: usize = 1024;
 
@@ -115,22 +118,33 @@ fn put(data: &mut Vec<u8>, command: &[u8], keyed: bool) {
     data.extend_from_slice(command);
 }
 
-/// Prefixes a command with its idempotency key.
+/// Prefixes a command with its idempotency key, and with `since` unless that is 0.
 ///
 /// # Errors
 /// If the key is empty or too long.
-pub(crate) fn with_key(key: &[u8], command: &[u8]) -> Result<Bytes, String> {
+pub(crate) fn with_key(key: &[u8], since: Index, command: &[u8]) -> Result<Bytes, String> {
     let length = u16::try_from(key.len()).ok().filter(|_| (1..=MAX_KEY).contains(&key.len()));
     let length = length
         .ok_or_else(|| format!("a key has 1 to {MAX_KEY} bytes, and this one has {}", key.len()))?;
-    Ok([&length.to_le_bytes(), key, command].concat().into())
+    let (flag, since) = if since > 0 { (SINCE, &since.to_le_bytes()[..]) } else { (0, &[][..]) };
+    Ok([&(length | flag).to_le_bytes(), key, since, command].concat().into())
 }
 
-/// Splits the output of [`with_key`] into the key and the command.
-pub(crate) fn split_key(command: &[u8]) -> Option<(&[u8], &[u8])> {
-    let (length, rest) = command.split_first_chunk::<2>()?;
-    let (key, command) = rest.split_at_checked(u16::from_le_bytes(*length).into())?;
-    (1..=MAX_KEY).contains(&key.len()).then_some((key, command))
+/// Splits the output of [`with_key`] into the key, `since` and the command.
+pub(crate) fn split_key(command: &[u8]) -> Option<(&[u8], Index, &[u8])> {
+    let (length, rest) = command.split_first_chunk()?;
+    let length = u16::from_le_bytes(*length);
+    let (key, rest) = rest.split_at_checked((length & !SINCE).into())?;
+    let (since, command) = match length & SINCE {
+        0 => (&[0; 8], rest),
+        _ => rest.split_first_chunk().filter(|(since, _)| **since != [0; 8])?,
+    };
+    (1..=MAX_KEY).contains(&key.len()).then_some((key, Index::from_le_bytes(*since), command))
+}
+
+/// Whether a command with a key has a `since` that an entry of this protocol version cannot hold.
+pub(crate) fn is_too_new(command: &[u8], protocol: u32) -> bool {
+    protocol < KEY_HORIZON && split_key(command).is_some_and(|(_, since, _)| since > 0)
 }
 
 fn length_of(bytes: usize) -> u32 {
@@ -232,20 +246,20 @@ pub(crate) fn read(data: &Bytes, speaks: u32) -> Result<Envelope, String> {
             Ok(Envelope::Wake(millis))
         }
         (protocol::OLDEST, COMMANDS) => {
-            count_commands(&body, false)?;
+            count_commands(&body, version)?;
             Ok(Envelope::Commands(body, pb::Notes::default()))
         }
-        (V2.., COMMANDS) => read_with_notes(&body),
+        (V2.., COMMANDS) => read_with_notes(&body, version),
         _ => Err(format!("unknown entry: protocol version {version} has no kind {kind}")),
     }
 }
 
 /// Decodes the commands and the leader's metadata (`pb::Notes`) of an entry of version 2 or later.
-fn read_with_notes(body: &Bytes) -> Result<Envelope, String> {
+fn read_with_notes(body: &Bytes, version: u32) -> Result<Envelope, String> {
     let (commands, notes) = split(body).ok_or("the entry's commands end early")?;
     let notes = pb::Notes::decode(notes)
         .map_err(|e| format!("cannot decode the entry's metadata (notes): {e}"))?;
-    let count = count_commands(commands, true)?;
+    let count = count_commands(commands, version)?;
     let counts = notes.runs.iter().map(|r| u64::from(r.count));
     let possible = notes.runs.iter().all(sessions::is_possible);
     if !possible || (!notes.runs.is_empty() && counts.sum::<u64>() != count) {
@@ -255,13 +269,13 @@ fn read_with_notes(body: &Bytes) -> Result<Envelope, String> {
     Ok(Envelope::Commands(commands, notes))
 }
 
-/// Validates and counts packed commands. `keys`: commands may start with an idempotency key.
-fn count_commands(body: &[u8], keys: bool) -> Result<u64, String> {
-    let (mut rest, mut count) = (body, 0);
+/// Validates and counts packed commands of this protocol version.
+fn count_commands(body: &[u8], version: u32) -> Result<u64, String> {
+    let (mut rest, mut count, keys) = (body, 0, version >= V2);
     while !rest.is_empty() {
         let next = if keys { split_command(rest) } else { split(rest).map(|(c, t)| (c, false, t)) };
         let (command, keyed, tail) = next.ok_or("the entry's commands end early")?;
-        if keyed && split_key(command).is_none() {
+        if keyed && (split_key(command).is_none() || is_too_new(command, version)) {
             return Err("the key of a command is damaged".to_owned());
         }
         rest = tail;
@@ -300,11 +314,11 @@ pub(crate) fn marked_commands(body: &[u8]) -> impl Iterator<Item = (&[u8], bool)
     })
 }
 
-/// Like [`marked_commands`], with the idempotency key split from each command that has one.
-pub(crate) fn keyed_commands(body: &[u8]) -> impl Iterator<Item = (Option<&[u8]>, &[u8])> {
+/// Like [`marked_commands`], with the idempotency key and `since` split from each command.
+pub(crate) fn keyed_commands(body: &[u8]) -> impl Iterator<Item = (Option<&[u8]>, Index, &[u8])> {
     marked_commands(body).map(|(data, keyed)| match split_key(data).filter(|_| keyed) {
-        Some((key, data)) => (Some(key), data),
-        None => (None, data),
+        Some((key, since, data)) => (Some(key), since, data),
+        None => (None, 0, data),
     })
 }
 
@@ -334,7 +348,7 @@ mod tests {
 
     #[test]
     fn a_command_keeps_its_key() {
-        let keyed = with_key(b"key", b"command").unwrap();
+        let keyed = with_key(b"key", 0, b"command").unwrap();
         let mut packer = Packer::new(V2, 0);
         for (command, keyed) in [(&b"a"[..], false), (&keyed, true), (b"b", false)] {
             packer.push(command, keyed);
@@ -343,9 +357,21 @@ mod tests {
         let Ok(Envelope::Commands(body, _)) = open(&data) else { panic!("not commands") };
         let body = without(&body, &[0]);
         assert_eq!(marked_commands(&body).collect::<Vec<_>>(), [(&keyed[..], true), (b"b", false)]);
-        assert_eq!(split_key(&keyed), Some((&b"key"[..], &b"command"[..])));
+        assert_eq!(split_key(&keyed), Some((&b"key"[..], 0, &b"command"[..])));
         for key in [vec![], vec![7; MAX_KEY + 1]] {
-            assert!(with_key(&key, b"").unwrap_err().contains("1 to 1024 bytes"));
+            assert!(with_key(&key, 0, b"").unwrap_err().contains("1 to 1024 bytes"));
+        }
+    }
+
+    #[test]
+    fn only_an_entry_of_version_3_holds_since() {
+        let keyed = with_key(b"key", 7, b"").unwrap();
+        assert_eq!(split_key(&keyed), Some((&b"key"[..], 7, &b""[..])));
+        assert_eq!(split_key(&keyed[..keyed.len() - 1]), None);
+        for protocol in [V2, KEY_HORIZON] {
+            let mut packer = Packer::new(protocol, 0);
+            packer.push(&keyed, true);
+            assert_eq!(open(&packer.finish(&pb::Notes::default())).is_ok(), protocol > V2);
         }
     }
 

@@ -18,7 +18,7 @@ use std::collections::{BTreeMap, VecDeque};
 use bytes::Bytes;
 
 use super::core::Core;
-use super::envelope::{Packer, V2};
+use super::envelope::{self, Packer, V2};
 use super::event::{Again, Applied, Proposal};
 use super::replay::Replay;
 use super::{backpressure, clocks};
@@ -321,7 +321,9 @@ impl Proposals {
         // A command that needs protocol version 2 (sessions, keys) can arrive before this node has
         // applied the upgrade, and is refused. Commands of local callers wait in `parked` instead.
         let needs_v2 = origin.is_some() || (proposal.keyed && proposal.again == Again::Never);
-        if needs_v2 && core.protocol() < V2 {
+        // So can one that needs version 3. A local caller has waited for that.
+        let is_too_new = proposal.keyed && envelope::is_too_new(&proposal.data, core.protocol());
+        if is_too_new || (needs_v2 && core.protocol() < V2) {
             return proposal.reply.send(Err(Error::NotLeader { leader: None }));
         }
         self.push(proposal);

@@ -133,7 +133,7 @@ impl LogEntry {
 }
 
 fn commands(body: &Bytes) -> Vec<LogCommand> {
-    let command = |((key, data), position): ((Option<&[u8]>, &[u8]), usize)| LogCommand {
+    let command = |((key, _, data), position): ((Option<&[u8]>, _, &[u8]), usize)| LogCommand {
         position,
         key: key.map(|key| body.slice_ref(key)),
         data: body.slice_ref(data),

@@ -63,8 +63,9 @@ impl<'a> Batch<'a> {
                 };
                 let is_no_op = entry.data == envelope::NO_OP;
                 // Offsets are assigned before any command is skipped or found to repeat a key.
-                let command = |((key, data), offset)| store::Command {
+                let command = |((key, since, data), offset)| store::Command {
                     key,
+                    since,
                     is_no_op,
                     ..store::Command::new(data, Context { offset, ..context })
                 };

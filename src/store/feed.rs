@@ -10,8 +10,6 @@ use futures::stream::{self, Stream};
 use tokio::sync::watch;
 
 use super::cursor::Cursor;
-#[cfg(feature = "client")]
-use super::key_window::KeyWindow;
 use super::wake::Journal;
 use super::{Command, Context};
 use crate::error::{Error, Result};
@@ -67,8 +65,6 @@ struct Buffer {
     begin: Cursor,
     records: VecDeque<Arc<Record>>,
     bytes: usize,
-    #[cfg(feature = "client")]
-    keys: KeyWindow,
 }
 
 /// Buffers applied commands, and wakes the subscribers.
@@ -106,8 +102,6 @@ impl Feed {
         });
         let mut applied = applied.map(|(_, applied)| applied);
         let mut buffer = lock(&self.buffer);
-        #[cfg(feature = "client")]
-        buffer.keys.record(batch);
         if !buffer.is_enabled {
             let command = applied.next_back().map(|(command, _)| command.context.token());
             let last = command.max(wakes.map(|(context, _)| context.token()).max());
@@ -143,12 +137,6 @@ impl Feed {
     /// Buffers changes from now on.
     pub(crate) fn enable(&self) {
         lock(&self.buffer).is_enabled = true;
-    }
-
-    /// As [`KeyWindow::used_since`].
-    #[cfg(feature = "client")]
-    pub(crate) fn keys_used_since(&self, index: Index) -> f64 {
-        lock(&self.buffer).keys.used_since(index)
     }
 
     /// Whether there is a change after the position.
@@ -218,14 +206,7 @@ impl Record {
 
 impl Buffer {
     fn new(is_enabled: bool, index: Index) -> Self {
-        Self {
-            is_enabled,
-            begin: index.into(),
-            records: VecDeque::new(),
-            bytes: 0,
-            #[cfg(feature = "client")]
-            keys: KeyWindow::starting_at(index),
-        }
+        Self { is_enabled, begin: index.into(), records: VecDeque::new(), bytes: 0 }
     }
 
     fn insert(&mut self, record: Record) {

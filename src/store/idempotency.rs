@@ -6,6 +6,7 @@
 //! replies.
 
 pub(crate) mod cache;
+pub(crate) mod horizon;
 mod section;
 
 use std::collections::HashMap;
@@ -24,7 +25,7 @@ use super::wake::Journal;
 use super::{Command, SnapshotCheck, Store, panic_text};
 use crate::error::{Error, Result};
 use crate::types::{Incarnation, Index};
-use cache::{IdempotencyCache, Source, V3};
+use cache::{IdempotencyCache, Source, is_horizon};
 use section::{EscapeMagic, read, scan, write};
 
 const ANSWERS_UNUSABLE: &str = "the snapshot contains cached replies for idempotency keys, which a \
@@ -92,8 +93,8 @@ pub(crate) fn snapshot_check<S: Store>(store: &S) -> SnapshotCheck {
 
 fn check_snapshot(snapshot: &mut Snapshot, is_durable: bool, state: SnapshotCheck) -> Result<()> {
     let mut has_answers = false;
-    let bytes = snapshot
-        .read_here(|body| scan(body, |kept| has_answers |= SkippedKey::decode(&kept).is_none()))?;
+    let found = |kept| has_answers |= !is_horizon(&kept) && SkippedKey::decode(&kept).is_none();
+    let bytes = snapshot.read_here(|body| scan(body, found))?;
     if is_durable && has_answers {
         return Err(Error::fatal(ANSWERS_UNUSABLE));
     }
@@ -258,8 +259,7 @@ impl<S: Store + ?Sized> Store for IdempotentStore<S> {
 
     async fn capture(&self) -> Result<Capture> {
         let capture = self.store.capture().await?;
-        let kept = self.cache.kept.iter().cloned().chain(self.skipped_keys.records());
-        let kept: Vec<_> = kept.collect();
+        let kept: Vec<_> = self.cache.records().chain(self.skipped_keys.records()).collect();
         if kept.is_empty() {
             return Ok(capture.wrap(0, |capture, out| {
                 let mut out = EscapeMagic::new(out);
@@ -288,14 +288,12 @@ impl<S: Store + ?Sized> Store for IdempotentStore<S> {
     async fn restore_from(&mut self, snapshot: &mut Snapshot) -> Result<()> {
         let (mut kept, bytes) = snapshot.read_with(read).await?;
         if self.store.applied().is_some() {
-            let keys: Option<Vec<_>> = kept.drain(..).map(|k| SkippedKey::decode(&k)).collect();
+            let keys = kept.drain(..).filter(|kept| !is_horizon(kept));
+            let keys: Option<Vec<_>> = keys.map(|kept| SkippedKey::decode(&kept)).collect();
             self.skipped_keys.add(keys.ok_or(Error::fatal(ANSWERS_UNUSABLE))?.into_iter())?;
         }
         snapshot.exclude_prefix(bytes);
-        self.cache = IdempotencyCache::new(self.cache.ignores_payload);
-        for kept in kept {
-            self.cache.push(kept, V3);
-        }
+        self.cache = IdempotencyCache::restored(kept, self.cache.ignores_payload);
         self.store.restore_from(snapshot).await?;
         self.refresh();
         self.feed.0.restored(snapshot.index());

@@ -80,6 +80,9 @@ mod text;
 pub mod transport_suite;
 pub mod vfs;
 mod watch;
+#[cfg(any(test, feature = "internal"))]
+#[doc(hidden)]
+pub use crate::system::advance_wall_clock;
 pub use recording::{Recording, RecordingError};
 /// A small seeded generator: the same seed gives the same run everywhere.
 pub mod rng {

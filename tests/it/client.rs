@@ -1,5 +1,6 @@
 //! Clients outside the cluster, on loopback. The members use a network in memory.
 
+mod keys;
 mod limits;
 mod proxy;
 mod tls;
@@ -260,13 +261,12 @@ async fn r39_an_unknown_outcome_stays_unknown() {
 }
 
 #[tokio::test]
-async fn r39_no_retry_is_proposed_if_the_key_may_be_forgotten() {
+async fn r39_a_retry_gets_its_reply_from_a_node_that_has_restored_a_snapshot() {
     let (dir, proxy) = (tempfile::tempdir().unwrap(), Proxy::new().await);
     let node = Node::alone(on_disk(&dir), behind(&proxy)).await;
     proxy.lead_to(&node.addr);
     let client = client_of(&proxy.addr);
-    let lost = lose_a_reply(&client.with_timeout(Duration::from_secs(2)), &node, &proxy).await;
-    // The restarted node cannot count the keys in its snapshot, and assumes full entries.
+    let lost = lose_a_reply(&client, &node, &proxy).await;
     for number in 10..40 {
         node.handle.propose(number).await.unwrap();
     }
@@ -277,14 +277,11 @@ async fn r39_no_retry_is_proposed_if_the_key_may_be_forgotten() {
     proxy.set(Mode::Passes);
     let snapshot = node.running.until(|s| s.snapshot > 0 && s.applied >= s.snapshot).await.snapshot;
     assert!(client.query_with(Query::All, Consistency::Stale).await.unwrap().1 >= snapshot);
-    assert_eq!(client.propose(8).await.unwrap(), 32, "a new command is not affected");
-    let late = wire::ProposeRequest { since: 1, ..limits::append(9) };
-    let refused = limits::connect(&node.addr).await.propose(late).await.unwrap_err();
-    assert_eq!(limits::kind(&refused), wire::failure::Kind::KeyExpired);
+    assert_eq!(within_limit(lost).await.unwrap().unwrap(), 1);
+    assert_eq!(client.propose(8).await.unwrap(), 32);
     let mut changes = client.changes(0);
     assert_err!(changes.next().await.unwrap(), ChangesError::Missed(_));
     assert!(changes.next().await.is_none());
-    assert_err!(lost.await.unwrap(), Error::Unknown { .. });
 }
 
 #[tokio::test]
@@ -351,6 +348,17 @@ async fn an_idle_watcher_moves_past_entries_without_changes() {
     let mut responses = watch.unwrap().into_inner();
     let mut position = async || responses.message().await.unwrap().unwrap().position;
     within_limit(async { while position().await.parse::<Cursor>().unwrap() < applied {} }).await;
+}
+
+#[tokio::test]
+async fn a_client_finds_the_members_from_one_name() {
+    let mut nodes = Node::trio(&MemoryNetwork::new(1)).await;
+    let client = client_of(&nodes[0].addr.replace("127.0.0.1", "localhost"));
+    until_members(&client, &[1, 2, 3]).await;
+    let addrs: Vec<_> = (1..).zip(nodes.iter().map(|node| node.addr.clone())).collect();
+    assert_eq!(client.members().await.unwrap(), addrs);
+    nodes.remove(0).running.crash().await;
+    assert_eq!(client.propose(7).await.unwrap(), 1);
 }
 
 #[tokio::test]

@@ -3,7 +3,8 @@
 //! Invariants (R39):
 //! - The log gets a command as this node encodes it, never the bytes of a client, and only once
 //!   every member runs the versions that it needs.
-//! - A command with `since` is proposed only while the cluster surely remembers all later keys.
+//! - A command with `since` carries it into the log: only the replicas can decide, as they apply
+//!   it, whether its key may be forgotten.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -25,26 +26,19 @@ use super::watch;
 use crate::client::failure::Failure;
 use crate::client::wire::{self, cluster_server::Cluster, watch_request::After};
 use crate::error::{Error, Outcome, Result};
-use crate::mailbox::Mailbox;
+use crate::mailbox::{Answer, Mailbox};
 use crate::node::event::Freshness;
-use crate::store::idempotency::cache;
-use crate::store::{key_window, panic_text};
+use crate::store::idempotency::horizon::KEY_FORGOTTEN;
+use crate::store::panic_text;
 use crate::typed::remote::{self, Encoded};
 use crate::typed::{Codec, Handle, Queryable};
 use crate::types::Index;
 
 /// A longer timeout of a client is reduced to this, or to `Config::request_timeout` if that is more.
 const MAX_TIMEOUT: Duration = Duration::from_secs(60);
-/// A command is proposed only below this share of the limits on keys. The rest is the margin for
-/// the keys that are applied between the check and the command.
-const SAFE_SHARE: f64 = 0.5;
 /// The most queries of clients that run at once; the others wait. A database has twice as many
 /// readers, so that the program's own reads find one.
 const MAX_QUERIES: usize = 8;
-
-// The cache imports the feed, so the feed's window cannot import the cache's limits.
-const _: () = assert!(key_window::MAX_KEYS <= cache::MAX_KEYS);
-const _: () = assert!(key_window::KEY_TTL.as_secs() <= cache::KEY_TTL.as_secs());
 
 /// The operations that depend on the types of the state.
 pub(super) trait Typed: Send + Sync {
@@ -176,7 +170,7 @@ impl Served {
         call: &Call,
     ) -> Result<wire::ProposeResponse, Failure> {
         self.cluster(&request.cluster_id)?;
-        let (deadline, since) = (self.deadline(request.timeout_ms), request.since);
+        let deadline = self.deadline(request.timeout_ms);
         // Until every member runs the client's version, this node may misread the command.
         self.until(deadline).await_versions(0, request.required_version).await?;
         let transcode = AssertUnwindSafe(|| self.typed.transcode(&request.command));
@@ -184,42 +178,22 @@ impl Served {
         call.charge(command.bytes.len().saturating_sub(request.command.len()))?;
         self.migrate(deadline).await?;
         self.until(deadline).await_versions(command.protocol, command.program).await?;
-        if since > 0 {
-            self.check_keys(since, deadline).await?;
-        }
-        // The process may have been paused since the check.
+        // The client of a paused process may have given up long ago.
         if Instant::now() >= deadline {
             return Err(Error::Timeout.into());
         }
-        let proposed = self.until(deadline).propose_once(&request.key, command.bytes).await;
-        let unconfirmed = |error| Error::unknown(format!("the result is unconfirmed: {error}"));
-        let (reply, index) = match proposed {
-            Ok(answer) => (Ok(answer.data), answer.index),
+        let mailbox = self.until(deadline);
+        match mailbox.propose_since(&request.key, request.since, command.bytes.into()).await {
+            Ok(Answer { data, index }) => Ok(wire::ProposeResponse { reply: data.into(), index }),
+            Err(Error::Rejected(reason)) if reason == KEY_FORGOTTEN => {
+                Err(Failure::KeyExpired(self.read_index(deadline).await?))
+            }
             Err(error) if error.outcome() == Outcome::Applied => {
-                (Err(error), self.read_index(deadline).await.map_err(unconfirmed)?)
+                let unconfirmed = |e| Error::unknown(format!("the result is unconfirmed: {e}"));
+                Err(Failure::Applied(error, self.read_index(deadline).await.map_err(unconfirmed)?))
             }
-            Err(error) => return Err(error.into()),
-        };
-        if since > 0 && request.is_retry {
-            let mailbox = self.until(deadline);
-            mailbox.read(None, Freshness::AtLeast(index)).await.map_err(unconfirmed)?;
-            if self.mailbox.group.feed.keys_used_since(since) >= 1.0 {
-                let reason = "the command was applied, perhaps twice: the cluster may have \
-                    forgotten its idempotency key between two attempts. Read the state";
-                return Err(Error::unknown(reason).into());
-            }
+            Err(error) => Err(error.into()),
         }
-        let reply = reply.map_err(|error| Failure::Applied(error, index))?;
-        Ok(wire::ProposeResponse { reply: reply.into(), index })
-    }
-
-    async fn check_keys(&self, since: Index, deadline: Instant) -> Result<(), Failure> {
-        // A node that was paused or cut off would judge an abandoned attempt by an old state.
-        self.barrier.check_current(&self.until(deadline)).await?;
-        if self.mailbox.group.feed.keys_used_since(since) >= SAFE_SHARE {
-            return Err(Failure::KeyExpired(self.read_index(deadline).await?));
-        }
-        Ok(())
     }
 
     async fn query(&self, request: wire::QueryRequest) -> Result<wire::QueryResponse, Failure> {

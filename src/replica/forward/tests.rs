@@ -120,7 +120,7 @@ fn a_command_with_a_number_comes_back_when_its_outcome_is_in_doubt() {
 #[test]
 fn the_leader_unpacks_numbers_and_keys_as_they_were_packed() {
     let (mut keyed, _waiter) = proposal(0, numbered());
-    (keyed.data, keyed.keyed) = (crate::node::envelope::with_key(b"k", b"c").unwrap(), true);
+    (keyed.data, keyed.keyed) = (crate::node::envelope::with_key(b"k", 0, b"c").unwrap(), true);
     let sent = [proposal(1, Again::Never).0, keyed];
     let (received, _) = commands::unpack(commands::pack(&sent), |_, _| Ok(reply(None)));
     let facts = |p: &Proposal| (p.data.clone(), p.keyed, p.again.clone());

@@ -10,11 +10,13 @@ use std::time::{Duration, SystemTime};
 use bytes::Bytes;
 use sha2::{Digest as _, Sha256};
 
+use super::horizon::{Horizon, KEY_FORGOTTEN, key_index};
 use super::section;
 use crate::error::legacy::ANSWER_DROPPED;
 use crate::error::{Error, Result};
 use crate::pb::{self, kept::Answer};
 use crate::store::Command;
+use crate::types::Index;
 
 /// Lifetime of a key, in agreed time. Documented in docs/guarantees.md.
 pub(crate) const KEY_TTL: Duration = Duration::from_secs(24 * 3600);
@@ -40,6 +42,9 @@ pub(crate) const KEY_REUSED: &str = "this idempotency key came before with anoth
 pub(super) struct IdempotencyCache {
     pub(super) first: u64,
     pub(super) kept: VecDeque<Arc<pb::Kept>>,
+    /// The [`key_index`] of each record.
+    indices: VecDeque<Index>,
+    horizon: Horizon,
     pub(super) by_key: HashMap<Bytes, u64>,
     pub(super) key_bytes: u64,
     /// Total size of the cached replies.
@@ -57,6 +62,32 @@ impl IdempotencyCache {
         Self { ignores_payload, ..Self::default() }
     }
 
+    /// The inverse of [`Self::records`].
+    pub(super) fn restored(records: Vec<pb::Kept>, ignores_payload: bool) -> Self {
+        let mut cache = Self::new(ignores_payload);
+        let last = records.iter().rfind(|kept| is_horizon(kept)).cloned().unwrap_or_default();
+        cache.horizon = Horizon(last.check);
+        let indices =
+            if let Some(Answer::Reply(bytes)) = last.answer { bytes } else { Bytes::new() };
+        let mut indices = indices.as_chunks().0.iter().copied().map(Index::from_le_bytes);
+        for kept in records.into_iter().filter(|kept| !is_horizon(kept)) {
+            cache.push(kept, indices.next().unwrap_or(0));
+        }
+        cache
+    }
+
+    /// The records for a snapshot. `pb::Kept` is public and can get no field, so the horizon and the
+    /// indices follow in a record without a key, unless all are 0.
+    pub(super) fn records(&self) -> impl Iterator<Item = Arc<pb::Kept>> {
+        let is_needed = self.horizon.0 > 0 || self.indices.iter().any(|index| *index > 0);
+        let horizon = is_needed.then(|| {
+            let indices: Vec<_> = self.indices.iter().map(|index| index.to_le_bytes()).collect();
+            let answer = Some(Answer::Reply(indices.into_flattened().into()));
+            Arc::new(pb::Kept { check: self.horizon.0, answer, ..pb::Kept::default() })
+        });
+        self.kept.iter().cloned().chain(horizon)
+    }
+
     /// Evicts the keys that have expired at the time of `command`. Call it for every entry, not
     /// once per batch: the agreed time can be set back, and replicas batch differently.
     pub(super) fn expire(&mut self, command: &Command<'_>) {
@@ -69,12 +100,13 @@ impl IdempotencyCache {
         }
         let oldest = now.saturating_sub(KEY_TTL.as_millis() as u64);
         while self.kept.front().is_some_and(|kept| kept.time < oldest) {
-            self.evict_oldest();
+            self.evict_oldest(command);
         }
     }
 
-    fn evict_oldest(&mut self) {
-        if let Some(kept) = self.kept.pop_front() {
+    fn evict_oldest(&mut self, command: &Command<'_>) {
+        if let Some((kept, index)) = self.kept.pop_front().zip(self.indices.pop_front()) {
+            self.horizon = self.horizon.past(index, command);
             self.release(reply_size(&kept));
             self.key_bytes -= kept.key.len() as u64;
             self.by_key.remove(&kept.key);
@@ -92,15 +124,13 @@ impl IdempotencyCache {
         self.large_bytes -= large(size);
     }
 
-    pub(super) fn push(&mut self, kept: pb::Kept, protocol: u32) -> u64 {
+    fn push(&mut self, kept: pb::Kept, index: Index) -> u64 {
         let number = self.first + self.kept.len() as u64;
         self.hold(reply_size(&kept));
         self.key_bytes += kept.key.len() as u64;
         self.by_key.insert(kept.key.clone(), number);
         self.kept.push_back(Arc::new(kept));
-        while self.kept.len() > MAX_KEYS || (protocol < V3 && self.key_bytes > MAX_KEY_BYTES) {
-            self.evict_oldest();
-        }
+        self.indices.push_back(index);
         number
     }
 
@@ -156,10 +186,16 @@ impl IdempotencyCache {
         let hashed = (key.len() > SMALL_BYTES).then(|| hashed(key));
         let known = self.by_key.get(key).or_else(|| self.by_key.get(hashed.as_ref()?));
         let Some(&number) = known else {
+            if self.horizon.refuses(command) {
+                return Source::Cached(Err(Error::rejected(KEY_FORGOTTEN)));
+            }
             let protocol = command.context.protocol;
             let key =
                 hashed.filter(|_| protocol >= V3).unwrap_or_else(|| Bytes::copy_from_slice(key));
-            let number = self.push(pb::Kept { key, time, check, answer: None }, protocol);
+            let number = self.push(pb::Kept { key, time, check, answer: None }, key_index(command));
+            while self.kept.len() > MAX_KEYS || (protocol < V3 && self.key_bytes > MAX_KEY_BYTES) {
+                self.evict_oldest(command);
+            }
             return Source::Store(Some(number));
         };
         if !self.at(number).is_some_and(|kept| ignores_payload || kept.check == check) {
@@ -177,6 +213,11 @@ impl IdempotencyCache {
             None => Err(Error::rejected(ANSWER_DROPPED)),
         }
     }
+}
+
+/// Whether this record of a snapshot holds the horizon. No key is empty.
+pub(super) fn is_horizon(kept: &pb::Kept) -> bool {
+    kept.key.is_empty()
 }
 
 fn reply_size(kept: &pb::Kept) -> u64 {
@@ -215,7 +256,7 @@ fn millis(command: &Command<'_>) -> u64 {
 pub(super) enum Source {
     /// A new command, which the Store applies. Holds the record number of its key, if it has one.
     Store(Option<u64>),
-    /// The key is known: the cached reply, or a rejection if the key was reused.
+    /// The cached reply, or a rejection if the key was reused or may be forgotten.
     Cached(Result<Vec<u8>>),
     /// A duplicate of the command at this position in the same batch.
     SameBatch(usize),

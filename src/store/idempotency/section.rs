@@ -1,8 +1,8 @@
 //! The idempotency section of a snapshot, which precedes the state. `docs/snapshot-format.md`
 //! describes the bytes.
 //!
-//! Invariant: without cached keys, a snapshot is exactly what the Store wrote, so every release can
-//! read it. [`EscapeMagic`] handles the one exception.
+//! Invariant: without cached keys and a horizon, a snapshot is exactly what the Store wrote, so every
+//! release can read it. [`EscapeMagic`] handles the one exception.
 
 use std::io::{self, Cursor, Read, Write};
 use std::sync::Arc;

@@ -132,6 +132,20 @@ fn only_the_last_keys_are_remembered() {
     );
 }
 
+#[test]
+fn r39_a_key_that_newer_ones_evict_moves_the_horizon() {
+    let mut cache = IdempotencyCache::default();
+    let attempt = |cache: &mut IdempotencyCache, since| {
+        let command = Command { since, ..Command::new(b"x", at(5, 1)) };
+        matches!(cache.classify(&command, b"key", &HashMap::new()), Source::Store(_))
+    };
+    assert!(attempt(&mut cache, 4));
+    for key in 0..MAX_KEYS {
+        cache.classify(&Command::new(b"x", at(5, 1)), &key.to_le_bytes(), &HashMap::new());
+    }
+    assert_eq!([4, 5].map(|since| attempt(&mut cache, since)), [false, true]);
+}
+
 /// Every replica gets the same log in other batches, and some begin with a snapshot.
 #[tokio::test]
 async fn batches_make_no_difference() {
@@ -144,7 +158,9 @@ async fn batches_make_no_difference() {
         let data = key
             .filter(|_| !rng.one_in(10))
             .unwrap_or_else(|| &bytes[rng.below(256) as usize..][..1]);
-        Command { key, ..Command::new(data, at(index, index / 4)) }
+        // Some attempts are older than the horizon.
+        let since = Index::saturating_sub(index, rng.below(200));
+        Command { key, since, ..Command::new(data, at(index, index / 4)) }
     };
     let commands = Vec::from_iter((1..400).map(command));
     let mut expected = None;

@@ -141,7 +141,7 @@ impl Clients {
             match keyed {
                 None => calls.push(recorded),
                 Some(_) if matches!(record.ending, Ending::NotApplied(_)) => {}
-                Some((key, command)) => {
+                Some((key, _, command)) => {
                     let ask = ClientRequest::Write(Bytes::copy_from_slice(command));
                     let call = by_key.entry(key).or_insert(Record { ask, ..recorded.clone() });
                     call.began = call.began.min(record.began);
@@ -158,7 +158,7 @@ impl Clients {
     /// The command in the bytes of a write, with its key if it has one.
     pub(super) fn command<'a>(&self, write: &'a [u8], context: Context) -> Command<'a> {
         match envelope::split_key(write).filter(|_| self.keyed.contains(write)) {
-            Some((key, data)) => Command::new(data, context).with_key(key),
+            Some((key, _, data)) => Command::new(data, context).with_key(key),
             None => Command::new(write, context),
         }
     }
@@ -240,7 +240,7 @@ impl World {
             true => self.clients.count.to_le_bytes().to_vec(),
             false => format!("key-{}", self.clients.count).into_bytes(),
         };
-        let command = envelope::with_key(&key, &command).expect("invariant: a short key");
+        let command = envelope::with_key(&key, 0, &command).expect("invariant: a short key");
         keyed.insert(command.clone());
         command
     }

@@ -4,7 +4,7 @@
 //! Keys are numbered in the order of their first use. The records are:
 //! - [`HEAD`]: a [`Head`];
 //! - [`BY_KEY`] and a key: its number, and the fingerprint of its command;
-//! - [`BY_NUMBER`] and a number: the agreed time and the key;
+//! - [`BY_NUMBER`] and a number: the agreed time, the [`key_index`] and the key;
 //! - [`OUTCOME`] and a number: the reply or the refusal, unless it was evicted.
 //!
 //! Invariants:
@@ -24,6 +24,8 @@ use crate::store::digest::StateHasher;
 use crate::store::idempotency::cache::{
     KEY_REUSED, KEY_TTL, MAX_KEYS, MAX_REPLY_BYTES, SMALL_BYTES, fingerprint, hashed,
 };
+use crate::store::idempotency::horizon::{Horizon, KEY_FORGOTTEN, key_index};
+use crate::types::Index;
 
 const HEAD: u8 = b'h';
 const BY_KEY: u8 = b'k';
@@ -65,12 +67,15 @@ struct Head {
     large_bytes: u64,
     /// The replies below this number are evicted or small.
     evicted: u64,
+    /// Covers the keys below `first`.
+    horizon: Horizon,
 }
 
 impl Head {
-    fn fields(&mut self) -> [&mut u64; 7] {
-        let Self { first, next, newest, reset_before, reset_time, large_bytes, evicted } = self;
-        [first, next, newest, reset_before, reset_time, large_bytes, evicted]
+    fn fields(&mut self) -> [&mut u64; 8] {
+        let Self { first, next, newest, reset_before, reset_time, large_bytes, evicted, horizon } =
+            self;
+        [first, next, newest, reset_before, reset_time, large_bytes, evicted, &mut horizon.0]
     }
 
     fn load(records: &mut impl Records) -> Result<Self> {
@@ -84,18 +89,24 @@ impl Head {
         Ok(head)
     }
 
-    /// The key with this number, and whether it has expired at `now`.
-    fn key(&self, records: &mut impl Records, number: u64, now: u64) -> Result<(Vec<u8>, bool)> {
+    /// The key with this number, its index, and whether it has expired at `now`.
+    fn key(
+        &self,
+        records: &mut impl Records,
+        number: u64,
+        now: u64,
+    ) -> Result<(Vec<u8>, Index, bool)> {
         let record = records.record(&numbered(BY_NUMBER, number))?.ok_or_else(damaged)?;
-        let (time, key) = split_number(&record)?;
+        let (time, rest) = split_number(&record)?;
+        let (index, key) = split_number(rest)?;
         let time = if number < self.reset_before { time.min(self.reset_time) } else { time };
-        Ok((key.to_vec(), u128::from(now.saturating_sub(time)) > KEY_TTL.as_millis()))
+        Ok((key.to_vec(), index, u128::from(now.saturating_sub(time)) > KEY_TTL.as_millis()))
     }
 
     /// Removes the oldest keys if they have expired, or are too many.
-    fn expire(&mut self, records: &mut impl Records, now: u64) -> Result<()> {
+    fn expire(&mut self, records: &mut impl Records, command: &Command<'_>) -> Result<()> {
         for number in (self.first..self.next).take(EXPIRE_STEP) {
-            let (key, has_expired) = self.key(records, number, now)?;
+            let (key, index, has_expired) = self.key(records, number, millis(command))?;
             if !has_expired && self.next - number <= MAX_KEYS as u64 {
                 break;
             }
@@ -106,6 +117,7 @@ impl Head {
             records.remove_record(&numbered(BY_NUMBER, number))?;
             self.remove_outcome(records, number, 0)?;
             self.first += 1;
+            self.horizon = self.horizon.past(index, command);
         }
         Ok(())
     }
@@ -151,7 +163,8 @@ impl Keys {
         Ok(self.head.insert(head))
     }
 
-    /// The outcome of the first command with this command's key, if there was one.
+    /// The outcome of the first command with this command's key, if there was one, or a refusal if
+    /// there may have been one.
     pub(super) fn recall(
         &mut self,
         records: &mut impl Records,
@@ -161,9 +174,11 @@ impl Keys {
         if let Some(outcome) = records.recall_elsewhere(command)? {
             return Ok(Some(outcome));
         }
-        let Some((number, first)) = find(records, &key)? else { return Ok(None) };
-        if self.head(records)?.key(records, number, millis(command))?.1 {
-            return Ok(None);
+        let Some((number, first)) = find(records, &key)? else {
+            return self.refusal(records, command, 0);
+        };
+        if let (_, index, true) = self.head(records)?.key(records, number, millis(command))? {
+            return self.refusal(records, command, index);
         }
         if records.repeats_are_equal() && first != fingerprint(command.data) {
             return Ok(Some(Err(KEY_REUSED.to_owned())));
@@ -176,6 +191,19 @@ impl Keys {
             Some(REFUSED) => Ok(Some(Err(String::from_utf8(outcome).map_err(|_| damaged())?))),
             _ => Err(damaged()),
         }
+    }
+
+    /// Refuses a command whose key may be forgotten (R39). `expired` is the index of its key if that
+    /// has expired and is not removed yet, otherwise 0.
+    fn refusal(
+        &self,
+        records: &mut impl Records,
+        command: &Command<'_>,
+        expired: Index,
+    ) -> Result<Option<Outcome>> {
+        let head = self.head.map_or_else(|| Head::load(records), Ok)?;
+        let is_refused = head.horizon.past(expired, command).refuses(command);
+        Ok(is_refused.then(|| Err(KEY_FORGOTTEN.to_owned())))
     }
 
     /// Stores the outcome of a command that [`Keys::recall`] did not know, if it has a key.
@@ -200,11 +228,13 @@ impl Keys {
         };
         let first = [number, fingerprint(command.data)].map(u64::to_be_bytes);
         records.set_record(&by_key(&key), first.as_flattened())?;
-        records.set_record(&numbered(BY_NUMBER, number), &[&now.to_be_bytes(), &*key].concat())?;
+        let applied = [now, key_index(command)].map(u64::to_be_bytes);
+        records
+            .set_record(&numbered(BY_NUMBER, number), &[applied.as_flattened(), &key].concat())?;
         records.set_record(&numbered(OUTCOME, number), &outcome)?;
         (head.next, head.newest) = (number + 1, now);
         head.large_bytes += large(&outcome);
-        head.expire(records, now)?;
+        head.expire(records, command)?;
         head.evict_replies(records)
     }
 
