@@ -89,6 +89,11 @@ impl Proc {
         self.mib("VmHWM:")
     }
 
+    /// Lowers [`Proc::peak_mib`] to the current resident memory.
+    pub(crate) fn reset_peak(&self) {
+        std::fs::write(format!("/proc/{}/clear_refs", self.child.0.id()), "5").unwrap();
+    }
+
     /// Current resident memory in MiB.
     pub(crate) fn resident_mib(&self) -> f64 {
         self.mib("VmRSS:")

@@ -1,4 +1,4 @@
-//! A state machine in redb whose commands are plain bytes.
+//! A state machine in redb or SQLite whose commands are plain bytes.
 //!
 //! The first eight bytes of a command are its key. A command with only a key makes the Store
 //! generate a megabyte of rows. A large state thus needs no large log, which would distort the
@@ -8,11 +8,11 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
-use raftline::redb::{
-    AnyTable, Queries, ReadTransaction, StateMachine, TableDefinition, Transaction,
-};
+use raftline::redb::{self, AnyTable, TableDefinition};
 use raftline::typed::Codec;
-use raftline::{Capture, Command, Context, Incarnation, Index, Result, Snapshot, Store};
+use raftline::{
+    Capture, Command, Context, Incarnation, Index, Mailbox, Result, Snapshot, Store, sqlite,
+};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde::de::value::{Error as Undecodable, SeqDeserializer};
@@ -29,41 +29,45 @@ const ROWS_PER_MB: u64 = 250;
 /// of the slowest write.
 pub(crate) static SLOWEST_APPLY_US: AtomicU64 = AtomicU64::new(0);
 
+/// The `Config::program_version` of the migration.
+pub(crate) const VERSION: u32 = 1;
+
 struct Values;
 
-fn key(command: &[u8]) -> Result<u64> {
-    Ok(u64::from_le_bytes(*command.first_chunk().ok_or("a command begins with its key")?))
+/// Passes each row that a command writes to `insert`.
+fn rows(command: &[u8], mut insert: impl FnMut(u64, &[u8]) -> Result<()>) -> Result<()> {
+    let key = u64::from_le_bytes(*command.first_chunk().ok_or("a command begins with its key")?);
+    if command.len() > 8 {
+        return insert(key, command);
+    }
+    let mut rows = (0..ROWS_PER_MB).map(|n| KEYS + key * ROWS_PER_MB + n);
+    rows.try_for_each(|row| insert(row, &row.to_le_bytes().repeat(ROW / 8)))
 }
 
-impl StateMachine for Values {
+impl redb::StateMachine for Values {
     type Command = Vec<u8>;
     type Reply = ();
     const TABLES: &[&dyn AnyTable] = &[&VALUES];
 
-    fn apply(&self, tx: &Transaction, command: Vec<u8>, _: &Context) -> Result<()> {
-        let (mut values, key) = (tx.open_table(VALUES)?, key(&command)?);
-        if command.len() > 8 {
-            values.insert(key, command.as_slice())?;
-            return Ok(());
-        }
-        for row in (0..ROWS_PER_MB).map(|n| KEYS + key * ROWS_PER_MB + n) {
-            values.insert(row, row.to_le_bytes().repeat(ROW / 8).as_slice())?;
-        }
-        Ok(())
+    fn apply(&self, tx: &redb::Transaction, command: Vec<u8>, _: &Context) -> Result<()> {
+        let mut values = tx.open_table(VALUES)?;
+        rows(&command, |key, value| Ok(values.insert(key, value).map(drop)?))
     }
 }
 
-impl Queries for Values {
-    type Query = Vec<u8>;
-    type Answer = Vec<u8>;
+impl sqlite::StateMachine for Values {
+    type Command = Vec<u8>;
+    type Reply = ();
+    const MIGRATIONS: &[(u32, &str)] =
+        &[(VERSION, "CREATE TABLE pairs(key INTEGER PRIMARY KEY, value BLOB NOT NULL)")];
 
-    fn query(&self, tx: &ReadTransaction, query: Vec<u8>) -> Result<Vec<u8>> {
-        let value = tx.open_table(VALUES)?.get_owned(key(&query)?)?;
-        Ok(value.map(|value| value.value().to_vec()).unwrap_or_default())
+    fn apply(&self, tx: &sqlite::Transaction, command: Vec<u8>, _: &Context) -> Result<()> {
+        let sql = "INSERT OR REPLACE INTO pairs VALUES(?, ?)";
+        rows(&command, |key, value| Ok(tx.execute(sql, (key as i64, value)).map(drop)?))
     }
 }
 
-/// Decodes a command or a query as the bytes that it is.
+/// Decodes a command as the bytes that it is.
 struct Plain;
 
 impl Codec for Plain {
@@ -77,17 +81,25 @@ impl Codec for Plain {
     }
 }
 
-/// Measures [`SLOWEST_APPLY_US`], which includes the commit.
-pub(crate) struct Database(raftline::redb::Store<Values, Plain>);
-
-impl Database {
-    pub(crate) fn open(dir: &Path) -> Result<Self> {
-        Ok(Self(raftline::redb::open_with_codec(dir, Values)?.answering_queries()))
-    }
+pub(crate) fn open_redb(dir: &Path) -> impl Store + use<> {
+    Timed(redb::open_with_codec::<_, Plain>(dir, Values).unwrap())
 }
 
+/// Also returns a function that runs the migration, which proposals through a `Mailbox` do not.
+pub(crate) fn open_sqlite(dir: &Path) -> (impl Store + use<>, impl AsyncFn(&Mailbox) + use<>) {
+    let store = sqlite::open_with_codec::<_, Plain>(dir, Values).unwrap();
+    let reader = store.reader();
+    let migrate = async move |mailbox: &Mailbox| {
+        reader.handle(mailbox.clone()).read(|_| Ok(())).await.unwrap();
+    };
+    (Timed(store), migrate)
+}
+
+/// Measures [`SLOWEST_APPLY_US`], which includes the commit.
+struct Timed<S>(S);
+
 #[raftline::async_trait]
-impl Store for Database {
+impl<S: Store> Store for Timed<S> {
     async fn apply_commands(&mut self, batch: &[Command<'_>]) -> Vec<Result<Vec<u8>>> {
         let began = Instant::now();
         let replies = self.0.apply_commands(batch).await;
@@ -125,5 +137,9 @@ impl Store for Database {
 
     fn blocks(&self) -> bool {
         true
+    }
+
+    fn check_snapshot(snapshot: &mut Snapshot) -> Result<()> {
+        S::check_snapshot(snapshot)
     }
 }

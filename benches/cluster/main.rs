@@ -16,6 +16,7 @@
 //! cargo bench --bench cluster -- restart                  # with 1,000,000 commands
 //! cargo bench --bench cluster -- state --mb 1,100
 //! cargo bench --bench cluster -- transfer --gb 5          # a wiped node, a state in redb
+//! cargo bench --bench cluster -- transfer --sqlite        # the same in SQLite
 //! cargo bench --bench cluster -- transfer --gb 0.8 --jobs # the same with examples/jobs
 //! cargo bench --bench cluster -- digests                  # the cost of comparisons
 //! cargo bench --bench cluster -- guard                    # regression check

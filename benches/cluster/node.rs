@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, BufReader};
 
-use crate::database::{Database, SLOWEST_APPLY_US};
+use crate::database::{self, SLOWEST_APPLY_US};
 use crate::jobs::{self, Jobs};
 use crate::load;
 use crate::writers::Writers;
@@ -50,7 +50,10 @@ pub(crate) struct NodeArgs {
     keep_log: bool,
     /// The state is in redb.
     #[arg(long)]
-    database: bool,
+    redb: bool,
+    /// The state is in SQLite.
+    #[arg(long)]
+    sqlite: bool,
     /// The Store is that of `examples/jobs`, and each write is a new job.
     #[arg(long)]
     jobs: bool,
@@ -142,20 +145,33 @@ pub(crate) fn run(args: NodeArgs) {
         runtime.block_on(async { crate::metrics::install() }).unwrap();
     }
     let folder = Path::new(&args.dir).join("database");
-    if args.database {
-        return runtime.block_on(serve(args, Database::open(&folder).unwrap(), load::command));
+    let no_schema = async |_: &Mailbox| ();
+    if args.sqlite {
+        let (store, migrate) = database::open_sqlite(&folder);
+        return runtime.block_on(serve(args, store, load::command, migrate));
+    }
+    if args.redb {
+        let store = database::open_redb(&folder);
+        return runtime.block_on(serve(args, store, load::command, no_schema));
     }
     if args.jobs {
-        return runtime.block_on(serve(args, Jobs::open(&folder).unwrap(), jobs::enqueue));
+        let store = Jobs::open(&folder).unwrap();
+        return runtime.block_on(serve(args, store, jobs::enqueue, no_schema));
     }
     let kv = Kv { keeps_nothing: args.no_store, ..Kv::default() };
-    runtime.block_on(serve(args, kv, load::command));
+    runtime.block_on(serve(args, kv, load::command, no_schema));
 }
 
 /// Builds a write command from a key and a size in bytes.
 pub(crate) type Writing = fn(u64, usize) -> Vec<u8>;
 
-async fn serve(args: NodeArgs, store: impl Store, writing: Writing) {
+/// `migrate` runs before a [`Command::Fill`].
+async fn serve(
+    args: NodeArgs,
+    store: impl Store,
+    writing: Writing,
+    migrate: impl AsyncFn(&Mailbox),
+) {
     let durability = if args.memory { Durability::Volatile } else { Durability::Fsync };
     let files =
         |dir: PathBuf| Tls::new(dir.join("cert.pem"), dir.join("key.pem"), dir.join("ca.pem"));
@@ -166,11 +182,12 @@ async fn serve(args: NodeArgs, store: impl Store, writing: Writing) {
         own_thread: !args.shared_runtime,
         snapshot_rate: args.snapshot_rate,
         capture_rate: args.snapshot_rate,
+        program_version: if args.sqlite { database::VERSION } else { 0 },
         request_timeout: Duration::from_secs(30),
         ..Config::default()
     };
     // The clients write gigabytes during a long transfer, and the leader must keep twice as much.
-    let config = match args.database || args.jobs {
+    let config = match args.redb || args.sqlite || args.jobs {
         true => Config { max_apply_lag: 2 << 30, ..config },
         false => config,
     };
@@ -199,7 +216,11 @@ async fn serve(args: NodeArgs, store: impl Store, writing: Writing) {
     let writers = Writers::default();
     let mut lines = BufReader::new(tokio::io::stdin()).lines();
     while let Ok(Some(line)) = lines.next_line().await {
-        let answer = obey(&mailbox, &writers, writing, serde_json::from_str(&line).unwrap()).await;
+        let command = serde_json::from_str(&line).unwrap();
+        if matches!(command, Command::Fill { .. }) {
+            migrate(&mailbox).await;
+        }
+        let answer = obey(&mailbox, &writers, writing, command).await;
         let mut out = std::io::stdout().lock();
         writeln!(out, "{answer}").and_then(|()| out.flush()).unwrap();
     }

@@ -2,7 +2,7 @@
 //! breaks twice. Clients write on the leader all the while.
 
 use std::collections::BTreeSet;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
@@ -16,7 +16,7 @@ use crate::relay::Relay;
 const CUTS: u64 = 2;
 /// The size of the jobs that fill the queue, in bytes.
 const JOB: usize = 1000;
-/// How often status and memory are read.
+/// How often the statuses are read.
 const POLL: Duration = Duration::from_millis(20);
 /// Timeout of each phase.
 const TIMEOUT: Duration = Duration::from_secs(3600);
@@ -26,6 +26,9 @@ pub(crate) struct TransferArgs {
     /// GB of state. The disk needs up to seven times as much.
     #[arg(long, default_value_t = 1.0)]
     gb: f64,
+    /// The state is in SQLite instead of redb.
+    #[arg(long, conflicts_with = "jobs")]
+    sqlite: bool,
     /// The Store is the queue of `examples/jobs`, and each write adds a job.
     #[arg(long)]
     jobs: bool,
@@ -50,8 +53,8 @@ struct Run {
     lap_began: Instant,
     /// The memory of each node with a full database and working clients, in MiB.
     baseline: Vec<f64>,
-    /// The highest memory usage of any node above its baseline, in MiB.
-    peak: f64,
+    /// The highest memory usage of each node in any phase, in MiB.
+    peaks: Vec<f64>,
     slowest_us: u32,
     /// The indices of the snapshots that the leader has begun to write.
     copies: BTreeSet<String>,
@@ -63,7 +66,7 @@ pub(crate) fn run(args: &TransferArgs) {
     let mut run = Run::start(args, mb);
     let term = run.cluster.nodes[0].status()["term"].as_u64().unwrap();
     println!(
-        "phase        seconds  writes/s   p99 ms  slowest ms  in redb  errors  MiB above the baseline"
+        "phase        seconds  writes/s   p99 ms  slowest ms in apply  errors  MiB above the baseline"
     );
     let end = Instant::now() + Duration::from_secs(args.seconds);
     let before = run.phase("before", |_| Instant::now() >= end);
@@ -79,7 +82,7 @@ pub(crate) fn run(args: &TransferArgs) {
     let sending = run.phase("sending", has_it);
     run.phase("restoring", |all| all[2]["role"] == "follower" && all[2]["store"] == "current");
     let dirs = [1, 2, 3].map(|id| run.cluster.dir.path().join(format!("{id}/snapshots")));
-    run.phase("removing", |_| !dirs.iter().flat_map(|dir| snapshots(dir)).any(|(_, done)| done));
+    run.phase("removing", |_| !has_snapshot(&dirs));
     // An unlinked file may still be freeing its blocks, so this phase counts as part of the
     // transfer.
     let end = Instant::now() + Duration::from_secs(args.seconds);
@@ -92,7 +95,11 @@ pub(crate) fn run(args: &TransferArgs) {
     let [calm, slowest] = [slowest_before, run.slowest_us].map(ms);
     println!("slowest write: {calm:.1} ms before, {slowest:.1} ms since; elections: {elections}");
     println!("p99: {before:.1} ms before, {sending:.1} ms while sending");
-    println!("peak memory above the baseline: {:.0} MiB", run.peak);
+    for (name, n) in [("sender", 0), ("receiver", 2), ("other follower", 1)] {
+        let (baseline, peak) = (run.baseline[n], run.peaks[n]);
+        let added = peak - baseline;
+        println!("memory of the {name}: {baseline:.0} MiB before, peak {peak:.0}, {added:+.0}");
+    }
     assert_eq!(cuts, CUTS, "the transfer was not cut");
     assert_eq!(run.copies.len(), 1, "the leader has written these snapshots: {:?}", run.copies);
 }
@@ -113,6 +120,10 @@ fn snapshots(dir: &Path) -> impl Iterator<Item = (String, bool)> {
     })
 }
 
+fn has_snapshot(dirs: &[PathBuf]) -> bool {
+    dirs.iter().flat_map(|dir| snapshots(dir)).any(|(_, done)| done)
+}
+
 fn ms(micros: u32) -> f64 {
     f64::from(micros) / 1e3
 }
@@ -125,7 +136,10 @@ impl Run {
                 "--jobs",
                 Command::Fill { count: mb * 1_000_000 / JOB as u64, size: JOB, batch: 64 },
             ),
-            false => ("--database", Command::Fill { count: mb, size: 8, batch: 4 }),
+            false => (
+                if args.sqlite { "--sqlite" } else { "--redb" },
+                Command::Fill { count: mb, size: 8, batch: 4 },
+            ),
         };
         let mut cluster = Cluster::start(&[store, "--snapshot-rate", &rate]);
         let filled = cluster.nodes[0].ask(&fill);
@@ -133,6 +147,9 @@ impl Run {
         cluster.wait("every database is filled", |s| s["applied"].as_u64() >= commit);
         let leader = cluster.leader();
         cluster.nodes.swap(0, leader);
+        // After a short fill, the snapshots for the joining nodes are still there.
+        let dirs = [1, 2, 3].map(|id| cluster.dir.path().join(format!("{id}/snapshots")));
+        cluster.wait("no snapshot is left", |_| !has_snapshot(&dirs));
         cluster.nodes[0].ask(&Command::Write { clients: args.clients });
         std::thread::sleep(Duration::from_secs(2));
         cluster.nodes[0].ask(&Command::Lap);
@@ -141,8 +158,9 @@ impl Run {
         let [seconds, slowest] = ["seconds", "slowest_ms"].map(|key| filled[key].as_f64().unwrap());
         println!("filled {mb} MB in {seconds:.0} s; slowest call: {slowest:.1} ms");
         println!("baseline of the leader, the follower and the node to wipe: {baseline:.0?} MiB");
-        let copies = BTreeSet::new();
-        Self { cluster, lap_began: Instant::now(), baseline, peak: 0.0, slowest_us: 0, copies }
+        cluster.nodes.iter().for_each(Proc::reset_peak);
+        let (copies, peaks) = (BTreeSet::new(), baseline.clone());
+        Self { cluster, lap_began: Instant::now(), baseline, peaks, slowest_us: 0, copies }
     }
 
     /// Measures until `over` accepts the statuses of the nodes, and prints a row. Returns the p99
@@ -150,11 +168,7 @@ impl Run {
     fn phase(&mut self, name: &str, over: impl Fn(&[Value]) -> bool) -> f64 {
         let nodes = &mut self.cluster.nodes;
         let leaders = self.cluster.dir.path().join(format!("{}/snapshots", nodes[0].id));
-        let mut above = vec![0.0f64; nodes.len()];
         loop {
-            for ((above, node), baseline) in above.iter_mut().zip(&*nodes).zip(&self.baseline) {
-                *above = above.max(node.resident_mib() - baseline);
-            }
             self.copies.extend(snapshots(&leaders).map(|(index, _)| index));
             let all: Vec<Value> = nodes.iter_mut().map(Proc::status).collect();
             if over(&all) {
@@ -163,17 +177,23 @@ impl Run {
             assert!(self.lap_began.elapsed() < TIMEOUT, "{name}: {all:?}");
             std::thread::sleep(POLL);
         }
+        let mut above = Vec::new();
+        for ((node, baseline), highest) in nodes.iter().zip(&self.baseline).zip(&mut self.peaks) {
+            let peak = node.peak_mib();
+            node.reset_peak();
+            above.push(peak - baseline);
+            *highest = highest.max(peak);
+        }
         let lap: Outcome = serde_json::from_value(nodes[0].ask(&Command::Lap)).unwrap();
         let seconds =
             std::mem::replace(&mut self.lap_began, Instant::now()).elapsed().as_secs_f64();
         let (rate, p99, slowest) = (lap.ops as f64 / seconds, ms(lap.p99_us), ms(lap.max_us));
-        let (errors, redb) = (lap.errors, nodes[0].ask(&Command::SlowestApply));
-        let redb = redb.as_str().unwrap();
+        let (errors, apply) = (lap.errors, nodes[0].ask(&Command::SlowestApply));
+        let apply = apply.as_str().unwrap();
         println!(
-            "{name:<10}{seconds:>10.1}{rate:>10.0}{p99:>9.1}{slowest:>12.1}{redb:>9}{errors:>8}  {above:.0?}"
+            "{name:<10}{seconds:>10.1}{rate:>10.0}{p99:>9.1}{slowest:>12.1}{apply:>9}{errors:>8}  {above:.0?}"
         );
         self.slowest_us = self.slowest_us.max(lap.max_us);
-        self.peak = above.into_iter().fold(self.peak, f64::max);
         p99
     }
 }
