@@ -12,7 +12,8 @@ use crate::client::Client;
 use crate::clients::put;
 use crate::cluster::Cluster;
 use crate::deadline::Deadline;
-use crate::{places, replicas};
+use crate::places::{self, Program};
+use crate::replicas;
 
 /// An election timeout of 200 ms.
 const SETTINGS: &str =
@@ -72,7 +73,7 @@ fn deal(rng: &mut Rng, nodes: u64) -> Vec<(u64, Happening)> {
 /// If no cluster forms, more than one forms, or a write is lost.
 pub(crate) async fn run(
     nodes: u64,
-    program: &Path,
+    program: &Program,
     dir: &Path,
     rng: &mut Rng,
     stats: &mut Stats,

@@ -49,6 +49,7 @@ pub(crate) struct Workload {
     stop: AtomicBool,
     /// Average think time between two operations of a client, in microseconds.
     think_us: AtomicU64,
+    has_keyed_retries: bool,
 }
 
 impl Workload {
@@ -62,7 +63,14 @@ impl Workload {
             acknowledged: AtomicUsize::new(0),
             stop: AtomicBool::new(false),
             think_us: AtomicU64::new(crate::history::micros(think)),
+            has_keyed_retries: false,
         }
+    }
+
+    /// Whether half of the writes get an idempotency key, and are retried until they are answered.
+    /// The answer to a retry must have the index of the first attempt that was applied.
+    pub(crate) fn with_keyed_retries(self, has_keyed_retries: bool) -> Self {
+        Self { has_keyed_retries, ..self }
     }
 
     /// Sets the average think time.
@@ -165,6 +173,8 @@ async fn run(work: Arc<Workload>, client: Numbered, mut rng: Rng) -> Result<(), 
         let (slot, key, seen) = work.pick(&mut rng);
         let op = work.draw(&mut rng, reads, seen);
         let name = number + life * 1000;
+        client.key =
+            (work.has_keyed_retries && op != Op::Get && rng.one_in(2)).then(|| work.fresh());
         let outcome = perform(&work.history, &mut client, name, node, &key, op.clone()).await?;
         if matches!(outcome, Outcome::Written { .. }) {
             work.acknowledged.fetch_add(1, Ordering::Relaxed);
@@ -251,10 +261,11 @@ pub(crate) async fn read_own(
     }
 }
 
-/// Performs one operation and records it in the history.
+/// Performs one operation and records it in the history. A write with an idempotency key is retried
+/// until it is answered, and counts as one operation.
 ///
 /// # Errors
-/// If the response is invalid.
+/// If the response is invalid, or the retries take too long.
 pub(crate) async fn perform(
     history: &History,
     client: &mut Client,
@@ -277,14 +288,22 @@ pub(crate) async fn perform(
     };
     let path = format!("/kv/{key}{query}");
     let invoked = history.now();
-    let answer = timeout(REQUEST_TIMEOUT, client.request(method, &path, body.as_bytes())).await;
-    let returned = history.now();
-    let outcome = match answer {
-        // The request or the response was lost, or timed out.
-        Ok(Err(_)) | Err(_) => Outcome::Unknown,
-        Ok(Ok(response)) => understand(&op, &response)
-            .map_err(|e| format!("{method} {path} on node {node}: {e}"))?,
+    let mut deadline = Deadline::new(RETRY_LIMIT);
+    let outcome = loop {
+        let answer = timeout(REQUEST_TIMEOUT, client.request(method, &path, body.as_bytes())).await;
+        let outcome = match answer {
+            // The request or the response was lost, or timed out.
+            Ok(Err(_)) | Err(_) => Outcome::Unknown,
+            Ok(Ok(response)) => understand(&op, &response)
+                .map_err(|e| format!("{method} {path} on node {node}: {e}"))?,
+        };
+        if client.key.is_none() || op == Op::Get || matches!(outcome, Outcome::Written { .. }) {
+            break outcome;
+        }
+        deadline.check(format_args!("node {node} does not answer {method} {path}: {outcome:?}"))?;
+        sleep(PAUSE).await;
     };
+    let returned = history.now();
     let (key, result) = (key.to_owned(), outcome.clone());
     history.push(Record { client: number, node, key, op, invoked, returned, outcome });
     Ok(result)

@@ -12,6 +12,7 @@ use crate::Failure;
 use crate::client::Client;
 use crate::deadline::Deadline;
 use crate::network::{self, Network};
+use crate::places::Program;
 use crate::process::{Process, Recipe};
 use crate::proxy::Pids;
 use crate::replicas;
@@ -44,6 +45,11 @@ impl Node {
     pub(crate) fn log(&self) -> &Path {
         &self.recipe.log
     }
+
+    /// Sets an environment variable from its next start on.
+    pub(crate) fn set_env(&mut self, name: &str, value: &Path) {
+        self.recipe.prefix.extend(["env".to_owned(), format!("{name}={}", value.display())]);
+    }
 }
 
 /// The addresses, data directory and command prefix of a node.
@@ -64,8 +70,7 @@ pub(crate) struct Place {
 #[derive(Debug)]
 pub(crate) struct Cluster {
     pub(crate) nodes: Vec<Node>,
-    /// Path of the node binary.
-    pub(crate) program: PathBuf,
+    pub(crate) program: Program,
     pub(crate) network: Network,
     pub(crate) pids: Pids,
 }
@@ -77,7 +82,7 @@ impl Cluster {
     /// When the settings cannot be written.
     pub(crate) fn new(
         places: Vec<Place>,
-        program: &Path,
+        program: &Program,
         dir: &Path,
         kind: network::Kind,
         pids: Pids,
@@ -96,6 +101,9 @@ impl Cluster {
             flag("--http-addr", &place.http);
             flag("--config", &settings.to_string_lossy());
             flag("--data-dir", &place.data.to_string_lossy());
+            if let Some(database) = program.database {
+                flag("--state", database.name());
+            }
             place.peers = addrs.iter().filter(|addr| **addr != place.advertise).cloned().collect();
             for peer in &place.peers {
                 flag("--peer", peer);
@@ -103,7 +111,7 @@ impl Cluster {
             let recipe = Recipe {
                 id: place.id,
                 prefix: place.prefix.clone(),
-                program: program.to_owned(),
+                program: program.path.clone(),
                 args,
                 flags: replicas::FLAGS.map(str::to_owned).into(),
                 log: dir.join(format!("node-{}.log", place.id)),
@@ -111,7 +119,7 @@ impl Cluster {
             Node { place, recipe, process: None }
         };
         let nodes = places.into_iter().map(node).collect();
-        Ok(Self { nodes, program: program.to_owned(), network, pids })
+        Ok(Self { nodes, program: program.clone(), network, pids })
     }
 
     /// Makes every second node use the shared runtime, or all if `RAFTLINE_SHARED_RUNTIME` is set.

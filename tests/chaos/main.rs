@@ -1,6 +1,7 @@
 //! Fault injection against real processes. Runs local clusters of the kv example with clients on
 //! every node, while it kills and pauses processes, cuts, delays and resets links, and fills a
-//! disk. Every operation is recorded and checked.
+//! disk. Every operation is recorded and checked. With `--state sqlite` or `--state redb`, the nodes
+//! are this program itself, and keep their state in that database.
 //!
 //! ```sh
 //! cargo test --release --test chaos -- gate                    # the main scenarios, five minutes
@@ -10,6 +11,7 @@
 //! cargo test --release --test chaos -- disk-full               # as root: a small tmpfs
 //! cargo test --release --test chaos -- slow-link               # a snapshot over 2 Mbit/s
 //! cargo test --release --test chaos -- once --seconds 600      # exactly once despite leader kills
+//! cargo test --release --test chaos -- storage --state sqlite  # wipes, restores, unsynced commits
 //! cargo test --release --test chaos -- upgrade --old "$(tests/released/kv COMMIT)"    # rolling upgrade
 //! ```
 //!
@@ -21,6 +23,11 @@
 #[cfg(target_os = "linux")]
 #[path = "."]
 mod linux {
+    #[path = "../../examples/kv/answers.rs"]
+    #[expect(dead_code, reason = "the kv example uses the rest")]
+    pub(crate) mod answers;
+    #[path = "../../examples/kv/backup.rs"]
+    pub(crate) mod backup;
     pub(crate) mod bootstrap;
     #[path = "../../examples/kv/client.rs"]
     #[expect(dead_code, reason = "the kv example uses the rest")]
@@ -32,8 +39,10 @@ mod linux {
     pub(crate) mod faults;
     pub(crate) mod history;
     pub(crate) mod link;
+    pub(crate) mod machine;
     pub(crate) mod namespaces;
     pub(crate) mod network;
+    pub(crate) mod node;
     pub(crate) mod once;
     pub(crate) mod places;
     pub(crate) mod process;
@@ -43,6 +52,8 @@ mod linux {
     pub(crate) mod run;
     pub(crate) mod scenarios;
     pub(crate) mod slow;
+    pub(crate) mod storage;
+    pub(crate) mod unsynced;
     pub(crate) mod upgrade;
     pub(crate) mod verdict;
 }

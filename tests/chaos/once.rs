@@ -19,7 +19,8 @@ use crate::Failure;
 use crate::client::Client;
 use crate::cluster::{Cluster, TIMEOUT};
 use crate::deadline::Deadline;
-use crate::{places, replicas};
+use crate::places::{self, Program};
+use crate::replicas;
 
 const NODES: u64 = 3;
 /// The nodes' request timeout. A node must not answer "unknown" before it expires.
@@ -77,7 +78,7 @@ async fn read(node: &mut Client, client: u64) -> Result<String, Failure> {
 /// If a number is missing or duplicated, or a node answers "unknown" before its deadline.
 pub(crate) async fn run(
     (clients, seconds): (u64, u64),
-    program: &Path,
+    program: &Program,
     dir: &Path,
     seed: u64,
 ) -> Result<String, Failure> {

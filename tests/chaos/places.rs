@@ -6,6 +6,7 @@ use std::process::Command;
 
 use crate::Failure;
 use crate::cluster::{Cluster, Place, SETTINGS};
+use crate::machine::Database;
 use crate::namespaces::Namespaces;
 use crate::network::Kind;
 use crate::proxy::{Pids, Proxies};
@@ -14,13 +15,27 @@ use crate::proxy::{Pids, Proxies};
 /// is down.
 const PORTS: std::ops::Range<u16> = 10_000..30_000;
 
+/// What the nodes run.
+#[derive(Clone, Debug)]
+pub(crate) struct Program {
+    pub(crate) path: PathBuf,
+    /// None for the kv example, whose state is in memory.
+    pub(crate) database: Option<Database>,
+}
+
+impl Program {
+    pub(crate) fn kv(path: &Path) -> Self {
+        Self { path: path.to_owned(), database: None }
+    }
+}
+
 /// Nodes on loopback, a proxy in front of each.
 ///
 /// # Errors
 /// When there are not enough ports.
 pub(crate) async fn on_loopback(
     nodes: u64,
-    program: &Path,
+    program: &Program,
     dir: &Path,
     seed: u64,
 ) -> Result<Cluster, Failure> {
@@ -33,7 +48,7 @@ pub(crate) async fn on_loopback(
 ///
 /// # Errors
 /// If the namespaces cannot be created.
-pub(crate) fn in_namespaces(nodes: u64, program: &Path, dir: &Path) -> Result<Cluster, Failure> {
+pub(crate) fn in_namespaces(nodes: u64, program: &Program, dir: &Path) -> Result<Cluster, Failure> {
     let spaces = Namespaces::new((1..=nodes).collect())?;
     let place = |id| {
         let (raft, http) =
@@ -50,7 +65,7 @@ pub(crate) fn in_namespaces(nodes: u64, program: &Path, dir: &Path) -> Result<Cl
 /// When there are not enough ports.
 pub(crate) fn plain(
     nodes: u64,
-    program: &Path,
+    program: &Program,
     dir: &Path,
     elsewhere: (u64, &Path),
 ) -> Result<Cluster, Failure> {
@@ -68,7 +83,7 @@ pub(crate) fn plain(
 /// When there are not enough ports.
 pub(crate) fn with_settings(
     nodes: u64,
-    program: &Path,
+    program: &Program,
     dir: &Path,
     settings: &str,
 ) -> Result<Cluster, Failure> {

@@ -19,6 +19,7 @@ use tokio::time::{sleep, timeout};
 use crate::client::Client;
 use crate::clients::PER_NODE;
 use crate::cluster::Place;
+use crate::machine::Database;
 use crate::proxy::Pids;
 use crate::replicas::is_alarm;
 
@@ -70,7 +71,16 @@ pub(crate) struct Descriptors {
 /// a snapshot to or from each peer.
 ///
 /// The state is a few hundred KiB, a log segment 256 KiB.
-pub(crate) fn limits(nodes: usize) -> Peak {
+///
+/// A database also keeps the idempotency keys, and grows while a view is open. SQLite has a WAL of
+/// up to 64 MiB, its index, and two files for each connection: those of 16 reads, the writer, a
+/// restore, and three views of the library. redb opens its file twice.
+pub(crate) fn limits(nodes: usize, database: Option<Database>) -> Peak {
+    let (database_mib, database_files) = match database {
+        None => (0, 0),
+        Some(Database::Sqlite) => (8 + 64, 1 + 2 * (16 + 5)),
+        Some(Database::Redb) => (32, 2),
+    };
     const PER_PEER: u64 = 2 + 1 + 1;
     let peers = nodes.saturating_sub(1) as u64;
     let (raft_in, raft_out) = (3 * PER_PEER * peers, 2 * PER_PEER * peers);
@@ -79,10 +89,10 @@ pub(crate) fn limits(nodes: usize) -> Peak {
         raft_out,
         http: 8 * (PER_NODE as u64 + 2),
         loose: 8 + raft_in + raft_out,
-        files: 12 + 2 * peers,
+        files: 12 + 2 * peers + database_files,
         other: 16,
     };
-    Peak { resident: 96 << 20, disk: 8 << 20, descriptors }
+    Peak { resident: 96 << 20, disk: (8 + database_mib) << 20, descriptors }
 }
 
 impl Peak {

@@ -81,12 +81,13 @@ pub(crate) async fn run(plan: &Plan, cluster: &mut Cluster) -> Result<Summary, F
     let length = FAULT * u32::try_from(plan.faults).unwrap_or(u32::MAX);
     let think = length * u32::try_from(clients).unwrap_or(u32::MAX)
         / u32::try_from(plan.ops.max(1)).unwrap_or(u32::MAX);
-    let work = Arc::new(Workload::new(think));
+    let work =
+        Arc::new(Workload::new(think).with_keyed_retries(cluster.program.database.is_some()));
     let tasks = work.spawn(&cluster.http_addrs(), &mut rng);
     let (stop, stopped) = oneshot::channel();
     let changes = Arc::<AtomicUsize>::default();
     let places = cluster.nodes.iter().map(|node| node.place.clone()).collect();
-    let (program, pids) = (cluster.program.clone(), cluster.pids.clone());
+    let (program, pids) = (cluster.program.path.clone(), cluster.pids.clone());
     let watching = tokio::spawn(watch(places, program, pids, Arc::clone(&changes), stopped));
 
     let mut timeline = Timeline::default();
@@ -102,7 +103,7 @@ pub(crate) async fn run(plan: &Plan, cluster: &mut Cluster) -> Result<Summary, F
     save(&records, &plan.dir.join("history.jsonl"))?;
     write_timeline(&timeline, &plan.dir.join("timeline.txt"))?;
     let recovery = recovered?;
-    within_limits(&seen, cluster.nodes.len())?;
+    within_limits(&seen, cluster)?;
     let verdict = verify(&records)?;
     let summary = summary(cluster, &records, &timeline, &seen, recovery, verdict);
     worth_it(plan, cluster, &records, &summary)?;
@@ -278,14 +279,14 @@ fn worth_it(
     }
 }
 
-fn within_limits(seen: &Seen, nodes: usize) -> Result<(), Failure> {
+fn within_limits(seen: &Seen, cluster: &Cluster) -> Result<(), Failure> {
     if let Some(wrong) = seen.rivals.first().or(seen.difference.as_ref()) {
         return Err(wrong.clone().into());
     }
     if seen.samples == 0 {
         return Err("no node was ever sampled".into());
     }
-    let (peak, limits) = (seen.peak, limits(nodes));
+    let (peak, limits) = (seen.peak, limits(cluster.nodes.len(), cluster.program.database));
     if peak.is_within(limits) {
         Ok(())
     } else {
@@ -320,7 +321,7 @@ fn summary(
     }
 }
 
-fn write_timeline(timeline: &Timeline, path: &Path) -> Result<(), Failure> {
+pub(crate) fn write_timeline(timeline: &Timeline, path: &Path) -> Result<(), Failure> {
     let line = |(at, text): &(Duration, String)| format!("{:9.3} s  {text}\n", at.as_secs_f64());
     Ok(std::fs::write(path, timeline.entries.iter().map(line).collect::<String>())?)
 }

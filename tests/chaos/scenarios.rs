@@ -10,8 +10,12 @@ use tokio::signal::unix::{SignalKind, signal};
 use raftline::testing::rng::Rng;
 
 use crate::faults::Kind;
+use crate::machine::Database;
+use crate::places::Program;
 use crate::run::{Plan, Summary};
-use crate::{bootstrap, disk, namespaces, once, places, process, run, slow, upgrade};
+use crate::{
+    bootstrap, disk, namespaces, node, once, places, process, run, slow, storage, upgrade,
+};
 
 /// The error type of this program.
 pub(crate) type Failure = Box<dyn std::error::Error + Send + Sync>;
@@ -26,6 +30,9 @@ struct Args {
     /// Path of the kv example. Built if not given.
     #[arg(long, global = true)]
     kv: Option<PathBuf>,
+    /// The nodes keep their state in this database, instead of running the kv example.
+    #[arg(long, global = true, conflicts_with = "kv")]
+    state: Option<Database>,
     /// Seed of the faults. Default: random. It is always printed.
     #[arg(long, global = true)]
     seed: Option<u64>,
@@ -81,8 +88,17 @@ enum What {
         #[arg(long, default_value_t = 60)]
         seconds: u64,
     },
-    /// Runs all scenarios except `found` and `upgrade`.
+    /// Kills and wipes nodes, drops their unsynced commits, and restores a backup. Needs `--state`.
+    Storage {
+        /// How often each kind of fault occurs.
+        #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..))]
+        rounds: u64,
+    },
+    /// Runs all scenarios except `found` and `upgrade`. Without `--state`, `storage` runs on both
+    /// databases, and the others on the kv example.
     Gate,
+    #[command(hide = true)]
+    Node(node::Flags),
 }
 
 #[tokio::main]
@@ -92,14 +108,13 @@ pub(crate) async fn main() -> ExitCode {
         println!("say what to do: `cargo test --release --test chaos -- gate`, or `-- --help`");
         return ExitCode::SUCCESS;
     };
-    let seed = args.seed.unwrap_or_else(|| {
-        SystemTime::now().duration_since(UNIX_EPOCH).map_or(1, |t| t.subsec_nanos().into())
-    });
-    println!("seed {seed}");
-    // On a signal, drop the scenario so that its destructors clean up.
-    let done = tokio::select! {
-        done = everything(&args, &what, seed) => done,
-        stopped = interrupted() => stopped,
+    let done = match (&what, args.state) {
+        (What::Node(flags), Some(database)) => node::run(flags, database).await,
+        (What::Node(_) | What::Storage { .. }, None) => {
+            Err("give --state sqlite or --state redb".into())
+        }
+        (What::Upgrade { .. }, Some(_)) => Err("upgrade runs the kv example: omit --state".into()),
+        _ => until_interrupted(&args, &what).await,
     };
     match done {
         Ok(()) => ExitCode::SUCCESS,
@@ -107,6 +122,18 @@ pub(crate) async fn main() -> ExitCode {
             eprintln!("FAILED: {e}");
             ExitCode::FAILURE
         }
+    }
+}
+
+async fn until_interrupted(args: &Args, what: &What) -> Result<(), Failure> {
+    let seed = args.seed.unwrap_or_else(|| {
+        SystemTime::now().duration_since(UNIX_EPOCH).map_or(1, |t| t.subsec_nanos().into())
+    });
+    println!("seed {seed}");
+    // On a signal, drop the scenario so that its destructors clean up.
+    tokio::select! {
+        done = everything(args, what, seed) => done,
+        stopped = interrupted() => stopped,
     }
 }
 
@@ -121,39 +148,47 @@ async fn interrupted() -> Result<(), Failure> {
     Err("interrupted".into())
 }
 
+/// The scenarios of a command, each with the program of its nodes.
+fn scenarios(args: &Args, what: &What) -> Result<Vec<(What, Program)>, Failure> {
+    let own = std::env::current_exe()?;
+    let in_database = |database| Program { path: own.clone(), database: Some(database) };
+    let program = match args.state {
+        Some(database) => in_database(database),
+        None => Program::kv(&places::program(args.kv.as_deref())?),
+    };
+    if !matches!(what, What::Gate) {
+        return Ok(vec![(what.clone(), program)]);
+    }
+    let mut all: Vec<_> =
+        GATE.iter().map(|&(nodes, ops, faults)| What::Run { nodes, ops, faults }).collect();
+    all.extend([What::Namespaces { nodes: 3, ops: 2_500, faults: 7 }, What::DiskFull]);
+    all.extend([What::SlowLink, What::Once { clients: 64, seconds: 30 }]);
+    let databases = args.state.map_or(vec![Database::Sqlite, Database::Redb], |one| vec![one]);
+    let storage = databases.into_iter().map(|one| (What::Storage { rounds: 1 }, in_database(one)));
+    Ok(all.into_iter().map(|what| (what, program.clone())).chain(storage).collect())
+}
+
 async fn everything(args: &Args, what: &What, seed: u64) -> Result<(), Failure> {
-    let program = places::program(args.kv.as_deref())?;
     let temporary = tempfile::tempdir()?;
     let dir = args.dir.clone().unwrap_or_else(|| temporary.path().to_owned());
-    let scenarios = match what {
-        What::Gate => {
-            let mut all: Vec<_> = GATE
-                .iter()
-                .map(|(nodes, ops, faults)| What::Run { nodes: *nodes, ops: *ops, faults: *faults })
-                .collect();
-            all.extend([What::Namespaces { nodes: 3, ops: 2_500, faults: 7 }, What::DiskFull]);
-            all.extend([What::SlowLink, What::Once { clients: 64, seconds: 30 }]);
-            all
-        }
-        one => vec![one.clone()],
-    };
     let (mut closing, mut failed) = (Vec::new(), 0);
-    for scenario in scenarios {
-        let dir = dir.join(format!("{}-{}", name(&scenario), closing.len()));
+    for (scenario, program) in scenarios(args, what)? {
+        let name = name(&scenario, program.database);
+        let dir = dir.join(format!("{name}-{}", closing.len()));
         std::fs::create_dir_all(&dir)?;
         let started = Instant::now();
         let done = perform(&scenario, &program, &dir, seed).await;
         let took = started.elapsed().as_secs_f64();
         let line = match done {
-            Ok(summary) => format!("{}: {summary}; {took:.0} s", name(&scenario)),
+            Ok(summary) => format!("{name}: {summary}; {took:.0} s"),
             Err(e) => {
                 failed += 1;
-                let (name, again) = (name(&scenario), again(&scenario, seed));
+                let again = again(&scenario, program.database, seed);
                 let left = files(&dir).join("\n  ");
                 format!("{name}: FAILED after {took:.0} s: {e}\n  again: {again}\n  {left}")
             }
         };
-        println!("{} took {took:.0} s", name(&scenario));
+        println!("{name} took {took:.0} s");
         closing.push(line);
     }
     let left = process::children()?;
@@ -173,7 +208,7 @@ async fn everything(args: &Args, what: &What, seed: u64) -> Result<(), Failure> 
 }
 
 /// The command that reruns a scenario.
-fn again(scenario: &What, seed: u64) -> String {
+fn again(scenario: &What, database: Option<Database>, seed: u64) -> String {
     let what = match scenario {
         What::Run { nodes, ops, faults } => {
             format!("run --nodes {nodes} --ops {ops} --faults {faults}")
@@ -186,9 +221,11 @@ fn again(scenario: &What, seed: u64) -> String {
         What::SlowLink => "slow-link".to_owned(),
         What::Once { clients, seconds } => format!("once --clients {clients} --seconds {seconds}"),
         What::Upgrade { old } => format!("upgrade --old {}", old.display()),
-        What::Gate => "gate".to_owned(),
+        What::Storage { rounds } => format!("storage --rounds {rounds}"),
+        What::Gate | What::Node(_) => name(scenario, None),
     };
-    format!("cargo test --release --test chaos -- {what} --seed {seed}")
+    let state = database.map(|one| format!(" --state {}", one.name())).unwrap_or_default();
+    format!("cargo test --release --test chaos -- {what}{state} --seed {seed}")
 }
 
 /// The files for diagnosing a failure: the history, the timeline and the nodes' logs.
@@ -200,8 +237,8 @@ fn files(dir: &Path) -> Vec<String> {
     paths
 }
 
-fn name(scenario: &What) -> String {
-    match scenario {
+fn name(scenario: &What, database: Option<Database>) -> String {
+    let name = match scenario {
         What::Run { nodes, .. } => format!("{nodes} nodes behind proxies"),
         What::Namespaces { nodes, .. } => format!("{nodes} nodes in namespaces"),
         What::Found { .. } => "bootstrap".to_owned(),
@@ -209,14 +246,17 @@ fn name(scenario: &What) -> String {
         What::SlowLink => "slow link".to_owned(),
         What::Once { .. } => "exactly once".to_owned(),
         What::Upgrade { .. } => "upgrade".to_owned(),
+        What::Storage { .. } => "storage".to_owned(),
         What::Gate => "gate".to_owned(),
-    }
-    .replace(' ', "-")
+        What::Node(_) => "node".to_owned(),
+    };
+    let state = database.map(|one| format!(" on {}", one.name())).unwrap_or_default();
+    format!("{name}{state}").replace(' ', "-")
 }
 
 async fn perform(
     scenario: &What,
-    program: &Path,
+    program: &Program,
     dir: &Path,
     seed: u64,
 ) -> Result<String, Failure> {
@@ -224,7 +264,7 @@ async fn perform(
     match *scenario {
         What::Upgrade { ref old } => {
             let old = places::program(Some(old))?;
-            upgrade::run(&old, program, dir, seed).await
+            upgrade::run(&old, &program.path, dir, seed).await
         }
         What::Run { nodes, ops, faults } => {
             let mut cluster = places::on_loopback(nodes, program, dir, seed).await?;
@@ -249,7 +289,8 @@ async fn perform(
         }
         What::SlowLink => slow::run(program, dir, seed).await,
         What::Once { clients, seconds } => once::run((clients, seconds), program, dir, seed).await,
-        What::Gate => Err("a gate is made of scenarios".into()),
+        What::Storage { rounds } => storage::run(rounds, program, dir, seed).await,
+        What::Gate | What::Node(_) => Err("this is not a scenario".into()),
     }
 }
 
@@ -257,7 +298,7 @@ async fn perform(
 /// successful runs.
 async fn bootstrap_often(
     times: usize,
-    program: &Path,
+    program: &Program,
     dir: &Path,
     seed: u64,
 ) -> Result<String, Failure> {

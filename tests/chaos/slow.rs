@@ -11,7 +11,8 @@ use crate::client::Client;
 use crate::clients::put;
 use crate::cluster::TIMEOUT;
 use crate::link::Mode;
-use crate::{places, replicas};
+use crate::places::{self, Program};
+use crate::replicas;
 
 /// Link speed in bytes per second: 2 Mbit/s.
 const RATE: u64 = 250_000;
@@ -24,7 +25,7 @@ const SIZE: usize = 20 << 10;
 ///
 /// # Errors
 /// If the node does not catch up in time, or catches up too fast to have used the slow link.
-pub(crate) async fn run(program: &Path, dir: &Path, seed: u64) -> Result<String, Failure> {
+pub(crate) async fn run(program: &Program, dir: &Path, seed: u64) -> Result<String, Failure> {
     let mut cluster = places::on_loopback(3, program, dir, seed).await?;
     cluster.bootstrap().await?;
     let late = 3;

@@ -19,10 +19,11 @@ use crate::clients::Workload;
 use crate::cluster::{Cluster, SETTINGS, TIMEOUT};
 use crate::deadline::Deadline;
 use crate::history::{longest_gap, save};
+use crate::places::{self, Program};
 use crate::process::{Process, Recipe};
+use crate::replicas;
 use crate::run::{ended, finish, recover};
 use crate::verdict::verify;
-use crate::{places, replicas};
 
 const NODES: u64 = 3;
 /// Think time between two operations of a client.
@@ -41,7 +42,7 @@ const REMEDIES: [&str; 2] = ["start the release that wrote it", "start this node
 /// # Errors
 /// If writes stall, a write is lost, or the earlier release starts on data that it cannot read.
 pub(crate) async fn run(old: &Path, new: &Path, dir: &Path, seed: u64) -> Result<String, Failure> {
-    let mut cluster = places::with_settings(NODES, old, dir, SETTINGS)?;
+    let mut cluster = places::with_settings(NODES, &Program::kv(old), dir, SETTINGS)?;
     for id in cluster.ids() {
         cluster.equip(id, old, &[])?;
     }

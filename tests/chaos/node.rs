@@ -1,0 +1,156 @@
+//! A node whose state is in a database. This program starts itself as one, with the flags and the
+//! routes of the kv example that the scenarios use.
+
+use std::collections::HashMap;
+use std::path::PathBuf;
+
+use axum::extract::{Path, Query, State};
+use axum::http::{HeaderMap, Method, StatusCode};
+use axum::response::{IntoResponse, Response};
+use axum::routing::{get, post};
+use axum::{Json, Router};
+use raftline::redb::Redb;
+use raftline::sqlite::Sqlite;
+use raftline::typed::{Handle, Replicated};
+use raftline::{Checks, Config, Index, Mailbox, Raft, Result, Store};
+use serde_json::json;
+use slog::{Drain, Logger, o};
+use tokio::signal::unix::{SignalKind, signal};
+
+use crate::answers::Answer;
+use crate::client::{INDEX, OUTCOME};
+use crate::cluster::TIMEOUT;
+use crate::machine::{Change, Database, Kv, Written, get_redb, get_sqlite};
+use crate::{Failure, backup};
+
+#[derive(Clone, Debug, clap::Args)]
+pub(crate) struct Flags {
+    #[arg(long)]
+    id: u64,
+    #[arg(long)]
+    raft_addr: String,
+    #[arg(long)]
+    advertise_addr: String,
+    #[arg(long)]
+    http_addr: String,
+    #[arg(long)]
+    config: PathBuf,
+    #[arg(long)]
+    data_dir: PathBuf,
+    #[arg(long)]
+    peer: Vec<String>,
+    #[arg(long)]
+    compare_every: String,
+    #[arg(long)]
+    shared_runtime: bool,
+}
+
+/// The reads of [`Kv`], whose transaction has another type in each database.
+trait Map: Replicated<Command = (String, Change), Reply = Written> + Sized {
+    /// Returns the value and the index of the state that was read, which is 0 for a stale read.
+    fn get(
+        handle: &Handle<Self>,
+        key: String,
+        stale: bool,
+    ) -> impl Future<Output = Result<(Option<String>, Index)>> + Send;
+}
+
+impl Map for Sqlite<Kv> {
+    async fn get(db: &Handle<Self>, key: String, stale: bool) -> Result<(Option<String>, Index)> {
+        match stale {
+            true => Ok((db.peek(move |tx| get_sqlite(tx, &key)).await?, 0)),
+            false => db.read_indexed(move |tx| get_sqlite(tx, &key)).await,
+        }
+    }
+}
+
+impl Map for Redb<Kv> {
+    async fn get(db: &Handle<Self>, key: String, stale: bool) -> Result<(Option<String>, Index)> {
+        match stale {
+            true => Ok((db.peek(move |tx| get_redb(tx, &key)).await?, 0)),
+            false => db.read_indexed(move |tx| get_redb(tx, &key)).await,
+        }
+    }
+}
+
+/// Runs the node until SIGTERM.
+///
+/// # Errors
+/// If it cannot start, or fails.
+pub(crate) async fn run(flags: &Flags, database: Database) -> Result<(), Failure> {
+    let config = Config {
+        data_dir: Some(flags.data_dir.clone()),
+        advertise_addr: Some(flags.advertise_addr.clone()),
+        own_thread: !flags.shared_runtime,
+        ..serde_json::from_slice(&std::fs::read(&flags.config)?)?
+    };
+    let lines = slog_term::FullFormat::new(slog_term::PlainSyncDecorator::new(std::io::stderr()));
+    let logger = Logger::root(lines.build().filter_level(slog::Level::Info).fuse(), o!());
+    let listen = flags.raft_addr.as_str();
+    match database {
+        Database::Sqlite => serve(flags, Raft::sqlite(listen, Kv, logger, config)?).await,
+        Database::Redb => serve(flags, Raft::redb(listen, Kv, logger, config)?).await,
+    }
+}
+
+async fn serve<M: Map>(
+    flags: &Flags,
+    (raft, handle): (Raft<impl Store>, Handle<M>),
+) -> Result<(), Failure> {
+    let mut terminate = signal(SignalKind::terminate())?;
+    let checks: Checks = serde_json::from_value(json!({ "compare_every": flags.compare_every }))?;
+    let mailbox = handle.mailbox().clone();
+    let admin = backup::routes().route("/status", get(status)).route("/compare", post(compare));
+    let routes = Router::new()
+        .route("/kv/{key}", get(read::<M>).put(write::<M>).post(write::<M>).delete(write::<M>))
+        .with_state(handle)
+        .merge(admin.with_state(mailbox.clone()));
+    let listener = tokio::net::TcpListener::bind(&flags.http_addr).await?;
+    tokio::spawn(axum::serve(listener, routes).into_future());
+    let mut running = tokio::spawn(raft.with_checks(checks).start(flags.id, flags.peer.clone()));
+    tokio::select! {
+        ended = &mut running => return Ok(ended??),
+        _ = terminate.recv() => mailbox.shutdown().await?,
+    }
+    Ok(running.await??)
+}
+
+async fn write<M: Map>(
+    State(handle): State<Handle<M>>,
+    method: Method,
+    Path(key): Path<String>,
+    Query(flags): Query<HashMap<String, String>>,
+    headers: HeaderMap,
+    value: String,
+) -> Answer<Response> {
+    let change = match method {
+        Method::DELETE => Change::Delete,
+        Method::POST => Change::Append(value),
+        _ if flags.is_empty() => Change::Put(value),
+        _ => Change::CompareAndSet { expected: flags.get("if").cloned(), value },
+    };
+    let Written { index, existed, changed } = match headers.get("idempotency-key") {
+        Some(once) => handle.propose_once(once, (key, change)).await?,
+        None => handle.propose((key, change)).await?,
+    };
+    let headers = [(OUTCOME, "applied".to_owned()), (INDEX, index.to_string())];
+    Ok((headers, Json(json!({ "existed": existed, "changed": changed }))).into_response())
+}
+
+async fn read<M: Map>(
+    State(handle): State<Handle<M>>,
+    Path(key): Path<String>,
+    Query(flags): Query<HashMap<String, String>>,
+) -> Answer<Response> {
+    let (value, index) = M::get(&handle, key, flags.contains_key("stale")).await?;
+    let code = if value.is_some() { StatusCode::OK } else { StatusCode::NOT_FOUND };
+    Ok((code, [(INDEX, index.to_string())], value.unwrap_or_default()).into_response())
+}
+
+async fn status(State(mailbox): State<Mailbox>) -> Answer<Response> {
+    Ok(Json(mailbox.status().await?).into_response())
+}
+
+async fn compare(State(mailbox): State<Mailbox>) -> Answer<Response> {
+    Ok(Json(mailbox.with_timeout(TIMEOUT).compare().await?).into_response())
+}
