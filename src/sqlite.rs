@@ -40,11 +40,12 @@ mod backend;
 mod batch;
 mod dump;
 mod errors;
-mod failure;
 mod functions;
 mod guard;
 mod import;
 mod migrate;
+mod pending;
+mod progress;
 mod readers;
 mod schema;
 mod transaction;
@@ -118,7 +119,8 @@ pub trait StateMachine: Send + Sync + 'static {
     }
 
     /// The agreed time at which [`wake`](Self::wake) is next due. It is called after each entry, so
-    /// give its query an index. It must only read, and has no current time. Default: never.
+    /// give its query an index. It must only read, and has no current time: a date function gives
+    /// NULL for `'now'`. It is not called before the first migration. Default: never.
     ///
     /// # Errors
     /// Any error stops this node.
@@ -129,7 +131,8 @@ pub trait StateMachine: Send + Sync + 'static {
 
     /// Handles everything that is due at [`Context::time`], as
     /// [`StateMachine::wake`](crate::StateMachine::wake) does. A reply goes to the consumers of
-    /// [`Handle::changes`].
+    /// [`Handle::changes`]. A date function gives NULL for a value that would refuse a command,
+    /// such as `'utc'`.
     ///
     /// # Errors
     /// Any error stops this node, because a wake cannot be refused.
@@ -160,7 +163,7 @@ pub trait Queries: StateMachine {
     /// applied.
     ///
     /// # Errors
-    /// An error is returned to the caller.
+    /// An error is returned to the caller. `?` on a missing row gives `Rejected`.
     fn query(&self, tx: &Transaction<'_>, query: Self::Query) -> Result<Self::Answer>;
 }
 

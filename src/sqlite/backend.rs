@@ -2,7 +2,7 @@
 
 use std::time::SystemTime;
 
-use super::batch::Batch;
+use super::batch::{Batch, Work};
 use super::readers::{Readers, View};
 use super::writer::{self, Writer};
 use super::{Queries, Sqlite, StateMachine, migrate, schema};
@@ -19,7 +19,9 @@ impl<M: StateMachine> Replicated for Sqlite<M> {
     type Reply = M::Reply;
 
     fn required_version(command: &M::Command) -> u32 {
-        M::needs(command)
+        // Every program has the first migration, so there is no need to wait for all members.
+        let needs = M::needs(command);
+        if M::MIGRATIONS.first().is_some_and(|(first, _)| needs <= *first) { 0 } else { needs }
     }
 
     fn migrate<C: Codec>(handle: &Handle<Self, C>) -> impl Future<Output = Result<()>> + Send {
@@ -84,8 +86,8 @@ impl<M: StateMachine> database::Writer<Sqlite<M>> for Writer<M> {
 
 impl<M: StateMachine> database::Transaction<Sqlite<M>> for Batch<'_, M> {
     fn apply(&mut self, command: M::Command, context: &Context) -> Result<M::Reply> {
-        self.check_migrated(M::needs(&command))?;
-        self.change(context, |machine, tx| machine.apply(tx, command, context))
+        let work = Work::Command { needs: M::needs(&command) };
+        self.change(work, context, |machine, tx| machine.apply(tx, command, context))
     }
 
     fn is_aborted(&self) -> bool {
@@ -102,7 +104,7 @@ impl<M: StateMachine> database::Transaction<Sqlite<M>> for Batch<'_, M> {
     }
 
     fn wake(&mut self, context: &Context) -> Result<Option<M::Reply>> {
-        self.change(context, |machine, tx| machine.wake(tx, context))
+        self.change(Work::Wake, context, |machine, tx| machine.wake(tx, context))
     }
 
     fn commit(self, mark: Mark, sync: bool) -> Result<()> {

@@ -6,17 +6,19 @@
 //!   each command, and the counters of the connection are reset before it.
 //! - A program that cannot run its SQL on an older schema stops. A refusal would differ from what
 //!   the older program has done.
+//! - Neither `needs` nor a migration that has not run decides whether a command is applied. Both
+//!   may differ between the programs that apply one log.
 
 use std::time::SystemTime;
 
 use rusqlite::config::DbConfig;
 use rusqlite::{Connection, OptionalExtension, Params};
 
-use super::errors::{self, Cause, Seen};
+use super::errors::{self, Cause, Misfit};
 use super::guard::{Agreed, Call, Mode};
 use super::schema::{self, Applied, Schema};
 use super::writer::{Writer, write_mark};
-use super::{StateMachine, Transaction};
+use super::{StateMachine, Transaction, functions, pending};
 use crate::error::{Error, Result};
 use crate::store::Context;
 use crate::store::durable::Mark;
@@ -32,6 +34,17 @@ pub(crate) struct Batch<'a, M> {
     /// Whether `BEGIN` has run. It is delayed, because a commit with a sync needs a setting that
     /// cannot change inside a transaction.
     has_begun: bool,
+}
+
+/// What a call into the program does.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Work {
+    Migration,
+    Command {
+        needs: u32,
+    },
+    /// `wake` or `next_wake`, which cannot be refused.
+    Wake,
 }
 
 /// Runs a statement of the library. Its errors are never refusals. The guard does not see a cached
@@ -60,6 +73,7 @@ impl<'a, M: StateMachine> Batch<'a, M> {
     /// Runs `apply` or `wake`.
     pub(super) fn change<T>(
         &mut self,
+        kind: Work,
         context: &Context,
         work: impl FnOnce(&M, &Transaction<'_>) -> Result<T>,
     ) -> Result<T> {
@@ -71,25 +85,13 @@ impl<'a, M: StateMachine> Batch<'a, M> {
         }
         self.undoable(|batch| {
             let before = batch.writer.db.total_changes();
-            let (value, call) = batch.call(Mode::Command, Some(Agreed::new(context)), work)?;
+            let (value, _) = batch.call(kind, Some(Agreed::new(context)), work)?;
             let (db, schema) = (&batch.writer.db, batch.schema());
-            check_dates(&call, schema)?;
             for table in schema.deferring.iter().filter(|_| db.total_changes() != before) {
                 schema::dangling(db, table).map_err(Error::fatal)?.map_or(Ok(()), Err)?;
             }
             Ok(value)
         })
-    }
-
-    /// Refuses a command that was proposed after its migration, if a restore has come between them.
-    pub(super) fn check_migrated(&self, needs: u32) -> Result<()> {
-        match M::MIGRATIONS.get(self.schema().migrations.len()) {
-            Some((missing, _)) if *missing <= needs => Err(Error::Rejected(format!(
-                "the command needs migration {missing}, which the state has not had: propose it \
-                 again, with a new key if it had one"
-            ))),
-            _ => Ok(()),
-        }
     }
 
     fn lacks_schema(&self) -> bool {
@@ -101,7 +103,7 @@ impl<'a, M: StateMachine> Batch<'a, M> {
             return Ok(None);
         }
         let before = self.db()?.total_changes();
-        match self.call(Mode::Command, None, M::next_wake) {
+        match self.call(Work::Wake, None, M::next_wake) {
             Ok((deadline, _)) if self.writer.db.total_changes() == before => Ok(deadline),
             Ok(_) => Err(Error::fatal("next_wake has changed the database: it must only read")),
             Err(Error::Rejected(why)) => Err(Error::fatal(format!("next_wake failed: {why}"))),
@@ -111,9 +113,16 @@ impl<'a, M: StateMachine> Batch<'a, M> {
 
     /// Runs those of `migrations` that the database has not had: all of them, or none.
     pub(super) fn migrate(&mut self, migrations: &[Applied], context: &Context) -> Result<()> {
-        let (done, version) = (self.schema().migrations.len(), self.schema().version());
-        let missing = migrations.get(done..).unwrap_or_default();
-        if missing.first().is_none_or(|(next, _)| *next <= version) {
+        let done = &self.schema().migrations;
+        let differs =
+            |(own, (version, sql)): &(&Applied, &Applied)| !schema::is_same(own, *version, sql);
+        if let Some(((version, _), _)) = done.iter().zip(migrations).find(differs) {
+            return Err(Error::Rejected(format!(
+                "the proposed migrations differ from migration {version}, which the cluster has run"
+            )));
+        }
+        let missing = migrations.get(done.len()..).unwrap_or_default();
+        if missing.is_empty() {
             return Ok(());
         }
         // With foreign keys on, the usual way to rebuild a table would delete the rows that refer
@@ -126,11 +135,28 @@ impl<'a, M: StateMachine> Batch<'a, M> {
         enforce(&self.writer.db, true)?;
         // A cached statement would fail only when it runs, and not when it is prepared.
         self.writer.db.flush_prepared_statement_cache();
-        let schema = migrated?;
+        let schema = migrated.map_err(|error| self.failed(migrations, error))?;
         // Checked only now, so that a program with a fix can replay the failed attempt.
         schema::check_known(&schema.migrations, M::MIGRATIONS).map_err(Error::fatal)?;
         self.migrated = Some(schema);
         Ok(())
+    }
+
+    /// Records the failure of a migration of this program, and returns the error of its command.
+    fn failed(&self, migrations: &[Applied], error: Error) -> Error {
+        let Error::Rejected(reason) = &error else { return error };
+        let newest = migrations.last().map_or(0, |(version, _)| *version);
+        if schema::check_known(migrations, M::MIGRATIONS).is_ok() {
+            self.writer.shared.progress.set_failure(Some(reason.clone()));
+        } else if self.lacks_schema() && M::MIGRATIONS.iter().all(|(own, _)| *own < newest) {
+            // The first migrations may not have waited for this member. They may have succeeded
+            // elsewhere, with a function that only the newer program registers.
+            return Error::fatal(format!(
+                "{reason}. This program does not know that migration: run version {newest} of the \
+                 program, or a later one"
+            ));
+        }
+        error
     }
 
     fn run_migrations(&mut self, missing: &[Applied], context: &Context) -> Result<Schema> {
@@ -153,18 +179,22 @@ impl<'a, M: StateMachine> Batch<'a, M> {
         agreed: &mut Option<Agreed>,
     ) -> Result<Schema> {
         let reserved = schema::count_reserved(&self.writer.db).map_err(Error::fatal)?;
+        let before = schema::objects(&self.writer.db).map_err(Error::fatal)?;
         let work = |_: &M, tx: &Transaction<'_>| Ok(tx.execute_batch(&migration.1)?);
-        let ((), mut call) = self.call(Mode::Migration, agreed.take(), work)?;
+        let ((), mut call) = self.call(Work::Migration, agreed.take(), work)?;
         *agreed = call.agreed.take();
         let db = &self.writer.db;
         if schema::count_reserved(db).map_err(Error::fatal)? != reserved {
             return Err(Error::rejected("names that begin with raftline_ are reserved"));
         }
-        schema::verify(db).map_err(refusal)?;
+        let checks = Call { can_refuse: true, ..Call::default() };
+        self.writer.guard.restrict(checks, || schema::verify(db, &before)).0.map_err(refusal)?;
         schema::record(db, migration)?;
         let schema = Schema::read(db, M::extend).map_err(Error::fatal)?;
-        check_dates(&call, &schema)?;
-        Ok(schema)
+        match call.used_now.iter().find(|function| schema.stored_dates.contains(function)) {
+            None => Ok(schema),
+            Some(function) => Err(Error::Rejected(functions::stored_now(function))),
+        }
     }
 
     /// Runs `work` in a savepoint, which a refusal rolls back.
@@ -193,18 +223,73 @@ impl<'a, M: StateMachine> Batch<'a, M> {
     /// Calls the program under the guard.
     fn call<T>(
         &mut self,
-        mode: Mode,
+        kind: Work,
         agreed: Option<Agreed>,
         work: impl FnOnce(&M, &Transaction<'_>) -> Result<T>,
     ) -> Result<(T, Call)> {
         let Writer { shared, db, guard, .. } = &*self.writer;
         let tx = Transaction { db, schema_version: self.schema().version() };
+        let call = Call {
+            mode: if kind == Work::Migration { Mode::Migration } else { Mode::Command },
+            agreed,
+            can_refuse: kind != Work::Wake,
+            stored_dates: self.schema().stored_dates.clone(),
+            ..Call::default()
+        };
         let ((result, mut call), seen) =
-            errors::watching(|| guard.restrict(mode, agreed, || work(&shared.machine, &tx)));
-        let is_behind = self.schema().migrations.len() < M::MIGRATIONS.len();
-        let behind = (is_behind && mode == Mode::Command).then_some(tx.schema_version);
+            errors::watching(|| guard.restrict(call, || work(&shared.machine, &tx)));
         self.is_aborted |= call.is_aborted;
-        Ok((judge(result, &mut call, seen, behind)?, call))
+        let mut result = match result {
+            Err(Error::Invalid(reason) | Error::Rejected(reason)) => Err(reason),
+            Err(failure) => return Err(failure),
+            Ok(value) => Ok(value),
+        };
+        if let Some(failure) = seen.local {
+            return Err(Error::fatal(failure));
+        }
+        if let Some(violation) = call.violation.take() {
+            return Err(Error::Rejected(violation));
+        }
+        if let Some(missing) = self.missing_migration(kind, &seen.misfits)? {
+            result = result.map_err(|reason| {
+                format!(
+                    "the command needs migration {missing}, which the state has not had \
+                     ({reason}): propose it again, with a new key if it had one"
+                )
+            });
+        }
+        match (call.is_aborted, seen.constraint) {
+            (false, _) => Ok((result.map_err(Error::Rejected)?, call)),
+            (true, Some(conflict)) => Err(Error::Rejected(result.err().unwrap_or(conflict))),
+            (true, None) => Err(Error::fatal(
+                "SQLite has rolled the transaction back, and the program has discarded the cause, \
+                 which may be a full disk: propagate the errors of statements with `?`",
+            )),
+        }
+    }
+
+    /// The migration that a failed command has waited for, if a restore has undone it since.
+    ///
+    /// # Errors
+    /// If SQL for a pending migration has failed in a call that an older program also makes.
+    fn missing_migration(&self, kind: Work, misfits: &[Misfit]) -> Result<Option<u32>> {
+        let (done, version) = (self.schema().migrations.len(), self.schema().version());
+        let Some(&(next, _)) = M::MIGRATIONS.get(done).filter(|_| !misfits.is_empty()) else {
+            return Ok(None);
+        };
+        match kind {
+            Work::Migration => Ok(None),
+            Work::Command { needs } if next <= needs => Ok(Some(next)),
+            Work::Command { .. } | Work::Wake => match pending::curable::<M>(done, misfits) {
+                None => Ok(None),
+                Some(Misfit { message, .. }) => Err(Error::fatal(format!(
+                    "the SQL of this program fails on the schema of version {version}, which the \
+                     state has at this point of the log ({message}). Check \
+                     Transaction::schema_version, do what version {version} did, and restart; \
+                     nothing is lost. See docs/sqlite.md"
+                ))),
+            },
+        }
     }
 
     pub(super) fn finish(mut self, mark: Option<Mark>, sync: bool) -> Result<()> {
@@ -223,6 +308,8 @@ impl<'a, M: StateMachine> Batch<'a, M> {
             synchronous(&self.writer.db, "NORMAL")?;
         }
         if let Some(schema) = self.migrated.take() {
+            let progress = &self.writer.shared.progress;
+            progress.log_migration(self.writer.schema.version(), schema.version());
             self.writer.publish(schema);
         }
         self.writer.limit_wal().map_err(Error::Fatal)
@@ -234,49 +321,6 @@ impl<'a, M: StateMachine> Batch<'a, M> {
         run(db, "COMMIT -- library", [])?;
         self.has_begun = false;
         Ok(())
-    }
-}
-
-/// Combines the result of a call with what has happened during it. `behind` is the version of the
-/// schema, if the program has a newer one.
-fn judge<T>(result: Result<T>, call: &mut Call, seen: Seen, behind: Option<u32>) -> Result<T> {
-    let result = match result {
-        Err(Error::Invalid(reason) | Error::Rejected(reason)) => Err(reason),
-        Err(failure) => return Err(failure),
-        Ok(value) => Ok(value),
-    };
-    if let Some(failure) = seen.local {
-        return Err(Error::fatal(failure));
-    }
-    if let Some(violation) = call.violation.take() {
-        return Err(Error::Rejected(violation));
-    }
-    if let (Some(version), Some(error)) = (behind, seen.statement) {
-        return Err(Error::fatal(format!(
-            "the SQL of this program fails on the schema of version {version}, which the state \
-             has at this point of the log ({error}). Check Transaction::schema_version, do what \
-             version {version} did, and restart; nothing is lost. See docs/sqlite.md"
-        )));
-    }
-    match (call.is_aborted, seen.constraint) {
-        (false, _) => result.map_err(Error::Rejected),
-        (true, Some(conflict)) => Err(Error::Rejected(result.err().unwrap_or(conflict))),
-        (true, None) => Err(Error::fatal(
-            "SQLite has rolled the transaction back, and the program has discarded the cause, \
-             which may be a full disk: propagate the errors of statements with `?`",
-        )),
-    }
-}
-
-/// SQLite refuses the current time in an index or a generated column, because the stored value
-/// could not be computed again. An override cannot tell where it is called from.
-fn check_dates(call: &Call, schema: &Schema) -> Result<()> {
-    match call.used_now.iter().find(|function| schema.stored_dates.contains(function)) {
-        None => Ok(()),
-        Some(function) => Err(Error::Rejected(format!(
-            "{function}() cannot take 'now', because an index or a generated column uses that \
-             function: pass CURRENT_TIMESTAMP instead"
-        ))),
     }
 }
 

@@ -10,7 +10,8 @@ use rusqlite::config::DbConfig;
 use rusqlite::types::{Value, ValueRef};
 use rusqlite::{Connection, params_from_iter};
 
-use super::guard::is_reserved;
+use super::functions;
+use super::guard::{Guard, is_reserved};
 use super::schema::{self, Applied, Object, quote};
 use crate::store::stream::BoxError;
 
@@ -268,6 +269,8 @@ fn malformed() -> BoxError {
 
 /// Sets a connection up to store rows exactly as they come.
 pub(super) fn configure(db: &Connection) -> rusqlite::Result<()> {
+    // Indexes and generated columns must get the values that they got in a wake.
+    functions::install(db, &Guard::default())?;
     db.set_db_config(DbConfig::SQLITE_DBCONFIG_DEFENSIVE, false)?;
     db.set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_TRIGGER, false)?;
     db.execute_batch("PRAGMA foreign_keys = OFF; PRAGMA ignore_check_constraints = ON")

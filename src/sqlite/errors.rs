@@ -45,15 +45,35 @@ impl Cause {
     }
 }
 
+/// How many [`Misfit`]s of one call are noted. Later ones count as errors of the data.
+const MAX_MISFITS: usize = 64;
+
+/// An error that another schema might not have caused.
+#[derive(Debug)]
+pub(super) struct Misfit {
+    pub(super) message: String,
+    pub(super) source: Source,
+}
+
+#[derive(Debug)]
+pub(super) enum Source {
+    /// This SQL could not be prepared.
+    Statement(String),
+    /// A row lacks a column.
+    Column,
+    /// The bare connection, on which an invalid statement looks like a valid one that has failed on
+    /// its data, as with malformed JSON.
+    Connection,
+}
+
 /// The errors during one call into the program.
 #[derive(Debug, Default)]
 pub(super) struct Seen {
     pub(super) local: Option<String>,
-    pub(super) statement: Option<String>,
+    pub(super) misfits: Vec<Misfit>,
     /// The first conflict since the transaction was rolled back, if it was.
     pub(super) constraint: Option<String>,
-    /// Whether the program has used the bare connection. An invalid statement then looks like a
-    /// valid one that has failed on its data, as with malformed JSON.
+    /// Whether the program has used the bare connection.
     used_connection: bool,
 }
 
@@ -77,18 +97,25 @@ pub(super) fn note_rollback() {
     SEEN.with_borrow_mut(|seen| seen.constraint = None);
 }
 
-/// Notes an error. `was_prepared`: its statement is known to fit the schema.
-pub(super) fn note(error: &Sql, was_prepared: bool) {
-    SEEN.with_borrow_mut(|seen| {
-        let first = match Cause::of(error) {
-            Cause::Local => &mut seen.local,
-            Cause::Constraint => &mut seen.constraint,
-            Cause::Statement if !was_prepared || error.sqlite_error().is_none() => {
-                &mut seen.statement
+/// Notes an error. `source` is None if its statement is known to fit the schema.
+pub(super) fn note(error: &Sql, source: Option<Source>) {
+    let source = match error {
+        Sql::InvalidColumnIndex(_) | Sql::InvalidColumnName(_) => Some(Source::Column),
+        _ => source,
+    };
+    SEEN.with_borrow_mut(|seen| match (Cause::of(error), source) {
+        (Cause::Local, _) => _ = seen.local.get_or_insert_with(|| error.to_string()),
+        (Cause::Constraint, _) => _ = seen.constraint.get_or_insert_with(|| error.to_string()),
+        (Cause::Statement, Some(source)) => {
+            let message = error.to_string();
+            // `?` notes an error again, without its statement.
+            let is_known = matches!(source, Source::Connection)
+                && seen.misfits.iter().any(|misfit| misfit.message == message);
+            if !is_known && seen.misfits.len() < MAX_MISFITS {
+                seen.misfits.push(Misfit { message, source });
             }
-            Cause::Statement | Cause::Data => return,
-        };
-        first.get_or_insert_with(|| error.to_string());
+        }
+        (Cause::Statement | Cause::Data, _) => {}
     });
 }
 
@@ -96,7 +123,7 @@ pub(super) fn note(error: &Sql, was_prepared: bool) {
 /// [rejection](Error::Rejected). A failure of the disk or of the file is [fatal](Error::Fatal).
 impl From<Sql> for Error {
     fn from(error: Sql) -> Self {
-        note(&error, !SEEN.with_borrow(|seen| seen.used_connection));
+        note(&error, SEEN.with_borrow(|seen| seen.used_connection).then_some(Source::Connection));
         match Cause::of(&error) {
             Cause::Local => Self::fatal(error),
             Cause::Constraint | Cause::Data | Cause::Statement => Self::Rejected(error.to_string()),

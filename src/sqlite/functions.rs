@@ -3,6 +3,10 @@
 //! The functions are overridden rather than denied by the authorizer, which does not see the
 //! defaults of columns. Their results are part of the replicated state, so they must never change
 //! from one release to the next.
+//!
+//! Invariant: an argument of a date function never causes an error where no command can be refused:
+//! in `wake`, `next_wake` and a restore. It may be stored data, so the result is NULL, as for any
+//! other invalid date.
 
 use std::cell::OnceCell;
 
@@ -85,7 +89,9 @@ pub(super) fn install(db: &Connection, guard: &Guard) -> Result<()> {
 
 fn with_agreed<T>(guard: &Guard, what: &str, read: impl FnOnce(&mut Agreed) -> T) -> Result<T> {
     let value = guard.call().agreed.as_mut().map(read);
-    value.ok_or_else(|| guard.violate(format!("{what} is not available in next_wake")))
+    value.ok_or_else(|| {
+        guard.violate(format!("{what} is not available in next_wake or a generated column"))
+    })
 }
 
 /// One of SQLite's own date functions. An override hides it, so it runs on another connection.
@@ -123,17 +129,32 @@ impl Builtin {
         count: usize,
     ) -> Result<Value> {
         let mut arguments: Vec<_> = (0..call.len()).map(|n| owned(call.get_raw(n))).collect();
-        if arguments.len() == first {
+        let has_time_value = arguments.len() != first;
+        if !has_time_value {
             arguments.push(Value::Text("now".to_owned()));
         }
         if arguments.iter().skip(first + count).any(|value| is(value, &["localtime", "utc"])) {
             let reason = "'localtime' and 'utc' depend on the time zone of a node: store UTC, and \
                 convert it in reads";
-            return Err(self.guard.violate(reason.to_owned()));
+            let can_refuse = self.guard.call().can_refuse;
+            return if can_refuse {
+                Err(self.guard.violate(reason.into()))
+            } else {
+                Ok(Value::Null)
+            };
         }
         let is_now = |value: &Value| is(value, &["now", "subsec", "subsecond"]);
         if !arguments.iter().skip(first).take(count).any(is_now) {
             return self.evaluate(&arguments);
+        }
+        let state = self.guard.call();
+        let is_stored = state.stored_dates.contains(&self.name);
+        if has_time_value && !state.can_refuse && (is_stored || state.agreed.is_none()) {
+            return Ok(Value::Null);
+        }
+        drop(state);
+        if is_stored {
+            return Err(self.guard.violate(stored_now(self.name)));
         }
         let now = self.now()?;
         self.guard.call().used_now.insert(self.name);
@@ -144,6 +165,15 @@ impl Builtin {
         times.filter(|value| is_now(value)).for_each(|value| value.clone_from(&now));
         self.evaluate(&arguments)
     }
+}
+
+/// SQLite refuses the current time in an index or a generated column, because the stored value
+/// could not be computed again. An override cannot tell where it is called from.
+pub(super) fn stored_now(function: &str) -> String {
+    format!(
+        "{function}() cannot take 'now', because an index or a generated column uses that \
+         function: pass CURRENT_TIMESTAMP instead"
+    )
 }
 
 /// The date functions read a blob as text.

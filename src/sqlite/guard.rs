@@ -77,6 +77,10 @@ pub(super) struct Call {
     pub(super) mode: Mode,
     /// None if the call has no log entry.
     pub(super) agreed: Option<Agreed>,
+    /// Whether a date function refuses a value that cannot be replicated. Otherwise it gives NULL.
+    pub(super) can_refuse: bool,
+    /// The date functions that an index or a generated column uses.
+    pub(super) stored_dates: Vec<&'static str>,
     /// The date functions that were evaluated with the current time.
     pub(super) used_now: BTreeSet<&'static str>,
     /// The first violation.
@@ -135,13 +139,8 @@ impl Guard {
         rusqlite::Error::UserFunctionError(reason.into())
     }
 
-    /// Runs `work` with the restrictions of `mode`, and returns what was recorded meanwhile.
-    pub(super) fn restrict<T>(
-        &self,
-        mode: Mode,
-        agreed: Option<Agreed>,
-        work: impl FnOnce() -> T,
-    ) -> (T, Call) {
+    /// Runs `work` with the restrictions of `call`, and returns what was recorded meanwhile.
+    pub(super) fn restrict<T>(&self, call: Call, work: impl FnOnce() -> T) -> (T, Call) {
         /// Lifts the restrictions after a panic too, so that the library can roll back.
         struct Lift<'a>(&'a Guard);
         impl Drop for Lift<'_> {
@@ -149,7 +148,7 @@ impl Guard {
                 self.0.call().mode = Mode::Library;
             }
         }
-        *self.call() = Call { mode, agreed, ..Call::default() };
+        *self.call() = call;
         let _lift = Lift(self);
         let result = work();
         let call = std::mem::take(&mut *self.call());

@@ -52,7 +52,7 @@ fn write_backup<M: StateMachine>(path: &Path, version: u32, backup: &Path) -> Re
     if schema::count_reserved(&db)? > 0 {
         return Err("it has tables whose names begin with raftline_, which are reserved".into());
     }
-    schema::verify(&db)?;
+    schema::verify(&db, &[])?;
 
     let directory = backup.parent().filter(|parent| *parent != Path::new(""));
     let directory = SnapshotDir::peek(Arc::new(RealVfs), directory.unwrap_or(Path::new(".")));

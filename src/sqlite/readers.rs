@@ -4,16 +4,16 @@
 
 use std::io::{BufWriter, Write};
 use std::path::PathBuf;
-use std::sync::atomic::AtomicUsize;
 use std::sync::{Arc, Mutex, Weak};
 
 use rusqlite::{Connection, OpenFlags};
 
-use super::failure::Failure;
-use super::guard::{Guard, Mode};
+use super::guard::{Call, Guard, Mode};
+use super::progress::Progress;
 use super::{StateMachine, Transaction, dump, schema};
 use crate::error::{Error, Result};
 use crate::lock::lock;
+use crate::mailbox::Mailbox;
 use crate::store::digest::StateHasher;
 use crate::store::durable::Mark;
 use crate::store::stream::BoxError;
@@ -26,10 +26,7 @@ const CACHED_STATEMENTS: usize = 256;
 pub(crate) struct Shared<M> {
     pub(super) machine: M,
     pub(super) path: PathBuf,
-    /// The number of migrations in the last commit.
-    pub(super) migrated: AtomicUsize,
-    /// Why the next migration has failed. It would fail again until the state is replaced.
-    pub(super) failed_migration: Mutex<Option<Failure>>,
+    pub(super) progress: Arc<Progress>,
     /// The connections without a view. The layer limits the number of views.
     idle: Arc<Mutex<Vec<Reader>>>,
 }
@@ -37,8 +34,7 @@ pub(crate) struct Shared<M> {
 pub(super) type Readers<M> = Arc<Shared<M>>;
 
 pub(super) fn new<M>(machine: M, path: PathBuf) -> Readers<M> {
-    let (migrated, failed_migration, idle) = Default::default();
-    Arc::new(Shared { machine, path, migrated, failed_migration, idle })
+    Arc::new(Shared { machine, path, progress: Arc::default(), idle: Arc::default() })
 }
 
 impl<M: StateMachine> Shared<M> {
@@ -84,6 +80,10 @@ impl<M: StateMachine> database::Readers for Readers<M> {
     fn view(&self) -> Result<View> {
         Ok(self.open_view()?)
     }
+
+    fn attach(&self, mailbox: &Mailbox) {
+        self.progress.attach(mailbox);
+    }
 }
 
 struct Reader {
@@ -110,7 +110,8 @@ impl View {
     pub(super) fn read<R>(&self, read: impl FnOnce(&Transaction<'_>) -> Result<R>) -> Result<R> {
         let Reader { db, guard, schema_version } = self.reader()?;
         let tx = Transaction { db, schema_version: *schema_version };
-        let (result, call) = guard.restrict(Mode::Read, None, || read(&tx));
+        let (result, call) =
+            guard.restrict(Call { mode: Mode::Read, ..Call::default() }, || read(&tx));
         call.violation.map_or(result, |violation| Err(Error::Rejected(violation)))
     }
 

@@ -18,7 +18,7 @@ pub(super) type Applied = (u32, String);
 pub(super) type Extend = fn(&Connection) -> rusqlite::Result<()>;
 
 /// A table, index, view or trigger of the program.
-#[derive(Debug)]
+#[derive(Debug, PartialEq, Eq)]
 pub(super) struct Object {
     pub(super) kind: String,
     pub(super) name: String,
@@ -49,7 +49,9 @@ pub(super) struct Schema {
 impl Schema {
     pub(super) fn read(db: &Connection, extend: Extend) -> rusqlite::Result<Self> {
         let objects = objects(db)?;
-        let deferring = objects.iter().filter(|o| o.has_rows() && o.mentions("deferred"));
+        let defers =
+            |o: &&Object| o.has_rows() && o.mentions("deferrable") && o.mentions("deferred");
+        let deferring = objects.iter().filter(defers);
         let mut stored_dates = Vec::new();
         for &(name, ..) in DATES {
             if is_stored(name, &objects, extend)? {
@@ -141,8 +143,25 @@ pub(super) fn dangling(db: &Connection, table: &str) -> rusqlite::Result<Option<
     }))
 }
 
-/// Checks that a migrated or imported database can be replicated.
-pub(super) fn verify(db: &Connection) -> Result<(), BoxError> {
+/// Computes the virtual columns of every row, as a restore does. `ADD COLUMN` does not.
+fn verify_virtual_columns(db: &Connection, table: &str) -> Result<(), BoxError> {
+    let mut select = db.prepare("SELECT name FROM pragma_table_xinfo(?) WHERE hidden = 2")?;
+    for column in select.query_map([table], |row| row.get::<_, String>(0))? {
+        let column = column?;
+        let sql = format!("SELECT count({}) FROM {}", quote(&column), quote(table));
+        match db.query_row(&sql, [], |_| Ok(())) {
+            Err(error) if Cause::of(&error) != Cause::Local => {
+                let what = format!("the generated column {column} of {table}");
+                return Err(format!("{what} cannot be computed for every row: {error}").into());
+            }
+            computed => computed?,
+        }
+    }
+    Ok(())
+}
+
+/// Checks that a migrated or imported database can be replicated. It had the objects `before`.
+pub(super) fn verify(db: &Connection, before: &[Object]) -> Result<(), BoxError> {
     if db.prepare("SELECT 1 FROM sqlite_temp_master")?.exists([])? {
         return Err(TEMPORARY.into());
     }
@@ -151,6 +170,9 @@ pub(super) fn verify(db: &Connection) -> Result<(), BoxError> {
         let sql = format!("SELECT 1 FROM {} WHERE {order} = ?", quote(&table.name));
         if columns.first() == Some(&order) && db.prepare(&sql)?.exists([i64::MAX])? {
             return Err(largest_rowid(&table.name).into());
+        }
+        if !before.contains(table) {
+            verify_virtual_columns(db, &table.name)?;
         }
         if let Some(violation) = dangling(db, &table.name)? {
             return Err(violation.into());
@@ -177,12 +199,16 @@ pub(super) fn check_order(known: Migrations) -> Result<(), String> {
     }
 }
 
+/// A checkout on Windows may change the line ends of an included file.
+pub(super) fn is_same((version, sql): &Applied, other: u32, text: &str) -> bool {
+    *version == other && sql.lines().eq(text.lines())
+}
+
 /// Checks that the program knows every migration that a state has had.
 pub(super) fn check_known(applied: &[Applied], known: Migrations) -> Result<(), String> {
-    for (n, (version, sql)) in applied.iter().enumerate() {
+    for (n, migration @ (version, sql)) in applied.iter().enumerate() {
         match known.get(n) {
-            // A checkout on Windows may change the line ends of an included file.
-            Some((own, text)) if own == version && text.lines().eq(sql.lines()) => {}
+            Some((own, text)) if is_same(migration, *own, text) => {}
             Some((own, _)) => {
                 return Err(format!(
                     "migration {own} of this program differs from migration {version} of the \

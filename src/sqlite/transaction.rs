@@ -5,7 +5,7 @@ use std::ops::Deref;
 use rusqlite::types::{FromSql, FromSqlError, FromSqlResult, ValueRef};
 use rusqlite::{CachedStatement, Connection, Params, Result, Row, Statement};
 
-use super::errors::{note, note_connection};
+use super::errors::{Source, note, note_connection};
 use crate::store::token::Token;
 
 /// An open transaction. It has all methods of a [`Connection`]; [`execute`](Self::execute) and
@@ -33,7 +33,7 @@ impl Transaction<'_> {
     /// # Errors
     /// If the statement is invalid, or fails.
     pub fn execute(&self, sql: &str, params: impl Params) -> Result<usize> {
-        self.prepare_cached(sql)?.execute(params).inspect_err(|error| note(error, true))
+        self.prepare_cached(sql)?.execute(params).inspect_err(|error| note(error, None))
     }
 
     /// As [`Connection::query_row`], with a cached statement.
@@ -46,7 +46,7 @@ impl Transaction<'_> {
         params: impl Params,
         read: impl FnOnce(&Row<'_>) -> Result<T>,
     ) -> Result<T> {
-        self.prepare_cached(sql)?.query_row(params, read).inspect_err(|error| note(error, true))
+        self.prepare_cached(sql)?.query_row(params, read).inspect_err(|error| note(error, None))
     }
 
     /// As [`Connection::prepare`].
@@ -54,7 +54,7 @@ impl Transaction<'_> {
     /// # Errors
     /// If the statement is invalid.
     pub fn prepare(&self, sql: &str) -> Result<Statement<'_>> {
-        self.db.prepare(sql).inspect_err(|error| note(error, false))
+        self.db.prepare(sql).inspect_err(|error| note(error, Some(Source::Statement(sql.into()))))
     }
 
     /// As [`Connection::prepare_cached`].
@@ -62,7 +62,9 @@ impl Transaction<'_> {
     /// # Errors
     /// If the statement is invalid.
     pub fn prepare_cached(&self, sql: &str) -> Result<CachedStatement<'_>> {
-        self.db.prepare_cached(sql).inspect_err(|error| note(error, false))
+        self.db
+            .prepare_cached(sql)
+            .inspect_err(|error| note(error, Some(Source::Statement(sql.into()))))
     }
 
     /// The rowid of the last row that this command has inserted, or 0.

@@ -6,7 +6,6 @@
 
 use std::io::BufReader;
 use std::path::PathBuf;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use rusqlite::config::DbConfig;
@@ -17,7 +16,6 @@ use super::guard::Guard;
 use super::readers::Readers;
 use super::schema::{self, Schema};
 use super::{StateMachine, functions};
-use crate::lock::lock;
 use crate::store::durable::Mark;
 use crate::store::stream::{BoxError, Snapshot};
 
@@ -92,8 +90,7 @@ impl<M: StateMachine> Writer<M> {
 
     /// Takes over the schema of a commit.
     pub(super) fn publish(&mut self, schema: Schema) {
-        self.shared.migrated.store(schema.migrations.len(), Ordering::Release);
-        *lock(&self.shared.failed_migration) = None;
+        self.shared.progress.set_count(schema.migrations.len());
         self.schema = schema;
     }
 
@@ -111,7 +108,7 @@ impl<M: StateMachine> Writer<M> {
         Ok(())
     }
 
-    /// Uses a connection of its own, which has neither the guard nor the agreed functions.
+    /// Uses a connection of its own, which has no guard.
     pub(super) fn replace(&mut self, snapshot: &mut Snapshot, mark: Mark) -> Result<(), BoxError> {
         let mut input = BufReader::new(snapshot);
         let (loader, migrations) = Loader::open(&mut input)?;

@@ -10,6 +10,8 @@ mod backend;
 mod batch;
 mod keys;
 mod reads;
+#[cfg(feature = "sqlite")]
+mod reserved;
 
 use std::fmt;
 use std::marker::PhantomData;
@@ -39,6 +41,8 @@ pub(crate) use keys::hash_record;
 use reads::Pool;
 pub use reads::Reader;
 pub(crate) use reads::{Answering, Link};
+#[cfg(feature = "sqlite")]
+pub(crate) use reserved::{propose_first, propose_reserved};
 
 /// The commands of a backend begin with these bytes. No MessagePack or JSON value does.
 const RESERVED: &[u8] = b"\xc1\x00raftline.database:";
@@ -202,15 +206,5 @@ impl<T: Backend, C: Codec> Internals for Database<T, C> {
 
     fn journal(&self) -> &Journal {
         &self.progress.journal
-    }
-}
-
-#[cfg(feature = "sqlite")]
-impl<T: super::Replicated, C: Codec> Handle<T, C> {
-    /// Proposes a command for [`Transaction::apply_reserved`], once every member runs this
-    /// `Config::program_version`.
-    pub(crate) async fn propose_reserved(&self, payload: &[u8], program: u32) -> Result<Vec<u8>> {
-        let left = self.mailbox.await_versions(0, program).await?;
-        self.mailbox.with_timeout(left).propose([RESERVED, payload].concat()).await
     }
 }

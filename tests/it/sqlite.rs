@@ -3,7 +3,9 @@
 mod cluster;
 mod commands;
 mod kit;
+mod migrations;
 mod snapshots;
+mod values;
 
 use std::io::Cursor;
 use std::path::Path;
@@ -50,7 +52,8 @@ const FIXED: u8 = 4;
 const EDITED: u8 = 5;
 
 /// A version of a program. It runs the statements of a command, and replies with their rows. A
-/// statement that begins with `try ` may fail, and one with `v2 ` needs the second migration.
+/// statement that begins with `try ` may fail, and one with `bare ` uses the bare connection. A
+/// command that begins with `v1 ` or `v2 ` needs that version.
 struct Program<const V: u8>;
 
 impl<const V: u8> StateMachine for Program<V> {
@@ -69,7 +72,7 @@ impl<const V: u8> StateMachine for Program<V> {
     }
 
     fn needs(script: &String) -> u32 {
-        if script.starts_with("v2 ") { 2 } else { 0 }
+        [1, 2].into_iter().find(|n| script.starts_with(&format!("v{n} "))).unwrap_or(0)
     }
 
     fn next_wake(&self, tx: &Transaction) -> Result<Option<SystemTime>> {
@@ -93,9 +96,13 @@ impl<const V: u8> Queries for Program<V> {
 
 fn run(tx: &Transaction, script: &str) -> Result<String> {
     let mut values = Vec::new();
-    for sql in script.trim_start_matches("v2 ").split("; ") {
+    for sql in script.trim_start_matches("v1 ").trim_start_matches("v2 ").split("; ") {
         if let Some(sql) = sql.strip_prefix("try ") {
             drop(tx.execute(sql, []));
+            continue;
+        }
+        if let Some(sql) = sql.strip_prefix("bare ") {
+            tx.execute_batch(sql)?;
             continue;
         }
         let mut statement = tx.prepare_cached(sql)?;

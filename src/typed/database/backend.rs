@@ -9,6 +9,7 @@ use std::time::SystemTime;
 
 use super::{Link, Outcome};
 use crate::error::{Error, Result};
+use crate::mailbox::Mailbox;
 use crate::store::digest::StateHasher;
 use crate::store::durable::Mark;
 use crate::store::stream::{BoxError, Snapshot};
@@ -27,7 +28,7 @@ pub(crate) trait Backend: Replicated + Sized {
     /// Reads everything that [`Writer::restore`] would read.
     fn check_snapshot(snapshot: &mut Snapshot) -> Result<(), BoxError>;
 
-    /// Validates a command from `Handle::propose_reserved` before it enters the log.
+    /// Validates a command from `propose_reserved` before it enters the log.
     fn check_reserved(_payload: &[u8]) -> Result<()> {
         Err(Error::rejected("this database has no reserved commands"))
     }
@@ -40,6 +41,9 @@ pub(crate) trait Readers: Send + Sync + 'static {
     /// Begins a read transaction on the last commit. It may block. The layer runs at most
     /// [`MAX_READS`](super::reads::MAX_READS) reads at once.
     fn view(&self) -> Result<Self::View>;
+
+    /// Called with the node of this database whenever a handle is created.
+    fn attach(&self, _mailbox: &Mailbox) {}
 }
 
 /// A read transaction. Later commits must not change it.
@@ -109,7 +113,7 @@ pub(crate) trait Transaction<T: Backend>: Records {
     /// this transaction, and applies the batch again with that command refused in advance.
     fn is_aborted(&self) -> bool;
 
-    /// Applies a command from `Handle::propose_reserved`. A refusal is as for `apply`.
+    /// Applies a command from `propose_reserved`. A refusal is as for `apply`.
     fn apply_reserved(&mut self, _payload: &[u8], _context: &Context) -> Result<Vec<u8>> {
         Err(Error::fatal("the log holds a command for another kind of database"))
     }

@@ -64,6 +64,9 @@ impl<T: Backend, C> fmt::Debug for Reader<T, C> {
 impl<T: Backend, C: Codec> Reader<T, C> {
     /// Returns a handle. `mailbox` must belong to the node that runs this database.
     pub fn handle(&self, mailbox: Mailbox) -> Handle<T, C> {
+        if let Some(pool) = self.link.upgrade() {
+            pool.readers.attach(&mailbox);
+        }
         let state =
             Applied { machine: T::new(self.link.clone()), index: 0, deadline: Default::default() };
         Handle { mailbox, shared: Machine::sharing(Arc::new(RwLock::new(state))) }

@@ -13,7 +13,7 @@ use crate::support::{
     ANY_PORT, Calls, Running, Spawn, addrs, assert_contains, config, in_memory, logger, stop_all,
 };
 
-type Node<const V: u8> = (Running, Handle<Sqlite<Program<V>>>);
+pub(super) type Node<const V: u8> = (Running, Handle<Sqlite<Program<V>>>);
 
 fn alone<const V: u8>(dir: &Path) -> Node<V> {
     let config = Config { data_dir: Some(dir.to_owned()), ..config() };
@@ -21,23 +21,32 @@ fn alone<const V: u8>(dir: &Path) -> Node<V> {
     (raft.spawn_start(1, &[]), handle)
 }
 
-fn member<const V: u8>(network: &MemoryNetwork, root: &Path, id: u64) -> Node<V> {
+pub(super) fn member<const V: u8>(network: &MemoryNetwork, root: &Path, id: u64) -> Node<V> {
+    member_with(network, root, id, V.into())
+}
+
+pub(super) fn member_with<const V: u8>(
+    network: &MemoryNetwork,
+    root: &Path,
+    id: u64,
+    program_version: u32,
+) -> Node<V> {
     let dir = root.join(id.to_string());
     let store = sqlite::open(dir.join("sqlite"), Program).unwrap();
     let reader = store.reader();
-    let config = Config { data_dir: Some(dir), program_version: V.into(), ..config() };
+    let config = Config { data_dir: Some(dir), program_version, ..config() };
     let raft = in_memory(network, id, store, config);
     let handle = reader.handle(raft.mailbox());
     (raft.spawn_start(id, &addrs(3)), handle)
 }
 
 /// Proposes under a key, because the leader may change at any time.
-async fn write<const V: u8>(node: &Node<V>, script: &str) -> String {
+pub(super) async fn write<const V: u8>(node: &Node<V>, script: &str) -> String {
     node.1.propose_once(script, script.to_owned()).await.unwrap()
 }
 
 /// The version of the schema, and the rows.
-async fn read<const V: u8>(node: &Node<V>, script: &'static str) -> String {
+pub(super) async fn read<const V: u8>(node: &Node<V>, script: &'static str) -> String {
     node.1.read(|tx| Ok(format!("{}: {}", tx.schema_version(), run(tx, script)?))).await.unwrap()
 }
 

@@ -2,8 +2,7 @@
 
 use raftline::{Error, sqlite};
 
-use super::{Program, Replica, assert_refused};
-use crate::support::assert_contains;
+use super::{Replica, assert_refused};
 
 #[tokio::test]
 async fn a_refused_command_rolls_back_alone_however_entries_are_batched() {
@@ -114,20 +113,6 @@ async fn a_due_wake_runs_before_the_next_command() {
     let mut replica = Replica::<1>::open(dir.path()).await;
     let scripts = ["INSERT INTO timers VALUES(5), (2000000000)", "SELECT * FROM timers"];
     assert_eq!(replica.batch(&scripts).await.remove(1).unwrap(), "2000000000");
-}
-
-#[tokio::test]
-async fn sql_for_a_newer_schema_stops_the_node_instead_of_being_refused() {
-    let dir = tempfile::tempdir().unwrap();
-    drop(Replica::<1>::open(dir.path()).await);
-    let mut replica = Replica::<2>::of(sqlite::open(dir.path(), Program).unwrap()).await;
-    assert_refused(&replica.apply("INSERT INTO parts VALUES(1)").await, "FOREIGN KEY");
-    assert_eq!(replica.apply("try INSERT INTO audit VALUES(json('{'))").await.unwrap(), "");
-    assert_refused(&replica.apply("v2 SELECT price FROM items").await, "needs migration 2");
-    assert_refused(&replica.apply("SELECT json('{')").await, "malformed JSON");
-    let error = replica.apply("try SELECT json('{'); SELECT * FROM rebuilt").await.unwrap_err();
-    assert!(!matches!(error, Error::Rejected(_)), "{error}");
-    assert_contains(error, &["Transaction::schema_version"]);
 }
 
 #[tokio::test]
