@@ -156,14 +156,12 @@ impl database::View for View {
 
 impl Drop for View {
     fn drop(&mut self) {
-        let (Some(reader), Some(idle)) = (self.reader.take(), self.idle.upgrade()) else { return };
-        // A connection that cannot end its transaction is closed instead.
-        if reader
-            .db
-            .prepare_cached("ROLLBACK -- library")
-            .and_then(|mut end| end.execute([]))
-            .is_ok()
-        {
+        let Some(reader) = self.reader.take() else { return };
+        // Also if the Store is gone: closing a connection inside a transaction would call a hook
+        // that rusqlite has freed. One that cannot end its transaction is not used again.
+        let end = |mut end: rusqlite::CachedStatement<'_>| end.execute([]);
+        let has_ended = reader.db.prepare_cached("ROLLBACK -- library").and_then(end).is_ok();
+        if let Some(idle) = self.idle.upgrade().filter(|_| has_ended) {
             lock(&idle).push(reader);
         }
     }
