@@ -16,6 +16,7 @@ use slog::{info, warn};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep_until};
 
+use super::data_dir::BOOTSTRAP;
 use super::group::Group;
 use super::log_writer::{FileChecks, LogQueue};
 use super::pace::Pace;
@@ -102,16 +103,18 @@ impl Reading {
         self.group.inbox.complete(Event::Scrub(Report::Finished { complete: self.complete }));
     }
 
-    /// The newest snapshot, whether or not it has a file, and the older files.
+    /// The newest snapshot, whether or not it has a file, and the older files. Before the first
+    /// snapshot, a start reads the one with the initial state of the Store.
     async fn snapshots(&mut self, newest: Option<Position>) -> Vec<Position> {
-        let Some(newest) = newest else { return Vec::new() };
         let dir = self.dir.clone();
         let listed = tasks::blocking(move || dir.positions().map_err(|e| e.to_string())).await;
         let listed = listed
             .and_then(|listed| listed)
             .inspect_err(|reason| self.skip(reason))
             .unwrap_or_default();
-        [newest].into_iter().chain(listed.into_iter().filter(|p| p.index < newest.index)).collect()
+        let is_older =
+            |p: &Position| newest.map_or(*p == BOOTSTRAP, |newest| p.index < newest.index);
+        newest.into_iter().chain(listed.into_iter().filter(is_older)).collect()
     }
 
     /// Reads a file, and once more if that fails. Returns the error of the second read.

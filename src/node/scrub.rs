@@ -2,6 +2,7 @@
 //!
 //! A pass reads every file that a restart or a peer could need. The repair depends on the file:
 //! - The newest snapshot is replaced by a new one, and an older one is deleted.
+//! - The snapshot of the initial state is deleted after the first regular one, which is then urgent.
 //! - The log repairs its own files. For a segment it needs a compaction, which the snapshot policy
 //!   then treats as urgent.
 //! - A staged backup is deleted when its entry is compacted, which is urgent anyway (R27).
@@ -26,6 +27,9 @@ use crate::types::{BackupId, Index, Position};
 const FIRST_WITHIN: Duration = Duration::from_secs(300);
 /// A pass that could not read every file is repeated after at most this long.
 const REPEAT_WITHIN: Duration = Duration::from_secs(3600);
+
+/// The first entry after the bootstrap, and so the lowest index of a regular snapshot.
+const FIRST_ENTRY: Index = 2;
 
 #[derive(Debug)]
 struct Finding {
@@ -168,10 +172,13 @@ impl Scrub {
             slog::info!(core.logger, "a damaged file was replaced"; "damage" => &finding.what);
             core.status_changed = true;
         }
-        core.disk.damaged_through = self.findings.iter().map(Finding::needs).max().unwrap_or(0);
+        let has_snapshot = snapshots.newest() > 0;
+        let is_initial = |f: &Finding| matches!(f.file, FileId::Snapshot(_)) && !has_snapshot;
+        let needs = |f: &Finding| if is_initial(f) { FIRST_ENTRY } else { f.needs() };
+        core.disk.damaged_through = self.findings.iter().map(needs).max().unwrap_or(0);
         let is_old = |f: &Finding| matches!(f.file, FileId::Snapshot(p) if !is_newest(core, p));
         snapshots.drop_spare(self.findings.iter().any(is_old));
-        for finding in &mut self.findings {
+        for finding in self.findings.iter_mut().filter(|f| !is_initial(f)) {
             finding.advance(core, snapshots);
         }
     }

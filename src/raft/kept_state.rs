@@ -114,13 +114,21 @@ async fn reset_to_initial_state<S: Store>(store: &mut S, start: Start) -> Result
         return Ok(());
     }
     let read = move || {
+        if !snapshots.positions()?.contains(&BOOTSTRAP) {
+            return Ok(None);
+        }
         let mut hashing = Hashing::default();
         // Reading to the end verifies the checksum.
         io::copy(&mut snapshots.open_snapshot(BOOTSTRAP)?.into_body(), &mut hashing)?;
-        Ok((snapshots.open_snapshot(BOOTSTRAP)?, hashing.0.finish()))
+        Ok(Some((snapshots.open_snapshot(BOOTSTRAP)?, hashing.0.finish())))
     };
     let Some(now) = fingerprint_of(store).await? else { return Ok(()) };
-    let Ok((reader, first)) = blocking(read).await else { return Ok(()) };
+    let read = blocking(read).await.inspect_err(|error| {
+        warn!(logger, "the snapshot of the Store's initial state cannot be read, so the log is \
+            replayed without resetting the Store. If the Store keeps its state on disk, implement \
+            Store::applied, or commands are applied twice"; "error" => %error);
+    });
+    let Ok(Some((reader, first))) = read else { return Ok(()) };
     if first == now {
         return Ok(());
     }

@@ -58,6 +58,7 @@ enum Damage {
     Identity,
     OpenSegment,
     ClosedSegment,
+    InitialSnapshot,
     Snapshot,
     MissingSnapshot,
     OlderSnapshot,
@@ -71,6 +72,9 @@ async fn survives<S: Store>(damage: Damage, store: impl Fn() -> S) {
     node.put(MARKER).await;
     match damage {
         Damage::Identity => flip(&(dir.join("identity"), 20)),
+        Damage::InitialSnapshot => {
+            flip(&(snapshots.join("snapshot-00000000000000000001-1.snap"), 20));
+        }
         Damage::OpenSegment => flip(&marked(dir)),
         Damage::ClosedSegment => {
             node.put(vec![0; SEGMENT]).await;
@@ -105,7 +109,8 @@ async fn survives<S: Store>(damage: Damage, store: impl Fn() -> S) {
 async fn r36_a_cluster_of_one_replaces_each_kind_of_file() {
     use Damage as D;
     let log = [D::Identity, D::OpenSegment, D::ClosedSegment];
-    let all = log.into_iter().chain([D::Snapshot, D::MissingSnapshot, D::OlderSnapshot]);
+    let snapshots = [D::InitialSnapshot, D::Snapshot, D::MissingSnapshot, D::OlderSnapshot];
+    let all = log.into_iter().chain(snapshots);
     join_all(all.map(|damage| survives(damage, Journal::default))).await;
 }
 
