@@ -265,6 +265,23 @@ async fn a_store_that_keeps_its_state_without_applied_is_reset_with_a_warning() 
     }
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_start_warns_if_the_snapshot_of_the_initial_state_is_damaged() {
+    let rack = Rack::new();
+    let file = rack.dir(1).join("snapshots/snapshot-00000000000000000001-1.snap");
+    for start in 0..3 {
+        if start == 2 {
+            std::fs::write(&file, "damaged").unwrap();
+        }
+        let lines = Lines::default();
+        let node = rack.start(1, Journal::default(), lines.logger(), &[]);
+        node.put("more").await;
+        assert_eq!(node.count().await, start + 1);
+        assert_eq!(lines.has(Level::Warning, "initial state cannot be read"), start == 2);
+        node.stop().await;
+    }
+}
+
 /// A new node must not wait for the unresponsive member, whose calls never return.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_member_that_is_silent_keeps_no_newcomer_waiting() {

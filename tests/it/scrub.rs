@@ -22,6 +22,7 @@ use crate::support::{
 const SEGMENT: usize = 64 << 10;
 const MARKER: &[u8] = b"a byte of this command flips";
 const REPLACED: &str = "a damaged file was replaced";
+const VERIFIED: &str = "files verified";
 
 fn continuous(rate: u64) -> Checks {
     Checks::default().scrub_every(Duration::ZERO).scrub_rate(rate)
@@ -74,6 +75,10 @@ async fn survives<S: Store>(damage: Damage, store: impl Fn() -> S) {
         Damage::Identity => flip(&(dir.join("identity"), 20)),
         Damage::InitialSnapshot => {
             flip(&(snapshots.join("snapshot-00000000000000000001-1.snap"), 20));
+            // The first pass may have begun too early. The third follows the report of the second.
+            let passes = lines.count(Level::Info, VERIFIED) + 3;
+            lines.until_count(Level::Info, VERIFIED, passes).await;
+            assert!(lines.has(Level::Error, "a file is damaged"), "no pass has read the file");
         }
         Damage::OpenSegment => flip(&marked(dir)),
         Damage::ClosedSegment => {
@@ -230,7 +235,7 @@ async fn r36_a_busy_node_reports_no_damage() {
         let config = Config { snapshot_entries: 8, snapshot_trailing_entries: 0, ..config };
         let (node, lines) = start(disk.open(), config, continuous(rate));
         let mut writes = 0;
-        while writes < 100 || !lines.has(Level::Info, "files verified") {
+        while writes < 100 || !lines.has(Level::Info, VERIFIED) {
             node.put(vec![writes as u8; SEGMENT / 5]).await;
             writes += 1;
         }

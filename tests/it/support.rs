@@ -191,8 +191,12 @@ impl Lines {
 
     /// Waits for a line. Only one task may wait at a time.
     pub(crate) async fn until(&self, level: slog::Level, text: &str) {
+        self.until_count(level, text, 1).await;
+    }
+
+    pub(crate) async fn until_count(&self, level: slog::Level, text: &str, count: usize) {
         let logged = async {
-            while !self.has(level, text) {
+            while self.count(level, text) < count {
                 self.logged.notified().await;
             }
         };
@@ -200,7 +204,12 @@ impl Lines {
     }
 
     pub(crate) fn has(&self, level: slog::Level, text: &str) -> bool {
-        self.seen.lock().unwrap().iter().any(|(l, line)| *l == level && line.contains(text))
+        self.count(level, text) > 0
+    }
+
+    pub(crate) fn count(&self, level: slog::Level, text: &str) -> usize {
+        let seen = self.seen.lock().unwrap();
+        seen.iter().filter(|(l, line)| *l == level && line.contains(text)).count()
     }
 }
 
