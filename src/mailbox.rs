@@ -170,7 +170,14 @@ impl Mailbox {
         let program = if is_first { self.group.host.config.program_version } else { 0 };
         let left = self.await_versions(if since > 0 { KEY_HORIZON } else { V2 }, program).await?;
         let waiter = self.post(data, true)?;
-        Ok(self.await_proposal(waiter, left).await.map_err(legacy::keyed_error)?.into())
+        match self.await_proposal(waiter, left).await {
+            Ok(applied) => Ok(applied.into()),
+            // The lost reply may be that rejection. A retry with the key finds out.
+            Err(Error::ReplyLost) if since > 0 => Err(Error::unknown(
+                "the entry was applied, and its reply has not reached this node",
+            )),
+            Err(error) => Err(legacy::keyed_error(error)),
+        }
     }
 
     /// [`Status::program_version`], without a call to the event loop.

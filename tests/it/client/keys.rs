@@ -86,6 +86,29 @@ async fn r39_a_call_whose_key_is_forgotten_ends_as_unknown() {
     assert_eq!(client.propose(8).await.unwrap(), 2, "a new command is not affected");
 }
 
+/// The lost reply may be the refusal of a forgotten key, so `ReplyLost` would claim too much.
+#[tokio::test(flavor = "multi_thread")]
+async fn r39_an_attempt_whose_entry_arrives_in_a_snapshot_is_retried() {
+    let (network, root) = (MemoryNetwork::new(1), tempfile::tempdir().unwrap());
+    let [one, two, three] = [1, 2, 3].map(|id: u64| {
+        let config = on_disk(root.path().join(id.to_string()));
+        let config = Config { snapshot_trailing_entries: 0, election_tick: 300, ..config };
+        Node::start(&network, id, 1, config, ServeOptions::default())
+    });
+    one_cluster([&one.running, &two.running, &three.running], 3).await;
+    let since = three.running.read_index().await.unwrap();
+    assert_eq!(attempt(&three.addr, 6, since).await, Ok(1));
+    let mut changes = one.handle.changes(one.running.read_index().await.unwrap());
+    network.cut_one_way(&addr(1), &addr(3));
+    let (first, ()) = tokio::join!(attempt(&three.addr, 7, since), async {
+        within_limit(changes.next()).await;
+        one.running.snapshot_now().await.unwrap();
+        network.heal();
+    });
+    assert_eq!(first, Err(Kind::Unknown));
+    assert_eq!(attempt(&three.addr, 7, since).await, Ok(2));
+}
+
 #[tokio::test]
 async fn r39_the_horizon_in_a_backup_of_a_longer_log_refuses_nothing() {
     let dirs = [(); 3].map(|()| tempfile::tempdir().unwrap());
