@@ -2,6 +2,7 @@
 
 mod keys;
 mod limits;
+mod migrations;
 mod proxy;
 mod tls;
 

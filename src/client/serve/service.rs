@@ -176,8 +176,9 @@ impl Served {
         let transcode = AssertUnwindSafe(|| self.typed.transcode(&request.command));
         let command = catch_unwind(transcode).map_err(|panic| panicked("command", &*panic))??;
         call.charge(command.bytes.len().saturating_sub(request.command.len()))?;
-        self.migrate(deadline).await?;
         self.until(deadline).await_versions(command.protocol, command.program).await?;
+        // After the gate, so that a command follows the migration that it needs.
+        self.migrate(deadline).await?;
         // The client of a paused process may have given up long ago.
         if Instant::now() >= deadline {
             return Err(Error::Timeout.into());
