@@ -115,7 +115,8 @@ pub trait StateMachine: Send + Sync + 'static {
     /// As [`crate::StateMachine::wake`].
     ///
     /// # Errors
-    /// Any error stops this node, because there is no caller to refuse.
+    /// As for `apply`. A refusal undoes the wake and leaves the deadline due: commands go on, each
+    /// entry calls `wake` again, and the health shows `wake-refused`.
     fn wake(&self, tx: &Transaction, context: &Context) -> Result<Option<Self::Reply>> {
         let _ = (tx, context);
         Ok(None)

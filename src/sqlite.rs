@@ -135,7 +135,9 @@ pub trait StateMachine: Send + Sync + 'static {
     /// such as `'utc'`.
     ///
     /// # Errors
-    /// Any error stops this node, because a wake cannot be refused.
+    /// As for `apply`. A refusal, such as a violated constraint, undoes the wake and leaves the
+    /// deadline due: commands go on, each entry calls `wake` again, and the health shows
+    /// `wake-refused`.
     fn wake(&self, tx: &Transaction<'_>, context: &Context) -> Result<Option<Self::Reply>> {
         let _ = (tx, context);
         Ok(None)

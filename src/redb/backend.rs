@@ -140,6 +140,15 @@ impl<M: StateMachine> database::Writer<Redb<M>> for Writer<M> {
     }
 }
 
+impl<M: StateMachine> Batch<'_, M> {
+    /// Undoes the last call of the state machine, if its result is a refusal.
+    fn undo_refusal<T>(&mut self, result: Result<T>) -> Result<T> {
+        let Err(Error::Rejected(reason) | Error::Invalid(reason)) = result else { return result };
+        self.is_aborted = !self.tx.undo()?;
+        Err(Error::Rejected(reason))
+    }
+}
+
 impl<M: StateMachine> Records for Batch<'_, M> {
     fn record(&mut self, key: &[u8]) -> Result<Option<Vec<u8>>> {
         Ok(self.tx.tx.open_table(RECORDS)?.get(key)?.map(|value| value.value().to_vec()))
@@ -172,9 +181,7 @@ impl<M: StateMachine> Records for Batch<'_, M> {
 impl<M: StateMachine> database::Transaction<Redb<M>> for Batch<'_, M> {
     fn apply(&mut self, command: M::Command, context: &Context) -> Result<M::Reply> {
         let reply = self.tx.run(|tx| self.writer.machine.apply(tx, command, context));
-        let Err(Error::Rejected(reason) | Error::Invalid(reason)) = reply else { return reply };
-        self.is_aborted = !self.tx.undo()?;
-        Err(Error::Rejected(reason))
+        self.undo_refusal(reply)
     }
 
     fn is_aborted(&self) -> bool {
@@ -190,7 +197,8 @@ impl<M: StateMachine> database::Transaction<Redb<M>> for Batch<'_, M> {
     }
 
     fn wake(&mut self, context: &Context) -> Result<Option<M::Reply>> {
-        self.tx.run(|tx| self.writer.machine.wake(tx, context))
+        let reply = self.tx.run(|tx| self.writer.machine.wake(tx, context));
+        self.undo_refusal(reply)
     }
 
     fn commit(self, mark: Mark, sync: bool) -> Result<()> {

@@ -43,7 +43,7 @@ pub(super) enum Work {
     Command {
         needs: u32,
     },
-    /// `wake` or `next_wake`, which cannot be refused.
+    /// `wake` or `next_wake`, whose values are stored ones.
     Wake,
 }
 

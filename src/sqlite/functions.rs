@@ -4,7 +4,7 @@
 //! defaults of columns. Their results are part of the replicated state, so they must never change
 //! from one release to the next.
 //!
-//! Invariant: an argument of a date function never causes an error where no command can be refused:
+//! Invariant: an argument of a date function never causes an error where there is no caller to refuse:
 //! in `wake`, `next_wake` and a restore. It may be stored data, so the result is NULL, as for any
 //! other invalid date.
 

@@ -52,6 +52,8 @@ pub(crate) enum Kind {
     FieldsDropped,
     /// The deadline of a typed state has passed, and stays due.
     TimerOverdue,
+    /// The last `wake` of a state in a database was refused, and its deadline stays due.
+    WakeRefused,
     /// A migration of the SQLite schema has failed, so this node refuses calls.
     MigrationFailed,
     /// A file in the data directory is damaged, and is not replaced yet.

@@ -123,7 +123,12 @@ impl<T: Backend, C: Codec> DurableStore for Database<T, C> {
     }
 
     fn apply(&mut self, batch: &[Command<'_>], mark: Mark) -> Result<Vec<Outcome>, BoxError> {
-        Ok(self.progress.apply::<T, C>(&mut lock(&self.writer), batch, mark)?)
+        let was_refused = self.progress.refused_wake.is_some();
+        let outcomes = self.progress.apply::<T, C>(&mut lock(&self.writer), batch, mark)?;
+        if was_refused || self.progress.refused_wake.is_some() {
+            self.pool.report_wake(self.progress.refused_wake.as_deref());
+        }
+        Ok(outcomes)
     }
 
     fn query(&self, query: &[u8]) -> Result<Vec<u8>, BoxError> {
@@ -146,6 +151,7 @@ impl<T: Backend, C: Codec> DurableStore for Database<T, C> {
         let mut writer = lock(&self.writer);
         writer.restore(snapshot, mark)?;
         self.progress = Progress::at::<T>(Some(mark), &mut writer)?;
+        self.pool.report_wake(None);
         Ok(())
     }
 

@@ -107,7 +107,7 @@ impl StateMachine for Bank {
         let time = bonuses.iter()?.next().unwrap()?.0.value();
         let mut last = None;
         for account in bonuses.remove_all(time)? {
-            last = Some(change(tx, account?.value(), |held| Some(held.saturating_mul(2)))?);
+            last = Some(change(tx, account?.value(), |held| held.checked_mul(2))?);
         }
         Ok(last)
     }
@@ -242,6 +242,18 @@ async fn a_refused_command_is_undone_alone() {
         assert_eq!(shown.collect::<Vec<_>>(), expected[batch]);
     }
     assert_eq!(bank.balances().await, [(1, 6), (3, 4)]);
+}
+
+#[tokio::test]
+async fn r38_a_refused_wake_is_undone_and_runs_again() {
+    let mut bank = Replica::new().await;
+    let bonus = |account| ("", Command::Bonus { account, after_ms: 0 });
+    let [small, large] = [(1, 1), (2, u64::MAX)].map(|(to, sum)| ("", Command::Deposit(to, sum)));
+    bank.entry(&[small, large, bonus(1), bonus(2)]).await;
+    bank.run("", Command::Transfer(2, 3, u64::MAX - 5)).await.unwrap();
+    assert_eq!(bank.balances().await, [(1, 1), (2, 5), (3, u64::MAX - 5)]);
+    bank.run("", Command::Report).await.unwrap();
+    assert_eq!(bank.balances().await, [(1, 2), (2, 10), (3, u64::MAX - 5)]);
 }
 
 #[tokio::test]

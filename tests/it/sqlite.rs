@@ -6,6 +6,7 @@ mod kit;
 mod migrations;
 mod snapshots;
 mod values;
+mod wakes;
 
 use std::io::Cursor;
 use std::path::Path;
@@ -52,8 +53,8 @@ const FIXED: u8 = 4;
 const EDITED: u8 = 5;
 
 /// A version of a program. It runs the statements of a command, and replies with their rows. A
-/// statement that begins with `try ` may fail, and one with `bare ` uses the bare connection. A
-/// command that begins with `v1 ` or `v2 ` needs that version.
+/// statement that begins with `try ` may fail, one with `execute ` uses that method, and one with
+/// `bare ` the bare connection. A command that begins with `v1 ` or `v2 ` needs that version.
 struct Program<const V: u8>;
 
 impl<const V: u8> StateMachine for Program<V> {
@@ -99,6 +100,10 @@ fn run(tx: &Transaction, script: &str) -> Result<String> {
     for sql in script.trim_start_matches("v1 ").trim_start_matches("v2 ").split("; ") {
         if let Some(sql) = sql.strip_prefix("try ") {
             drop(tx.execute(sql, []));
+            continue;
+        }
+        if let Some(sql) = sql.strip_prefix("execute ") {
+            tx.execute(sql, [])?;
             continue;
         }
         if let Some(sql) = sql.strip_prefix("bare ") {

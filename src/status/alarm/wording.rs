@@ -146,6 +146,14 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
         command: None,
     },
     Wording {
+        kind: Kind::WakeRefused,
+        code: "wake-refused",
+        level: Level::Degraded,
+        summary: "the wake of the state machine is refused, so no timer runs",
+        remedy: "propose a command that removes the cause, and the wake runs again: docs/timers.md",
+        command: None,
+    },
+    Wording {
         kind: Kind::MigrationFailed,
         code: "migration-failed",
         level: Level::Unavailable,

@@ -121,7 +121,7 @@ pub(crate) trait Transaction<T: Backend>: Records {
     /// Runs the user's `next_wake`. Called after each entry and each restore, and at the start.
     fn next_wake(&mut self) -> Result<Option<SystemTime>>;
 
-    /// Runs the user's `wake`.
+    /// Runs the user's `wake`. A refusal is as for `apply`.
     fn wake(&mut self, context: &Context) -> Result<Option<T::Reply>>;
 
     /// Writes the mark and commits. With `sync`, this commit and all earlier ones are durable on

@@ -1,7 +1,8 @@
 //! Applies a batch of commands in one transaction.
 //!
-//! Invariant: a refused command leaves nothing but the outcome for its key. If the backend can only
-//! undo it together with the whole transaction, the batch runs again without that command.
+//! Invariant: a refused command leaves nothing but the outcome for its key, and a refused wake
+//! nothing at all. If the backend can only undo one together with the whole transaction, the batch
+//! runs again without it.
 
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -26,6 +27,8 @@ pub(super) struct Progress {
     pub(super) deadline: Option<SystemTime>,
     pub(super) replies: ReplyDigests,
     pub(super) journal: Journal,
+    /// Why the last wake was refused, while the deadline stays due.
+    pub(super) refused_wake: Option<String>,
 }
 
 impl Progress {
@@ -72,14 +75,22 @@ impl Progress {
     }
 }
 
+/// A call that can be refused.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Step {
+    Wake(Index),
+    /// By its position in the batch.
+    Command(usize),
+}
+
 /// One transaction for a batch.
 struct Attempt<'a, X> {
     tx: X,
     progress: Progress,
     keys: Keys,
     outcomes: Vec<Outcome>,
-    /// The refusals that have aborted earlier attempts, by their position in the batch.
-    refused: &'a mut BTreeMap<usize, String>,
+    /// The refusals that have aborted earlier attempts.
+    refused: &'a mut BTreeMap<Step, String>,
 }
 
 impl<X> Attempt<'_, X> {
@@ -91,35 +102,56 @@ impl<X> Attempt<'_, X> {
         for entry in batch.chunk_by(|a, b| a.context.index == b.context.index) {
             let Some(first) = entry.first() else { continue };
             if let Some(context) = self.progress.journal.wake_before(first, self.progress.deadline)
+                && !self.wake::<T, C>(context)?
             {
-                self.wake::<T, C>(context)?;
+                return Ok(false);
             }
             for command in entry {
                 let Some(outcome) = self.apply_once::<T, C>(command)? else { return Ok(false) };
                 self.outcomes.push(outcome);
             }
             self.progress.deadline = self.tx.next_wake()?;
+            if self.progress.deadline.is_none_or(|deadline| deadline > first.context.time) {
+                self.progress.refused_wake = None;
+            }
         }
         Ok(true)
     }
 
-    /// Runs `wake`. It has no caller to refuse, so every error stops the node.
-    fn wake<T: Backend, C: Codec>(&mut self, context: Context) -> Result<()>
+    /// Runs `wake`. A refusal leaves the deadline due, so that a command can remove its cause (R38).
+    /// Returns false if the transaction is aborted.
+    fn wake<T: Backend, C: Codec>(&mut self, context: Context) -> Result<bool>
     where
         X: Transaction<T>,
     {
-        let failed = |reason| wake::failed(context.index, reason);
-        // If `wake` leaves a state on which `next_wake` fails, no command must be blamed.
-        let wake = || self.tx.wake(&context).and_then(|reply| self.tx.next_wake().map(|_| reply));
-        let reply = catch_unwind(AssertUnwindSafe(wake))
-            .map_err(|panic| failed(format!("wake panicked: {}", panic_text(&*panic))))?
-            .map_err(|error| failed(format!("wake failed: {error}")))?;
-        if let Some(reply) = reply {
-            let (encoded, digest) = encode_reply::<_, C>(&reply);
-            self.progress.replies.add(context.index, Some(digest));
-            self.progress.journal.woke(context, encoded);
+        let (step, failed) = (Step::Wake(context.index), |why| wake::failed(context.index, why));
+        let wake = || match self.tx.wake(&context) {
+            // If `wake` leaves a state on which `next_wake` fails, no command must be blamed.
+            Ok(reply) => self.tx.next_wake().map(|_| Ok(reply)),
+            Err(Error::Rejected(reason)) => Ok(Err(reason)),
+            Err(failure) => Err(failure),
+        };
+        let outcome = match self.refused.get(&step) {
+            Some(reason) => Err(reason.clone()),
+            None => catch_unwind(AssertUnwindSafe(wake))
+                .map_err(|panic| failed(format!("wake panicked: {}", panic_text(&*panic))))?
+                .map_err(|error| failed(format!("wake failed: {error}")))?,
+        };
+        self.progress.refused_wake = outcome.as_ref().err().cloned();
+        match outcome {
+            Ok(None) => {}
+            Ok(Some(reply)) => {
+                let (encoded, digest) = encode_reply::<_, C>(&reply);
+                self.progress.replies.add(context.index, Some(digest));
+                self.progress.journal.woke(context, encoded);
+            }
+            Err(reason) if self.tx.is_aborted() => {
+                self.refused.insert(step, reason);
+                return Ok(false);
+            }
+            Err(_) => self.progress.replies.add(context.index, None),
         }
-        Ok(())
+        Ok(true)
     }
 
     /// Applies a command, unless its key is known. None if the transaction is aborted.
@@ -134,13 +166,13 @@ impl<X> Attempt<'_, X> {
             self.progress.journal.repeated(command);
             return Ok(Some(first));
         }
-        let (position, context) = (self.outcomes.len(), &command.context);
+        let (step, context) = (Step::Command(self.outcomes.len()), &command.context);
         let reserved = command.data.strip_prefix(RESERVED);
         if reserved.is_some() {
             // Like a repeat, it is left out of the change feed.
             self.progress.journal.repeated(command);
         }
-        let applied = match (self.refused.get(&position), reserved) {
+        let applied = match (self.refused.get(&step), reserved) {
             (Some(reason), _) => Err(Error::rejected(reason)),
             (None, Some(payload)) => self.tx.apply_reserved(payload, context).map(|reply| {
                 let digest = mix_bytes(0, &reply);
@@ -154,7 +186,7 @@ impl<X> Attempt<'_, X> {
         let outcome = match applied {
             Ok(encoded) => self.progress.replied(context.index, encoded),
             Err(Error::Rejected(reason)) if self.tx.is_aborted() => {
-                self.refused.insert(position, reason);
+                self.refused.insert(step, reason);
                 return Ok(None);
             }
             Err(Error::Rejected(reason)) => {

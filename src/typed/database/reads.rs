@@ -5,13 +5,14 @@
 use std::fmt;
 use std::marker::PhantomData;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::{Arc, RwLock, Weak};
+use std::sync::{Arc, OnceLock, RwLock, Weak};
 
 use tokio::sync::{Semaphore, oneshot};
 
 use super::{Backend, Database, Readers, View, ViewOf};
 use crate::error::{Error, Result};
 use crate::mailbox::Mailbox;
+use crate::status::alarm::Kind;
 use crate::store::durable::{Durable, Mark};
 use crate::store::panic_text;
 use crate::typed::codec::{Subject, decode_as, encode_reply};
@@ -21,16 +22,28 @@ use crate::types::Index;
 /// How many reads of one database run at once. Further reads wait, so that they cannot take all
 /// blocking threads of the runtime. Documented in docs/databases.md.
 pub(crate) const MAX_READS: usize = 16;
+/// A longer refusal of a wake is truncated in the health, in characters.
+const MAX_REASON: usize = 500;
 
 /// The readers of a database, and the permits for [`MAX_READS`] reads.
 pub(crate) struct Pool<R> {
     pub(crate) readers: R,
     permits: Arc<Semaphore>,
+    /// The node, once the database has a handle.
+    mailbox: OnceLock<Mailbox>,
 }
 
 impl<R> Pool<R> {
     pub(super) fn new(readers: R) -> Self {
-        Self { readers, permits: Arc::new(Semaphore::new(MAX_READS)) }
+        Self { readers, permits: Arc::new(Semaphore::new(MAX_READS)), mailbox: OnceLock::new() }
+    }
+
+    /// Raises the alarm for a refused wake, or clears it.
+    pub(super) fn report_wake(&self, refusal: Option<&str>) {
+        if let Some(mailbox) = self.mailbox.get() {
+            let reason = refusal.map(|reason| reason.chars().take(MAX_REASON).collect());
+            mailbox.group.set_alarm(Kind::WakeRefused, reason);
+        }
     }
 }
 
@@ -65,6 +78,7 @@ impl<T: Backend, C: Codec> Reader<T, C> {
     /// Returns a handle. `mailbox` must belong to the node that runs this database.
     pub fn handle(&self, mailbox: Mailbox) -> Handle<T, C> {
         if let Some(pool) = self.link.upgrade() {
+            pool.mailbox.get_or_init(|| mailbox.clone());
             pool.readers.attach(&mailbox);
         }
         let state =
