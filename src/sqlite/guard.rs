@@ -94,6 +94,7 @@ pub(super) struct Call {
 pub(super) struct Guard(Arc<Mutex<Call>>);
 
 impl Guard {
+    /// Installs the authorizer.
     pub(super) fn install(db: &mut Connection) -> rusqlite::Result<Self> {
         let guard = Self::default();
         let own = guard.clone();
@@ -108,6 +109,13 @@ impl Guard {
             }
         }))
         .into_result()?;
+        Ok(guard)
+    }
+
+    /// Also installs the hooks that watch writes. Never close this connection inside a transaction:
+    /// SQLite would call the rollback hook after rusqlite has freed it.
+    pub(super) fn install_for_writes(db: &mut Connection) -> rusqlite::Result<Self> {
+        let guard = Self::install(db)?;
         // After `OR ROLLBACK`, a further statement of the command would commit by itself.
         let own = guard.clone();
         db.commit_hook(Some(move || matches!(own.call().mode, Mode::Migration | Mode::Command)))

@@ -157,8 +157,7 @@ impl database::View for View {
 impl Drop for View {
     fn drop(&mut self) {
         let Some(reader) = self.reader.take() else { return };
-        // Also if the Store is gone: closing a connection inside a transaction would call a hook
-        // that rusqlite has freed. One that cannot end its transaction is not used again.
+        // A connection that cannot end its transaction is not used again.
         let end = |mut end: rusqlite::CachedStatement<'_>| end.execute([]);
         let has_ended = reader.db.prepare_cached("ROLLBACK -- library").and_then(end).is_ok();
         if let Some(idle) = self.idle.upgrade().filter(|_| has_ended) {

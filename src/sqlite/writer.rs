@@ -78,7 +78,7 @@ impl<M: StateMachine> Writer<M> {
         db.set_db_config(DbConfig::SQLITE_DBCONFIG_DEFENSIVE, true)?;
         // Otherwise a query plan, and so the order of rows, depends on the bound values.
         db.set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_QPSG, true)?;
-        let guard = Guard::install(&mut db)?;
+        let guard = Guard::install_for_writes(&mut db)?;
         functions::install(&db, &guard)?;
         let schema = Schema::read(&db, M::extend)?;
         schema::check_known(&schema.migrations, M::MIGRATIONS)?;

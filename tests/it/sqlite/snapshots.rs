@@ -115,3 +115,25 @@ async fn a_wal_that_has_grown_is_emptied() {
     replica.apply("INSERT INTO audit VALUES(zeroblob(68000000))").await.unwrap();
     assert_eq!(dir.path().join("state.db-wal").metadata().unwrap().len(), 0);
 }
+
+/// rusqlite frees a rollback hook before SQLite calls it for the transaction that is still open.
+#[tokio::test]
+async fn a_view_can_outlive_its_store() {
+    let dir = tempfile::tempdir().unwrap();
+    let replica = filled(dir.path()).await;
+    let (expected, capture) = (replica.snapshot().await, replica.store.capture().await.unwrap());
+    drop(replica);
+    let mut bytes = Vec::new();
+    capture.write_to(&mut bytes).unwrap();
+    assert_eq!(bytes, expected);
+}
+
+/// The connection of the view is closed inside its transaction.
+#[tokio::test]
+async fn a_view_of_a_damaged_database_is_an_error() {
+    let dir = tempfile::tempdir().unwrap();
+    drop(filled(dir.path()).await);
+    let db = rusqlite::Connection::open(dir.path().join("state.db")).unwrap();
+    db.execute_batch("UPDATE raftline_mark SET mark = x'00'").unwrap();
+    assert_contains(sqlite::open(dir.path(), Program::<1>).unwrap_err(), &["invalid mark"]);
+}
