@@ -75,6 +75,8 @@ pub(super) struct Seen {
     pub(super) constraint: Option<String>,
     /// Whether the program has used the bare connection.
     used_connection: bool,
+    /// The last error of a statement that fits the schema.
+    fitting: Option<String>,
 }
 
 thread_local! {
@@ -110,12 +112,14 @@ pub(super) fn note(error: &Sql, source: Option<Source>) {
             let message = error.to_string();
             // `?` notes an error again, without its statement.
             let is_known = matches!(source, Source::Connection)
-                && seen.misfits.iter().any(|misfit| misfit.message == message);
+                && (seen.fitting.as_ref() == Some(&message)
+                    || seen.misfits.iter().any(|misfit| misfit.message == message));
             if !is_known && seen.misfits.len() < MAX_MISFITS {
                 seen.misfits.push(Misfit { message, source });
             }
         }
-        (Cause::Statement | Cause::Data, _) => {}
+        (Cause::Statement, None) => seen.fitting = Some(error.to_string()),
+        (Cause::Data, _) => {}
     });
 }
 

@@ -35,12 +35,7 @@ fn try_migrations<M: StateMachine>(
         }
         Ok(None)
     };
-    let cured = guard.restrict(Call { mode: Mode::Migration, ..Call::default() }, migrate).0;
-    // Closing a connection inside a transaction would call a hook that rusqlite has freed.
-    if !trial.is_autocommit() {
-        trial.execute_batch("ROLLBACK -- library")?;
-    }
-    cured
+    guard.restrict(Call { mode: Mode::Migration, ..Call::default() }, migrate).0
 }
 
 /// `trial` has just had `migration`.
@@ -54,8 +49,10 @@ fn cures(trial: &Connection, migration: &str, misfit: &Misfit) -> rusqlite::Resu
                 "SELECT 1 FROM sqlite_master AS t WHERE t.name = ?1 COLLATE NOCASE OR (type = 'table'
                  AND EXISTS (SELECT 1 FROM pragma_table_xinfo(t.name) WHERE name = ?1 COLLATE NOCASE))",
             )?;
-            // rusqlite may append " in " and the whole SQL.
-            for word in words(misfit.message.split(" in ").next().unwrap_or_default()) {
+            // rusqlite may append " in " and the whole SQL. A value, such as a JSON path that a
+            // caller has sent, is in single quotes.
+            let message = misfit.message.split(" in ").next().unwrap_or_default();
+            for word in words(message.split('\'').next().unwrap_or_default()) {
                 if words(migration).any(|own| own.eq_ignore_ascii_case(word))
                     && is_name.exists([word])?
                 {

@@ -131,6 +131,19 @@ async fn sql_that_no_pending_migration_would_help_is_refused() {
     assert_eq!(replica.apply("try SELECT nothing FROM; try SELECT 1").await.unwrap(), "");
 }
 
+/// A caller chooses the JSON path, or the text to search for.
+#[tokio::test]
+async fn a_value_that_names_a_column_of_a_pending_migration_does_not_stop_the_node() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut replica = behind::<2>(dir.path()).await;
+    for sql in [
+        "bare DELETE FROM days; execute DELETE FROM texts WHERE texts MATCH 'price:1'",
+        "bare INSERT INTO days VALUES(json_extract('{}', 'price'))",
+    ] {
+        assert_refused(&replica.apply(sql).await, "price");
+    }
+}
+
 #[tokio::test]
 async fn sql_for_a_newer_schema_stops_the_node_instead_of_being_refused() {
     for sql in [
