@@ -18,6 +18,7 @@
 //! cargo bench --bench cluster -- transfer --gb 5          # a wiped node, a state in redb
 //! cargo bench --bench cluster -- transfer --sqlite        # the same in SQLite
 //! cargo bench --bench cluster -- transfer --gb 0.8 --jobs # the same with examples/jobs
+//! cargo bench --bench cluster -- snapshots                # a StateMachine of 2,000,000 values
 //! cargo bench --bench cluster -- digests                  # the cost of comparisons
 //! cargo bench --bench cluster -- guard                    # regression check
 //! ```
@@ -46,6 +47,7 @@ mod node;
 mod open;
 mod relay;
 mod scenarios;
+mod snapshots;
 mod stress;
 mod transfer;
 mod writers;
@@ -115,6 +117,8 @@ enum What {
     },
     /// Wipes a node with a large database, and interrupts its snapshot transfer twice.
     Transfer(transfer::TransferArgs),
+    /// Measures the slowest write beside the periodic snapshots of a large `StateMachine`.
+    Snapshots(snapshots::SnapshotArgs),
     /// Measures the instructions and the memory that comparisons take. Needs valgrind.
     Digests,
     #[command(hide = true)]
@@ -150,6 +154,7 @@ fn main() {
         What::Restart => stress::restart(),
         What::State { mb } => stress::state(&mb),
         What::Transfer(args) => transfer::run(&args),
+        What::Snapshots(args) => snapshots::run(&args),
         What::Digests => digests::run(),
         What::DigestLoad(load) => digests::load(&load),
         What::Guard => {
