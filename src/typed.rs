@@ -15,6 +15,7 @@ pub(crate) mod database;
 mod depth;
 mod digest;
 mod dropped;
+mod extent;
 mod handle;
 mod narrow;
 #[cfg(feature = "client")]
@@ -101,10 +102,11 @@ const UNKNOWN_COMMAND: &str = "The command was proposed by another program, or b
 /// iteration order of a `HashMap`. Replicas compare digests of their replies and states, and report
 /// a [`Difference`](crate::Difference) in their health.
 ///
-/// No command is applied while the state is encoded for a snapshot or hashed for a comparison,
-/// unless you implement [`StateMachine::view`]. A snapshot is decoded again on another thread as a
-/// check, which takes the memory of a second state. For a state above a few hundred megabytes,
-/// implement [`Store`].
+/// A node applies no command while it encodes its state for a snapshot or hashes it for a
+/// comparison, unless you implement [`StateMachine::view`]. Above 8 MiB, a leader therefore
+/// [transfers leadership](Raft::with_snapshot_handover) before a periodic snapshot, so that writes
+/// do not wait. A snapshot is decoded again on another thread as a check, which takes the memory of
+/// a second state. For a state above a few hundred megabytes, implement [`Store`].
 ///
 /// # New versions of your types
 /// Fields and variants are stored by name. `docs/changing.md` has the steps for each change.
@@ -165,6 +167,9 @@ pub trait StateMachine: Serialize + DeserializeOwned + Send + Sync + 'static {
     /// and comparisons then read the copy while commands are applied. Default: `None`, and applies
     /// wait for them.
     ///
+    /// Split a large map over many `Arc`s. With a single one, the first command after this call
+    /// copies the whole map, and writes wait for that.
+    ///
     /// Later commands must not change the copy, so it must not share a `Mutex` or an atomic with
     /// the state.
     fn view(&self) -> Option<Self> {
@@ -209,13 +214,14 @@ pub struct Machine<M, C = MessagePack> {
     journal: Journal,
     /// The fields that this clone has dropped in its last restore.
     dropped: dropped::Fields,
+    extent: extent::Extent,
     codec: PhantomData<C>,
 }
 
 impl<M, C> Machine<M, C> {
     fn sharing(state: Arc<RwLock<Applied<M>>>) -> Self {
-        let (replies, journal, dropped) = Default::default();
-        Self { state, replies, journal, dropped, codec: PhantomData }
+        let (replies, journal, dropped, extent) = Default::default();
+        Self { state, replies, journal, dropped, extent, codec: PhantomData }
     }
 
     fn read(&self) -> Result<RwLockReadGuard<'_, Applied<M>>> {
@@ -246,6 +252,7 @@ impl<M: StateMachine, C: Codec> Machine<M, C> {
             applied.index = index.unwrap_or(applied.index);
         }
         self.journal = Journal::default();
+        self.extent.set_size(snapshot.len() as u64);
         self.state.clear_poison();
         if !dropped.is_empty() {
             // A field that this program writes too is not lost. If the state cannot be encoded,
@@ -360,7 +367,7 @@ impl<M: StateMachine, C: Codec> Store for Machine<M, C> {
 
     async fn capture(&self) -> Result<Capture> {
         let state = self.read()?;
-        if let Some(view) = state.machine.view() {
+        if let Some(view) = self.extent.view(&state.machine) {
             return Ok(Capture::checked(None, move |out, protocol| {
                 let encoded = encode_state::<M, C>(&view)?;
                 drop(view);
@@ -368,6 +375,7 @@ impl<M: StateMachine, C: Codec> Store for Machine<M, C> {
             }));
         }
         let encoded = encode_state::<M, C>(&state.machine).map_err(Error::fatal)?;
+        self.extent.set_size(encoded.size());
         Ok(Capture::checked(Some(encoded.size()), move |out, protocol| {
             write_state::<M, C>(encoded, out, protocol)
         }))
@@ -435,6 +443,10 @@ impl<M: StateMachine, C: Codec> Internals for Machine<M, C> {
 
     fn journal(&self) -> &Journal {
         &self.journal
+    }
+
+    fn is_slow_to_read(&self) -> bool {
+        self.read().is_ok_and(|state| self.extent.is_slow(&state.machine))
     }
 }
 

@@ -145,6 +145,8 @@ bugs! {
     SnapshotDoubled "snapshot-doubled" "I5" Sim(500), "a snapshot's file holds its data twice";
     StoreBelowLog "store-below-log" "R8" Sim(500), "a start lets a Store go on from below the log";
     HalfView "half-view" "R20" Sim(500), "a view that failed while it was written counts as a snapshot";
+    SlowSnapshotOnLeader "slow-snapshot-on-leader" "R41" Lean(300, "slow_capture=800 snapshot_entries=20 durable_store=0"), "a leader takes a slow snapshot without a transfer";
+    SlowSnapshotUnreported "slow-snapshot-unreported" "R41" Lean(300, "slow_capture=800 snapshot_entries=20 durable_store=0"), "a leader does not learn that its successor takes a slow snapshot";
     AnyDirectory "any-directory" "R21" Sim(500), "a Store is used beside the log of another data directory";
     RestoreForgotten "restore-forgotten" "R11" Lean(500, "snapshot_entries=4 trailing=0 power=4000"), "a start forgets that a restore was interrupted";
     TransferUnreported "transfer-unreported" "H7" Sim(500), "the engine never hears how a snapshot's transfer ended";

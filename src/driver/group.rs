@@ -9,6 +9,7 @@ mod idempotency;
 pub(crate) mod outcomes;
 
 use std::fmt;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
@@ -62,6 +63,8 @@ pub(crate) struct Group {
     pub(crate) replicas: Mutex<Replicas>,
     /// The settings of the background checks. They do not change once the node is started.
     pub(crate) checks: Mutex<Checks>,
+    /// Whether the apply task declines a slow snapshot if the node allows it (R41).
+    pub(crate) snapshot_handover: AtomicBool,
     /// The snapshot directory. None until the node runs.
     pub(crate) snapshots: OnceLock<SnapshotDir>,
     /// What the apply task knows about skipped entries. None until it runs.
@@ -90,6 +93,7 @@ impl Group {
             status: watch::Sender::new(status),
             replicas: Mutex::default(),
             checks: Mutex::default(),
+            snapshot_handover: AtomicBool::new(true),
             snapshots: OnceLock::new(),
             skips: Mutex::default(),
             staging: Staging::default(),

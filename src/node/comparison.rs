@@ -147,6 +147,11 @@ impl Comparer {
         self.lead(core);
     }
 
+    /// Whether this node leads a comparison of states.
+    pub(super) fn is_comparing(&self) -> bool {
+        self.leader.as_ref().is_some_and(Leader::has_round)
+    }
+
     /// A caller asks for a comparison of states.
     pub(super) fn request(&mut self, core: &mut Core, reply: Reply<Comparison>) {
         let Some(leader) = &mut self.leader else {

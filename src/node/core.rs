@@ -80,6 +80,8 @@ pub(super) struct StoreQueue {
     pub(super) installing: Option<Index>,
     /// Whether a resync keeps the jobs from the Store (R34).
     pub(super) is_paused: bool,
+    /// Whether a snapshot that blocks the Store is due or being taken (R41).
+    pub(super) slow_snapshot: bool,
     /// Whether the Store keeps its state on disk and has never declined a request to sync it, which
     /// is called a checkpoint (R26).
     pub(super) syncs: bool,

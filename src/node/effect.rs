@@ -56,8 +56,9 @@ pub(crate) enum Job {
     /// Answer these reads from the Store, after all earlier `Apply` jobs.
     Query(Vec<Read>),
     /// Take a snapshot of the Store after all earlier `Apply` jobs: it is exactly at this
-    /// position and has this membership. Then report `SnapshotBuilt` or `SnapshotFailed`.
-    Capture { position: Position, membership: Membership },
+    /// position and has this membership. Then report `SnapshotBuilt` or `SnapshotFailed`. If
+    /// `may_decline` is set and applies would wait long, report `CaptureDeclined` instead (R41).
+    Capture { position: Position, membership: Membership, may_decline: bool },
     /// Restore the Store from this snapshot, whose file is durable here. Then report `Installed`.
     Install { meta: SnapshotMeta },
     /// Let the Store make its state durable at this position. Then report `Synced`, `SyncDeclined`

@@ -93,6 +93,8 @@ pub(crate) enum Event {
     /// A snapshot of this node's Store was not taken, because a newer one from a peer arrived
     /// first.
     CaptureReplaced,
+    /// A snapshot of this node's Store was not taken, because applies would wait long for it.
+    CaptureDeclined,
     /// Asks for a snapshot that holds everything that the Store has been given until now.
     Snapshot { reply: Reply<SnapshotMeta> },
     /// The file of the snapshot at this position cannot be read.

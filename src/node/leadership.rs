@@ -1,5 +1,5 @@
-//! Leadership transfer (Raft thesis, section 3.10): on request, by weight, or because this leader
-//! is unhealthy. `successor` decides which voter may take over.
+//! Leadership transfer (Raft thesis, section 3.10): on request, by weight, before a slow snapshot,
+//! or because this leader is unhealthy. `successor` decides which voter may take over.
 //!
 //! A transfer blocks proposals until it ends, for up to an election timeout. So a requested
 //! transfer first waits for its target to be fit, and proposals continue meanwhile.
@@ -8,6 +8,7 @@ use super::apply_progress::ApplyProgress;
 use super::core::Core;
 use super::effect::{Effect, Forward};
 use super::preference::Preference;
+use super::snapshots::Snapshots;
 use super::successor::{best_voter, unfit};
 use super::vitals::Vitals;
 use crate::error::Error;
@@ -161,6 +162,17 @@ impl Leadership {
         self.begin(core, best);
         slog::info!(core.logger, "transferring leadership to the voter with the highest weight";
             "to" => core.node_of(best));
+    }
+
+    /// Transfers leadership if a slow snapshot is due (R41). Called on each tick.
+    pub(super) fn step_down_for_snapshot(&mut self, core: &mut Core, snapshots: &mut Snapshots) {
+        if self.is_transferring() {
+            return;
+        }
+        let Some(best) = snapshots.choose_successor(core) else { return };
+        self.begin(core, best);
+        slog::info!(core.logger, "transferring leadership before a snapshot that blocks applies; \
+            implement StateMachine::view to avoid that"; "to" => core.node_of(best));
     }
 
     /// Transfers leadership if this leader cannot serve callers: its Store lags, its disk is nearly

@@ -148,6 +148,7 @@ impl Node {
             E::SnapshotBuilt { meta } => snapshots.on_built(core, meta),
             E::SnapshotFailed { reason } => self.on_snapshot_failed(reason),
             E::CaptureReplaced => snapshots.on_capture_replaced(),
+            E::CaptureDeclined => snapshots.on_capture_declined(core),
             E::Synced { position } => snapshots.on_checkpoint(core, position),
             E::SyncDeclined => snapshots.on_checkpoint_declined(core),
             E::SnapshotSent { to, how } => snapshots.on_sent(core, to, how),
@@ -285,6 +286,10 @@ impl Node {
         self.apply_progress.tick(core);
         leadership.step_down_if_unhealthy(core, &self.apply_progress, vitals);
         leadership.follow_weights(core);
+        // A transfer would abort a comparison of states.
+        if !self.comparer.is_comparing() {
+            leadership.step_down_for_snapshot(core, &mut self.snapshots);
+        }
         failure_detector::expire(core);
         vitals.tick(core);
         self.comparer.tick(core);

@@ -66,6 +66,11 @@ impl Peer {
         self.report.as_ref().is_some_and(|r| r.report.was_uncallable)
     }
 
+    /// Whether the peer reports that it takes a slow snapshot, or is about to.
+    pub(super) fn has_slow_snapshot(&self) -> bool {
+        self.report.as_ref().is_some_and(|r| r.report.slow_snapshot)
+    }
+
     /// Whether the peer reports that it cannot connect to another member.
     pub(super) fn cannot_reach(&self, other: RaftId) -> bool {
         self.report.as_ref().is_some_and(|r| r.report.unreached.contains(&other))
@@ -146,7 +151,7 @@ pub(super) struct Versions {
 /// omitted.
 pub(super) const MAX_LISTED: usize = 128;
 
-/// What a member reports about its clock and its connectivity, in wire format.
+/// What a member reports about its clock, its connectivity and its snapshots, in wire format.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(super) struct Report {
     /// The member's clock, in milliseconds since 1970.
@@ -161,6 +166,12 @@ pub(super) struct Report {
     /// The member has recently stepped down because its followers could not call it.
     #[prost(bool, tag = "4")]
     pub(super) was_uncallable: bool,
+    /// The member takes a snapshot that blocks its Store, or is about to (R41).
+    #[prost(bool, tag = "5")]
+    pub(super) slow_snapshot: bool,
+    /// The index of the member's newest snapshot file; 0 if it has none.
+    #[prost(uint64, tag = "6")]
+    pub(super) snapshot: Index,
 }
 
 /// A report, with the tick and the wall clock of this node when it arrived.

@@ -7,7 +7,7 @@
 
 use super::core::Core;
 use super::snapshots::pins;
-use super::successor::{reaches_all, unfit};
+use super::successor::is_good_choice;
 use crate::types::{Member, RaftId};
 
 /// How long a voter with a higher weight must be able to take over before the leader first tries to
@@ -32,6 +32,11 @@ impl Preference {
     /// The voter to transfer leadership to now, if any. Decides once per election timeout.
     pub(super) fn choose(&mut self, core: &mut Core, transferring: bool) -> Option<RaftId> {
         let (tick, timeout) = (core.tick, core.limits.election_tick);
+        // A voter that has stepped down for a slow snapshot has not failed as leader (R41).
+        let took_over = core.is_new_leader() && core.election.followed.0 == self.target;
+        if took_over && core.peers[self.target].has_slow_snapshot() {
+            self.attempts = 0;
+        }
         if !tick.is_multiple_of(timeout) {
             return None;
         }
@@ -58,12 +63,7 @@ fn heavier_voters(core: &Core) -> Option<Vec<(u32, RaftId)>> {
     let may_transfer = core.is_leader() && !core.stopping && !pins::must_keep_leading(core);
     let m = core.membership.as_ref().filter(|m| may_transfer && !m.is_joint())?;
     let own = m.by_raft(core.raft_id())?.leader_weight();
-    let fit = |id: RaftId| {
-        // This transfer is optional, so it must not leave any member without a leader.
-        let peer = &core.peers[id];
-        let is_linked = reaches_all(core, id) && !peer.calls_fail() && !peer.was_uncallable();
-        m.conf_state.voters.contains(&id) && unfit(core, id).is_none() && is_linked
-    };
-    let better = |member: &&Member| member.leader_weight() > own && fit(member.raft_id);
+    let better =
+        |member: &&Member| member.leader_weight() > own && is_good_choice(core, member.raft_id);
     Some(m.members.iter().filter(better).map(|m| (m.leader_weight(), m.raft_id)).collect())
 }

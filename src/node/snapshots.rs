@@ -3,6 +3,7 @@
 //! This file tracks the newest snapshot from its capture until its record is durable. The rest is
 //! in submodules:
 //! - `policy`: when a snapshot is taken.
+//! - `slow`: keeping a snapshot that blocks applies away from the leader.
 //! - `checkpoint`: what replaces a periodic snapshot for a durable Store.
 //! - `transfer`: sending a snapshot to a peer.
 //! - `pins`: keeping a snapshot and the log above it for a peer.
@@ -16,6 +17,7 @@ mod checkpoint;
 pub(super) mod pins;
 mod policy;
 mod retention;
+pub(crate) mod slow;
 mod transfer;
 
 use super::core::Core;
@@ -52,6 +54,7 @@ pub(super) struct Snapshots {
     /// The peer that is sending this node a snapshot, and the percentage received.
     receiving: Option<(RaftId, u8)>,
     schedule: policy::Schedule,
+    slow: slow::Slow,
     checkpoint: checkpoint::Checkpoint,
     /// Whether the next poll tries to compact the log.
     compaction_due: bool,
@@ -96,6 +99,7 @@ impl Snapshots {
     }
 
     pub(super) fn tick(&mut self, core: &mut Core) {
+        self.track_slow(core);
         self.review_pins(core);
         self.delete_old_snapshots(core);
         if transfer::indices(core).next().is_some() {

@@ -27,8 +27,16 @@ pub(super) fn best_voter(core: &Core, voters: &[RaftId]) -> Result<RaftId, Error
         .ok_or_else(|| Error::membership(reason))
 }
 
+/// Whether an optional transfer may go to a member: it is a voter that can take over now, and that
+/// leaves no member without a leader.
+pub(super) fn is_good_choice(core: &Core, id: RaftId) -> bool {
+    let peer = &core.peers[id];
+    let is_linked = reaches_all(core, id) && !peer.calls_fail() && !peer.was_uncallable();
+    core.incoming_voters().contains(&id) && unfit(core, id).is_none() && is_linked
+}
+
 /// Whether a voter can reach every active member. Otherwise one would be left without a leader.
-pub(super) fn reaches_all(core: &Core, id: RaftId) -> bool {
+fn reaches_all(core: &Core, id: RaftId) -> bool {
     let mut members = core.members().iter().map(|m| m.raft_id);
     members.all(|other| other == id || !core.is_active(other) || are_linked(core, id, other))
 }
@@ -71,6 +79,11 @@ pub(super) fn unfit(core: &Core, id: RaftId) -> Option<Unfit> {
         format!(
             "node {node} does not acknowledge new entries, and is {behind} entries behind: check \
              its disk and its Store, or choose another node"
+        )
+    } else if core.peers[id].has_slow_snapshot() {
+        format!(
+            "node {node} is taking a snapshot that blocks its Store: choose another node, or retry \
+             once it has finished"
         )
     } else if core.store_lags(id) {
         format!(

@@ -2,8 +2,8 @@
 //!
 //! - In every version, a heartbeat response carries the sender's applied index, disk state and
 //!   versions, and a heartbeat carries the leader's health level (`HeartbeatExtra`).
-//! - From protocol version 3 on, a member also sends a [`Report`] of its clock and its failing
-//!   links, and heartbeats carry the clock problems that the leader has found.
+//! - From protocol version 3 on, a member also sends a [`Report`] of its clock, its failing links
+//!   and its snapshots, and heartbeats carry the clock problems that the leader has found.
 //! - Members of release 0.3 or later compare their replicas in any version (`comparison`).
 //!
 //! A member reports with each vote, so that a new leader knows the clocks of a quorum at once.
@@ -114,6 +114,8 @@ impl Vitals {
             calls_fail: self.links.calls_fail,
             unreached: self.links.unreached.iter().copied().take(MAX_LISTED).collect(),
             was_uncallable: core.tick < self.uncallable_until,
+            slow_snapshot: core.store.slow_snapshot,
+            snapshot: core.cache().snapshot_meta().map_or(0, |meta| meta.position.index),
         })
     }
 

@@ -184,6 +184,11 @@ pub trait Internals {
 
     /// The wakes and the repeats in the last batch.
     fn journal(&self) -> &Journal;
+
+    /// Whether `capture` and `digest` would now compute for long before they return (R41).
+    fn is_slow_to_read(&self) -> bool {
+        false
+    }
 }
 
 /// Describes the program with this `Config::program_version` and this Store.

@@ -353,6 +353,10 @@ impl<S: Store + ?Sized> Internals for IdempotentStore<S> {
     fn journal(&self) -> &Journal {
         self.store.internals().map_or(Journal::NONE, Internals::journal)
     }
+
+    fn is_slow_to_read(&self) -> bool {
+        self.store.internals().is_some_and(Internals::is_slow_to_read)
+    }
 }
 
 #[cfg(test)]

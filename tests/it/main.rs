@@ -17,6 +17,7 @@ mod full_disk;
 mod grpc;
 mod host;
 mod jobs;
+mod large_state;
 mod limits;
 mod load;
 mod membership;

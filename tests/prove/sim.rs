@@ -204,7 +204,11 @@ fn too_little_churn(summary: &Summary) -> Option<String> {
 }
 
 fn once(seed: u64, twice: bool) -> Result<sim::Report, Box<Failure>> {
-    let plan = Plan::draw(seed);
+    let mut plan = Plan::draw(seed);
+    // These seeds meet their situations only if no snapshot blocks a Store.
+    if RARE.contains(&seed) {
+        plan.set(sim::Knob::SlowCapture, 0);
+    }
     let report = sim::run(&plan)?;
     if twice {
         let again = sim::run(&plan)?;

@@ -9,8 +9,6 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use futures::FutureExt;
-
 use super::Task;
 use crate::driver::pace::Pace;
 use crate::error::Error;
@@ -74,7 +72,7 @@ impl<S: Store> Task<S> {
         if let Some(reason) = self.shared.disk.lack() {
             return Err(Digested::Failed(reason));
         }
-        let call = AssertUnwindSafe(async { self.store.digest().await }).catch_unwind();
+        let call = self.read_state(self.is_slow_to_read(), |store| store.digest());
         match self.shared.slow_calls.watch("digest", round.index, 0, call).await {
             Ok(Ok(view)) => view.ok_or(Digested::Unsupported),
             Ok(Err(error)) => Err(Digested::Failed(reason_of(error))),

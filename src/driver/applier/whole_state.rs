@@ -1,16 +1,19 @@
 //! The jobs of the apply task that concern the whole state: capture it, sync it, restore it.
 
-use std::panic::AssertUnwindSafe;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use futures::FutureExt;
+use futures::future::BoxFuture;
 use slog::{info, warn};
+use tokio::runtime::Handle;
 
 use super::{Applier, Task, still_shared};
 use crate::driver::group::Group;
 use crate::error::{Error, Result, StorageError};
 use crate::node::event::Event;
-use crate::replica::batch::{panicked, reason_of};
+use crate::replica::batch::{Panic, panicked, reason_of};
 use crate::replica::suspects::{Culprit, Failure};
 use crate::replica::whole_state::{RestoreFailed, check_backup_index, check_restore, check_sync};
 use crate::snapshot::SnapshotReader;
@@ -31,15 +34,24 @@ enum Restored {
 }
 
 impl<S: Store> Task<S> {
-    pub(super) async fn capture(&mut self, position: Position, membership: Membership) {
+    pub(super) async fn capture(
+        &mut self,
+        position: Position,
+        membership: Membership,
+        may_decline: bool,
+    ) {
         self.applied = self.applied.max(position.index);
         let Applier { group, disk, slot, slow_calls, .. } = &*self.shared;
+        let is_slow = self.is_slow_to_read();
+        if is_slow && may_decline && group.snapshot_handover.load(Ordering::Relaxed) {
+            return group.inbox.complete(Event::CaptureDeclined);
+        }
         let Some(guard) = slot.acquire(position, group) else { return };
         // A database may need disk space even to create a view.
         if let Some(reason) = disk.lack() {
             return slot.cancel(&reason);
         }
-        let call = AssertUnwindSafe(async { self.store.capture().await }).catch_unwind();
+        let call = self.read_state(is_slow, |store| store.capture());
         let reason = match slow_calls.watch("capture", position.index, 0, call).await {
             Ok(Ok(capture)) => {
                 return self
@@ -49,6 +61,29 @@ impl<S: Store> Task<S> {
             Err(panic) => panicked("capture", &*panic),
         };
         slot.cancel(&format!("the Store failed to capture its state: {reason}"));
+    }
+
+    /// If the Store panics here, the call that follows reports that.
+    pub(super) fn is_slow_to_read(&self) -> bool {
+        let is_slow = || self.store.internals().is_some_and(|store| store.is_slow_to_read());
+        catch_unwind(AssertUnwindSafe(is_slow)).unwrap_or(false)
+    }
+
+    /// Makes a call that reads the whole state. A slow one runs on a blocking thread, because the
+    /// callers of this node share the runtime with the Store.
+    pub(super) async fn read_state<T: Send + 'static>(
+        &self,
+        is_slow: bool,
+        call: for<'a> fn(&'a S) -> BoxFuture<'a, Result<T>>,
+    ) -> Result<Result<T>, Panic> {
+        let store = self.store.clone();
+        let call = AssertUnwindSafe(async move { call(&store).await }).catch_unwind();
+        if !is_slow {
+            return call.await;
+        }
+        let runtime = Handle::current();
+        let called = tasks::blocking(move || runtime.block_on(call)).await;
+        called.unwrap_or_else(|reason| Ok(Err(Error::fatal(reason))))
     }
 
     pub(super) async fn sync(&mut self, position: Position) -> Result<()> {

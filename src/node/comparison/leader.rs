@@ -135,6 +135,10 @@ impl Leader {
         }
     }
 
+    pub(super) fn has_round(&self) -> bool {
+        self.round.is_some()
+    }
+
     /// Begins a round, unless one is in progress.
     pub(super) fn begin_round(&mut self, core: &Core) -> Option<RoundId> {
         if self.round.is_some() || !core.is_established_leader() {

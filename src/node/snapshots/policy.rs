@@ -3,6 +3,7 @@
 //! One is taken when the log has grown enough, the disk is nearly full, the last attempt failed,
 //! the newest snapshot is lost, or a peer or a caller needs one. At most one is taken at a time.
 
+use super::slow::Turn;
 use super::{RETRY_TIMEOUTS, Snapshots, pins, retention};
 use crate::node::core::Core;
 use crate::node::effect::{Effect, Job};
@@ -52,7 +53,7 @@ impl Snapshots {
         let newest = self.newest.max(core.compacted());
         let pressed = self.is_under_pressure(core);
         let due = self.is_periodic_due(core, newest) || (pressed && emitted > newest);
-        let (Some(membership), Some(position)) = (&core.membership, position(core)) else { return };
+        let Some(position) = position(core) else { return };
         let lost = core.cache().snapshot_is_lost();
         let replaces = lost && !paused && tick >= self.schedule.replace_after && emitted >= newest;
         // If the newest snapshot is up to date, take no other for a peer: at the same index, it
@@ -62,14 +63,24 @@ impl Snapshots {
         let needs_file = wanted || replaces || requested;
         // Index 1 is the bootstrap entry. It holds no commands, so it never needs a snapshot.
         if core.store.installing.is_some() || emitted < 2 || !(due || needs_file) {
-            return;
+            return self.on_not_due(core);
         }
+        let is_periodic = !(needs_file || pressed || is_urgent(core, newest));
+        let turn = match is_periodic && !core.uses_checkpoints() {
+            true => self.turn(core, newest),
+            false => Turn::Take,
+        };
+        let Some(membership) = core.membership.as_ref().filter(|_| turn != Turn::Wait) else {
+            return;
+        };
+        let may_decline = turn == Turn::Offer;
         self.checkpoint.was_last = core.uses_checkpoints() && !needs_file;
         let job = match self.checkpoint.was_last {
             true => Job::Sync { position },
-            false => Job::Capture { position, membership: membership.clone() },
+            false => Job::Capture { position, membership: membership.clone(), may_decline },
         };
         self.capturing = true;
+        self.on_begun(core, may_decline);
         if pressed {
             self.schedule.pressure_after = core.after_timeouts(PRESSURE_TIMEOUTS);
         }
@@ -93,7 +104,7 @@ impl Snapshots {
 
     /// Whether a periodic snapshot or checkpoint is due above the one at `newest`.
     fn is_periodic_due(&self, core: &Core, newest: Index) -> bool {
-        let urgent = retention::last_to_drop(core, core.store.emitted) > newest;
+        let urgent = is_urgent(core, newest);
         let grown = core.store.emitted > newest && (urgent || self.has_grown_enough(core, newest));
         if !core.uses_checkpoints() {
             // While a snapshot is pinned, another one would take space and free none of the log.
@@ -107,16 +118,24 @@ impl Snapshots {
 
     /// Whether the log above the snapshot at `newest` has reached a threshold.
     fn has_grown_enough(&self, core: &Core, newest: Index) -> bool {
-        let config = &core.config;
-        let bytes = match core.uses_checkpoints() {
-            // A checkpoint costs less than a snapshot, so it is taken after a quarter of the bytes.
-            true => config.snapshot_bytes / 4,
-            // A large state is captured again only after the log has grown by as much.
-            false => config.snapshot_bytes.max(self.newest_size),
-        };
-        core.store.emitted.saturating_sub(newest) >= staggered(core, config.snapshot_entries)
-            || core.bytes_emitted_after(newest) >= staggered(core, bytes)
+        core.store.emitted.saturating_sub(newest) >= staggered(core, core.config.snapshot_entries)
+            || core.bytes_emitted_after(newest) >= staggered(core, self.log_limit(core))
     }
+
+    /// The bytes of log after which a periodic snapshot or checkpoint is due.
+    pub(super) fn log_limit(&self, core: &Core) -> u64 {
+        match core.uses_checkpoints() {
+            // A checkpoint costs less than a snapshot, so it is taken after a quarter of the bytes.
+            true => core.config.snapshot_bytes / 4,
+            // A large state is captured again only after the log has grown by as much.
+            false => core.config.snapshot_bytes.max(self.newest_size),
+        }
+    }
+}
+
+/// Whether the log above the snapshot at `newest` holds an entry that must be compacted soon.
+fn is_urgent(core: &Core, newest: Index) -> bool {
+    retention::last_to_drop(core, core.store.emitted) > newest
 }
 
 /// The position of a snapshot that is queued for the Store now.

@@ -258,7 +258,7 @@ impl Cluster {
                     assert_eq!(*known, commands, "I5: node {id} differs at {}", entry.index);
                 }
             }
-            Job::Capture { position, membership } => {
+            Job::Capture { position, membership, .. } => {
                 assert_eq!(membership.index, last_change(position.index), "another membership");
             }
             _ => {}

@@ -32,6 +32,7 @@ mod resync;
 mod retries;
 mod script;
 mod scrub;
+mod slow_snapshots;
 mod snapshots;
 mod status;
 mod successor;

@@ -52,6 +52,7 @@ impl World {
     }
 
     fn start_store(&mut self, id: NodeId) {
+        self.check_slow_snapshot(id);
         let delay = Self::around(&mut self.chance.disk, self.plan.get(Knob::StoreUs));
         let now = self.now();
         let m = self.at(id);
@@ -73,7 +74,9 @@ impl World {
         let ended = match r.job.take() {
             Some(Job::Apply(entries)) => self.apply(id, epoch, entries),
             Some(Job::Query(reads)) => self.query(id, reads),
-            Some(Job::Capture { position, membership }) => self.capture(id, position, membership),
+            Some(Job::Capture { position, membership, may_decline }) => {
+                self.capture(id, position, membership, may_decline)
+            }
             Some(Job::Install { meta }) => self.install(id, epoch, &meta),
             Some(Job::Sync { position }) => self.sync_store(id, epoch, position),
             Some(Job::Replace { index, backup }) => {
@@ -178,10 +181,21 @@ impl World {
         Ok(())
     }
 
-    fn capture(&mut self, id: NodeId, position: Position, membership: Membership) -> Ended {
+    fn capture(
+        &mut self,
+        id: NodeId,
+        position: Position,
+        membership: Membership,
+        may_decline: bool,
+    ) -> Ended {
         let epoch = self.at(id).epoch;
+        if self.declines_capture(id, may_decline) {
+            self.complete(id, epoch, Event::CaptureDeclined);
+            return Ok(());
+        }
         self.oracle.captured(position, &membership);
-        let delay = Self::around(&mut self.chance.disk, 4 * self.plan.get(Knob::DiskUs));
+        let delay = Self::around(&mut self.chance.disk, 4 * self.plan.get(Knob::DiskUs))
+            + self.capture_pause();
         let Some(r) = self.machines.get_mut(&id).and_then(|m| m.running()) else { return Ok(()) };
         r.applied = r.applied.max(position.index);
         match self.caller.must(id, "capture", None, r.store.capture()) {

@@ -7,6 +7,7 @@ use super::machine::{Life, LogJob, Machine, Running, addr, config_of, incarnatio
 use super::marks::Mark;
 use super::plan::Knob;
 use super::schedule::{MS, SECOND, Time};
+use super::slow_snapshots::SlowSnapshot;
 use super::stopping::Refusal;
 use super::world::{What, World};
 use crate::cluster::discovery::Search;
@@ -272,6 +273,7 @@ impl World {
             suspects,
             applied: applied.unwrap_or(0),
             captures: 0,
+            slow: SlowSnapshot::default(),
             store_fault: None,
             // A node without a membership record gets the membership from the one that admitted it.
             view: self.churn.newest(),

@@ -7,6 +7,7 @@ use std::time::Duration;
 use super::clocks::Clock;
 use super::plan::{Knob, Plan};
 use super::schedule::Time;
+use super::slow_snapshots::SlowSnapshot;
 use crate::cluster::discovery::Search;
 use crate::config::Config;
 use crate::driver::data_dir::{Opened, Storage};
@@ -67,6 +68,7 @@ pub(super) struct Running {
     pub(super) applied: Index,
     /// How many captured snapshots are being written to disk.
     pub(super) captures: u64,
+    pub(super) slow: SlowSnapshot,
     /// The fault to inject into the next call of the Store.
     pub(super) store_fault: Option<StoreFault>,
     /// The membership that determines which peers the node reaches, and where.

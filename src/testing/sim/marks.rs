@@ -39,6 +39,7 @@ marks! {
     TornTail "recovery drops a torn tail";
     UnsyncedKept "a write that was never acknowledged survives";
     Truncated "a follower overwrites a conflicting tail";
+    SlowSnapshot "a follower takes a snapshot that its Store had declined";
     SnapshotSent "a snapshot is sent";
     SnapshotInstalled "a snapshot from a peer is installed";
     SnapshotOverTail "a snapshot replaces a log that reaches above it or conflicts";

@@ -115,6 +115,7 @@ mod schedule;
 #[cfg(any(test, feature = "internal"))]
 #[doc(hidden)]
 pub mod skips;
+mod slow_snapshots;
 mod states;
 mod stopping;
 mod subject;

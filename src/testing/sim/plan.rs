@@ -109,6 +109,7 @@ knobs! {
     Weights "weights" 0 "1: the founding members have different leader weights; 0: none has one.";
     Resync "resync" 0 "Mean milliseconds between resyncs, in which a node takes the state of another one.";
     Timers "timers" 0 "1: the simulator's own Store is a typed state with leases that expire; no seed draws it.";
+    SlowCapture "slow_capture" 0 "0: snapshots block nothing; n: milliseconds for which one blocks the Store.";
 }
 
 /// The knobs that are faults. Each can be off.
@@ -212,6 +213,7 @@ impl Plan {
         if !plan.faults().is_empty() && rng.one_in(3) {
             plan.set(Knob::Resync, 2000 + rng.below(10_000));
         }
+        plan.set(Knob::SlowCapture, rng.pick(&[0, 0, 0, 0, 0, 0, 200, 800]));
         plan
     }
 

@@ -18,6 +18,8 @@ pub(crate) struct Store {
     /// Whether it accepts `Job::Sync`.
     pub(crate) syncs: bool,
     pub(crate) captures_fail: bool,
+    /// Whether it declines the snapshots that it may decline.
+    pub(crate) is_slow: bool,
     /// Whether its state and its applied index survive a crash.
     durable: bool,
     /// The index that an empty Store counts as: 1 after a bootstrap, which no Store applies.
@@ -60,7 +62,8 @@ impl Machine {
         let event = match job {
             Job::Apply(entries) => self.apply(entries),
             Job::Query(reads) => return reads.into_iter().for_each(|read| self.store.query(read)),
-            Job::Capture { position, membership } => self.capture(position, membership),
+            Job::Capture { may_decline: true, .. } if self.store.is_slow => Event::CaptureDeclined,
+            Job::Capture { position, membership, .. } => self.capture(position, membership),
             Job::Install { meta } => self.install(meta.position),
             Job::Sync { position } if self.store.syncs => {
                 self.disk.synced = position.index;

@@ -190,7 +190,11 @@ impl<S: Store> Rig<S> {
     }
 
     fn capture(&self, index: Index) {
-        self.applier.push([Job::Capture { position: at(index), membership: membership(1, &[1]) }]);
+        self.applier.push([Job::Capture {
+            position: at(index),
+            membership: membership(1, &[1]),
+            may_decline: true,
+        }]);
     }
 
     /// A snapshot that came from a peer.
