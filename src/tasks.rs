@@ -12,6 +12,8 @@
 //!
 //! All work is boxed before it is spawned, because tokio's task code is instantiated for each type.
 
+mod gate;
+
 use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::future::poll_fn;
@@ -33,6 +35,7 @@ use tokio::task::coop::{has_budget_remaining, unconstrained};
 
 use crate::lock::lock;
 use crate::system;
+pub(crate) use gate::{Gate, seldom};
 
 /// Maximum number of polling rounds before a [`TaskSet`] yields to the runtime.
 const ROUNDS: usize = 16;
