@@ -1,11 +1,13 @@
 //! Converts between our wire messages and those of raft-rs.
 //!
-//! The protobuf code of raft-rs never sees a peer's bytes: prost decodes them, and this module
-//! copies them field by field. Invariants:
+//! The protobuf code of raft-rs never sees a peer's bytes: [`direct`] reads them, or prost decodes
+//! them and this module copies them field by field. Invariants:
 //! - Every field that Raft uses survives both directions.
 //! - Any decoded wire message converts to a message or to [`Refusal::Malformed`], without a panic.
 //! - Payloads are shared, not copied.
 //! - A message holds only the header of a snapshot. The metadata for raft-rs is rebuilt from it.
+
+pub(crate) mod direct;
 
 use bytes::Bytes;
 
@@ -104,7 +106,8 @@ pub(crate) fn to_wire(message: Message) -> pb::Message {
 /// # Errors
 /// `Malformed` if a type is unknown, or a snapshot header is missing or unexpected.
 pub(crate) fn from_wire(mut wire: pb::Message) -> Result<Message, Refusal> {
-    let msg_type = message_type(wire.msg_type)?;
+    let msg_type = message_type(wire.msg_type)
+        .ok_or_else(|| malformed(format!("message type {}", wire.msg_type)))?;
     let vitals = take_vitals(&mut wire);
     let entries = wire.entries.into_iter().map(entry_from_wire).collect::<Result<Vec<_>, _>>()?;
     let mut inner = eraftpb::Message::default();
@@ -164,19 +167,24 @@ fn entry_to_wire(entry: eraftpb::Entry) -> pb::Entry {
 }
 
 fn entry_from_wire(wire: pb::Entry) -> Result<eraftpb::Entry, Refusal> {
-    let entry_type = match wire.entry_type {
-        0 => EntryType::EntryNormal,
-        1 => EntryType::EntryConfChange,
-        2 => EntryType::EntryConfChangeV2,
-        other => return Err(malformed(format!("entry type {other}"))),
-    };
+    let entry_type = entry_type(wire.entry_type)
+        .ok_or_else(|| malformed(format!("entry type {}", wire.entry_type)))?;
     let pb::Entry { term, index, data, context, .. } = wire;
     Ok(eraftpb::Entry { entry_type, term, index, data, context, ..Default::default() })
 }
 
-fn message_type(wire: u32) -> Result<MessageType, Refusal> {
+fn entry_type(wire: u32) -> Option<EntryType> {
+    match wire {
+        0 => Some(EntryType::EntryNormal),
+        1 => Some(EntryType::EntryConfChange),
+        2 => Some(EntryType::EntryConfChangeV2),
+        _ => None,
+    }
+}
+
+fn message_type(wire: u32) -> Option<MessageType> {
     use MessageType as T;
-    Ok(match wire {
+    Some(match wire {
         0 => T::MsgHup,
         1 => T::MsgBeat,
         2 => T::MsgPropose,
@@ -196,7 +204,7 @@ fn message_type(wire: u32) -> Result<MessageType, Refusal> {
         16 => T::MsgReadIndexResp,
         17 => T::MsgRequestPreVote,
         18 => T::MsgRequestPreVoteResponse,
-        other => return Err(malformed(format!("message type {other}"))),
+        _ => return None,
     })
 }
 
@@ -267,7 +275,7 @@ mod tests {
     }
 
     /// Every field differs from its default and from every other.
-    fn full(msg_type: u32) -> pb::Message {
+    pub(super) fn full(msg_type: u32) -> pb::Message {
         let entry = |k| entry(k, 106, 107 + u64::from(k), vec![k as u8; 5].into(), "entry".into());
         pb::Message {
             msg_type,
@@ -368,7 +376,7 @@ mod tests {
     }
 
     prop_compose! {
-        fn any_message()(
+        pub(super) fn any_message()(
             msg_type in (0..TYPES),
             ids: [u64; 10],
             entries in prop::collection::vec(any_entry(), 0..5),

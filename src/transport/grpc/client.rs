@@ -36,7 +36,7 @@ use super::status::{describe, refusal};
 use super::{GrpcOptions, dial};
 use crate::lock::lock;
 use crate::pb;
-use crate::tasks;
+use crate::tasks::{self, seldom};
 use crate::transport::{Handler, Peer, Refusal, check_welcome, newest};
 use crate::types::Message;
 
@@ -190,7 +190,7 @@ impl Lane {
         loop {
             tokio::select! {
                 biased;
-                () = self.peer_restarted() => {}
+                () = seldom(self.peer_restarted()) => {}
                 end = self.session() => match end {
                     Some(end) => return end,
                     // This is not an outage, but the messages in transit are lost.
@@ -232,7 +232,7 @@ impl Lane {
         tokio::select! {
             biased;
             end = self.exchange(dialled) => Some(end),
-            () = state.retired() => None,
+            () = seldom(state.retired()) => None,
         }
     }
 
@@ -271,7 +271,7 @@ impl Lane {
         };
         self.link.status.up();
         self.outbox.open();
-        let mut broke = pin!(broke);
+        let mut broke = pin!(seldom(broke));
         loop {
             tokio::select! {
                 biased;
@@ -280,7 +280,7 @@ impl Lane {
                     Err(status) => End::of(&status),
                 },
                 // An oversized message was dropped, and Raft must know.
-                () = self.outbox.oversized.notified() => self.link.status.report_drop(),
+                () = seldom(self.outbox.oversized.notified()) => self.link.status.report_drop(),
                 // The fast lane has a shorter keep-alive timeout, and has detected the failure
                 // first.
                 () = &mut broke, if self.traffic == Traffic::Bulk => {
@@ -345,8 +345,8 @@ async fn send_frames(mut frames: Frames, mut session: Session) -> Result<(), Sta
     loop {
         tokio::select! {
             biased;
-            batch = session.batch() => match batch {
-                Some(batch) => frames.push(batch),
+            messages = session.messages() => match messages {
+                Some(messages) => frames.push_batch(messages),
                 None => return Ok(()),
             },
             more = frames.receive::<pb::Welcome>() => drop(more?),

@@ -23,8 +23,11 @@ use tonic::{Code, Status};
 use super::status::{describe, refuse};
 use super::tls::Io;
 use crate::config::LONGEST_TIMEOUT;
+use crate::tasks::Gate;
 use crate::transport::Refusal;
+use crate::transport::convert::direct;
 use crate::transport::shape::{self, Shaped};
+use crate::types::Message;
 use input::Input;
 
 /// The first byte of a connection that uses bare frames instead of gRPC. Neither HTTP nor TLS
@@ -64,6 +67,8 @@ pub(super) struct Frames<S = Io> {
     answered: Instant,
     /// A ping was sent, and nothing has been received since.
     pinged: bool,
+    /// Closed while neither the socket nor the timer has news. Both get only its waker.
+    gate: Gate,
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin> Frames<S> {
@@ -82,6 +87,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Frames<S> {
             heard: now,
             answered: now,
             pinged: false,
+            gate: Gate::new(),
         }
     }
 
@@ -103,11 +109,18 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Frames<S> {
         self.output.extend_from_slice(&extension);
     }
 
+    /// As [`Frames::push`], for a `pb::Batch` of these messages.
+    pub(super) fn push_batch(&mut self, messages: impl Iterator<Item = Message>) {
+        self.begin(MESSAGE, 0);
+        let body = self.output.len();
+        direct::encode(messages, &mut self.output);
+        let header = header(MESSAGE, self.output.len() - body);
+        self.output[body - input::HEADER..body].copy_from_slice(&header);
+    }
+
     fn begin(&mut self, kind: u8, length: usize) {
         self.output.reserve(input::HEADER + length);
-        self.output.push(kind);
-        // The receiver refuses a length of `u32::MAX`.
-        self.output.extend_from_slice(&u32::try_from(length).unwrap_or(u32::MAX).to_le_bytes());
+        self.output.extend_from_slice(&header(kind, length));
     }
 
     /// Sends the queued frames, and discards incoming messages.
@@ -116,7 +129,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Frames<S> {
     /// The reason why the connection has ended.
     pub(super) async fn flush(&mut self) -> Result<(), Status> {
         poll_fn(|cx| {
-            if let Poll::Ready(Ok(())) = self.poll_flush(cx) {
+            if let Poll::Ready(Ok(())) = self.poll_flush() {
                 return Poll::Ready(Ok(()));
             }
             // The peer may have sent the reason why it stopped reading.
@@ -131,8 +144,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Frames<S> {
     /// # Errors
     /// The reason why the connection has ended.
     pub(super) async fn receive<T: Shaped>(&mut self) -> Result<T, Status> {
-        let body = poll_fn(|cx| self.poll_message(cx)).await?;
-        shape::decode(body).map_err(refuse)
+        shape::decode(self.receive_bytes().await?).map_err(refuse)
+    }
+
+    /// As [`Frames::receive`], without decoding.
+    pub(super) fn receive_bytes(&mut self) -> impl Future<Output = Result<Bytes, Status>> {
+        poll_fn(|cx| self.poll_message(cx))
     }
 
     /// Sends the reason for closing the connection.
@@ -145,27 +162,44 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Frames<S> {
         self.begin(kind, body.len());
         self.output.extend_from_slice(body);
         // If this is lost, the peer gets the same refusal when it reconnects.
-        let _ = timeout(CLOSE_TIMEOUT, poll_fn(|cx| self.poll_flush(cx))).await;
+        let flushed = poll_fn(|cx| {
+            self.gate.pass(cx);
+            self.poll_flush()
+        });
+        let _ = timeout(CLOSE_TIMEOUT, flushed).await;
     }
 
-    fn poll_message(&mut self, cx: &mut Context<'_>) -> Poll<Result<Bytes, Status>> {
+    #[inline]
+    fn poll_message(&mut self, cx: &Context<'_>) -> Poll<Result<Bytes, Status>> {
+        if !self.gate.pass(cx) && self.output.is_empty() {
+            return Poll::Pending;
+        }
+        let polled = self.poll_frames();
+        if polled.is_ready() {
+            self.gate.open();
+        }
+        polled
+    }
+
+    fn poll_frames(&mut self) -> Poll<Result<Bytes, Status>> {
         loop {
             match self.input.next()? {
                 Some((MESSAGE, body)) => return Poll::Ready(Ok(body)),
                 Some((PING, _)) => self.answer(),
                 Some((ALIVE, _)) => {}
                 Some((kind, body)) => return Poll::Ready(Err(ending(kind, body))),
-                None => ready!(self.poll_bytes(cx))?,
+                None => ready!(self.poll_bytes())?,
             }
         }
     }
 
     /// Reads more bytes. While it waits, it sends queued frames and runs the keep-alive timer.
-    fn poll_bytes(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Status>> {
+    fn poll_bytes(&mut self) -> Poll<Result<(), Status>> {
         let incomplete = self.input.is_mid_frame();
         loop {
             // A write error is returned after the read, because the peer may have sent the reason.
-            let flushed = self.poll_flush(cx);
+            let flushed = if self.output.is_empty() { Poll::Pending } else { self.poll_flush() };
+            let cx = &mut Context::from_waker(self.gate.waker());
             match self.input.poll_read(&mut self.io, cx).map_err(broken)? {
                 Poll::Ready(0) => {
                     return Poll::Ready(Err(Status::unavailable("the peer closed the connection")));
@@ -209,10 +243,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Frames<S> {
         }
     }
 
-    fn poll_flush(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+    fn poll_flush(&mut self) -> Poll<io::Result<()>> {
         if self.output.is_empty() {
             return Poll::Ready(Ok(()));
         }
+        let cx = &mut Context::from_waker(self.gate.waker());
         while let Some(rest @ [_, ..]) = self.output.get(self.written..) {
             match ready!(Pin::new(&mut self.io).poll_write(cx, rest))? {
                 0 => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
@@ -225,6 +260,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Frames<S> {
         self.output.shrink_to(MAX_KEPT_BUFFER);
         Poll::Ready(Ok(()))
     }
+}
+
+fn header(kind: u8, length: usize) -> [u8; input::HEADER] {
+    // The receiver refuses a length of `u32::MAX`.
+    let [a, b, c, d] = u32::try_from(length).unwrap_or(u32::MAX).to_le_bytes();
+    [kind, a, b, c, d]
 }
 
 /// Converts a frame that ends the connection into a status.

@@ -9,16 +9,18 @@
 //!   connection a little longer, and that stream gets nothing.
 
 use std::collections::VecDeque;
+use std::collections::vec_deque::Drain;
+use std::future::poll_fn;
 use std::mem;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::task::{Context, Poll, Waker};
 
-use prost::Message as _;
 use tokio::sync::Notify;
 
 use super::GrpcOptions;
 use crate::lock::lock;
 use crate::pb;
-use crate::transport::convert;
+use crate::transport::convert::{self, direct};
 use crate::types::Message;
 
 /// Maximum bytes per batch, unless a single message is larger. It is small enough that the receiver
@@ -30,8 +32,8 @@ const BATCH_MESSAGES: usize = 16 << 10;
 const BATCH_SLACK: usize = 4 << 10;
 /// An empty queue keeps capacity for this many messages.
 const KEPT_CAPACITY: usize = 64;
-/// Bytes of tags and lengths around each message of a batch.
-const FRAMING: usize = 16;
+/// Bytes of tags and lengths around each message of a batch, and around its health data.
+const FRAMING: usize = 24;
 
 /// The result of a push.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -62,8 +64,19 @@ struct Queue {
     overflowing: bool,
     /// Whether the handshake of the newest connection (session) is complete, so that it may send.
     open: bool,
-    /// Wakes the sender of the newest connection (session). The pointer also identifies it.
-    wake: Arc<Notify>,
+    /// The number of the newest session.
+    session: u64,
+    /// Wakes the sender of that session, while it waits.
+    waker: Option<Waker>,
+}
+
+/// Unlocks the queue, and wakes the sender.
+fn wake(mut q: MutexGuard<'_, Queue>) {
+    let waker = q.waker.take();
+    drop(q);
+    if let Some(waker) = waker {
+        waker.wake();
+    }
 }
 
 impl Outbox {
@@ -85,8 +98,8 @@ impl Outbox {
         }
         q.bytes += size;
         q.messages.push_back(message);
-        if q.open && q.messages.len() == 1 {
-            q.wake.notify_one();
+        if q.open {
+            wake(q);
         }
         Push::Queued
     }
@@ -95,17 +108,17 @@ impl Outbox {
     /// are kept for the new connection.
     pub(super) fn begin(self: &Arc<Self>) -> Session {
         let mut q = lock(&self.queue);
-        let wake = Arc::new(Notify::new());
-        mem::replace(&mut q.wake, wake.clone()).notify_one();
-        q.open = false;
-        Session { outbox: self.clone(), wake, pending: VecDeque::new(), next: None }
+        (q.session, q.open) = (q.session + 1, false);
+        let number = q.session;
+        wake(q);
+        Session { outbox: self.clone(), number, pending: VecDeque::new() }
     }
 
     /// Allows the newest connection to send, once its handshake is complete.
     pub(super) fn open(&self) {
         let mut q = lock(&self.queue);
         q.open = true;
-        q.wake.notify_one();
+        wake(q);
     }
 
     /// Whether the newest connection has completed its handshake, and may send.
@@ -116,9 +129,9 @@ impl Outbox {
     /// Drops the queued messages, and ends the [`Session`] of the current connection.
     pub(super) fn reset(&self) {
         let mut q = lock(&self.queue);
-        let dropped = mem::take(&mut *q);
-        drop(q);
-        dropped.wake.notify_one();
+        let (session, waker) = (q.session + 1, q.waker.take());
+        let _dropped = mem::replace(&mut *q, Queue { session, waker, ..Queue::default() });
+        wake(q);
     }
 }
 
@@ -126,80 +139,81 @@ impl Outbox {
 #[derive(Debug)]
 pub(super) struct Session {
     outbox: Arc<Outbox>,
-    wake: Arc<Notify>,
+    number: u64,
     pending: VecDeque<Message>,
-    /// A message that did not fit into the last batch: its size in the queue, and its wire form.
-    next: Option<(usize, pb::Message)>,
 }
 
 impl Session {
-    /// The next batch; None once the session has ended.
+    /// The messages of the next batch; None once the session has ended.
     ///
     /// # Cancel safety
     /// Nothing is lost when the future is dropped.
+    pub(super) async fn messages(&mut self) -> Option<Drain<'_, Message>> {
+        let count = poll_fn(|cx| self.poll_batch(cx)).await?;
+        Some(self.pending.drain(..count))
+    }
+
+    /// As [`Session::messages`], for a gRPC stream.
     pub(super) async fn batch(&mut self) -> Option<pb::Batch> {
+        let messages = self.messages().await?.map(convert::to_wire).collect();
+        Some(pb::Batch { messages, ..pb::Batch::default() })
+    }
+
+    /// How many pending messages make the next batch. None if the session has ended.
+    fn poll_batch(&mut self, cx: &Context<'_>) -> Poll<Option<usize>> {
         loop {
-            if let Some(messages) = self.fill() {
-                return Some(pb::Batch { messages, ..pb::Batch::default() });
-            }
-            self.take_queued()?;
             if self.pending.is_empty() {
-                self.wake.notified().await;
+                let mut q = lock(&self.outbox.queue);
+                if q.session != self.number {
+                    return Poll::Ready(None);
+                }
+                if self.pending.capacity() > KEPT_CAPACITY {
+                    self.pending.shrink_to(KEPT_CAPACITY);
+                }
+                if !q.open || q.messages.is_empty() {
+                    q.waker = Some(cx.waker().clone());
+                    return Poll::Pending;
+                }
+                mem::swap(&mut q.messages, &mut self.pending);
+            }
+            if let count @ 1.. = self.fill() {
+                return Poll::Ready(Some(count));
             }
         }
     }
 
-    /// Moves the queued messages to `pending`, which must be empty, unless the peer's welcome is
-    /// still missing. Returns `None` if the session has ended.
-    fn take_queued(&mut self) -> Option<()> {
-        self.pending.shrink_to(KEPT_CAPACITY);
-        let mut q = lock(&self.outbox.queue);
-        let is_newest = Arc::ptr_eq(&q.wake, &self.wake);
-        if is_newest && q.open && !q.messages.is_empty() {
-            mem::swap(&mut q.messages, &mut self.pending);
-        }
-        is_newest.then_some(())
-    }
-
-    /// Takes as many pending messages as fit into one batch. Returns `None` if there are none.
-    fn fill(&mut self) -> Option<Vec<pb::Message>> {
-        if self.next.is_none() && self.pending.is_empty() {
-            return None;
-        }
-        let mut messages = Vec::with_capacity(self.pending.len().min(KEPT_CAPACITY));
-        let (mut size, mut released) = (0, 0);
-        while messages.len() < BATCH_MESSAGES {
-            let next = self.next.take().or_else(|| {
-                let message = self.pending.pop_front()?;
-                Some((message.size(), convert::to_wire(message)))
-            });
-            let Some((cost, message)) = next else { break };
-            let bytes = message.encoded_len() + FRAMING;
-            if bytes > self.outbox.max_message {
-                released += cost;
-                self.outbox.oversized.notify_one();
-                continue;
-            }
-            if size > 0 && size + bytes > self.outbox.max_batch {
-                self.next = Some((cost, message));
+    /// Counts the pending messages that fit into one batch, and releases their bytes. If the first
+    /// one is too large, drops it and returns 0.
+    fn fill(&mut self) -> usize {
+        let (mut count, mut size, mut released) = (0, 0, 0);
+        for message in self.pending.iter().take(BATCH_MESSAGES) {
+            let bytes = direct::encoded_len(message) + FRAMING;
+            if count > 0 && size + bytes > self.outbox.max_batch {
                 break;
             }
-            size += bytes;
-            released += cost;
-            messages.push(message);
+            (count, size, released) = (count + 1, size + bytes, released + message.size());
         }
         let mut q = lock(&self.outbox.queue);
-        if Arc::ptr_eq(&q.wake, &self.wake) {
+        if q.session == self.number {
             q.bytes = q.bytes.saturating_sub(released);
             q.overflowing &= q.bytes > 0;
         }
-        (!messages.is_empty()).then_some(messages)
+        drop(q);
+        // Only a single message can exceed `max_batch`, which is at most `max_message`.
+        if size > self.outbox.max_message {
+            self.pending.pop_front();
+            self.outbox.oversized.notify_one();
+            return 0;
+        }
+        count
     }
 }
 
 #[cfg(test)]
 #[expect(clippy::unwrap_used, reason = "tests")]
 mod tests {
+    use prost::Message as _;
+
     use super::*;
     use crate::transport::recorder;
 

@@ -34,7 +34,9 @@ use super::status::refuse;
 use super::{GrpcOptions, snapshot, snapshot_resume};
 use crate::lock::lock;
 use crate::pb;
-use crate::transport::{Handler, Refusal, convert};
+use crate::tasks::seldom;
+use crate::transport::convert::{self, direct};
+use crate::transport::{Handler, Refusal, shape};
 use crate::types::{Message, NodeId, RaftId};
 
 /// Maximum concurrent requests, across all connections.
@@ -177,7 +179,7 @@ impl RaftService {
             _busy: activity.clone().map(Activity::begin),
             activity,
         };
-        lane.deliver(first.messages)?;
+        lane.deliver(from_wire(first.messages)?)?;
         Ok((lane, pb::Welcome { hello: Some(ours) }))
     }
 
@@ -264,7 +266,8 @@ impl pb::raft_server::Raft for RaftService {
         }
         let message =
             start.message.ok_or_else(|| malformed("a snapshot without its Raft message"))?;
-        let message = Message { resume, ..receive(message, hello.from, hello.to)? };
+        let message = Message { resume, ..convert::from_wire(message).map_err(refuse)? };
+        check_address(&message, &hello)?;
         let Some(size) = message.snapshot.as_ref().map(|meta| meta.size) else {
             return Err(malformed("a snapshot without a header"));
         };
@@ -296,11 +299,24 @@ enum Source {
 }
 
 impl Source {
-    async fn next(&mut self) -> Result<Option<pb::Batch>, Status> {
-        match self {
-            Self::Stream(batches) => batches.message().await,
-            Self::Frames(frames) => frames.receive().await.map(Some),
+    async fn next(&mut self) -> Result<Vec<Message>, Status> {
+        let batch = match self {
+            Self::Stream(batches) => batches
+                .message()
+                .await?
+                .ok_or_else(|| Status::cancelled("the peer closed the stream"))?,
+            Self::Frames(frames) => {
+                let bytes = frames.receive_bytes().await?;
+                if let Some(messages) = direct::decode(&bytes) {
+                    return Ok(messages);
+                }
+                shape::decode(bytes).map_err(refuse)?
+            }
+        };
+        if batch.hello.is_some() {
+            return Err(malformed("a second hello"));
         }
+        from_wire(batch.messages)
     }
 }
 
@@ -328,11 +344,11 @@ impl Lane {
     async fn run(self, mut source: Source) -> (Status, Option<HangUp>) {
         let end = tokio::select! {
             biased;
-            () = self.shared.closing.clone().closed() => (closed(), None),
-            () = self.replaced.notified() => {
+            () = seldom(self.shared.closing.clone().closed()) => (closed(), None),
+            () = seldom(self.replaced.notified()) => {
                 (Status::aborted("a newer stream took over"), self.activity.clone().map(HangUp))
             }
-            Err(refusal) = self.recheck_on_change() => (refuse(refusal), None),
+            Err(refusal) = seldom(self.recheck_on_change()) => (refuse(refusal), None),
             Err(status) = self.deliver_all(&mut source) => (status, None),
         };
         if let Source::Frames(frames) = &mut source {
@@ -350,21 +366,16 @@ impl Lane {
     }
 
     async fn deliver_all(&self, source: &mut Source) -> Result<(), Status> {
-        while let Some(batch) = source.next().await? {
-            if batch.hello.is_some() {
-                return Err(malformed("a second hello"));
-            }
-            self.deliver(batch.messages)?;
+        loop {
+            self.deliver(source.next().await?)?;
         }
-        Err(Status::cancelled("the peer closed the stream"))
     }
 
-    fn deliver(&self, wire: Vec<pb::Message>) -> Result<(), Status> {
-        if wire.is_empty() {
+    fn deliver(&self, messages: Vec<Message>) -> Result<(), Status> {
+        if messages.is_empty() {
             return Ok(());
         }
-        let messages = wire.into_iter().map(|m| receive(m, self.hello.from, self.hello.to));
-        let messages = messages.collect::<Result<Vec<_>, Status>>()?;
+        messages.iter().try_for_each(|message| check_address(message, &self.hello))?;
         if messages.iter().any(|m| m.snapshot.is_some()) {
             return Err(malformed("a snapshot without its body"));
         }
@@ -395,14 +406,18 @@ fn member(request: &pb::Request) -> Option<(NodeId, &str)> {
     }
 }
 
-fn receive(wire: pb::Message, from: RaftId, to: RaftId) -> Result<Message, Status> {
-    if (wire.from, wire.to) != (from, to) {
-        let (f, t) = (wire.from, wire.to);
+fn from_wire(wire: Vec<pb::Message>) -> Result<Vec<Message>, Status> {
+    wire.into_iter().map(convert::from_wire).collect::<Result<_, _>>().map_err(refuse)
+}
+
+fn check_address(message: &Message, &pb::Hello { from, to, .. }: &pb::Hello) -> Result<(), Status> {
+    let (f, t) = (message.from(), message.to());
+    if (f, t) != (from, to) {
         return Err(malformed(format!(
             "a message {f} -> {t} was sent on the stream for raft ids {from} -> {to}"
         )));
     }
-    convert::from_wire(wire).map_err(refuse)
+    Ok(())
 }
 
 fn permit<'a>(of: &'a Semaphore, busy: &str) -> Result<SemaphorePermit<'a>, Status> {

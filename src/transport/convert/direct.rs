@@ -1,0 +1,356 @@
+//! Writes messages as the bytes of a `pb::Batch`, and reads them back, without the generated types
+//! in between. Those cost more than the engine takes for a small message.
+//!
+//! It never refuses bytes. Whatever is not a plain batch of messages is left to the generated
+//! decoder, which finds the reason. Invariants:
+//! - The bytes are those that the generated encoder writes.
+//! - If bytes are decoded here, the generated decoder gives the same messages.
+
+use bytes::Bytes;
+use prost::encoding::{decode_varint, encoded_len_varint};
+
+use super::{MAX_VITALS, entry_type, message_type};
+use crate::types::{Message, eraftpb};
+
+/// A batch with more messages and entries is left to the decoder that has a memory limit. This
+/// many stay far below it.
+const MAX_PARTS: usize = 16 << 10;
+
+// The wire types of protobuf.
+const NUMBER: u64 = 0;
+const BYTES: u64 = 2;
+
+/// Takes encoded bytes, or only counts them.
+trait Sink: Sized {
+    fn varint(&mut self, value: u64);
+
+    fn raw(&mut self, bytes: &[u8]);
+
+    #[inline]
+    fn number(&mut self, field: u64, value: u64) {
+        if value != 0 {
+            self.varint(field << 3 | NUMBER);
+            self.varint(value);
+        }
+    }
+
+    #[inline]
+    fn bytes(&mut self, field: u64, bytes: &[u8]) {
+        if !bytes.is_empty() {
+            self.varint(field << 3 | BYTES);
+            self.varint(bytes.len() as u64);
+            self.raw(bytes);
+        }
+    }
+
+    fn part(&mut self, field: u64, part: &impl Part) {
+        self.varint(field << 3 | BYTES);
+        self.varint(part.length() as u64);
+        part.write(self);
+    }
+}
+
+impl Sink for Vec<u8> {
+    #[inline]
+    fn varint(&mut self, mut value: u64) {
+        while value >= 0x80 {
+            self.push(value as u8 | 0x80);
+            value >>= 7;
+        }
+        self.push(value as u8);
+    }
+
+    fn raw(&mut self, bytes: &[u8]) {
+        self.extend_from_slice(bytes);
+    }
+}
+
+struct Length(usize);
+
+impl Sink for Length {
+    fn varint(&mut self, value: u64) {
+        self.0 += encoded_len_varint(value);
+    }
+
+    fn raw(&mut self, bytes: &[u8]) {
+        self.0 += bytes.len();
+    }
+
+    fn part(&mut self, field: u64, part: &impl Part) {
+        let length = part.length();
+        self.varint(field << 3 | BYTES);
+        self.varint(length as u64);
+        self.0 += length;
+    }
+}
+
+/// A protobuf message inside a batch. `proto/raft.proto` has the numbers of its fields.
+trait Part {
+    fn write(&self, out: &mut impl Sink);
+
+    fn length(&self) -> usize {
+        let mut length = Length(0);
+        self.write(&mut length);
+        length.0
+    }
+}
+
+impl Part for Message {
+    fn write(&self, out: &mut impl Sink) {
+        let Self { inner, aside, .. } = self;
+        out.number(1, inner.msg_type as u64);
+        out.number(2, inner.to);
+        out.number(3, inner.from);
+        out.number(4, inner.term);
+        out.number(5, inner.log_term);
+        out.number(6, inner.index);
+        inner.entries.iter().for_each(|entry| out.part(7, entry));
+        out.number(8, inner.commit);
+        out.number(9, inner.commit_term);
+        out.number(11, inner.request_snapshot);
+        out.number(12, inner.reject.into());
+        out.number(13, inner.reject_hint);
+        out.bytes(14, &inner.context);
+        out.number(15, inner.priority as u64);
+        out.number(16, aside.applied);
+        out.number(17, aside.health.into());
+        out.number(18, aside.protocol.into());
+        out.number(19, aside.program.into());
+    }
+}
+
+impl Part for eraftpb::Entry {
+    fn write(&self, out: &mut impl Sink) {
+        out.number(1, self.entry_type as u64);
+        out.number(2, self.term);
+        out.number(3, self.index);
+        out.bytes(4, &self.data);
+        out.bytes(5, &self.context);
+    }
+}
+
+/// The health data of the message at a position of the batch.
+impl Part for (u64, &Bytes) {
+    fn write(&self, out: &mut impl Sink) {
+        out.number(1, self.0);
+        out.bytes(2, self.1);
+    }
+}
+
+/// The bytes that a message takes in a batch, without the tags and lengths around it and around its
+/// health data.
+pub(crate) fn encoded_len(message: &Message) -> usize {
+    message.length() + message.vitals.as_ref().map_or(0, Bytes::len)
+}
+
+/// Appends a batch of these messages to `out`. None of them may have a snapshot.
+pub(crate) fn encode(messages: impl Iterator<Item = Message>, out: &mut Vec<u8>) {
+    let mut extension = Vec::new();
+    messages.enumerate().for_each(|(position, message)| {
+        out.reserve(message.size());
+        out.part(2, &message);
+        if let Some(vitals) = &message.vitals {
+            extension.part(4, &(position as u64, vitals));
+        }
+    });
+    if !extension.is_empty() {
+        out.append(&mut extension);
+    }
+}
+
+/// The messages of a batch, which share its memory. None if the batch holds anything else, or is
+/// invalid or very large.
+pub(crate) fn decode(wire: &Bytes) -> Option<Vec<Message>> {
+    let mut decoder = Decoder { wire, parts_left: MAX_PARTS };
+    let (mut messages, mut rest) = (Vec::with_capacity(1), Fields(wire));
+    while !rest.0.is_empty() {
+        match rest.key()? {
+            (2, BYTES) => {
+                messages.push(Message::new(eraftpb::Message::default()));
+                decoder.message(Fields(rest.bytes()?), messages.last_mut()?)?;
+            }
+            (4, BYTES) => decoder.vitals(Fields(rest.bytes()?), &mut messages)?,
+            _ => return None,
+        }
+    }
+    Some(messages)
+}
+
+/// The fields of a protobuf message that are not read yet.
+struct Fields<'a>(&'a [u8]);
+
+impl<'a> Fields<'a> {
+    /// The number and the wire type of the next field.
+    #[inline]
+    fn key(&mut self) -> Option<(u64, u64)> {
+        self.number().map(|key| (key >> 3, key & 7))
+    }
+
+    #[inline]
+    fn number(&mut self) -> Option<u64> {
+        match *self.0 {
+            [small @ ..0x80, ref rest @ ..] => {
+                self.0 = rest;
+                Some(small.into())
+            }
+            _ => decode_varint(&mut self.0).ok(),
+        }
+    }
+
+    #[inline]
+    fn bytes(&mut self) -> Option<&'a [u8]> {
+        let length = usize::try_from(self.number()?).ok()?;
+        self.0.split_off(..length)
+    }
+}
+
+struct Decoder<'a> {
+    wire: &'a Bytes,
+    parts_left: usize,
+}
+
+impl Decoder<'_> {
+    fn message(&mut self, mut rest: Fields<'_>, message: &mut Message) -> Option<()> {
+        self.parts_left = self.parts_left.checked_sub(1)?;
+        let Message { inner, aside, .. } = message;
+        while !rest.0.is_empty() {
+            match rest.key()? {
+                (1, NUMBER) => inner.msg_type = message_type(rest.number()?.try_into().ok()?)?,
+                (2, NUMBER) => inner.to = rest.number()?,
+                (3, NUMBER) => inner.from = rest.number()?,
+                (4, NUMBER) => inner.term = rest.number()?,
+                (5, NUMBER) => inner.log_term = rest.number()?,
+                (6, NUMBER) => inner.index = rest.number()?,
+                (7, BYTES) => inner.entries.push(self.entry(Fields(rest.bytes()?))?),
+                (8, NUMBER) => inner.commit = rest.number()?,
+                (9, NUMBER) => inner.commit_term = rest.number()?,
+                (11, NUMBER) => inner.request_snapshot = rest.number()?,
+                (12, NUMBER) => inner.reject = rest.number()? != 0,
+                (13, NUMBER) => inner.reject_hint = rest.number()?,
+                (14, BYTES) => inner.context = self.wire.slice_ref(rest.bytes()?),
+                (15, NUMBER) => inner.priority = rest.number()? as i64,
+                (16, NUMBER) => aside.applied = rest.number()?,
+                (17, NUMBER) => aside.health = rest.number()?.try_into().ok()?,
+                (18, NUMBER) => aside.protocol = rest.number()?.try_into().ok()?,
+                (19, NUMBER) => aside.program = rest.number()?.try_into().ok()?,
+                _ => return None,
+            }
+        }
+        (inner.msg_type != eraftpb::MessageType::MsgSnapshot).then_some(())
+    }
+
+    fn entry(&mut self, mut rest: Fields<'_>) -> Option<eraftpb::Entry> {
+        self.parts_left = self.parts_left.checked_sub(1)?;
+        let mut entry = eraftpb::Entry::default();
+        while !rest.0.is_empty() {
+            match rest.key()? {
+                (1, NUMBER) => entry.entry_type = entry_type(rest.number()?.try_into().ok()?)?,
+                (2, NUMBER) => entry.term = rest.number()?,
+                (3, NUMBER) => entry.index = rest.number()?,
+                (4, BYTES) => entry.data = self.wire.slice_ref(rest.bytes()?),
+                (5, BYTES) => entry.context = self.wire.slice_ref(rest.bytes()?),
+                _ => return None,
+            }
+        }
+        Some(entry)
+    }
+
+    fn vitals(&self, mut rest: Fields<'_>, messages: &mut [Message]) -> Option<()> {
+        let (mut position, mut data) = (0, &[][..]);
+        while !rest.0.is_empty() {
+            match rest.key()? {
+                (1, NUMBER) => position = usize::try_from(rest.number()?).ok()?,
+                (2, BYTES) => data = rest.bytes()?,
+                _ => return None,
+            }
+        }
+        let before = messages.get_mut(position)?.vitals.replace(self.wire.slice_ref(data));
+        (before.is_none() && data.len() <= MAX_VITALS).then_some(())
+    }
+}
+
+#[cfg(test)]
+#[expect(clippy::unwrap_used, reason = "tests")]
+mod tests {
+    use proptest::prelude::*;
+    use prost::Message as _;
+
+    use super::super::tests::{any_message, full};
+    use super::super::{from_wire, to_wire};
+    use super::*;
+    use crate::pb;
+    use crate::transport::shape::{self, Shaped};
+
+    fn generated_encode(messages: &[Message]) -> Vec<u8> {
+        let messages = messages.iter().cloned().map(to_wire).collect();
+        let mut batch = pb::Batch { messages, ..pb::Batch::default() };
+        let extension = batch.take_extension();
+        [batch.encode_to_vec(), extension].concat()
+    }
+
+    fn generated_decode(wire: Bytes) -> Option<Vec<Message>> {
+        let batch = shape::decode::<pb::Batch>(wire).ok().filter(|batch| batch.hello.is_none())?;
+        batch.messages.into_iter().map(|message| from_wire(message).ok()).collect()
+    }
+
+    fn any_batch() -> impl Strategy<Value = Vec<Message>> {
+        let wire = prop_oneof![any_message(), Just(full(3)), Just(pb::Message::default())];
+        let message = (wire, any::<Option<Vec<u8>>>()).prop_map(|(wire, vitals)| Message {
+            vitals: vitals.map(Bytes::from),
+            ..from_wire(wire).unwrap()
+        });
+        prop::collection::vec(message.prop_filter("snapshot", |m| m.snapshot.is_none()), 0..4)
+    }
+
+    proptest! {
+        #[test]
+        fn the_bytes_are_those_of_the_generated_code(messages in any_batch()) {
+            let mut wire = Vec::new();
+            encode(messages.iter().cloned(), &mut wire);
+            prop_assert_eq!(&wire, &generated_encode(&messages));
+            let inside: usize = messages.iter().map(encoded_len).sum();
+            prop_assert!((inside..=inside + 16 * messages.len()).contains(&wire.len()));
+            prop_assert_eq!(decode(&wire.into()), Some(messages));
+        }
+    }
+
+    #[test]
+    fn damaged_bytes_are_decoded_as_by_the_generated_code_or_not_at_all() {
+        let vitals = Some(Bytes::from_static(b"v"));
+        let message = Message { vitals, ..from_wire(full(3)).unwrap() };
+        let whole = generated_encode(&[message.clone(), message]);
+        for at in 0..whole.len() {
+            let flips = (0..8).map(|bit| whole[at] ^ 1 << bit);
+            let changed = flips
+                .chain([0, 7, 100, 0xff])
+                .map(|byte| [&whole[..at], &[byte], &whole[at + 1..]].concat());
+            for wire in changed.chain([whole[..at].to_vec()]).map(Bytes::from) {
+                if let Some(messages) = decode(&wire) {
+                    assert_eq!(Some(messages), generated_decode(wire), "at byte {at}");
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn batches_beyond_a_limit_are_left_to_the_generated_code() {
+        let empty_messages = |count| Bytes::from([0x12, 0].repeat(count));
+        assert_eq!(decode(&empty_messages(MAX_PARTS + 1)), None);
+        assert!(decode(&empty_messages(MAX_PARTS)).is_some());
+        assert!(generated_decode(empty_messages(MAX_PARTS)).is_some());
+        let entries = vec![pb::Entry::default(); MAX_PARTS];
+        let many_entries = from_wire(pb::Message { entries, ..full(3) }).unwrap();
+        let vitals = Some(vec![0; MAX_VITALS + 1].into());
+        let large_vitals = Message { vitals, ..from_wire(full(3)).unwrap() };
+        for message in [many_entries, large_vitals] {
+            assert_eq!(decode(&generated_encode(&[message]).into()), None);
+        }
+    }
+
+    #[test]
+    fn entry_data_shares_the_receive_buffer() {
+        let wire = Bytes::from(generated_encode(&[from_wire(full(3)).unwrap()]));
+        let messages = decode(&wire).unwrap();
+        assert!(wire.as_ptr_range().contains(&messages[0].inner.entries[0].data.as_ptr()));
+    }
+}
