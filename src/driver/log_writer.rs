@@ -95,6 +95,8 @@ struct State {
     bytes: usize,
     /// How long the last write took.
     took: Duration,
+    /// See [`LogStorage::is_in_memory`].
+    in_memory: bool,
     slow_until: Option<Instant>,
     backoff: Duration,
     /// An empty buffer that is reused for the next jobs.
@@ -118,7 +120,7 @@ impl State {
             return false;
         }
         let slow = || self.slow_until.is_some_and(|until| until > Instant::now());
-        self.took < INSTANT || (idle && !slow())
+        self.in_memory || self.took < INSTANT || (idle && !slow())
     }
 
     fn written(&mut self, took: Option<Duration>, emptied: Vec<Job>) {
@@ -163,8 +165,14 @@ impl LogQueue {
             log.leave_free(config.disk_reserve);
         }
         let gauge = Gauge::new(config.disk_reserve, has_store);
-        let state =
-            Mutex::new(State { took: SLOW, backoff: MIN_BACKOFF, gauge, ..State::default() });
+        let in_memory = log.is_in_memory();
+        let state = Mutex::new(State {
+            took: SLOW,
+            in_memory,
+            backoff: MIN_BACKOFF,
+            gauge,
+            ..State::default()
+        });
         // Even a quick disk can stall, and a thread of the caller's runtime must not wait for it.
         let local = log.is_local() && (config.own_thread || config.durability != Durability::Fsync);
         let writer = Mutex::new(Some(Writer::new(log, group.inbox.clone())));

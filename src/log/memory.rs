@@ -38,12 +38,18 @@ fn apply(held: &mut Recovered, batch: &LogBatch) {
         held.entries.extend(batch.entries.iter().cloned());
     }
     held.hard_state = batch.hard_state.unwrap_or(held.hard_state);
-    held.membership = batch.membership.clone().or(held.membership.take());
+    if batch.membership.is_some() {
+        held.membership.clone_from(&batch.membership);
+    }
     held.snapshot = batch.snapshot.or(held.snapshot);
 }
 
 impl LogStorage for MemoryLog {
     fn is_local(&self) -> bool {
+        true
+    }
+
+    fn is_in_memory(&self) -> bool {
         true
     }
 

@@ -228,6 +228,12 @@ pub trait LogStorage: fmt::Debug + Send + 'static {
         false
     }
 
+    /// Whether `append` cannot wait for a disk, so that a slow one was only preempted.
+    #[doc(hidden)]
+    fn is_in_memory(&self) -> bool {
+        false
+    }
+
     /// Drops the entries up to and including this position, which must not be above the newest
     /// snapshot record. A position at or below an earlier one changes nothing. The disk space is
     /// freed once no other record needs it.
