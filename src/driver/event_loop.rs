@@ -8,7 +8,9 @@
 
 mod timer;
 
+use std::future::poll_fn;
 use std::sync::Arc;
+use std::time::Duration;
 
 use slog::warn;
 use tokio::time::Instant;
@@ -25,7 +27,7 @@ use crate::lock::lock;
 use crate::node::Node;
 use crate::node::effect::{Effect, Job};
 use crate::replica::input::{Input, Stop};
-use crate::replica::{Now, Replica};
+use crate::replica::{Now, Replica, Uptime};
 use crate::system;
 use crate::tasks;
 use crate::transport::Transport;
@@ -55,6 +57,8 @@ pub(crate) struct EventLoop {
     replica: Replica,
     /// When the replica started. Its uptime is measured from here.
     started: Instant,
+    /// The longest time for which the user's runtime may keep the loop waiting without a warning.
+    patience: Duration,
     group: Arc<Group>,
     ports: Ports,
     observer: Observer,
@@ -76,6 +80,7 @@ impl EventLoop {
         Self {
             replica: Replica::new(node, &group.host.config),
             started: Instant::now(),
+            patience: group.host.config.election_timeout() / 4,
             observer: Observer::new(group.metrics()),
             scrubber: Scrubber::default(),
             group,
@@ -107,9 +112,10 @@ impl EventLoop {
 
     /// Runs turns until the replica stops.
     async fn turns(&mut self) -> Result<Stop, Error> {
-        let mut timer = Timer::new(self.group.host.config.own_thread);
+        let mut timer = Timer::new(self.started, self.group.host.config.own_thread);
+        let mut uptime = self.started.elapsed();
         loop {
-            self.step()?;
+            self.step(uptime)?;
             self.start_work().await?;
             if self.replica.node().has_replayed() {
                 self.group.inbox.end_replay();
@@ -117,10 +123,11 @@ impl EventLoop {
             // Answering a request does not wake the loop, so a graceful stop notices that the last
             // one has finished only at the replica's next deadline.
             let has_requests = self.group.admission.in_flight().0 > 0;
-            if self.replica.is_drained(self.started.elapsed(), has_requests) {
+            uptime = self.started.elapsed();
+            if self.replica.is_drained(uptime, has_requests) {
                 return Ok(Stop::Drain);
             }
-            self.wait(&mut timer).await;
+            uptime = self.wait(&mut timer, uptime).await;
             self.group.inbox.take(&mut self.input);
             if self.input.stop == Some(Stop::Now) {
                 return Ok(Stop::Now);
@@ -128,11 +135,11 @@ impl EventLoop {
         }
     }
 
-    fn step(&mut self) -> Result<(), Error> {
+    fn step(&mut self, uptime: Uptime) -> Result<(), Error> {
         self.input.completions.iter().for_each(|event| self.observer.completed(event));
         self.input.messages.iter().for_each(|(from, message)| self.observer.heard(*from, message));
         let wall_millis = u64::try_from(system::wall_clock().as_millis()).unwrap_or(0);
-        let now = Now { uptime: self.started.elapsed(), wall_millis };
+        let now = Now { uptime, wall_millis };
         let mut effects = std::mem::take(&mut self.effects);
         if self.replica.step(now, &mut self.input, &mut effects) {
             self.ports.apply.check_progress();
@@ -145,34 +152,34 @@ impl EventLoop {
         Ok(())
     }
 
-    /// Waits until there is something to do.
-    async fn wait(&mut self, timer: &mut Timer) {
-        let until = self.started + self.replica.deadline();
+    /// Waits until there is something to do, and returns the uptime then.
+    async fn wait(&mut self, timer: &mut Timer, now: Uptime) -> Uptime {
+        let until = self.replica.deadline();
         // If a tick is due already, the loop first yields, so that the transport can read waiting
         // messages before the tick triggers an election (H15).
-        let now = Instant::now();
         let busy = until <= now;
         // After an inline write, skip the wait to acknowledge it immediately. Never skip twice in a
         // row, so that the sockets are still read.
         self.hurried = self.wrote_log && !busy && !self.hurried;
         if self.hurried {
-            return;
+            return now;
         }
         let is_crowded = self.group.admission.in_flight().0 > 1;
-        self.group.inbox.turn(timer.sleep_until(until), busy).await;
+        self.group.inbox.turn(poll_fn(|cx| timer.poll(until, cx)), busy).await;
         if self.group.host.config.own_thread {
-            return;
+            return self.started.elapsed();
         }
         if is_crowded && !busy {
             self.group.inbox.gather().await;
         }
-        self.warn_if_late(until.max(now));
+        let resumed = self.started.elapsed();
+        self.warn_if_late(resumed.saturating_sub(until.max(now)));
+        resumed
     }
 
-    /// Warns if the user's runtime resumed the loop long after `due`.
-    fn warn_if_late(&self, due: Instant) {
-        let late = due.elapsed();
-        if late > self.group.host.config.election_timeout() / 4 {
+    /// Warns if the user's runtime resumed the loop much later than it was due.
+    fn warn_if_late(&self, late: Duration) {
+        if late > self.patience {
             warn!(self.group.host.logger, "the runtime was blocked or the process was paused, so heartbeats stopped: move \
                 code that blocks to spawn_blocking, or set Config::own_thread to true"; "elapsed" => ?late);
         }
@@ -188,7 +195,7 @@ impl EventLoop {
             let due = (!self.group.host.config.own_thread).then(Instant::now);
             tasks::give_way().await;
             if let Some(due) = due {
-                self.warn_if_late(due);
+                self.warn_if_late(due.elapsed());
             }
         }
         if self.replica.node().is_leader() || self.wrote_log {

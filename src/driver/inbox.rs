@@ -1,12 +1,14 @@
 //! Collects the [`Input`] of the event loop from other tasks and threads, and wakes the loop once
 //! for all of it (R13). Posting never blocks.
 
+use std::future::poll_fn;
 use std::mem;
+use std::pin::pin;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use crate::lock::lock;
@@ -27,7 +29,6 @@ const GATHER_FOR: Duration = Duration::from_millis(1);
 #[derive(Debug, Default)]
 pub(crate) struct Inbox {
     state: Mutex<State>,
-    wake: Notify,
     replayed: AtomicBool,
 }
 
@@ -38,6 +39,8 @@ struct State {
     refuses_retries: bool,
     /// The loop must wake up for something in `input`.
     news: bool,
+    /// Wakes the loop, while it waits.
+    waker: Option<Waker>,
 }
 
 impl Inbox {
@@ -123,11 +126,9 @@ impl Inbox {
             tokio::task::yield_now().await;
             return;
         }
-        tokio::select! {
-            biased;
-            () = self.wait() => {}
-            () = deadline => {}
-        }
+        let mut deadline = pin!(deadline);
+        poll_fn(|cx| if self.has_news(cx) { Poll::Ready(()) } else { deadline.as_mut().poll(cx) })
+            .await;
     }
 
     /// Yields for as long as other tasks keep adding requests. tokio runs a woken task right after
@@ -143,14 +144,13 @@ impl Inbox {
         }
     }
 
-    async fn wait(&self) {
-        loop {
-            let woken = self.wake.notified();
-            if lock(&self.state).news {
-                return;
-            }
-            woken.await;
+    /// If there are none, the next post wakes this task.
+    fn has_news(&self, cx: &Context<'_>) -> bool {
+        let mut state = lock(&self.state);
+        if !state.news {
+            state.waker = Some(cx.waker().clone());
         }
+        state.news
     }
 
     /// Exchanges everything that was posted for an empty input, whose vectors are reused.
@@ -163,10 +163,11 @@ impl Inbox {
     fn post<R>(&self, put: impl FnOnce(&mut State) -> R) -> R {
         let mut c = lock(&self.state);
         let result = put(&mut c);
-        let asleep = !mem::replace(&mut c.news, true);
+        c.news = true;
+        let waker = c.waker.take();
         drop(c);
-        if asleep {
-            self.wake.notify_one();
+        if let Some(waker) = waker {
+            waker.wake();
         }
         result
     }

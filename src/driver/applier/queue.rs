@@ -3,10 +3,11 @@
 //! Pushing never blocks, and wakes the task only if the queue was empty. Jobs that are pushed after
 //! [`StoreQueue::close`] are dropped; the task still takes the earlier ones.
 
+use std::future::poll_fn;
 use std::mem;
-use std::sync::Mutex;
+use std::sync::{Mutex, MutexGuard};
+use std::task::{Poll, Waker};
 
-use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use crate::lock::lock;
@@ -17,7 +18,6 @@ use crate::types::Index;
 #[derive(Debug, Default)]
 pub(crate) struct StoreQueue {
     state: Mutex<State>,
-    wake: Notify,
 }
 
 #[derive(Debug, Default)]
@@ -26,6 +26,17 @@ struct State {
     /// When the queue last made progress. None if it is empty.
     since: Option<Instant>,
     closed: bool,
+    /// Wakes the task, while it waits.
+    waker: Option<Waker>,
+}
+
+/// Unlocks the queue, and wakes the task.
+fn wake(mut state: MutexGuard<'_, State>) {
+    let waker = state.waker.take();
+    drop(state);
+    if let Some(waker) = waker {
+        waker.wake();
+    }
 }
 
 impl StoreQueue {
@@ -40,8 +51,7 @@ impl StoreQueue {
         let superseded = state.jobs.push(jobs);
         if was_empty && !state.jobs.is_empty() {
             state.since = Some(Instant::now());
-            drop(state);
-            self.wake.notify_one();
+            wake(state);
         }
         superseded
     }
@@ -52,19 +62,17 @@ impl StoreQueue {
     }
 
     /// Waits for the next job. Returns None when the queue is closed and empty. Cancel safe.
-    pub(crate) async fn next(&self) -> Option<Job> {
-        loop {
-            let woken = self.wake.notified();
-            {
-                let mut state = lock(&self.state);
-                let job = state.jobs.pop();
-                state.since = (!state.jobs.is_empty()).then(Instant::now);
-                if job.is_some() || state.closed {
-                    return job;
-                }
+    pub(crate) fn next(&self) -> impl Future<Output = Option<Job>> {
+        poll_fn(|context| {
+            let mut state = lock(&self.state);
+            if state.jobs.is_empty() && !state.closed {
+                state.waker = Some(context.waker().clone());
+                return Poll::Pending;
             }
-            woken.await;
-        }
+            let job = state.jobs.pop();
+            state.since = (!state.jobs.is_empty()).then(Instant::now);
+            Poll::Ready(job)
+        })
     }
 
     /// When the queue last made progress. None if it is empty.
@@ -74,8 +82,9 @@ impl StoreQueue {
 
     /// Accepts no more jobs. Those in the queue are still taken.
     pub(crate) fn close(&self) {
-        lock(&self.state).closed = true;
-        self.wake.notify_one();
+        let mut state = lock(&self.state);
+        state.closed = true;
+        wake(state);
     }
 
     /// Closes the queue, and returns the jobs that will never be done.

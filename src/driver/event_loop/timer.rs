@@ -4,8 +4,12 @@
 //! is a third of the CPU time of an idle node, so on Linux this one deadline uses a timerfd.
 
 use std::pin::Pin;
+use std::task::{Context, Poll};
 
 use tokio::time::{Instant, Sleep, sleep_until};
+
+use crate::replica::Uptime;
+use crate::tasks::Gate;
 
 /// A timer for one deadline at a time.
 #[derive(Debug)]
@@ -13,8 +17,11 @@ pub(super) struct Timer {
     /// The Linux timerfd. None: tokio's timer is used instead.
     #[cfg(all(target_os = "linux", not(test)))]
     kernel: Option<kernel::Timer>,
-    /// Reused, because most turns have the same deadline as the previous one.
     tokio: Pin<Box<Sleep>>,
+    started: Instant,
+    /// Most turns have the same deadline as the previous one, and then do not pass the gate.
+    deadline: Uptime,
+    gate: Gate,
 }
 
 impl Timer {
@@ -24,27 +31,36 @@ impl Timer {
         any(not(target_os = "linux"), test),
         expect(unused_variables, reason = "no kernel timer")
     )]
-    pub(super) fn new(own_thread: bool) -> Self {
+    pub(super) fn new(started: Instant, own_thread: bool) -> Self {
         Self {
             #[cfg(all(target_os = "linux", not(test)))]
             kernel: own_thread.then(kernel::Timer::new).and_then(Result::ok),
-            tokio: Box::pin(sleep_until(Instant::now())),
+            tokio: Box::pin(sleep_until(started)),
+            started,
+            deadline: Uptime::ZERO,
+            gate: Gate::new(),
         }
     }
 
-    /// Waits until this time. Cancel safe.
-    pub(super) async fn sleep_until(&mut self, deadline: Instant) {
-        // Unit tests do not use the timerfd, because it ignores their paused tokio clock.
-        #[cfg(all(target_os = "linux", not(test)))]
-        if let Some(timer) = &mut self.kernel
-            && timer.sleep_until(deadline).await.is_ok()
-        {
-            return;
+    /// Ready once this much time has passed since the start.
+    pub(super) fn poll(&mut self, deadline: Uptime, cx: &Context<'_>) -> Poll<()> {
+        if std::mem::replace(&mut self.deadline, deadline) != deadline {
+            self.gate.open();
         }
-        if self.tokio.deadline() != deadline {
-            self.tokio.as_mut().reset(deadline);
-        }
-        self.tokio.as_mut().await;
+        self.gate.poll(cx, |cx| {
+            let deadline = self.started + deadline;
+            // Unit tests do not use the timerfd, because it ignores their paused tokio clock.
+            #[cfg(all(target_os = "linux", not(test)))]
+            if let Some(timer) = &mut self.kernel
+                && std::task::ready!(timer.poll(deadline, cx)).is_ok()
+            {
+                return Poll::Ready(());
+            }
+            if self.tokio.deadline() != deadline {
+                self.tokio.as_mut().reset(deadline);
+            }
+            self.tokio.as_mut().poll(cx)
+        })
     }
 }
 
@@ -52,6 +68,7 @@ impl Timer {
 mod kernel {
     use std::io;
     use std::os::fd::OwnedFd;
+    use std::task::{Context, Poll, ready};
 
     use rustix::time::{
         Itimerspec, TimerfdClockId, TimerfdFlags, TimerfdTimerFlags, Timespec, timerfd_create,
@@ -79,20 +96,25 @@ mod kernel {
             Ok(Self { fd: AsyncFd::with_interest(fd, Interest::READABLE)?, set: None })
         }
 
-        pub(super) async fn sleep_until(&mut self, deadline: Instant) -> io::Result<()> {
+        pub(super) fn poll(
+            &mut self,
+            deadline: Instant,
+            cx: &mut Context<'_>,
+        ) -> Poll<io::Result<()>> {
             loop {
                 if self.set != Some(deadline) {
                     let left = deadline.saturating_duration_since(Instant::now());
                     if left.is_zero() {
-                        return Ok(());
+                        return Poll::Ready(Ok(()));
                     }
                     let it_value = Timespec::try_from(left).map_err(io::Error::other)?;
                     let once = Itimerspec { it_interval: Timespec::default(), it_value };
-                    timerfd_settime(&self.fd, TimerfdTimerFlags::empty(), &once)?;
+                    timerfd_settime(&self.fd, TimerfdTimerFlags::empty(), &once)
+                        .map_err(io::Error::from)?;
                     self.set = Some(deadline);
                 }
                 // The timerfd may have fired for an earlier deadline, so check the clock again.
-                self.fd.readable().await?.clear_ready();
+                ready!(self.fd.poll_read_ready(cx))?.clear_ready();
                 self.set = None;
             }
         }
