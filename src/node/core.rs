@@ -363,6 +363,7 @@ impl Core {
         // This batch may write a new term before the Ready with that term is taken (H6).
         let vote = self.log_hard_state(&mut batch);
         let number = self.pipeline.next_number();
+        let built = built.map(Box::new);
         self.track(&batch, Pending { number, vote, built, ..Pending::default() });
         self.write(number, batch);
         number
@@ -415,8 +416,13 @@ impl Core {
     /// that waking the Store does not delay the network and the disk.
     pub(super) fn take_effects(&mut self, out: &mut Vec<Effect>) {
         self.pipeline.end_turn();
-        out.append(&mut self.out);
-        out.append(&mut self.store.released);
+        for effects in [&mut self.out, &mut self.store.released] {
+            if out.is_empty() {
+                std::mem::swap(out, effects);
+            } else if !effects.is_empty() {
+                out.append(effects);
+            }
+        }
     }
 
     /// Reports a fatal error, once. The node ignores all further events.

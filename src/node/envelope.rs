@@ -224,38 +224,41 @@ pub(crate) fn read(data: &Bytes, speaks: u32) -> Result<Envelope, String> {
     let Some(&[version, kind]) = data.get(..HEADER) else {
         return Err("the entry has only one byte, too short for its header".to_owned());
     };
-    let (version, body) = (u32::from(version), data.slice(HEADER..));
+    let (version, body) = (u32::from(version), &data[HEADER..]);
     match (version, kind) {
         _ if version > speaks => {
             let release = body.first_chunk().filter(|_| kind == RAISE);
             let release = Release(release.map_or(0, |bytes| u32::from_le_bytes(*bytes)));
             Err(format!("the entry {}", protocol::too_new(version, speaks, release)))
         }
-        (protocol::OLDEST, MEMBERSHIP) => Ok(Envelope::Membership(body)),
+        (protocol::OLDEST, MEMBERSHIP) => Ok(Envelope::Membership(data.slice_ref(body))),
         (V2.., RAISE) => Ok(Envelope::Raise(version)),
         (V2.., REPLACE) => {
-            let [membership, number] = numbers(&body).ok_or("the entry's backup id is damaged")?;
+            let [membership, number] = numbers(body).ok_or("the entry's backup id is damaged")?;
             Ok(Envelope::Replace(BackupId { membership, number }))
         }
         (VITALS.., TIME) => {
-            let [millis] = numbers(&body).ok_or("the entry's timestamp is damaged")?;
+            let [millis] = numbers(body).ok_or("the entry's timestamp is damaged")?;
             Ok(Envelope::Time(millis))
         }
         (WAKES.., WAKE) => {
-            let [millis] = numbers(&body).ok_or("the entry's timestamp is damaged")?;
+            let [millis] = numbers(body).ok_or("the entry's timestamp is damaged")?;
             Ok(Envelope::Wake(millis))
         }
         (protocol::OLDEST, COMMANDS) => {
-            count_commands(&body, version)?;
-            Ok(Envelope::Commands(body, pb::Notes::default()))
+            count_commands(body, version)?;
+            Ok(Envelope::Commands(data.slice_ref(body), pb::Notes::default()))
         }
-        (V2.., COMMANDS) => read_with_notes(&body, version),
+        (V2.., COMMANDS) => {
+            let (commands, notes) = read_with_notes(body, version)?;
+            Ok(Envelope::Commands(data.slice_ref(commands), notes))
+        }
         _ => Err(format!("unknown entry: protocol version {version} has no kind {kind}")),
     }
 }
 
 /// Decodes the commands and the leader's metadata (`pb::Notes`) of an entry of version 2 or later.
-fn read_with_notes(body: &Bytes, version: u32) -> Result<Envelope, String> {
+fn read_with_notes(body: &[u8], version: u32) -> Result<(&[u8], pb::Notes), String> {
     let (commands, notes) = split(body).ok_or("the entry's commands end early")?;
     let notes = pb::Notes::decode(notes)
         .map_err(|e| format!("cannot decode the entry's metadata (notes): {e}"))?;
@@ -265,8 +268,7 @@ fn read_with_notes(body: &Bytes, version: u32) -> Result<Envelope, String> {
     if !possible || (!notes.runs.is_empty() && counts.sum::<u64>() != count) {
         return Err(format!("the entry's sequence numbers do not fit its {count} commands"));
     }
-    let commands = body.slice(LENGTH..LENGTH + commands.len());
-    Ok(Envelope::Commands(commands, notes))
+    Ok((commands, notes))
 }
 
 /// Validates and counts packed commands of this protocol version.

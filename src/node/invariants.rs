@@ -34,28 +34,26 @@ impl Watermarks {
         };
         let before = std::mem::replace(self, now);
         // A turn that has failed was cut short, and has already reported its own error.
-        if let Some(broken) = now.violation(&before).filter(|_| !core.failed) {
+        if let Some(broken) = now.follows(&before).err().filter(|_| !core.failed) {
             core.out.clear();
             core.store.released.clear();
             core.fail_internal(format!("invariant {broken}: was {before:?}, is {now:?}"));
         }
     }
 
-    /// The first invariant that does not hold.
-    fn violation(&self, before: &Self) -> Option<&'static str> {
+    /// Fails with the first invariant that does not hold.
+    fn follows(&self, before: &Self) -> Result<(), &'static str> {
         let keeps_vote = self.term != before.term || before.vote == 0 || self.vote == before.vote;
-        let invariants = [
-            (self.term >= before.term, "I7 is broken, the term decreased"),
-            (keeps_vote, "I2 is broken, the vote changed within a term"),
-            (self.commit >= before.commit, "I7 is broken, the commit index decreased"),
-            (self.emitted >= before.emitted, "I7 is broken, the emitted index decreased"),
-            (self.applied >= before.applied, "I7 is broken, the applied index decreased"),
-            (self.compacted >= before.compacted, "I7 is broken, the compaction point decreased"),
-            (self.compacted <= self.emitted, "I8 is broken, unapplied entries were compacted"),
-            (self.emitted <= self.commit, "I8 is broken, uncommitted entries were emitted"),
-            (self.applied <= self.commit, "I8 is broken, uncommitted entries were applied"),
-            (self.commit <= self.last, "I8 is broken, the commit index is beyond the log"),
-        ];
-        invariants.into_iter().find(|(holds, _)| !holds).map(|(_, broken)| broken)
+        let check = |holds: bool, broken| if holds { Ok(()) } else { Err(broken) };
+        check(self.term >= before.term, "I7 is broken, the term decreased")?;
+        check(keeps_vote, "I2 is broken, the vote changed within a term")?;
+        check(self.commit >= before.commit, "I7 is broken, the commit index decreased")?;
+        check(self.emitted >= before.emitted, "I7 is broken, the emitted index decreased")?;
+        check(self.applied >= before.applied, "I7 is broken, the applied index decreased")?;
+        check(self.compacted >= before.compacted, "I7 is broken, the compaction point decreased")?;
+        check(self.compacted <= self.emitted, "I8 is broken, unapplied entries were compacted")?;
+        check(self.emitted <= self.commit, "I8 is broken, uncommitted entries were emitted")?;
+        check(self.applied <= self.commit, "I8 is broken, uncommitted entries were applied")?;
+        check(self.commit <= self.last, "I8 is broken, the commit index is beyond the log")
     }
 }

@@ -197,7 +197,7 @@ impl Changes {
 
     /// Proposes the next change, if the leader may make one.
     pub(super) fn start_next(&mut self, core: &mut Core, leadership: &mut Leadership) {
-        if !self.may_change(core, leadership) {
+        if (self.queue.is_empty() && !core.is_joint()) || !self.may_change(core, leadership) {
             return;
         }
         if core.is_joint() {

@@ -54,11 +54,11 @@ impl Agreed {
     /// Rejects a message that would overwrite an entry of the agreed prefix.
     fn keeps(self, message: &Message, ours: impl Fn(Index) -> Option<Term>) -> Result<(), Reject> {
         let m = &message.inner;
-        let snapshot = m.get_snapshot().get_metadata();
+        let snapshot = || m.get_snapshot().get_metadata();
         let first = match m.get_msg_type() {
             _ if m.term != self.term => return Ok(()),
             MessageType::MsgAppend => (m.index, m.log_term),
-            MessageType::MsgSnapshot => (snapshot.index, snapshot.term),
+            MessageType::MsgSnapshot => (snapshot().index, snapshot().term),
             _ => return Ok(()),
         };
         let all = std::iter::once(first).chain(m.entries.iter().map(|e| (e.index, e.term)));

@@ -199,7 +199,9 @@ impl Node {
             if core.status_changed {
                 self.publish();
             }
-            self.core.out.append(&mut self.comparer.finished);
+            if !self.comparer.finished.is_empty() {
+                self.core.out.append(&mut self.comparer.finished);
+            }
             self.checked.check(&mut self.core);
         }
         self.core.take_effects(out);

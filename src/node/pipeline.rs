@@ -40,9 +40,9 @@ pub(super) struct Pending {
     /// Messages that are sent once the batch is durable.
     pub(super) messages: Vec<Message>,
     /// The snapshot that the batch installs.
-    pub(super) install: Option<SnapshotMeta>,
+    pub(super) install: Option<Box<SnapshotMeta>>,
     /// The snapshot of this node's Store that the batch records in the log.
-    pub(super) built: Option<SnapshotMeta>,
+    pub(super) built: Option<Box<SnapshotMeta>>,
 }
 
 /// The work that can continue because batches have become durable.
@@ -51,8 +51,8 @@ pub(super) struct Released {
     /// The number of the newest Ready that is durable now; 0: none.
     pub(super) ready: u64,
     pub(super) messages: Vec<Message>,
-    pub(super) install: Option<SnapshotMeta>,
-    pub(super) built: Option<SnapshotMeta>,
+    pub(super) install: Option<Box<SnapshotMeta>>,
+    pub(super) built: Option<Box<SnapshotMeta>>,
 }
 
 /// The queue of Readys and batches that are not durable yet.
@@ -150,9 +150,11 @@ impl Pipeline {
             return Released { ready, messages, ..Released::default() };
         }
         let behind_vote = pending.vote || self.holds_vote();
-        let messages = std::mem::take(&mut pending.messages).into_iter();
-        let (now, held) = messages.partition(|m| may_overtake(m, behind_vote));
-        (pending.messages, pending.behind) = (held, self.finished);
+        let mut now = Vec::new();
+        if pending.messages.iter().any(|m| may_overtake(m, behind_vote)) {
+            now.extend(pending.messages.extract_if(.., |m| may_overtake(m, behind_vote)));
+        }
+        pending.behind = self.finished;
         self.bytes += pending.bytes;
         self.taken += pending.bytes;
         self.pending.push_back(pending);
@@ -165,13 +167,17 @@ impl Pipeline {
         let mut out = Released::default();
         let (mut wrote, mut bytes) = (false, 0);
         let done = |p: &Pending| p.number <= number || !p.writes;
-        let count = self.pending.iter().take_while(|p| done(p)).count();
-        for p in self.pending.drain(..count) {
+        while self.pending.front().is_some_and(done)
+            && let Some(p) = self.pending.pop_front()
+        {
             self.durable = self.durable.max(p.number);
             wrote |= p.writes;
             bytes += p.bytes;
             out.ready = out.ready.max(p.ready);
-            out.messages.extend(p.messages);
+            match out.messages.is_empty() {
+                true => out.messages = p.messages,
+                false => out.messages.extend(p.messages),
+            }
             out.install = p.install.or(out.install);
             out.built = p.built.or(out.built);
         }

@@ -331,7 +331,9 @@ impl Proposals {
 
     /// Queues the held proposals once the Store has replayed the log (R31).
     pub(super) fn release_after_replay(&mut self, core: &Core) {
-        self.replay.poll(core).into_iter().for_each(|p| self.propose(core, p));
+        if !self.replay.is_done() {
+            self.replay.poll(core).into_iter().for_each(|p| self.propose(core, p));
+        }
     }
 
     /// Whether this node can append the queued proposals now. As backpressure, a leader refuses
@@ -367,17 +369,17 @@ impl Proposals {
             let protocol =
                 if zoo::has(Bug::SpokenTooEarly) { core.limits.speaks } else { core.protocol() };
             let Some(time) = clocks::timestamp(core) else { break };
-            let packed = self.pack(core.config.max_size_per_msg as usize, protocol, time);
+            let mut packed = self.pack(core.config.max_size_per_msg as usize, protocol, time);
             if packed.is_empty() {
                 continue;
             }
             let entry = |data| eraftpb::Entry { data, ..eraftpb::Entry::default() };
-            let (entries, proposals): (Vec<_>, Vec<_>) =
-                packed.into_iter().map(|p| (entry(p.data), p.proposals)).unzip();
+            let entries = packed.iter_mut().map(|p| entry(std::mem::take(&mut p.data))).collect();
+            let proposals = packed.into_iter().map(|p| p.proposals);
             let first = core.last_index() + 1;
             if let Err(error) = core.propose(entries) {
                 slog::debug!(core.logger, "proposals dropped"; "reason" => %error);
-                for p in proposals.into_iter().flatten() {
+                for p in proposals.flatten() {
                     self.retry(p, Error::NotLeader { leader: None });
                 }
                 break;

@@ -118,7 +118,7 @@ impl Reads {
         if let Some(i) = self.rounds.iter().position(|r| r.context == *context) {
             let round = self.rounds.remove(i);
             self.timeout.took(tick.saturating_sub(round.started));
-            self.ready.entry(index).or_default().extend(round.reads);
+            append(self.ready.entry(index).or_default(), round.reads);
         }
     }
 
@@ -127,7 +127,7 @@ impl Reads {
     fn take_ready(&mut self, emitted: Index) -> Vec<Read> {
         let mut out = Vec::new();
         while let Some(slot) = self.ready.first_entry().filter(|s| *s.key() <= emitted) {
-            out.extend(slot.remove());
+            append(&mut out, slot.remove());
         }
         out
     }
@@ -135,6 +135,9 @@ impl Reads {
     /// Starts ReadIndex rounds for the queued reads. The engine drops a request that it cannot
     /// answer yet, so none is made before then (H4).
     pub(super) fn request_index(&mut self, core: &mut Core) {
+        if self.queue.is_empty() {
+            return;
+        }
         let has_leader = core.raw.raft.leader_id != 0 && core.membership.is_some();
         let can_answer = if core.is_leader() { core.is_established_leader() } else { has_leader };
         while can_answer && let Some(context) = self.start_round(core.tick) {
@@ -148,6 +151,9 @@ impl Reads {
 
     /// Hands reads to the Store once all entries up to their read index are queued for it (R15).
     pub(super) fn serve(&mut self, core: &mut Core) {
+        if self.ready.is_empty() {
+            return;
+        }
         let emitted = if zoo::has(Bug::ReadAtCommit) { core.commit() } else { core.store.emitted };
         let reads = self.take_ready(emitted);
         if !reads.is_empty() {
@@ -206,6 +212,11 @@ impl Reads {
         self.rounds.clear();
         self.ready.clear();
     }
+}
+
+/// Needs no allocation in the usual case that `to` is empty.
+fn append(to: &mut Vec<Read>, reads: Vec<Read>) {
+    if to.is_empty() { *to = reads } else { to.extend(reads) }
 }
 
 #[cfg(test)]

@@ -20,6 +20,9 @@ use crate::types::sessions::{self, Sessions};
 use crate::types::{BackupId, Entry, EntryKind, Index, Message, Position, SnapshotMeta};
 use crate::zoo::{self, Bug};
 
+/// The engine keeps a buffer for at most this many messages. A larger one is freed.
+const KEPT_MESSAGES: usize = 64;
+
 /// What a committed entry contains, and what it has changed.
 #[derive(Default)]
 struct Content {
@@ -64,17 +67,17 @@ impl Node {
         }
         batch.entries = entries.iter().map(Entry::from).collect();
         core.raw.mut_store().append(entries);
-        let leader_messages = rd.take_messages().into_iter().map(Message::new);
-        let persisted_messages = rd.take_persisted_messages().into_iter().map(Message::new);
+        let (leader_messages, persisted) = (rd.take_messages(), rd.take_persisted_messages());
         let (committed, read_states) = (rd.take_committed_entries(), rd.take_read_states());
         core.raw.advance_append_async(rd);
+        let (leader_messages, mut messages) = (wrap(core, leader_messages), wrap(core, persisted));
         if zoo::has(Bug::CountUnsynced) {
             core.raw.on_persist_ready(ready);
         }
 
         let install = install.map(|(meta, sessions)| {
             self.install_snapshot(&meta, sessions, number);
-            meta
+            Box::new(meta)
         });
         self.apply_committed(committed, number, &mut batch);
         // The engine has counted a quorum of heartbeat responses for each of these ReadIndex
@@ -86,11 +89,10 @@ impl Node {
             }
         }
         let vote = self.core.log_hard_state(&mut batch) || install.is_some();
-        let mut messages: Vec<Message> = persisted_messages.collect();
         if (vote || self.core.pipeline.holds_vote()) && !zoo::has(Bug::NewTermAtOnce) {
             messages.extend(leader_messages);
         } else {
-            self.send(leader_messages.collect());
+            self.send(leader_messages);
         }
         let pending = Pending { number, ready, vote, messages, install, ..Pending::default() };
         let released = self.core.track(&batch, pending);
@@ -119,9 +121,9 @@ impl Node {
             core.raw.advance_apply_to(index);
         }
         if let Some(meta) = released.built {
-            self.snapshots.on_recorded(core, meta);
+            self.snapshots.on_recorded(core, *meta);
         }
-        if core.store.apply_barrier <= core.pipeline.durable() {
+        if !core.store.held.is_empty() && core.store.apply_barrier <= core.pipeline.durable() {
             core.store.released.append(&mut core.store.held);
         }
         self.send(released.messages);
@@ -219,6 +221,19 @@ impl Node {
         core.queue_for_store(Effect::SetPeers(meta.membership.clone()));
         core.status_changed = true;
     }
+}
+
+/// Converts the messages of a Ready, and returns their buffer to the engine for the next ones.
+#[inline]
+fn wrap(core: &mut Core, mut messages: Vec<eraftpb::Message>) -> Vec<Message> {
+    if messages.is_empty() {
+        return Vec::new();
+    }
+    let wrapped = messages.drain(..).map(Message::new).collect();
+    if core.raw.raft.msgs.is_empty() && messages.capacity() <= KEPT_MESSAGES {
+        core.raw.raft.msgs = messages;
+    }
+    wrapped
 }
 
 /// Reports a durable Ready to the engine, which identifies an entry by index and term. If an entry

@@ -202,21 +202,18 @@ fn own_fields_only(m: &Message) -> Result<(), Reject> {
     let append = matches!(kind, T::MsgAppend | T::MsgAppendResponse);
     let entries = matches!(kind, T::MsgAppend | T::MsgReadIndex | T::MsgReadIndexResp);
     let answer = kind == T::MsgAppendResponse;
-    let table = [
-        ("log_term", m.log_term != 0, append && (!answer || m.reject) || vote),
-        ("index", m.index != 0, append || vote || kind == T::MsgReadIndexResp),
-        ("entries", !m.entries.is_empty(), entries),
-        ("commit", m.commit != 0, append || heartbeat || vote || vote_answer),
-        ("commit_term", m.commit_term != 0, vote || vote_answer),
-        ("snapshot", !m.get_snapshot().is_empty(), kind == T::MsgSnapshot),
-        ("reject", m.reject, answer || vote_answer),
-        ("reject_hint", m.reject_hint != 0, answer && m.reject),
-        ("context", !m.context.is_empty(), heartbeat || kind == T::MsgRequestVote),
-    ];
-    for (field, set, allowed) in table {
-        ensure(!set || allowed, || Reject::ForeignField { kind, field })?;
-    }
-    Ok(())
+    let only = |field, set: bool, allowed: bool| {
+        ensure(!set || allowed, || Reject::ForeignField { kind, field })
+    };
+    only("log_term", m.log_term != 0, append && (!answer || m.reject) || vote)?;
+    only("index", m.index != 0, append || vote || kind == T::MsgReadIndexResp)?;
+    only("entries", !m.entries.is_empty(), entries)?;
+    only("commit", m.commit != 0, append || heartbeat || vote || vote_answer)?;
+    only("commit_term", m.commit_term != 0, vote || vote_answer)?;
+    only("snapshot", m.has_snapshot() && !m.get_snapshot().is_empty(), kind == T::MsgSnapshot)?;
+    only("reject", m.reject, answer || vote_answer)?;
+    only("reject_hint", m.reject_hint != 0, answer && m.reject)?;
+    only("context", !m.context.is_empty(), heartbeat || kind == T::MsgRequestVote)
 }
 
 /// Rule 2: the message is addressed to this node and names its real sender. The sender is a member
@@ -239,20 +236,16 @@ fn numbers_in_range(m: &Message, view: &GateView<'_>) -> Result<(), Reject> {
         _ => (1..=highest).contains(&m.term),
     };
     ensure(possible, || Reject::Term { term: m.term, current: view.term })?;
-    let meta = m.get_snapshot().get_metadata();
-    let numbers = [
-        ("log_term", m.log_term),
-        ("index", m.index),
-        ("commit", m.commit),
-        ("commit_term", m.commit_term),
-        ("reject_hint", m.reject_hint),
-        ("snapshot index", meta.index),
-        ("snapshot term", meta.term),
-    ];
-    for (field, value) in numbers {
-        ensure(value <= MAX_INDEX, || Reject::OutOfRange { field, value })?;
-    }
-    Ok(())
+    let in_range =
+        |field, value| ensure(value <= MAX_INDEX, || Reject::OutOfRange { field, value });
+    in_range("log_term", m.log_term)?;
+    in_range("index", m.index)?;
+    in_range("commit", m.commit)?;
+    in_range("commit_term", m.commit_term)?;
+    in_range("reject_hint", m.reject_hint)?;
+    let Some(snapshot) = m.snapshot.as_ref() else { return Ok(()) };
+    in_range("snapshot index", snapshot.get_metadata().index)?;
+    in_range("snapshot term", snapshot.get_metadata().term)
 }
 
 /// Rules 4 and 6: index 0 has term 0, and no other index has. The engine would take term 0 beyond

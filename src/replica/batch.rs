@@ -43,9 +43,11 @@ impl<'a> Batch<'a> {
         skip: &BTreeSet<Index>,
         applied: Index,
     ) -> Result<Self> {
-        let callers: usize = entries.iter().take(MAX_BATCH).map(|entry| entry.replies.len()).sum();
-        let proposals = Vec::with_capacity(callers.min(MAX_BATCH));
-        let mut batch = Self { proposals, counts: Vec::new(), last: applied, bytes: 0 };
+        let first = || entries.iter().take(MAX_BATCH);
+        let commands: usize = first().map(|entry| entry.replies.len().max(1)).sum();
+        let proposals = Vec::with_capacity(commands.min(MAX_BATCH));
+        let counts = Vec::with_capacity(first().len());
+        let mut batch = Self { proposals, counts, last: applied, bytes: 0 };
         for entry in entries {
             if batch.proposals.len() >= MAX_BATCH || batch.bytes >= MAX_BATCH_BYTES {
                 break;

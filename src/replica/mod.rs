@@ -66,8 +66,6 @@ pub(crate) struct Replica {
     request_timeout: Duration,
     /// When a graceful stop gives up on the requests in flight.
     drain_deadline: Option<Uptime>,
-    /// A buffer for the effects of one poll of the node, reused to avoid allocations.
-    polled: Vec<Effect>,
     failed: bool,
 }
 
@@ -81,7 +79,6 @@ impl Replica {
             held: HeldJobs::new(),
             request_timeout: config.request_timeout,
             drain_deadline: None,
-            polled: Vec::new(),
             failed: false,
         }
     }
@@ -103,7 +100,9 @@ impl Replica {
             self.drain_deadline.get_or_insert(now.uptime + self.request_timeout);
         }
         self.node.set_clock(now.wall_millis);
-        self.retries.append(&mut input.retries);
+        if !input.retries.is_empty() {
+            self.retries.append(&mut input.retries);
+        }
         input.completions.drain(..).for_each(|event| self.node.handle(event));
         let overdue = match input.messages.is_empty() {
             true => 0,
@@ -181,6 +180,9 @@ impl Replica {
     }
 
     fn handle_requests(&mut self, requests: &mut Vec<Event>) {
+        if requests.is_empty() && self.backlog.is_empty() {
+            return;
+        }
         let older = self.backlog.len().min(REQUESTS_PER_STEP);
         self.backlog.drain(..older).for_each(|event| self.node.handle(event));
         let budget = requests.len().min(REQUESTS_PER_STEP - older);
@@ -189,15 +191,18 @@ impl Replica {
     }
 
     fn poll(&mut self, out: &mut Vec<Effect>) {
-        self.node.poll(&mut self.polled);
-        for effect in self.polled.drain(..) {
-            match effect {
-                _ if self.failed => {}
-                Effect::Store(job) => self.held.push(job),
-                effect => {
-                    self.failed = matches!(effect, Effect::Fatal(_));
-                    out.push(effect);
-                }
+        let start = out.len();
+        self.node.poll(out);
+        if self.failed || out.len() == start {
+            return out.truncate(start);
+        }
+        if let Some(fatal) = out[start..].iter().position(|e| matches!(e, Effect::Fatal(_))) {
+            self.failed = true;
+            out.truncate(start + fatal + 1);
+        }
+        for effect in out.extract_if(start.., |effect| matches!(effect, Effect::Store(_))) {
+            if let Effect::Store(job) = effect {
+                self.held.push(job);
             }
         }
     }

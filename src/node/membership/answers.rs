@@ -99,8 +99,8 @@ impl Answers {
     /// Starts a ReadIndex round for all answers that wait for one.
     pub(in crate::node) fn confirm_leadership(&mut self, core: &mut Core, reads: &mut Reads) {
         // Before the leader's first commit, the engine would drop the request (H4).
-        let may_start = core.is_established_leader() && self.rounds.len() < MAX_ROUNDS;
-        if may_start && !self.unconfirmed.is_empty() {
+        let may_start = || core.is_established_leader() && self.rounds.len() < MAX_ROUNDS;
+        if !self.unconfirmed.is_empty() && may_start() {
             let (context, answers) = (reads.fresh_context(), std::mem::take(&mut self.unconfirmed));
             self.rounds.push(Round { context, started: core.tick, answers });
             core.raw.read_index(context.encode());
@@ -122,6 +122,9 @@ impl Answers {
 
     /// Answers the applied changes that a quorum knows of.
     pub(in crate::node) fn answer_applied(&mut self, core: &Core) {
+        if self.applied.is_empty() {
+            return;
+        }
         if core.is_leader() {
             let done = self.applied.extract_if(.., |change| change.is_answerable(core));
             return done.for_each(|change| change.reply.send(Ok(change.changed)));
