@@ -163,7 +163,9 @@ impl Applier {
     /// Warns if the Store or its runtime has been busy for too long, and cancels a stalled
     /// snapshot. Call it periodically, from a thread that the Store cannot block.
     pub(crate) fn check_progress(&self) {
-        self.slow_calls.check_progress(self.queue.waits_since());
+        // A wait for free space has an alarm of its own.
+        let waits_since = self.queue.waits_since().filter(|_| !self.disk.is_waiting());
+        self.slow_calls.check_progress(waits_since);
         self.slot.check_progress();
     }
 

@@ -6,7 +6,7 @@
 
 use std::io::{self, ErrorKind};
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -38,6 +38,7 @@ struct Watched {
     reserve: u64,
     /// The bytes that the Store is waiting to write.
     awaited: AtomicU64,
+    is_waiting: AtomicBool,
 }
 
 impl StoreDisk {
@@ -46,7 +47,8 @@ impl StoreDisk {
     pub(crate) fn of(store: &impl Store, snapshots: &SnapshotDir, reserve: u64) -> Self {
         let watched = (reserve > 0 && store.applied().is_some()).then(|| {
             let (path, snapshots) = (store.disk_path(), snapshots.clone());
-            Arc::new(Watched { path, snapshots, reserve, awaited: AtomicU64::new(0) })
+            let (awaited, is_waiting) = Default::default();
+            Arc::new(Watched { path, snapshots, reserve, awaited, is_waiting })
         });
         Self(watched)
     }
@@ -68,6 +70,11 @@ impl StoreDisk {
                  its write"
             )
         })
+    }
+
+    /// Whether the Store's task is waiting for free space.
+    pub(crate) fn is_waiting(&self) -> bool {
+        self.0.as_ref().is_some_and(|watched| watched.is_waiting.load(Ordering::Relaxed))
     }
 
     /// Waits until the Store may apply commands of this size.
@@ -104,8 +111,10 @@ impl StoreDisk {
                 let path = watched.path.clone().unwrap_or_else(|| "the Store".into());
                 return Err(StorageError::Io { op: "write to", path, source });
             }
+            watched.is_waiting.store(true, Ordering::Relaxed);
             tokio::time::sleep(RETRY).await;
         }
+        watched.is_waiting.store(false, Ordering::Relaxed);
         watched.awaited.store(0, Ordering::Relaxed);
         Ok(())
     }

@@ -49,10 +49,14 @@ impl Drain for Warnings {
     }
 }
 
-fn logged(config: Config) -> (Rig, Warnings) {
+fn logged_group(config: Config) -> (Arc<Group>, Warnings) {
     let warnings = Warnings::default();
     let host = crate::host::Host::new(config, Logger::root(warnings.clone(), o!()));
-    let group = Arc::new(Group::new(host, |_| Ok(())));
+    (Arc::new(Group::new(host, |_| Ok(()))), warnings)
+}
+
+fn logged(config: Config) -> (Rig, Warnings) {
+    let (group, warnings) = logged_group(config);
     (Rig::from(origin(1, &new_notes()), Scripted::default(), group), warnings)
 }
 
@@ -74,6 +78,28 @@ async fn a_slow_store_is_warned_about_but_not_over_and_over() {
     assert_eq!(busy.len(), 3, "{warnings:?}");
     assert!(busy.iter().all(|w| w.contains("still busy with one call")), "{warnings:?}");
     assert!(last.contains("was slow"), "{warnings:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_wait_for_free_space_is_not_blamed_on_the_runtime() {
+    let (group, warnings) = logged_group(Config::default());
+    let (disk, snapshots) = FakeDisk::with_snapshots();
+    disk.set_capacity(Some(0));
+    let store = Scripted { applied: Some(1), ..Scripted::default() };
+    let watched = StoreDisk::of(&store, &snapshots, 1 << 20);
+    let applier = Applier::new(group, snapshots, watched);
+    let task = applier.start(store, origin(1, &new_notes()), mpsc::channel().0);
+    let rig = Rig { applier, task, disk, events: Vec::new() };
+    let _first = rig.apply(2, &["a"]);
+    rig.begun().await;
+    let second = rig.apply(3, &["b"]);
+    tokio::time::sleep(LONG).await;
+    assert!(rig.applier.queue.waits_since().is_some());
+    rig.applier.check_progress();
+    assert_eq!(*warnings.0.lock().unwrap(), [""; 0]);
+    rig.disk.set_capacity(None);
+    assert_eq!(answers(second).await, [(3, "b=2".into())]);
+    assert!(!rig.applier.disk.is_waiting());
 }
 
 /// Nobody polls the apply task: its runtime is blocked.

@@ -61,10 +61,15 @@ struct Scripted {
     snapshot: Option<&'static str>,
     /// Each query holds a read lock.
     running: Arc<RwLock<()>>,
+    applied: Option<Index>,
 }
 
 #[async_trait]
 impl Store for Scripted {
+    fn applied(&self) -> Option<Index> {
+        self.applied
+    }
+
     fn allows_split_entries(&self) -> bool {
         true
     }
