@@ -2,6 +2,7 @@
 
 mod hooks;
 mod nodes;
+mod simulation;
 
 use std::fmt::{Debug, Display};
 use std::path::Path;
@@ -13,6 +14,7 @@ use tokio::sync::{Notify, Semaphore};
 
 pub(crate) use hooks::{Hooks, hooked};
 pub(crate) use nodes::*;
+pub(crate) use simulation::simulate_database;
 
 /// A Store that appends every command to a list. An empty query returns the length, and a decimal
 /// number returns the command at that position. It rejects the command `reject` when it applies it,

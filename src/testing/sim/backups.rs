@@ -18,11 +18,12 @@ impl World {
     /// Takes a backup and stages it on every member. Requests its entry twice, after random delays,
     /// so that the restore discards writes.
     pub(super) fn send_backup(&mut self, number: u64) {
-        let Some(members) = self.churn.newest().filter(|_| self.subject.mixed) else { return };
+        let Some(members) = self.churn.newest().filter(|_| self.takes_backups()) else { return };
         let Some(id) = self.any_up() else { return };
         let Some(r) = self.machines.get_mut(&id).and_then(|m| m.running()) else { return };
         let capture = state_of(&*r.store, |view| view.for_protocol(members.protocol));
-        let body = self.caller.must(id, "capture", None, capture).expect("it is in memory");
+        let body = self.caller.must(id, "capture", None, capture);
+        let body = body.unwrap_or_else(|e| panic!("capture fails in the Store: {e}"));
         let mut backup = BackupId { membership: members.index, number };
         if self.stage(&members, backup, &body).is_none() {
             backup.number = 0;
@@ -32,6 +33,12 @@ impl World {
             let delay = self.chance.fault.below(latest);
             self.schedule.after(delay, What::Replace(backup));
         }
+    }
+
+    fn takes_backups(&self) -> bool {
+        let mut running = self.machines.values().filter_map(|m| m.process());
+        self.subject.mixed
+            || running.any(|r| r.store.applied().is_some() && r.store.restores_at_any_index())
     }
 
     fn stage(&mut self, members: &Membership, backup: BackupId, body: &[u8]) -> Option<()> {
@@ -74,6 +81,7 @@ impl World {
         r.applied = index;
         self.note(|| format!("the Store of node {id} restores a backup at {index}"));
         self.hit(Mark::StateReplaced);
+        self.compare_state(id, "after restoring a backup");
         self.report_deadline(id);
         self.complete(id, epoch, Event::Applied { index });
         Ok(())

@@ -102,7 +102,7 @@ knobs! {
     Keyed "keyed" 0 "Percent of the writes that have a key. Some of them come again.";
     InboxBytes "inbox_bytes" 0 "0: no limit; n: bytes of peers' messages that may wait for a node.";
     Syncs "syncs" 0 "1: a durable Store is synced in place of periodic snapshots; 0: it is copied.";
-    Restore "restore" 0 "Mean milliseconds between backups that replace the state. Only with the simulator's own Store.";
+    Restore "restore" 0 "Mean milliseconds between backups that replace the state. Your Store gets them only if it is durable and its `restores_at_any_index` is true.";
     Oldest "oldest" 1 "The protocol version of the earliest release, if `old` is not 0.";
     StayMixed "stay_mixed" 0 "1: every second machine is never upgraded; 0: all are, at the latest when the faults end.";
     WrongClock "wrong_clock" 0 "0: all clocks are right; n: the clock of node n jumps an hour ahead and behind.";

@@ -23,7 +23,9 @@ impl World {
         let running = self.machines.get(&node).and_then(|m| m.process());
         let Some(r) = running.filter(|_| !self.subject.mixed) else { return };
         let Some(digest) = self.digest_of(node, &*r.store) else { return };
-        let index = self.oracle.log.range(..=r.applied).next_back().map_or(0, |(index, _)| *index);
+        let command = self.oracle.log.range(..=r.applied).next_back().map(|(index, _)| *index);
+        let backup = self.oracle.restores.range(..=r.applied).next_back().map(|(index, _)| *index);
+        let index = command.max(backup).unwrap_or(0);
         let seen = SeenState { node, digest, when };
         let first = *self.oracle.seen_states.entry(index).or_insert(seen);
         let other = || format!("that of node {} {}", first.node, first.when);

@@ -130,6 +130,7 @@ impl World {
                 let restored =
                     self.caller.must(0, "restore", None, replica.restore_from(&mut backup));
                 restored.expect("the nodes have restored it");
+                self.compare_with_reference(replica, *index);
                 continue;
             };
             let context = self.oracle.contexts.get(index).copied();

@@ -3,13 +3,13 @@
 use std::fs;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
 
 use raftline::Capture;
 use raftline::testing::rng::Rng;
-use raftline::testing::{sim, store_suite};
+use raftline::testing::store_suite;
 
 use super::*;
+use crate::support::simulate_database;
 
 fn command(rng: &mut Rng) -> Vec<u8> {
     let command = match rng.below(10) {
@@ -92,37 +92,21 @@ impl Store for Killed {
         self.store.applied()
     }
 
+    fn restores_at_any_index(&self) -> bool {
+        true
+    }
+
     fn remembers_answers(&self) -> bool {
         true
     }
 }
 
-fn simulate<S: Store>(seed: u64, open: impl Fn(PathBuf) -> S + Send + 'static) {
-    let dir = tempfile::tempdir().unwrap();
-    let (root, disks) = (dir.path().to_owned(), Mutex::new(HashMap::<u64, u64>::new()));
-    let open = move |id, wiped: bool| {
-        let mut disks = disks.lock().unwrap();
-        let disk = disks.entry(id).or_default();
-        *disk += u64::from(wiped);
-        open(root.join(format!("{id}-{disk}")))
-    };
-    let plan = format!(
-        "seed={seed} seconds=8 keyed=60 syncs=1 snapshot_entries=20 trailing=5 kill=1500 wipe=3000 \
-         readmit=100"
-    );
-    let subject = sim::Subject::durable(open, command, query);
-    sim::run_with(&plan.parse().unwrap(), subject).unwrap_or_else(|failed| panic!("{failed}"));
-}
-
 #[test]
-fn it_survives_kills_and_wipes_in_the_simulator() {
-    simulate(1, |dir| open(&dir));
+fn it_survives_kills_wipes_and_restores_in_the_simulator() {
+    simulate_database("kill=2500", |dir, _| open(&dir), (command, query), false);
 }
 
 #[test]
 fn it_survives_the_loss_of_unsynced_commits_in_the_simulator() {
-    let undone = Arc::<AtomicU64>::default();
-    let count = undone.clone();
-    simulate(2, move |dir| Killed::open(dir, &count));
-    assert_eq!(undone.load(Ordering::Relaxed) > 0, cfg!(unix));
+    simulate_database("kill=2500", Killed::open, (command, query), cfg!(unix));
 }

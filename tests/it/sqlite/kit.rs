@@ -1,17 +1,15 @@
 //! The Store under the conformance suite and the simulator.
 
-use std::collections::HashMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
 
 use raftline::testing::rng::Rng;
-use raftline::testing::sim::{self, Subject};
 use raftline::testing::store_suite;
 use raftline::{Capture, Command, DigestView, Incarnation, Index, Result, Snapshot, Store, sqlite};
 
 use super::{Program, encode};
+use crate::support::simulate_database;
 
 fn open(dir: &Path) -> sqlite::Store<Program<1>> {
     sqlite::open_migrated(dir, Program).unwrap().answering_queries()
@@ -112,30 +110,16 @@ impl Store for Lossy {
         self.store.applied()
     }
 
+    fn restores_at_any_index(&self) -> bool {
+        true
+    }
+
     fn remembers_answers(&self) -> bool {
         true
     }
 }
 
 #[test]
-fn replicas_stay_equal_through_power_losses_wipes_and_snapshots() {
-    let undone = Arc::<AtomicU64>::default();
-    for seed in 0..2 {
-        let dir = tempfile::tempdir().unwrap();
-        let (root, undone) = (dir.path().to_owned(), undone.clone());
-        let disks = Mutex::new(HashMap::<u64, u64>::new());
-        let open = move |id, wiped: bool| {
-            let mut disks = disks.lock().unwrap();
-            let disk = disks.entry(id).or_default();
-            *disk += u64::from(wiped);
-            Lossy::open(root.join(format!("{id}-{disk}")), &undone)
-        };
-        let plan = format!(
-            "seed={seed} seconds=8 keyed=60 syncs=1 snapshot_entries=20 trailing=2 power=2500 \
-             wipe=4000 readmit=100 resync=4000"
-        );
-        let run = sim::run_with(&plan.parse().unwrap(), Subject::durable(open, command, query));
-        run.unwrap_or_else(|failure| panic!("{failure}"));
-    }
-    assert!(undone.load(Ordering::Relaxed) > 0);
+fn replicas_stay_equal_through_power_losses_wipes_and_restores() {
+    simulate_database("power=2500 resync=4000", Lossy::open, (command, query), true);
 }
