@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
+use serde_json::Value;
 use tokio::time::sleep;
 
 use crate::Failure;
@@ -26,6 +27,10 @@ const ROUNDS: usize = 2;
 const ROUNDS_FULL: usize = 5;
 /// Number of acknowledged writes per round.
 const WRITES: usize = 300;
+/// How the OS and SQLite report a full disk, in lower case.
+const FULL: [&str; 2] = ["no space left", "database or disk is full"];
+/// The health of a node whose database waits for free space.
+const STORE_FULL: &str = "store-disk-full";
 
 /// A small tmpfs, unmounted when dropped.
 #[derive(Debug)]
@@ -101,9 +106,12 @@ pub(crate) async fn run(
             if *success {
                 return Err("the node with the full disk ended as if nothing had happened".into());
             }
-            if !log.to_lowercase().contains("no space left") {
+            if !FULL.iter().any(|text| log.to_lowercase().contains(text)) {
                 return Err(format!("node {victim} does not say that its disk is full").into());
             }
+        } else if cluster.program.database.is_some() {
+            let reports = |s: &Value| s["health"].as_str().is_some_and(|h| h.contains(STORE_FULL));
+            cluster.wait_until(victim, "reporting its full disk", reports).await?;
         }
         disk.free()?;
         if round % 2 == 1 {

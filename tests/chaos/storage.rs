@@ -32,6 +32,9 @@ const PAUSE: Duration = Duration::from_millis(50);
 const UNSYNCED: u64 = 20;
 /// Maximum number of extra losses, used if each database had just synced before the planned ones.
 const MORE: usize = 10;
+/// Each comparison syncs redb, which would hide a sync that is missing. So the replicas are compared
+/// only after each fault.
+const FLAGS: [&str; 2] = ["--compare-every", "1h"];
 /// The log line of a Store that has restored a snapshot.
 const RESTORED: &str = "snapshot restored";
 /// The faults of the other scenarios, of which each round has one.
@@ -79,6 +82,10 @@ pub(crate) async fn run(
 ) -> Result<String, Failure> {
     let database = program.database.ok_or("give --state sqlite or --state redb")?;
     let mut cluster = places::on_loopback(NODES, program, dir, seed).await?;
+    for id in cluster.ids() {
+        cluster.equip(id, &program.path, &FLAGS)?;
+    }
+    let mut cluster = cluster.with_mixed_runtimes();
     let synced = Synced::keep(&mut cluster, database, dir)?;
     cluster.bootstrap().await?;
     let work = Arc::new(Workload::new(THINK).with_keyed_retries(true));
@@ -115,6 +122,7 @@ impl Run {
             }
             self.inflict(step).await?;
             self.ledger.check(&mut self.cluster).await.map_err(|e| format!("{step:?}: {e}"))?;
+            replicas::agree(&mut self.cluster).await.map_err(|e| format!("{step:?}: {e}"))?;
             run::ended(&mut clients)?;
         }
         for _ in 0..MORE {
