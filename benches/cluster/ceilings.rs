@@ -18,9 +18,9 @@ use crate::load::quantile;
 
 const ROUNDS: usize = 3000;
 
-/// p50 in microseconds of write + fdatasync of 4 KiB into a preallocated file, while two other
-/// threads do the same.
-pub(crate) fn fdatasync_us() -> u32 {
+/// p50 and p99 in microseconds of write + fdatasync of 4 KiB into a preallocated file, while two
+/// other threads do the same.
+pub(crate) fn fdatasync_us() -> [u32; 2] {
     let dir = tempfile::tempdir_in(data_root()).unwrap();
     let threads: Vec<_> = (0..3)
         .map(|i| {
@@ -30,7 +30,7 @@ pub(crate) fn fdatasync_us() -> u32 {
         .collect();
     let mut all: Vec<u32> = threads.into_iter().flat_map(|t| t.join().unwrap()).collect();
     all.sort_unstable();
-    quantile(&all, 0.5)
+    [0.5, 0.99].map(|q| quantile(&all, q))
 }
 
 fn sync_rounds(mut file: &File) -> Vec<u32> {

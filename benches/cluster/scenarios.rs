@@ -81,7 +81,7 @@ fn chosen(flags: &[(bool, &'static str)]) -> Vec<&'static str> {
 }
 
 pub(crate) fn load(args: &LoadArgs) {
-    let sync = if args.memory { 0 } else { ceilings::fdatasync_us() };
+    let bare_syncs @ [sync, _] = if args.memory { [0; 2] } else { ceilings::fdatasync_us() };
     let rtt = ceilings::stream_rtt_us(args.single_thread);
     let bare = ceilings::stream_rtt_us(true);
     println!(
@@ -133,6 +133,10 @@ pub(crate) fn load(args: &LoadArgs) {
         if !o.first_error.is_empty() {
             println!("        first error: {}", o.first_error);
         }
+        if !args.memory && !args.reads {
+            let (own, bare) = (tail([o.p50_us, o.p99_us]), tail(bare_syncs));
+            println!("        tail: cluster {own}; bare loop of syncs {bare}");
+        }
         if clients == 1 && !args.reads && args.mixed == 0 {
             let floor = f64::from(sync + rtt);
             println!(
@@ -141,6 +145,10 @@ pub(crate) fn load(args: &LoadArgs) {
             );
         }
     }
+}
+
+fn tail([p50, p99]: [u32; 2]) -> String {
+    format!("p99 {p99} us = {:.2} x p50 {p50} us", f64::from(p99) / f64::from(p50))
 }
 
 fn order(first: usize, of: usize) -> impl Iterator<Item = usize> {
