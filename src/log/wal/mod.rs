@@ -20,6 +20,7 @@ mod frame;
 pub(crate) mod identity;
 #[cfg(any(test, feature = "internal"))]
 pub(crate) mod newer;
+mod pace;
 mod pool;
 mod read_back;
 mod record;

@@ -15,11 +15,13 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::thread::JoinHandle;
+use std::time::Duration;
 
+use super::pace::{MAX_STEP, PAUSE, Pace};
 use super::{StorageError, WalOptions, io_error, is_full, sync_dir};
-use crate::tasks;
 use crate::vfs::{self, OpenMode, Vfs, VfsFile};
 use crate::zoo::{self, Bug};
+use crate::{system, tasks};
 
 /// The maximum number of spare files; others are removed. With the default sizes, a compaction
 /// frees that many, so a steady load never has to fill new files with zeros.
@@ -28,7 +30,6 @@ const MAX_SPARES: usize = 4;
 /// snapshot transfer, a background thread removes them, so that writes do not wait milliseconds for
 /// each.
 const MAX_AT_ONCE: usize = 2 * MAX_SPARES;
-const ZEROS: usize = 1 << 20;
 /// The length in bytes of a short segment file, created when a write is waiting and no file is
 /// ready. Filling a full-size segment with zeros can take seconds.
 const QUICK_SIZE: u64 = 1 << 20;
@@ -51,8 +52,13 @@ struct Size {
     least: u64,
     /// If less than `wanted` is free, the file takes `1 / parts` of the free space.
     parts: u64,
-    /// Whether to sync in steps, because the log is being written at the same time.
-    paced: bool,
+}
+
+/// The thread that creates the file for the next segment.
+#[derive(Debug)]
+struct Preparing {
+    thread: JoinHandle<Result<Fresh, StorageError>>,
+    pace: Arc<Pace>,
 }
 
 /// The supply of files for segments.
@@ -71,7 +77,9 @@ pub(super) struct Pool {
     /// Whether the last file handed out was a short one of [`QUICK_SIZE`] bytes. It may fill up
     /// before the next file is prepared, so `take` then does not wait for the preparing thread.
     hurried: bool,
-    preparing: Option<JoinHandle<Result<Fresh, StorageError>>>,
+    preparing: Option<Preparing>,
+    /// The pause between the steps in which a file is prepared.
+    pause: Duration,
     removing: Option<JoinHandle<Result<(), StorageError>>>,
 }
 
@@ -87,6 +95,7 @@ impl Pool {
             leave: 0,
             hurried: false,
             preparing: None,
+            pause: PAUSE,
             removing: None,
         }
     }
@@ -151,7 +160,7 @@ impl Pool {
     }
 
     fn is_preparing(&self) -> bool {
-        self.preparing.as_ref().is_some_and(|thread| !thread.is_finished())
+        self.preparing.as_ref().is_some_and(|preparing| !preparing.thread.is_finished())
     }
 
     /// Returns a file of at least `need` bytes. If the disk has no space for a whole segment, the
@@ -198,14 +207,14 @@ impl Pool {
         let path = self.next_path();
         let made = if need > self.segment_size {
             // The file grows as it is written.
-            let empty = Size { wanted: 0, least: 0, parts: 1, paced: false };
-            create(&*self.vfs, &self.dir, path, empty).map(|f| Fresh { capacity: need, ..f })
+            let empty = Size { wanted: 0, least: 0, parts: 1 };
+            create(&*self.vfs, &self.dir, path, empty, None).map(|f| Fresh { capacity: need, ..f })
         } else {
             self.hurried = quickly;
             let wanted =
                 self.affordable(need).min(if quickly { QUICK_SIZE.max(need) } else { u64::MAX });
-            let size = Size { wanted, least: need, parts, paced: false };
-            create(&*self.vfs, &self.dir, path, size)
+            let size = Size { wanted, least: need, parts };
+            create(&*self.vfs, &self.dir, path, size, None)
         };
         match (made, longest) {
             (Err(e), Some(at)) if is_full(&e) => self.reuse(at),
@@ -225,24 +234,44 @@ impl Pool {
     /// Waits for the background thread and returns the segment file that it prepared. None if there
     /// is no thread or it failed; its error is ignored, because the caller gets another file.
     fn prepared(&mut self) -> Option<Fresh> {
-        self.preparing.take()?.join().ok()?.ok()
+        let Preparing { thread, pace } = self.preparing.take()?;
+        pace.hurry(thread.thread());
+        thread.join().ok()?.ok()
     }
 
-    /// Begins to prepare a file for the next `take`, unless a spare one exists.
-    pub(super) fn prepare(&mut self) {
+    /// Prepares a file for the next `take`, unless a spare one exists, once the log has `used` more
+    /// than half of the `length` of its segment.
+    pub(super) fn prepare(&mut self, used: u64, length: u64) {
+        if !self.ahead || used <= length / 2 {
+            return;
+        }
+        if self.preparing.is_none() {
+            self.begin_preparing();
+        }
+        if let Some(Preparing { thread, pace }) = &self.preparing {
+            pace.follow(used, length, thread.thread());
+        }
+    }
+
+    fn begin_preparing(&mut self) {
         // A short file will do while the disk has no space for a whole one.
         let is_whole = |length: u64| length == self.segment_size;
         let has_one = self.spares.iter().any(|(_, length)| is_whole(*length))
             || (!self.spares.is_empty() && self.is_size_limited());
-        if !self.ahead || self.preparing.is_some() || has_one {
+        if has_one {
             return;
         }
         let (vfs, dir, size) = (self.vfs.clone(), self.dir.clone(), self.affordable(1));
         let path = self.next_path();
-        let size = Size { wanted: size, least: size / 16, parts: 2, paced: true };
-        let work = move || create(&*vfs, &dir, path, size);
+        // On a nearly full disk, the file may take all free space until it is shortened. The
+        // simulator waits for the thread.
+        let is_urgent = self.is_size_limited() || system::is_simulated();
+        let pace = Arc::new(Pace::new(size, if is_urgent { Duration::ZERO } else { self.pause }));
+        let (size, shared) = (Size { wanted: size, least: size / 16, parts: 2 }, pace.clone());
+        let work = move || create(&*vfs, &dir, path, size, Some(&shared));
         // If the thread cannot be started, the file is created when it is needed.
-        self.preparing = tasks::thread("raftline-segment", work).ok();
+        let thread = tasks::thread("raftline-segment", work).ok();
+        self.preparing = thread.map(|thread| Preparing { thread, pace });
     }
 
     /// Sets the spare files for the next `take`, without a limit on their number or length.
@@ -305,10 +334,9 @@ impl Pool {
         if is_little || self.spares.len() >= MAX_SPARES || !self.is_low() {
             return Ok(());
         }
-        let size =
-            Size { wanted: size.min(self.segment_size), least: size / 2, parts: 1, paced: false };
+        let size = Size { wanted: size.min(self.segment_size), least: size / 2, parts: 1 };
         let path = self.next_path();
-        match create(&*self.vfs, &self.dir, path, size) {
+        match create(&*self.vfs, &self.dir, path, size, None) {
             Ok(fresh) => self.spares.push((fresh.path, fresh.capacity)),
             // Another program has taken the space.
             Err(e) if is_full(&e) => {}
@@ -324,14 +352,17 @@ impl Pool {
     }
 
     /// The free space on the disk and the size of the spare files, in bytes. None if it is unknown,
-    /// or while a file is being created.
+    /// or while a file is being created on a nearly full disk.
     pub(super) fn free_and_spare(&mut self) -> Option<(u64, u64)> {
-        if self.is_preparing() {
+        if !self.is_preparing() {
+            self.finish_preparing();
+        } else if self.is_size_limited() {
             return None;
         }
-        self.finish_preparing();
+        // Read before the free space, so that no byte counts twice.
+        let filled = self.preparing.as_ref().map_or(0, |preparing| preparing.pace.filled());
         let free = self.vfs.free_space(&self.dir)?;
-        Some((free, self.spares.iter().map(|(_, length)| length).sum()))
+        Some((free, filled + self.spares.iter().map(|(_, length)| length).sum::<u64>()))
     }
 
     /// Checks that the free space and the spare files together have the size of a segment.
@@ -368,9 +399,15 @@ fn remove(vfs: &dyn Vfs, path: &Path) -> Result<(), StorageError> {
 
 /// Creates a file that is filled with zeros, and makes its data, length and name durable. If that
 /// fails, the file is removed.
-fn create(vfs: &dyn Vfs, dir: &Path, path: PathBuf, size: Size) -> Result<Fresh, StorageError> {
+fn create(
+    vfs: &dyn Vfs,
+    dir: &Path,
+    path: PathBuf,
+    size: Size,
+    pace: Option<&Pace>,
+) -> Result<Fresh, StorageError> {
     let mut file = vfs.open(&path, OpenMode::Create).map_err(io_error("create segment", &path))?;
-    let filled = fill(&mut *file, &path, size).and_then(|capacity| {
+    let filled = fill(&mut *file, &path, size, pace).and_then(|capacity| {
         if !zoo::has(Bug::SegmentUnlisted) {
             sync_dir(vfs, dir)?;
         }
@@ -381,19 +418,25 @@ fn create(vfs: &dyn Vfs, dir: &Path, path: PathBuf, size: Size) -> Result<Fresh,
     filled.inspect_err(|_| drop(vfs.remove(&path)))
 }
 
-/// Fills a file with zeros and syncs it. Returns its length.
-fn fill(file: &mut dyn VfsFile, path: &Path, size: Size) -> Result<u64, StorageError> {
-    let Size { wanted: size, least, parts, paced } = size;
-    let zeros = vec![0u8; ZEROS.min(usize::try_from(size).unwrap_or(ZEROS))];
+/// Fills a file with zeros and syncs it. Returns its length. With a `pace`, the log is being
+/// written at the same time.
+fn fill(
+    file: &mut dyn VfsFile,
+    path: &Path,
+    size: Size,
+    pace: Option<&Pace>,
+) -> Result<u64, StorageError> {
+    let Size { wanted: size, least, parts } = size;
+    let zeros = vec![0u8; size.min(MAX_STEP) as usize];
     let mut capacity = 0;
     while capacity < size {
-        let n = usize::try_from(size - capacity).unwrap_or(ZEROS).min(ZEROS);
-        if paced && capacity > 0 {
+        if pace.is_some() && capacity > 0 {
             // One sync of the whole segment would hold up the writes of the log.
             file.sync_data().map_err(io_error("sync segment", path))?;
         }
-        match file.write_all_at(&zeros[..n], capacity) {
-            Ok(()) => capacity += n as u64,
+        let step = pace.map_or(MAX_STEP, |pace| pace.next_step(capacity)).min(size - capacity);
+        match file.write_all_at(&zeros[..step as usize], capacity) {
+            Ok(()) => capacity += step,
             Err(e) if vfs::is_full(&e) => {
                 let written = file.len().map_err(io_error("fill segment", path))?;
                 if written < least.max(1) {
@@ -412,24 +455,4 @@ fn fill(file: &mut dyn VfsFile, path: &Path, size: Size) -> Result<u64, StorageE
 
 #[cfg(test)]
 #[expect(clippy::unwrap_used, reason = "tests")]
-mod tests {
-    use super::*;
-    use crate::vfs::RealVfs;
-
-    #[test]
-    fn a_thread_removes_many_files_unless_the_disk_needs_their_space() {
-        for (count, length, in_thread) in [(30, 8, true), (5, 8, false), (30, u64::MAX / 30, false)]
-        {
-            let dir = tempfile::tempdir().unwrap();
-            let options = WalOptions { segment_size: 8, prepare_ahead: true };
-            let mut pool = Pool::new(Arc::new(RealVfs), dir.path(), options);
-            let files: Vec<_> = (0..count).map(|_| (pool.next_path(), length)).collect();
-            files.iter().for_each(|(path, _)| std::fs::write(path, []).unwrap());
-            pool.recycle_all(files).unwrap();
-            assert_eq!(pool.removing.is_some(), in_thread, "{count} files of {length} bytes");
-            let spares = pool.spares.len();
-            drop(pool);
-            assert_eq!(RealVfs.list(dir.path()).unwrap().len(), spares);
-        }
-    }
-}
+mod tests;

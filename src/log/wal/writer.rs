@@ -205,8 +205,8 @@ impl Writer {
                 released => released?,
             }
         }
-        if self.current.as_ref().is_some_and(|c| c.offset > c.segment.length / 2) {
-            self.pool.prepare();
+        if let Some(current) = &self.current {
+            self.pool.prepare(current.offset, current.segment.length);
         }
         Ok(())
     }
