@@ -42,6 +42,11 @@ const PREFIX: &str = "snapshot-";
 /// At most this many bytes are written without a sync. The log is on the same disk, and each of its
 /// writes may wait for one such sync.
 const SYNC_EVERY: usize = 1 << 20;
+/// The same for the first [`GENTLE_BYTES`] of a snapshot that this node takes.
+const GENTLE_SYNC_EVERY: usize = 256 << 10;
+/// Small steps delay the log less, but make a snapshot slower. A large one needs the throughput,
+/// and so does a node that waits for one from a peer.
+const GENTLE_BYTES: u64 = 32 << 20;
 
 const RECEIVED_REMEDY: &str = "nothing was kept; the sender will send it again";
 
@@ -336,8 +341,13 @@ impl SnapshotWriter {
         if self.received {
             self.cursor.check_fits(&self.meta, bytes.len()).map_err(|why| self.mismatch(why))?;
         }
-        for part in bytes.chunks(SYNC_EVERY) {
-            if self.unsynced + part.len() > SYNC_EVERY {
+        let mut rest = bytes;
+        while !rest.is_empty() {
+            let is_gentle = !self.received && self.cursor.offset() < GENTLE_BYTES;
+            let step = if is_gentle { GENTLE_SYNC_EVERY } else { SYNC_EVERY };
+            let part;
+            (part, rest) = rest.split_at(step.min(rest.len()));
+            if self.unsynced + part.len() > step {
                 self.sync()?;
             }
             self.check_space(part.len())?;

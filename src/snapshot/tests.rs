@@ -92,6 +92,22 @@ fn a_large_state_is_synced_on_its_way() {
 }
 
 #[test]
+fn only_the_beginning_of_an_own_snapshot_is_synced_in_small_steps() {
+    let body = vec![7; 36 << 20];
+    for (received, expected) in [(false, 32 * 4 + 4), (true, 36)] {
+        let disk = FakeDisk::recording(Default::default());
+        let dir = disk.snapshots();
+        let writer =
+            if received { dir.receive(meta_of(&body)) } else { dir.create(at(9), membership(1)) };
+        let mut writer = writer.unwrap();
+        writer.write(&body).unwrap();
+        writer.finish().unwrap();
+        let syncs = disk.take_ops().iter().filter(|op| matches!(op, Op::Sync(_))).count();
+        assert_eq!(syncs, expected, "received: {received}");
+    }
+}
+
+#[test]
 fn a_large_file_leaves_the_cache_behind_its_writer_and_its_reader() {
     let ((disk, _), piece) = (FakeDisk::with_snapshots(), vec![7; 1 << 20]);
     let mut writer = disk.snapshots().create(at(9), membership(5)).unwrap();
