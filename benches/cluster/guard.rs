@@ -1,8 +1,10 @@
 //! A performance regression check. It bounds the context switches and write calls per operation
 //! under load, and the speedup of many clients over one. Both expose broken batching on any
-//! machine, whereas absolute throughput depends on the hardware.
+//! machine, whereas absolute throughput depends on the hardware. It also bounds the instructions of
+//! a lone call, which batching does not hide.
 
-use crate::control::Cluster;
+use crate::control::{Cluster, data_root};
+use crate::instructions;
 use crate::load::{Cell, Outcome};
 use crate::node::Command;
 
@@ -40,6 +42,10 @@ const BOUNDS: [Bound; 3] = [
     },
 ];
 
+/// Maximum instructions of a call on x86-64, summed over the three nodes. Each bound is a tenth
+/// above the count of a build with the bug zoo, which only adds instructions.
+const INSTRUCTIONS: [(&str, u64); 2] = [("write", 118_000), ("read", 73_000)];
+
 struct Measured {
     switches: f64,
     writes: f64,
@@ -69,6 +75,26 @@ pub(crate) fn guard() -> bool {
             bound.gain,
             if holds { "ok" } else { "BEYOND ITS BOUND" }
         );
+    }
+    lone_calls_hold() && good
+}
+
+fn lone_calls_hold() -> bool {
+    println!("of one client, per operation   instructions (bound)");
+    let counts = match cfg!(target_arch = "x86_64") {
+        true => instructions::count(&data_root()).ok_or("valgrind is not installed"),
+        false => Err("the bounds are those of x86-64"),
+    };
+    let mut good = true;
+    for (at, (what, bound)) in INSTRUCTIONS.into_iter().enumerate() {
+        match counts.map(|counts| counts[at]) {
+            Ok(count) => {
+                good &= count <= bound;
+                let verdict = if count <= bound { "ok" } else { "BEYOND ITS BOUND" };
+                println!("{what:<32} {count:>10} ({bound})  {verdict}");
+            }
+            Err(why) => println!("{what:<32} SKIPPED: {why}"),
+        }
     }
     good
 }

@@ -38,6 +38,7 @@ mod digests;
 mod echo;
 mod guard;
 mod histogram;
+mod instructions;
 mod jobs;
 mod load;
 #[path = "../../examples/kv/metrics.rs"]
@@ -126,6 +127,8 @@ enum What {
     /// Regression check: fails if the per-operation costs under load exceed their bounds.
     Guard,
     #[command(hide = true)]
+    LoneCalls,
+    #[command(hide = true)]
     Node(node::NodeArgs),
     #[command(hide = true)]
     Echo {
@@ -162,6 +165,7 @@ fn main() {
                 std::process::exit(1);
             }
         }
+        What::LoneCalls => instructions::lone_calls(),
         What::Node(args) => node::run(args),
         What::Echo { addr, single_thread } => ceilings::serve_echo(&addr, single_thread),
     }
