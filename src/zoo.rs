@@ -46,6 +46,11 @@ bugs! {
     CommitBelowApplied "commit-below-applied" "H8" Lean(500, "durable_store=1 power=4000 disk_us=30000"), "a start takes the commit index of the log, however far the Store is";
     CommitAhead "commit-ahead" "H8" Sim(1000), "a commit index reaches the disk before the entries that it speaks of";
 
+    LeaseOutlivesLeader "lease-outlives-leader" "R40" Sim(300), "a follower ignores requests for votes although its leader has exited";
+    EarlyPreVoteLost "early-pre-vote-lost" "R40" Sim(1000), "a pre-vote that arrives just before the leader's exit is known stays unanswered";
+    AllCampaignAtOnce "all-campaign-at-once" "R40" Sim(300), "all survivors campaign at the same time";
+    FailoverWithoutPreVote "failover-without-pre-vote" "R40" Sim(1000), "a follower that takes its leader for dead raises the term without asking";
+
     VoteForAnyLog "vote-for-any-log" "I4" Sim(500), "a vote is given whatever the candidate's log lacks";
     CandidateWaits "candidate-waits" "I15" Lean(500, "nodes=3 cut=3000 kill_leader=3000"), "a candidate waits for its votes for ever";
     StaleIsHostile "stale-is-hostile" "gate" Sim(100), "a message that comes late counts as an attack";

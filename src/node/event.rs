@@ -25,6 +25,10 @@ pub(crate) enum Event {
     Message { from: RaftId, message: Message },
     /// Messages to this peer were lost.
     Unreachable { peer: RaftId },
+    /// The process of this peer has exited, and its last message was handled. This may be false.
+    PeerExited { peer: RaftId },
+    /// A process of this peer has connected for the first time, before any of its messages.
+    PeerStarted { peer: RaftId },
     /// A command to replicate.
     Propose(Proposal),
     /// Commands to replicate, which stay together and in this order wherever they are sent.

@@ -180,6 +180,9 @@ impl Node {
             return inbound.reject(core, from, kind, reject);
         }
         core.peers.entry(from).heard = Some(core.tick);
+        if !self.failover.admits(core, from, &message) {
+            return;
+        }
         let m = &message.inner;
         match kind {
             // Backpressure: while the Store or the disk hangs, entries must not pile up (R19).

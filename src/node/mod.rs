@@ -24,6 +24,7 @@ pub(crate) mod effect;
 mod election;
 pub(crate) mod envelope;
 pub(crate) mod event;
+mod failover;
 mod failure_detector;
 #[cfg(any(test, feature = "testing"))]
 pub(crate) mod inspect;
@@ -58,7 +59,7 @@ mod vitals;
 use self::core::Core;
 use crate::error::Leader;
 use crate::reply::Reply;
-use crate::types::Index;
+use crate::types::{Index, RaftId};
 use crate::zoo::{self, Bug};
 use effect::{Effect, Forward, Job};
 use event::{Applied, Event, Read};
@@ -76,6 +77,7 @@ pub(crate) struct Node {
     reads: reads::Reads,
     changes: membership::Changes,
     leadership: leadership::Leadership,
+    failover: failover::Failover,
     snapshots: snapshots::Snapshots,
     eviction: log_eviction::LogEviction,
     resync: resync::Resync,
@@ -131,6 +133,8 @@ impl Node {
                 self.drain_if_batch_full();
             }
             E::Unreachable { peer } => core.raw.report_unreachable(peer),
+            E::PeerExited { peer } => self.on_exited(peer),
+            E::PeerStarted { peer } => self.on_started(peer),
             E::Links(links) => self.vitals.links = links,
             E::Persisted { number } => self.on_persisted(number),
             E::Applied { index } => self.on_applied(index),
@@ -179,6 +183,9 @@ impl Node {
     /// Does all work that is due and appends the effects to `out`, in order.
     pub(crate) fn poll(&mut self, out: &mut Vec<Effect>) {
         if !self.core.failed {
+            if self.failover.poll(&mut self.core) {
+                self.observe_role();
+            }
             self.proposals.release_after_replay(&self.core);
             self.forward_requests();
             self.append_proposals();
@@ -205,6 +212,20 @@ impl Node {
             self.checked.check(&mut self.core);
         }
         self.core.take_effects(out);
+    }
+
+    fn on_exited(&mut self, peer: RaftId) {
+        if let Some((from, request)) = self.failover.on_exited(&mut self.core, peer) {
+            self.observe_role();
+            self.on_message(from, request);
+        }
+    }
+
+    fn on_started(&mut self, peer: RaftId) {
+        match self.core.raw.raft.leader_id == peer {
+            true => self.on_exited(peer),
+            false => self.failover.on_started(&self.core),
+        }
     }
 
     fn on_applied(&mut self, index: Index) {
@@ -322,6 +343,7 @@ impl Node {
             self.proposals.decide(0, u64::MAX);
         }
         self.leadership.on_role_change(core);
+        self.failover.on_role_change(core);
         self.comparer.on_role_change(core);
         self.timers.on_role_change();
     }

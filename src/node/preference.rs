@@ -1,9 +1,9 @@
 //! Leader priority: moves leadership to the voter with the highest
 //! [weight](crate::Member::leader_weight).
 //!
-//! Weights play no part in elections, so they never delay one. A leader transfers leadership only
-//! to a heavier voter that has been fit for a waiting period. The period doubles with each attempt,
-//! because a node may fail only once it leads.
+//! Weights never delay the election timeout. A leader transfers leadership only to a heavier voter
+//! that has been fit for a waiting period. The period doubles with each attempt, because a node may
+//! fail only once it leads.
 
 use super::core::Core;
 use super::snapshots::pins;

@@ -182,6 +182,7 @@ impl Node {
             reads: Reads::new(raft_id, nonce, 2 * limits.heartbeat_tick, limits.election_tick),
             changes: Default::default(),
             leadership: Default::default(),
+            failover: Default::default(),
             eviction: Default::default(),
             resync: Default::default(),
             scrub: Default::default(),

@@ -344,6 +344,12 @@ pub trait Handler: Send + Sync + 'static {
     /// Reports that a peer is unreachable, or that messages to it were dropped.
     fn unreachable(&self, peer: RaftId);
 
+    /// Reports that the process of a peer has exited, after its last message was delivered. If it
+    /// was the leader, an election begins at once. A broken connection alone is no such evidence: a
+    /// false report to a quorum causes an election, but never a wrong result. A transport need not
+    /// call this. The default ignores it.
+    fn exited(&self, _peer: RaftId) {}
+
     /// Reports the result of each attempt to connect to a peer: `None`, or the reason for the
     /// failure. The status shows that reason. The default ignores it.
     fn connected(&self, _peer: RaftId, _failure: Option<String>) {}

@@ -10,6 +10,7 @@
 //! cargo test --release --test chaos -- namespaces              # as root: network namespaces
 //! cargo test --release --test chaos -- disk-full               # as root: a small tmpfs
 //! cargo test --release --test chaos -- slow-link               # a snapshot over 2 Mbit/s
+//! cargo test --release --test chaos -- flaps                   # resets must cause no election
 //! cargo test --release --test chaos -- once --seconds 600      # exactly once despite leader kills
 //! cargo test --release --test chaos -- storage --state sqlite  # wipes, restores, unsynced commits
 //! cargo test --release --test chaos -- upgrade --old "$(tests/released/kv COMMIT)"    # rolling upgrade
@@ -37,6 +38,7 @@ mod linux {
     pub(crate) mod deadline;
     pub(crate) mod disk;
     pub(crate) mod faults;
+    pub(crate) mod flaps;
     pub(crate) mod history;
     pub(crate) mod link;
     pub(crate) mod machine;

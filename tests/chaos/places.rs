@@ -39,9 +39,20 @@ pub(crate) async fn on_loopback(
     dir: &Path,
     seed: u64,
 ) -> Result<Cluster, Failure> {
+    behind_proxies(nodes, program, dir, seed, SETTINGS).await
+}
+
+/// The same as [`on_loopback`], with these settings.
+pub(crate) async fn behind_proxies(
+    nodes: u64,
+    program: &Program,
+    dir: &Path,
+    seed: u64,
+    settings: &str,
+) -> Result<Cluster, Failure> {
     let (places, pids) = (on_free_ports(nodes, dir, true)?, Pids::default());
     let kind = Kind::Proxies(Proxies::start(&places, &pids, seed).await?);
-    Ok(Cluster::new(places, program, dir, kind, pids, SETTINGS)?.with_mixed_runtimes())
+    Ok(Cluster::new(places, program, dir, kind, pids, settings)?.with_mixed_runtimes())
 }
 
 /// Nodes in one network namespace each.

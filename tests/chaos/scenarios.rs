@@ -14,7 +14,7 @@ use crate::machine::Database;
 use crate::places::Program;
 use crate::run::{Plan, Summary};
 use crate::{
-    bootstrap, disk, namespaces, node, once, places, process, run, slow, storage, upgrade,
+    bootstrap, disk, flaps, namespaces, node, once, places, process, run, slow, storage, upgrade,
 };
 
 /// The error type of this program.
@@ -74,6 +74,8 @@ enum What {
     DiskFull,
     /// Transfers a snapshot over a link of 2 Mbit/s.
     SlowLink,
+    /// Resets connections, and checks that no election follows.
+    Flaps,
     /// Does a rolling upgrade from an earlier release under load, with a rollback of one node.
     Upgrade {
         /// The kv example of that release; `tests/released/kv` builds it.
@@ -162,7 +164,7 @@ fn scenarios(args: &Args, what: &What) -> Result<Vec<(What, Program)>, Failure> 
     let mut all: Vec<_> =
         GATE.iter().map(|&(nodes, ops, faults)| What::Run { nodes, ops, faults }).collect();
     all.extend([What::Namespaces { nodes: 3, ops: 2_500, faults: 7 }, What::DiskFull]);
-    all.extend([What::SlowLink, What::Once { clients: 64, seconds: 30 }]);
+    all.extend([What::SlowLink, What::Flaps, What::Once { clients: 64, seconds: 30 }]);
     let databases = args.state.map_or(vec![Database::Sqlite, Database::Redb], |one| vec![one]);
     let storage = databases.into_iter().map(|one| (What::Storage { rounds: 1 }, in_database(one)));
     Ok(all.into_iter().map(|what| (what, program.clone())).chain(storage).collect())
@@ -219,6 +221,7 @@ fn again(scenario: &What, database: Option<Database>, seed: u64) -> String {
         What::Found { times } => format!("found --times {times}"),
         What::DiskFull => "disk-full".to_owned(),
         What::SlowLink => "slow-link".to_owned(),
+        What::Flaps => "flaps".to_owned(),
         What::Once { clients, seconds } => format!("once --clients {clients} --seconds {seconds}"),
         What::Upgrade { old } => format!("upgrade --old {}", old.display()),
         What::Storage { rounds } => format!("storage --rounds {rounds}"),
@@ -244,6 +247,7 @@ fn name(scenario: &What, database: Option<Database>) -> String {
         What::Found { .. } => "bootstrap".to_owned(),
         What::DiskFull => "full disk".to_owned(),
         What::SlowLink => "slow link".to_owned(),
+        What::Flaps => "flapping links".to_owned(),
         What::Once { .. } => "exactly once".to_owned(),
         What::Upgrade { .. } => "upgrade".to_owned(),
         What::Storage { .. } => "storage".to_owned(),
@@ -288,6 +292,7 @@ async fn perform(
             disk::run(&mut cluster, victim, &small, dir).await
         }
         What::SlowLink => slow::run(program, dir, seed).await,
+        What::Flaps => flaps::run(program, dir, seed).await,
         What::Once { clients, seconds } => once::run((clients, seconds), program, dir, seed).await,
         What::Storage { rounds } => storage::run(rounds, program, dir, seed).await,
         What::Gate | What::Node(_) => Err("this is not a scenario".into()),

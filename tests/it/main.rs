@@ -13,6 +13,7 @@ mod compare;
 mod durable;
 mod election;
 mod ends;
+mod failover;
 mod full_disk;
 mod grpc;
 mod host;

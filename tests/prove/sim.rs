@@ -44,25 +44,27 @@ pub(crate) struct Args {
 }
 
 /// Seeds that hit coverage marks which thousands of random seeds may miss. `--all-marks` runs them
-/// first. A change to the node can change what they hit, so each run prints replacement candidates.
-const RARE: &[u64] = &[
-    700_000_000_243,
-    700_000_000_350,
-    700_000_000_400,
-    700_000_000_475,
-    700_000_000_737,
-    700_000_000_806,
-    700_000_002_745,
-    920_000_000_291,
-    920_000_000_376,
-    920_000_000_474,
-    920_000_001_242,
-    920_000_001_301,
-    930_000_000_692,
-    930_000_002_126,
-    940_000_000_384,
-    2_672_946_067_628,
+/// first, each with the knobs that it needs turned off. A change to the node can change what they
+/// hit, so each run prints replacement candidates.
+const RARE: &[(u64, &[sim::Knob])] = &[
+    (700_000_000_243, PLAIN),
+    (700_000_000_350, PLAIN),
+    (700_000_000_400, PLAIN),
+    (700_000_000_475, PLAIN),
+    (700_000_000_737, PLAIN),
+    (700_000_000_806, PLAIN),
+    (700_000_002_745, PLAIN),
+    (920_000_000_291, PLAIN),
+    (920_000_000_376, PLAIN),
+    (920_000_000_474, PLAIN),
+    (920_000_001_242, PLAIN),
+    (920_000_001_301, PLAIN),
+    (930_000_000_692, PLAIN),
+    (930_000_002_126, PLAIN),
+    (940_000_000_384, PLAIN),
+    (2_672_946_067_628, PLAIN),
 ];
+const PLAIN: &[sim::Knob] = &[sim::Knob::SlowCapture, sim::Knob::Failover];
 /// A coverage mark counts as rare if this many seeds have not hit it.
 const RARE_AFTER: u64 = 200;
 
@@ -124,8 +126,11 @@ fn many(args: &Args) -> ExitCode {
     println!("seeds from {first}, {} threads", args.jobs);
     let begin = Instant::now();
     let limit = args.for_seconds.map(Duration::from_secs);
-    let known = RARE.iter().copied().filter(|_| args.all_marks);
-    let fresh = (first..).filter(|seed| !args.mixed || Plan::draw(*seed).get(sim::Knob::Old) > 0);
+    let known = RARE.iter().filter(|_| args.all_marks);
+    let known = known
+        .map(|(seed, off)| off.iter().fold(Plan::draw(*seed), |plan, knob| plan.with(*knob, 0)));
+    let fresh =
+        (first..).map(Plan::draw).filter(|plan| !args.mixed || plan.get(sim::Knob::Old) > 0);
     let seeds = Mutex::new(known.chain(fresh).zip(0..));
     let failed = AtomicU64::new(0);
     let total = Mutex::new(Summary::default());
@@ -133,7 +138,7 @@ fn many(args: &Args) -> ExitCode {
         for _ in 0..args.jobs {
             scope.spawn(|| {
                 while failed.load(Ordering::Relaxed) < args.failures {
-                    let (seed, begun) = seeds.lock().unwrap().next().unwrap();
+                    let (plan, begun) = seeds.lock().unwrap().next().unwrap();
                     let met = || total.lock().unwrap().marks.missing().is_empty();
                     let over = match limit {
                         Some(limit) => begin.elapsed() > limit,
@@ -142,8 +147,8 @@ fn many(args: &Args) -> ExitCode {
                     if over {
                         break;
                     }
-                    match once(seed, args.twice) {
-                        Ok(report) => add(&mut total.lock().unwrap(), seed, &report),
+                    match once(&plan, args.twice) {
+                        Ok(report) => add(&mut total.lock().unwrap(), plan.seed, &report),
                         Err(failure) => {
                             failed.fetch_add(1, Ordering::Relaxed);
                             let _one_at_a_time = total.lock().unwrap();
@@ -203,19 +208,15 @@ fn too_little_churn(summary: &Summary) -> Option<String> {
     Some(format!("only {seen} {what}; {of_4000} are wanted in 4000 seeds, here {}", summary.seeds))
 }
 
-fn once(seed: u64, twice: bool) -> Result<sim::Report, Box<Failure>> {
-    let mut plan = Plan::draw(seed);
-    // These seeds meet their situations only if no snapshot blocks a Store.
-    if RARE.contains(&seed) {
-        plan.set(sim::Knob::SlowCapture, 0);
-    }
-    let report = sim::run(&plan)?;
+fn once(plan: &Plan, twice: bool) -> Result<sim::Report, Box<Failure>> {
+    let report = sim::run(plan)?;
     if twice {
-        let again = sim::run(&plan)?;
+        let again = sim::run(plan)?;
         if again.stats != report.stats {
             let (first, digest) = (report.stats.digest, again.stats.digest);
             let reason = format!("the same plan gave two runs: {first:016x} and {digest:016x}");
             let (place, trace) = (String::new(), String::new());
+            let plan = plan.clone();
             let failure = Failure { plan, at: 0, reason, place, trace, hung: false, digest };
             return Err(Box::new(failure));
         }

@@ -268,6 +268,9 @@ impl Handler for PeerHandler {
         let mut boot_counters = self.group.host.boot_counters();
         if let Some(fresh) = boot_counters.record(view.membership.as_ref(), from, boot, addr)? {
             self.note_address(&view, hello, fresh);
+            if fresh {
+                self.group.inbox.complete(Event::PeerStarted { peer: from });
+            }
         }
         Ok(back)
     }
@@ -283,6 +286,11 @@ impl Handler for PeerHandler {
 
     fn unreachable(&self, peer: RaftId) {
         self.group.inbox.complete(Event::Unreachable { peer });
+    }
+
+    fn exited(&self, peer: RaftId) {
+        // A request is handled after the waiting messages, which would restore the leader (R13).
+        self.group.inbox.request(Event::PeerExited { peer });
     }
 
     fn connected(&self, peer: RaftId, failure: Option<String>) {

@@ -22,6 +22,7 @@ mod clocks;
 mod cluster;
 mod comparison;
 mod copies;
+mod failover;
 mod forwards;
 mod invariants;
 mod log_eviction;

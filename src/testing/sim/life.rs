@@ -166,6 +166,7 @@ impl World {
         self.note(|| format!("node {id} starts"));
         let epoch = self.at(id).epoch;
         self.step(id, epoch);
+        self.report_start(id);
     }
 
     fn try_boot(&mut self, id: NodeId) -> Result<(), Refusal> {
@@ -341,6 +342,7 @@ impl World {
         self.oracle.process_ends(id);
         self.transfers_break(id);
         self.calls_break(id);
+        self.report_exit(id);
         self.collect(id);
     }
 

@@ -35,6 +35,9 @@ marks! {
     CrashInRestore "crash while the Store restores";
     CrashAfterRestore "crash after a restore that the log has not noted";
     LeaderKilled "the leader is killed";
+    ExitReported "a node sees that the process of a peer has exited";
+    FailedOverAtOnce "a killed leader has a successor within half a heartbeat interval";
+    ExitMisreported "a node takes a broken connection for the exit of a peer";
     Blackout "all machines lose power at once";
     TornTail "recovery drops a torn tail";
     UnsyncedKept "a write that was never acknowledged survives";

@@ -93,6 +93,7 @@ mod comparison;
 mod disk;
 mod disk_model;
 mod disk_space;
+mod exits;
 mod keys;
 mod ledger;
 mod life;

@@ -97,6 +97,12 @@ impl Net {
         self.clogged.clear();
     }
 
+    /// When the last message in a direction arrives.
+    pub(super) fn last_arrival(&self, from: NodeId, to: NodeId) -> Time {
+        let last = |bulk| self.last.get(&(from, to, bulk)).copied().unwrap_or(0);
+        last(false).max(last(true))
+    }
+
     fn cuts(&self, from: NodeId, to: NodeId) -> u64 {
         self.cuts.get(&(from, to)).copied().unwrap_or(0)
     }
@@ -450,6 +456,7 @@ impl World {
     fn unreachable(&mut self, id: NodeId, peer: RaftId) {
         let epoch = self.at(id).epoch;
         self.complete(id, epoch, Event::Unreachable { peer });
+        self.misreport_exit(id, peer);
     }
 }
 

@@ -22,6 +22,7 @@ impl World {
     pub(super) fn run(&mut self) {
         self.prepare_keys();
         self.bootstrap();
+        self.demand_failover();
         self.start_clients();
         self.start_nemesis();
         self.run_until(self.plan.get(Knob::Seconds) * SECOND);

@@ -110,6 +110,7 @@ knobs! {
     Resync "resync" 0 "Mean milliseconds between resyncs, in which a node takes the state of another one.";
     Timers "timers" 0 "1: the simulator's own Store is a typed state with leases that expire; no seed draws it.";
     SlowCapture "slow_capture" 0 "0: snapshots block nothing; n: milliseconds for which one blocks the Store.";
+    Failover "failover" 0 "1: nodes see that the process of a peer exits or starts; 2: they also take broken connections for exits.";
 }
 
 /// The knobs that are faults. Each can be off.
@@ -214,6 +215,7 @@ impl Plan {
             plan.set(Knob::Resync, 2000 + rng.below(10_000));
         }
         plan.set(Knob::SlowCapture, rng.pick(&[0, 0, 0, 0, 0, 0, 200, 800]));
+        plan.set(Knob::Failover, rng.pick(&[0, 1, 1, 2]));
         plan
     }
 

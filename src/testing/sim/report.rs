@@ -35,6 +35,8 @@ pub struct Stats {
     pub changes: u64,
     /// How often a node crashed between the commit of such a change and its application.
     pub cut_short: u64,
+    /// The highest term, which counts the elections. For many runs, the sum.
+    pub terms: u64,
     /// A digest of the states of all nodes during the run. It identifies the run.
     pub digest: u64,
     faults: Vec<u64>,
@@ -47,6 +49,7 @@ impl Stats {
     }
 
     pub(super) fn digest(&mut self, now: Time, id: NodeId, p: &NodeState) {
+        self.terms = self.terms.max(p.term);
         let all = [now, id, p.term, p.commit, p.last, p.emitted, p.leader, p.compacted];
         self.digest = all.iter().fold(self.digest, |d, n| mix(d, &n.to_le_bytes()));
     }
@@ -79,6 +82,7 @@ impl Stats {
         self.undecided += other.undecided;
         self.changes += other.changes;
         self.cut_short += other.cut_short;
+        self.terms += other.terms;
         // With several threads, runs end in any order, so the digests are added.
         self.digest = self.digest.wrapping_add(other.digest);
         self.faults.resize(Knob::ALL.len(), 0);
@@ -229,7 +233,7 @@ impl Summary {
         let ratio = self.simulated as f64 / SECOND as f64 / real / threads.max(1) as f64;
         format!(
             "{} seeds ({} with churn), {:.1} simulated hours in {real:.0} s, {ratio:.0}x real time \
-             per core; {} operations ({} ok; by values alone, {} runs undecided), {} membership changes ({} crashes before they were applied), {} starts, {} messages, {} \
+             per core; {} operations ({} ok; by values alone, {} runs undecided), {} membership changes ({} crashes before they were applied), {} starts, {} terms, {} messages, {} \
              log writes; faults: {}; digest {:016x}",
             self.seeds,
             self.churned,
@@ -240,6 +244,7 @@ impl Summary {
             s.changes,
             s.cut_short,
             s.starts,
+            s.terms,
             s.messages,
             s.syncs,
             s.fault_list(),

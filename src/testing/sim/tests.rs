@@ -65,6 +65,22 @@ fn keys_and_mixed_releases_are_reached() {
 }
 
 #[test]
+fn r40_flapping_links_cause_no_more_elections() {
+    let terms = |knobs: &str, failover| -> u64 {
+        let terms = |seed| {
+            let plan = format!("seed={seed} seconds=20 failover={failover} {knobs}");
+            let plan: Plan = plan.parse().unwrap_or_else(|e| panic!("{e}"));
+            run(&plan).unwrap_or_else(|failure| panic!("{failure}")).stats.terms
+        };
+        (0..4).map(terms).sum()
+    };
+    for knobs in ["nodes=3 loss=50", "nodes=5 loss=50", "nodes=5 loss=1 bridge=1000"] {
+        let (with, without) = (terms(knobs, 1), terms(knobs, 0));
+        assert!(with <= without, "{knobs}: {with} terms, and {without} by timeouts alone");
+    }
+}
+
+#[test]
 fn the_same_plan_gives_the_same_run() {
     for seed in 100..103 {
         let plan = Plan::draw(seed).with(Knob::Seconds, 20);

@@ -58,6 +58,8 @@ pub(super) enum What {
     /// The next step of a resync.
     Resync(Box<super::resync::Resync>),
     Packet(Packet),
+    /// A node sees that the process with this raft id has exited.
+    Exited(NodeId, u64, RaftId),
     /// The next chunk of a snapshot.
     Chunk(u64),
     /// The deadline for the answer to a forwarded request.
@@ -189,6 +191,7 @@ impl World {
             What::Replace(backup) => self.ask_to_replace(backup),
             What::Resync(resync) => self.continue_resync(resync),
             What::Packet(packet) => self.arrive(packet),
+            What::Exited(id, epoch, peer) => self.exited(id, epoch, peer),
             What::Chunk(transfer) => self.chunk(transfer),
             What::CallDeadline(call) => self.call_is_lost(call, "no answer in time"),
             What::Client(client) => self.client_tick(client),

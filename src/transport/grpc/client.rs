@@ -33,7 +33,7 @@ use super::frames::{self, Frames};
 use super::outbox::{Outbox, Push, Session};
 use super::peer_status::{End, PeerStatus};
 use super::status::{describe, refusal};
-use super::{GrpcOptions, dial};
+use super::{GrpcOptions, RaftService, dial, exit};
 use crate::lock::lock;
 use crate::pb;
 use crate::tasks::{self, seldom};
@@ -46,6 +46,8 @@ pub(super) struct Link {
     /// The bulk lane for appends and their responses, and the fast lane for votes, heartbeats and
     /// reads, each with its task.
     lanes: [(Arc<Lane>, AbortHandle); 2],
+    /// The task that reports the exit of the peer's process.
+    exits: AbortHandle,
 }
 
 /// The state that the lanes of a link share.
@@ -76,6 +78,8 @@ struct Lane {
     /// The boot counter of the connected peer. While connecting: the highest one that was known
     /// when the attempt began.
     boot: AtomicU64,
+    /// The resolved address of the last connection that was open.
+    at: Mutex<Option<SocketAddr>>,
     /// Whether the last connection failed to switch from gRPC to the cheaper bare frames.
     frames_failed: AtomicBool,
 }
@@ -93,6 +97,7 @@ impl Link {
         hello: pb::Hello,
         options: &Arc<GrpcOptions>,
         handler: Arc<dyn Handler>,
+        service: RaftService,
     ) -> Self {
         let status = PeerStatus::new(&peer, &options.logger, handler);
         let handshake = Mutex::new(Handshake { hello, spoken: [None; 2] });
@@ -105,11 +110,14 @@ impl Link {
                 outbox: Arc::new(Outbox::new(options)),
                 retry: Notify::new(),
                 boot: AtomicU64::new(0),
+                at: Mutex::default(),
                 frames_failed: AtomicBool::new(false),
             });
             (lane.clone(), tasks::spawn(lane.run()))
         });
-        Self { shared, lanes }
+        let [_, (fast, _)] = &lanes;
+        let exits = tasks::spawn(fast.clone().report_exits(service));
+        Self { shared, lanes, exits }
     }
 
     pub(super) fn peer(&self) -> &Peer {
@@ -155,6 +163,7 @@ impl Link {
 
 impl Drop for Link {
     fn drop(&mut self) {
+        self.exits.abort();
         for (lane, task) in &self.lanes {
             task.abort();
             lane.outbox.reset();
@@ -168,18 +177,42 @@ impl Lane {
         let mut delays = backoff(&self.link.options);
         loop {
             let end = self.sessions().await;
-            if self.outbox.is_open() {
+            let was_open = self.outbox.is_open();
+            self.outbox.reset();
+            if was_open {
                 delays = backoff(&self.link.options);
                 if self.traffic == Traffic::Light {
                     self.link.status.broke.notify_waiters();
                 }
             }
-            self.outbox.reset();
             self.link.status.down(end);
             let pause = delays.next().unwrap_or(self.link.options.backoff_max);
             tokio::select! {
                 () = sleep(pause) => {}
                 () = self.retry.notified() => {}
+            }
+        }
+    }
+
+    /// Each time that the fast lane breaks, checks whether the peer's process has exited.
+    async fn report_exits(self: Arc<Self>, service: RaftService) {
+        let is_connected = || self.outbox.is_open() || service.hears(self.link.peer.raft_id);
+        let status = &self.link.status;
+        status.broke.notified().await;
+        loop {
+            let at = *lock(&self.at);
+            let probes = async {
+                if let Some(at) = at
+                    && exit::has_exited(at, is_connected).await
+                {
+                    status.report_exit();
+                }
+                std::future::pending::<()>().await;
+            };
+            tokio::select! {
+                biased;
+                () = status.broke.notified() => {}
+                () = probes => {}
             }
         }
     }
@@ -269,6 +302,7 @@ impl Lane {
             }
             None => wait_for_end(answers).boxed(),
         };
+        *lock(&self.at) = Some(at);
         self.link.status.up();
         self.outbox.open();
         let mut broke = pin!(seldom(broke));

@@ -19,6 +19,7 @@ mod client;
 mod closing;
 pub(crate) mod codec;
 mod dial;
+mod exit;
 mod frames;
 mod names;
 mod options;
@@ -259,7 +260,7 @@ impl GrpcTransport {
 impl Links {
     /// Creates and drops links to match the peers. Returns the peers whose links were replaced,
     /// because their messages in transit are lost.
-    fn adjust(&mut self, options: &Arc<GrpcOptions>) -> Vec<RaftId> {
+    fn adjust(&mut self, options: &Arc<GrpcOptions>, service: &RaftService) -> Vec<RaftId> {
         let (Some(peers), Some(handler)) = (&self.peers, &self.handler) else { return Vec::new() };
         let mut old = std::mem::take(&mut self.by_raft);
         let mut replaced = Vec::new();
@@ -269,7 +270,7 @@ impl Links {
                 Some(link) if link.peer() == peer && link.adopt(&hello) => link,
                 before => {
                     replaced.extend(before.map(|_| peer.raft_id));
-                    Link::new(peer.clone(), hello, options, handler.clone())
+                    Link::new(peer.clone(), hello, options, handler.clone(), service.clone())
                 }
             };
             self.by_raft.insert(peer.raft_id, link);
@@ -284,7 +285,7 @@ impl Transport for GrpcTransport {
         self.service.set_handler(Some(handler.clone()));
         let mut links = lock(&self.links);
         links.handler = Some(handler);
-        links.adjust(&self.options);
+        links.adjust(&self.options, &self.service);
         drop(links);
         if !self.options.security.is_off() {
             let reloading = self.closing().interrupt(self.options.security.clone().watch());
@@ -302,7 +303,7 @@ impl Transport for GrpcTransport {
         self.options.security.set_member(peers.identity.node_id, &peers.addr);
         let mut links = lock(&self.links);
         links.peers = Some(peers);
-        let replaced = links.adjust(&self.options);
+        let replaced = links.adjust(&self.options, &self.service);
         report_unreachable(links, replaced);
         self.service.recheck_streams();
     }

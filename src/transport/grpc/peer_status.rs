@@ -94,6 +94,10 @@ impl PeerStatus {
         self.handler.unreachable(self.peer);
     }
 
+    pub(super) fn report_exit(&self) {
+        self.handler.exited(self.peer);
+    }
+
     fn log_outage(&self, reason: &str) {
         let now = Instant::now();
         let mut outage = lock(&self.outage);

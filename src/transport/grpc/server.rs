@@ -101,6 +101,11 @@ impl RaftService {
         self.shared.peers_changed.send_replace(());
     }
 
+    /// Whether a message stream from this peer is open.
+    pub(super) fn hears(&self, peer: RaftId) -> bool {
+        lock(&self.shared.newest).keys().any(|(from, _)| *from == peer)
+    }
+
     fn handler(&self) -> Result<Arc<dyn Handler>, Status> {
         let handler = self.shared.handler.read().unwrap_or_else(PoisonError::into_inner);
         handler.clone().ok_or_else(|| refuse(Refusal::Busy("the node is not running".to_owned())))
