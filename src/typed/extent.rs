@@ -4,19 +4,24 @@
 
 use std::cell::Cell;
 use std::io;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 
 use super::StateMachine;
 use super::shape::state_digest;
 
 /// A state of more bytes than this is large.
 const LARGE: u64 = 8 << 20;
+/// A state that was smaller at its last snapshot is measured again, because that is cheap unless it
+/// has grown. The measurement counts a byte of a `Vec<u8>` several times, so it is not repeated for
+/// a larger one.
+const SMALL: u64 = LARGE / 8;
 
 /// What the last snapshot has shown about a state.
 #[derive(Debug, Default)]
 pub(super) struct Extent {
     has_view: AtomicBool,
-    is_large: AtomicBool,
+    /// The bytes of the encoded state.
+    size: AtomicU64,
 }
 
 impl Extent {
@@ -29,7 +34,7 @@ impl Extent {
 
     /// Records the size of the encoded state.
     pub(super) fn set_size(&self, bytes: u64) {
-        self.is_large.store(bytes > LARGE, Relaxed);
+        self.size.store(bytes, Relaxed);
     }
 
     /// Whether a state is large and has no view. Reads at most about [`LARGE`] bytes of it.
@@ -37,10 +42,8 @@ impl Extent {
         if self.has_view.load(Relaxed) || self.view(state).is_some() {
             return false;
         }
-        if !self.is_large.load(Relaxed) {
-            self.set_size(size_up_to_large(state));
-        }
-        self.is_large.load(Relaxed)
+        let last = self.size.load(Relaxed);
+        (if last < SMALL { size_up_to_large(state) } else { last }) > LARGE
     }
 }
 
@@ -52,4 +55,29 @@ fn size_up_to_large<M: StateMachine>(state: &M) -> u64 {
         if size.get() > LARGE { Err(io::Error::other("the state is large")) } else { Ok(()) }
     });
     size.get()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[derive(serde::Serialize, serde::Deserialize)]
+    struct Blob(Vec<u8>);
+
+    impl StateMachine for Blob {
+        type Command = ();
+        type Reply = ();
+
+        fn apply(&mut self, (): (), _: &crate::Context) {}
+    }
+
+    #[test]
+    fn r41_the_size_of_the_last_snapshot_decides_unless_it_was_small() {
+        let (extent, state) = (Extent::default(), Blob(vec![0; 3 << 20]));
+        assert!(!extent.is_slow(&Blob(vec![0; 1000])));
+        for (last, is_slow) in [(0, true), (3 << 20, false), (LARGE + 1, true)] {
+            extent.set_size(last);
+            assert_eq!(extent.is_slow(&state), is_slow, "{last}");
+        }
+    }
 }

@@ -57,7 +57,8 @@ impl Snapshots {
     pub(super) fn turn(&self, core: &Core, newest: Index) -> Turn {
         let can_avoid_leading = core.protocol() >= VITALS
             && core.member_role() == Some(MemberRole::Voter)
-            && !core.is_sole_voter();
+            && !core.is_sole_voter()
+            && !times_a_silent_voter(core);
         let is_log_full = core.bytes_emitted_after(newest) / 2 >= self.log_limit(core);
         // If snapshots keep failing, each attempt would move the leadership.
         if !can_avoid_leading || is_log_full || !self.failure.is_empty() {
@@ -121,6 +122,14 @@ impl Snapshots {
         core.store.slow_snapshot = matches!(slow, Slow::Due { .. } | Slow::Taking { .. })
             && !zoo::has(Bug::SlowSnapshotUnreported);
     }
+}
+
+/// Whether this leader may have to remove a voter. A new leader would count its silence from zero,
+/// so with regular transfers `Config::remove_dead_after` would never pass.
+fn times_a_silent_voter(core: &Core) -> bool {
+    core.is_leader()
+        && core.limits.remove_dead_after.is_some()
+        && core.incoming_voters().iter().any(|voter| !core.is_active(*voter))
 }
 
 /// Whether to take a snapshot that the Store has declined at the tick `since`.

@@ -69,6 +69,17 @@ fn r41_a_leader_transfers_leadership_before_a_slow_snapshot() {
 }
 
 #[test]
+fn r41_a_leader_that_may_have_to_remove_a_silent_voter_stays() {
+    let mut c = led(3, &[1]);
+    c.core(1).limits.remove_dead_after = Some(1000);
+    c.crash(3);
+    c.tick_all(12);
+    write(&mut c, ENTRIES);
+    c.tick_all(10);
+    assert_eq!((c.leader(), newest(&mut c, 1) > 0), (Some(1), true));
+}
+
+#[test]
 fn r41_a_quick_snapshot_a_sole_voter_and_an_old_protocol_wait_for_nothing() {
     let mut quick = led(3, &[1]);
     quick.at(1).store.is_slow = false;
