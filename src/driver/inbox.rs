@@ -158,6 +158,8 @@ impl Inbox {
         let mut state = lock(&self.state);
         mem::swap(&mut state.input, empty);
         state.news = false;
+        // After a deadline it is still there, and would cut the next yield short (H15).
+        state.waker = None;
     }
 
     fn post<R>(&self, put: impl FnOnce(&mut State) -> R) -> R {
