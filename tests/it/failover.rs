@@ -8,7 +8,7 @@ use raftline::{Config, Raft};
 
 use crate::grpc::config_of;
 use crate::support::{
-    ANY_PORT, Calls, Journal, Running, Spawn, listen_at, number, one_cluster, stop_all,
+    ANY_PORT, Calls, Journal, Running, Spawn, crash_all, listen_at, number, one_cluster,
 };
 
 fn listen(id: u64, addr: &str, root: &Path) -> Raft<Journal> {
@@ -38,10 +38,9 @@ async fn r40_no_election_waits_for_the_timeout_when_processes_start_and_exit() {
     nodes.remove(leader as usize - 1).crash().await;
     assert_eq!(number(&nodes[0].put("after").await), 4);
 
-    for node in nodes {
-        node.crash().await;
-    }
+    crash_all(nodes).await;
     let nodes = start(&addrs, root.path()).await;
     assert_eq!(nodes[0].count().await, 4);
-    stop_all(nodes).await;
+    // The last node to shut down would wait an election timeout for a successor.
+    crash_all(nodes).await;
 }
