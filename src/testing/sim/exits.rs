@@ -17,7 +17,8 @@ impl World {
     /// killed.
     pub(super) fn demand_failover(&mut self) {
         let get = |knob| self.plan.get(knob);
-        let noise = [Knob::Loss, Knob::Reorder, Knob::SlowLink, Knob::Silent, Knob::SlowCapture];
+        let noise =
+            [Knob::Loss, Knob::Reorder, Knob::SlowLink, Knob::Silent, Knob::SlowCapture, Knob::Old];
         let is_fast = get(Knob::LatencyUs).max(get(Knob::DiskUs)) <= FAST_US;
         let is_calm = is_fast && noise.into_iter().all(|knob| get(knob) == 0);
         if !is_calm || get(Knob::Failover) == 0 || get(Knob::Nodes) < 3 {

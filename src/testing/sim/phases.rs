@@ -40,6 +40,7 @@ impl World {
     /// Ends every fault for a random majority. All other machines are gone for good.
     fn heal(&mut self) {
         self.healed = true;
+        self.stats.terms = self.oracle.newest_leader().map_or(0, |(_, term)| term);
         self.clients.before_healing = self.clients.done.len();
         self.note(|| "everything is healed".to_owned());
         self.net.heal();

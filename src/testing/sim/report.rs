@@ -35,7 +35,7 @@ pub struct Stats {
     pub changes: u64,
     /// How often a node crashed between the commit of such a change and its application.
     pub cut_short: u64,
-    /// The highest term, which counts the elections. For many runs, the sum.
+    /// The highest term of a leader when the faults end, which counts the elections. For many runs, the sum.
     pub terms: u64,
     /// A digest of the states of all nodes during the run. It identifies the run.
     pub digest: u64,
@@ -49,7 +49,6 @@ impl Stats {
     }
 
     pub(super) fn digest(&mut self, now: Time, id: NodeId, p: &NodeState) {
-        self.terms = self.terms.max(p.term);
         let all = [now, id, p.term, p.commit, p.last, p.emitted, p.leader, p.compacted];
         self.digest = all.iter().fold(self.digest, |d, n| mix(d, &n.to_le_bytes()));
     }

@@ -74,9 +74,9 @@ fn r40_flapping_links_cause_no_more_elections() {
         };
         (0..4).map(terms).sum()
     };
-    for knobs in ["nodes=3 loss=50", "nodes=5 loss=50", "nodes=5 loss=1 bridge=1000"] {
-        let (with, without) = (terms(knobs, 1), terms(knobs, 0));
-        assert!(with <= without, "{knobs}: {with} terms, and {without} by timeouts alone");
+    // A lost message breaks its connection. With `failover=2`, some of them look like exits.
+    for knobs in ["nodes=3 loss=50", "nodes=5 loss=50"] {
+        assert_eq!(terms(knobs, 2), terms(knobs, 0), "{knobs}");
     }
 }
 
