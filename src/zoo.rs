@@ -30,6 +30,11 @@ macro_rules! bugs {
 #[cfg(any(test, feature = "internal"))]
 use Layer::{CrashStates, Flips, IoFaults, Lean, Lifecycle, Sim, Skips};
 
+/// The knobs with which a run begins by killing its leader.
+#[cfg(any(test, feature = "internal"))]
+const FAILOVER: &str = "failover=1 nodes=5 seconds=5 latency_us=400 disk_us=300 loss=0 reorder=0 \
+    slow_link=0 silent=0 slow_capture=0 old=0";
+
 bugs! {
     // What leaves, and when.
     SendBeforeDurable "send-before-durable" "R2" Sim(100), "everything of a Ready leaves before its batch is durable";
@@ -46,10 +51,10 @@ bugs! {
     CommitBelowApplied "commit-below-applied" "H8" Lean(500, "durable_store=1 power=4000 disk_us=30000"), "a start takes the commit index of the log, however far the Store is";
     CommitAhead "commit-ahead" "H8" Sim(1000), "a commit index reaches the disk before the entries that it speaks of";
 
-    LeaseOutlivesLeader "lease-outlives-leader" "R40" Sim(300), "a follower ignores requests for votes although its leader has exited";
-    EarlyPreVoteLost "early-pre-vote-lost" "R40" Sim(1000), "a pre-vote that arrives just before the leader's exit is known stays unanswered";
-    AllCampaignAtOnce "all-campaign-at-once" "R40" Sim(300), "all survivors campaign at the same time";
-    FailoverWithoutPreVote "failover-without-pre-vote" "R40" Sim(1000), "a follower that takes its leader for dead raises the term without asking";
+    LeaseOutlivesLeader "lease-outlives-leader" "R40" Lean(300, FAILOVER), "a follower ignores requests for votes although its leader has exited";
+    EarlyPreVoteLost "early-pre-vote-lost" "R40" Lean(500, FAILOVER), "a pre-vote that arrives just before the leader's exit is known stays unanswered";
+    AllCampaignAtOnce "all-campaign-at-once" "R40" Lean(300, FAILOVER), "all survivors campaign at the same time";
+    FailoverWithoutPreVote "failover-without-pre-vote" "R40" Lean(300, FAILOVER), "a follower that takes its leader for dead raises the term without asking";
 
     VoteForAnyLog "vote-for-any-log" "I4" Sim(500), "a vote is given whatever the candidate's log lacks";
     CandidateWaits "candidate-waits" "I15" Lean(500, "nodes=3 cut=3000 kill_leader=3000"), "a candidate waits for its votes for ever";

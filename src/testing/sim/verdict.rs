@@ -15,6 +15,7 @@ use bytes::Bytes;
 use super::clients::{ClientRequest, Clients, Ending, Record};
 use super::keys::FirstAnswers;
 use super::marks::Mark;
+use super::plan::Knob;
 use super::world::World;
 use crate::node::event::Freshness;
 use crate::store::stream::Snapshot;
@@ -39,7 +40,8 @@ impl World {
     pub(super) fn verdict(&mut self) {
         self.check_outcomes();
         self.check_order();
-        if self.plan.faults().is_empty() {
+        // A read can time out on a node whose Store is blocked in its snapshots.
+        if self.plan.faults().is_empty() && self.plan.get(Knob::SlowCapture) == 0 {
             check_calm(self.clients.done.get(..self.clients.before_healing).unwrap_or_default());
         }
         check_real_time(&self.clients.done);
