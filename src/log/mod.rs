@@ -8,6 +8,8 @@
 pub(crate) mod cache;
 pub mod memory;
 mod scrub;
+#[cfg(feature = "groups")]
+pub(crate) mod shared;
 pub mod wal;
 
 use std::fmt;
@@ -15,6 +17,9 @@ use std::fmt;
 use bytes::Bytes;
 
 pub use self::scrub::{FileCheck, Repair};
+#[cfg(feature = "groups")]
+#[doc(hidden)]
+pub use self::shared::Shared;
 use crate::error::StorageError;
 use crate::types::{Entry, HardState, Identity, Index, Position};
 use crate::vfs;
@@ -232,6 +237,13 @@ pub trait LogStorage: fmt::Debug + Send + 'static {
     #[doc(hidden)]
     fn is_in_memory(&self) -> bool {
         false
+    }
+
+    /// The part of this log that serves further groups. None if it holds only one group.
+    #[cfg(feature = "groups")]
+    #[doc(hidden)]
+    fn shared(&mut self) -> Option<Shared<'_>> {
+        None
     }
 
     /// Drops the entries up to and including this position, which must not be above the newest
