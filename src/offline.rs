@@ -18,6 +18,8 @@
 //! using. All calls block on the disk. `raftctl` is a program with these calls, and
 //! `docs/recovery.md` explains when to use which.
 //!
+//! Only [`inspect`] and [`set_addresses`] accept the directory of a node with many groups.
+//!
 //! Invariants:
 //! - Calls that only read write nothing: they neither increment the boot counter nor drop an
 //!   unfinished write.
@@ -51,7 +53,7 @@ pub(crate) use self::report::unfinished;
 pub use self::report::{LogReport, Report, SnapshotFile, TermRange};
 pub use self::survey::{Advice, Quorum, Survey};
 use crate::error::{Error, Result, StorageError};
-use crate::log::wal::WalOptions;
+use crate::log::wal::{WalOptions, examine};
 use crate::snapshot::sequential::BackupReader;
 use crate::types::{Index, Member, Membership, NodeId, Position};
 use crate::vfs::{OpenMode, RealVfs, Vfs};
@@ -92,6 +94,7 @@ pub fn survey<P: AsRef<Path>>(dirs: &[P]) -> Result<Survey> {
     if dirs.is_empty() {
         return Err(refuse(Path::new("."), "name the data directories to survey; none was given"));
     }
+    dirs.iter().try_for_each(|dir| require_one_group(&RealVfs, dir.as_ref()))?;
     dirs.iter().map(inspect).collect::<Result<_>>().map(Survey::of)
 }
 
@@ -239,6 +242,14 @@ pub fn restore_backup_from(
 /// directory, or if it is damaged.
 pub fn set_addresses(dir: impl AsRef<Path>, addresses: &[(NodeId, String)]) -> Result<Vec<Moved>> {
     addresses::set(&real(), dir.as_ref(), addresses)
+}
+
+/// Why the directory of many groups is refused by a tool that knows only one.
+const ONLY_ONE_GROUP: &str = "it is the data directory of a `Groups` node, and this works only for \
+                              that of a `Raft`. Nothing was changed";
+
+fn require_one_group(vfs: &dyn Vfs, dir: &Path) -> Result<()> {
+    if examine::is_shared(vfs, dir) { Err(refuse(dir, ONLY_ONE_GROUP)) } else { Ok(()) }
 }
 
 fn refuse(dir: &Path, reason: impl Into<String>) -> Error {

@@ -11,6 +11,7 @@ macro_rules! bugs {
     ($($bug:ident $name:literal $rule:literal $layer:expr, $what:literal;)*) => {
         /// A deliberate defect.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        #[cfg_attr(not(feature = "groups"), allow(dead_code, reason = "some are in that feature"))]
         pub(crate) enum Bug {
             $(#[doc = $what] $bug,)*
         }
@@ -28,7 +29,7 @@ macro_rules! bugs {
 }
 
 #[cfg(any(test, feature = "internal"))]
-use Layer::{CrashStates, Flips, IoFaults, Lean, Lifecycle, Sim, Skips};
+use Layer::{CrashStates, Flips, IoFaults, Lean, Lifecycle, SharedLog, Sim, Skips};
 
 /// The knobs with which a run begins by killing its leader.
 #[cfg(any(test, feature = "internal"))]
@@ -189,6 +190,14 @@ bugs! {
     SealUnsynced "seal-unsynced" "I10" Lean(500, "shutdown=2000 segment_kib=64"), "the frame that seals a log is not synced";
     ErrorReworded "error-reworded" "R5" Sim(500), "an error of the disk is passed on without its cause";
     CloseUnsealed "close-unsealed" "I10" Flips, "a clean shutdown does not seal the log";
+
+    // The log of many groups.
+    CarriedTruncates "carried-truncates" "I10" SharedLog(50), "a carried entry replaces the entries above it";
+    FreeUncarried "free-uncarried" "R10" SharedLog(50), "the oldest segment is freed while something in it is live";
+    FileNotCarried "file-not-carried" "I10" SharedLog(50), "a replica's state is carried without its small snapshot";
+    DroppingNotCarried "dropping-not-carried" "I10" SharedLog(50), "a replica that is being dropped runs again once it is carried";
+    CatalogueForgotten "catalogue-forgotten" "I10" SharedLog(50), "the index of the catalogue is lost with the records that named it";
+    SlotUnchecked "slot-unchecked" "I10" SharedLog(50), "what is read for a replica or for carrying is not verified";
 }
 
 /// The layer of checks that must catch a defect, and its budget.
@@ -209,6 +218,8 @@ pub enum Layer {
     IoFaults,
     /// Every flipped bit.
     Flips,
+    /// The checks of the log of many groups, within so many cases.
+    SharedLog(u64),
 }
 
 /// An entry of the zoo.

@@ -18,7 +18,7 @@ pub(crate) type GroupId = u64;
 pub(crate) const MAX_SMALL_SNAPSHOT: usize = 32 << 10;
 
 /// One replica of a group other than 0.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct ReplicaId {
     pub(crate) group: GroupId,
     pub(crate) raft_id: RaftId,

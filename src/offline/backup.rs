@@ -106,6 +106,7 @@ pub(super) fn restore<R: Read>(
     if node_id == 0 {
         return Err(refuse(dir, "the node id must not be 0"));
     }
+    super::require_one_group(&**vfs, dir)?;
     let reader = open()?;
     let mut wal = Wal::open(vfs.clone(), dir, WAL)?;
     let found = wal.load()?;

@@ -78,6 +78,7 @@ pub(super) fn read(
     range: impl RangeBounds<Index>,
 ) -> Result<Entries> {
     inspect::require_dir(&*vfs, dir)?;
+    super::require_one_group(&*vfs, dir)?;
     let no_log = || refuse(dir, "it holds no log; check the path");
     if !examine::exists(&*vfs, dir)? {
         return Err(no_log());

@@ -113,7 +113,7 @@ fn inspect_log(vfs: &dyn Vfs, report: &mut Report, lost: Option<Identity>) -> Op
 
 /// The report about an intact log, as a start would load it.
 fn whole(examined: &Examined, salvaged: Salvaged) -> LogReport {
-    let Examined { recovered, sealed } = examined;
+    let Examined { recovered, sealed, replicas } = examined;
     let entries = &recovered.entries;
     let changes = entries.iter().filter(|e| e.kind != EntryKind::Normal);
     LogReport {
@@ -127,6 +127,7 @@ fn whole(examined: &Examined, salvaged: Salvaged) -> LogReport {
         pending_restores: restores(entries, recovered.hard_state.commit),
         snapshot: recovered.snapshot,
         sealed: *sealed,
+        replicas: *replicas,
         dropped_tail: recovered.dropped_tail.clone(),
         segments: salvaged.files,
     }

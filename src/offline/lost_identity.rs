@@ -6,7 +6,7 @@
 
 use std::path::Path;
 
-use super::{listed, member, refuse, replace_file};
+use super::{ONLY_ONE_GROUP, listed, member, refuse, replace_file};
 use crate::error::{Result, StorageError};
 use crate::log::wal::examine;
 use crate::log::wal::identity::{FILE, TEMP, encode_with_log};
@@ -28,7 +28,11 @@ pub(super) fn reconstruct(vfs: &dyn Vfs, dir: &Path, node_id: NodeId) -> Result<
             false => Err(refuse(dir, format!("it belongs to node {found}, not {node_id}"))),
         };
     }
-    let record = examine::files(vfs, dir)?.membership.map(Membership::decode);
+    let salvaged = examine::files(vfs, dir)?;
+    if salvaged.is_shared {
+        return Err(refuse(dir, ONLY_ONE_GROUP));
+    }
+    let record = salvaged.membership.map(Membership::decode);
     let Some(Ok(membership)) = record else {
         return Err(refuse(dir, "its log names no members: there is nothing to recover"));
     };

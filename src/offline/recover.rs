@@ -96,6 +96,7 @@ pub(super) fn plan(
     if let Some(addr) = &options.addr {
         check_addr(addr).map_err(|reason| refuse(dir, reason))?;
     }
+    super::require_one_group(&**vfs, dir)?;
     let mut report = inspect::inspect(vfs, dir, lost)?;
     // With `force`, the user asserts that the Store holds the state that the snapshots lack.
     report.starts |= options.force && report.has_log;
@@ -116,6 +117,7 @@ pub(super) fn plan(
     }
     let mut reports = vec![report];
     for other in &options.others {
+        super::require_one_group(&**vfs, other)?;
         reports.push(inspect::inspect(vfs, other, lost.filter(|_| other == dir))?);
     }
     let survey = Survey::of(reports);

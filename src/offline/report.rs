@@ -77,6 +77,9 @@ pub struct LogReport {
     /// Describes the rest of a write that was never acknowledged, which the next start will drop.
     /// None: the log ends with a complete write.
     pub dropped_tail: Option<String>,
+    /// If this is the intact log of a `Groups` node: the number of its replicas besides that of the
+    /// catalogue. The other fields describe the catalogue.
+    pub replicas: Option<usize>,
     /// The files of the log.
     pub segments: Vec<SegmentFile>,
 }
@@ -221,6 +224,12 @@ impl Report {
             id => format!("voted for {}", self.node_of(id)),
         };
         writeln!(f, "    term {term}, {vote}; known to be committed up to index {commit}")?;
+        if let Some(count) = log.replicas {
+            writeln!(
+                f,
+                "    That is the catalogue of `Groups`. Replicas of other groups: {count}"
+            )?;
+        }
         match (&log.dropped_tail, log.sealed) {
             _ if !log.whole => {}
             (Some(tail), _) => writeln!(

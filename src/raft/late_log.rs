@@ -7,12 +7,17 @@
 //!   identity, so it may have another incarnation at its next start;
 //! - if another process starts on the directory between the read and the first write, that is
 //!   detected.
+//!
+//! The log of many groups is read only once: a member opens and locks it at once, because it needs
+//! the index. It does not change the directory before its first write either.
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crate::error::StorageError;
+#[cfg(feature = "groups")]
+use crate::log::Shared;
 use crate::log::wal::{Wal, WalOptions, examine};
 use crate::log::{FileCheck, LogBatch, LogStorage, ReadBack, Recovered, Repair};
 use crate::protocol;
@@ -41,6 +46,8 @@ pub(super) struct LateLog {
     wal: Option<Wal>,
     /// The protocol version that the log is to use once it is opened.
     protocol: u32,
+    /// Whether this is the log of many groups.
+    is_shared: bool,
 }
 
 impl LateLog {
@@ -48,7 +55,51 @@ impl LateLog {
         let dir = dir.to_path_buf();
         let (seen, identity, lock, empty, wal) = (None, None, None, None, None);
         let protocol = protocol::OLDEST;
-        Self { vfs, dir, options, node_id, seen, identity, lock, empty, wal, protocol }
+        Self {
+            vfs,
+            dir,
+            options,
+            node_id,
+            seen,
+            identity,
+            lock,
+            empty,
+            wal,
+            protocol,
+            is_shared: false,
+        }
+    }
+
+    /// Makes this the log of a node with many groups.
+    #[cfg(feature = "groups")]
+    pub(super) fn for_groups(self) -> Self {
+        Self { is_shared: true, ..self }
+    }
+
+    fn open(&self) -> Result<Wal, StorageError> {
+        let mut wal = Wal::open(self.vfs.clone(), &self.dir, self.options)?;
+        wal.use_protocol(self.protocol);
+        #[cfg(feature = "groups")]
+        if self.is_shared {
+            return Ok(wal.for_groups());
+        }
+        Ok(wal)
+    }
+
+    /// Reads a directory that is not empty.
+    fn read(&mut self) -> Result<Recovered, StorageError> {
+        let is_member = |identity: Identity| identity.cluster.is_some();
+        if self.is_shared
+            && Wal::peek(&*self.vfs, &self.dir).is_ok_and(|i| i.is_some_and(is_member))
+        {
+            let mut wal = self.open()?;
+            let recovered = wal.load()?;
+            self.wal = Some(wal);
+            return Ok(recovered);
+        }
+        self.lock = examine::lock(&*self.vfs, &self.dir)?;
+        let examined = examine::examine_kind(&*self.vfs, &self.dir, Some(self.is_shared))?;
+        Ok(examined.map(|found| found.recovered).unwrap_or_default())
     }
 
     /// Opens the log on first use.
@@ -59,12 +110,11 @@ impl LateLog {
             self.lock = None;
             // Reopen the log, because a volume may have been mounted here since.
             self.empty = None;
-            let mut wal = Wal::open(self.vfs.clone(), &self.dir, self.options)?;
+            let mut wal = self.open()?;
             if wal.identity() != self.seen {
                 return Err(StorageError::Locked(self.dir.clone()));
             }
             wal.load()?;
-            wal.use_protocol(self.protocol);
             self.wal = Some(wal);
         }
         self.wal.as_mut().ok_or(StorageError::Poisoned)
@@ -96,10 +146,12 @@ impl LogStorage for LateLog {
                 return Ok(Recovered::default());
             }
         }
-        self.lock = examine::lock(&*self.vfs, &self.dir)?;
-        let examined = examine::examine(&*self.vfs, &self.dir);
-        let examined = examined.map_err(|e| advise(&self.vfs, &self.dir, self.node_id, e))?;
-        let recovered = examined.map(|found| found.recovered).unwrap_or_default();
+        let recovered = self.read().map_err(|error| match error {
+            StorageError::Corrupt { .. } | StorageError::Foreign { .. } => {
+                advise(&self.vfs, &self.dir, self.node_id, error)
+            }
+            other => other,
+        })?;
         self.seen = recovered.identity;
         Ok(recovered)
     }
@@ -125,6 +177,11 @@ impl LogStorage for LateLog {
         if let Some(wal) = &mut self.wal {
             wal.use_protocol(version);
         }
+    }
+
+    #[cfg(feature = "groups")]
+    fn shared(&mut self) -> Option<Shared<'_>> {
+        self.wal.as_mut()?.shared()
     }
 
     fn compact(&mut self, through: Position) -> Result<(), StorageError> {
@@ -156,6 +213,10 @@ impl LogStorage for LateLog {
     }
 
     fn close(&mut self) -> Result<(), StorageError> {
+        #[cfg(feature = "groups")]
+        if self.is_shared && self.wal.as_ref().is_some_and(Wal::is_unchanged) {
+            return Ok(());
+        }
         self.wal.as_mut().map_or(Ok(()), LogStorage::close)
     }
 }
@@ -197,5 +258,94 @@ fn lost_identity(dir: &Path, node_id: NodeId) -> StorageError {
              raftline::offline::recover_as, or raftctl recover --node, and node id {node_id}. \
              Nothing was changed"
         ),
+    }
+}
+
+#[cfg(test)]
+#[expect(clippy::unwrap_used, reason = "tests")]
+mod tests {
+    use super::*;
+    use crate::log::shared::{Record, ReplicaId};
+    use crate::testing::crash_states::script::{entries, identity};
+    use crate::testing::log_suite;
+    use crate::testing::vfs::FaultyVfs;
+
+    const REPLICA: ReplicaId = ReplicaId { group: 1, raft_id: 1 };
+
+    fn late(vfs: &FaultyVfs, is_shared: bool) -> LateLog {
+        let options = WalOptions { segment_size: 1024, prepare_ahead: false };
+        let log = LateLog::new(Arc::new(vfs.clone()), Path::new("/d"), options, 1);
+        if is_shared { log.for_groups() } else { log }
+    }
+
+    /// The disk of a member that was killed. From now on it records its changes.
+    fn member(is_shared: bool) -> FaultyVfs {
+        let vfs = FaultyVfs::new();
+        let mut log = late(&vfs, is_shared);
+        log.load().unwrap();
+        log.identify(&Identity { cluster: None, ..identity(1) }).unwrap();
+        log.append(&[entries(1, 2, 1, 10)]).unwrap();
+        assert!(log.shared().is_none());
+        log.identify(&identity(1)).unwrap();
+        assert_eq!(log.shared().is_some(), is_shared);
+        if let Some(Shared(shared)) = log.shared() {
+            let (about, first) = ("about".into(), entries(1, 3, 1, 10));
+            let create = Record::Create { replica: REPLICA, catalogue: 5, about, first };
+            shared.append_all(&[], &[create]).unwrap();
+        }
+        drop(log);
+        vfs.state().ops = Some(Vec::new());
+        vfs
+    }
+
+    #[test]
+    fn each_kind_refuses_the_directory_of_the_other_and_changes_nothing() {
+        for (is_shared, words) in [(true, "of a `Groups` node, not"), (false, "of a `Raft`, not")] {
+            let vfs = member(is_shared);
+            let error = late(&vfs, !is_shared).load().unwrap_err().to_string();
+            assert!(error.contains(words), "{error}");
+            assert!(vfs.take_ops().is_empty());
+        }
+    }
+
+    #[test]
+    fn replicas_are_loaded_before_the_first_change() {
+        let vfs = member(true);
+        let mut log = late(&vfs, true);
+        assert_eq!(log.load().unwrap().entries, entries(1, 2, 1, 10).entries);
+        let Shared(shared) = log.shared().unwrap();
+        assert_eq!(shared.listing().catalogue, 5);
+        assert_eq!(shared.load_replica(REPLICA).unwrap().recovered.entries.len(), 3);
+        assert!(!shared.carry().unwrap());
+        log.close().unwrap();
+        assert!(vfs.take_ops().is_empty());
+    }
+
+    /// The suite expects that every identity is durable, also one without a cluster.
+    #[derive(Debug)]
+    struct Eager(LateLog);
+
+    impl LogStorage for Eager {
+        fn load(&mut self) -> Result<Recovered, StorageError> {
+            self.0.load()
+        }
+        fn identify(&mut self, identity: &Identity) -> Result<(), StorageError> {
+            self.0.identify(identity).and_then(|()| self.0.append(&[]))
+        }
+        fn append(&mut self, batches: &[LogBatch]) -> Result<(), StorageError> {
+            self.0.append(batches)
+        }
+        fn compact(&mut self, through: Position) -> Result<(), StorageError> {
+            self.0.compact(through)
+        }
+        fn close(&mut self) -> Result<(), StorageError> {
+            self.0.close()
+        }
+    }
+
+    #[test]
+    fn group_0_of_many_passes_the_suite_of_every_log() {
+        let vfs = FaultyVfs::new();
+        log_suite::run(|| Box::new(Eager(late(&vfs, true))));
     }
 }

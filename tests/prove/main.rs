@@ -17,6 +17,7 @@
 mod crash_states;
 mod lifecycle;
 mod outcome;
+mod shared_log;
 mod sim;
 mod survey;
 mod zoo;
@@ -72,6 +73,8 @@ enum Check {
     Flips(outcome::Exhaustive),
     /// Fails each file system call in turn, and checks recovery.
     IoFaults(outcome::Exhaustive),
+    /// Checks the log of many groups: restarts, power losses, flipped bits and failing calls.
+    SharedLog(shared_log::Args),
     /// Enables each deliberate defect in turn, and verifies that its check catches it.
     Zoo(zoo::Args),
 }
@@ -83,6 +86,7 @@ fn main() -> ExitCode {
         Check::CrashStates(args) => crash_states::run(&args),
         Check::Flips(args) => args.run("flips", flips),
         Check::IoFaults(args) => args.run("io-faults", io_faults),
+        Check::SharedLog(args) => shared_log::run(&args),
         Check::Zoo(args) => zoo::run(&args),
     }
 }

@@ -96,6 +96,7 @@ fn budget(layer: Layer) -> String {
         Layer::Lifecycle(seeds) => format!("lifecycle, {seeds} seeds"),
         Layer::Skips(seeds) => format!("skips, {seeds} seeds"),
         Layer::CrashStates(states) => format!("crash-states, {states}"),
+        Layer::SharedLog(cases) => format!("shared-log, {cases}"),
         Layer::IoFaults => "io-faults, all".to_owned(),
         Layer::Flips => "flips, all".to_owned(),
     }
@@ -123,6 +124,7 @@ fn weight(layer: Layer) -> u64 {
     match layer {
         Layer::Sim(seeds) | Layer::Lean(seeds, _) | Layer::Lifecycle(seeds) => seeds * 100,
         Layer::CrashStates(cases) | Layer::Skips(cases) => cases,
+        Layer::SharedLog(cases) => cases * 100,
         Layer::IoFaults | Layer::Flips => u64::MAX,
     }
 }
@@ -234,6 +236,10 @@ fn child(name: &str, first: u64) -> ExitCode {
         Layer::CrashStates(states) => {
             let report = crash_states::crash_states(&Options { states, ..options });
             (report.distinct, first_line(report))
+        }
+        Layer::SharedLog(cases) => {
+            let report = crash_states::shared_log(&options, cases);
+            (report.cases, first_line(report))
         }
         Layer::IoFaults => {
             let report = crash_states::io_faults(&options);

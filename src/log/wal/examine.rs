@@ -10,14 +10,18 @@ use bytes::Bytes;
 
 use super::frame::Salt;
 use super::identity::{self, Stored};
-use super::record::Record;
+#[cfg(feature = "groups")]
+use super::index::SharedIndex;
+#[cfg(feature = "groups")]
+use super::item::{Cursor, Item, OWN};
+use super::record::{Record, State};
 use super::recovery::{self, Found, Recovery};
 use super::scan::Scan;
 use super::segment::{SegmentHeader, Start, slot_of};
 use super::{StorageError, corrupt, explain, frame, io_error};
 use crate::log::{Recovered, SnapshotRecord};
 use crate::protocol::NEWEST;
-use crate::types::{HardState, Identity, Index};
+use crate::types::{Entry, HardState, Identity, Index};
 use crate::vfs::{OpenMode, Vfs, VfsLock};
 
 /// The result of reading a log.
@@ -38,6 +42,8 @@ pub(crate) struct Examined {
     pub(crate) recovered: Recovered,
     /// Whether the log ends with the seal of a clean shutdown.
     pub(crate) sealed: bool,
+    /// In the log of many groups: the number of replicas besides that of group 0.
+    pub(crate) replicas: Option<usize>,
 }
 
 /// One file of a log, as far as it can be read on its own.
@@ -67,6 +73,8 @@ pub(crate) struct Salvaged {
     pub(crate) hard_state: Option<HardState>,
     pub(crate) membership: Option<Bytes>,
     pub(crate) snapshot: Option<SnapshotRecord>,
+    /// Whether a segment belongs to the log of many groups.
+    pub(crate) is_shared: bool,
 }
 
 /// Reads the segments of a directory.
@@ -91,6 +99,9 @@ pub(super) fn read_with(
     dir: &Path,
     stored: &Stored,
 ) -> Result<Read, StorageError> {
+    if stored.is_shared && !cfg!(feature = "groups") {
+        return Err(identity::other_kind(dir, true));
+    }
     let segments = identity::survey(recovery.vfs, dir, true)?;
     if stored.has_log && segments.is_empty() {
         return Err(corrupt(dir, 0, "the files of the log are missing"));
@@ -98,7 +109,7 @@ pub(super) fn read_with(
     let next_slot = segments.last().map_or(1, |(slot, _)| slot.saturating_add(1));
     let paths: Vec<PathBuf> = segments.into_iter().map(|(_, path)| path).collect();
     let mut found = recovery.run(&paths)?;
-    let (state, entries) = recovery::complete(&mut found, dir)?;
+    let (state, entries) = complete(&mut found, recovery.vfs, dir, stored)?;
     // Refuse segment and write numbers near the limit: later writes use higher ones, and a reader
     // rejects numbers above `MAX_NUMBER`.
     if found.next_generation.max(found.next_write) > frame::MAX_NUMBER / 2 {
@@ -115,6 +126,47 @@ pub(super) fn read_with(
         dropped_tail: found.dropped_tail.take(),
     };
     Ok(Read { recovered, found, next_slot, has_files: !paths.is_empty() })
+}
+
+/// Applies the last write, and returns the state and the entries of group 0.
+#[cfg_attr(not(feature = "groups"), expect(unused_variables, reason = "only an index is read"))]
+fn complete(
+    found: &mut Found,
+    vfs: &dyn Vfs,
+    dir: &Path,
+    stored: &Stored,
+) -> Result<(State, Vec<Entry>), StorageError> {
+    let is_shared = !found.shared.is_empty();
+    #[cfg(feature = "groups")]
+    let is_shared = is_shared || found.index.is_some();
+    let is_plain = !found.pending.is_empty() || found.state != State::default();
+    if if stored.is_shared { is_plain } else { is_shared } {
+        let reason = "of its identity file and its log, one is of a `Raft` and one of `Groups`";
+        return Err(corrupt(dir, 0, reason));
+    }
+    #[cfg(feature = "groups")]
+    if stored.is_shared {
+        return complete_shared(found, vfs, dir);
+    }
+    recovery::complete(found, dir)
+}
+
+/// Like [`recovery::complete`], for a shared log: applies the last write to the index, and checks
+/// that nothing is missing.
+#[cfg(feature = "groups")]
+fn complete_shared(
+    found: &mut Found,
+    vfs: &dyn Vfs,
+    dir: &Path,
+) -> Result<(State, Vec<Entry>), StorageError> {
+    let index = found.index.get_or_insert_with(|| SharedIndex::empty().into());
+    found.state = index.state();
+    for (segment, offset, payload) in &found.shared {
+        let applied = index.apply(segment.generation, &segment.path, *offset, payload);
+        applied.map_err(|reason| corrupt(&segment.path, *offset, reason))?;
+    }
+    index.settle().map_err(|reason| corrupt(dir, 0, reason))?;
+    Ok((index.state(), index.load(vfs, OWN)?.recovered.entries))
 }
 
 /// Locks a directory like a node does, but creates no file. None if no node has ever run there, or
@@ -146,9 +198,24 @@ pub(crate) fn lock(vfs: &dyn Vfs, dir: &Path) -> Result<Option<Box<dyn VfsLock>>
 /// # Errors
 /// The same errors as for a start.
 pub(crate) fn examine(vfs: &dyn Vfs, dir: &Path) -> Result<Option<Examined>, StorageError> {
+    examine_kind(vfs, dir, None)
+}
+
+/// Like [`examine`]. If `is_shared` is given, it refuses a directory of the other kind.
+///
+/// # Errors
+/// The same errors as for a start.
+pub(crate) fn examine_kind(
+    vfs: &dyn Vfs,
+    dir: &Path,
+    is_shared: Option<bool>,
+) -> Result<Option<Examined>, StorageError> {
     let Some(stored) = identity::read(vfs, dir)? else {
         return identity::survey(vfs, dir, false).map(|_| None);
     };
+    if is_shared.is_some_and(|wanted| wanted != stored.is_shared) {
+        return Err(identity::other_kind(dir, stored.is_shared));
+    }
     examine_stored(vfs, dir, &stored).map(Some)
 }
 
@@ -161,12 +228,16 @@ pub(crate) fn examine_as(
     dir: &Path,
     identity: Identity,
 ) -> Result<Examined, StorageError> {
-    examine_stored(vfs, dir, &Stored { identity, has_log: true })
+    examine_stored(vfs, dir, &Stored { identity, has_log: true, is_shared: false })
 }
 
 fn examine_stored(vfs: &dyn Vfs, dir: &Path, stored: &Stored) -> Result<Examined, StorageError> {
     let Read { recovered, found, .. } = read(vfs, dir, stored, false, NEWEST)?;
-    Ok(Examined { recovered, sealed: found.sealed })
+    #[cfg(feature = "groups")]
+    let replicas = found.index.map(|index| index.count());
+    #[cfg(not(feature = "groups"))]
+    let replicas = None;
+    Ok(Examined { recovered, sealed: found.sealed, replicas })
 }
 
 /// The identity of a directory. None if there is no identity file.
@@ -175,6 +246,11 @@ fn examine_stored(vfs: &dyn Vfs, dir: &Path, stored: &Stored) -> Result<Examined
 /// The same errors as for a start.
 pub(crate) fn identity(vfs: &dyn Vfs, dir: &Path) -> Result<Option<Identity>, StorageError> {
     Ok(identity::read(vfs, dir)?.map(|stored| stored.identity))
+}
+
+/// Whether the identity file is intact, and says that the directory holds many groups.
+pub(crate) fn is_shared(vfs: &dyn Vfs, dir: &Path) -> bool {
+    matches!(identity::read(vfs, dir), Ok(Some(Stored { is_shared: true, .. })))
 }
 
 /// Whether a directory has an identity file or a segment, intact or not.
@@ -201,7 +277,17 @@ pub(crate) fn files(vfs: &dyn Vfs, dir: &Path) -> Result<Salvaged, StorageError>
     for (file, scan) in scanned {
         for frame in scan.into_iter().flat_map(|scan| scan.frames) {
             let (hard_state, membership, snapshot) = match frame.record {
-                Record::State(s) => (Some(s.hard_state), s.membership, s.snapshot),
+                Record::State(s) => {
+                    salvaged.is_shared |= s.catalogue.is_some();
+                    (Some(s.hard_state), s.membership, s.snapshot)
+                }
+                #[cfg(feature = "groups")]
+                Record::Shared(items) => {
+                    salvage(&items, &mut salvaged);
+                    continue;
+                }
+                #[cfg(not(feature = "groups"))]
+                Record::Shared(_) => continue,
                 Record::Batch(b) => (b.hard_state, b.membership, b.snapshot),
                 Record::Compact(_) | Record::Seal { .. } => continue,
             };
@@ -212,6 +298,20 @@ pub(crate) fn files(vfs: &dyn Vfs, dir: &Path) -> Result<Salvaged, StorageError>
         salvaged.files.push(file);
     }
     Ok(salvaged)
+}
+
+/// Adds the records of group 0 that are in a shared frame.
+#[cfg(feature = "groups")]
+fn salvage(payload: &[u8], salvaged: &mut Salvaged) {
+    let mut cursor = Cursor::new(payload);
+    while let Some(item) = cursor.item() {
+        let (OWN, Item::Append(change)) = item else { continue };
+        salvaged.hard_state = change.hard_state.or(salvaged.hard_state);
+        salvaged.snapshot = change.snapshot.or(salvaged.snapshot);
+        if let Some(range) = change.membership {
+            salvaged.membership = Some(Bytes::copy_from_slice(&payload[range]));
+        }
+    }
 }
 
 /// One file, with the valid records at its beginning.

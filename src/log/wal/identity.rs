@@ -24,6 +24,11 @@ const MAGIC: &[u8; 8] = b"RAFTLID\0";
 /// The version of this file's format. It is independent of the protocol version, which the segments
 /// record.
 const FORMAT_VERSION: u32 = 1;
+/// The version in a directory of many groups. Only the version differs, so that the releases
+/// without groups refuse the directory.
+const GROUPS_VERSION: u32 = 2;
+/// The first release that reads [`GROUPS_VERSION`].
+const GROUPS_RELEASE: Release = Release(0x0003_0000);
 const LENGTH: usize = 80;
 pub(crate) const FILE: &str = "identity";
 pub(crate) const TEMP: &str = "identity.tmp";
@@ -38,11 +43,25 @@ pub(super) struct Stored {
     pub(super) identity: Identity,
     /// Whether segments were written. If so, they must not be missing.
     pub(super) has_log: bool,
+    /// Whether the directory holds many groups.
+    pub(super) is_shared: bool,
 }
 
 /// The contents of the identity file of a directory that has a log.
 pub(crate) fn encode_with_log(identity: Identity) -> [u8; LENGTH] {
-    Stored { identity, has_log: true }.encode()
+    Stored { identity, has_log: true, is_shared: false }.encode()
+}
+
+/// The error for a directory of the other kind. `is_shared` is the kind of the directory.
+pub(super) fn other_kind(dir: &Path, is_shared: bool) -> StorageError {
+    let reason = if is_shared {
+        "is the data directory of a `Groups` node, not of a `Raft`: start it with `Groups`, which \
+         needs the cargo feature `groups`, or choose another directory. Nothing was changed"
+    } else {
+        "is the data directory of a `Raft`, not of a `Groups` node: start it with `Raft`, or choose \
+         another directory. Nothing was changed"
+    };
+    StorageError::foreign(dir, reason)
 }
 
 impl Stored {
@@ -52,13 +71,16 @@ impl Stored {
         let flags = cluster.map_or(0, |_| HAS_CLUSTER) | if self.has_log { HAS_LOG } else { 0 };
         let mut out = [0u8; LENGTH];
         out[..8].copy_from_slice(MAGIC);
-        out[8..12].copy_from_slice(&FORMAT_VERSION.to_le_bytes());
+        let (version, release) =
+            if self.is_shared { (GROUPS_VERSION, GROUPS_RELEASE.0) } else { (FORMAT_VERSION, 0) };
+        out[8..12].copy_from_slice(&version.to_le_bytes());
         out[12..16].copy_from_slice(&flags.to_le_bytes());
         out[16..24].copy_from_slice(&node_id.to_le_bytes());
         out[24..40].copy_from_slice(&incarnation.to_bytes());
         out[40..56].copy_from_slice(&cluster_id.to_bytes());
         out[56..64].copy_from_slice(&raft_id.to_le_bytes());
         out[64..72].copy_from_slice(&boot.to_le_bytes());
+        out[72..76].copy_from_slice(&release.to_le_bytes());
         let checksum = crc32fast::hash(&out[..76]);
         out[76..].copy_from_slice(&checksum.to_le_bytes());
         out
@@ -77,7 +99,8 @@ impl Stored {
         let incarnation = Incarnation::from_slice(bytes.get(24..40)?)?;
         let (node_id, boot) = (u64_at(bytes, 16)?, u64_at(bytes, 64)?);
         let identity = Identity { node_id, incarnation, cluster, boot };
-        Some(Self { identity, has_log: flags & HAS_LOG != 0 })
+        let is_shared = u32_at(bytes, 8)? == GROUPS_VERSION;
+        Some(Self { identity, has_log: flags & HAS_LOG != 0, is_shared })
     }
 
     /// Decodes the bytes of an identity file.
@@ -88,9 +111,11 @@ impl Stored {
                  with an empty one";
             return Err(StorageError::foreign(path, reason));
         }
-        if let Some(version) = u32_at(bytes, 8).filter(|v| *v != FORMAT_VERSION) {
+        if let Some(version) =
+            u32_at(bytes, 8).filter(|v| ![FORMAT_VERSION, GROUPS_VERSION].contains(v))
+        {
             let release = Release(u32_at(bytes, 72).unwrap_or(0));
-            let reason = protocol::too_new(version, FORMAT_VERSION, release);
+            let reason = protocol::too_new(version, GROUPS_VERSION, release);
             return Err(StorageError::foreign(path, reason));
         }
         let Ok(whole) = <&[u8; LENGTH]>::try_from(bytes) else {
@@ -207,7 +232,7 @@ mod tests {
 
     fn stored(cluster: bool, has_log: bool) -> Stored {
         let cluster = cluster.then(|| (ClusterId::from_u128(99), 7));
-        Stored { identity: Identity { cluster, ..identity(12) }, has_log }
+        Stored { identity: Identity { cluster, ..identity(12) }, has_log, is_shared: false }
     }
 
     #[test]

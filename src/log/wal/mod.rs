@@ -17,7 +17,13 @@
 mod dir_lock;
 pub(crate) mod examine;
 mod frame;
+#[cfg(feature = "groups")]
+pub(crate) mod groups;
 pub(crate) mod identity;
+#[cfg(feature = "groups")]
+mod index;
+#[cfg(feature = "groups")]
+mod item;
 #[cfg(any(test, feature = "internal"))]
 pub(crate) mod newer;
 mod pace;
@@ -27,11 +33,15 @@ mod record;
 mod recovery;
 pub(crate) mod rejoin;
 mod replay;
+#[cfg(feature = "groups")]
+mod replica;
 mod restart;
 mod scan;
 mod scrub;
 mod scrubbing;
 mod segment;
+#[cfg(feature = "groups")]
+mod span;
 pub(crate) mod stream;
 #[cfg(test)]
 mod tests;
@@ -45,6 +55,8 @@ use self::dir_lock::DirLock;
 pub use self::examine::SegmentFile;
 use self::identity::Stored;
 use self::writer::Writer;
+#[cfg(feature = "groups")]
+use super::shared::{Shared, SharedLog};
 use super::{FileCheck, LogBatch, LogStorage, ReadBack, Recovered, Repair, contract};
 use crate::error::StorageError;
 use crate::protocol::{NEWEST, OLDEST};
@@ -157,6 +169,9 @@ pub struct Wal {
     protocol: u32,
     /// The disk space to leave free for the Store, in bytes. See [`LogStorage::leave_free`].
     leave: u64,
+    /// Set if this is the log of many groups.
+    #[cfg(feature = "groups")]
+    groups: Option<Box<groups::Groups>>,
 }
 
 impl Wal {
@@ -179,7 +194,34 @@ impl Wal {
         let dir = dir.to_path_buf();
         let phase = Phase::Opened;
         let (speaks, protocol) = (NEWEST, OLDEST);
-        Ok(Self { phase, vfs, dir, options, stored, lock, speaks, protocol, leave: 0 })
+        Ok(Self {
+            phase,
+            vfs,
+            dir,
+            options,
+            stored,
+            lock,
+            speaks,
+            protocol,
+            leave: 0,
+            #[cfg(feature = "groups")]
+            groups: None,
+        })
+    }
+
+    /// Whether this is the log of many groups.
+    fn is_shared(&self) -> bool {
+        #[cfg(feature = "groups")]
+        return self.groups.is_some();
+        #[cfg(not(feature = "groups"))]
+        false
+    }
+
+    /// Makes the log ready for changes, which go to this writer.
+    fn install(&mut self, writer: Writer) {
+        self.phase = Phase::Loaded(Some(Box::new(writer)));
+        #[cfg(feature = "groups")]
+        self.attach_groups();
     }
 
     /// Simulates a release that reads only protocol versions up to `speaks`.
@@ -220,7 +262,7 @@ impl Wal {
         let incarnation = stored.identity.incarnation;
         let writer = Writer::restart(self.vfs.clone(), &self.dir, self.options, incarnation, read)?;
         self.lock.keep_files();
-        self.phase = Phase::Loaded(Some(Box::new(writer)));
+        self.install(writer);
         Ok(())
     }
 
@@ -327,12 +369,17 @@ impl LogStorage for Wal {
             self.phase = Phase::Loaded(None);
             return Ok(Recovered::default());
         };
+        if stored.is_shared != self.is_shared() {
+            return Err(identity::other_kind(&self.dir, stored.is_shared));
+        }
         let mut recovered = Recovered::default();
         self.change(|wal| {
             let free = wal.vfs.free_space(&wal.dir);
             let low_space = free.is_some_and(|free| free < wal.options.segment_size);
             let mut read = examine::read(&*wal.vfs, &wal.dir, &stored, low_space, wal.speaks)?;
             recovered = mem::take(&mut read.recovered);
+            #[cfg(feature = "groups")]
+            wal.adopt_index(&mut read.found);
             wal.phase = Phase::Read(Box::new(read));
             Ok(())
         })?;
@@ -346,7 +393,7 @@ impl LogStorage for Wal {
         if known.is_some_and(|known| known != identity.incarnation) {
             return Err(contract("the incarnation of a directory never changes"));
         }
-        let stored = Stored { identity: *identity, has_log };
+        let stored = Stored { identity: *identity, has_log, is_shared: self.is_shared() };
         self.change(|wal| {
             wal.begin()?;
             if known.is_none() {
@@ -356,13 +403,17 @@ impl LogStorage for Wal {
             if known.is_none() {
                 let writer =
                     Writer::new(wal.vfs.clone(), &wal.dir, wal.options, identity.incarnation);
-                wal.phase = Phase::Loaded(Some(Box::new(writer)));
+                wal.install(writer);
             }
             Ok(())
         })
     }
 
     fn append(&mut self, batches: &[LogBatch]) -> Result<(), StorageError> {
+        #[cfg(feature = "groups")]
+        if self.is_shared() {
+            return self.append_all(batches, &[]);
+        }
         self.retryable_change(|wal| {
             let protocol = wal.protocol;
             wal.writer()?.raise(protocol);
@@ -375,7 +426,17 @@ impl LogStorage for Wal {
         self.protocol = self.protocol.max(version);
     }
 
+    #[cfg(feature = "groups")]
+    fn shared(&mut self) -> Option<Shared<'_>> {
+        let is_member = self.identity().is_some_and(|identity| identity.cluster.is_some());
+        (is_member && self.is_shared()).then_some(Shared(self))
+    }
+
     fn compact(&mut self, through: Position) -> Result<(), StorageError> {
+        #[cfg(feature = "groups")]
+        if self.is_shared() {
+            return self.compact_own(through);
+        }
         self.retryable_change(|wal| wal.writer()?.compact(through))
     }
 
@@ -388,6 +449,10 @@ impl LogStorage for Wal {
     }
 
     fn read_back(&mut self, from: Index) -> Option<ReadBack> {
+        #[cfg(feature = "groups")]
+        if self.is_shared() {
+            return self.read_back_own(from);
+        }
         self.writer().ok()?.read_back(from)
     }
 
@@ -401,7 +466,12 @@ impl LogStorage for Wal {
 
     fn room(&mut self) -> Result<Option<u64>, StorageError> {
         let has_writer = matches!(self.phase, Phase::Loaded(Some(_)));
-        if has_writer { self.writer()?.room() } else { Ok(None) }
+        let room = if has_writer { self.writer()?.room()? } else { None };
+        #[cfg(feature = "groups")]
+        if let Some(groups) = &mut self.groups {
+            return Ok(room.map(|free| groups.room(free)));
+        }
+        Ok(room)
     }
 
     fn close(&mut self) -> Result<(), StorageError> {

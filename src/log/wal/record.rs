@@ -21,6 +21,8 @@ pub(super) struct State {
     pub(super) last: Index,
     pub(super) snapshot: Option<SnapshotRecord>,
     pub(super) membership: Option<Bytes>,
+    /// In the log of many groups: the highest index of the catalogue that a record has named.
+    pub(super) catalogue: Option<Index>,
 }
 
 impl State {
@@ -73,11 +75,15 @@ pub(super) enum Kind {
     Batch = 2,
     Compact = 3,
     Seal = 4,
+    /// Items of many replicas.
+    Shared = 5,
 }
 
 impl Kind {
     pub(super) fn from_u8(byte: u8) -> Option<Self> {
-        [Self::State, Self::Batch, Self::Compact, Self::Seal].into_iter().find(|k| *k as u8 == byte)
+        [Self::State, Self::Batch, Self::Compact, Self::Seal, Self::Shared]
+            .into_iter()
+            .find(|k| *k as u8 == byte)
     }
 }
 
@@ -92,6 +98,8 @@ pub(super) enum Record {
     Seal {
         clean: bool,
     },
+    /// The items of many replicas, which the index of a shared log decodes.
+    Shared(Bytes),
 }
 
 /// A frame that will be written.
@@ -101,6 +109,7 @@ pub(super) enum Frame<'a> {
     Batch(&'a LogBatch),
     Compact(Compaction),
     Seal { clean: bool },
+    Shared(&'a [u8]),
 }
 
 const HAS_RESET: u8 = 1;
@@ -108,6 +117,7 @@ const HAS_HARD_STATE: u8 = 2;
 const HAS_SNAPSHOT: u8 = 4;
 const HAS_MEMBERSHIP: u8 = 8;
 const HAS_ENTRIES: u8 = 16;
+const HAS_CATALOGUE: u8 = 32;
 /// The size of an entry without its data and context, in bytes.
 const ENTRY_OVERHEAD: usize = 8 + 1 + 4 + 4;
 
@@ -123,12 +133,15 @@ impl Frame<'_> {
             Self::Batch(_) => Kind::Batch,
             Self::Compact(_) => Kind::Compact,
             Self::Seal { .. } => Kind::Seal,
+            Self::Shared(_) => Kind::Shared,
         }
     }
 
     pub(super) fn payload_size(&self) -> usize {
         match self {
-            Self::State(s) => 1 + 24 + 24 + records_size(s.snapshot, &s.membership),
+            Self::State(s) => {
+                1 + 24 + 24 + records_size(s.snapshot, &s.membership) + s.catalogue.map_or(0, |_| 8)
+            }
             Self::Batch(b) => {
                 let entries: usize =
                     b.entries.iter().map(|e| ENTRY_OVERHEAD + e.data.len() + e.context.len()).sum();
@@ -139,6 +152,7 @@ impl Frame<'_> {
             }
             Self::Compact(_) => 24,
             Self::Seal { .. } => 1,
+            Self::Shared(items) => items.len(),
         }
     }
 
@@ -151,6 +165,7 @@ impl Frame<'_> {
                 buf.extend(c.oldest.to_le_bytes());
             }
             Self::Seal { clean } => buf.push(u8::from(*clean)),
+            Self::Shared(items) => buf.extend_from_slice(items),
         }
     }
 }
@@ -184,13 +199,16 @@ fn flag(set: bool, bit: u8) -> u8 {
 
 fn put_state(buf: &mut Vec<u8>, s: &State) {
     buf.push(
-        flag(s.snapshot.is_some(), HAS_SNAPSHOT) | flag(s.membership.is_some(), HAS_MEMBERSHIP),
+        flag(s.snapshot.is_some(), HAS_SNAPSHOT)
+            | flag(s.membership.is_some(), HAS_MEMBERSHIP)
+            | flag(s.catalogue.is_some(), HAS_CATALOGUE),
     );
     let vote = if zoo::has(Bug::StateWithoutVote) { 0 } else { s.hard_state.vote };
     put_hard_state(buf, HardState { vote, ..s.hard_state });
     put_position(buf, s.compacted);
     buf.extend(s.last.to_le_bytes());
     put_records(buf, s.snapshot, &s.membership);
+    buf.extend(s.catalogue.into_iter().flat_map(u64::to_le_bytes));
 }
 
 fn put_batch(buf: &mut Vec<u8>, b: &LogBatch) {
@@ -309,13 +327,16 @@ impl Reader {
     }
 
     fn state(&mut self) -> Option<State> {
-        let flags = self.u8().filter(|flags| flags & !(HAS_SNAPSHOT | HAS_MEMBERSHIP) == 0)?;
+        let flags = self
+            .u8()
+            .filter(|flags| flags & !(HAS_SNAPSHOT | HAS_MEMBERSHIP | HAS_CATALOGUE) == 0)?;
         Some(State {
             hard_state: self.hard_state()?,
             compacted: self.position()?,
             last: self.u64()?,
             snapshot: self.optional(flags & HAS_SNAPSHOT, Self::snapshot)?,
             membership: self.optional(flags & HAS_MEMBERSHIP, Self::blob)?,
+            catalogue: self.optional(flags & HAS_CATALOGUE, Self::u64)?,
         })
     }
 
@@ -328,6 +349,7 @@ impl Reader {
                 Record::Compact(Compaction { through, oldest: self.u64()? })
             }
             Kind::Seal => Record::Seal { clean: self.bool()? },
+            Kind::Shared => Record::Shared(self.take(self.bytes.len())?),
         })
     }
 }

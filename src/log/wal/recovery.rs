@@ -16,6 +16,8 @@ use bytes::Bytes;
 use litemap::LiteMap;
 
 use super::frame::Salt;
+#[cfg(feature = "groups")]
+use super::index::SharedIndex;
 use super::record::{Record, State};
 use super::replay::{Replay, Segment};
 use super::scan::{Listed, Scan, Strays, strays};
@@ -52,6 +54,11 @@ pub(super) struct Found {
     /// The batches to write again into the next segment: those of the last write, which may not be
     /// synced, or all of the newest segment if it is nearly empty and disk space is low.
     pub(super) pending: Vec<LogBatch>,
+    /// The same for the log of many groups: the segment, offset and payload of each shared frame.
+    pub(super) shared: Vec<(Segment, u64, Bytes)>,
+    /// The index, if this is the log of many groups.
+    #[cfg(feature = "groups")]
+    pub(super) index: Option<Box<SharedIndex>>,
     /// The segments that the log needs, oldest first.
     pub(super) closed: Vec<Segment>,
     /// The link to the previous segment, for the header of the next one.
@@ -266,7 +273,7 @@ impl Recovery<'_> {
         replay.begin_segment(&scan, file.length);
         for frame in scan.frames {
             let at = frame.offset as u64;
-            replay.record(frame.record).map_err(|reason| corrupt(&file.path, at, reason))?;
+            replay.frame(at, frame.record).map_err(|reason| corrupt(&file.path, at, reason))?;
         }
         Ok(())
     }
@@ -327,6 +334,8 @@ impl Recovery<'_> {
         found.state = replay.state;
         (found.entries, found.floor) = (replay.entries, replay.floor);
         found.closed = replay.closed;
+        #[cfg(feature = "groups")]
+        let found = Found { index: replay.index, ..found };
         Ok(found)
     }
 
@@ -398,12 +407,16 @@ fn replay_newest(
                 Link { generation: scan.header.generation, end: at, chain: frame.frame.previous };
         }
         let changes = matches!(&frame.record,
-            Record::Batch(b) if b.reset.is_some() || !b.entries.is_empty());
+            Record::Batch(b) if b.reset.is_some() || !b.entries.is_empty())
+            || matches!(frame.record, Record::Shared(_));
         match frame.record {
             Record::Batch(batch) if unproven => found.pending.push(batch),
+            Record::Shared(items) if unproven => {
+                found.shared.extend(replay.closed.last().map(|s| (s.clone(), at, items)));
+            }
             record => {
                 has_entries |= changes;
-                replay.record(record).map_err(|reason| corrupt(&scan.path, at, reason))?;
+                replay.frame(at, record).map_err(|reason| corrupt(&scan.path, at, reason))?;
             }
         }
     }

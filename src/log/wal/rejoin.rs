@@ -30,10 +30,10 @@ pub(crate) fn begin(
     new: Identity,
 ) -> Result<(), StorageError> {
     let _lock = examine::lock(vfs, dir)?;
-    if examine::identity(vfs, dir)? != Some(*old) {
+    let Some(stored) = identity::read(vfs, dir)?.filter(|stored| stored.identity == *old) else {
         return Err(StorageError::Locked(dir.to_path_buf()));
-    }
-    identity::write_spare(vfs, dir, &Stored { identity: new, has_log: false })?;
+    };
+    identity::write_spare(vfs, dir, &Stored { identity: new, has_log: false, ..stored })?;
     rename(vfs, dir, TEMP, NEXT)
 }
 
@@ -127,7 +127,12 @@ mod tests {
     fn directory(raft_id: u64, empty: fn() -> FaultyVfs) -> FaultyVfs {
         let vfs = empty();
         vfs.create_dir_all(Path::new("/d/s")).unwrap();
-        identity::write(&vfs, dir(), &Stored { identity: member(1), has_log: true }).unwrap();
+        identity::write(
+            &vfs,
+            dir(),
+            &Stored { identity: member(1), has_log: true, is_shared: false },
+        )
+        .unwrap();
         (1..raft_id).for_each(|old| hand_over(&vfs, old).unwrap());
         for path in OLD_FILES.iter().chain(&["/d/mine.db", "/d/LOCK"]) {
             vfs.open(Path::new(path), OpenMode::Create).unwrap();

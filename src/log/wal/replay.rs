@@ -5,6 +5,8 @@
 
 use std::path::PathBuf;
 
+#[cfg(feature = "groups")]
+use super::index::SharedIndex;
 use super::record::{Compaction, Record, State};
 use super::scan::Scan;
 use crate::log::LogBatch;
@@ -37,6 +39,9 @@ pub(super) struct Replay {
     pub(super) begun: bool,
     /// Whether `entries` stays empty, so that the memory does not grow with the log.
     pub(super) discards_entries: bool,
+    /// In the log of many groups, this takes all records, and `entries` stays empty.
+    #[cfg(feature = "groups")]
+    pub(super) index: Option<Box<SharedIndex>>,
 }
 
 impl Replay {
@@ -46,8 +51,29 @@ impl Replay {
         self.closed.push(Segment { generation, path, length, end: scan.end as u64, max: 0 });
     }
 
-    pub(super) fn record(&mut self, record: Record) -> Result<(), &'static str> {
+    /// Replays the record at this offset of the newest segment.
+    #[cfg_attr(
+        not(feature = "groups"),
+        expect(unused_variables, reason = "only an index needs it")
+    )]
+    pub(super) fn frame(&mut self, offset: u64, record: Record) -> Result<(), &'static str> {
+        #[cfg(feature = "groups")]
+        if let Some(segment) = self.closed.last() {
+            if !self.begun && matches!(record, Record::State(State { catalogue: Some(_), .. })) {
+                self.index.get_or_insert_default();
+            }
+            if let Some(index) = &mut self.index {
+                return index.replay(segment.generation, &segment.path, offset, record);
+            }
+        }
+        self.record(record)
+    }
+
+    fn record(&mut self, record: Record) -> Result<(), &'static str> {
         match record {
+            Record::State(State { catalogue: Some(_), .. }) | Record::Shared(_) => {
+                Err("a record of `Groups` is in the log of a `Raft`")
+            }
             Record::State(state) => self.start(state),
             Record::Batch(batch) => self.batch(batch),
             Record::Compact(Compaction { through, .. }) => self.compact(through),

@@ -52,7 +52,12 @@ impl Writer {
         let pending = mem::take(&mut found.pending);
         let pending = if found.low_space { merged(pending) } else { pending };
         writer.allocate_first(&pending, &mut found)?;
-        if pending.iter().all(LogBatch::is_empty) {
+        if !found.shared.is_empty() {
+            let frames: Vec<_> = found.shared.iter().map(|(.., i)| Frame::Shared(i)).collect();
+            writer.write(&frames, SEALS)?;
+            // The items may hold a vote.
+            writer.write(&[Frame::Seal { clean: false }], 0)?;
+        } else if pending.iter().all(LogBatch::is_empty) {
             writer.write(&[], SEALS)?;
         } else {
             writer.append(&pending)?;
@@ -80,6 +85,7 @@ impl Writer {
         found: &mut Found,
     ) -> Result<(), StorageError> {
         let frames = pending.iter().filter(|b| !b.is_empty()).map(|b| Frame::Batch(b).size());
+        let frames = frames.chain(found.shared.iter().map(|(.., i)| Frame::Shared(i).size()));
         // A batch that resets the log is followed by a compaction record, which frees the older
         // segments, and perhaps by a seal. Reserve space for them too.
         let release = Frame::Compact(Compaction::LARGEST).size() + SEALS;

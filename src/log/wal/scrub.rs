@@ -65,6 +65,10 @@ impl Wal {
         }
         let mut repair = Repair::Done;
         let changed = self.retryable_change(|wal| {
+            #[cfg(feature = "groups")]
+            if wal.groups.is_some() {
+                return wal.retire_shared(file).map(|step| repair = step);
+            }
             repair = wal.writer()?.retire(file)?;
             Ok(())
         });
@@ -85,7 +89,7 @@ fn done((): ()) -> Repair {
 
 impl Writer {
     /// Takes the next step to remove a damaged segment from the log.
-    fn retire(&mut self, generation: u64) -> Result<Repair, StorageError> {
+    pub(super) fn retire(&mut self, generation: u64) -> Result<Repair, StorageError> {
         if let Some(segment) = self.segments().find(|s| s.generation == generation) {
             if !self.scrubbing.is_damaged(generation) {
                 self.scrubbing.damaged.push((generation, segment.path));

@@ -29,7 +29,7 @@ use crate::vfs::{Vfs, VfsFile};
 use crate::zoo::{self, Bug};
 
 /// The largest encoding buffer that is kept for the next write, in bytes. A larger one is freed.
-const MAX_KEPT_BUFFER: usize = 8 << 20;
+pub(super) const MAX_KEPT_BUFFER: usize = 8 << 20;
 
 /// The bytes that an ordinary write leaves free in its segment for two seals: the small frames that
 /// follow a change of term or vote, and a clean shutdown.
@@ -68,6 +68,8 @@ pub(super) struct Writer {
     pub(super) pool: Pool,
     pub(super) state: State,
     pub(super) closed: VecDeque<Segment>,
+    /// The oldest generation that holds live items of a shared log. `u64::MAX` if there is none.
+    pub(super) pinned: u64,
     current: Option<Current>,
     /// A file for the next segment, if the caller had to be sure of one, as for the first.
     pub(super) first: Option<Fresh>,
@@ -99,6 +101,7 @@ impl Writer {
             pool,
             state: State::default(),
             closed: VecDeque::new(),
+            pinned: u64::MAX,
             current: None,
             first: None,
             link: Link::default(),
@@ -147,7 +150,7 @@ impl Writer {
         self.pool.release_spares()
     }
 
-    fn writable_bytes(&mut self) -> Option<u64> {
+    pub(super) fn writable_bytes(&mut self) -> Option<u64> {
         let (free, spare) = self.pool.free_and_spare()?;
         let Some(current) = &self.current else { return Some(free) };
         // On file systems where zeros take no space, a file full of zeros reserves none.
@@ -205,10 +208,20 @@ impl Writer {
                 released => released?,
             }
         }
-        if let Some(current) = &self.current {
-            self.pool.prepare(current.offset, current.segment.length);
-        }
+        self.prepare();
         Ok(())
+    }
+
+    /// The segment that is being written, and the offset after its last frame.
+    pub(super) fn end(&self) -> Option<(&Segment, u64)> {
+        self.current.as_ref().map(|current| (&current.segment, current.offset))
+    }
+
+    /// Lets the pool prepare the next file, if it is time for that.
+    pub(super) fn prepare(&mut self) {
+        if let Some((length, end)) = self.end().map(|(segment, end)| (segment.length, end)) {
+            self.pool.prepare(end, length);
+        }
     }
 
     pub(super) fn compact(&mut self, through: Position) -> Result<(), StorageError> {
@@ -223,21 +236,33 @@ impl Writer {
     /// Records the compaction point, then frees the segments that are no longer needed. Unless
     /// `always` is set, it writes nothing if no segment can be freed.
     pub(super) fn release(&mut self, always: bool) -> Result<(), StorageError> {
-        let compacted = self.state.compacted;
-        let dead = self.closed.iter().take_while(|s| s.max <= compacted.index).count();
+        let dead = self.dead();
         if dead == 0 && !always {
             return Ok(());
         }
-        let current = self.current.as_ref().map_or(self.next_generation, |c| c.segment.generation);
-        let oldest = self.closed.get(dead).map_or(current, |s| s.generation);
+        let freeing = self.freeing(dead);
         let early = if zoo::has(Bug::FreeFirst) { dead } else { 0 };
         self.free(early)?;
-        self.write(&[Frame::Compact(Compaction { through: compacted, oldest })], SEALS)?;
+        self.write(&[freeing], SEALS)?;
         self.free(dead - early)
     }
 
+    /// How many of the oldest segments are no longer needed.
+    pub(super) fn dead(&self) -> usize {
+        let is_dead =
+            |s: &&Segment| s.max <= self.state.compacted.index && s.generation < self.pinned;
+        self.closed.iter().take_while(is_dead).count()
+    }
+
+    /// The record after which the oldest `count` segments may be freed.
+    pub(super) fn freeing(&self, count: usize) -> Frame<'static> {
+        let current = self.current.as_ref().map_or(self.next_generation, |c| c.segment.generation);
+        let oldest = self.closed.get(count).map_or(current, |s| s.generation);
+        Frame::Compact(Compaction { through: self.state.compacted, oldest })
+    }
+
     /// Frees the oldest `count` segments.
-    fn free(&mut self, count: usize) -> Result<(), StorageError> {
+    pub(super) fn free(&mut self, count: usize) -> Result<(), StorageError> {
         let freed = self.closed.drain(..count.min(self.closed.len()));
         let freed =
             freed.filter(|segment| self.scrubbing.free(&*self.vfs, self.incarnation, segment));

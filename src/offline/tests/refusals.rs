@@ -123,3 +123,36 @@ fn a_new_address_must_be_one() {
     recover(&shared(&disk), &dir(1), &with("new:1")).unwrap();
     assert_eq!(report_of(&disk, 1).membership.unwrap().members[0].addr, "new:1");
 }
+
+#[test]
+fn the_directory_of_many_groups_is_inspected_and_otherwise_refused() {
+    use crate::log::shared::{Record, ReplicaId, SharedLog};
+
+    let tmp = tempfile::tempdir().unwrap();
+    let dir = tmp.path();
+    let mut wal = Wal::open(Arc::new(RealVfs), dir, WAL).unwrap().for_groups();
+    wal.load().unwrap();
+    wal.identify(&identity(1)).unwrap();
+    let own = LogBatch { membership: Some(membership(&[1, 2], 1).encode()), ..LogBatch::default() };
+    let (replica, first) = (ReplicaId { group: 7, raft_id: 1 }, LogBatch::default());
+    let create = Record::Create { replica, catalogue: 1, about: Bytes::new(), first };
+    wal.append_all(&[own], &[create]).unwrap();
+    drop(wal);
+    has(inspect(dir).unwrap(), &["`Groups`. Replicas of other groups: 1"]);
+    let forced = options(&[], true);
+    let no_backup = std::io::empty();
+    let all = [
+        survey(&[dir]).map(drop),
+        entries(dir, ..).map(drop),
+        super::super::recover(dir, &forced).map(drop),
+        restore_backup_from(no_backup, dir, 1, "new:1").map(drop),
+        std::fs::remove_file(dir.join("identity"))
+            .map(|()| recover_as(dir, 1, &forced).map(drop))
+            .unwrap(),
+    ];
+    for result in all {
+        has(result.unwrap_err(), &["a `Groups` node", "`Raft`", "Nothing was changed"]);
+    }
+    assert!(!dir.join("identity").exists());
+    assert_eq!(inspect(dir).unwrap().membership, Some(membership(&[1, 2], 1)));
+}

@@ -6,6 +6,7 @@
 //!   sometimes continues and crashes again.
 //! - `flips` flips every single bit of logs, identities and snapshots.
 //! - `io_faults` lets every single call of the file layer fail.
+//! - `shared_log` samples all three for the log of many groups, while it carries.
 //!
 //! These rules must hold: recovery finds every acknowledged write; it finds the writes up to some
 //! point, and none after it; votes and terms never go back; nothing that was truncated or compacted
@@ -22,12 +23,16 @@ mod life;
 mod recorder;
 mod report;
 pub(crate) mod script;
+#[cfg(feature = "groups")]
+pub(crate) mod shared;
 #[cfg(test)]
 mod tests;
 
 pub use self::flips::flips;
 pub use self::io_faults::io_faults;
 pub use self::report::{Counts, Failure, Report};
+#[cfg(feature = "groups")]
+pub use self::shared::shared_log;
 
 use self::explore::{Effort, Explorer};
 pub(crate) use self::report::{Outcome, run_cases};

@@ -133,3 +133,22 @@ fn every_verdict_is_given() {
         assert!(error.starts_with(verdict), "{error}");
     }
 }
+
+#[test]
+fn a_shared_log_survives_restarts_crashes_damage_and_failing_calls() {
+    let report = shared_log(&Options::default(), 10);
+    require_clean(&report);
+    for name in [
+        "carried bytes",
+        "carried bytes in crash states",
+        "kills",
+        "harmless",
+        "refused starts",
+        "refused reads",
+        "retries",
+        "poisoned logs",
+        "starts on a full disk",
+    ] {
+        assert!(report.counts.of(name) > 0, "never met: {name}; {}", report.counts);
+    }
+}

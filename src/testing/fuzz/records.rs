@@ -1,5 +1,5 @@
 //! Records inside of other records: payloads of entries, memberships, membership changes, read
-//! contexts.
+//! contexts, and the items of a shared log.
 //!
 //! These rules are checked: no bytes make a decoder panic, and a decoded value stays the same after
 //! it is encoded and decoded again.
@@ -18,12 +18,14 @@ use crate::types::{Membership, SnapshotMeta};
 pub fn records(data: &[u8]) {
     let Some((kind, record)) = data.split_first() else { return };
     let record = Bytes::copy_from_slice(record);
-    match kind % 6 {
+    match kind % 7 {
         0 => payload(&record),
         1 => membership(record),
         2 => change(&record),
         3 => address_change(&record),
         4 => snapshot_header(record),
+        #[cfg(feature = "groups")]
+        6 => crate::log::wal::groups::fuzz::replay_and_carry(&record),
         _ => read_context(&record),
     }
 }

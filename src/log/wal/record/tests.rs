@@ -93,6 +93,7 @@ proptest! {
 fn the_other_frames_round_trip() {
     let position = Position { index: 7, term: 2 };
     let state = State {
+        catalogue: Some(7),
         hard_state: HardState { term: 4, vote: 1, commit: 9 },
         compacted: position,
         last: 12,
