@@ -80,6 +80,10 @@ impl<'a> Command<'a> {
     pub fn with_key(self, key: &'a [u8]) -> Self {
         Self { key: Some(key), ..self }
     }
+
+    fn committed(&self) -> Committed<'a> {
+        Committed { index: self.context.index, data: self.data }
+    }
 }
 
 /// Metadata of a command that is identical on every replica. Use its time instead of the system
@@ -287,9 +291,10 @@ pub trait Store: Send + Sync + 'static {
     /// if the last is a fatal error. The default calls [`Store::apply_batch`]. The rules of
     /// [`Store::apply`] hold.
     async fn apply_commands(&mut self, batch: &[Command<'_>]) -> Vec<Result<Vec<u8>>> {
-        let batch: Vec<Committed<'_>> =
-            batch.iter().map(|c| Committed { index: c.context.index, data: c.data }).collect();
-        self.apply_batch(&batch).await
+        match batch {
+            [lone] => self.apply_batch(&[lone.committed()]).await,
+            _ => self.apply_batch(&Vec::from_iter(batch.iter().map(Command::committed))).await,
+        }
     }
 
     /// Like [`Store::apply_commands`], without the agreed time and the keys. The default calls

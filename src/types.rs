@@ -7,9 +7,11 @@
 
 mod addr;
 pub(crate) mod digest;
+pub(crate) mod fields;
 mod membership;
 pub(crate) mod preview;
 pub(crate) mod sessions;
+pub(crate) mod spare;
 
 use std::fmt;
 
@@ -259,8 +261,9 @@ pub struct Message {
     /// nothing has been recorded in them.
     pub(crate) sessions: Option<Box<sessions::Sessions>>,
     pub(crate) aside: HeartbeatExtra,
-    /// Health data, from protocol version 3 on: see `node::vitals`.
-    pub(crate) vitals: Option<Bytes>,
+    /// Health data, from protocol version 3 on: see `node::vitals`. Few messages have any, and the
+    /// box keeps a message within 256 bytes, above which each move costs twice as much.
+    pub(crate) vitals: Option<Box<Bytes>>,
     pub(crate) resume: Resume,
 }
 

@@ -255,9 +255,9 @@ impl<S: Store> Task<S> {
                 Job::Apply(entries) => self.apply(entries).await?,
                 Job::Query(reads) => self.query(reads).await,
                 Job::Capture { position, membership, may_decline } => {
-                    self.capture(position, membership, may_decline).await;
+                    self.capture(position, *membership, may_decline).await;
                 }
-                Job::Install { meta } => self.install(meta).await?,
+                Job::Install { meta } => self.install(*meta).await?,
                 Job::Sync { position } => self.sync(position).await?,
                 Job::Replace { index, backup } => self.replace(index, backup).await?,
                 Job::Digest { round } => self.digest(round).await,

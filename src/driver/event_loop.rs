@@ -67,10 +67,6 @@ pub(crate) struct EventLoop {
     effects: Vec<Effect>,
     /// Jobs for the Store, held until the network and the log have been given their work.
     jobs: Vec<Job>,
-    /// The loop wrote the log inline in the last turn.
-    wrote_log: bool,
-    /// The last turn skipped its wait, so it began without reading the sockets.
-    hurried: bool,
     /// Other tasks on this thread have been given work, and run when the loop yields.
     sent: bool,
 }
@@ -88,8 +84,6 @@ impl EventLoop {
             input: Input::default(),
             effects: Vec::new(),
             jobs: Vec::new(),
-            wrote_log: false,
-            hurried: false,
             sent: false,
         }
     }
@@ -115,8 +109,16 @@ impl EventLoop {
         let mut timer = Timer::new(self.started, self.group.host.config.own_thread);
         let mut uptime = self.started.elapsed();
         loop {
-            self.step(uptime)?;
-            self.start_work().await?;
+            let mut now = read_clock(uptime);
+            self.step(now)?;
+            let mut wrote_log = false;
+            while self.start_work(wrote_log).await? {
+                if !self.ports.log.in_memory {
+                    now = read_clock(self.started.elapsed());
+                }
+                self.acknowledge(now)?;
+                wrote_log = true;
+            }
             if self.replica.node().has_replayed() {
                 self.group.inbox.end_replay();
             }
@@ -135,15 +137,30 @@ impl EventLoop {
         }
     }
 
-    fn step(&mut self, uptime: Uptime) -> Result<(), Error> {
+    fn step(&mut self, now: Now) -> Result<(), Error> {
         self.input.completions.iter().for_each(|event| self.observer.completed(event));
         self.input.messages.iter().for_each(|(from, message)| self.observer.heard(*from, message));
-        let wall_millis = u64::try_from(system::wall_clock().as_millis()).unwrap_or(0);
-        let now = Now { uptime, wall_millis };
-        let mut effects = std::mem::take(&mut self.effects);
-        if self.replica.step(now, &mut self.input, &mut effects) {
+        if self.replica.step(now, &mut self.input, &mut self.effects) {
             self.ports.apply.check_progress();
         }
+        self.carry_out_effects()
+    }
+
+    /// Reports an inline write to the replica. Other input waits for the next turn, so that the
+    /// sockets are read before it.
+    fn acknowledge(&mut self, now: Now) -> Result<(), Error> {
+        let completions = &mut self.input.completions;
+        self.group.inbox.take_completions(completions);
+        completions.iter().for_each(|event| self.observer.completed(event));
+        self.replica.complete(now, completions, &mut self.effects);
+        self.carry_out_effects()
+    }
+
+    fn carry_out_effects(&mut self) -> Result<(), Error> {
+        if self.effects.is_empty() {
+            return Ok(());
+        }
+        let mut effects = std::mem::take(&mut self.effects);
         for effect in effects.drain(..) {
             self.observer.ordered(&effect, self.replica.node());
             self.carry_out(effect)?;
@@ -158,12 +175,6 @@ impl EventLoop {
         // If a tick is due already, the loop first yields, so that the transport can read waiting
         // messages before the tick triggers an election (H15).
         let busy = until <= now;
-        // After an inline write, skip the wait to acknowledge it immediately. Never skip twice in a
-        // row, so that the sockets are still read.
-        self.hurried = self.wrote_log && !busy && !self.hurried;
-        if self.hurried {
-            return now;
-        }
         let is_crowded = self.group.admission.in_flight().0 > 1;
         self.group.inbox.turn(poll_fn(|cx| timer.poll(until, cx)), busy).await;
         if self.group.host.config.own_thread {
@@ -188,8 +199,9 @@ impl EventLoop {
     /// Starts the work of a step: the network, then the log, then the Store. The network is first
     /// because waking another thread costs as much as sending to all peers, and the followers'
     /// writes take longer to complete than the leader's own. A follower that writes the log inline
-    /// acknowledges it in an immediate next turn, before it wakes the Store.
-    async fn start_work(&mut self) -> Result<(), Error> {
+    /// acknowledges it before it wakes the Store. Returns whether it wrote the log inline, and
+    /// `wrote_log` is whether this turn has done so before.
+    async fn start_work(&mut self, wrote_log: bool) -> Result<bool, Error> {
         let sent = std::mem::take(&mut self.sent);
         if sent && (self.ports.log.is_asleep() || !self.jobs.is_empty()) {
             let due = (!self.group.host.config.own_thread).then(Instant::now);
@@ -198,18 +210,18 @@ impl EventLoop {
                 self.warn_if_late(due.elapsed());
             }
         }
-        if self.replica.node().is_leader() || self.wrote_log {
+        if self.replica.node().is_leader() || wrote_log {
             self.wake_store();
         }
         // A thread of the caller's runtime must not wait for a disk.
         let may_wait =
             self.group.host.config.own_thread && !sent && !self.replica.node().leads_others();
-        self.wrote_log = self.ports.log.write_inline(may_wait)?;
-        if !self.wrote_log {
+        let wrote = self.ports.log.write_inline(may_wait)?;
+        if !wrote {
             self.ports.log.wake();
             self.wake_store();
         }
-        Ok(())
+        Ok(wrote)
     }
 
     fn wake_store(&mut self) {
@@ -223,17 +235,21 @@ impl EventLoop {
     fn carry_out(&mut self, effect: Effect) -> Result<(), Error> {
         let ports = &self.ports;
         match effect {
-            Effect::Send(messages) => {
+            Effect::Send(mut messages) => {
                 self.sent = true;
-                ports.transport.send(messages);
+                ports.transport.send_drained(&mut messages);
+                self.replica.spares().messages.put(messages);
             }
-            Effect::Persist { number, batch } => ports.log.append(number, batch),
+            Effect::Persist { number, batch } => {
+                let written = ports.log.append(number, batch);
+                self.replica.spares().entries.put(written);
+            }
             Effect::UseProtocol(version) => ports.log.use_protocol(version),
             Effect::ReadLog { from } => ports.log.read(from),
             Effect::Store(job) => self.jobs.push(job),
             Effect::SendSnapshot { to, message } => {
                 self.sent = true;
-                ports.snapshotter.send(to, message);
+                ports.snapshotter.send(to, *message);
             }
             Effect::Compact { through, keep_snapshot } => {
                 ports.log.compact(through);
@@ -246,7 +262,7 @@ impl EventLoop {
                 let leader = self.group.host.view().reach(leader);
                 ports.forwarder.forward(&leader, work);
             }
-            Effect::SetPeers(membership) => self.set_peers(membership),
+            Effect::SetPeers(membership) => self.set_peers(*membership),
             // The status is completed under the lock, so that concurrent updates by other tasks are
             // not lost.
             Effect::Publish(status) => self.group.status.send_modify(|s| {
@@ -273,6 +289,10 @@ impl EventLoop {
             self.ports.transport.set_peers(peers);
         }
     }
+}
+
+fn read_clock(uptime: Uptime) -> Now {
+    Now { uptime, wall_millis: u64::try_from(system::wall_clock().as_millis()).unwrap_or(0) }
 }
 
 #[cfg(test)]

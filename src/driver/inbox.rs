@@ -78,7 +78,7 @@ impl Inbox {
     }
 
     /// Posts messages of an admitted peer. Returns false if the size limit dropped them.
-    pub(crate) fn deliver(&self, from: RaftId, messages: Vec<Message>) -> bool {
+    pub(crate) fn deliver(&self, from: RaftId, messages: &mut Vec<Message>) -> bool {
         self.post(|c| c.input.deliver(from, messages, MAX_MESSAGE_BYTES))
     }
 
@@ -160,6 +160,13 @@ impl Inbox {
         state.news = false;
         // After a deadline it is still there, and would cut the next yield short (H15).
         state.waker = None;
+    }
+
+    /// As [`Inbox::take`], for the completions alone.
+    pub(crate) fn take_completions(&self, empty: &mut Vec<Event>) {
+        let mut state = lock(&self.state);
+        mem::swap(&mut state.input.completions, empty);
+        state.news = state.input.has_more_than_completions();
     }
 
     fn post<R>(&self, put: impl FnOnce(&mut State) -> R) -> R {

@@ -33,18 +33,20 @@ use super::resources::Monitor;
 use crate::config::Durability;
 use crate::error::{Error, StorageError};
 use crate::lock::lock;
-use crate::log::{FileCheck, FreeSpace, LogBatch, LogStorage};
+use crate::log::{FileCheck, FreeSpace, LogStorage};
+use crate::node::effect::Batch;
 use crate::node::event::Event;
 use crate::store::panic_text;
 use crate::system;
 use crate::tasks;
-use crate::types::{Index, Position};
+use crate::types::spare::Spare;
+use crate::types::{Entry, Index, Position};
 use crate::vfs;
 
 /// Work for the log.
 #[derive(Debug)]
 enum Job {
-    Append { number: u64, batch: LogBatch },
+    Append { number: u64, batch: Batch, cost: usize },
     Compact(Position),
     UseProtocol(u32),
     Read(Index),
@@ -101,10 +103,21 @@ struct State {
     backoff: Duration,
     /// An empty buffer that is reused for the next jobs.
     spare: Vec<Job>,
+    /// The list of entries of a batch that is written.
+    spare_entries: Spare<Entry>,
     gauge: Gauge,
 }
 
 impl State {
+    #[inline]
+    fn push(&mut self, job: Job, bytes: usize) {
+        if self.close.is_none() {
+            self.asleep |= self.jobs.is_empty();
+            self.bytes += bytes;
+            self.jobs.push(job);
+        }
+    }
+
     fn take(&mut self) -> Vec<Job> {
         (self.asleep, self.bytes) = (false, 0);
         self.writing = !self.jobs.is_empty();
@@ -143,6 +156,8 @@ pub(crate) struct LogQueue {
     wake: Condvar,
     /// Whether the event loop may ever write. See [`LogStorage::is_local`].
     local: bool,
+    /// Whether a write takes no time worth measuring. See [`LogStorage::is_in_memory`].
+    pub(super) in_memory: bool,
     /// In the simulator the event loop does every write, and the log thread only closes the log.
     inline_only: bool,
     group: Arc<Group>,
@@ -177,16 +192,20 @@ impl LogQueue {
         let local = log.is_local() && (config.own_thread || config.durability != Durability::Fsync);
         let writer = Mutex::new(Some(Writer::new(log, group.inbox.clone())));
         let inline_only = system::is_simulated();
-        Self { state, wake: Condvar::new(), local, inline_only, group, monitor, writer }
+        Self { state, wake: Condvar::new(), local, in_memory, inline_only, group, monitor, writer }
     }
 
     /// Queues a batch. After [`LogQueue::wake`] and the sync, `Persisted` follows with its number
-    /// or a later one.
-    pub(crate) fn append(&self, number: u64, batch: LogBatch) {
-        let bytes = cost(&batch);
-        let room = self.lock().gauge.queued(volume(&batch, bytes));
-        self.push(Job::Append { number, batch }, bytes);
+    /// or a later one. Returns an empty list, for the entries of a later batch.
+    pub(crate) fn append(&self, number: u64, batch: impl Into<Batch>) -> Vec<Entry> {
+        let batch = batch.into();
+        let cost = cost(&batch);
+        let mut state = self.lock();
+        let (room, spare) = (state.gauge.queued(volume(&batch, cost)), state.spare_entries.take());
+        state.push(Job::Append { number, batch, cost }, cost);
+        drop(state);
         self.report(room);
+        spare
     }
 
     /// Declares that batches queued from now on may need this protocol version.
@@ -241,7 +260,7 @@ impl LogQueue {
             if !(must || self.local && state.can_write_inline(idle)) {
                 return Ok(false);
             }
-            state.inline_since = Some(Instant::now());
+            state.inline_since = (!self.in_memory).then(Instant::now);
             state.take()
         };
         self.write(jobs)?;
@@ -266,12 +285,13 @@ impl LogQueue {
                 let timing = &self.group.metrics().log_write;
                 let took = writer.write(&mut jobs)?.inspect(|took| timing.record(*took));
                 let found = if is_due { Some(writer.log.room()?) } else { None };
-                Ok((took, found))
+                Ok((took, found, writer.spare.take()))
             })
         };
         match written {
-            Ok((took, found)) => {
+            Ok((took, found, entries)) => {
                 let mut state = self.lock();
+                state.spare_entries.put(entries);
                 state.written(took, jobs);
                 state.retries = false;
                 let room = found.and_then(|found| state.gauge.record_poll(found));
@@ -350,13 +370,7 @@ impl LogQueue {
     }
 
     fn push(&self, job: Job, bytes: usize) {
-        let mut state = self.lock();
-        if state.close.is_some() {
-            return;
-        }
-        state.asleep |= state.jobs.is_empty();
-        state.bytes += bytes;
-        state.jobs.push(job);
+        self.lock().push(job, bytes);
     }
 
     /// Waits for jobs, and polls the free space meanwhile. A request to close is returned together
@@ -395,13 +409,13 @@ impl LogQueue {
 }
 
 /// The weight of a batch in bytes. A reset counts as large, because it removes files.
-fn cost(batch: &LogBatch) -> usize {
+fn cost(batch: &Batch) -> usize {
     let entries: usize = batch.entries.iter().map(|e| e.data.len()).sum();
-    entries + if batch.reset.is_some() { MAX_INLINE_BYTES } else { 0 }
+    entries + if batch.resets() { MAX_INLINE_BYTES } else { 0 }
 }
 
 /// The approximate size of a batch on disk, including the overhead of entries and records.
-fn volume(batch: &LogBatch, cost: usize) -> u64 {
+fn volume(batch: &Batch, cost: usize) -> u64 {
     let contexts: usize = batch.entries.iter().map(|e| e.context.len()).sum();
     (cost + contexts + 32 * batch.entries.len() + 128) as u64
 }

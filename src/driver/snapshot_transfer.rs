@@ -126,7 +126,7 @@ impl Snapshotter {
         })?;
         info!(self.group.host.logger, "snapshot received"; "from" => sender,
             "index" => position.index, "term" => position.term, "bytes" => size);
-        if self.group.inbox.deliver(from, vec![message]) {
+        if self.group.inbox.deliver(from, &mut vec![message]) {
             Ok(())
         } else {
             Err(Refusal::Busy("the receiver's message queue is full".to_owned()))

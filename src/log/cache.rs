@@ -12,12 +12,13 @@
 
 mod unloaded;
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 
 use litemap::LiteMap;
 use raft_rs::{GetEntriesContext, RaftState, Storage, StorageError};
 
+use crate::types::spare::Spare;
 use crate::types::{
     ConfState, Entry, HardState, Index, Position, RaftId, SnapshotMeta, Term, eraftpb,
 };
@@ -39,6 +40,8 @@ pub(crate) struct LogCache {
     /// For each peer, the snapshot that it has partly received, so the transfer can resume (R24).
     pinned: LiteMap<RaftId, SnapshotMeta>,
     wanted: Cell<bool>,
+    /// For the next entries that raft-rs reads.
+    spare: RefCell<Spare<eraftpb::Entry>>,
 }
 
 impl LogCache {
@@ -63,8 +66,9 @@ impl LogCache {
             snapshot_lost: false,
             pinned: LiteMap::new(),
             wanted: Cell::new(false),
+            spare: RefCell::default(),
         };
-        cache.append(entries.into_iter().map(Into::into).collect());
+        cache.append(&mut entries.into_iter().map(Into::into).collect());
         cache
     }
 
@@ -87,8 +91,8 @@ impl LogCache {
         terms.get(at).copied().or_else(|| Some(self.entries.get(at - terms.len())?.term))
     }
 
-    /// Appends contiguous entries. Entries at and above the first new index are replaced.
-    pub(crate) fn append(&mut self, entries: Vec<eraftpb::Entry>) {
+    /// Moves contiguous entries to the end. Entries at and above the first new index are replaced.
+    pub(crate) fn append(&mut self, entries: &mut Vec<eraftpb::Entry>) {
         let Some(first) = entries.first() else { return };
         assert!(
             first.index > self.unloaded_through() && first.index <= self.last() + 1,
@@ -98,11 +102,16 @@ impl LogCache {
         self.entries.truncate(keep - self.unloaded.terms.len());
         self.ends.truncate(keep);
         let mut end = self.end_of(self.last());
-        for entry in entries {
+        for entry in entries.drain(..) {
             end += size_of(&entry);
             self.ends.push_back(end);
             self.entries.push_back(entry);
         }
+    }
+
+    /// Takes back a list of entries that raft-rs has read.
+    pub(crate) fn reuse(&mut self, entries: Vec<eraftpb::Entry>) {
+        self.spare.get_mut().put(entries);
     }
 
     /// Drops every entry. The log continues above `to`.
@@ -242,7 +251,11 @@ impl Storage for LogCache {
         let fit = self.ends.range(from..to).take_while(|&&end| end - start <= max).count();
         let count = fit.max(1).min(to - from);
         Ok(match from.checked_sub(self.unloaded.terms.len()) {
-            Some(from) => self.entries.range(from..from + count).cloned().collect(),
+            Some(from) => {
+                let mut entries = self.spare.borrow_mut().take();
+                entries.extend(self.entries.range(from..from + count).cloned());
+                entries
+            }
             // These entries were evicted from memory. Only an append to a peer can wait until they
             // are read from disk; any other caller would retry forever.
             None if !context.can_async() => return Err(StorageError::Compacted.into()),
@@ -329,7 +342,7 @@ mod tests {
     #[test]
     fn append_replaces_the_conflicting_tail() {
         let mut c = cache(4);
-        c.append(vec![entry(8, 3, 10).into()]);
+        c.append(&mut vec![entry(8, 3, 10).into()]);
         assert_eq!((c.last(), c.term_at(8), c.term_at(9)), (8, Some(3), None));
         assert_eq!(c.bytes_between(5, 8), 100 + 100 + 42);
     }
@@ -341,7 +354,7 @@ mod tests {
         assert_eq!((c.term_at(6), c.term_at(7), c.last()), (None, Some(2), 9));
         assert_eq!(c.bytes_between(7, 9), 200);
         assert_eq!(c.compact(3).index, 7, "never goes back");
-        c.append(vec![entry(10, 2, 68).into()]);
+        c.append(&mut vec![entry(10, 2, 68).into()]);
         assert_eq!(c.bytes_between(8, 10), 200);
         c.reset(Position { index: 50, term: 9 });
         assert_eq!((c.last(), c.bytes_between(0, 50)), (50, 0));

@@ -28,6 +28,9 @@ const SLACK: u64 = 250;
 /// A clock or an agreed time that is off by more than this raises an alarm, in milliseconds.
 const MAX_SKEW: u64 = 5000;
 
+/// The clocks of this many voters are sorted without an allocation.
+const FEW_VOTERS: usize = 7;
+
 /// The clock problems that a leader has found. Heartbeats carry them, so every member reports them.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(super) struct Findings {
@@ -97,9 +100,18 @@ fn quorum_time(core: &Core) -> Option<(u64, RaftId)> {
 /// The latest time that the clocks of a majority of `voters` have reached. Runs for every batch of
 /// commands, so it counts instead of sorting, which would allocate.
 fn majority_time(core: &Core, voters: &[RaftId]) -> Option<(u64, RaftId)> {
-    let clocks = || voters.iter().filter_map(|id| Some((clock_of(core, *id)?, *id)));
-    let reached = |time| clocks().filter(|(other, _)| *other >= time).count();
-    clocks().filter(|(time, _)| reached(*time) > voters.len() / 2).max()
+    let (mut few, mut many) = ([None; FEW_VOTERS], Vec::new());
+    let clocks = few.get_mut(..voters.len()).unwrap_or_else(|| {
+        many.resize(voters.len(), None);
+        &mut many
+    });
+    for (clock, id) in clocks.iter_mut().zip(voters) {
+        *clock = clock_of(core, *id).map(|time| (time, *id));
+    }
+    // Unknown clocks come first.
+    clocks.sort_unstable();
+    let (time, _) = (*clocks.get(voters.len().checked_sub(1)? / 2)?)?;
+    clocks.iter().flatten().copied().rfind(|(other, _)| *other == time)
 }
 
 /// An estimate of a member's clock. None without a recent report.

@@ -9,7 +9,7 @@ use litemap::LiteMap;
 use raft_rs::{Progress, RawNode, StateRole};
 
 use super::disk_space::DiskSpace;
-use super::effect::{Effect, Job};
+use super::effect::{Effect, Job, Spares};
 use super::election::Election;
 use super::envelope::V2;
 use super::limits::Limits;
@@ -20,8 +20,10 @@ use crate::config::{Checks, Config};
 use crate::error::{Error, Leader};
 use crate::log::LogBatch;
 use crate::log::cache::{ENTRY_OVERHEAD, LogCache};
+use crate::pb;
 use crate::protocol::OLDEST;
 use crate::status::Role;
+use crate::types::spare::Spare;
 use crate::types::{
     BackupId, HardState, Identity, Index, Member, MemberRole, Membership, NodeId, RaftId,
     SnapshotMeta, Term, eraftpb,
@@ -60,6 +62,11 @@ pub(super) struct Core {
     pub(super) disk: DiskSpace,
     /// The effects to return from the next poll, except those for the Store.
     pub(super) out: Vec<Effect>,
+    pub(super) spares: Spares,
+    /// For the next entries that are proposed to the engine.
+    pub(super) spare_proposed: Spare<eraftpb::Entry>,
+    /// For the `pb::Notes` of the next entry that is applied.
+    pub(super) spare_runs: Spare<pb::Run>,
     pub(super) status_changed: bool,
     pub(super) stopping: bool,
     pub(super) failed: bool,
@@ -375,6 +382,7 @@ impl Core {
     }
 
     /// Tracks a log batch until it is durable. Returns the work that need not wait for that.
+    #[inline]
     pub(super) fn track(&mut self, batch: &LogBatch, pending: Pending) -> Released {
         let first = batch.entries.first().map(|e| e.index);
         self.pipeline.push(Pending {
@@ -388,6 +396,7 @@ impl Core {
 
     /// Hands a tracked batch to the log. The log learns of a new protocol version before the first
     /// batch that may use it (R22).
+    #[inline]
     pub(super) fn write(&mut self, number: u64, batch: LogBatch) {
         if batch.is_empty() {
             return;
@@ -397,11 +406,12 @@ impl Core {
         if now > before.max(OLDEST) && !zoo::has(Bug::LogVersionUntold) {
             self.out.push(Effect::UseProtocol(now));
         }
-        self.out.push(Effect::Persist { number, batch });
+        self.out.push(Effect::Persist { number, batch: batch.into() });
     }
 
     /// Queues an effect for the Store. It is held back until the log batch numbered `apply_barrier`
     /// is durable (R7).
+    #[inline]
     pub(super) fn queue_for_store(&mut self, effect: Effect) {
         let overtakes =
             zoo::has(Bug::ReadOvertakes) && matches!(effect, Effect::Store(Job::Query(_)));

@@ -9,17 +9,20 @@ use crate::reply::Reply;
 use crate::status::Status;
 use crate::status::comparison::{Comparison, Replicas};
 use crate::types::digest::RoundId;
+use crate::types::spare::Spare;
 use crate::types::{
-    BackupId, Index, Membership, Message, NodeId, Position, RaftId, SnapshotMeta, Term,
+    BackupId, Entry, HardState, Index, Membership, Message, NodeId, Position, RaftId, SnapshotMeta,
+    Term,
 };
 
-/// Work that a [`super::Node`] asks the driver to do.
+/// Work that a [`super::Node`] asks the driver to do. Large and rare values are boxed, because
+/// every effect is moved several times.
 #[derive(Debug)]
 pub(crate) enum Effect {
     /// Send each message to the peer that it names.
     Send(Vec<Message>),
     /// Make this batch durable after all earlier ones, then report `Persisted` with its number.
-    Persist { number: u64, batch: LogBatch },
+    Persist { number: u64, batch: Batch },
     /// From the next batch on, the log may contain data in this protocol version.
     UseProtocol(u32),
     /// Read entries of the log back, from this index on. Then report `LogRead`.
@@ -27,7 +30,7 @@ pub(crate) enum Effect {
     /// Work for the Store. It is done in order.
     Store(Job),
     /// Stream this `MsgSnapshot` and the file that it names, then report `SnapshotSent`.
-    SendSnapshot { to: RaftId, message: Message },
+    SendSnapshot { to: RaftId, message: Box<Message> },
     /// Drop the log up to `through`, and all snapshots older than `keep_snapshot`.
     Compact { through: Position, keep_snapshot: Index },
     /// Remove these snapshot files, before any later `Capture` writes one.
@@ -37,7 +40,7 @@ pub(crate) enum Effect {
     /// Forward this request to the node that leads.
     Forward { leader: Leader, work: Forward },
     /// The membership changed and its record is durable: connect to these members.
-    SetPeers(Membership),
+    SetPeers(Box<Membership>),
     /// The status changed.
     Publish(Box<Status>),
     /// What the node knows about the replicas has changed.
@@ -46,6 +49,45 @@ pub(crate) enum Effect {
     Compared(Reply<Comparison>, Box<Comparison>),
     /// The node must stop.
     Fatal(crate::error::Error),
+}
+
+/// A [`LogBatch`] in less space.
+#[derive(Debug)]
+pub(crate) struct Batch {
+    pub(crate) entries: Vec<Entry>,
+    hard_state: Option<HardState>,
+    /// The other fields, if any is set.
+    rest: Option<Box<LogBatch>>,
+}
+
+impl Batch {
+    /// Whether it replaces the whole log.
+    pub(crate) fn resets(&self) -> bool {
+        self.rest.as_ref().is_some_and(|rest| rest.reset.is_some())
+    }
+}
+
+impl From<LogBatch> for Batch {
+    #[inline]
+    fn from(mut batch: LogBatch) -> Self {
+        let (entries, hard_state) = (std::mem::take(&mut batch.entries), batch.hard_state.take());
+        Self { entries, hard_state, rest: (!batch.is_empty()).then(|| Box::new(batch)) }
+    }
+}
+
+impl From<Batch> for LogBatch {
+    #[inline]
+    fn from(Batch { entries, hard_state, rest }: Batch) -> Self {
+        Self { entries, hard_state, ..rest.map(|rest| *rest).unwrap_or_default() }
+    }
+}
+
+/// Emptied lists, for the next effects.
+#[derive(Debug, Default)]
+pub(crate) struct Spares {
+    pub(crate) messages: Spare<Message>,
+    pub(crate) entries: Spare<Entry>,
+    pub(crate) committed: Spare<Committed>,
 }
 
 /// Work for the Store.
@@ -58,9 +100,9 @@ pub(crate) enum Job {
     /// Take a snapshot of the Store after all earlier `Apply` jobs: it is exactly at this
     /// position and has this membership. Then report `SnapshotBuilt` or `SnapshotFailed`. If
     /// `may_decline` is set and applies would wait long, report `CaptureDeclined` instead (R41).
-    Capture { position: Position, membership: Membership, may_decline: bool },
+    Capture { position: Position, membership: Box<Membership>, may_decline: bool },
     /// Restore the Store from this snapshot, whose file is durable here. Then report `Installed`.
-    Install { meta: SnapshotMeta },
+    Install { meta: Box<SnapshotMeta> },
     /// Let the Store make its state durable at this position. Then report `Synced`, `SyncDeclined`
     /// or `SnapshotFailed`.
     Sync { position: Position },
@@ -93,7 +135,7 @@ pub(crate) struct Committed {
 #[derive(Debug)]
 pub(crate) enum Forward {
     Propose(Vec<Proposal>),
-    Change { change: Change, reply: Reply<Changed> },
+    Change { change: Box<Change>, reply: Reply<Changed> },
     Transfer { to: Option<NodeId>, reply: Reply<()> },
 }
 

@@ -18,11 +18,14 @@
 //! wake:       from version 3 on: u64 LE, the timestamp
 //! ```
 
+mod notes;
+
 use bytes::Bytes;
-use prost::Message as _;
 
 use crate::pb;
 use crate::protocol::{self, KEY_HORIZON, Release, VITALS, WAKES};
+use crate::types::fields::Part as _;
+use crate::types::spare::Spare;
 use crate::types::{BackupId, Index, sessions};
 
 const COMMANDS: u8 = 1;
@@ -105,8 +108,8 @@ impl Packer {
             let length = length_of(self.data.len() - HEADER - LENGTH).to_le_bytes();
             self.data.iter_mut().skip(HEADER).zip(length).for_each(|(byte, l)| *byte = l);
             // The entry stays in memory, so its buffer must not double for a few bytes.
-            self.data.reserve_exact(notes.encoded_len());
-            notes.encode_raw(&mut self.data);
+            self.data.reserve_exact(notes.length());
+            notes.write(&mut self.data);
         }
         self.data.into()
     }
@@ -218,6 +221,15 @@ pub(crate) fn open(data: &Bytes) -> Result<Envelope, String> {
 /// # Errors
 /// The same as for [`open`].
 pub(crate) fn read(data: &Bytes, speaks: u32) -> Result<Envelope, String> {
+    read_with(data, speaks, &mut Spare::default())
+}
+
+/// As [`read`], with a list for the runs of the notes.
+pub(super) fn read_with(
+    data: &Bytes,
+    speaks: u32,
+    runs: &mut Spare<pb::Run>,
+) -> Result<Envelope, String> {
     if data.is_empty() {
         return Ok(Envelope::Empty);
     }
@@ -250,7 +262,7 @@ pub(crate) fn read(data: &Bytes, speaks: u32) -> Result<Envelope, String> {
             Ok(Envelope::Commands(data.slice_ref(body), pb::Notes::default()))
         }
         (V2.., COMMANDS) => {
-            let (commands, notes) = read_with_notes(body, version)?;
+            let (commands, notes) = read_with_notes(body, version, runs.take())?;
             Ok(Envelope::Commands(data.slice_ref(commands), notes))
         }
         _ => Err(format!("unknown entry: protocol version {version} has no kind {kind}")),
@@ -258,9 +270,13 @@ pub(crate) fn read(data: &Bytes, speaks: u32) -> Result<Envelope, String> {
 }
 
 /// Decodes the commands and the leader's metadata (`pb::Notes`) of an entry of version 2 or later.
-fn read_with_notes(body: &[u8], version: u32) -> Result<(&[u8], pb::Notes), String> {
+fn read_with_notes(
+    body: &[u8],
+    version: u32,
+    runs: Vec<pb::Run>,
+) -> Result<(&[u8], pb::Notes), String> {
     let (commands, notes) = split(body).ok_or("the entry's commands end early")?;
-    let notes = pb::Notes::decode(notes)
+    let notes = notes::decode(notes, runs)
         .map_err(|e| format!("cannot decode the entry's metadata (notes): {e}"))?;
     let count = count_commands(commands, version)?;
     let counts = notes.runs.iter().map(|r| u64::from(r.count));

@@ -11,18 +11,21 @@ use crate::status::comparison::Comparison;
 use crate::types::digest::{ReplyDigest, RoundId};
 use crate::types::sessions::{Sender, Sessions};
 use crate::types::{
-    BackupId, Entry, Incarnation, Index, MemberRole, Membership, Message, NodeId, Position,
-    Progress, RaftId, SnapshotMeta, Term,
+    BackupId, Entry, Incarnation, Index, MemberRole, Membership, NodeId, Position, Progress,
+    RaftId, SnapshotMeta, Term,
 };
 
-/// Something that happened, reported to a [`super::Node`].
+/// Something that happened, reported to a [`super::Node`]. Large and rare values are boxed, because
+/// every event is moved several times.
 #[derive(Debug)]
 pub(crate) enum Event {
     /// One `Config::heartbeat` interval has passed. The driver sends at most one tick each time it
     /// wakes up, even after a longer pause (H15).
     Tick,
-    /// A peer sent a message. The handshake has verified who the peer is.
-    Message { from: RaftId, message: Message },
+    /// A peer sent a message. The handshake has verified who the peer is. Only tests need it as an
+    /// event: the replica calls `Node::receive`.
+    #[cfg(any(test, feature = "testing"))]
+    Message { from: RaftId, message: Box<crate::types::Message> },
     /// Messages to this peer were lost.
     Unreachable { peer: RaftId },
     /// The process of this peer has exited, and its last message was handled. This may be false.
@@ -67,7 +70,7 @@ pub(crate) enum Event {
     /// The Store has restored the snapshot at this index.
     Installed { index: Index },
     /// A snapshot of this node's Store is a durable file now.
-    SnapshotBuilt { meta: SnapshotMeta },
+    SnapshotBuilt { meta: Box<SnapshotMeta> },
     /// No snapshot of this node's Store could be taken. The node tries again later.
     SnapshotFailed { reason: String },
     /// The Store holds everything up to this position on its own disk.

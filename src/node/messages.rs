@@ -219,16 +219,27 @@ impl Node {
         }
         let (extra, report) = (message.aside, message.vitals.take());
         inbound.step(core, message);
-        self.vitals.receive(core, &mut self.comparer, from, kind, extra, report.as_deref());
+        self.vitals.receive(
+            core,
+            &mut self.comparer,
+            from,
+            kind,
+            extra,
+            report.as_deref().map(|r| &r[..]),
+        );
     }
 
     /// Sends messages of the engine. Snapshots go on a stream of their own. A leader whose disk is
     /// stalled sends no appends, heartbeats or snapshots, so that another one is elected (R12).
-    pub(super) fn send(&mut self, mut messages: Vec<Message>) {
-        use MessageType as T;
-        if messages.is_empty() {
-            return;
+    #[inline]
+    pub(super) fn send(&mut self, messages: Vec<Message>) {
+        if !messages.is_empty() {
+            self.send_some(messages);
         }
+    }
+
+    fn send_some(&mut self, mut messages: Vec<Message>) {
+        use MessageType as T;
         let stalled = self.core.is_leader() && self.core.is_disk_stalled();
         let silent = stalled && !zoo::has(Bug::SendWhileStalled);
         messages.retain_mut(|message| {

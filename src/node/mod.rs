@@ -59,9 +59,9 @@ mod vitals;
 use self::core::Core;
 use crate::error::Leader;
 use crate::reply::Reply;
-use crate::types::{Index, RaftId};
+use crate::types::{Index, Message, RaftId};
 use crate::zoo::{self, Bug};
-use effect::{Effect, Forward, Job};
+use effect::{Effect, Forward, Job, Spares};
 use event::{Applied, Event, Read};
 pub(crate) use membership::versions;
 pub(crate) use start::Boot;
@@ -128,10 +128,8 @@ impl Node {
             | E::ReplaceState { .. }
                 if core.stopping => {}
             E::Tick => self.on_tick(),
-            E::Message { from, message } => {
-                self.on_message(from, message);
-                self.drain_if_batch_full();
-            }
+            #[cfg(any(test, feature = "testing"))]
+            E::Message { from, message } => return self.receive(from, *message),
             E::Unreachable { peer } => core.raw.report_unreachable(peer),
             E::PeerExited { peer } => self.on_exited(peer),
             E::PeerStarted { peer } => self.on_started(peer),
@@ -149,7 +147,7 @@ impl Node {
             E::FreeSpace(space) => backpressure::on_log_measured(core, space),
             E::Resources(resources) => self.on_resources(resources),
             E::Installed { index } => self.on_installed(index),
-            E::SnapshotBuilt { meta } => snapshots.on_built(core, meta),
+            E::SnapshotBuilt { meta } => snapshots.on_built(core, *meta),
             E::SnapshotFailed { reason } => self.on_snapshot_failed(reason),
             E::CaptureReplaced => snapshots.on_capture_replaced(),
             E::CaptureDeclined => snapshots.on_capture_declined(core),
@@ -178,6 +176,21 @@ impl Node {
             E::Stop => self.on_stop(),
         }
         self.observe_role();
+    }
+
+    /// Takes a message of a peer. The handshake has verified who the peer is.
+    #[inline]
+    pub(crate) fn receive(&mut self, from: RaftId, message: Message) {
+        if !self.core.failed {
+            self.on_message(from, message);
+            self.drain_if_batch_full();
+            self.observe_role();
+        }
+    }
+
+    /// Where the driver returns the emptied lists of effects.
+    pub(crate) fn spares(&mut self) -> &mut Spares {
+        &mut self.core.spares
     }
 
     /// Does all work that is due and appends the effects to `out`, in order.
@@ -325,7 +338,15 @@ impl Node {
     fn observe_role(&mut self) {
         let core = &mut self.core;
         let (raft, base) = (&mut core.raw.raft, core.limits.election_tick);
-        let Some(before) = core.election.observe(raft, core.tick, base) else { return };
+        if let Some(before) = core.election.observe(raft, core.tick, base) {
+            self.on_role_change(before);
+        }
+    }
+
+    #[cold]
+    fn on_role_change(&mut self, before: (raft_rs::StateRole, RaftId)) {
+        let core = &mut self.core;
+        let raft = &core.raw.raft;
         let (leader, leader_changed) = (raft.leader_id, raft.leader_id != before.1);
         if (raft.state, leader) != before {
             slog::info!(core.logger, "leadership"; "term" => core.term(), "role" => %core.role(),
@@ -368,7 +389,7 @@ impl Node {
 
     fn append_proposals(&mut self) {
         if self.proposals.admit(&self.core) {
-            while self.proposals.append_next(&mut self.core) {
+            while self.proposals.has_queued() && self.proposals.append_next(&mut self.core) {
                 self.drain_if_batch_full();
             }
         }
@@ -387,7 +408,7 @@ impl Node {
             forward(Forward::Propose(proposals));
         }
         for (change, reply) in changes.take_queued() {
-            forward(Forward::Change { change, reply });
+            forward(Forward::Change { change: Box::new(change), reply });
         }
     }
 

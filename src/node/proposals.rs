@@ -27,6 +27,7 @@ use crate::log::FreeSpace;
 use crate::pb;
 use crate::reply::Reply;
 use crate::types::sessions::{Sender, SessionId, Sessions};
+use crate::types::spare::Spare;
 use crate::types::{Index, Position, Term, eraftpb};
 use crate::zoo::{self, Bug};
 use own::Own;
@@ -51,6 +52,8 @@ pub(super) struct Proposals {
     decided: Term,
     pub(super) own: Own,
     pub(super) replay: Replay,
+    spare_packed: Spare<Packed>,
+    spare_runs: Spare<pb::Run>,
 }
 
 /// The proposals in an entry that this node has appended.
@@ -78,6 +81,8 @@ impl Proposals {
             decided: 0,
             own: Own::new(session),
             replay: Replay::default(),
+            spare_packed: Spare::default(),
+            spare_runs: Spare::default(),
         }
     }
 
@@ -132,7 +137,7 @@ impl Proposals {
     /// least one. Proposals whose callers have timed out are dropped and never proposed.
     pub(super) fn pack(&mut self, max_bytes: usize, protocol: u32, time: u64) -> Vec<Packed> {
         let sender = self.own.sender();
-        let mut out = Vec::new();
+        let mut out = self.spare_packed.take();
         let mut total = 0;
         while let Some(next) = self.queue.front() {
             let size = PACK_BYTES.max(next.data.len()) + OVERHEAD;
@@ -152,7 +157,7 @@ impl Proposals {
         let first = self.queue.front().map_or(0, |p| p.data.len());
         let capacity = PACK_BYTES.min(self.queue.len() * (first + 4)).max(first + 4);
         let mut packer = Packer::new(protocol, capacity + RUN_BYTES);
-        let mut notes = pb::Notes { time, ..pb::Notes::default() };
+        let mut notes = pb::Notes { time, runs: self.spare_runs.take(), ..pb::Notes::default() };
         let mut proposals = Vec::with_capacity(capacity / (first + 4));
         while let Some(next) = self.queue.front() {
             let runs_bytes = notes.runs.len() * RUN_BYTES;
@@ -182,7 +187,9 @@ impl Proposals {
         if notes.runs.iter().all(|run| run.origin == 0) {
             notes.runs.clear();
         }
-        Packed { data: packer.finish(&notes), proposals }
+        let data = packer.finish(&notes);
+        self.spare_runs.put(notes.runs);
+        Packed { data, proposals }
     }
 
     /// Remembers the proposals in the entry at (term, index).
@@ -374,8 +381,9 @@ impl Proposals {
                 continue;
             }
             let entry = |data| eraftpb::Entry { data, ..eraftpb::Entry::default() };
-            let entries = packed.iter_mut().map(|p| entry(std::mem::take(&mut p.data))).collect();
-            let proposals = packed.into_iter().map(|p| p.proposals);
+            let mut entries = core.spare_proposed.take();
+            entries.extend(packed.iter_mut().map(|p| entry(std::mem::take(&mut p.data))));
+            let proposals = packed.drain(..).map(|p| p.proposals);
             let first = core.last_index() + 1;
             if let Err(error) = core.propose(entries) {
                 slog::debug!(core.logger, "proposals dropped"; "reason" => %error);
@@ -387,6 +395,7 @@ impl Proposals {
             for (index, proposals) in (first..).zip(proposals) {
                 self.register(core.term(), index, proposals);
             }
+            self.spare_packed.put(packed);
             return true;
         }
         false

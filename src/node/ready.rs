@@ -60,13 +60,17 @@ impl Node {
             core.raw.mut_store().reset(meta.position);
             core.raw.mut_store().set_snapshot(meta.clone());
         }
-        let entries = rd.take_entries();
+        let mut entries = rd.take_entries();
         let overwrites = || entries.first().is_some_and(|e| e.index <= core.cache().last());
         if zoo::has(Bug::OverwriteMeansDropped) && overwrites() {
             self.proposals.decide(0, Index::MAX);
         }
-        batch.entries = entries.iter().map(Entry::from).collect();
-        core.raw.mut_store().append(entries);
+        if !entries.is_empty() {
+            batch.entries = core.spares.entries.take();
+            batch.entries.extend(entries.iter().map(Entry::from));
+            core.raw.mut_store().append(&mut entries);
+            core.spare_proposed.put(entries);
+        }
         let (leader_messages, persisted) = (rd.take_messages(), rd.take_persisted_messages());
         let (committed, read_states) = (rd.take_committed_entries(), rd.take_read_states());
         core.raw.advance_append_async(rd);
@@ -139,9 +143,9 @@ impl Node {
     ) {
         let Self { core, proposals, changes, comparer, .. } = self;
         let Some(last) = committed.last().map(|e| e.index) else { return };
-        let mut items = Vec::with_capacity(committed.len());
-        for entry in committed {
-            let entry = Entry::from(&entry);
+        let mut items = core.spares.committed.take();
+        items.reserve(committed.len());
+        for entry in committed.iter().map(Entry::from) {
             let position @ Position { index, term } =
                 Position { index: entry.index, term: entry.term };
             if comparer.is_due(index - 1) {
@@ -157,6 +161,7 @@ impl Node {
             let (data, mut replies) =
                 deduplicate(&mut core.sessions.current, commands, &notes, appended, proposals);
             core.status_changed |= core.sessions.finish_entry(&entry, &notes, &data);
+            core.spare_runs.put(notes.runs);
             if entry.kind == EntryKind::ConfChangeV2 {
                 proposals.own.detect_newer_start(&core.sessions.current);
             }
@@ -195,6 +200,7 @@ impl Node {
         }
         queue_commands(core, &mut items);
         core.raw.advance_apply_to(last);
+        core.raw.mut_store().reuse(committed);
     }
 
     /// Replaces everything up to its index by a snapshot from the leader. The Store restores it
@@ -207,7 +213,7 @@ impl Node {
         }
         let index = meta.position.index;
         core.store.apply_barrier = if zoo::has(Bug::RestoreUnrecorded) { 0 } else { number };
-        core.queue_for_store(Effect::Store(Job::Install { meta: meta.clone() }));
+        core.queue_for_store(Effect::Store(Job::Install { meta: Box::new(meta.clone()) }));
         slog::info!(core.logger, "installing snapshot"; "index" => index, "bytes" => meta.size);
         (core.store.installing, core.store.floor) = (Some(index), index);
         if !zoo::has(Bug::InstallUncounted) {
@@ -218,7 +224,7 @@ impl Node {
         self.proposals.on_snapshot(meta.position, &core.sessions.current);
         self.changes.on_snapshot(meta.position, &meta.membership);
         core.membership = Some(meta.membership.clone());
-        core.queue_for_store(Effect::SetPeers(meta.membership.clone()));
+        core.queue_for_store(Effect::SetPeers(Box::new(meta.membership.clone())));
         core.status_changed = true;
     }
 }
@@ -229,7 +235,8 @@ fn wrap(core: &mut Core, mut messages: Vec<eraftpb::Message>) -> Vec<Message> {
     if messages.is_empty() {
         return Vec::new();
     }
-    let wrapped = messages.drain(..).map(Message::new).collect();
+    let mut wrapped = core.spares.messages.take();
+    wrapped.extend(messages.drain(..).map(Message::new));
     if core.raw.raft.msgs.is_empty() && messages.capacity() <= KEPT_MESSAGES {
         core.raw.raft.msgs = messages;
     }
@@ -260,7 +267,7 @@ fn apply_entry(core: &mut Core, entry: &Entry) -> Result<Content, Error> {
         return Ok(membership(is_new && apply::conf_change(core, entry)));
     }
     let remedy = "Nothing is lost: the data directory is unchanged";
-    let envelope = envelope::read(&entry.data, core.limits.speaks)
+    let envelope = envelope::read_with(&entry.data, core.limits.speaks, &mut core.spare_runs)
         .map_err(|reason| Error::StoreFailed { index, reason, remedy })?;
     Ok(match envelope {
         Envelope::Empty => Content::default(),
@@ -292,7 +299,7 @@ fn apply_entry(core: &mut Core, entry: &Entry) -> Result<Content, Error> {
 /// Adds the changed membership to the batch `number`. Until that is durable, the Store gets no
 /// later entry, and peers do not learn of it, because a removed node may stop once they do (R7).
 fn record_membership(core: &mut Core, number: u64, batch: &mut LogBatch) {
-    let Some(membership) = core.membership.clone() else { return };
+    let Some(membership) = core.membership.clone().map(Box::new) else { return };
     if !zoo::has(Bug::TellStoreFirst) {
         core.store.apply_barrier = number;
     }

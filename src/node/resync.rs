@@ -224,7 +224,7 @@ fn install(
     core.raw.mut_store().set_snapshot(meta.clone());
     jobs.append(&mut core.store.held);
     let at = if zoo::has(Bug::ResyncCoversLater) { jobs.len() } else { split(&mut jobs, index) };
-    jobs.insert(at, Effect::Store(Job::Install { meta }));
+    jobs.insert(at, Effect::Store(Job::Install { meta: Box::new(meta) }));
     (core.store.held, core.store.installing) = (jobs, Some(index));
     core.status_changed = true;
 }

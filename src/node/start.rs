@@ -212,6 +212,9 @@ impl Node {
                 store: StoreQueue::new(applied, store_floor, boot.store_applied.is_some()),
                 disk: Default::default(),
                 out: Vec::new(),
+                spares: Default::default(),
+                spare_proposed: Default::default(),
+                spare_runs: Default::default(),
                 status_changed: true,
                 stopping: false,
                 failed: false,
@@ -241,10 +244,10 @@ impl Node {
     fn first_steps(&mut self, install: Option<SnapshotMeta>, unfinished: bool) {
         let core = &mut self.core;
         self.proposals.own.detect_newer_start(&core.sessions.current);
-        core.out.extend(core.membership.clone().map(Effect::SetPeers));
+        core.out.extend(core.membership.clone().map(Box::new).map(Effect::SetPeers));
         if let Some(meta) = install {
             (core.store.installing, core.store.applied) = (Some(meta.position.index), 0);
-            core.queue_for_store(Effect::Store(Job::Install { meta }));
+            core.queue_for_store(Effect::Store(Job::Install { meta: Box::new(meta) }));
         }
         // Committed entries are applied before the first tick, because a campaign would load them
         // all. If one cannot be applied, the node stops: the Store would miss that entry.

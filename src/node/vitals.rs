@@ -92,7 +92,7 @@ impl Vitals {
         let answer = if kind == T::MsgHeartbeatResponse { comparer.take_answer() } else { None };
         if report.is_some() || findings.is_some() || question.is_some() || answer.is_some() {
             let attachment = Attachment { report, findings, question, answer };
-            message.vitals = Some(attachment.encode_to_vec().into());
+            message.vitals = Some(Box::new(attachment.encode_to_vec().into()));
         }
     }
 

@@ -133,7 +133,9 @@ impl Forwarding {
             }
             (Forward::Change { change, reply }, _) => {
                 let answer = response.and_then(|answer| changed(answer, membership));
-                Vec::from_iter(retried(reply, answer).map(|reply| Event::Change { change, reply }))
+                Vec::from_iter(
+                    retried(reply, answer).map(|reply| Event::Change { change: *change, reply }),
+                )
             }
             (Forward::Transfer { to, reply }, _) => {
                 let answer = response.and_then(|answer| match answer {

@@ -11,6 +11,7 @@ use super::Uptime;
 use crate::node::Node;
 use crate::node::effect::{Committed, Job};
 use crate::reply::Reply;
+use crate::types::spare::Spare;
 
 /// How long a follower may delay Store jobs that no caller waits for, in order to batch them.
 const MAX_DELAY: Duration = Duration::from_millis(2);
@@ -36,7 +37,8 @@ impl HeldJobs {
         Self { jobs: Vec::new(), weight: 0, deadline: None, is_first: true }
     }
 
-    pub(super) fn push(&mut self, job: Job) {
+    /// Joins small applies, and gives the emptied list to `spare`.
+    pub(super) fn push(&mut self, job: Job, spare: &mut Spare<Committed>) {
         self.weight += match &job {
             Job::Apply(entries) => entries.iter().map(weight).sum(),
             Job::DropBackups { .. } => 0,
@@ -47,7 +49,13 @@ impl HeldJobs {
             | Job::Digest { .. }
             | Job::Replace { .. } => MAX_BYTES,
         };
-        self.jobs.push(job);
+        match (self.jobs.last_mut(), job) {
+            (Some(Job::Apply(held)), Job::Apply(mut entries)) if self.weight < MAX_BYTES => {
+                held.append(&mut entries);
+                spare.put(entries);
+            }
+            (_, job) => self.jobs.push(job),
+        }
     }
 
     /// Whether to release the jobs now. If not, it may set a deadline.

@@ -28,21 +28,27 @@ pub(crate) struct Input {
 }
 
 impl Input {
-    /// Adds messages of a peer, unless more than `max_bytes` would wait then. Returns false if
-    /// they were dropped; Raft sends them again.
+    /// Takes messages of a peer, unless more than `max_bytes` would wait then. Returns false if
+    /// they are left to be dropped; Raft sends them again.
     pub(crate) fn deliver(
         &mut self,
         from: RaftId,
-        messages: Vec<Message>,
+        messages: &mut Vec<Message>,
         max_bytes: usize,
     ) -> bool {
         let bytes: usize = messages.iter().map(Message::size).sum();
         let fits = self.messages.is_empty() || self.message_bytes + bytes <= max_bytes;
         if fits {
             self.message_bytes += bytes;
-            self.messages.extend(messages.into_iter().map(|message| (from, message)));
+            self.messages.extend(messages.drain(..).map(|message| (from, message)));
         }
         fits
+    }
+
+    /// Whether there is anything but completions.
+    pub(crate) fn has_more_than_completions(&self) -> bool {
+        let Self { stop, messages, requests, retries, .. } = self;
+        stop.is_some() || !(messages.is_empty() && requests.is_empty() && retries.is_empty())
     }
 
     pub(super) fn take_messages(&mut self) -> impl Iterator<Item = (RaftId, Message)> {

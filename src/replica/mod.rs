@@ -32,7 +32,7 @@ use std::time::Duration;
 
 use crate::config::Config;
 use crate::node::Node;
-use crate::node::effect::{Effect, Job};
+use crate::node::effect::{Effect, Job, Spares};
 use crate::node::event::Event;
 use forward::Retry;
 use held_jobs::HeldJobs;
@@ -103,7 +103,9 @@ impl Replica {
         if !input.retries.is_empty() {
             self.retries.append(&mut input.retries);
         }
-        input.completions.drain(..).for_each(|event| self.node.handle(event));
+        if !input.completions.is_empty() {
+            input.completions.drain(..).for_each(|event| self.node.handle(event));
+        }
         let overdue = match input.messages.is_empty() {
             true => 0,
             false => self.ticks.overdue(now.uptime, self.node.is_leader()),
@@ -113,7 +115,7 @@ impl Replica {
             self.tick(out);
         }
         for (from, message) in input.take_messages() {
-            self.node.handle(Event::Message { from, message });
+            self.node.receive(from, message);
         }
         self.retry_early();
         self.handle_requests(&mut input.requests);
@@ -122,10 +124,28 @@ impl Replica {
         if is_due {
             self.tick(out);
         }
-        if !self.failed && self.held.is_due(now.uptime, &self.node) {
+        self.release_jobs(now.uptime, out);
+        is_due || overdue > 0
+    }
+
+    /// A step that takes only completions, and does not tick. The host calls it when it has written
+    /// the log itself, to acknowledge the write before it reads further input.
+    pub(crate) fn complete(&mut self, now: Now, events: &mut Vec<Event>, out: &mut Vec<Effect>) {
+        self.node.set_clock(now.wall_millis);
+        events.drain(..).for_each(|event| self.node.handle(event));
+        self.poll(out);
+        self.release_jobs(now.uptime, out);
+    }
+
+    /// Where the host returns the emptied lists of effects.
+    pub(crate) fn spares(&mut self) -> &mut Spares {
+        self.node.spares()
+    }
+
+    fn release_jobs(&mut self, now: Uptime, out: &mut Vec<Effect>) {
+        if !self.failed && self.held.is_due(now, &self.node) {
             out.extend(self.held.release().map(Effect::Store));
         }
-        is_due || overdue > 0
     }
 
     /// When the host must call [`Replica::step`] although there is no input. It may be in the past.
@@ -202,7 +222,7 @@ impl Replica {
         }
         for effect in out.extract_if(start.., |effect| matches!(effect, Effect::Store(_))) {
             if let Effect::Store(job) = effect {
-                self.held.push(job);
+                self.held.push(job, &mut self.node.spares().committed);
             }
         }
     }

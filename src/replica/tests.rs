@@ -29,7 +29,7 @@ fn with_retry() -> (Machine, Waiter<Applied>) {
 fn heartbeat(from: NodeId, term: u64) -> Event {
     let mut heartbeat = eraftpb::Message { from, to: 1, term, ..Default::default() };
     heartbeat.set_msg_type(MessageType::MsgHeartbeat);
-    Event::Message { from, message: Message::new(heartbeat) }
+    Event::Message { from, message: Box::new(Message::new(heartbeat)) }
 }
 
 /// Runs a step in which no leader is reachable. Returns those to which it has tried to forward.

@@ -101,7 +101,10 @@ impl Suite<'_> {
         let vitals = Some(Bytes::from_static(b"vitals"));
         let pair = |n| {
             let size = if n == 9 { LARGE } else { n as usize };
-            [append(1, 2, n, size), Message { vitals: vitals.clone(), ..heartbeat(1, 2, n) }]
+            [
+                append(1, 2, n, size),
+                Message { vitals: vitals.clone().map(Box::new), ..heartbeat(1, 2, n) },
+            ]
         };
         let sent: Vec<Message> = (1..=30).flat_map(pair).collect();
         sent.chunks(7).for_each(|batch| one.transport.send(batch.to_vec()));

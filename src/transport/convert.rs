@@ -81,7 +81,7 @@ pub(crate) fn to_wire(message: Message) -> pb::Message {
             .entries
             .into_iter()
             .map(entry_to_wire)
-            .chain(vitals.map(vitals_entry))
+            .chain(vitals.map(|data| vitals_entry(*data)))
             .collect(),
         commit: inner.commit,
         commit_term: inner.commit_term,
@@ -108,7 +108,7 @@ pub(crate) fn to_wire(message: Message) -> pb::Message {
 pub(crate) fn from_wire(mut wire: pb::Message) -> Result<Message, Refusal> {
     let msg_type = message_type(wire.msg_type)
         .ok_or_else(|| malformed(format!("message type {}", wire.msg_type)))?;
-    let vitals = take_vitals(&mut wire);
+    let vitals = take_vitals(&mut wire).map(Box::new);
     let entries = wire.entries.into_iter().map(entry_from_wire).collect::<Result<Vec<_>, _>>()?;
     let mut inner = eraftpb::Message::default();
     inner.set_msg_type(msg_type);

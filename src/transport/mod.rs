@@ -236,6 +236,12 @@ pub trait Transport: fmt::Debug + Send + Sync + 'static {
     /// is unknown, drops the message and calls [`Handler::unreachable`], at least once per burst.
     fn send(&self, messages: Vec<Message>);
 
+    /// As [`Transport::send`]. It may leave the emptied `Vec` to the caller, to be used again.
+    #[doc(hidden)]
+    fn send_drained(&self, messages: &mut Vec<Message>) {
+        self.send(std::mem::take(messages));
+    }
+
     /// Sends one snapshot: the message first, then the body. Returns when the peer has it on disk.
     ///
     /// # Errors
@@ -340,6 +346,12 @@ pub trait Handler: Send + Sync + 'static {
 
     /// Delivers messages of an admitted peer, in order. They are dropped if the node is overloaded.
     fn messages(&self, from: RaftId, messages: Vec<Message>);
+
+    /// As [`Handler::messages`]. It may leave the `Vec` to the caller, to be used again.
+    #[doc(hidden)]
+    fn drain_messages(&self, from: RaftId, messages: &mut Vec<Message>) {
+        self.messages(from, std::mem::take(messages));
+    }
 
     /// Reports that a peer is unreachable, or that messages to it were dropped.
     fn unreachable(&self, peer: RaftId);

@@ -220,7 +220,7 @@ mod tests {
     fn vitals_travel_in_a_field_that_older_releases_ignore() {
         let plain = [1, 2].map(|commit| crate::transport::recorder::heartbeat(1, 2, commit));
         let mut sent = plain.clone();
-        sent[1].vitals = Some(Bytes::from_static(b"v"));
+        sent[1].vitals = Some(Box::new(Bytes::from_static(b"v")));
         let batch = |all: [_; 2]| pb::Batch {
             messages: all.map(convert::to_wire).into(),
             ..Default::default()

@@ -171,6 +171,7 @@ impl Message {
 
 fn wrap(mut message: Message) -> encoded::Envelope {
     let (vitals, Resume { file, offset }) = (message.vitals.take(), message.resume);
+    let vitals = vitals.map(|vitals| *vitals);
     encoded::Envelope { vitals, file, offset, message: Some(convert::to_wire(message)) }
 }
 
@@ -184,7 +185,7 @@ fn unwrap(envelope: encoded::Envelope) -> Result<Message, Refusal> {
     if offset > message.snapshot.as_ref().map_or(0, |meta| meta.size) {
         return Err(malformed("a snapshot that is resumed beyond its end"));
     }
-    Ok(Message { vitals, resume: Resume { file, offset }, ..message })
+    Ok(Message { vitals: vitals.map(Box::new), resume: Resume { file, offset }, ..message })
 }
 
 #[cfg(test)]

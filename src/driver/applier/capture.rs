@@ -51,7 +51,7 @@ impl Drop for Pending {
             Ok(meta) => {
                 info!(self.group.host.logger, "snapshot taken"; "index" => index, "term" => term,
                     "bytes" => meta.size);
-                Event::SnapshotBuilt { meta }
+                Event::SnapshotBuilt { meta: Box::new(meta) }
             }
             Err(reason) => {
                 warn!(self.group.host.logger, "the snapshot could not be written; it will be tried again";

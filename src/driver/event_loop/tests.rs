@@ -47,7 +47,7 @@ fn patience(mut node: Node) -> u32 {
         if n > 0 {
             asks(&mut node, Some(Event::Tick));
         }
-        asks(&mut node, Some(Event::Message { from: 2, message: heartbeat() }));
+        asks(&mut node, Some(Event::Message { from: 2, message: Box::new(heartbeat()) }));
     }
     (1..100).find(|_| asks(&mut node, Some(Event::Tick))).unwrap()
 }
@@ -83,7 +83,7 @@ async fn a_tick_that_waited_for_a_message_is_no_part_of_the_silence_after_it() {
     // Half a period after its ticks.
     for n in 0..HEARTBEATS {
         sleep_until(start + MS * (n * 100 + 50)).await;
-        group.inbox.deliver(2, vec![heartbeat()]);
+        group.inbox.deliver(2, &mut vec![heartbeat()]);
     }
     let due = MS * 100 * (HEARTBEATS - 1 + patience);
     sleep_until(start + due + MS * 50).await;

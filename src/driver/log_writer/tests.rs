@@ -6,7 +6,7 @@ use super::*;
 use crate::config::Config;
 use crate::driver::tests::group;
 use crate::log::memory::MemoryLog;
-use crate::log::{MAX_WRITE_BYTES, Recovered, SnapshotRecord};
+use crate::log::{LogBatch, MAX_WRITE_BYTES, Recovered, SnapshotRecord};
 use crate::types::{Entry, Identity};
 
 /// A log that records its calls in order.

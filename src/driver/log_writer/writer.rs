@@ -3,17 +3,19 @@
 //! Invariant: a job that fails stays the next one, so that a retry skips and repeats nothing.
 
 use std::collections::VecDeque;
+use std::mem;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use super::{Job, contained, cost};
+use super::{Job, contained};
 use crate::driver::inbox::Inbox;
 use crate::error::StorageError;
 use crate::log::{LogBatch, LogStorage, MAX_WRITE_BYTES};
 use crate::node::event::Event;
 use crate::node::scrub_io::{FileId, Report};
 use crate::tasks;
-use crate::types::Index;
+use crate::types::spare::Spare;
+use crate::types::{Entry, Index};
 
 #[derive(Debug)]
 pub(super) struct Writer {
@@ -24,11 +26,14 @@ pub(super) struct Writer {
     batches: Vec<LogBatch>,
     bytes: usize,
     last: Option<u64>,
+    /// The list of entries of a batch that is written.
+    pub(super) spare: Spare<Entry>,
 }
 
 impl Writer {
     pub(super) fn new(log: Box<dyn LogStorage>, inbox: Arc<Inbox>) -> Self {
-        Self { log, inbox, jobs: VecDeque::new(), batches: Vec::new(), bytes: 0, last: None }
+        let (jobs, batches, spare) = Default::default();
+        Self { log, inbox, jobs, batches, bytes: 0, last: None, spare }
     }
 
     /// Runs the jobs left over from a failed write, then these. Returns how long the disk took, if
@@ -36,16 +41,20 @@ impl Writer {
     pub(super) fn write(&mut self, jobs: &mut Vec<Job>) -> Result<Option<Duration>, StorageError> {
         let start = Instant::now();
         let mut wrote = false;
-        self.jobs.extend(jobs.drain(..));
+        match self.jobs.is_empty() {
+            true => *jobs = mem::replace(&mut self.jobs, mem::take(jobs).into()).into(),
+            false => self.jobs.extend(jobs.drain(..)),
+        }
         while let Some(next) = self.jobs.front() {
             let follows_write = matches!(next, Job::Compact(_) | Job::UseProtocol(_));
             if follows_write || self.bytes as u64 >= MAX_WRITE_BYTES {
                 wrote |= self.flush()?;
             }
             match self.jobs.pop_front() {
-                Some(Job::Append { number, batch }) => {
+                Some(Job::Append { number, batch, cost }) => {
+                    let batch = LogBatch::from(batch);
                     self.last = Some(number);
-                    self.bytes += cost(&batch);
+                    self.bytes += cost;
                     if !batch.is_empty() {
                         self.batches.push(batch);
                     }
@@ -89,6 +98,9 @@ impl Writer {
         let wrote = !self.batches.is_empty();
         if wrote {
             self.log.append(&self.batches)?;
+            if let Some(batch) = self.batches.last_mut() {
+                self.spare.put(mem::take(&mut batch.entries));
+            }
             self.batches.clear();
         }
         (self.last, self.bytes) = (None, 0);

@@ -279,7 +279,11 @@ impl Handler for PeerHandler {
         pb::Hello { protocol: self.group.host.view().protocol(), ..peers.hello(to) }
     }
 
-    fn messages(&self, from: RaftId, messages: Vec<Message>) {
+    fn messages(&self, from: RaftId, mut messages: Vec<Message>) {
+        self.drain_messages(from, &mut messages);
+    }
+
+    fn drain_messages(&self, from: RaftId, messages: &mut Vec<Message>) {
         // Raft resends the messages that the size limit drops.
         let _ = self.group.inbox.deliver(from, messages);
     }

@@ -53,18 +53,25 @@ impl Snapshots {
         let newest = self.newest.max(core.compacted());
         let pressed = self.is_under_pressure(core);
         let due = self.is_periodic_due(core, newest) || (pressed && emitted > newest);
-        let Some(position) = position(core) else { return };
         let lost = core.cache().snapshot_is_lost();
         let replaces = lost && !paused && tick >= self.schedule.replace_after && emitted >= newest;
         // If the newest snapshot is up to date, take no other for a peer: at the same index, it
         // would be just as unusable for that peer (H13).
-        let current = core.cache().snapshot_meta().is_some_and(|m| m.position.index >= emitted);
-        let wanted = !paused && core.cache().take_wanted() && core.is_leader() && !lost && !current;
+        let current = || core.cache().snapshot_meta().is_some_and(|m| m.position.index >= emitted);
+        let wanted =
+            !paused && core.cache().take_wanted() && core.is_leader() && !lost && !current();
         let needs_file = wanted || replaces || requested;
         // Index 1 is the bootstrap entry. It holds no commands, so it never needs a snapshot.
         if core.store.installing.is_some() || emitted < 2 || !(due || needs_file) {
             return self.on_not_due(core);
         }
+        self.capture(core, newest, pressed, needs_file);
+    }
+
+    /// Begins the snapshot or the checkpoint that is due, unless it is the turn of another member.
+    #[cold]
+    fn capture(&mut self, core: &mut Core, newest: Index, pressed: bool, needs_file: bool) {
+        let Some(position) = position(core) else { return };
         let is_periodic = !(needs_file || pressed || is_urgent(core, newest));
         let turn = match is_periodic && !core.uses_checkpoints() {
             true => self.turn(core, newest),
@@ -77,14 +84,16 @@ impl Snapshots {
         self.checkpoint.was_last = core.uses_checkpoints() && !needs_file;
         let job = match self.checkpoint.was_last {
             true => Job::Sync { position },
-            false => Job::Capture { position, membership: membership.clone(), may_decline },
+            false => {
+                Job::Capture { position, membership: Box::new(membership.clone()), may_decline }
+            }
         };
         self.capturing = true;
         self.on_begun(core, may_decline);
         if pressed {
             self.schedule.pressure_after = core.after_timeouts(PRESSURE_TIMEOUTS);
         }
-        if lost {
+        if core.cache().snapshot_is_lost() {
             self.schedule.replace_after = core.after_timeouts(RETRY_TIMEOUTS);
         }
         self.delete_old_snapshots(core);
@@ -104,8 +113,8 @@ impl Snapshots {
 
     /// Whether a periodic snapshot or checkpoint is due above the one at `newest`.
     fn is_periodic_due(&self, core: &Core, newest: Index) -> bool {
-        let urgent = is_urgent(core, newest);
-        let grown = core.store.emitted > newest && (urgent || self.has_grown_enough(core, newest));
+        let grown = core.store.emitted > newest
+            && (is_urgent(core, newest) || self.has_grown_enough(core, newest));
         if !core.uses_checkpoints() {
             // While a snapshot is pinned, another one would take space and free none of the log.
             let is_time = core.tick >= self.schedule.periodic_after;
@@ -118,8 +127,10 @@ impl Snapshots {
 
     /// Whether the log above the snapshot at `newest` has reached a threshold.
     fn has_grown_enough(&self, core: &Core, newest: Index) -> bool {
-        core.store.emitted.saturating_sub(newest) >= staggered(core, core.config.snapshot_entries)
-            || core.bytes_emitted_after(newest) >= staggered(core, self.log_limit(core))
+        // No member's share is below a half, and that test is much cheaper.
+        let reaches = |grown, limit| grown >= limit / 2 && grown >= staggered(core, limit);
+        reaches(core.store.emitted.saturating_sub(newest), core.config.snapshot_entries)
+            || reaches(core.bytes_emitted_after(newest), self.log_limit(core))
     }
 
     /// The bytes of log after which a periodic snapshot or checkpoint is due.

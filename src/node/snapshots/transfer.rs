@@ -36,7 +36,7 @@ impl Snapshots {
         self.checkpoint.keep_file(core);
         slog::info!(core.logger, "sending snapshot"; "to" => core.node_of(to), "index" => index);
         message.snapshot = Some(Box::new(meta));
-        core.out.push(Effect::SendSnapshot { to, message });
+        core.out.push(Effect::SendSnapshot { to, message: Box::new(message) });
     }
 
     /// Records how a snapshot transfer to a peer ended, and reports that to the engine.

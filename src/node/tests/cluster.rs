@@ -219,7 +219,7 @@ impl Cluster {
         for effect in step(self.at(id)) {
             match effect {
                 Effect::Send(messages) => messages.into_iter().for_each(|m| self.send(id, m)),
-                Effect::SendSnapshot { to, message } => self.send_snapshot(id, to, message),
+                Effect::SendSnapshot { to, message } => self.send_snapshot(id, to, *message),
                 Effect::Forward { leader, work } => {
                     let all = Forwarding::plan(&leader, work, u64::MAX);
                     all.into_iter().for_each(|forwarding| self.forward(id, forwarding));
@@ -326,12 +326,14 @@ impl Cluster {
         match load {
             // The handshake names the raft ids of both ends.
             Load::Raft(message) if self.raft_ids.get(&message.to()) != Some(&to) => {}
-            Load::Raft(message) => self.push(to, Event::Message { from: message.from(), message }),
+            Load::Raft(message) => {
+                self.push(to, Event::Message { from: message.from(), message: Box::new(message) })
+            }
             Load::Snapshot(message, file) => {
                 let raft_id = message.to();
                 // R11: the file is complete and durable before the message is stepped.
                 self.at(to).disk.add_file(*file);
-                self.push(to, Event::Message { from: message.from(), message });
+                self.push(to, Event::Message { from: message.from(), message: Box::new(message) });
                 self.push(from, Event::SnapshotSent { to: raft_id, how: Transferred::Arrived });
             }
             Load::Forward(number, request) => self.serve(to, number, request),

@@ -308,7 +308,7 @@ fn r12_a_backlog_is_written_in_pieces() {
 /// An append to node 2 with this commit index. The other arguments are those of `messages::append`.
 fn append(from: RaftId, term: Term, before: (Index, Term), terms: &[Term], commit: Index) -> Event {
     let m = eraftpb::Message { to: 2, commit, ..messages::append(from, term, before, terms) };
-    Event::Message { from, message: Message::new(m) }
+    Event::Message { from, message: Box::new(Message::new(m)) }
 }
 
 /// H16: the engine knows durable entries by index and term. If entries are written, replaced by

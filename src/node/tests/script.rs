@@ -263,7 +263,7 @@ impl Script {
         let (c, id) = (&mut self.cluster, number(words, 1));
         let message = text::hostile(&words[2..], id, c.core(id).term());
         let before = c.node(id).inbound.refused;
-        c.event(id, Event::Message { from: message.from(), message });
+        c.event(id, Event::Message { from: message.from(), message: Box::new(message) });
         match c.at(id).node().map(|n| n.inbound.refused) {
             Some(n) if n > before => self.line(format_args!("refused, {n} so far")),
             Some(_) => self.line("not refused"),

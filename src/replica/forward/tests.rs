@@ -137,7 +137,7 @@ fn a_definite_refusal_of_the_leader_reaches_the_caller() {
 #[test]
 fn changes_and_transfers_are_retried_if_the_node_does_not_lead() {
     let (answer, _waiter) = reply(None);
-    let change = Forward::Change { change: Change::Remove { node_id: 3 }, reply: answer };
+    let change = Forward::Change { change: Box::new(Change::Remove { node_id: 3 }), reply: answer };
     let retried = run(change, [refused(Code::NotLeader)]);
     assert!(matches!(retried[..], [Event::Change { change: Change::Remove { node_id: 3 }, .. }]));
     let transfer =

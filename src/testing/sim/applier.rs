@@ -75,7 +75,7 @@ impl World {
             Some(Job::Apply(entries)) => self.apply(id, epoch, entries),
             Some(Job::Query(reads)) => self.query(id, reads),
             Some(Job::Capture { position, membership, may_decline }) => {
-                self.capture(id, position, membership, may_decline)
+                self.capture(id, position, *membership, may_decline)
             }
             Some(Job::Install { meta }) => self.install(id, epoch, &meta),
             Some(Job::Sync { position }) => self.sync_store(id, epoch, position),
@@ -257,7 +257,7 @@ impl World {
         let Some(r) = self.alive(id, epoch) else { return };
         r.captures -= 1;
         let event = match write_snapshot(&r.snapshots, position, membership, capture, |_| Ok(())) {
-            Ok(meta) => Event::SnapshotBuilt { meta },
+            Ok(meta) => Event::SnapshotBuilt { meta: Box::new(meta) },
             Err(e) => {
                 self.hit(Mark::SnapshotFailed);
                 Event::SnapshotFailed { reason: e.to_string() }

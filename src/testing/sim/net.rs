@@ -397,7 +397,7 @@ impl World {
                     }
                     return;
                 };
-                match r.input.deliver(from.peer.raft_id, vec![*message], limit) {
+                match r.input.deliver(from.peer.raft_id, &mut vec![*message], limit) {
                     true => self.wake(to),
                     false => self.hit(Mark::InboxFull),
                 }

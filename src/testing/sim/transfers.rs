@@ -196,7 +196,7 @@ impl World {
             return receiving.write(|file| file.write(&bytes)).ok().map(|()| true);
         }
         let message = receiving.finish(SnapshotWriter::finish).ok()?;
-        to.input.deliver(receiving.from, vec![message], usize::MAX);
+        to.input.deliver(receiving.from, &mut vec![message], usize::MAX);
         self.wake(t.to);
         Some(false)
     }

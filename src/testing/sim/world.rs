@@ -335,6 +335,7 @@ impl World {
         match effect {
             Effect::Send(messages) => messages.into_iter().for_each(|m| self.send(id, m)),
             Effect::Persist { number, batch } => {
+                let batch = crate::log::LogBatch::from(batch);
                 self.log_job(id, LogJob::Append { number, batch });
             }
             Effect::ReadLog { from } => {
@@ -360,9 +361,9 @@ impl World {
             }
             Effect::Store(Job::DropBackups { .. }) if self.oracle.backups.is_empty() => {}
             Effect::Store(job) => jobs.push(job),
-            Effect::SendSnapshot { to, message } => self.send_snapshot(id, to, message),
+            Effect::SendSnapshot { to, message } => self.send_snapshot(id, to, *message),
             Effect::Forward { leader, work } => self.forward(id, leader, work),
-            Effect::SetPeers(membership) => self.set_peers(id, epoch, membership),
+            Effect::SetPeers(membership) => self.set_peers(id, epoch, *membership),
             Effect::Publish(status) => self.publish(id, *status),
             Effect::PublishReplicas(replicas) => self.publish_replicas(id, *replicas),
             Effect::Compared(reply, comparison) => reply.send(Ok(*comparison)),

@@ -122,7 +122,9 @@ impl Machine {
             _ if self.replica.is_none() => {}
             E::Tick => unreachable!("ticks come from the clock: call Machine::tick"),
             _ if !input.requests.is_empty() => input.requests.push(event),
-            E::Message { from, message } => assert!(input.deliver(from, vec![message], usize::MAX)),
+            E::Message { from, message } => {
+                assert!(input.deliver(from, &mut vec![*message], usize::MAX))
+            }
             _ if !input.messages.is_empty() => input.requests.push(event),
             E::Stop if input.completions.is_empty() => input.stop = Some(Stop::Drain),
             E::Propose(_)
@@ -184,6 +186,7 @@ impl Machine {
             }
             Effect::Forward { .. } | Effect::SetPeers(_) => return Some(effect),
             Effect::Persist { number, batch } => {
+                let batch = crate::log::LogBatch::from(batch);
                 if let Some(first) = batch.entries.first().filter(|_| batch.reset.is_none()) {
                     assert!(first.index > commit, "{} written again, commit {commit}", first.index);
                 }

@@ -63,7 +63,7 @@ impl Machine {
             Job::Apply(entries) => self.apply(entries),
             Job::Query(reads) => return reads.into_iter().for_each(|read| self.store.query(read)),
             Job::Capture { may_decline: true, .. } if self.store.is_slow => Event::CaptureDeclined,
-            Job::Capture { position, membership, .. } => self.capture(position, membership),
+            Job::Capture { position, membership, .. } => self.capture(position, *membership),
             Job::Install { meta } => self.install(meta.position),
             Job::Sync { position } if self.store.syncs => {
                 self.disk.synced = position.index;
@@ -126,7 +126,7 @@ impl Machine {
         let size = body.concat().len() as u64;
         let meta = SnapshotMeta { position, membership, size, crc32: 0 };
         self.disk.add_file(File { meta: meta.clone(), body });
-        Event::SnapshotBuilt { meta }
+        Event::SnapshotBuilt { meta: Box::new(meta) }
     }
 
     fn install(&mut self, position: Position) -> Event {

@@ -7,93 +7,19 @@
 //! - If bytes are decoded here, the generated decoder gives the same messages.
 
 use bytes::Bytes;
-use prost::encoding::{decode_varint, encoded_len_varint};
 
 use super::{MAX_VITALS, entry_type, message_type};
+use crate::types::fields::{BYTES, Fields, NUMBER, Part, Sink};
 use crate::types::{Message, eraftpb};
 
 /// A batch with more messages and entries is left to the decoder that has a memory limit. This
 /// many stay far below it.
 const MAX_PARTS: usize = 16 << 10;
-
-// The wire types of protobuf.
-const NUMBER: u64 = 0;
-const BYTES: u64 = 2;
-
-/// Takes encoded bytes, or only counts them.
-trait Sink: Sized {
-    fn varint(&mut self, value: u64);
-
-    fn raw(&mut self, bytes: &[u8]);
-
-    #[inline]
-    fn number(&mut self, field: u64, value: u64) {
-        if value != 0 {
-            self.varint(field << 3 | NUMBER);
-            self.varint(value);
-        }
-    }
-
-    #[inline]
-    fn bytes(&mut self, field: u64, bytes: &[u8]) {
-        if !bytes.is_empty() {
-            self.varint(field << 3 | BYTES);
-            self.varint(bytes.len() as u64);
-            self.raw(bytes);
-        }
-    }
-
-    fn part(&mut self, field: u64, part: &impl Part) {
-        self.varint(field << 3 | BYTES);
-        self.varint(part.length() as u64);
-        part.write(self);
-    }
-}
-
-impl Sink for Vec<u8> {
-    #[inline]
-    fn varint(&mut self, mut value: u64) {
-        while value >= 0x80 {
-            self.push(value as u8 | 0x80);
-            value >>= 7;
-        }
-        self.push(value as u8);
-    }
-
-    fn raw(&mut self, bytes: &[u8]) {
-        self.extend_from_slice(bytes);
-    }
-}
-
-struct Length(usize);
-
-impl Sink for Length {
-    fn varint(&mut self, value: u64) {
-        self.0 += encoded_len_varint(value);
-    }
-
-    fn raw(&mut self, bytes: &[u8]) {
-        self.0 += bytes.len();
-    }
-
-    fn part(&mut self, field: u64, part: &impl Part) {
-        let length = part.length();
-        self.varint(field << 3 | BYTES);
-        self.varint(length as u64);
-        self.0 += length;
-    }
-}
-
-/// A protobuf message inside a batch. `proto/raft.proto` has the numbers of its fields.
-trait Part {
-    fn write(&self, out: &mut impl Sink);
-
-    fn length(&self) -> usize {
-        let mut length = Length(0);
-        self.write(&mut length);
-        length.0
-    }
-}
+/// How many fields a message has, and how many each entry adds.
+const MESSAGE_FIELDS: usize = 17;
+const ENTRY_FIELDS: usize = 6;
+/// The most bytes of a tag and a number or length.
+const MAX_FIELD: usize = 12;
 
 impl Part for Message {
     fn write(&self, out: &mut impl Sink) {
@@ -140,16 +66,23 @@ impl Part for (u64, &Bytes) {
 /// The bytes that a message takes in a batch, without the tags and lengths around it and around its
 /// health data.
 pub(crate) fn encoded_len(message: &Message) -> usize {
-    message.length() + message.vitals.as_ref().map_or(0, Bytes::len)
+    message.length() + message.vitals.as_deref().map_or(0, Bytes::len)
+}
+
+/// At least [`encoded_len`], and much cheaper to compute.
+pub(crate) fn max_len(message: &Message) -> usize {
+    let Message { inner, vitals, .. } = message;
+    let entries: usize = inner.entries.iter().map(|e| e.data.len() + e.context.len()).sum();
+    let fields = MESSAGE_FIELDS + ENTRY_FIELDS * inner.entries.len();
+    entries + inner.context.len() + vitals.as_deref().map_or(0, Bytes::len) + fields * MAX_FIELD
 }
 
 /// Appends a batch of these messages to `out`. None of them may have a snapshot.
-pub(crate) fn encode(messages: impl Iterator<Item = Message>, out: &mut Vec<u8>) {
+pub(crate) fn encode<'a>(messages: impl Iterator<Item = &'a Message>, out: &mut Vec<u8>) {
     let mut extension = Vec::new();
     messages.enumerate().for_each(|(position, message)| {
-        out.reserve(message.size());
-        out.part(2, &message);
-        if let Some(vitals) = &message.vitals {
+        out.part(2, message);
+        if let Some(vitals) = message.vitals.as_deref() {
             extension.part(4, &(position as u64, vitals));
         }
     });
@@ -158,15 +91,15 @@ pub(crate) fn encode(messages: impl Iterator<Item = Message>, out: &mut Vec<u8>)
     }
 }
 
-/// The messages of a batch, which share its memory. None if the batch holds anything else, or is
-/// invalid or very large.
-pub(crate) fn decode(wire: &Bytes) -> Option<Vec<Message>> {
+/// The messages of a batch, which share its memory, in `messages`, which must be empty. None if the
+/// batch holds anything else, or is invalid or very large.
+pub(crate) fn decode(wire: &Bytes, mut messages: Vec<Message>) -> Option<Vec<Message>> {
     let mut decoder = Decoder { wire, parts_left: MAX_PARTS };
-    let (mut messages, mut rest) = (Vec::with_capacity(1), Fields(wire));
+    let mut rest = Fields(wire);
     while !rest.0.is_empty() {
         match rest.key()? {
             (2, BYTES) => {
-                messages.push(Message::new(eraftpb::Message::default()));
+                messages.resize_with(messages.len() + 1, || Message::new(Default::default()));
                 decoder.message(Fields(rest.bytes()?), messages.last_mut()?)?;
             }
             (4, BYTES) => decoder.vitals(Fields(rest.bytes()?), &mut messages)?,
@@ -174,34 +107,6 @@ pub(crate) fn decode(wire: &Bytes) -> Option<Vec<Message>> {
         }
     }
     Some(messages)
-}
-
-/// The fields of a protobuf message that are not read yet.
-struct Fields<'a>(&'a [u8]);
-
-impl<'a> Fields<'a> {
-    /// The number and the wire type of the next field.
-    #[inline]
-    fn key(&mut self) -> Option<(u64, u64)> {
-        self.number().map(|key| (key >> 3, key & 7))
-    }
-
-    #[inline]
-    fn number(&mut self) -> Option<u64> {
-        match *self.0 {
-            [small @ ..0x80, ref rest @ ..] => {
-                self.0 = rest;
-                Some(small.into())
-            }
-            _ => decode_varint(&mut self.0).ok(),
-        }
-    }
-
-    #[inline]
-    fn bytes(&mut self) -> Option<&'a [u8]> {
-        let length = usize::try_from(self.number()?).ok()?;
-        self.0.split_off(..length)
-    }
 }
 
 struct Decoder<'a> {
@@ -264,7 +169,8 @@ impl Decoder<'_> {
                 _ => return None,
             }
         }
-        let before = messages.get_mut(position)?.vitals.replace(self.wire.slice_ref(data));
+        let vitals = Box::new(self.wire.slice_ref(data));
+        let before = messages.get_mut(position)?.vitals.replace(vitals);
         (before.is_none() && data.len() <= MAX_VITALS).then_some(())
     }
 }
@@ -281,6 +187,10 @@ mod tests {
     use crate::pb;
     use crate::transport::shape::{self, Shaped};
 
+    fn decode(wire: &Bytes) -> Option<Vec<Message>> {
+        super::decode(wire, Vec::new())
+    }
+
     fn generated_encode(messages: &[Message]) -> Vec<u8> {
         let messages = messages.iter().cloned().map(to_wire).collect();
         let mut batch = pb::Batch { messages, ..pb::Batch::default() };
@@ -296,7 +206,7 @@ mod tests {
     fn any_batch() -> impl Strategy<Value = Vec<Message>> {
         let wire = prop_oneof![any_message(), Just(full(3)), Just(pb::Message::default())];
         let message = (wire, any::<Option<Vec<u8>>>()).prop_map(|(wire, vitals)| Message {
-            vitals: vitals.map(Bytes::from),
+            vitals: vitals.map(|data| Box::new(data.into())),
             ..from_wire(wire).unwrap()
         });
         prop::collection::vec(message.prop_filter("snapshot", |m| m.snapshot.is_none()), 0..4)
@@ -306,17 +216,18 @@ mod tests {
         #[test]
         fn the_bytes_are_those_of_the_generated_code(messages in any_batch()) {
             let mut wire = Vec::new();
-            encode(messages.iter().cloned(), &mut wire);
+            encode(messages.iter(), &mut wire);
             prop_assert_eq!(&wire, &generated_encode(&messages));
             let inside: usize = messages.iter().map(encoded_len).sum();
             prop_assert!((inside..=inside + 16 * messages.len()).contains(&wire.len()));
+            prop_assert!(messages.iter().all(|m| encoded_len(m) <= max_len(m)));
             prop_assert_eq!(decode(&wire.into()), Some(messages));
         }
     }
 
     #[test]
     fn damaged_bytes_are_decoded_as_by_the_generated_code_or_not_at_all() {
-        let vitals = Some(Bytes::from_static(b"v"));
+        let vitals = Some(Box::new(Bytes::from_static(b"v")));
         let message = Message { vitals, ..from_wire(full(3)).unwrap() };
         let whole = generated_encode(&[message.clone(), message]);
         for at in 0..whole.len() {
@@ -340,7 +251,7 @@ mod tests {
         assert!(generated_decode(empty_messages(MAX_PARTS)).is_some());
         let entries = vec![pb::Entry::default(); MAX_PARTS];
         let many_entries = from_wire(pb::Message { entries, ..full(3) }).unwrap();
-        let vitals = Some(vec![0; MAX_VITALS + 1].into());
+        let vitals = Some(Box::new(vec![0; MAX_VITALS + 1].into()));
         let large_vitals = Message { vitals, ..from_wire(full(3)).unwrap() };
         for message in [many_entries, large_vitals] {
             assert_eq!(decode(&generated_encode(&[message]).into()), None);

@@ -13,11 +13,13 @@
 //! - A protocol upgrade keeps the connections to a peer that supports the new version.
 //! - A lane reconnects shortly before a certificate of its connection expires.
 
+use std::future::poll_fn;
 use std::mem::replace;
 use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
+use std::task::{Poll, ready};
 use std::time::Duration;
 
 use backon::{BackoffBuilder, ExponentialBackoff, ExponentialBuilder};
@@ -32,12 +34,12 @@ use super::dial::{Dialled, Target, Traffic};
 use super::frames::{self, Frames};
 use super::outbox::{Outbox, Push, Session};
 use super::peer_status::{End, PeerStatus};
-use super::status::{describe, refusal};
+use super::status::{describe, refusal, refuse};
 use super::{GrpcOptions, RaftService, dial, exit};
 use crate::lock::lock;
 use crate::pb;
 use crate::tasks::{self, seldom};
-use crate::transport::{Handler, Peer, Refusal, check_welcome, newest};
+use crate::transport::{Handler, Peer, Refusal, check_welcome, newest, shape};
 use crate::types::Message;
 
 /// The two ordered message streams (lanes) to one peer. Dropping it closes their connections.
@@ -377,14 +379,16 @@ impl Lane {
 /// Sends the batches of a session in bare frames, until the connection ends.
 async fn send_frames(mut frames: Frames, mut session: Session) -> Result<(), Status> {
     loop {
-        tokio::select! {
-            biased;
-            messages = session.messages() => match messages {
-                Some(messages) => frames.push_batch(messages),
-                None => return Ok(()),
-            },
-            more = frames.receive::<pb::Welcome>() => drop(more?),
-        }
+        let next = poll_fn(|cx| {
+            loop {
+                if let Poll::Ready(count) = session.poll_batch(cx) {
+                    return Poll::Ready(Ok::<_, Status>(count));
+                }
+                shape::decode::<pb::Welcome>(ready!(frames.poll_message(cx))?).map_err(refuse)?;
+            }
+        });
+        let Some(count) = next.await? else { return Ok(()) };
+        session.send(count, |messages| frames.push_batch(messages));
         frames.flush().await?;
     }
 }

@@ -61,6 +61,8 @@ pub(super) struct Frames<S = Io> {
     /// The keep-alive interval and timeout.
     keepalive: (Duration, Duration),
     timer: Pin<Box<Sleep>>,
+    /// Closed while the timer runs. Open it after a reset.
+    timer_gate: Gate,
     /// When bytes were last received.
     heard: Instant,
     /// When this end last sent a keep-alive.
@@ -84,6 +86,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Frames<S> {
             written: 0,
             keepalive,
             timer,
+            timer_gate: Gate::new(),
             heard: now,
             answered: now,
             pinged: false,
@@ -110,7 +113,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Frames<S> {
     }
 
     /// As [`Frames::push`], for a `pb::Batch` of these messages.
-    pub(super) fn push_batch(&mut self, messages: impl Iterator<Item = Message>) {
+    pub(super) fn push_batch<'a>(&mut self, messages: impl Iterator<Item = &'a Message>) {
         self.begin(MESSAGE, 0);
         let body = self.output.len();
         direct::encode(messages, &mut self.output);
@@ -169,8 +172,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Frames<S> {
         let _ = timeout(CLOSE_TIMEOUT, flushed).await;
     }
 
+    /// As [`Frames::receive_bytes`].
     #[inline]
-    fn poll_message(&mut self, cx: &Context<'_>) -> Poll<Result<Bytes, Status>> {
+    pub(super) fn poll_message(&mut self, cx: &Context<'_>) -> Poll<Result<Bytes, Status>> {
         if !self.gate.pass(cx) && self.output.is_empty() {
             return Poll::Pending;
         }
@@ -208,12 +212,13 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Frames<S> {
                 Poll::Pending => {}
             }
             let _ = flushed.map_err(broken)?;
-            ready!(self.timer.as_mut().poll(cx));
+            ready!(self.timer_gate.poll(cx, |cx| self.timer.as_mut().poll(cx)));
             self.on_timer()?;
         }
         self.heard = Instant::now();
         if std::mem::take(&mut self.pinged) {
             self.timer.as_mut().reset(self.heard + self.keepalive.0);
+            self.timer_gate.open();
         }
         if incomplete && self.heard - self.answered > self.keepalive.1 / 4 {
             self.answer();

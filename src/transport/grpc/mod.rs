@@ -308,10 +308,14 @@ impl Transport for GrpcTransport {
         self.service.recheck_streams();
     }
 
-    fn send(&self, messages: Vec<Message>) {
+    fn send(&self, mut messages: Vec<Message>) {
+        self.send_drained(&mut messages);
+    }
+
+    fn send_drained(&self, messages: &mut Vec<Message>) {
         let mut lost = Vec::new();
         let links = lock(&self.links);
-        for message in messages {
+        for message in messages.drain(..) {
             let to = message.to();
             // A snapshot needs its body, so it must go through `send_snapshot`.
             let link = links.by_raft.get(&to).filter(|_| message.snapshot.is_none());
@@ -319,7 +323,9 @@ impl Transport for GrpcTransport {
                 lost.push(to);
             }
         }
-        report_unreachable(links, lost);
+        if !lost.is_empty() {
+            report_unreachable(links, lost);
+        }
     }
 
     async fn send_snapshot(

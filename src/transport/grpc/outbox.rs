@@ -9,7 +9,7 @@
 //!   connection a little longer, and that stream gets nothing.
 
 use std::collections::VecDeque;
-use std::collections::vec_deque::Drain;
+use std::collections::vec_deque::Iter;
 use std::future::poll_fn;
 use std::mem;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -144,23 +144,28 @@ pub(super) struct Session {
 }
 
 impl Session {
-    /// The messages of the next batch; None once the session has ended.
+    /// The next batch for a gRPC stream; None once the session has ended.
     ///
     /// # Cancel safety
     /// Nothing is lost when the future is dropped.
-    pub(super) async fn messages(&mut self) -> Option<Drain<'_, Message>> {
-        let count = poll_fn(|cx| self.poll_batch(cx)).await?;
-        Some(self.pending.drain(..count))
-    }
-
-    /// As [`Session::messages`], for a gRPC stream.
     pub(super) async fn batch(&mut self) -> Option<pb::Batch> {
-        let messages = self.messages().await?.map(convert::to_wire).collect();
+        let count = poll_fn(|cx| self.poll_batch(cx)).await?;
+        let messages = self.pending.drain(..count).map(convert::to_wire).collect();
         Some(pb::Batch { messages, ..pb::Batch::default() })
     }
 
-    /// How many pending messages make the next batch. None if the session has ended.
-    fn poll_batch(&mut self, cx: &Context<'_>) -> Poll<Option<usize>> {
+    /// Passes the batch that [`Session::poll_batch`] has counted to `encode`, and drops it.
+    pub(super) fn send(&mut self, count: usize, encode: impl FnOnce(Iter<'_, Message>)) {
+        encode(self.pending.range(..count));
+        match count == self.pending.len() {
+            true => self.pending.clear(),
+            false => drop(self.pending.drain(..count)),
+        }
+    }
+
+    /// How many pending messages make the next batch. None if the session has ended. The caller
+    /// must take them before it polls again.
+    pub(super) fn poll_batch(&mut self, cx: &Context<'_>) -> Poll<Option<usize>> {
         loop {
             if self.pending.is_empty() {
                 let mut q = lock(&self.outbox.queue);
@@ -175,6 +180,12 @@ impl Session {
                     return Poll::Pending;
                 }
                 mem::swap(&mut q.messages, &mut self.pending);
+                // A lone small message needs no exact length, and no second lock.
+                let is_small = |m| direct::max_len(m) + FRAMING <= self.outbox.max_batch;
+                if self.pending.len() == 1 && self.pending.front().is_some_and(is_small) {
+                    (q.bytes, q.overflowing) = (0, false);
+                    return Poll::Ready(Some(1));
+                }
             }
             if let count @ 1.. = self.fill() {
                 return Poll::Ready(Some(count));

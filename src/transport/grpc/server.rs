@@ -37,6 +37,7 @@ use crate::pb;
 use crate::tasks::seldom;
 use crate::transport::convert::{self, direct};
 use crate::transport::{Handler, Refusal, shape};
+use crate::types::spare::Spare;
 use crate::types::{Message, NodeId, RaftId};
 
 /// Maximum concurrent requests, across all connections.
@@ -184,7 +185,7 @@ impl RaftService {
             _busy: activity.clone().map(Activity::begin),
             activity,
         };
-        lane.deliver(from_wire(first.messages)?)?;
+        lane.deliver(&mut from_wire(first.messages)?)?;
         Ok((lane, pb::Welcome { hello: Some(ours) }))
     }
 
@@ -304,7 +305,7 @@ enum Source {
 }
 
 impl Source {
-    async fn next(&mut self) -> Result<Vec<Message>, Status> {
+    async fn next(&mut self, spare: &mut Spare<Message>) -> Result<Vec<Message>, Status> {
         let batch = match self {
             Self::Stream(batches) => batches
                 .message()
@@ -312,7 +313,7 @@ impl Source {
                 .ok_or_else(|| Status::cancelled("the peer closed the stream"))?,
             Self::Frames(frames) => {
                 let bytes = frames.receive_bytes().await?;
-                if let Some(messages) = direct::decode(&bytes) {
+                if let Some(messages) = direct::decode(&bytes, spare.take()) {
                     return Ok(messages);
                 }
                 shape::decode(bytes).map_err(refuse)?
@@ -349,17 +350,25 @@ impl Lane {
     async fn run(self, mut source: Source) -> (Status, Option<HangUp>) {
         let end = tokio::select! {
             biased;
-            () = seldom(self.shared.closing.clone().closed()) => (closed(), None),
-            () = seldom(self.replaced.notified()) => {
-                (Status::aborted("a newer stream took over"), self.activity.clone().map(HangUp))
-            }
-            Err(refusal) = seldom(self.recheck_on_change()) => (refuse(refusal), None),
+            end = seldom(self.interrupted()) => end,
             Err(status) = self.deliver_all(&mut source) => (status, None),
         };
         if let Source::Frames(frames) = &mut source {
             frames.close(&end.0).await;
         }
         end
+    }
+
+    /// Waits until this node has a reason to end the stream.
+    async fn interrupted(&self) -> (Status, Option<HangUp>) {
+        tokio::select! {
+            biased;
+            () = self.shared.closing.clone().closed() => (closed(), None),
+            () = self.replaced.notified() => {
+                (Status::aborted("a newer stream took over"), self.activity.clone().map(HangUp))
+            }
+            Err(refusal) = self.recheck_on_change() => (refuse(refusal), None),
+        }
     }
 
     async fn recheck_on_change(&self) -> Result<(), Refusal> {
@@ -371,12 +380,15 @@ impl Lane {
     }
 
     async fn deliver_all(&self, source: &mut Source) -> Result<(), Status> {
+        let mut spare = Spare::default();
         loop {
-            self.deliver(source.next().await?)?;
+            let mut messages = source.next(&mut spare).await?;
+            self.deliver(&mut messages)?;
+            spare.put(messages);
         }
     }
 
-    fn deliver(&self, messages: Vec<Message>) -> Result<(), Status> {
+    fn deliver(&self, messages: &mut Vec<Message>) -> Result<(), Status> {
         if messages.is_empty() {
             return Ok(());
         }
@@ -387,7 +399,7 @@ impl Lane {
         // On another thread, a newer stream may have begun meanwhile.
         let newest = lock(&self.shared.newest);
         if self.is_newest(&newest) {
-            self.handler.messages(self.hello.from, messages);
+            self.handler.drain_messages(self.hello.from, messages);
         }
         Ok(())
     }

@@ -24,7 +24,7 @@ fn hello() -> pb::Hello {
 }
 
 fn with_vitals(bytes: &'static [u8]) -> Message {
-    Message { vitals: Some(Bytes::from_static(bytes)), ..heartbeat(1, 2, 5) }
+    Message { vitals: Some(Box::new(Bytes::from_static(bytes))), ..heartbeat(1, 2, 5) }
 }
 
 /// These bytes are the stable format. They must never change.

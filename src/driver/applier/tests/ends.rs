@@ -146,7 +146,7 @@ async fn a_restore_waits_for_a_free_file_descriptor() {
     let mut rig = Rig::new(Scripted::default());
     let meta = rig.snapshot(9, b"state");
     rig.disk.fail(Some(Failing::Descriptor));
-    rig.applier.push([Job::Install { meta }]);
+    rig.applier.push([Job::Install { meta: Box::new(meta) }]);
     let ended = tokio::time::timeout(Duration::from_secs(5), rig.sink().wait()).await;
     assert!(ended.is_err(), "{ended:?}");
     rig.disk.fail(None);

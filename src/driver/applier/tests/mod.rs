@@ -197,7 +197,7 @@ impl<S: Store> Rig<S> {
     fn capture(&self, index: Index) {
         self.applier.push([Job::Capture {
             position: at(index),
-            membership: membership(1, &[1]),
+            membership: Box::new(membership(1, &[1])),
             may_decline: true,
         }]);
     }
@@ -208,7 +208,7 @@ impl<S: Store> Rig<S> {
     }
 
     fn install(&self, index: Index, body: &[u8]) {
-        self.applier.push([Job::Install { meta: self.snapshot(index, body) }]);
+        self.applier.push([Job::Install { meta: Box::new(self.snapshot(index, body)) }]);
     }
 
     /// The next completion, in order.

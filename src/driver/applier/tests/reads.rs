@@ -72,7 +72,7 @@ async fn a_snapshot_is_one_cut_while_applies_go_on() {
     let Event::SnapshotBuilt { meta } = rig.event().await else { panic!("not built") };
     assert_eq!((meta.position, &meta.membership), (at(3), &membership(1, &[1])));
     let file = rig.applier.snapshots.open_snapshot(meta.position).unwrap();
-    assert_eq!(file.meta(), &meta);
+    assert_eq!(file.meta(), &*meta);
     assert_eq!(file.read_all().unwrap(), b"a,b");
 }
 
@@ -131,7 +131,7 @@ async fn a_damaged_snapshot_is_never_restored() {
         let (meta, file) = (rig.snapshot(9, &vec![b'x'; size]), rig.applier.snapshots.path(at(9)));
         assert_eq!(meta.size, size as u64);
         rig.disk.damage(&file, None);
-        rig.applier.push([Job::Install { meta }]);
+        rig.applier.push([Job::Install { meta: Box::new(meta) }]);
         let error = rig.fatal().await;
         let Error::Storage(StorageError::Corrupt { path, .. }) = &error else { panic!("{error}") };
         assert_eq!(*path, file);

@@ -3,7 +3,7 @@
 use super::*;
 
 fn job(rig: &Rig, index: Index) -> Job {
-    Job::Install { meta: rig.snapshot(index, b"s") }
+    Job::Install { meta: Box::new(rig.snapshot(index, b"s")) }
 }
 
 /// The Store hangs in an apply; whatever waits behind it is answered and gone at once.

@@ -86,7 +86,7 @@ impl World {
             self.machine.disk.add_file(File { meta: (**meta).clone(), body: Vec::new() });
         }
         self.seen.stepped += 1;
-        self.machine.push(Event::Message { from: sender, message });
+        self.machine.push(Event::Message { from: sender, message: Box::new(message) });
     }
 
     pub(super) fn step(&mut self) {
@@ -104,7 +104,7 @@ impl World {
         for effect in effects {
             match effect {
                 Effect::Send(messages) => messages.into_iter().for_each(|m| self.send(m)),
-                Effect::SendSnapshot { message, .. } => self.send(message),
+                Effect::SendSnapshot { message, .. } => self.send(*message),
                 // No leader accepts connections, so the replica retries.
                 Effect::Forward { leader, work } => {
                     for forwarding in Forwarding::plan(&leader, work, u64::MAX) {
