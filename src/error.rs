@@ -159,6 +159,22 @@ pub enum Error {
     /// A membership change or leadership transfer was refused. Nothing was changed.
     #[error("membership: {0}")]
     Membership(String),
+    /// The group does not exist, or was deleted. Not applied. A handle never leads to a later group
+    /// of the same name: open that one.
+    #[error("there is no group {name:?}: it was deleted, or never created; open it to create it")]
+    NoSuchGroup {
+        /// The kind and the name of the group, as `kind/name`.
+        name: String,
+    },
+    /// The call needs a replica of the group on this node, and none runs here. Not applied.
+    #[error(
+        "this node runs no replica of the group {name:?}; use query and propose, which work on \
+         every node"
+    )]
+    NotHere {
+        /// The kind and the name of the group, as `kind/name`.
+        name: String,
+    },
     /// This node is no longer a member of the cluster.
     #[error(
         "node {node} was removed from the cluster, by a membership change or because another data \
@@ -380,6 +396,8 @@ impl Error {
             | Self::Timeout
             | Self::Reentrant
             | Self::Membership(_)
+            | Self::NoSuchGroup { .. }
+            | Self::NotHere { .. }
             | Self::Removed { .. }
             | Self::WrongCluster(_)
             | Self::ClusterExists { .. }
@@ -388,6 +406,12 @@ impl Error {
             | Self::DataDir { .. }
             | Self::Unreachable { .. } => Outcome::NotApplied,
         }
+    }
+
+    /// The error of `Store::check`. Nothing was appended, whereas `Rejected` would mean that the
+    /// command was applied.
+    pub(crate) fn into_invalid(self) -> Self {
+        if let Self::Rejected(reason) = self { Self::Invalid(reason) } else { self }
     }
 
     /// Whether the command may have taken effect although the call failed.

@@ -2,7 +2,8 @@
 //! addresses, connections and the lifecycle phase.
 //!
 //! A node is a host with one group (`driver::group`). The host never knows its group: the group
-//! reads the host, and adds what the host knows to its status.
+//! reads the host, and adds what the host knows to its status. Each further group of a node gets a
+//! `Host` of its own, with its own members, phase and fatal error, over the node's connections.
 
 pub(crate) mod addresses;
 pub(crate) mod boot_counters;
@@ -35,6 +36,10 @@ use fatal::FatalSink;
 use peer_reports::{Foreign, PeerReports};
 pub(crate) use view::View;
 
+/// In a request to bootstrap or join a cluster: the sender runs many groups. Every release refuses
+/// a group that it does not have.
+pub(crate) const MANY_GROUPS: u64 = u64::MAX;
+
 /// The lifecycle phase of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Phase {
@@ -59,6 +64,10 @@ pub(crate) struct Host {
     /// The address at which this node serves clients, if it does. `:port` stands for the host of
     /// the node's own address.
     pub(crate) client_port: OnceLock<String>,
+    /// Whether this node is one of `Groups`, which shares no cluster and no directory with a `Raft`.
+    pub(crate) has_groups: AtomicBool,
+    /// Set if this is the part of a node that one of its further groups sees: the whole node.
+    pub(crate) whole: OnceLock<Arc<Host>>,
     phase: watch::Sender<Phase>,
     view: RwLock<Arc<View>>,
     caller: RwLock<Option<Caller>>,
@@ -84,6 +93,8 @@ impl Host {
             fatal: FatalSink::default(),
             bootstrap: BootstrapInbox::default(),
             client_port: OnceLock::new(),
+            has_groups: AtomicBool::new(false),
+            whole: OnceLock::new(),
             phase: watch::Sender::new(Phase::Idle),
             view: RwLock::default(),
             caller: RwLock::default(),
@@ -95,6 +106,11 @@ impl Host {
             removed: AtomicBool::new(false),
             departure: Notify::new(),
         })
+    }
+
+    /// The `group` of this node's requests to bootstrap or join a cluster.
+    pub(crate) fn mark(&self) -> u64 {
+        if self.has_groups.load(Ordering::Relaxed) { MANY_GROUPS } else { 0 }
     }
 
     /// The current identity, membership and peer addresses of this node.

@@ -81,9 +81,13 @@ mod admin;
 mod client;
 mod cluster;
 mod driver;
+#[cfg(feature = "groups")]
+pub mod groups;
 mod host;
 pub mod log;
 mod mailbox;
+#[cfg(feature = "groups")]
+mod multi;
 mod node;
 pub mod offline;
 mod raft;
@@ -107,6 +111,8 @@ pub use async_trait::async_trait;
 pub use client::{ChangesError, Client, ServeOptions};
 pub use config::{Checks, Config, Durability, Tls};
 pub use error::{Error, Leader, Outcome, Result, StorageError};
+#[cfg(feature = "groups")]
+pub use groups::Groups;
 pub use logger::to_tracing::tracing_logger;
 pub use mailbox::listing::{Members, Versions};
 pub use mailbox::{Answer, Consistency, Mailbox};

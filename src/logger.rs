@@ -54,6 +54,29 @@ impl Drain for Harmless {
     }
 }
 
+/// The logger for one of many groups. What is news for a node with one group, such as an election,
+/// becomes a line of the level debug.
+#[cfg(feature = "groups")]
+pub(crate) fn for_group(logger: &Logger, group: String) -> Logger {
+    Logger::root(Routine(logger.new(o!("group" => group))), o!())
+}
+
+#[cfg(feature = "groups")]
+struct Routine(Logger);
+
+#[cfg(feature = "groups")]
+impl Drain for Routine {
+    type Ok = ();
+    type Err = Never;
+
+    fn log(&self, record: &Record<'_>, _: &OwnedKVList) -> Result<(), Never> {
+        let level = if record.level() == Level::Info { Level::Debug } else { record.level() };
+        let site = slog::RecordStatic { location: record.location(), tag: record.tag(), level };
+        Logger::log(&self.0, &Record::new(&site, record.msg(), record.kv()));
+        Ok(())
+    }
+}
+
 /// The logger for raft-rs. It passes on only warnings and errors.
 pub(crate) fn for_engine(logger: &Logger) -> Logger {
     Logger::root(Quieter(logger.clone()), o!())

@@ -165,10 +165,8 @@ impl Mailbox {
         self.check(&message)?;
         let data = envelope::with_key(key, since, &message).map_err(Error::Invalid)?;
         self.group.key_tracking.check()?;
-        let is_first = matches!(self.group.key_tracking, KeyTracking::Store)
-            && !self.group.status.borrow().uses_keys;
-        let program = if is_first { self.group.host.config.program_version } else { 0 };
-        let left = self.await_versions(if since > 0 { KEY_HORIZON } else { V2 }, program).await?;
+        let protocol = if since > 0 { KEY_HORIZON } else { V2 };
+        let left = self.await_versions(protocol, self.program_for_keys()).await?;
         let waiter = self.post(data, true)?;
         match self.await_proposal(waiter, left).await {
             Ok(applied) => Ok(applied.into()),
@@ -178,6 +176,13 @@ impl Mailbox {
             )),
             Err(error) => Err(legacy::keyed_error(error)),
         }
+    }
+
+    /// The version of the program that every member must run before a command with a key.
+    pub(crate) fn program_for_keys(&self) -> u32 {
+        let is_first = matches!(self.group.key_tracking, KeyTracking::Store)
+            && !self.group.status.borrow().uses_keys;
+        if is_first { self.group.host.config.program_version } else { 0 }
     }
 
     /// [`Status::program_version`], without a call to the event loop.
@@ -348,14 +353,15 @@ impl Mailbox {
     /// # Errors
     /// Currently none. An error that stopped the node is returned by `start`, `lead` or `join`.
     pub async fn shutdown(&self) -> Result<()> {
-        let idle = self.group.host.phase() == Phase::Idle;
-        self.group.host.enter(Phase::Stopping);
+        let host = self.group.host.whole.get().unwrap_or(&self.group.host);
+        let idle = host.phase() == Phase::Idle;
+        host.enter(Phase::Stopping);
         if idle {
             self.group.inbox.close();
             return Ok(());
         }
         if !reentry::is_store(&self.group.inbox) {
-            self.group.host.reached(Phase::Ended).await;
+            host.reached(Phase::Ended).await;
         }
         Ok(())
     }
@@ -376,11 +382,7 @@ impl Mailbox {
     }
 
     fn check(&self, data: &Bytes) -> Result<()> {
-        (self.group.check)(data).map_err(|e| match e {
-            // Nothing was appended, whereas `Rejected` would mean that the command was applied.
-            Error::Rejected(reason) => Error::Invalid(reason),
-            other => other,
-        })
+        (self.group.check)(data).map_err(Error::into_invalid)
     }
 
     fn post(&self, data: Bytes, keyed: bool) -> Result<Waiter<Applied>> {

@@ -21,6 +21,10 @@ pub(crate) const WAKES: u32 = 3;
 /// The first protocol version in which a command with a key can carry a client's `since` (R39).
 pub(crate) const KEY_HORIZON: u32 = 3;
 
+/// The first protocol version in which a node can run many groups.
+#[cfg(feature = "groups")]
+pub(crate) const GROUPS: u32 = 3;
+
 /// The first release that reads version 1, version 2, and so on.
 const RELEASES: [Release; NEWEST as usize] =
     [Release(0x0001_0000), Release(0x0002_0000), Release(0x0003_0000)];

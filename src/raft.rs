@@ -5,7 +5,7 @@
 //! here runs before `find_leader_info`, `start`, `lead` or `join` is polled, except that the
 //! listener is bound by [`Raft::new`], so that a busy port is known at once.
 
-mod kept_state;
+pub(crate) mod kept_state;
 mod late_log;
 mod opening;
 mod unstarted;
@@ -154,6 +154,12 @@ impl<S: Store> Raft<S> {
         self
     }
 
+    /// The file layer of the data directory.
+    #[cfg(feature = "groups")]
+    pub(crate) fn vfs(&self) -> Arc<dyn Vfs> {
+        self.node.vfs.clone()
+    }
+
     /// The default address at which peers reach this node, `host:port`. None if it listens on every
     /// interface.
     pub fn listen_addr(&self) -> Option<&str> {
@@ -235,19 +241,7 @@ impl<S: Store> Raft<S> {
         peers: impl IntoIterator<Item = A>,
         program: impl Future<Output = Result<T>>,
     ) -> Result<T> {
-        let mailbox = self.mailbox();
-        let mut node = pin!(self.start(id, peers));
-        let mut program = pin!(program);
-        let result = tokio::select! {
-            biased;
-            ended = &mut node => {
-                ended?;
-                return program.await;
-            }
-            result = &mut program => result,
-        };
-        let (stopped, ended) = tokio::join!(mailbox.shutdown(), node);
-        ended.and(stopped).and(result)
+        beside(self.mailbox(), self.start(id, peers), program).await
     }
 
     /// Runs this node until it is shut down or fails. An empty directory becomes the only
@@ -294,4 +288,23 @@ impl<S: Store> Raft<S> {
         let _ = leader_id;
         self.node.run(id, Some(addr), StartMode::Join { known: vec![leader_addr] })
     }
+}
+
+/// Runs a node and a program, and shuts the node down when the program has ended.
+pub(crate) async fn beside<T>(
+    mailbox: Mailbox,
+    node: impl Future<Output = Result<()>>,
+    program: impl Future<Output = Result<T>>,
+) -> Result<T> {
+    let (mut node, mut program) = (pin!(node), pin!(program));
+    let result = tokio::select! {
+        biased;
+        ended = &mut node => {
+            ended?;
+            return program.await;
+        }
+        result = &mut program => result,
+    };
+    let (stopped, ended) = tokio::join!(mailbox.shutdown(), node);
+    ended.and(stopped).and(result)
 }

@@ -277,6 +277,20 @@ struct AdmissionState {
     bytes: AtomicU64,
     max_count: u64,
     max_bytes: u64,
+    /// The limits of the node, if these are the limits of one of its many groups.
+    node: Option<Arc<AdmissionState>>,
+}
+
+impl AdmissionState {
+    /// Counts a request. Returns the count and the bytes before it.
+    fn add(&self, bytes: u64) -> (u64, u64) {
+        (self.count.fetch_add(1, Ordering::AcqRel), self.bytes.fetch_add(bytes, Ordering::AcqRel))
+    }
+
+    fn remove(&self, bytes: u64) {
+        self.count.fetch_sub(1, Ordering::AcqRel);
+        self.bytes.fetch_sub(bytes, Ordering::AcqRel);
+    }
 }
 
 /// A request that counts towards an [`Admission`] until this is dropped.
@@ -292,6 +306,17 @@ impl Admission {
     /// Allows at most this many requests and bytes at a time.
     pub(crate) fn new(max_count: u64, max_bytes: u64) -> Self {
         Self { shared: Arc::new(AdmissionState { max_count, max_bytes, ..Default::default() }) }
+    }
+
+    /// The limits of one of many groups. Its requests also count here, and it may hold no more than
+    /// is still free here: half at most.
+    #[cfg(feature = "groups")]
+    pub(crate) fn for_group(&self) -> Self {
+        let AdmissionState { max_count, max_bytes, .. } = *self.shared;
+        let node = Some(self.shared.clone());
+        Self {
+            shared: Arc::new(AdmissionState { max_count, max_bytes, node, ..Default::default() }),
+        }
     }
 
     /// Admits one proposal or read of this size.
@@ -318,9 +343,11 @@ impl Admission {
         max_count: u64,
         max_bytes: u64,
     ) -> Result<Permit> {
-        let s = &self.shared;
-        let count = s.count.fetch_add(1, Ordering::AcqRel);
-        let before = s.bytes.fetch_add(bytes, Ordering::AcqRel);
+        let (mut count, mut before) = self.shared.add(bytes);
+        if let Some(node) = &self.shared.node {
+            let (all, all_bytes) = node.add(bytes);
+            (count, before) = (count + all, before + all_bytes);
+        }
         let permit = Permit { shared: self.shared.clone(), bytes, share: None };
         if count >= max_count {
             return Err(Error::Overloaded { what: "requests in flight", bound: max_count });
@@ -339,8 +366,10 @@ impl Admission {
 
 impl Drop for Permit {
     fn drop(&mut self) {
-        self.shared.count.fetch_sub(1, Ordering::AcqRel);
-        self.shared.bytes.fetch_sub(self.bytes, Ordering::AcqRel);
+        self.shared.remove(self.bytes);
+        if let Some(node) = &self.shared.node {
+            node.remove(self.bytes);
+        }
     }
 }
 

@@ -18,7 +18,7 @@ mod dropped;
 mod extent;
 mod handle;
 mod narrow;
-#[cfg(feature = "client")]
+#[cfg(any(feature = "client", feature = "groups"))]
 pub(crate) mod remote;
 mod replicated;
 mod scalar;

@@ -267,6 +267,10 @@ pub struct Message {
     pub(crate) resume: Resume,
 }
 
+/// The type of a message that carries entries and calls of many groups in its context. Raft never
+/// sends this type to a peer.
+pub(crate) const BULK_BUNDLE: MessageType = MessageType::MsgPropose;
+
 /// Where a snapshot transfer resumes (R24).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Resume {
@@ -341,7 +345,7 @@ impl Message {
         use eraftpb::MessageType as T;
         matches!(
             self.inner.get_msg_type(),
-            T::MsgAppend | T::MsgAppendResponse | T::MsgSnapshot | T::MsgTimeoutNow
+            T::MsgAppend | T::MsgAppendResponse | T::MsgSnapshot | T::MsgTimeoutNow | BULK_BUNDLE
         )
     }
 }

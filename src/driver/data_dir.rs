@@ -30,6 +30,19 @@ use crate::types::{
 /// The log position of a newly bootstrapped cluster. Its first entry follows this position.
 pub(crate) const BOOTSTRAP: Position = Position { index: 1, term: 1 };
 
+const FIRST_HARD_STATE: HardState =
+    HardState { term: BOOTSTRAP.term, vote: 0, commit: BOOTSTRAP.index };
+
+/// The batch with which the log of an initial member begins.
+pub(crate) fn bootstrap_batch(record: &Membership) -> LogBatch {
+    LogBatch {
+        reset: Some(BOOTSTRAP),
+        hard_state: Some(FIRST_HARD_STATE),
+        membership: Some(record.encode()),
+        ..LogBatch::default()
+    }
+}
+
 /// The durable storage of a node.
 #[derive(Debug)]
 pub(crate) struct Storage {
@@ -102,10 +115,14 @@ impl Opened {
             return Err(storage.refuse(reason));
         }
         identity.boot += 1;
-        let mut opened =
-            Self { storage, recovered, identity, first: None, reach: None, lifetime: None };
+        let mut opened = Self::of(storage, recovered, identity);
         opened.finish_recovery()?;
         Ok(opened)
+    }
+
+    /// A directory whose log has been read.
+    pub(crate) fn of(storage: Storage, recovered: Recovered, identity: Identity) -> Self {
+        Self { storage, recovered, identity, first: None, reach: None, lifetime: None }
     }
 
     /// Checks, before anything is written, that a node can start here with a Store that has applied
@@ -184,16 +201,10 @@ impl Opened {
             ));
         };
         if self.membership()?.as_ref() != Some(record) {
-            let hard_state = HardState { term: BOOTSTRAP.term, vote: 0, commit: BOOTSTRAP.index };
             self.storage.log.use_protocol(record.protocol);
-            self.storage.log.append(&[LogBatch {
-                reset: Some(BOOTSTRAP),
-                hard_state: Some(hard_state),
-                membership: Some(record.encode()),
-                ..LogBatch::default()
-            }])?;
+            self.storage.log.append(&[bootstrap_batch(record)])?;
             self.recovered.compacted = BOOTSTRAP;
-            self.recovered.hard_state = hard_state;
+            self.recovered.hard_state = FIRST_HARD_STATE;
             self.recovered.membership = Some(record.encode());
         }
         self.belong(record.cluster_id, raft_id)

@@ -19,6 +19,8 @@ use super::applier::Applier;
 use super::group::Group;
 use super::log_writer::{Close, LogQueue};
 use super::metrics::observer::Observer;
+#[cfg(feature = "groups")]
+use super::multi::turn::Others;
 use super::requests::forwarder::Forwarder;
 use super::scrub::Scrubber;
 use super::snapshot_transfer::Snapshotter;
@@ -61,6 +63,9 @@ pub(crate) struct EventLoop {
     patience: Duration,
     group: Arc<Group>,
     ports: Ports,
+    /// The replicas of the further groups. None on a node with one group.
+    #[cfg(feature = "groups")]
+    others: Option<Box<Others>>,
     observer: Observer,
     scrubber: Scrubber,
     input: Input,
@@ -81,6 +86,8 @@ impl EventLoop {
             scrubber: Scrubber::default(),
             group,
             ports,
+            #[cfg(feature = "groups")]
+            others: None,
             input: Input::default(),
             effects: Vec::new(),
             jobs: Vec::new(),
@@ -88,9 +95,17 @@ impl EventLoop {
         }
     }
 
+    #[cfg(feature = "groups")]
+    pub(crate) fn with_others(mut self, others: Option<Box<Others>>) -> Self {
+        self.others = others;
+        self
+    }
+
     /// Runs until it is stopped or fails. Reports a failure to the fatal sink.
     pub(crate) async fn run(mut self) {
         let end = self.turns().await;
+        #[cfg(feature = "groups")]
+        drop(self.others.take());
         self.jobs.extend(self.replica.last_jobs());
         self.wake_store();
         let end = end.map_err(|error| self.group.host.fatal.report(error));
@@ -113,6 +128,12 @@ impl EventLoop {
             self.step(now)?;
             let mut wrote_log = false;
             while self.start_work(wrote_log).await? {
+                // The write may concern any group, so it takes a whole turn to report it.
+                #[cfg(feature = "groups")]
+                if self.others.is_some() {
+                    self.wake_store();
+                    break;
+                }
                 if !self.ports.log.in_memory {
                     now = read_clock(self.started.elapsed());
                 }
@@ -138,12 +159,21 @@ impl EventLoop {
     }
 
     fn step(&mut self, now: Now) -> Result<(), Error> {
+        #[cfg(feature = "groups")]
+        if let Some(others) = &mut self.others {
+            others.take_input(now, &mut self.input);
+        }
         self.input.completions.iter().for_each(|event| self.observer.completed(event));
         self.input.messages.iter().for_each(|(from, message)| self.observer.heard(*from, message));
         if self.replica.step(now, &mut self.input, &mut self.effects) {
             self.ports.apply.check_progress();
         }
-        self.carry_out_effects()
+        self.carry_out_effects()?;
+        #[cfg(feature = "groups")]
+        if let Some(others) = &mut self.others {
+            self.sent |= others.step(now);
+        }
+        Ok(())
     }
 
     /// Reports an inline write to the replica. Other input waits for the next turn, so that the
@@ -172,6 +202,8 @@ impl EventLoop {
     /// Waits until there is something to do, and returns the uptime then.
     async fn wait(&mut self, timer: &mut Timer, now: Uptime) -> Uptime {
         let until = self.replica.deadline();
+        #[cfg(feature = "groups")]
+        let until = self.others.as_ref().map_or(until, |others| until.min(others.deadline()));
         // If a tick is due already, the loop first yields, so that the transport can read waiting
         // messages before the tick triggers an election (H15).
         let busy = until <= now;

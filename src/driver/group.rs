@@ -72,6 +72,9 @@ pub(crate) struct Group {
     pub(crate) staging: Staging,
     /// The metric handles. None until the node knows its id.
     pub(crate) metrics: OnceLock<Metrics>,
+    /// In group 0 of a node with many groups: the way to the others.
+    #[cfg(feature = "groups")]
+    pub(crate) hub: OnceLock<Arc<super::multi::Hub>>,
 }
 
 impl Group {
@@ -98,6 +101,8 @@ impl Group {
             skips: Mutex::default(),
             staging: Staging::default(),
             metrics: OnceLock::new(),
+            #[cfg(feature = "groups")]
+            hub: OnceLock::new(),
         }
     }
 

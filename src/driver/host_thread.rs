@@ -150,7 +150,8 @@ impl HostState {
             }
             Err(panic) => return Err(needs_runtime(&panic_text(&*panic))),
         }
-        self.host.set_caller(Some(Caller::new(task_set.spawner().clone(), self.transport.clone())));
+        let (spawner, transport) = (task_set.spawner().clone(), self.transport.clone());
+        self.host.set_caller(Some(Caller::new(spawner, transport, self.host.mark())));
         Ok(task_set)
     }
 

@@ -169,6 +169,30 @@ impl Inbox {
         state.news = state.input.has_more_than_completions();
     }
 
+    /// As [`Inbox::take`], for one of many groups: the next post calls `waker`.
+    #[cfg(feature = "groups")]
+    pub(crate) fn take_and_arm(&self, empty: &mut Input, waker: &Waker) {
+        let mut state = lock(&self.state);
+        mem::swap(&mut state.input, empty);
+        state.waker.get_or_insert_with(|| waker.clone());
+    }
+
+    /// Frees the buffers, unless something has been posted.
+    #[cfg(feature = "groups")]
+    pub(crate) fn shrink(&self) {
+        let input = &mut lock(&self.state).input;
+        input.completions.shrink_to_fit();
+        input.messages.shrink_to_fit();
+        input.requests.shrink_to_fit();
+        input.retries.shrink_to_fit();
+    }
+
+    /// Wakes the loop for work that is not in this inbox.
+    #[cfg(feature = "groups")]
+    pub(crate) fn nudge(&self) {
+        self.post(|_| ());
+    }
+
     fn post<R>(&self, put: impl FnOnce(&mut State) -> R) -> R {
         let mut c = lock(&self.state);
         let result = put(&mut c);

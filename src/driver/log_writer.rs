@@ -16,6 +16,8 @@
 //! It also reports the free disk space to the node ([`gauge`]).
 
 mod gauge;
+#[cfg(feature = "groups")]
+pub(crate) mod shared;
 mod writer;
 
 use std::mem;
@@ -52,6 +54,8 @@ enum Job {
     Read(Index),
     FileChecks(oneshot::Sender<FileChecks>),
     Repair(u64),
+    #[cfg(feature = "groups")]
+    Shared(shared::Job),
 }
 
 /// The result of [`LogStorage::file_checks`].
@@ -201,7 +205,7 @@ impl LogQueue {
         let batch = batch.into();
         let cost = cost(&batch);
         let mut state = self.lock();
-        let (room, spare) = (state.gauge.queued(volume(&batch, cost)), state.spare_entries.take());
+        let (room, spare) = (state.gauge.queued(volume(&batch.entries, cost)), state.spare_entries.take());
         state.push(Job::Append { number, batch, cost }, cost);
         drop(state);
         self.report(room);
@@ -415,9 +419,9 @@ fn cost(batch: &Batch) -> usize {
 }
 
 /// The approximate size of a batch on disk, including the overhead of entries and records.
-fn volume(batch: &Batch, cost: usize) -> u64 {
-    let contexts: usize = batch.entries.iter().map(|e| e.context.len()).sum();
-    (cost + contexts + 32 * batch.entries.len() + 128) as u64
+fn volume(entries: &[Entry], cost: usize) -> u64 {
+    let contexts: usize = entries.iter().map(|e| e.context.len()).sum();
+    (cost + contexts + 32 * entries.len() + 128) as u64
 }
 
 /// Starts the log thread.

@@ -6,6 +6,8 @@
 //! for each call.
 
 pub(crate) mod gauges;
+#[cfg(feature = "groups")]
+pub(crate) mod groups;
 mod history;
 pub(crate) mod observer;
 mod replicas;

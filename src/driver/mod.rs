@@ -22,6 +22,8 @@ mod host_thread;
 pub(crate) mod inbox;
 mod log_writer;
 pub(crate) mod metrics;
+#[cfg(feature = "groups")]
+pub(crate) mod multi;
 pub(crate) mod pace;
 pub(crate) mod reachability;
 pub(crate) mod requests;
@@ -162,6 +164,8 @@ impl Driver {
 
     /// Starts the log thread and the apply task. The caller passes the [`Launch`] to the host.
     fn launch(&self, start: Start) -> Result<(Launch, JoinHandle<()>, Arc<LogQueue>)> {
+        #[cfg(feature = "groups")]
+        let dir = start.storage.dir.clone();
         let Start { store, boot, storage: Storage { log, snapshots, .. }, origin } = start;
         let (group, transport) = (self.group.clone(), self.transport.clone());
         let mut config = group.host.config.clone();
@@ -180,17 +184,23 @@ impl Driver {
         let (holds, store_gone) = mpsc::channel();
         let apply = Applier::new(group.clone(), snapshots.clone(), disk);
         let applying = apply.start(store, origin, holds.clone());
-        let applying = tokio::spawn(applying.map(move |store| drop((store, holds))).boxed());
+        let held = holds.clone();
+        let applying = tokio::spawn(applying.map(move |store| drop((store, held))).boxed());
         group.snapshots.get_or_init(|| snapshots.clone());
         let snapshotter = Snapshotter::new(group.clone(), snapshots, transport.clone());
         self.handler.snapshots.get_or_init(|| snapshotter.clone());
         let forwarder = Forwarder { group: group.clone(), transport: transport.clone() };
         let ports = Ports { transport, log: log.clone(), apply, forwarder, snapshotter };
+        #[cfg(feature = "groups")]
+        let others = multi::turn::Others::attach(&group, &ports, dir, window.is_some(), &holds);
         let main = Box::pin(async move {
             let node = Node::new(&config, boot, seed, &group.host.logger)?
                 .with_window(window)
                 .with_checks(checks, program);
-            EventLoop::new(node, group, ports).run().await;
+            let event_loop = EventLoop::new(node, group, ports);
+            #[cfg(feature = "groups")]
+            let event_loop = event_loop.with_others(others);
+            event_loop.run().await;
             Ok(())
         });
         Ok((Launch { main, log_thread, store_gone }, applying, log))
@@ -264,6 +274,6 @@ async fn drain(group: &Arc<Group>) {
 }
 
 /// How long the shutdown waits for each component. One that hangs is then abandoned.
-fn shutdown_timeout(host: &Host) -> Duration {
+pub(crate) fn shutdown_timeout(host: &Host) -> Duration {
     host.config.request_timeout + GRACE
 }

@@ -139,15 +139,21 @@ impl Snapshotter {
     }
 
     /// Removes these snapshots, except those that are being sent.
-    pub(crate) fn remove(self: &Arc<Self>, Obsolete { below: keep, kept, spare }: Obsolete) {
+    pub(crate) fn remove(self: &Arc<Self>, obsolete: Obsolete) {
+        tasks::spawn_blocking(&mut self.tasks(), self.removal(obsolete));
+    }
+
+    /// Schedules the same removal, and returns the work. It blocks if the files are on a disk.
+    pub(crate) fn removal(self: &Arc<Self>, obsolete: Obsolete) -> impl FnOnce() + Send + use<> {
+        let Obsolete { below: keep, kept, spare } = obsolete;
         let (removal, this) = (self.snapshots.schedule_removal(), self.clone());
-        tasks::spawn_blocking(&mut self.tasks(), move || {
+        move || {
             let needed = |index| kept.contains(&index) || lock(&this.in_use).contains(&index);
             if let Err(error) = removal.run(keep, spare, needed) {
                 warn!(this.group.host.logger, "old snapshots could not be removed; they will be tried again";
                     "below" => keep, "error" => %error);
             }
-        });
+        }
     }
 
     /// Cancels all transfers and waits for their disk operations to finish.

@@ -9,6 +9,7 @@ impl Error {
     pub fn http_status(&self) -> u16 {
         match self {
             Self::Invalid(_) => 400,
+            Self::NoSuchGroup { .. } => 404,
             Self::Membership(_) => 409,
             Self::TooLarge { .. } => 413,
             Self::Rejected(_) => 422,
@@ -20,6 +21,7 @@ impl Error {
             | Self::Dropped
             | Self::DiskFull { .. }
             | Self::ShuttingDown
+            | Self::NotHere { .. }
             | Self::Removed { .. }
             | Self::Timeout
             | Self::Unreachable { .. } => 503,
@@ -43,6 +45,7 @@ impl Error {
     pub fn grpc_code(&self) -> tonic::Code {
         match self.http_status() {
             400 | 413 => tonic::Code::InvalidArgument,
+            404 => tonic::Code::NotFound,
             409 | 422 => tonic::Code::FailedPrecondition,
             429 => tonic::Code::ResourceExhausted,
             503 => tonic::Code::Unavailable,

@@ -17,16 +17,29 @@ use crate::tasks::{self, Spawner};
 use crate::transport::{Peers, Transport, TransportError};
 use crate::types::ClusterId;
 
+/// Whether the sender of a request asks to bootstrap or to join a cluster.
+pub(crate) fn enters(request: &pb::Request) -> bool {
+    matches!(request.kind, Some(pb::request::Kind::Found(_) | pb::request::Kind::Join(_)))
+}
+
 /// Sends requests to nodes by address; cheap to clone.
 #[derive(Clone, Debug)]
 pub(crate) struct Caller {
     spawner: Spawner,
     transport: Arc<dyn Transport>,
+    /// See `Host::mark`.
+    mark: u64,
 }
 
 impl Caller {
-    pub(crate) fn new(spawner: Spawner, transport: Arc<dyn Transport>) -> Self {
-        Self { spawner, transport }
+    pub(crate) fn new(spawner: Spawner, transport: Arc<dyn Transport>, mark: u64) -> Self {
+        Self { spawner, transport, mark }
+    }
+
+    /// A caller in the same runtime, over another transport.
+    #[cfg(feature = "groups")]
+    pub(crate) fn over(&self, transport: Arc<dyn Transport>) -> Self {
+        Self::new(self.spawner.clone(), transport, 0)
     }
 
     fn spawn<T: Send + 'static>(
@@ -115,7 +128,8 @@ impl Caller {
     ) -> Result<Option<Answer>, TransportError> {
         let cluster_id =
             cluster.map_or_else(Bytes::new, |id| Bytes::copy_from_slice(&id.to_bytes()));
-        let request = pb::Request { cluster_id, ..request };
+        let group = if enters(&request) { self.mark } else { request.group };
+        let request = pb::Request { cluster_id, group, ..request };
         let (transport, to) = (self.transport.clone(), addr.to_owned());
         let task = self.spawn(async move { transport.call(&to, request, timeout).await });
         match task.await {

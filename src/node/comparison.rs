@@ -152,6 +152,31 @@ impl Comparer {
         self.leader.as_ref().is_some_and(Leader::has_round)
     }
 
+    /// Whether no comparison of states is running or asked for.
+    #[cfg(feature = "groups")]
+    pub(super) fn is_idle(&self) -> bool {
+        self.task.as_ref().is_none_or(|(task, _)| task.result.is_some())
+            && self.leader.as_ref().is_none_or(|leader| !leader.has_round() && !leader.recheck)
+    }
+
+    /// Whether this leader has compared all of its replies with those of the active members.
+    #[cfg(feature = "groups")]
+    pub(super) fn has_compared_replies(&self, core: &Core) -> bool {
+        let both = self.leader.as_ref().zip(self.history.as_ref());
+        both.is_none_or(|(leader, history)| leader.has_compared(core, history))
+    }
+
+    /// The replica has slept for these ticks, which do not count as silence of the members.
+    #[cfg(feature = "groups")]
+    pub(super) fn pass_time(&mut self, ticks: u64) {
+        self.leader.iter_mut().for_each(|leader| leader.pass_time(ticks));
+    }
+
+    #[cfg(feature = "groups")]
+    pub(super) fn shrink(&mut self) {
+        self.history.iter_mut().for_each(History::shrink);
+    }
+
     /// A caller asks for a comparison of states.
     pub(super) fn request(&mut self, core: &mut Core, reply: Reply<Comparison>) {
         let Some(leader) = &mut self.leader else {

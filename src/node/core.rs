@@ -60,6 +60,7 @@ pub(super) struct Core {
     pub(super) logged_protocol: u32,
     pub(super) store: StoreQueue,
     pub(super) disk: DiskSpace,
+    pub(super) hosting: Hosting,
     /// The effects to return from the next poll, except those for the Store.
     pub(super) out: Vec<Effect>,
     pub(super) spares: Spares,
@@ -103,6 +104,25 @@ pub(super) struct StoreQueue {
 impl StoreQueue {
     pub(super) fn new(emitted: Index, floor: Index, is_durable: bool) -> Self {
         Self { emitted, floor, applied: floor, syncs: is_durable, ..Self::default() }
+    }
+}
+
+/// What a node with many groups decides for this replica (R42). All of it is empty in group 0.
+#[derive(Debug, Default)]
+pub(super) struct Hosting {
+    /// The voter that campaigns first, and the number that orders the others.
+    pub(super) order: Option<(RaftId, u64)>,
+    /// Whether the disk is stalled. The own batches cannot show that: they wait behind others.
+    pub(super) disk_stalled: Option<bool>,
+    /// The log must be compacted through this index soon; 0: none.
+    pub(super) trim_through: Index,
+    /// The members that the catalogue lists, as far as this node has applied it. May be empty.
+    pub(super) placement: Vec<Member>,
+}
+
+impl Hosting {
+    pub(super) fn is_hosted(&self) -> bool {
+        self.order.is_some()
     }
 }
 
@@ -312,6 +332,9 @@ impl Core {
     /// than four election timeouts. The latter does not count for a sole voter, which has no
     /// successor.
     pub(super) fn is_disk_stalled(&self) -> bool {
+        if let Some(is_stalled) = self.hosting.disk_stalled {
+            return is_stalled;
+        }
         let Limits { heartbeat_tick: each, election_tick, .. } = self.limits;
         self.pipeline.stalled_for(self.tick) > each
             || (self.pipeline.crawls(self.tick, 4 * election_tick, each) && !self.is_sole_voter())

@@ -13,6 +13,7 @@ use std::cmp::Reverse;
 use raft_rs::StateRole;
 
 use super::core::Core;
+use crate::types::digest::mix;
 use crate::types::{Member, Message, MessageType, RaftId, Term};
 use crate::zoo::{self, Bug};
 
@@ -150,10 +151,12 @@ fn may_campaign(core: &Core) -> bool {
     is_idle && raft.promotable() && core.may_tick() && is_durable && !is_unfit
 }
 
-/// The position of a member in the order: by falling leader weight, then by raft id.
+/// The position of a member in the order: by falling leader weight, then by raft id. Among many
+/// groups, each has an order of its own, so that their leaders spread over the nodes.
 fn rank(core: &Core, raft_id: RaftId) -> impl Ord + use<> {
     let member = core.members().iter().find(|m| m.raft_id == raft_id);
-    (Reverse(member.map(Member::leader_weight)), raft_id)
+    let place = core.hosting.order.map(|(first, seed)| (raft_id != first, mix(seed, raft_id)));
+    (Reverse(member.map(Member::leader_weight)), place, raft_id)
 }
 
 /// The tick at which this node campaigns if the order begins now. None if it does not vote.

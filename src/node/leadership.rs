@@ -80,6 +80,11 @@ impl Leadership {
         self.transfer.is_some()
     }
 
+    #[cfg(feature = "groups")]
+    pub(super) fn is_idle(&self) -> bool {
+        self.transfer.is_none() && self.waiting.is_empty()
+    }
+
     /// Transfers leadership to a node, or to the best voter. A follower forwards the request.
     pub(super) fn transfer(&mut self, core: &mut Core, to: Option<NodeId>, reply: Reply<()>) {
         match core.leader() {

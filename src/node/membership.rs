@@ -15,6 +15,7 @@
 pub(super) mod answers;
 pub(super) mod apply;
 pub(super) mod catch_up;
+pub(super) mod placement;
 mod plan;
 pub(super) mod replacement;
 mod target;
@@ -116,6 +117,12 @@ impl Changes {
         (self.transfers, self.proposed_program) = (0, 0);
         let unconfirmed = self.answers.take_unconfirmed().into_iter();
         self.queue.extend(unconfirmed.map(|q| Queued::new(q.change, q.reply, tick)));
+    }
+
+    /// Whether no change is proposed. A hosted group has no others: it refuses requests for them.
+    #[cfg(feature = "groups")]
+    pub(super) fn is_idle(&self) -> bool {
+        self.current.is_none()
     }
 
     pub(super) fn has_queued(&self) -> bool {
@@ -306,6 +313,7 @@ impl Changes {
         let is_idle = self.queue.iter().all(|q| q.waits);
         let proposed = !core.is_joint()
             && (is_idle && (catch_up::promote_learner(core) || catch_up::remove_dead_voter(core))
+                || placement::follow(core)
                 || replayed && versions::raise_protocol(core));
         if proposed {
             self.current = Some(Current::last(core));

@@ -243,7 +243,8 @@ impl Node {
         let stalled = self.core.is_leader() && self.core.is_disk_stalled();
         let silent = stalled && !zoo::has(Bug::SendWhileStalled);
         messages.retain_mut(|message| {
-            if message.is_heartbeat() {
+            // A sleeping follower would keep reporting the level of the last heartbeat.
+            if message.is_heartbeat() && !self.core.hosting.is_hosted() {
                 message.aside.health = vitals::encode_level(self.cluster_health());
             }
             self.vitals.attach(&self.core, &mut self.comparer, message);

@@ -26,6 +26,8 @@ pub(crate) mod envelope;
 pub(crate) mod event;
 mod failover;
 mod failure_detector;
+#[cfg(feature = "groups")]
+mod hosted;
 #[cfg(any(test, feature = "testing"))]
 pub(crate) mod inspect;
 mod invariants;

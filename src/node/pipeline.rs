@@ -100,6 +100,11 @@ impl Pipeline {
         self.pending.iter().any(|p| p.writes)
     }
 
+    #[cfg(feature = "groups")]
+    pub(super) fn shrink(&mut self) {
+        self.pending.shrink_to_fit();
+    }
+
     /// The first entry that a pending write touches; 0: a pending write replaces the whole log.
     pub(super) fn first_unsynced(&self) -> Option<Index> {
         self.pending.iter().filter_map(|p| p.first).min()

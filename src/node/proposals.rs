@@ -93,6 +93,19 @@ impl Proposals {
         }
     }
 
+    /// Whether no proposal waits for anything.
+    #[cfg(feature = "groups")]
+    pub(super) fn is_idle(&self) -> bool {
+        let is_queued =
+            self.has_queued() || !self.parked.is_empty() || !self.replay.held.is_empty();
+        !is_queued && self.waiting.is_empty() && self.own.is_idle()
+    }
+
+    #[cfg(feature = "groups")]
+    pub(super) fn shrink(&mut self) {
+        self.queue.shrink_to_fit();
+    }
+
     pub(super) fn has_queued(&self) -> bool {
         !self.queue.is_empty()
     }

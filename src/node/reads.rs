@@ -79,6 +79,12 @@ impl Reads {
         self.context.nonce
     }
 
+    /// Whether no read waits.
+    #[cfg(feature = "groups")]
+    pub(super) fn is_idle(&self) -> bool {
+        self.queue.is_empty() && self.rounds.is_empty() && self.ready.is_empty()
+    }
+
     /// Takes a read. Returns it if it can be served at once.
     pub(super) fn push(&mut self, read: Read, emitted: Index) -> Option<Read> {
         match read.freshness {

@@ -33,7 +33,9 @@ impl Published {
     pub(super) fn tick(&mut self, core: &mut Core, refused: u64) {
         let counters = (core.commit(), core.last_index(), core.store.applied, refused);
         let moved = std::mem::replace(&mut self.counters, counters) != counters;
-        core.status_changed |= moved || core.tick.is_multiple_of(core.limits.election_tick);
+        // Thousands of busy groups cannot each build a status on every tick.
+        let is_due = moved && !core.hosting.is_hosted();
+        core.status_changed |= is_due || core.tick.is_multiple_of(core.limits.election_tick);
     }
 
     pub(super) fn on_leader_change(&mut self) {
@@ -114,7 +116,7 @@ impl Node {
             protocol: core.protocol(),
             program_version: core.sessions.current.program(),
             uses_keys: core.sessions.current.is_keyed(),
-            departed: core.membership.as_ref().map_or(0, departed),
+            departed: departed(core),
             members: core.membership.as_ref().map_or_else(Vec::new, members),
             refused_messages: self.inbound.refused,
             dropped_tail: self.published.dropped_tail.clone(),
@@ -182,9 +184,11 @@ impl Node {
     }
 }
 
-/// How many members have left. Raft ids count from 1, and every data directory gets a new one.
-fn departed(m: &Membership) -> u64 {
-    m.next_raft_id.saturating_sub(1 + m.members.len() as u64)
+/// How many members have left. Raft ids count from 1, and every data directory gets a new one. Those
+/// of a hosted group are chosen by the catalogue, and count nothing.
+fn departed(core: &Core) -> u64 {
+    let counted = core.membership.as_ref().filter(|_| !core.hosting.is_hosted());
+    counted.map_or(0, |m| m.next_raft_id.saturating_sub(1 + m.members.len() as u64))
 }
 
 fn voting_role(m: &Membership, id: RaftId) -> VotingRole {

@@ -75,6 +75,21 @@ impl Snapshots {
         self.newest
     }
 
+    /// The size of the newest snapshot in bytes; 0 if there is none, or it is a checkpoint.
+    #[cfg(feature = "groups")]
+    pub(super) fn newest_size(&self) -> u64 {
+        self.newest_size
+    }
+
+    /// Whether no snapshot is being taken, sent, received or kept for a peer, or is still to be.
+    #[cfg(feature = "groups")]
+    pub(super) fn is_idle(&self, core: &Core) -> bool {
+        let is_due = self.compaction_due || !self.requests.is_empty() || !self.failure.is_empty();
+        let serves = core.peers.iter().any(|(_, p)| p.transfer.is_some() || p.pin.is_some());
+        let is_busy = self.capturing || self.receiving.is_some() || core.store.slow_snapshot;
+        !(is_due || serves || is_busy || core.cache().snapshot_is_lost())
+    }
+
     pub(super) fn generation(&self) -> u64 {
         self.generation
     }

@@ -211,6 +211,7 @@ impl Node {
                 logged_protocol: 0,
                 store: StoreQueue::new(applied, store_floor, boot.store_applied.is_some()),
                 disk: Default::default(),
+                hosting: Default::default(),
                 out: Vec::new(),
                 spares: Default::default(),
                 spare_proposed: Default::default(),

@@ -79,6 +79,14 @@ impl Timers {
         }
     }
 
+    /// On a leader, the milliseconds of agreed time until the deadline. None if there is none.
+    #[cfg(feature = "groups")]
+    pub(super) fn remaining(&self, core: &Core) -> Option<u64> {
+        let deadline = self.deadline.filter(|_| core.is_leader())?;
+        let now = clocks::timestamp(core).unwrap_or(core.clock).max(core.sessions.current.time());
+        Some(deadline.saturating_sub(now))
+    }
+
     /// The barrier of an earlier term may have been overwritten.
     pub(super) fn on_role_change(&mut self) {
         self.due = None;

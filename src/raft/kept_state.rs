@@ -12,13 +12,13 @@
 use std::hash::{DefaultHasher, Hasher};
 use std::io::{self, Write};
 use std::panic::AssertUnwindSafe;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use futures::FutureExt;
 use slog::{Logger, debug, warn};
 
 use crate::driver::applier::capture::write_snapshot;
-use crate::driver::data_dir::{BOOTSTRAP, Storage, blocking};
+use crate::driver::data_dir::{BOOTSTRAP, blocking};
 use crate::error::{Error, Result};
 use crate::node::Boot;
 use crate::replica::batch::{panicked, reason_of};
@@ -38,7 +38,7 @@ const MISSING_REMEDY: &str = "Restart the node when the Store can take snapshots
 
 /// What the data directory holds at startup, as far as it is needed to check and reset the Store.
 #[derive(Debug)]
-pub(super) struct Start {
+pub(crate) struct Start {
     dir: PathBuf,
     directory: Incarnation,
     /// The log begins at the bootstrap index, and there is no snapshot.
@@ -52,19 +52,19 @@ pub(super) struct Start {
 }
 
 impl Start {
-    pub(super) fn new(
+    pub(crate) fn new(
         boot: &Boot,
-        storage: &Storage,
+        (dir, snapshots): (&Path, &SnapshotDir),
         directory: Incarnation,
         logger: &Logger,
     ) -> Self {
         Self {
-            dir: storage.dir.clone(),
+            dir: dir.to_owned(),
             directory,
             is_first: boot.snapshot.is_none() && boot.compacted == BOOTSTRAP,
             fills_a_store: boot.snapshot.is_some() || boot.compacted.index <= BOOTSTRAP.index,
             is_new: boot.membership.clone().filter(|_| boot.entries.is_empty()),
-            snapshots: storage.snapshots.clone(),
+            snapshots: snapshots.clone(),
             logger: logger.clone(),
         }
     }
@@ -76,7 +76,7 @@ impl Start {
 /// # Errors
 /// `DataDir` when the Store belongs to another directory; `StoreFailed` when the Store
 /// cannot restore its initial snapshot, or does not implement snapshots.
-pub(super) async fn prepare<S: Store>(store: &mut S, start: Start) -> Result<()> {
+pub(crate) async fn prepare<S: Store>(store: &mut S, start: Start) -> Result<()> {
     let asked = AssertUnwindSafe(async { store.belongs_to(start.directory).await }).catch_unwind();
     let refused = match asked.await {
         Ok(Ok(())) => None,

@@ -71,7 +71,7 @@ impl LateLog {
     }
 
     /// Makes this the log of a node with many groups.
-    #[cfg(all(test, feature = "groups"))]
+    #[cfg(feature = "groups")]
     pub(super) fn for_groups(self) -> Self {
         Self { is_shared: true, ..self }
     }

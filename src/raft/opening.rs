@@ -117,7 +117,10 @@ pub(super) fn open(
             rejoin::finish(&*vfs, &dir, &dir.join(SnapshotDir::NAME), id)?;
             let options =
                 WalOptions { segment_size: config.log_segment_size, ..WalOptions::default() };
-            Box::new(LateLog::new(vfs.clone(), &dir, options, id))
+            let log = LateLog::new(vfs.clone(), &dir, options, id);
+            #[cfg(feature = "groups")]
+            let log = if host.mark() != 0 { log.for_groups() } else { log };
+            Box::new(log)
         }
     };
     let snapshots = SnapshotDir::peek(vfs.clone(), dir.join(SnapshotDir::NAME));

@@ -134,11 +134,7 @@ impl Unstarted {
         let mut group = Group::new(Host::new(config.effective(), logger::harmless(logger)), check);
         group.check_snapshot = check_snapshot;
         let store = IdempotentStore::new(store, group.feed.clone());
-        group.key_tracking = match (store.applied(), store.remembers_answers()) {
-            (None, _) => KeyTracking::Library(store.in_memory.clone()),
-            (Some(_), true) => KeyTracking::Store,
-            (Some(_), false) => KeyTracking::Unsupported,
-        };
+        group.key_tracking = KeyTracking::of(&store);
         group.staging.store_takes_it = store.restores_at_any_index();
         let group = Arc::new(group);
         let mut handler = PeerHandler::new(group.clone());
@@ -267,7 +263,8 @@ async fn make_ready(
     };
     let (boot, storage, origin, lifetime) = blocking(ready).await?;
     store.skipped_keys = origin.notes.skipped_keys(&origin.found);
-    let start = Start::new(&boot, &storage, directory, &driver.group.host.logger);
+    let start =
+        Start::new(&boot, (&storage.dir, &storage.snapshots), directory, &driver.group.host.logger);
     let inbox = driver.group.inbox.clone();
     let prepared =
         lend(store, lifetime, |store| reentry::scope(inbox, prepare(store, start)).boxed());

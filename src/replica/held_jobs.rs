@@ -37,6 +37,12 @@ impl HeldJobs {
         Self { jobs: Vec::new(), weight: 0, deadline: None, is_first: true }
     }
 
+    /// For a replica that has begun its restore at startup, or needs none.
+    #[cfg(feature = "groups")]
+    pub(super) fn without_restore() -> Self {
+        Self { is_first: false, ..Self::new() }
+    }
+
     /// Joins small applies, and gives the emptied list to `spare`.
     pub(super) fn push(&mut self, job: Job, spare: &mut Spare<Committed>) {
         self.weight += match &job {
@@ -87,7 +93,7 @@ impl HeldJobs {
         self.deadline
     }
 
-    #[cfg(any(test, feature = "testing"))]
+    #[cfg(any(test, feature = "testing", feature = "groups"))]
     pub(super) fn jobs(&self) -> &[Job] {
         &self.jobs
     }

@@ -15,6 +15,8 @@ pub(crate) mod batch;
 pub(crate) mod changes;
 pub(crate) mod forward;
 mod held_jobs;
+#[cfg(feature = "groups")]
+mod hosted;
 pub(crate) mod input;
 pub(crate) mod job_queue;
 pub(crate) mod member_call;
@@ -87,7 +89,7 @@ impl Replica {
         &self.node
     }
 
-    #[cfg(test)]
+    #[cfg(any(test, feature = "groups"))]
     pub(crate) fn node_mut(&mut self) -> &mut Node {
         &mut self.node
     }

@@ -32,6 +32,8 @@ pub(crate) fn refuse(error: &Error, leader: Option<Leader>) -> pb::Refused {
         Error::Rejected(_)
         | Error::Invalid(_)
         | Error::Reentrant
+        | Error::NoSuchGroup { .. }
+        | Error::NotHere { .. }
         | Error::Removed { .. }
         | Error::ClusterExists { .. }
         | Error::Config { .. }

@@ -72,6 +72,12 @@ fn file_name(position: Position) -> String {
     format!("{PREFIX}{:020}-{}{SUFFIX}", position.index, position.term)
 }
 
+/// Whether this is the name of a snapshot, finished or not.
+#[cfg(feature = "groups")]
+pub(crate) fn is_snapshot_name(name: &str) -> bool {
+    name.starts_with(PREFIX)
+}
+
 fn parse_name(name: &str) -> Option<Position> {
     let (index, term) = name.strip_prefix(PREFIX)?.strip_suffix(SUFFIX)?.split_once('-')?;
     let position = Position { index: index.parse().ok()?, term: term.parse().ok()? };

@@ -56,6 +56,12 @@ pub(crate) enum Kind {
     WakeRefused,
     /// A migration of the SQLite schema has failed, so this node refuses calls.
     MigrationFailed,
+    /// Some of the many groups of this node are degraded.
+    GroupsDegraded,
+    /// Some of them are at risk.
+    GroupsAtRisk,
+    /// Some of them are unavailable.
+    GroupsUnavailable,
     /// A file in the data directory is damaged, and is not replaced yet.
     FileDamaged,
 }

@@ -83,6 +83,12 @@ impl<M: Replicated, C: Codec> Handle<M, C> {
         &self.mailbox
     }
 
+    /// As [`Mailbox::with_timeout`].
+    #[cfg(feature = "groups")]
+    pub(crate) fn with_timeout(&self, timeout: std::time::Duration) -> Self {
+        Self { mailbox: self.mailbox.with_timeout(timeout), shared: self.shared.clone() }
+    }
+
     /// As [`Mailbox::for_clients`].
     #[cfg(feature = "client")]
     pub(crate) fn for_clients(&self) -> Self {

@@ -4,6 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::error::{Error, Result};
+use crate::store::Store;
+use crate::store::idempotency::IdempotentStore;
 
 /// Which component remembers the replies to commands with a key.
 #[derive(Clone, Debug)]
@@ -17,6 +19,14 @@ pub(crate) enum KeyTracking {
 }
 
 impl KeyTracking {
+    pub(crate) fn of(store: &IdempotentStore<dyn Store>) -> Self {
+        match (store.applied(), store.remembers_answers()) {
+            (None, _) => Self::Library(store.in_memory.clone()),
+            (Some(_), true) => Self::Store,
+            (Some(_), false) => Self::Unsupported,
+        }
+    }
+
     /// Checks that commands with an idempotency key are supported.
     ///
     /// # Errors

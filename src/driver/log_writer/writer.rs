@@ -28,12 +28,25 @@ pub(super) struct Writer {
     last: Option<u64>,
     /// The list of entries of a batch that is written.
     pub(super) spare: Spare<Entry>,
+    /// The part of the next write that belongs to further groups.
+    #[cfg(feature = "groups")]
+    shared: super::shared::Part,
 }
 
 impl Writer {
     pub(super) fn new(log: Box<dyn LogStorage>, inbox: Arc<Inbox>) -> Self {
         let (jobs, batches, spare) = Default::default();
-        Self { log, inbox, jobs, batches, bytes: 0, last: None, spare }
+        Self {
+            log,
+            inbox,
+            jobs,
+            batches,
+            bytes: 0,
+            last: None,
+ spare,
+            #[cfg(feature = "groups")]
+            shared: Default::default(),
+        }
     }
 
     /// Runs the jobs left over from a failed write, then these. Returns how long the disk took, if
@@ -73,6 +86,8 @@ impl Writer {
                     self.inbox.complete(Event::Scrub(Report::Repair { file, state }));
                 }
                 Some(Job::UseProtocol(version)) => self.log.use_protocol(version),
+                #[cfg(feature = "groups")]
+                Some(Job::Shared(job)) => self.bytes += self.shared.take(job, &mut *self.log)?,
                 None => {}
             }
         }
@@ -94,17 +109,22 @@ impl Writer {
 
     /// Writes the collected batches. Returns whether there were any.
     fn flush(&mut self) -> Result<bool, StorageError> {
-        let Some(number) = self.last else { return Ok(false) };
-        let wrote = !self.batches.is_empty();
-        if wrote {
+        #[cfg(feature = "groups")]
+        let is_written = self.shared.flush(&mut *self.log, &self.batches)?;
+        #[cfg(not(feature = "groups"))]
+        let is_written = false;
+        let wrote = is_written || !self.batches.is_empty();
+        if wrote && !is_written {
             self.log.append(&self.batches)?;
             if let Some(batch) = self.batches.last_mut() {
                 self.spare.put(mem::take(&mut batch.entries));
             }
-            self.batches.clear();
         }
-        (self.last, self.bytes) = (None, 0);
-        self.inbox.complete(Event::Persisted { number });
+        self.batches.clear();
+        self.bytes = 0;
+        if let Some(number) = self.last.take() {
+            self.inbox.complete(Event::Persisted { number });
+        }
         Ok(wrote)
     }
 }

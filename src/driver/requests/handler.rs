@@ -24,7 +24,7 @@ use crate::driver::applier::skipping;
 use crate::driver::group::Group;
 use crate::driver::snapshot_transfer::Snapshotter;
 use crate::error::{Error, Result};
-use crate::host::View;
+use crate::host::{MANY_GROUPS, View, caller};
 use crate::node::comparison::wire;
 use crate::node::event::{Applied, Change, Changed, Event};
 use crate::node::versions;
@@ -185,9 +185,14 @@ impl PeerHandler {
 
     /// Checks the raft group and the cluster id of a request.
     fn check_request(&self, request: &pb::Request, view: &View) -> Result<()> {
-        if request.group != 0 {
-            let reason = format!("this node has no raft group {}", request.group);
-            return Err(Error::WrongCluster(reason));
+        let expected = if caller::enters(request) { self.group.host.mark() } else { 0 };
+        if request.group != expected {
+            return Err(Error::WrongCluster(match (request.group, expected) {
+                (MANY_GROUPS, 0) | (0, MANY_GROUPS) => "one of the two nodes is a Raft, and the \
+                    other is Groups: they cannot be in one cluster. Correct the address"
+                    .to_owned(),
+                (group, _) => format!("this node has no raft group {group}"),
+            }));
         }
         let stranger = request.cluster_id.is_empty();
         let open = matches!(request.kind, Some(Kind::Info(_) | Kind::Join(_) | Kind::Found(_)));
@@ -332,6 +337,10 @@ impl Handler for PeerHandler {
         message: Message,
         body: SnapshotStream,
     ) -> Result<(), Refusal> {
+        #[cfg(feature = "groups")]
+        if let Some(hub) = self.group.hub.get().filter(|_| !message.inner.context.is_empty()) {
+            return hub.receive_stream(from, message, body).await;
+        }
         match self.snapshots.get() {
             Some(snapshots) => snapshots.receive(from, message, body).await,
             None => Err(Refusal::Busy("this node has not started yet".to_owned())),

@@ -44,6 +44,15 @@ impl LogCache {
         }
     }
 
+    /// Frees the unused capacity, and the entries that were read back.
+    #[cfg(feature = "groups")]
+    pub(crate) fn shrink(&mut self) {
+        self.unloaded.read = LiteMap::new();
+        self.unloaded.terms.shrink_to_fit();
+        self.entries.shrink_to_fit();
+        self.ends.shrink_to_fit();
+    }
+
     /// Whether this entry was evicted from memory and must be read from disk before it is sent.
     pub(crate) fn must_read(&self, index: Index) -> bool {
         index > self.gone_through()

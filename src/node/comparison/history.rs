@@ -51,6 +51,16 @@ impl History {
         self.sums.push_back((index, sum));
     }
 
+    /// Keeps only the last few entries, because the replica falls asleep.
+    #[cfg(feature = "groups")]
+    pub(super) fn shrink(&mut self) {
+        let excess = self.sums.len().saturating_sub(PARTS as usize);
+        if let Some(oldest) = self.sums.drain(..excess).next_back() {
+            (self.after, self.base) = oldest;
+        }
+        self.sums.shrink_to_fit();
+    }
+
     /// The digest of a range. None if the history does not cover it.
     pub(super) fn sum(&self, after: Index, through: Index) -> Option<ReplyDigest> {
         let is_covered = self.after <= after && through <= self.through;

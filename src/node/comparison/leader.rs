@@ -135,6 +135,19 @@ impl Leader {
         }
     }
 
+    #[cfg(feature = "groups")]
+    pub(super) fn has_compared(&self, core: &Core, own: &History) -> bool {
+        let is_checked = |m: &Member| m.cursor.checked.max(own.after) >= own.through;
+        let others = core.members().iter().map(|m| m.raft_id).filter(|id| *id != core.raft_id());
+        let mut active = others.filter(|id| core.is_active(*id));
+        self.poll.is_none() && active.all(|id| self.members.get(&id).is_some_and(is_checked))
+    }
+
+    #[cfg(feature = "groups")]
+    pub(super) fn pass_time(&mut self, ticks: u64) {
+        self.members.iter_mut().for_each(|(_, member)| member.answered += ticks);
+    }
+
     pub(super) fn has_round(&self) -> bool {
         self.round.is_some()
     }

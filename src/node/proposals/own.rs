@@ -39,6 +39,11 @@ impl Own {
         Self { session, next: 1, open, appended, ended: false }
     }
 
+    #[cfg(feature = "groups")]
+    pub(super) fn is_idle(&self) -> bool {
+        self.open.is_empty()
+    }
+
     /// The raft id of this node.
     pub(in crate::node) fn origin(&self) -> RaftId {
         self.session.origin

@@ -117,6 +117,11 @@ fn compaction_point(core: &Core, snapshot: Index) -> Index {
     if last_skipped(core, snapshot) > 0 || last_damaged(core, snapshot) > 0 {
         through = snapshot;
     }
+    if last_trimmed(core, snapshot) > 0 {
+        let peers = core.members().iter().map(|m| m.raft_id).filter(|id| *id != core.raft_id());
+        let heard = peers.filter(|id| core.is_leader() && core.is_active(*id));
+        through = through.max(heard.map(|id| core.matched(id)).fold(snapshot, Index::min));
+    }
     // Entries above a snapshot that is being sent are kept, up to a limit.
     let sending = transfer::indices(core).min().unwrap_or(through);
     if cache.bytes_between(sending, snapshot) <= config.snapshot_bytes {
@@ -128,13 +133,21 @@ fn compaction_point(core: &Core, snapshot: Index) -> Index {
 /// The last entry up to `limit` that must be compacted soon; 0 if there is none. A backup file is
 /// kept as long as its entry is in the log (R27). An entry in `Config::skip_apply` must never reach
 /// a Store that is started without that setting (R32). A damaged segment is needed as long as one
-/// of its entries is (R36).
+/// of its entries is (R36). A log that many groups share must stay small (R42).
 pub(super) fn last_to_drop(core: &Core, limit: Index) -> Index {
-    core.replacements.last(limit).max(last_skipped(core, limit)).max(last_damaged(core, limit))
+    let unwanted = last_damaged(core, limit).max(last_trimmed(core, limit));
+    core.replacements.last(limit).max(last_skipped(core, limit)).max(unwanted)
 }
 
 fn last_damaged(core: &Core, limit: Index) -> Index {
-    let index = core.disk.damaged_through;
+    if_in_log(core, core.disk.damaged_through, limit)
+}
+
+fn last_trimmed(core: &Core, limit: Index) -> Index {
+    if_in_log(core, core.hosting.trim_through, limit)
+}
+
+fn if_in_log(core: &Core, index: Index, limit: Index) -> Index {
     if index > core.compacted() && index <= limit { index } else { 0 }
 }
 

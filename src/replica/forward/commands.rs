@@ -36,7 +36,7 @@ pub(super) fn split(proposals: Vec<Proposal>, message_size: u64) -> Vec<Vec<Prop
     chunks
 }
 
-pub(super) fn pack(proposals: &[Proposal]) -> pb::Propose {
+pub(crate) fn pack(proposals: &[Proposal]) -> pb::Propose {
     let session = proposals.iter().find_map(|p| {
         let Again::Of(sender, _) = &p.again else { return None };
         let SessionId { origin, start, token } = sender.session;
@@ -85,7 +85,7 @@ pub(crate) fn unpack(
 }
 
 /// Pairs each command of a request with its outcome. `limit` is the local `Config::max_entry_size`.
-pub(super) fn answers(
+pub(crate) fn answers(
     proposals: Vec<Proposal>,
     response: Result<Answer>,
     limit: u64,

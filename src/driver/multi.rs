@@ -1,0 +1,206 @@
+//! The IO of a node's further groups (R42). They share the event loop, the log's thread and the
+//! connections with group 0.
+//!
+//! Each replica has the parts that group 0 has, except for those that the node has once: a
+//! [`Group`](super::group::Group), an apply task, a snapshotter, and a transport that is only a way into the node's
+//! lanes. The [`Hub`] is what other tasks share with the event loop.
+//!
+//! Invariant: only the event loop touches the replicas and the queue of the log. Every other task
+//! posts an [`Order`], so a replica writes nothing after the order to stop it has been answered.
+
+pub(crate) mod calls;
+pub(crate) mod census;
+pub(crate) mod files;
+pub(crate) mod hosted;
+mod lane;
+mod port;
+pub(crate) mod turn;
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::path::PathBuf;
+use std::sync::atomic::AtomicU64;
+use std::sync::{Arc, Mutex, PoisonError, RwLock, mpsc};
+
+use tokio::sync::{Semaphore, oneshot, watch};
+
+use super::group::Group;
+use super::inbox::Inbox;
+use super::log_writer::shared::Job;
+use crate::error::{Error, Result, StorageError};
+use crate::host::Host;
+use crate::lock::lock;
+use crate::log::shared::{GroupId, Record, SharedLog};
+use crate::multi::bundle::Rpc;
+use crate::reply::Admission;
+use crate::transport::Transport;
+use crate::types::{Member, RaftId};
+use hosted::{Hosted, Launch};
+
+/// How much larger than the messages of its groups those of a node may be, in bytes.
+pub(crate) const BUNDLE_OVERHEAD: u64 = 64 << 10;
+/// The most snapshot files that the further groups of a node send at a time.
+const MAX_STREAMS: usize = 2;
+/// The most reads of evicted entries at a time. Each needs a thread.
+const MAX_READS: usize = 4;
+
+/// Work for the event loop.
+enum Order {
+    Start(Box<Launch>),
+    Stop(GroupId, oneshot::Sender<()>),
+    Place(GroupId, Vec<Member>),
+    Send(RaftId, GroupId, Rpc),
+    Log(Job),
+}
+
+/// What has been posted since the last turn.
+#[derive(Default)]
+struct Posted {
+    /// The groups whose inbox has news.
+    ready: Vec<GroupId>,
+    orders: Vec<Order>,
+}
+
+/// What exists only while the event loop runs.
+#[derive(Clone, Debug)]
+pub(crate) struct Attached {
+    /// The data directory.
+    pub(crate) dir: PathBuf,
+    transport: Arc<dyn Transport>,
+    /// Whether the log can read evicted entries back.
+    reads_back: bool,
+    /// The node counts as ended only after every clone is dropped.
+    holds: mpsc::Sender<()>,
+}
+
+/// The numbers that the event loop and the log's thread keep current.
+#[derive(Debug, Default)]
+pub(crate) struct Counts {
+    pub(crate) replicas: AtomicU64,
+    pub(crate) awake: AtomicU64,
+    pub(crate) log_bytes: AtomicU64,
+    pub(crate) live_bytes: AtomicU64,
+    pub(crate) carried_bytes: AtomicU64,
+}
+
+/// What the tasks of a node with many groups share with its event loop.
+pub(crate) struct Hub {
+    /// Those of group 0.
+    pub(crate) host: Arc<Host>,
+    inbox: Arc<Inbox>,
+    pub(crate) admission: Admission,
+    /// None once the event loop has ended.
+    posted: Mutex<Option<Posted>>,
+    /// The number of the newest write of the replicas that is durable.
+    persisted: AtomicU64,
+    attached: watch::Sender<Option<Attached>>,
+    hosted: RwLock<BTreeMap<GroupId, Arc<Hosted>>>,
+    /// The other nodes that are heard, by their raft ids in group 0.
+    heard: RwLock<Vec<RaftId>>,
+    calls: Mutex<calls::Pending>,
+    pub(crate) census: census::Census,
+    pub(crate) counts: Counts,
+    streams: Semaphore,
+    reads: Semaphore,
+}
+
+impl fmt::Debug for Hub {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Hub").field("counts", &self.counts).finish_non_exhaustive()
+    }
+}
+
+impl Hub {
+    /// Makes this the group 0 of a node with many groups. The node must not have started. `token`
+    /// is a random number for this run.
+    pub(crate) fn of(root: &Group, token: u64) -> Arc<Self> {
+        root.host.has_groups.store(true, std::sync::atomic::Ordering::Relaxed);
+        let hub = || Self {
+            host: root.host.clone(),
+            inbox: root.inbox.clone(),
+            admission: root.admission.clone(),
+            posted: Mutex::new(Some(Posted::default())),
+            persisted: AtomicU64::new(0),
+            attached: watch::Sender::new(None),
+            hosted: RwLock::default(),
+            heard: RwLock::default(),
+            calls: Mutex::new(calls::Pending::new(token)),
+            census: census::Census::default(),
+            counts: Counts::default(),
+            streams: Semaphore::new(MAX_STREAMS),
+            reads: Semaphore::new(MAX_READS),
+        };
+        root.hub.get_or_init(|| Arc::new(hub())).clone()
+    }
+
+    /// Waits until the event loop runs.
+    pub(crate) async fn attached(&self) -> Attached {
+        let mut attached = self.attached.subscribe();
+        loop {
+            if let Some(attached) = attached.borrow_and_update().clone() {
+                return attached;
+            }
+            // The sender lives in `self`, so the wait cannot fail.
+            let _ = attached.changed().await;
+        }
+    }
+
+    /// The replica of this group, if one runs here.
+    pub(crate) fn hosted(&self, group: GroupId) -> Option<Arc<Hosted>> {
+        self.hosted.read().unwrap_or_else(PoisonError::into_inner).get(&group).cloned()
+    }
+
+    /// Whether this other node has sent a pulse within the last election timeout.
+    pub(crate) fn hears(&self, node: RaftId) -> bool {
+        self.heard.read().unwrap_or_else(PoisonError::into_inner).contains(&node)
+    }
+
+    /// Passes the members that the catalogue lists to a replica.
+    pub(crate) fn place(&self, group: GroupId, members: Vec<Member>) {
+        self.order(Order::Place(group, members));
+    }
+
+    /// Makes records durable.
+    ///
+    /// # Errors
+    /// `ShuttingDown`, also if the log has failed. They may be durable then.
+    pub(crate) async fn write(&self, records: Vec<Record>) -> Result<()> {
+        let (done, durable) = oneshot::channel();
+        self.order(Order::Log(Job::Write(records, Box::new(move || _ = done.send(())))));
+        durable.await.map_err(|_| Error::ShuttingDown)
+    }
+
+    /// Calls `read` on the log's thread.
+    ///
+    /// # Errors
+    /// Its error; `ShuttingDown`.
+    pub(crate) async fn read<T: Send + 'static>(
+        &self,
+        read: impl FnOnce(&mut dyn SharedLog) -> Result<T, StorageError> + Send + 'static,
+    ) -> Result<T> {
+        let (done, result) = oneshot::channel();
+        self.order(Order::Log(Job::Run(Box::new(move |log| {
+            drop(done.send(read(log)));
+            Ok(())
+        }))));
+        Ok(result.await.map_err(|_| Error::ShuttingDown)??)
+    }
+
+    /// Posts an order. After the end of the event loop it is dropped.
+    fn order(&self, order: Order) {
+        // A refused order stays here, and is dropped outside of the lock.
+        let mut order = Some(order);
+        self.post(|posted| posted.orders.extend(order.take()));
+    }
+
+    fn post(&self, put: impl FnOnce(&mut Posted)) {
+        let mut guard = lock(&self.posted);
+        let Some(posted) = guard.as_mut() else { return };
+        let was_empty = posted.ready.is_empty() && posted.orders.is_empty();
+        put(posted);
+        drop(guard);
+        if was_empty {
+            self.inbox.nudge();
+        }
+    }
+}

@@ -1,0 +1,99 @@
+//! The groups of a node that are not healthy, so that its health is that of its worst group.
+//!
+//! Only those groups have a record, and a replica changes its own when it publishes a status. So
+//! nothing here visits all replicas, or wakes one.
+
+use std::collections::BTreeMap;
+use std::sync::Mutex;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use crate::lock::lock;
+use crate::log::shared::GroupId;
+use crate::status::alarm::Kind;
+use crate::status::{Level, Status};
+
+/// How many groups an alarm names for each cause, and how many causes.
+const NAMED: usize = 3;
+
+/// The alarm of each level of health.
+const ALARMS: [(Level, Kind); 3] = [
+    (Level::Degraded, Kind::GroupsDegraded),
+    (Level::AtRisk, Kind::GroupsAtRisk),
+    (Level::Unavailable, Kind::GroupsUnavailable),
+];
+
+#[derive(Debug)]
+struct Problem {
+    level: Level,
+    cause: String,
+    /// When it began. None if it counts at once.
+    since: Option<Instant>,
+}
+
+/// The problem of each group that has one.
+#[derive(Debug, Default)]
+pub(crate) struct Census(Mutex<BTreeMap<GroupId, Problem>>);
+
+impl Census {
+    /// Records the status that a replica has published.
+    pub(super) fn on_status(&self, group: GroupId, status: &Status) {
+        let health = status.health();
+        let mut problems = lock(&self.0);
+        if health.level == Level::Healthy {
+            problems.remove(&group);
+            return;
+        }
+        let since = problems.get(&group).map_or_else(|| Some(Instant::now()), |known| known.since);
+        problems.insert(group, Problem { level: health.level, cause: health.summary, since });
+    }
+
+    /// Records a problem of a replica that does not run. It counts at once.
+    pub(crate) fn report(&self, group: GroupId, level: Level, cause: String) {
+        lock(&self.0).insert(group, Problem { level, cause, since: None });
+    }
+
+    pub(crate) fn forget(&self, group: GroupId) {
+        lock(&self.0).remove(&group);
+    }
+
+    /// The detail of each alarm; None if it is not raised. A problem that is younger than `grace`
+    /// is left out, because every new group begins without a leader.
+    pub(crate) fn alarms(
+        &self,
+        grace: Duration,
+        name_of: impl Fn(GroupId) -> String,
+    ) -> [(Kind, Option<String>); 3] {
+        let now = Instant::now();
+        let causes = ALARMS.map(|(level, kind)| {
+            let problems = lock(&self.0);
+            let counts =
+                |p: &Problem| p.level == level && p.since.is_none_or(|at| now >= at + grace);
+            let mut causes: BTreeMap<&str, Vec<GroupId>> = BTreeMap::new();
+            for (group, problem) in problems.iter().filter(|(_, problem)| counts(problem)) {
+                causes.entry(&problem.cause).or_default().push(*group);
+            }
+            (kind, causes.into_iter().map(|(cause, groups)| (cause.to_owned(), groups)).collect())
+        });
+        causes.map(|(kind, causes)| (kind, describe(causes, &name_of)))
+    }
+}
+
+fn describe(
+    mut causes: Vec<(String, Vec<GroupId>)>,
+    name_of: impl Fn(GroupId) -> String,
+) -> Option<String> {
+    causes.sort_by_key(|(_, groups)| std::cmp::Reverse(groups.len()));
+    let line = |(cause, groups): &(String, Vec<GroupId>)| {
+        let names: Vec<String> = groups.iter().take(NAMED).map(|id| name_of(*id)).collect();
+        match groups.len() {
+            1 => format!("group {}: {cause}", names.concat()),
+            count => format!("{count} groups, such as {}: {cause}", names.join(", ")),
+        }
+    };
+    let mut lines: Vec<String> = causes.iter().take(NAMED).map(line).collect();
+    let others: usize = causes.iter().skip(NAMED).map(|(_, groups)| groups.len()).sum();
+    lines.extend((others > 0).then(|| format!("{others} more for other causes")));
+    (!lines.is_empty()).then(|| lines.join("; "))
+}

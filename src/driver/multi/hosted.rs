@@ -1,0 +1,210 @@
+//! Builds the parts of one replica of a further group, starts it, and stops it.
+
+use std::any::Any;
+use std::fmt;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::{Arc, PoisonError};
+
+use async_trait::async_trait;
+use futures::FutureExt;
+use tokio::sync::oneshot;
+use tokio::task::JoinHandle;
+
+use super::files::Files;
+use super::lane::Lane;
+use super::{Attached, Hub, Order};
+use crate::driver::WINDOW;
+use crate::driver::applier::{Applier, Origin};
+use crate::driver::data_dir::random_number;
+use crate::driver::group::{Group, Lifetime};
+use crate::driver::requests::forwarder::Forwarder;
+use crate::driver::requests::handler::PeerHandler;
+use crate::driver::resources::StoreDisk;
+use crate::driver::snapshot_transfer::Snapshotter;
+use crate::error::{Error, Result};
+use crate::host::Phase;
+use crate::lock::lock;
+use crate::log::shared::ReplicaId;
+use crate::node::event::Applied;
+use crate::node::{Boot, Node};
+use crate::replica::Replica;
+use crate::snapshot::dir::SnapshotDir;
+use crate::store::idempotency::IdempotentStore;
+use crate::store::{Store, digest, panic_text};
+use crate::types::RaftId;
+
+/// What a replica does for callers on nodes that have none. The layers above the driver provide it.
+#[async_trait]
+pub(crate) trait Service: Any + Send + Sync {
+    /// Answers a query linearizably.
+    async fn query(&self, query: Vec<u8>) -> Result<Applied>;
+
+    /// Waits until every member can apply a command that needs this version of the program.
+    async fn await_program(&self, program: u32, has_key: bool) -> Result<()>;
+}
+
+/// A replica that runs on this node, as callers and peers see it.
+pub(crate) struct Hosted {
+    pub(crate) group: Arc<Group>,
+    pub(crate) service: Box<dyn Service>,
+    pub(super) raft_id: RaftId,
+    pub(super) handler: PeerHandler,
+}
+
+/// What carries out the effects of a replica. Dropping it fails the callers, and ends the apply
+/// task after the jobs that it has.
+#[derive(Debug)]
+pub(super) struct Parts {
+    pub(super) group: Arc<Group>,
+    pub(super) apply: Arc<Applier>,
+    pub(super) forwarder: Forwarder,
+    pub(super) snapshotter: Arc<Snapshotter>,
+    pub(super) files: Arc<Files>,
+}
+
+impl Drop for Parts {
+    fn drop(&mut self) {
+        self.group.host.enter(Phase::Stopping);
+        self.group.inbox.close();
+        self.apply.finish();
+    }
+}
+
+/// A replica on its way into the event loop.
+pub(super) struct Launch {
+    pub(super) id: ReplicaId,
+    pub(super) replica: Replica,
+    pub(super) parts: Parts,
+}
+
+/// What a replica is started from.
+pub(crate) struct Start {
+    pub(crate) id: ReplicaId,
+    /// The voter that campaigns first.
+    pub(crate) first: RaftId,
+    pub(crate) group: Arc<Group>,
+    pub(crate) service: Box<dyn Service>,
+    pub(crate) store: IdempotentStore<dyn Store>,
+    pub(crate) boot: Boot,
+    pub(crate) origin: Origin,
+    pub(crate) files: Arc<Files>,
+    pub(crate) snapshots: SnapshotDir,
+}
+
+/// A replica that was started. Dropping it hides the replica from callers and peers.
+pub(crate) struct Running {
+    hub: Arc<Hub>,
+    id: ReplicaId,
+    pub(crate) group: Arc<Group>,
+    snapshotter: Arc<Snapshotter>,
+    /// Ends when the Store has been dropped. None after that.
+    applying: Option<JoinHandle<()>>,
+    _lifetime: Lifetime,
+}
+
+impl fmt::Debug for Running {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Running").field("id", &self.id).finish_non_exhaustive()
+    }
+}
+
+impl Hub {
+    /// Starts a replica, with its apply task in the current runtime.
+    ///
+    /// # Errors
+    /// If its state is inconsistent; `ShuttingDown`.
+    pub(crate) fn start(self: &Arc<Self>, attached: &Attached, start: Start) -> Result<Running> {
+        let Start { id, first, group, service, store, boot, origin, files, snapshots } = start;
+        let lifetime = Lifetime { group: group.clone() };
+        let (host, caller) = (&group.host, self.host.caller().ok_or(Error::ShuttingDown)?);
+        let seed = host.config.seed.map_or_else(random_number, |seed| Ok(seed ^ id.group))?;
+        host.set_identity(boot.identity, boot.membership.clone());
+        let node =
+            catch_unwind(AssertUnwindSafe(|| Node::new(&host.config, boot, seed, &host.logger)));
+        let node =
+            node.map_err(|e| Error::Internal { part: "node", reason: panic_text(&*e) })??;
+        let program = digest::program(host.config.program_version, &store);
+        let node = node.hosted(first, id.group).with_window(attached.reads_back.then_some(WINDOW));
+        let replica = Replica::new(node.with_checks(*lock(&group.checks), program), &host.config);
+
+        let (hub, transport) = (self.clone(), attached.transport.clone());
+        let lane = Arc::new(Lane { hub, replica: id, transport });
+        host.set_caller(Some(caller.over(lane.clone())));
+        group.snapshots.get_or_init(|| snapshots.clone());
+        let disk = StoreDisk::of(&store, &snapshots, host.config.disk_reserve);
+        let apply = Applier::new(group.clone(), snapshots.clone(), disk);
+        let (applying, holds) =
+            (apply.start(store, origin, attached.holds.clone()), attached.holds.clone());
+        let applying = tokio::spawn(applying.map(move |store| drop((store, holds))).boxed());
+        let snapshotter = Snapshotter::new(group.clone(), snapshots, lane.clone());
+        let handler = PeerHandler::new(group.clone());
+        handler.snapshots.get_or_init(|| snapshotter.clone());
+        let forwarder = Forwarder { group: group.clone(), transport: lane };
+        group.start();
+
+        let parts = Parts {
+            group: group.clone(),
+            apply,
+            forwarder,
+            snapshotter: snapshotter.clone(),
+            files,
+        };
+        self.order(Order::Start(Box::new(Launch { id, replica, parts })));
+        let hosted = Hosted { group: group.clone(), service, raft_id: id.raft_id, handler };
+        self.hosted.write().unwrap_or_else(PoisonError::into_inner).insert(id.group, hosted.into());
+        let (hub, applying) = (self.clone(), Some(applying));
+        Ok(Running { hub, id, group, snapshotter, applying, _lifetime: lifetime })
+    }
+}
+
+impl Running {
+    /// Waits until the replica has failed, and returns why. None if the node has stopped it.
+    ///
+    /// # Cancel safety
+    /// Nothing is lost when the future is dropped.
+    pub(crate) async fn ended(&mut self) -> Option<Error> {
+        let fatal = &self.group.host.fatal;
+        if let Some(applying) = &mut self.applying {
+            tokio::select! {
+                biased;
+                error = fatal.wait() => return Some(error),
+                // The apply task reports its own panic.
+                _ = applying => self.applying = None,
+            }
+        }
+        fatal.wait().now_or_never()
+    }
+
+    /// Takes the replica out of the event loop. When this returns, it neither writes nor sends.
+    pub(crate) async fn stop(&self) {
+        self.hide();
+        let (done, stopped) = oneshot::channel();
+        self.hub.order(Order::Stop(self.id.group, done));
+        // An error means that the event loop has ended, and with it every replica.
+        let _ = stopped.await;
+    }
+
+    /// After [`Running::stop`], waits until the Store is dropped and no file is being written.
+    pub(crate) async fn close(mut self) {
+        self.snapshotter.close().await;
+        if let Some(applying) = self.applying.take() {
+            // The apply task reports its own panic.
+            let _ = applying.await;
+        }
+    }
+
+    fn hide(&self) {
+        let mut all = self.hub.hosted.write().unwrap_or_else(PoisonError::into_inner);
+        let hidden = all.remove(&self.id.group);
+        // It may hold the last reference to the user's state, whose drop can take long.
+        drop(all);
+        drop(hidden);
+    }
+}
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        self.hide();
+        self.group.host.set_caller(None);
+    }
+}

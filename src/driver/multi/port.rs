@@ -1,0 +1,135 @@
+//! Connects one replica in the event loop to its inbox, its Store and its snapshots.
+
+use std::sync::Arc;
+use std::task::{Wake, Waker};
+
+use bytes::Bytes;
+use tokio::sync::oneshot;
+
+use super::Hub;
+use super::hosted::{Launch, Parts};
+use crate::driver::log_writer::LogQueue;
+use crate::driver::log_writer::shared::Job;
+use crate::lock::lock;
+use crate::log::shared::{GroupId, ReplicaId};
+use crate::multi::slot::Port;
+use crate::node::Node;
+use crate::node::effect::{Effect, Obsolete};
+use crate::node::event::Event;
+use crate::replica::Replica;
+use crate::replica::input::Input;
+use crate::tasks;
+use crate::types::{Index, Position};
+
+/// Tells the event loop that the inbox of a group has news.
+struct Bell {
+    hub: Arc<Hub>,
+    group: GroupId,
+}
+
+impl Wake for Bell {
+    fn wake(self: Arc<Self>) {
+        self.hub.post(|posted| posted.ready.push(self.group));
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct ReplicaPort {
+    id: ReplicaId,
+    parts: Parts,
+    bell: Waker,
+    hub: Arc<Hub>,
+    log: Arc<LogQueue>,
+}
+
+impl ReplicaPort {
+    pub(super) fn new(
+        Launch { id, replica, parts }: Launch,
+        hub: &Arc<Hub>,
+        log: &Arc<LogQueue>,
+    ) -> (ReplicaId, Replica, Self) {
+        let bell = Arc::new(Bell { hub: hub.clone(), group: id.group }).into();
+        (id, replica, Self { id, parts, bell, hub: hub.clone(), log: log.clone() })
+    }
+
+    fn remove_snapshots(&self, obsolete: Obsolete) {
+        let Parts { snapshotter, files, .. } = &self.parts;
+        match files.has_directory() {
+            true => snapshotter.remove(obsolete),
+            // A small snapshot is in the log, so no older one is needed as a fallback.
+            false => snapshotter.removal(Obsolete { spare: false, ..obsolete })(),
+        }
+    }
+
+    fn retain_snapshots(&self, below: Index) {
+        self.remove_snapshots(Obsolete { below, kept: Vec::new(), spare: false });
+    }
+
+    fn read_log(&self, from: Index) {
+        let (id, (give, prepared)) = (self.id, oneshot::channel());
+        self.log.push_shared(Job::Run(Box::new(move |log| {
+            drop(give.send(log.read_back_of(id, from)));
+            Ok(())
+        })));
+        let (hub, inbox) = (self.hub.clone(), self.parts.group.inbox.clone());
+        tasks::spawn(async move {
+            // Both fail only when the node stops.
+            let (Ok(read), Ok(_turn)) = (prepared.await, hub.reads.acquire().await) else { return };
+            let read =
+                move || read.map_or(Ok(Vec::new()), |read| read().map_err(|e| e.to_string()));
+            inbox.complete(Event::LogRead(from, tasks::blocking(read).await.and_then(|read| read)));
+        });
+    }
+}
+
+impl Port for ReplicaPort {
+    fn collect(&mut self, empty: &mut Input) {
+        self.parts.group.inbox.take_and_arm(empty, &self.bell);
+    }
+
+    fn small_snapshot(&self, position: Position) -> Option<Bytes> {
+        self.parts.files.in_memory(&self.parts.group.snapshots.get()?.path(position))
+    }
+
+    fn carry_out(&mut self, effect: Effect) {
+        let Parts { group, apply, forwarder, snapshotter, .. } = &self.parts;
+        match effect {
+            Effect::Store(job) => {
+                apply.push([job]).into_iter().for_each(|i| self.retain_snapshots(i))
+            }
+            Effect::ReadLog { from } => self.read_log(from),
+            Effect::SendSnapshot { to, message } => snapshotter.send(to, *message),
+            Effect::Compact { keep_snapshot, .. } => self.retain_snapshots(keep_snapshot),
+            Effect::DropSnapshots(obsolete) => self.remove_snapshots(obsolete),
+            Effect::Forward { leader, work } => forwarder.forward(&leader, work),
+            Effect::SetPeers(members) => group.host.update_view(|v| v.membership = Some(*members)),
+            Effect::Publish(status) => group.status.send_modify(|s| {
+                *s = *status;
+                group.complete(s);
+                self.hub.census.on_status(self.id.group, s);
+            }),
+            Effect::PublishReplicas(replicas) => *lock(&group.replicas) = *replicas,
+            Effect::Compared(reply, comparison) => reply.send(Ok(*comparison)),
+            Effect::Fatal(error) => group.host.fatal.report(error),
+            // The lanes and the log's writes take the first three. Group 0 verifies the log, and a
+            // further group orders no verification.
+            Effect::Send(_)
+            | Effect::Persist { .. }
+            | Effect::UseProtocol(_)
+            | Effect::Scrub(_) => {}
+        }
+    }
+
+    fn stepped(&mut self, node: &Node, ticked: bool) {
+        if node.has_replayed() {
+            self.parts.group.inbox.end_replay();
+        }
+        if ticked {
+            self.parts.apply.check_progress();
+        }
+    }
+
+    fn shrink(&mut self) {
+        self.parts.group.inbox.shrink();
+    }
+}

@@ -1,0 +1,190 @@
+//! The part of a turn of the event loop that belongs to the further groups.
+
+use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, PoisonError, mpsc};
+
+use super::port::ReplicaPort;
+use super::{Attached, Hub, Order, Posted, calls};
+use crate::driver::event_loop::Ports;
+use crate::driver::group::Group;
+use crate::driver::log_writer::LogQueue;
+use crate::driver::log_writer::shared::Job;
+use crate::error::Error;
+use crate::lock::lock;
+use crate::multi::bundle::is_bundle;
+use crate::multi::{MultiRaft, Output};
+use crate::node::event::{Change, Event};
+use crate::replica::input::Input;
+use crate::replica::{Now, Uptime};
+use crate::transport::Transport;
+
+const KEEPS_REPLICAS: &str = "a node of Groups cannot be removed, because its replicas would be \
+    lost. To replace its machine or its disk, start a node with the same id and an empty directory";
+
+/// The replicas of all groups but group 0, and what carries out their effects. Dropping it stops
+/// them, and fails their callers.
+pub(crate) struct Others {
+    multi: MultiRaft,
+    hub: Arc<Hub>,
+    transport: Arc<dyn Transport>,
+    log: Arc<LogQueue>,
+    /// Empty between two turns. Their buffers are reused.
+    posted: Posted,
+    out: Output,
+    carries: Arc<Carrying>,
+    ticks: u64,
+}
+
+/// Whether the log has been asked to carry, and whether it had more to carry the last time.
+#[derive(Debug, Default)]
+struct Carrying {
+    is_queued: AtomicBool,
+    is_due: AtomicBool,
+}
+
+impl Others {
+    /// None unless `root` is the group 0 of a node with many groups.
+    pub(in crate::driver) fn attach(
+        root: &Group,
+        ports: &Ports,
+        dir: PathBuf,
+        reads_back: bool,
+        holds: &mpsc::Sender<()>,
+    ) -> Option<Box<Self>> {
+        let (hub, identity) = (root.hub.get()?.clone(), root.host.view().identity?);
+        let multi = MultiRaft::new(&root.host.config, identity.cluster?.1, identity.boot);
+        let (transport, holds) = (ports.transport.clone(), holds.clone());
+        let attached = Attached { dir, transport: transport.clone(), reads_back, holds };
+        hub.attached.send_replace(Some(attached));
+        let (posted, out, carries) = Default::default();
+        let log = ports.log.clone();
+        Some(Box::new(Self { multi, hub, transport, log, posted, out, carries, ticks: 0 }))
+    }
+
+    /// Takes the bundles out of the input of group 0, and reads what else concerns all groups.
+    pub(in crate::driver) fn take_input(&mut self, now: Now, input: &mut Input) {
+        self.multi.set_clock(now.wall_millis);
+        for event in &input.completions {
+            if let Event::FreeSpace(space) = event {
+                self.multi.on_free_space(*space);
+            } else if let Event::Resources(resources) = event {
+                self.multi.on_resources(*resources);
+            } else if let Event::Unreachable { peer } = event {
+                self.out.lost.push(*peer);
+            }
+        }
+        // A replica that has started must not miss the bundles of this turn.
+        self.take_posted();
+        for (from, bundle) in input.messages.extract_if(.., |(_, message)| is_bundle(message)) {
+            self.multi.receive(from, &bundle, &mut self.out);
+        }
+        let exit = |e: &Event| if let Event::PeerExited { peer } = e { Some(*peer) } else { None };
+        input.requests.iter().filter_map(exit).for_each(|node| self.multi.on_exited(node));
+        for event in input.requests.extract_if(.., |event| removes_a_node(event)) {
+            if let Event::Change { reply, .. } = event {
+                reply.send(Err(Error::membership(KEEPS_REPLICAS)));
+            }
+        }
+    }
+
+    fn take_posted(&mut self) {
+        if let Some(posted) = lock(&self.hub.posted).as_mut() {
+            std::mem::swap(posted, &mut self.posted);
+        }
+        for order in self.posted.orders.drain(..) {
+            match order {
+                Order::Start(launch) => {
+                    let (id, replica, port) = ReplicaPort::new(*launch, &self.hub, &self.log);
+                    self.multi.insert(id, replica, Box::new(port));
+                }
+                Order::Stop(group, done) => {
+                    self.multi.remove(group);
+                    // The records of all earlier turns are queued, so later ones follow them.
+                    _ = done.send(());
+                }
+                Order::Place(group, members) => self.multi.place(group, members),
+                Order::Send(node, group, rpc) => self.multi.send(node, group, rpc),
+                Order::Log(job) => self.log.push_shared(job),
+            }
+        }
+        self.posted.ready.drain(..).for_each(|group| self.multi.notify(group));
+        self.multi.on_persisted(self.hub.persisted.load(Ordering::Acquire));
+    }
+
+    /// Steps the replicas, and carries out the result. Returns whether it has sent anything.
+    pub(in crate::driver) fn step(&mut self, now: Now) -> bool {
+        if now.uptime >= self.multi.next_tick() {
+            self.on_tick();
+        }
+        self.multi.step(now, &mut self.out);
+        let Output { bundles, protocol, write, rpcs, lost, heard } = &mut self.out;
+        let sent = !bundles.is_empty();
+        if sent {
+            self.transport.send(std::mem::take(bundles));
+        }
+        protocol.take().into_iter().for_each(|version| self.log.use_protocol(version));
+        if let Some(write) = write.take() {
+            let hub = self.hub.clone();
+            let done = move || {
+                hub.persisted.fetch_max(write.number, Ordering::AcqRel);
+                hub.inbox.nudge();
+            };
+            self.log.push_shared(Job::Write(write.records, Box::new(done)));
+        }
+        if let Some(heard) = heard.take() {
+            *self.hub.heard.write().unwrap_or_else(PoisonError::into_inner) = heard;
+        }
+        rpcs.drain(..).for_each(|(node, group, rpc)| calls::receive(&self.hub, node, group, rpc));
+        lost.drain(..).for_each(|node| lock(&self.hub.calls).fail(node));
+        sent
+    }
+
+    pub(in crate::driver) fn deadline(&self) -> Uptime {
+        self.multi.deadline()
+    }
+
+    fn on_tick(&mut self) {
+        let peers = self.hub.host.view().peers().map_or_else(Vec::new, |peers| peers.others);
+        self.multi.set_nodes(peers.iter().map(|peer| peer.raft_id).collect());
+        let (replicas, awake) = self.multi.counts();
+        self.hub.counts.replicas.store(replicas as u64, Ordering::Relaxed);
+        self.hub.counts.awake.store(awake as u64, Ordering::Relaxed);
+        self.ticks += 1;
+        let is_time = self.ticks.is_multiple_of(self.hub.host.config.election_tick as u64);
+        let is_due = is_time || self.carries.is_due.load(Ordering::Relaxed);
+        if is_due && !self.carries.is_queued.swap(true, Ordering::Relaxed) {
+            self.carry();
+        }
+    }
+
+    /// Lets the log carry although nothing is written, and reads its size.
+    fn carry(&self) {
+        let (hub, carries) = (self.hub.clone(), self.carries.clone());
+        self.log.push_shared(Job::Run(Box::new(move |log| {
+            carries.is_queued.store(false, Ordering::Relaxed);
+            carries.is_due.store(log.carry()?, Ordering::Relaxed);
+            let (usage, counts) = (log.usage(), &hub.counts);
+            counts.log_bytes.store(usage.total, Ordering::Relaxed);
+            counts.live_bytes.store(usage.live, Ordering::Relaxed);
+            counts.carried_bytes.store(usage.carried, Ordering::Relaxed);
+            Ok(())
+        })));
+    }
+}
+
+impl Drop for Others {
+    fn drop(&mut self) {
+        self.hub.attached.send_replace(None);
+        // The orders are dropped outside of the lock, because that may post another one.
+        let posted = lock(&self.hub.posted).take();
+        drop(posted);
+        lock(&self.hub.calls).close();
+    }
+}
+
+fn removes_a_node(event: &Event) -> bool {
+    use Change::{Leave, Remove, Replace, SetMembers};
+    matches!(event, Event::Change { change, .. }
+        if matches!(*change, Remove { .. } | Leave { .. } | Replace { .. } | SetMembers { .. }))
+}

@@ -1,0 +1,129 @@
+//! This node's replica of the catalogue: the Store of group 0, and the calls that change it.
+
+use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard};
+
+use async_trait::async_trait;
+use prost::Message as _;
+use tokio::sync::watch;
+
+use crate::error::{Error, Result};
+use crate::lock::lock;
+use crate::log::shared::GroupId;
+use crate::mailbox::Mailbox;
+use crate::multi::catalogue::Catalogue;
+use crate::multi::catalogue::records::{Command, NodeRecord, Nodes, Proposal, Refusal, State};
+use crate::store::Store;
+use crate::types::Member;
+
+/// The catalogue as far as this node has applied it.
+#[derive(Debug, Default)]
+pub(super) struct LocalCatalogue {
+    catalogue: RwLock<Catalogue>,
+    /// The groups that have changed since they were last taken.
+    changed: Mutex<Vec<GroupId>>,
+    version: watch::Sender<u64>,
+}
+
+impl LocalCatalogue {
+    pub(super) fn read(&self) -> RwLockReadGuard<'_, Catalogue> {
+        self.catalogue.read().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Its value changes after the catalogue has.
+    pub(super) fn watch(&self) -> watch::Receiver<u64> {
+        self.version.subscribe()
+    }
+
+    pub(super) fn take_changed(&self) -> Vec<GroupId> {
+        std::mem::take(&mut *lock(&self.changed))
+    }
+
+    fn change<T>(&self, change: impl FnOnce(&mut Catalogue, &mut Vec<GroupId>) -> T) -> T {
+        let mut catalogue = self.catalogue.write().unwrap_or_else(PoisonError::into_inner);
+        let result = change(&mut catalogue, &mut lock(&self.changed));
+        let version = catalogue.version();
+        drop(catalogue);
+        self.version.send_replace(version);
+        result
+    }
+
+    /// Records the members of group 0 in the catalogue, unless it knows them.
+    pub(super) async fn record_nodes(&self, root: &Mailbox) -> Result<()> {
+        let view = root.group.host.view();
+        let known = self.read().membership();
+        // While a directory is being replaced, both the old and the new one are members.
+        let Some(m) = view.membership.as_ref().filter(|m| m.index > known && !m.is_joint()) else {
+            return Ok(());
+        };
+        let record = |member: &Member| NodeRecord {
+            raft_id: member.raft_id,
+            node_id: member.node_id,
+            incarnation: member.incarnation.to_bytes().to_vec(),
+            is_removed: false,
+        };
+        let nodes = m.members.iter().filter(|member| member.has_joined()).map(record).collect();
+        propose(root, Command::Nodes(Nodes { membership: m.index, nodes })).await.map(drop)
+    }
+}
+
+/// Applies a command to the catalogue. Returns why it was refused, if it was.
+pub(super) async fn propose(root: &Mailbox, command: Command) -> Result<Option<Refusal>> {
+    let reply = root.propose(Proposal { command: Some(command) }.encode_to_vec()).await;
+    match reply {
+        Ok(reply) => Ok(reply.first().and_then(|code| Refusal::try_from(i32::from(*code)).ok())),
+        // Every caller looks at the catalogue afterwards.
+        Err(Error::ReplyLost) => Ok(None),
+        Err(error) => Err(error),
+    }
+}
+
+fn decode(bytes: &[u8]) -> Option<Command> {
+    Proposal::decode(bytes).ok()?.command
+}
+
+const NOT_FOR_PROGRAMS: &str = "the Mailbox of Groups takes no commands and no queries: open a \
+    group of a Kind, and call that";
+
+/// The Store of group 0.
+#[derive(Debug)]
+pub(super) struct CatalogueStore(pub(super) Arc<LocalCatalogue>);
+
+#[async_trait]
+impl Store for CatalogueStore {
+    async fn apply(&mut self, command: &[u8]) -> Result<Vec<u8>> {
+        let unknown = "a newer release has written a command of the catalogue: upgrade this node";
+        let command = decode(command).ok_or_else(|| Error::fatal(unknown))?;
+        let refusal = self.0.change(|catalogue, changed| catalogue.apply(command, changed)).err();
+        Ok(Vec::from_iter(refusal.map(|refusal| refusal as u8)))
+    }
+
+    async fn query(&self, _: &[u8]) -> Result<Vec<u8>> {
+        Err(Error::rejected(NOT_FOR_PROGRAMS))
+    }
+
+    async fn snapshot(&self) -> Result<Vec<u8>> {
+        Ok(self.0.read().to_state().encode_to_vec())
+    }
+
+    async fn restore(&mut self, snapshot: &[u8]) -> Result<()> {
+        let restored = Catalogue::from_state(State::decode(snapshot).map_err(Error::fatal)?);
+        self.0.change(|catalogue, changed| {
+            changed.extend(catalogue.ids().chain(restored.ids()));
+            *catalogue = restored;
+        });
+        Ok(())
+    }
+
+    fn replies_are_comparable(&self) -> bool {
+        true
+    }
+
+    /// An older catalogue would make every node drop the groups that it does not list.
+    fn restores_at_any_index(&self) -> bool {
+        false
+    }
+
+    fn check(command: &[u8]) -> Result<()> {
+        decode(command).map(drop).ok_or_else(|| Error::rejected(NOT_FOR_PROGRAMS))
+    }
+}

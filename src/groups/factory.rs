@@ -1,0 +1,199 @@
+//! How the Store of a replica is opened and deleted, for each kind of group.
+
+use std::marker::PhantomData;
+use std::path::{Path, PathBuf};
+
+use async_trait::async_trait;
+use tokio::runtime;
+
+use crate::driver::group::Check;
+use crate::driver::multi::hosted::Service;
+use crate::error::{Error, Result};
+use crate::mailbox::{Consistency, Mailbox};
+use crate::node::event::Applied;
+use crate::protocol::OLDEST;
+use crate::store::idempotency::snapshot_check;
+use crate::store::{SnapshotCheck, Store};
+use crate::typed::remote::{decode_value, encode_value};
+use crate::typed::{Handle, Machine, MessagePack, Queries};
+
+/// One replica of a group on this node.
+#[derive(Clone, Debug)]
+pub struct Replica {
+    pub(super) name: String,
+    pub(super) group: u64,
+    pub(super) dir: PathBuf,
+}
+
+impl Replica {
+    /// The name of the group. It is the text of a caller: do not use it as a path.
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
+    /// The id of the group. Unlike the name, it is never used again in this cluster.
+    pub fn id(&self) -> u64 {
+        self.group
+    }
+
+    /// A directory for the files of the Store. It exists when [`StoreFactory::open`] is called, and
+    /// is removed with all its contents after [`StoreFactory::delete`].
+    pub fn dir(&self) -> &Path {
+        &self.dir
+    }
+}
+
+/// Opens and deletes the Stores of one kind of groups: see [`Groups::stores`](super::Groups::stores).
+///
+/// The node calls it in the runtime in which it was started, for many replicas at a time, and for
+/// one replica in this order: `open`, then the calls of the Store, the drop of the Store, `delete`.
+#[async_trait]
+pub trait StoreFactory: Send + Sync + 'static {
+    /// The Store of each replica.
+    type Store: Store;
+
+    /// Opens the Store of a replica, which may be new. It is called at every start of the node.
+    ///
+    /// # Errors
+    /// An error or a panic stops this replica until the next start. Its group goes on with the others.
+    async fn open(&self, replica: &Replica) -> Result<Self::Store>;
+
+    /// Deletes what the Store keeps outside of [`Replica::dir`]. It is called again after a crash,
+    /// and also for a replica that was never opened. The default does nothing.
+    ///
+    /// # Errors
+    /// After an error or a panic, the node reports that in its health, and calls it again.
+    async fn delete(&self, replica: &Replica) -> Result<()> {
+        let _ = replica;
+        Ok(())
+    }
+}
+
+/// A Store that has just been opened.
+pub(super) struct Opened {
+    pub(super) store: Box<dyn Store>,
+    pub(super) check_snapshot: SnapshotCheck,
+    /// Builds the service from the replica's Mailbox.
+    pub(super) serve: Box<dyn FnOnce(Mailbox) -> Box<dyn Service> + Send>,
+}
+
+/// A kind of groups, whatever the type of its Stores.
+#[async_trait]
+pub(super) trait Opener: Send + Sync {
+    /// `Store::check` of its Stores.
+    fn check(&self) -> Check;
+
+    /// Whether its Stores may keep anything across a restart.
+    fn may_keep_state(&self) -> bool;
+
+    async fn open(&self, replica: &Replica) -> Result<Opened>;
+
+    async fn delete(&self, replica: &Replica) -> Result<()>;
+}
+
+pub(super) struct Stores<F>(pub(super) F);
+
+#[async_trait]
+impl<F: StoreFactory> Opener for Stores<F> {
+    fn check(&self) -> Check {
+        F::Store::check
+    }
+
+    fn may_keep_state(&self) -> bool {
+        true
+    }
+
+    async fn open(&self, replica: &Replica) -> Result<Opened> {
+        let store = self.0.open(replica).await?;
+        let check_snapshot = snapshot_check(&store);
+        Ok(Opened {
+            store: Box::new(store),
+            check_snapshot,
+            serve: Box::new(|m| Box::new(Bytewise(m))),
+        })
+    }
+
+    async fn delete(&self, replica: &Replica) -> Result<()> {
+        self.0.delete(replica).await
+    }
+}
+
+pub(super) struct Typed<M, F>(F, PhantomData<fn() -> M>);
+
+impl<M, F> Typed<M, F> {
+    pub(super) fn new(initial: F) -> Self {
+        Self(initial, PhantomData)
+    }
+}
+
+#[async_trait]
+impl<M: Queries, F: Fn(&str) -> M + Send + Sync> Opener for Typed<M, F> {
+    fn check(&self) -> Check {
+        Machine::<M>::check
+    }
+
+    fn may_keep_state(&self) -> bool {
+        false
+    }
+
+    async fn open(&self, replica: &Replica) -> Result<Opened> {
+        let (machine, runtime) =
+            (Machine::<M>::new((self.0)(&replica.name)), runtime::Handle::current());
+        let (store, check_snapshot) = (Box::new(machine.clone()), snapshot_check(&machine));
+        let serve = move |mailbox| -> Box<dyn Service> {
+            Box::new(InTypes { handle: machine.handle(mailbox), runtime })
+        };
+        Ok(Opened { store, check_snapshot, serve: Box::new(serve) })
+    }
+
+    async fn delete(&self, _: &Replica) -> Result<()> {
+        Ok(())
+    }
+}
+
+async fn await_program(mailbox: &Mailbox, program: u32, has_key: bool) -> Result<()> {
+    let for_key = if has_key { mailbox.program_for_keys() } else { 0 };
+    mailbox.await_versions(OLDEST, program.max(for_key)).await.map(drop)
+}
+
+/// The service of a replica with a Store of bytes.
+struct Bytewise(Mailbox);
+
+#[async_trait]
+impl Service for Bytewise {
+    async fn query(&self, query: Vec<u8>) -> Result<Applied> {
+        let answer = self.0.query_with(query, Consistency::Linearizable).await?;
+        Ok(Applied { index: answer.index, data: answer.data })
+    }
+
+    async fn await_program(&self, program: u32, has_key: bool) -> Result<()> {
+        await_program(&self.0, program, has_key).await
+    }
+}
+
+/// The service of a replica with a typed state.
+pub(super) struct InTypes<M> {
+    pub(super) handle: Handle<M>,
+    /// The program's code never runs on the node's thread, where it would delay all groups.
+    runtime: runtime::Handle,
+}
+
+#[async_trait]
+impl<M: Queries> Service for InTypes<M> {
+    async fn query(&self, query: Vec<u8>) -> Result<Applied> {
+        let (index, handle) = (self.handle.mailbox().read_index().await?, self.handle.clone());
+        let answer = self.runtime.spawn(async move {
+            let query = decode_value::<M::Query, MessagePack>("query", &query)?;
+            encode_value::<_, MessagePack>("answer", handle.peek(|state| state.query(query))?)
+        });
+        let data = answer.await.map_err(|end| match end.is_panic() {
+            true => Error::Invalid(format!("the query has failed: {end}")),
+            false => Error::ShuttingDown,
+        })??;
+        Ok(Applied { index, data })
+    }
+
+    async fn await_program(&self, program: u32, has_key: bool) -> Result<()> {
+        await_program(self.handle.mailbox(), program, has_key).await
+    }
+}

@@ -1,0 +1,297 @@
+//! Opens, finds, lists and deletes the groups of one kind.
+//!
+//! A name is looked up in this node's replica of the catalogue. Only before a name counts as unknown
+//! is the catalogue read linearizably.
+
+use std::fmt;
+use std::marker::PhantomData;
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::catalogue::propose;
+use super::group::{Group, Target};
+use super::names;
+use super::shared::Shared;
+use crate::config::LONGEST_TIMEOUT;
+use crate::driver::group::Check;
+use crate::error::{Error, Result};
+use crate::log::shared::GroupId;
+use crate::mailbox::Mailbox;
+use crate::multi::catalogue::records::{Command, Create, Refusal};
+use crate::node::event::Freshness;
+use crate::reply::clock;
+use crate::retry::Retry;
+
+/// The groups that have the same type of state. Cheap to clone, and usable on any executor.
+///
+/// `T` is the [`StateMachine`](crate::StateMachine), or [`Raw`](super::Raw) for a Store of bytes.
+/// Calls work before the node starts: they wait until their deadline.
+pub struct Kind<T> {
+    kind: Untyped,
+    state: PhantomData<fn() -> T>,
+}
+
+impl<T> Clone for Kind<T> {
+    fn clone(&self) -> Self {
+        Self { kind: self.kind.clone(), state: PhantomData }
+    }
+}
+
+impl<T> fmt::Debug for Kind<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Kind").field(&self.kind.name).finish()
+    }
+}
+
+impl<T> Kind<T> {
+    pub(super) fn new(shared: Arc<Shared>, name: &str, check: Check) -> Self {
+        let timeout = shared.config.request_timeout;
+        Self { kind: Untyped { shared, name: name.into(), check, timeout }, state: PhantomData }
+    }
+
+    /// The same kind with another timeout than `Config::request_timeout`, also for its groups.
+    #[must_use]
+    pub fn with_timeout(&self, timeout: Duration) -> Self {
+        let timeout = timeout.min(LONGEST_TIMEOUT);
+        Self { kind: Untyped { timeout, ..self.kind.clone() }, state: PhantomData }
+    }
+
+    /// The group with this name. If there is none, it is created, and placed on the nodes with the
+    /// fewest replicas. Opening a known group contacts no other node and wakes nothing, so there is
+    /// no need to keep the handle.
+    ///
+    /// A name has 1 to 256 bytes, no control characters, and does not begin with `#`. For a moment
+    /// after another node has deleted a group, this may still return that group. Its calls then fail
+    /// with [`Error::NoSuchGroup`].
+    ///
+    /// # Errors
+    /// `Invalid` for a bad name; `Config` if a node would exceed
+    /// [`Groups::max_replicas`](super::Groups::max_replicas); those of [`Mailbox::propose`] if the
+    /// group is new and the catalogue has no quorum. It is always safe to call it again.
+    pub async fn open(&self, name: &str) -> Result<Group<T>> {
+        names::check_new(name)?;
+        self.kind.open(name, 0).await.map(Group::new)
+    }
+
+    /// The group with this name, or None if there is none. It creates nothing.
+    ///
+    /// # Errors
+    /// `Invalid` for a bad name; those of [`Mailbox::read_index`] if the name is not known here and
+    /// the catalogue has no quorum.
+    pub async fn get(&self, name: &str) -> Result<Option<Group<T>>> {
+        Ok(self.kind.get(name).await?.map(Group::new))
+    }
+
+    /// The names of all groups of this kind, in order. Those of shards begin with `#`.
+    ///
+    /// # Errors
+    /// Those of [`Mailbox::read_index`].
+    pub async fn list(&self) -> Result<Vec<String>> {
+        let Untyped { shared, name, .. } = &self.kind;
+        self.kind.root().read_index().await?;
+        let catalogue = shared.catalogue.read();
+        Ok(catalogue.of_kind(name).filter(|e| !e.is_deleting).map(|e| e.name.clone()).collect())
+    }
+
+    /// Deletes a group with all its data, for good. When this returns, no write to it can succeed any
+    /// more, and its name is free. Each node then drops the Store and removes the files; one that is
+    /// down does so after its next start.
+    ///
+    /// # Errors
+    /// `NoSuchGroup`; `Invalid` for a shard; `Unknown` if a majority of its replicas has not stopped
+    /// in time: the deletion goes on by itself. Otherwise those of [`Mailbox::propose`].
+    pub async fn delete(&self, name: &str) -> Result<()> {
+        self.kind.delete(name).await
+    }
+
+    /// A fixed number of groups of this kind, over which keys are spread by their hash. The first
+    /// shard that is opened fixes the number for the life of the cluster.
+    pub fn shards(&self, count: u32) -> Shards<T> {
+        Shards { kind: self.clone(), count }
+    }
+}
+
+/// A fixed number of groups, of which each key belongs to one. Cheap to clone.
+pub struct Shards<T> {
+    kind: Kind<T>,
+    count: u32,
+}
+
+impl<T> Clone for Shards<T> {
+    fn clone(&self) -> Self {
+        Self { kind: self.kind.clone(), count: self.count }
+    }
+}
+
+impl<T> fmt::Debug for Shards<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Shards").field("kind", &self.kind).field("count", &self.count).finish()
+    }
+}
+
+impl<T> Shards<T> {
+    /// The shard of this key. It is the same on every node and in every release.
+    ///
+    /// # Errors
+    /// As [`Shards::shard`].
+    pub async fn of(&self, key: impl AsRef<[u8]>) -> Result<Group<T>> {
+        self.shard(names::shard_of(key.as_ref(), self.count)).await
+    }
+
+    /// The shard with this number, which counts from 0. It is created when it is first opened.
+    ///
+    /// # Errors
+    /// As [`Kind::open`]; `Invalid` if there is no such shard; `Config` if the kind has another
+    /// number of shards.
+    pub async fn shard(&self, number: u32) -> Result<Group<T>> {
+        let count = self.count;
+        if number >= count {
+            return Err(Error::Invalid(format!("there is no shard {number} among {count} shards")));
+        }
+        self.kind.kind.open(&names::of_shard(number, count), count).await.map(Group::new)
+    }
+}
+
+/// A kind without the type of its state, so that its code is built only once.
+#[derive(Clone)]
+struct Untyped {
+    shared: Arc<Shared>,
+    name: Arc<str>,
+    check: Check,
+    timeout: Duration,
+}
+
+impl Untyped {
+    fn root(&self) -> Mailbox {
+        self.shared.root.with_timeout(self.timeout)
+    }
+
+    fn find(&self, name: &str) -> Option<GroupId> {
+        let catalogue = self.shared.catalogue.read();
+        catalogue.find(&self.name, name).filter(|entry| !entry.is_deleting).map(|entry| entry.id)
+    }
+
+    /// As [`Untyped::find`], but after a start it waits until the own log has been applied.
+    async fn find_locally(&self, name: &str) -> Result<Option<GroupId>> {
+        if let Some(id) = self.find(name) {
+            return Ok(Some(id));
+        }
+        let root = self.root();
+        root.explain(root.read(None, Freshness::Stale).await)?;
+        Ok(self.find(name))
+    }
+
+    async fn open(&self, name: &str, shards: u32) -> Result<Target> {
+        let id = match self.find_locally(name).await? {
+            Some(id) => id,
+            None => Box::pin(self.create(name, shards)).await?,
+        };
+        Ok(self.target(id, name).await)
+    }
+
+    async fn get(&self, name: &str) -> Result<Option<Target>> {
+        names::check(name)?;
+        if self.find_locally(name).await?.is_none() {
+            self.root().read_index().await?;
+        }
+        let Some(id) = self.find(name) else { return Ok(None) };
+        Ok(Some(self.target(id, name).await))
+    }
+
+    /// Waits for a replica that is starting here. If that takes too long, calls go to the others.
+    async fn target(&self, id: GroupId, name: &str) -> Target {
+        if let Some(arrival) = self.shared.arrival(id) {
+            clock::timeout(self.timeout / 2, arrival).await;
+        }
+        let Self { shared, name: kind, check, timeout } = self.clone();
+        Target { shared, id, kind, name: name.into(), check, timeout }
+    }
+
+    async fn create(&self, name: &str, shards: u32) -> Result<GroupId> {
+        let pause = self.shared.config.heartbeat / 4;
+        let mut retry = Retry::on_any_executor(pause).within(self.timeout);
+        loop {
+            let root = self.shared.root.with_timeout(retry.remaining());
+            // The members are known once this node has caught up.
+            root.read_index().await?;
+            self.shared.catalogue.record_nodes(&root).await?;
+            let refusal = propose(&root, Command::Create(self.creation(name, shards)?)).await?;
+            // Its heartbeats also tell the other nodes at once that the entry is committed.
+            root.read_index().await?;
+            let reason = match (self.find(name), refusal) {
+                (Some(id), _) => return Ok(id),
+                (None, Some(Refusal::Full)) => return Err(self.too_many()),
+                (None, Some(Refusal::OtherShardCount)) => return Err(self.other_count(shards)),
+                (None, Some(Refusal::NoNodes)) => "the members of the cluster are changing",
+                (None, Some(Refusal::BeingDeleted) | None) => {
+                    "a group with this name is being deleted, and a majority of its replicas has \
+                     not stopped yet"
+                }
+            };
+            if !retry.wait().await {
+                return Err(Error::NotReady { reason: reason.to_owned() });
+            }
+        }
+    }
+
+    fn creation(&self, name: &str, shards: u32) -> Result<Create> {
+        let Shared { hub, settings, .. } = &*self.shared;
+        let (settings, view) = (settings.get().ok_or(Error::ShuttingDown)?, hub.host.view());
+        let others = view.peers().into_iter().flat_map(|peers| peers.others);
+        Ok(Create {
+            kind: self.name.to_string(),
+            name: name.to_owned(),
+            replicas: settings.replicas,
+            max_replicas: settings.max_replicas,
+            shards,
+            silent: others.map(|peer| peer.raft_id).filter(|node| !hub.hears(*node)).collect(),
+            protocol: view.protocol(),
+        })
+    }
+
+    fn too_many(&self) -> Error {
+        let limit = self.shared.settings.get().map_or(0, |settings| settings.max_replicas);
+        let reason = format!(
+            "a new group would put more than {limit} replicas on a node: delete groups, add nodes, \
+             or raise Groups::max_replicas"
+        );
+        Error::Config { field: "max_replicas", reason }
+    }
+
+    fn other_count(&self, shards: u32) -> Error {
+        let reason = format!(
+            "the kind {:?} was created with another number of shards than {shards}, and that number \
+             never changes: Kind::list shows it",
+            self.name
+        );
+        Error::Config { field: "shards", reason }
+    }
+
+    async fn delete(&self, name: &str) -> Result<()> {
+        names::check(name)?;
+        if names::is_shard(name) {
+            return Err(Error::Invalid(
+                "a shard cannot be deleted: its keys would be lost".to_owned(),
+            ));
+        }
+        let (began, catalogue) = (clock::Time::now(), &self.shared.catalogue);
+        let left = || self.timeout.saturating_sub(began.elapsed());
+        let root = || self.shared.root.with_timeout(left());
+        root().read_index().await?;
+        let id = catalogue.read().find(&self.name, name).map(|entry| entry.id);
+        let id = id.ok_or_else(|| Error::NoSuchGroup { name: names::full(&self.name, name) })?;
+        propose(&root(), Command::Delete(id)).await?;
+        let mut versions = catalogue.watch();
+        let gone = async {
+            // Its heartbeats tell the other nodes at once. Otherwise the next ones do.
+            let _ = root().read_index().await;
+            while catalogue.read().group(id).is_some() && versions.changed().await.is_ok() {}
+        };
+        clock::timeout(left(), gone).await.ok_or_else(|| {
+            Error::unknown(
+                "the group is being deleted, and a majority of its replicas has not stopped yet. \
+                 The deletion goes on by itself",
+            )
+        })
+    }
+}

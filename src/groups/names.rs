@@ -1,0 +1,100 @@
+//! The names of kinds, groups and shards. No name is ever part of a path.
+
+use std::hash::Hasher;
+
+use crate::error::{Error, Result};
+
+/// The longest name of a kind and of a group, in bytes.
+const MAX_KIND: usize = 64;
+const MAX_NAME: usize = 256;
+/// The first character of the name of a shard, and of no other name.
+const SHARD: char = '#';
+
+pub(super) fn check_kind(kind: &str) -> Result<()> {
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
+    if (1..=MAX_KIND).contains(&kind.len()) && kind.chars().all(is_plain) {
+        return Ok(());
+    }
+    let shown: String = kind.chars().take(MAX_KIND).collect();
+    let reason =
+        format!("{shown:?} must be 1 to {MAX_KIND} ASCII letters, digits, '-', '_' or '.'");
+    Err(Error::Config { field: "kind", reason })
+}
+
+/// Checks the name of a group that may exist.
+pub(super) fn check(name: &str) -> Result<()> {
+    if !(1..=MAX_NAME).contains(&name.len()) {
+        let length = name.len();
+        return Err(Error::Invalid(format!(
+            "the name of a group has 1 to {MAX_NAME} bytes, not {length}"
+        )));
+    }
+    if name.chars().any(char::is_control) {
+        return Err(Error::Invalid(format!(
+            "the name of a group has no control characters: {name:?}"
+        )));
+    }
+    Ok(())
+}
+
+/// Checks the name of a group that a caller may create.
+pub(super) fn check_new(name: &str) -> Result<()> {
+    check(name)?;
+    if is_shard(name) {
+        let reason = format!(
+            "only the name of a shard begins with '{SHARD}': use Kind::shards for {name:?}"
+        );
+        return Err(Error::Invalid(reason));
+    }
+    Ok(())
+}
+
+pub(super) fn is_shard(name: &str) -> bool {
+    name.starts_with(SHARD)
+}
+
+/// The name holds the count, so that a program with another count finds no shard, and is refused.
+pub(super) fn of_shard(number: u32, count: u32) -> String {
+    format!("{SHARD}{number}-of-{count}")
+}
+
+/// The shard of a key: FNV-1a, then the finalizer of MurmurHash3, modulo the count. Stored data
+/// depends on it, so it never changes.
+pub(super) fn shard_of(key: &[u8], count: u32) -> u32 {
+    let mut hasher = fnv::FnvHasher::default();
+    hasher.write(key);
+    let round = |hash: u64, factor: u64| (hash ^ (hash >> 33)).wrapping_mul(factor);
+    let hash =
+        [0xff51_afd7_ed55_8ccd, 0xc4ce_b9fe_1a85_ec53, 1].into_iter().fold(hasher.finish(), round);
+    u32::try_from(hash % u64::from(count.max(1))).unwrap_or(0)
+}
+
+/// How errors and log lines name a group.
+pub(super) fn full(kind: &str, name: &str) -> String {
+    format!("{kind}/{name}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_shard_of_a_key_never_changes_and_keys_spread_evenly() {
+        let shards = [&b""[..], b"a", b"shop-17"].map(|key| shard_of(key, 1000));
+        assert_eq!(shards, [342, 315, 389]);
+        let mut counts = [0; 16];
+        (0..16_000_u64).for_each(|key| counts[shard_of(&key.to_be_bytes(), 16) as usize] += 1);
+        assert!(counts.iter().all(|count| (900..1100).contains(count)), "{counts:?}");
+    }
+
+    #[test]
+    fn bad_names_are_refused() {
+        for name in ["", "a\nb", "\u{1b}[2J", "#0-of-4", &"x".repeat(257)] {
+            assert!(matches!(check_new(name), Err(Error::Invalid(_))), "{name:?}");
+        }
+        for name in ["a", "../..", "zoë@example.com", "a/b #1", &"x".repeat(256)] {
+            assert!(check_new(name).is_ok(), "{name:?}");
+        }
+        assert!(["", "a/b", "ä", &"k".repeat(65)].iter().all(|kind| check_kind(kind).is_err()));
+    }
+}

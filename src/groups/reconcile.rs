@@ -1,0 +1,184 @@
+//! Makes the replicas of this node those that the catalogue lists (R42).
+//!
+//! A replica that the log holds starts at once, so groups work without a quorum of the catalogue.
+//! Invariant: nothing is created or dropped before this node has applied the catalogue as far as
+//! any record of its log has seen it. So a replay brings no replica back without its vote.
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::sync::Arc;
+
+use futures::FutureExt;
+use slog::debug;
+use tokio::sync::{Semaphore, watch};
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+
+use super::life::{About, Life, Place, Wanted};
+use super::shared::Shared;
+use crate::driver::data_dir::{BOOTSTRAP, bootstrap_batch};
+use crate::driver::metrics::groups::GroupGauges;
+use crate::driver::shutdown_timeout;
+use crate::error::{Error, Result};
+use crate::host::Phase;
+use crate::lock::lock;
+use crate::log::LogBatch;
+use crate::log::shared::{GroupId, Listing, ReplicaId};
+use crate::multi::catalogue::Catalogue;
+use crate::multi::catalogue::records::Entry;
+use crate::status::Level;
+use crate::types::{ConfState, Membership, RaftId};
+
+/// The most replicas that load their state at a time. Each holds its whole log in memory meanwhile.
+const MAX_STARTING: usize = 64;
+
+/// Runs until the node stops, and then waits for the Stores to be dropped.
+pub(super) async fn run(shared: &Arc<Shared>) {
+    let (host, mut lives) = (&shared.hub.host, Lives::default());
+    tokio::select! {
+        biased;
+        () = host.reached(Phase::Stopping) => {}
+        Err(error) = lives.follow(shared) => {
+            if !matches!(error, Error::ShuttingDown) {
+                host.fatal.report(error);
+            }
+        }
+        never = watch_node(shared) => match never {},
+    }
+    lives.wanted.clear();
+    // A start may have failed because the runtime has no timers.
+    if lives.tasks.is_empty() {
+        return;
+    }
+    let ended = async { while lives.tasks.join_next().await.is_some() {} };
+    if timeout(shutdown_timeout(host), ended).await.is_err() {
+        slog::warn!(host.logger, "shutting down without waiting for Stores that are blocked");
+    }
+}
+
+/// Keeps the catalogue's list of nodes, the node's alarms and its gauges current.
+async fn watch_node(shared: &Shared) -> Infallible {
+    let Shared { hub, root, catalogue, config, .. } = shared;
+    drop(hub.attached().await);
+    let nodes = async {
+        loop {
+            if root.group.leads()
+                && let Err(error) = catalogue.record_nodes(root).await
+            {
+                debug!(hub.host.logger, "the catalogue does not list the members yet"; "reason" => %error);
+            }
+            sleep(config.heartbeat * 2).await;
+        }
+    };
+    let health = async {
+        let gauges = GroupGauges::new(root.group.metrics());
+        loop {
+            sleep(config.heartbeat * 2).await;
+            let alarms = hub.census.alarms(config.election_timeout(), |id| shared.name_of(id));
+            alarms.into_iter().for_each(|(kind, detail)| root.group.set_alarm(kind, detail));
+            gauges.show(&hub.counts);
+        }
+    };
+    tokio::select! {
+        biased;
+        never = nodes => never,
+        never = health => never,
+    }
+}
+
+/// The task of each replica, and what the catalogue wants of it.
+#[derive(Default)]
+struct Lives {
+    wanted: BTreeMap<GroupId, (RaftId, watch::Sender<Wanted>)>,
+    tasks: JoinSet<GroupId>,
+}
+
+impl Lives {
+    async fn follow(&mut self, shared: &Arc<Shared>) -> Result<Infallible> {
+        let attached = shared.hub.attached().await;
+        let starts = Semaphore::new(MAX_STARTING);
+        let place = Arc::new(Place { shared: shared.clone(), attached, starts });
+        let Listing { catalogue: seen, replicas } =
+            shared.hub.read(|log| Ok(log.listing())).await?;
+        for listed in replicas {
+            let about = About::read(&place, &listed)?;
+            let loading = "its replica on this node is starting".to_owned();
+            shared.hub.census.report(listed.replica.group, Level::Unavailable, loading);
+            self.spawn(Life::found(place.clone(), listed.replica, about, listed.is_dropping));
+        }
+        let mut versions = shared.catalogue.watch();
+        // The sender lives in `shared`, so neither wait can fail.
+        let _ = versions.wait_for(|version| *version >= seen).await.map(drop);
+        let mut changed: Vec<GroupId> = self.wanted.keys().copied().collect();
+        loop {
+            changed.extend(shared.catalogue.take_changed());
+            changed.sort_unstable();
+            changed.dedup();
+            changed.drain(..).for_each(|group| self.reconcile(&place, group));
+            tokio::select! {
+                biased;
+                _ = versions.changed() => {}
+                Some(ended) = self.tasks.join_next() => {
+                    let internal = |reason| Error::Internal { part: "task of a replica", reason };
+                    let group = ended.map_err(|error| internal(error.to_string()))?;
+                    self.wanted.remove(&group);
+                }
+            }
+        }
+    }
+
+    fn reconcile(&mut self, place: &Arc<Place>, group: GroupId) {
+        let shared = &place.shared;
+        let catalogue = shared.catalogue.read();
+        let (entry, version) = (catalogue.group(group), catalogue.version());
+        let own = entry.and_then(|entry| Some((entry, shared.own_replica(entry)?)));
+        let is_new = |(entry, id): &(&Entry, RaftId)| !entry.stopped.contains(id);
+        if let Some((entry, raft_id)) =
+            own.filter(|o| !self.wanted.contains_key(&group) && is_new(o))
+        {
+            let first = first_batch(shared, &catalogue, entry, raft_id);
+            let id = ReplicaId { group, raft_id };
+            self.spawn(Life::new(place.clone(), id, About::of(entry), version, first));
+        }
+        if let Some((raft_id, wanted)) = self.wanted.get(&group) {
+            match own.filter(|(entry, id)| id == raft_id && !entry.is_deleting) {
+                Some((entry, _)) if entry.generation == 0 => {}
+                Some((entry, _)) => {
+                    _ = wanted.send_replace(Wanted::Run(catalogue.members(&entry.replicas)))
+                }
+                None => _ = wanted.send_replace(Wanted::Drop { catalogue: version }),
+            }
+        }
+        let is_deleted = entry.is_none_or(|entry| entry.is_deleting);
+        drop(catalogue);
+        if is_deleted {
+            lock(&shared.routes).remove(&group);
+            shared.settle(group, false);
+        }
+    }
+
+    fn spawn(&mut self, life: Life) {
+        let (ReplicaId { group, raft_id }, (wanted, orders)) =
+            (life.id, watch::channel(Wanted::Run(Vec::new())));
+        self.wanted.insert(group, (raft_id, wanted));
+        self.tasks.spawn(life.run(orders).map(move |()| group).boxed());
+    }
+}
+
+/// The state with which a replica begins. Only a founder has any.
+fn first_batch(shared: &Shared, catalogue: &Catalogue, entry: &Entry, own: RaftId) -> LogBatch {
+    let is_founder = entry.founders.contains(&own) && !entry.is_deleting;
+    let Some((cluster_id, _)) = shared.hub.host.view().cluster().filter(|_| is_founder) else {
+        return LogBatch::default();
+    };
+    let mut voters = entry.founders.clone();
+    voters.sort_unstable();
+    bootstrap_batch(&Membership {
+        cluster_id,
+        index: BOOTSTRAP.index,
+        members: catalogue.members(&voters),
+        next_raft_id: voters.last().map_or(0, |last| last + 1),
+        conf_state: ConfState { voters, ..ConfState::default() },
+        protocol: entry.protocol,
+    })
+}

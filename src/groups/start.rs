@@ -1,0 +1,145 @@
+//! Starts a replica that the log holds: reads its state, opens its Store, checks that the two belong
+//! together, and hands them to the driver.
+
+use std::panic::AssertUnwindSafe;
+use std::pin::pin;
+use std::sync::Arc;
+
+use futures::FutureExt;
+use slog::warn;
+use tokio::time::timeout;
+
+use super::factory::Opened as OpenedStore;
+use super::life::Life;
+use crate::driver::applier::notes::Notes;
+use crate::driver::applier::thread::lend;
+use crate::driver::applier::{Origin, reentry};
+use crate::driver::data_dir::{Opened, Storage, blocking};
+use crate::driver::group::{Group, KeyTracking};
+use crate::driver::multi::files::Files;
+use crate::driver::multi::hosted::{Running, Start};
+use crate::error::{Error, Result, StorageError};
+use crate::host::Host;
+use crate::lock::lock;
+use crate::log::memory::MemoryLog;
+use crate::log::shared::{Loaded, ReplicaId};
+use crate::logger;
+use crate::mailbox::Mailbox;
+use crate::node::Boot;
+use crate::raft::kept_state;
+use crate::replica::batch::panicked;
+use crate::snapshot::dir::SnapshotDir;
+use crate::store::Store;
+use crate::store::idempotency::IdempotentStore;
+use crate::types::{Identity, Incarnation, Index};
+
+/// Starts the replica, once it is its turn.
+pub(super) async fn start(life: &Life) -> Result<Running> {
+    let turn = life.place.starts.acquire().await;
+    let mut starting = pin!(start_now(life));
+    // A Store that is slow to open must not keep the others from starting.
+    if let Ok(started) = timeout(life.shared().config.slow_apply, &mut starting).await {
+        return started;
+    }
+    drop(turn);
+    starting.await
+}
+
+async fn start_now(life: &Life) -> Result<Running> {
+    let (shared, id, opener) = (life.shared(), life.id, life.opener()?);
+    let (files, loaded) = load(life).await?;
+    let OpenedStore { store, check_snapshot, serve } = open_store(life, &files).await?;
+
+    let host =
+        Host::new(shared.config.clone(), logger::for_group(&shared.hub.host.logger, life.name()));
+    host.whole.get_or_init(|| shared.hub.host.clone());
+    let mut group = Group::new(host, opener.check());
+    let mut store = IdempotentStore::new(store, group.feed.clone());
+    group.admission = shared.hub.admission.for_group();
+    (group.check_snapshot, group.key_tracking) = (check_snapshot, KeyTracking::of(&store));
+    *lock(&group.checks) = life.settings()?.checks;
+    group.metrics.get_or_init(|| shared.root.group.metrics().clone());
+    let group = Arc::new(group);
+
+    let node = shared.hub.host.view().identity.ok_or(Error::ShuttingDown)?;
+    let identity =
+        Identity { cluster: node.cluster.map(|(cluster, _)| (cluster, id.raft_id)), ..node };
+    let (applied, of_replica, host) = (store.applied(), files.clone(), group.host.clone());
+    let read = move || read_state(&host, &of_replica, loaded, identity, applied);
+    let (boot, snapshots, origin) =
+        if files.has_directory() { blocking(read).await? } else { read()? };
+    store.skipped_keys = origin.notes.skipped_keys(&origin.found);
+    if opener.may_keep_state() {
+        // The snapshot of the initial state has no record in the log, so it must be a real file.
+        let on_disk = SnapshotDir::peek(life.settings()?.vfs.clone(), files.path());
+        let directory = directory_of(identity.incarnation, id);
+        let start =
+            kept_state::Start::new(&boot, (files.path(), &on_disk), directory, &group.host.logger);
+        let inbox = group.inbox.clone();
+        let prepared;
+        (store, prepared) = lend(store, (), |store| {
+            reentry::scope(inbox, kept_state::prepare(store, start)).boxed()
+        })
+        .await?;
+        prepared?;
+    }
+    let (service, first) = (serve(Mailbox::new(group.clone())), life.about.first);
+    let start = Start { id, first, group, service, store, boot, origin, files, snapshots };
+    shared.hub.start(&life.place.attached, start)
+}
+
+/// Reads the replica from the log, and looks for its directory.
+async fn load(life: &Life) -> Result<(Arc<Files>, Loaded)> {
+    let (vfs, dir, id) = (life.settings()?.vfs.clone(), life.place.attached.dir.clone(), life.id);
+    let read = life.shared().hub.read(move |log| {
+        let files = Files::open(vfs, &dir, id);
+        let files = files.map_err(|e| StorageError::io("list", &Files::path_of(&dir, id))(e))?;
+        Ok((Arc::new(files), log.load_replica(id)?))
+    });
+    read.await
+}
+
+async fn open_store(life: &Life, files: &Arc<Files>) -> Result<OpenedStore> {
+    let (opener, replica) = (life.opener()?, life.replica());
+    if opener.may_keep_state() {
+        let (vfs, files, dir) = (life.settings()?.vfs.clone(), files.clone(), replica.dir.clone());
+        let create = move || files.create().and_then(|()| vfs.create_dir_all(&dir));
+        let dir = replica.dir.clone();
+        blocking(move || Ok(create().map_err(StorageError::io("create directory", &dir))?)).await?;
+    }
+    let opened = AssertUnwindSafe(opener.open(&replica)).catch_unwind().await;
+    opened.map_err(|panic| Error::fatal(panicked("open", &*panic)))?
+}
+
+/// Checks the log against the snapshots and the Store, as the start of a node with one group does.
+fn read_state(
+    host: &Host,
+    files: &Arc<Files>,
+    Loaded { recovered, file }: Loaded,
+    identity: Identity,
+    store_applied: Option<Index>,
+) -> Result<(Boot, SnapshotDir, Origin)> {
+    let dir = files.path().to_owned();
+    let snapshots = SnapshotDir::peek(files.clone(), &dir).with_reserve(host.config.disk_reserve);
+    if let Some((record, file)) = recovered.snapshot.zip(file) {
+        files.put(snapshots.path(record.position), file);
+    }
+    // The log has been read, and is written through the hub.
+    let storage = Storage { log: Box::new(MemoryLog::new()), snapshots, dir: dir.clone() };
+    let mut opened = Opened::of(storage, recovered, identity);
+    if let Some((damage, instead)) = opened.check(store_applied)? {
+        warn!(host.logger, "a snapshot is damaged or missing: the replica starts from what is \
+            intact. Check the disk"; "damage" => %damage, "starts_from" => instead);
+    }
+    let (boot, Storage { snapshots, .. }) = opened.into_boot(store_applied)?;
+    snapshots.prepare()?;
+    let origin = Origin::read(&boot, Notes::new(files.clone(), dir), &[])?;
+    Ok((boot, snapshots, origin))
+}
+
+/// The id by which a Store recognises its replica (R21). It differs for each directory, group and
+/// raft id, so the remains of another replica are never taken for this one's.
+fn directory_of(node: Incarnation, ReplicaId { group, raft_id }: ReplicaId) -> Incarnation {
+    let replica = u128::from(group) << 64 | u128::from(raft_id);
+    Incarnation::from_u128(u128::from_be_bytes(node.to_bytes()) ^ replica)
+}

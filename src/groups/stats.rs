@@ -1,0 +1,38 @@
+//! The counts of a node with many groups.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+
+use crate::driver::multi::Hub;
+
+/// The counts of a node's replicas and of its log. Cheap to clone. The counts of replicas are at
+/// most a tick old, and those of the log an election timeout. Reading them wakes no group.
+#[derive(Clone, Debug)]
+pub struct Stats(pub(super) Arc<Hub>);
+
+impl Stats {
+    /// How many replicas run on this node.
+    pub fn replicas(&self) -> u64 {
+        self.0.counts.replicas.load(Relaxed)
+    }
+
+    /// How many of them are awake. The others cost no processor time and send nothing.
+    pub fn awake(&self) -> u64 {
+        self.0.counts.awake.load(Relaxed)
+    }
+
+    /// The size of the log of all groups, in bytes.
+    pub fn log_bytes(&self) -> u64 {
+        self.0.counts.log_bytes.load(Relaxed)
+    }
+
+    /// The part of the log that a start needs, in bytes.
+    pub fn live_log_bytes(&self) -> u64 {
+        self.0.counts.live_bytes.load(Relaxed)
+    }
+
+    /// How many bytes the log has copied from its oldest segment to its end since the start.
+    pub fn carried_bytes(&self) -> u64 {
+        self.0.counts.carried_bytes.load(Relaxed)
+    }
+}

@@ -1,0 +1,151 @@
+//! The commands and the snapshots of the catalogue, as protobuf messages. They are stored in the
+//! log, so a tag is never used again.
+
+use crate::log::shared::GroupId;
+use crate::types::{NodeId, RaftId};
+
+/// A command as it is proposed.
+#[derive(Clone, PartialEq, prost::Message)]
+pub(crate) struct Proposal {
+    /// None if a newer release has written the command.
+    #[prost(oneof = "Command", tags = "1, 2, 3, 4")]
+    pub(crate) command: Option<Command>,
+}
+
+#[derive(Clone, PartialEq, prost::Oneof)]
+pub(crate) enum Command {
+    #[prost(message, tag = "1")]
+    Nodes(Nodes),
+    #[prost(message, tag = "2")]
+    Create(Create),
+    /// Begins to delete a group.
+    #[prost(uint64, tag = "3")]
+    Delete(GroupId),
+    #[prost(message, tag = "4")]
+    Stopped(Stopped),
+}
+
+/// Why a group was not created. The reply to a command is this number in one byte, or is empty.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
+#[repr(i32)]
+pub(crate) enum Refusal {
+    /// The catalogue does not know the nodes yet.
+    NoNodes = 0,
+    /// A group with this name is still being deleted.
+    BeingDeleted = 1,
+    /// A node would exceed its limit of replicas.
+    Full = 2,
+    /// The kind has another number of shards.
+    OtherShardCount = 3,
+}
+
+/// The members of group 0 as of a log index.
+#[derive(Clone, PartialEq, prost::Message)]
+pub(crate) struct Nodes {
+    #[prost(uint64, tag = "1")]
+    pub(crate) membership: u64,
+    #[prost(message, repeated, tag = "2")]
+    pub(crate) nodes: Vec<NodeRecord>,
+}
+
+/// One data directory that is or was a member of group 0.
+#[derive(Clone, PartialEq, prost::Message)]
+pub(crate) struct NodeRecord {
+    #[prost(uint64, tag = "1")]
+    pub(crate) raft_id: RaftId,
+    #[prost(uint64, tag = "2")]
+    pub(crate) node_id: NodeId,
+    #[prost(bytes = "vec", tag = "3")]
+    pub(crate) incarnation: Vec<u8>,
+    #[prost(bool, tag = "4")]
+    pub(crate) is_removed: bool,
+}
+
+/// Creates a group, unless one has this name. It holds the proposer's settings, so that all
+/// replicas decide alike.
+#[derive(Clone, PartialEq, prost::Message)]
+pub(crate) struct Create {
+    #[prost(string, tag = "1")]
+    pub(crate) kind: String,
+    #[prost(string, tag = "2")]
+    pub(crate) name: String,
+    #[prost(uint32, tag = "3")]
+    pub(crate) replicas: u32,
+    /// The most replicas that a node may hold.
+    #[prost(uint64, tag = "4")]
+    pub(crate) max_replicas: u64,
+    /// If the group is a shard, how many its kind has. Otherwise 0.
+    #[prost(uint32, tag = "5")]
+    pub(crate) shards: u32,
+    /// The nodes that the proposer does not hear. They are chosen last.
+    #[prost(uint64, repeated, tag = "6")]
+    pub(crate) silent: Vec<RaftId>,
+    /// The protocol version of the cluster.
+    #[prost(uint32, tag = "7")]
+    pub(crate) protocol: u32,
+}
+
+/// A replica of a deleted group has durably recorded that it never runs again.
+#[derive(Clone, Copy, PartialEq, prost::Message)]
+pub(crate) struct Stopped {
+    #[prost(uint64, tag = "1")]
+    pub(crate) group: GroupId,
+    #[prost(uint64, tag = "2")]
+    pub(crate) replica: RaftId,
+}
+
+/// One group.
+#[derive(Clone, PartialEq, prost::Message)]
+pub(crate) struct Entry {
+    #[prost(uint64, tag = "1")]
+    pub(crate) id: GroupId,
+    #[prost(string, tag = "2")]
+    pub(crate) kind: String,
+    #[prost(string, tag = "3")]
+    pub(crate) name: String,
+    /// The initial voters. The first one campaigns first.
+    #[prost(uint64, repeated, tag = "4")]
+    pub(crate) founders: Vec<RaftId>,
+    /// The replicas that are to exist now.
+    #[prost(uint64, repeated, tag = "5")]
+    pub(crate) replicas: Vec<RaftId>,
+    /// How many replicas the group gets once there are enough nodes.
+    #[prost(uint32, tag = "6")]
+    pub(crate) wanted: u32,
+    /// How many replicas were added after the founders.
+    #[prost(uint32, tag = "7")]
+    pub(crate) generation: u32,
+    /// The protocol version with which the group is founded.
+    #[prost(uint32, tag = "8")]
+    pub(crate) protocol: u32,
+    #[prost(bool, tag = "9")]
+    pub(crate) is_deleting: bool,
+    /// The replicas of a deleted group that have stopped.
+    #[prost(uint64, repeated, tag = "10")]
+    pub(crate) stopped: Vec<RaftId>,
+}
+
+#[derive(Clone, PartialEq, prost::Message)]
+pub(crate) struct Shards {
+    #[prost(string, tag = "1")]
+    pub(crate) kind: String,
+    #[prost(uint32, tag = "2")]
+    pub(crate) count: u32,
+}
+
+/// A snapshot.
+#[derive(Clone, PartialEq, prost::Message)]
+pub(crate) struct State {
+    #[prost(uint64, tag = "1")]
+    pub(crate) version: u64,
+    #[prost(uint64, tag = "2")]
+    pub(crate) membership: u64,
+    #[prost(message, repeated, tag = "3")]
+    pub(crate) nodes: Vec<NodeRecord>,
+    #[prost(message, repeated, tag = "4")]
+    pub(crate) groups: Vec<Entry>,
+    #[prost(uint64, tag = "5")]
+    pub(crate) last_group: GroupId,
+    #[prost(message, repeated, tag = "6")]
+    pub(crate) shards: Vec<Shards>,
+}

@@ -1,0 +1,102 @@
+//! The rules of the catalogue, one command at a time.
+
+use super::*;
+
+/// `(raft id in group 0, node id)` of each member.
+fn nodes(membership: u64, members: &[(RaftId, NodeId)]) -> Command {
+    let record = |&(raft_id, node_id): &(RaftId, NodeId)| {
+        let incarnation = Incarnation::from_u128(raft_id.into()).to_bytes().to_vec();
+        NodeRecord { raft_id, node_id, incarnation, is_removed: false }
+    };
+    Command::Nodes(Nodes { membership, nodes: members.iter().map(record).collect() })
+}
+
+fn creation(name: &str) -> Create {
+    let (kind, name) = ("k".to_owned(), name.to_owned());
+    Create { kind, name, replicas: 3, max_replicas: 1000, protocol: 3, ..Create::default() }
+}
+
+fn apply(catalogue: &mut Catalogue, command: Command) -> Result<Vec<GroupId>, Refusal> {
+    let mut changed = Vec::new();
+    let applied = catalogue.apply(command, &mut changed);
+    assert_eq!(Catalogue::from_state(catalogue.to_state()), *catalogue, "a snapshot holds it all");
+    applied.map(|()| changed)
+}
+
+fn with_nodes(count: u64, groups: usize) -> Catalogue {
+    let mut catalogue = Catalogue::default();
+    let members: Vec<_> = (1..=count).map(|n| (n, n)).collect();
+    assert_eq!(apply(&mut catalogue, nodes(1, &members)), Ok(vec![]));
+    for name in 0..groups {
+        assert!(apply(&mut catalogue, Command::Create(creation(&name.to_string()))).is_ok());
+    }
+    catalogue
+}
+
+fn replicas(catalogue: &Catalogue, group: GroupId) -> Vec<RaftId> {
+    let mut replicas = catalogue.group(group).map(|e| e.replicas.clone()).unwrap_or_default();
+    replicas.sort_unstable();
+    replicas
+}
+
+#[test]
+fn replicas_and_first_candidates_are_spread_evenly() {
+    let catalogue = with_nodes(5, 100);
+    for load in catalogue.loads.values() {
+        assert_eq!(load.replicas, 60);
+        assert!((19..=21).contains(&load.leaders), "{:?}", catalogue.loads);
+    }
+}
+
+#[test]
+fn silent_nodes_are_chosen_last_and_never_campaign_first() {
+    let mut catalogue = with_nodes(4, 0);
+    for name in ["a", "b", "c", "d"] {
+        let create = Create { silent: vec![1, 2], ..creation(name) };
+        assert!(apply(&mut catalogue, Command::Create(create)).is_ok());
+    }
+    assert!(catalogue.of_kind("k").all(|e| e.founders[0] > 2 && e.founders[1] > 2));
+}
+
+#[test]
+fn a_name_is_free_only_after_a_majority_has_stopped_and_then_gets_a_new_id() {
+    let mut catalogue = with_nodes(3, 1);
+    let stopped = |replica| Command::Stopped(Stopped { group: 1, replica });
+    assert_eq!(apply(&mut catalogue, Command::Create(creation("0"))), Ok(vec![]), "it exists");
+    for command in [stopped(2), Command::Delete(1), stopped(1), stopped(1), stopped(9)] {
+        assert!(apply(&mut catalogue, command).is_ok());
+    }
+    assert_eq!(apply(&mut catalogue, Command::Create(creation("0"))), Err(Refusal::BeingDeleted));
+    assert_eq!(apply(&mut catalogue, stopped(3)), Ok(vec![1]));
+    assert_eq!(apply(&mut catalogue, Command::Create(creation("0"))), Ok(vec![2]));
+}
+
+#[test]
+fn a_wiped_node_gets_new_replicas_that_found_nothing() {
+    let mut catalogue = with_nodes(3, 2);
+    assert_eq!(apply(&mut catalogue, nodes(5, &[(1, 1), (2, 2), (4, 3)])), Ok(vec![1, 2]));
+    assert_eq!(replicas(&catalogue, 1), [1, 2, 1 << 32 | 4]);
+    assert!(catalogue.of_kind("k").all(|entry| entry.founders.contains(&3)));
+    assert_eq!(apply(&mut catalogue, nodes(4, &[(1, 1)])), Ok(vec![]), "an older membership");
+    assert!(apply(&mut catalogue, nodes(9, &[(5, 1), (2, 2), (4, 3)])).is_ok());
+    assert_eq!(replicas(&catalogue, 1), [2, 1 << 32 | 4, 2 << 32 | 5]);
+}
+
+#[test]
+fn a_group_grows_to_its_number_of_replicas_as_nodes_join() {
+    let mut catalogue = with_nodes(1, 1);
+    assert!(apply(&mut catalogue, nodes(2, &[(1, 1), (2, 2), (3, 3), (4, 4)])).is_ok());
+    assert_eq!(replicas(&catalogue, 1).len(), 3);
+    assert_eq!(apply(&mut catalogue, nodes(3, &[(1, 1), (2, 2), (3, 3), (4, 4)])), Ok(vec![]));
+}
+
+#[test]
+fn the_limit_of_replicas_and_the_number_of_shards_are_kept() {
+    let mut catalogue = with_nodes(3, 2);
+    let mut create = |create| apply(&mut catalogue, Command::Create(create));
+    assert_eq!(create(Create { max_replicas: 2, ..creation("a") }), Err(Refusal::Full));
+    assert_eq!(create(Create { shards: 4, ..creation("b") }), Ok(vec![3]));
+    assert_eq!(create(Create { shards: 5, ..creation("c") }), Err(Refusal::OtherShardCount));
+    let nowhere = apply(&mut Catalogue::default(), Command::Create(creation("a")));
+    assert_eq!(nowhere, Err(Refusal::NoNodes));
+}

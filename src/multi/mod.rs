@@ -1,0 +1,381 @@
+//! The replicas of many groups on one node, as one plain value (R42).
+//!
+//! [`MultiRaft::step`] takes the time, steps the replicas that have input, and returns at most one
+//! write for the log and a few bundles for the other nodes. Like `node` and `replica`, this module
+//! has no clock, task, file or socket. Group 0 is not in here: it holds the [`catalogue`], never
+//! sleeps, and the event loop steps it first.
+//!
+//! Invariants:
+//! - Nothing that runs on each tick visits a sleeping replica. Only a node that goes silent or
+//!   comes back makes it look at all of them.
+//! - A message never creates a replica. It is dropped if its replica does not run here.
+//! - A turn steps a bounded number of replicas, in the order in which they got input.
+//! - An error or a panic of a replica stops only that replica.
+
+pub(crate) mod bundle;
+pub(crate) mod catalogue;
+mod pulses;
+mod sleep;
+pub(crate) mod slot;
+mod wake;
+pub(crate) mod writes;
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::Duration;
+
+use crate::config::Config;
+use crate::log::FreeSpace;
+use crate::log::shared::{GroupId, ReplicaId};
+use crate::node::disk_space::Resources;
+use crate::node::effect::Effect;
+use crate::replica::input::Input;
+use crate::replica::{Now, Replica, Uptime};
+use crate::types::{Member, Message, RaftId};
+use bundle::{Bundles, Item, Rpc, Signal};
+use pulses::Pulses;
+use slot::{Port, Slot, TRIM_BYTES, Trim};
+use writes::{Write, Writes};
+
+/// The most replicas that one turn steps for their input, and the most that it steps for a tick.
+const STEPS_PER_TURN: usize = 256;
+/// The most replicas that trim their logs at a time. Each needs a thread for its snapshot.
+const MAX_TRIMMING: usize = 16;
+/// The logs of busy groups are trimmed when all logs together are larger than this many segments.
+const LIVE_SEGMENTS: u64 = 8;
+/// The maximum size of the messages that wait for their replicas, in bytes. Raft resends the rest.
+const MAX_WAITING_BYTES: usize = 64 << 20;
+
+/// The node of a replica, as its raft id in group 0. That is the lower half of the replica's raft
+/// id. The upper half counts the replicas that its group has got since it was created.
+pub(crate) fn node_of(replica: RaftId) -> RaftId {
+    replica & u64::from(u32::MAX)
+}
+
+/// What the driver must do after a turn.
+#[derive(Debug, Default)]
+pub(crate) struct Output {
+    pub(crate) bundles: Vec<Message>,
+    /// The protocol version that the log must announce before `write`, if it has risen.
+    pub(crate) protocol: Option<u32>,
+    pub(crate) write: Option<Write>,
+    /// Requests and responses that have arrived, with the node that has sent each.
+    pub(crate) rpcs: Vec<(RaftId, GroupId, Rpc)>,
+    /// The nodes that will not answer the requests that were sent to them so far.
+    pub(crate) lost: Vec<RaftId>,
+    /// The nodes that are heard, if that has changed.
+    pub(crate) heard: Option<Vec<RaftId>>,
+}
+
+/// The node's last measurements of its disk and file descriptors.
+#[derive(Debug, Default)]
+struct Measured {
+    space: Option<FreeSpace>,
+    resources: Option<Resources>,
+    /// Counts the changes.
+    version: u64,
+}
+
+/// What all replicas share.
+#[derive(Debug)]
+struct Common {
+    heartbeat_tick: u64,
+    election_tick: u64,
+    pulses: Pulses,
+    bundles: Bundles,
+    writes: Writes,
+    measured: Measured,
+    /// The newest protocol version that any replica has written.
+    protocol: u32,
+    /// The size of the messages that wait in all slots, and of the entries in all logs, in bytes.
+    waiting_bytes: usize,
+    log_bytes: u64,
+    /// While all logs together are too large: the size from which a busy one is trimmed.
+    share_of_log: Option<u64>,
+    trim_queue: VecDeque<GroupId>,
+    trimming: usize,
+    /// The buffers of the replica that is being stepped.
+    input: Input,
+    effects: Vec<Effect>,
+}
+
+impl Common {
+    fn is_disk_stalled(&self) -> bool {
+        self.writes.stalled_for(self.pulses.tick) > self.heartbeat_tick
+    }
+}
+
+/// The replicas of all groups but group 0.
+#[derive(Debug)]
+pub(crate) struct MultiRaft {
+    slots: BTreeMap<GroupId, Box<Slot>>,
+    common: Common,
+    awake: BTreeSet<GroupId>,
+    /// The replicas with input.
+    ready: VecDeque<GroupId>,
+    /// The replicas that have not had the current tick yet. The next one waits for them, so an
+    /// overloaded node ticks less often.
+    ticking: Vec<GroupId>,
+    wakes: wake::Wakes,
+    /// The other members of group 0.
+    nodes: Vec<RaftId>,
+    period: Duration,
+    next_tick: Uptime,
+    max_log_bytes: u64,
+    /// The protocol version that the log has been told.
+    announced: u32,
+}
+
+impl MultiRaft {
+    /// `node` is the raft id of this node in group 0, and `boot` its boot counter.
+    pub(crate) fn new(config: &Config, node: RaftId, boot: u64) -> Self {
+        let election_tick = config.election_tick as u64;
+        let tick_millis = u64::try_from(config.heartbeat.as_millis()).unwrap_or(u64::MAX);
+        let common = Common {
+            heartbeat_tick: config.heartbeat_tick as u64,
+            election_tick,
+            pulses: Pulses::new(election_tick, tick_millis),
+            bundles: Bundles::new(node, boot),
+            writes: Writes::default(),
+            measured: Measured::default(),
+            protocol: 0,
+            waiting_bytes: 0,
+            log_bytes: 0,
+            share_of_log: None,
+            trim_queue: VecDeque::new(),
+            trimming: 0,
+            input: Input::default(),
+            effects: Vec::new(),
+        };
+        Self {
+            slots: BTreeMap::new(),
+            common,
+            awake: BTreeSet::new(),
+            ready: VecDeque::new(),
+            ticking: Vec::new(),
+            wakes: wake::Wakes::default(),
+            nodes: Vec::new(),
+            period: config.heartbeat,
+            next_tick: Uptime::ZERO,
+            max_log_bytes: config.log_segment_size.saturating_mul(LIVE_SEGMENTS),
+            announced: 0,
+        }
+    }
+
+    /// Sets the other members of group 0, which get this node's pulses.
+    pub(crate) fn set_nodes(&mut self, nodes: Vec<RaftId>) {
+        self.nodes = nodes;
+    }
+
+    /// Starts a replica. No other replica of its group may run here.
+    pub(crate) fn insert(&mut self, id: ReplicaId, replica: Replica, port: Box<dyn Port>) {
+        let mut slot = Box::new(Slot::new(id, replica, port));
+        for other in slot.replica.node().others() {
+            self.common.bundles.push(node_of(other), id.group, Item::Signal(Signal::Started));
+        }
+        slot.welcome();
+        self.wakes.forget_absence(id.group);
+        self.slots.insert(id.group, slot);
+        self.awake.insert(id.group);
+        self.notify(id.group);
+    }
+
+    /// Stops a replica, if it runs. It writes nothing after the current turn.
+    pub(crate) fn remove(&mut self, group: GroupId) {
+        let Some(slot) = self.slots.remove(&group) else { return };
+        self.awake.remove(&group);
+        self.common.waiting_bytes -= slot.message_bytes();
+        self.common.log_bytes -= slot.log_bytes;
+        self.common.trimming -= usize::from(matches!(slot.trim, Trim::Runs { .. }));
+        self.wakes.on_removed(&slot);
+    }
+
+    /// Sets the members that the catalogue lists for a group.
+    pub(crate) fn place(&mut self, group: GroupId, members: Vec<Member>) {
+        if let Some(slot) = self.slots.get_mut(&group) {
+            slot.replica.node_mut().set_placement(members);
+            self.notify(group);
+        }
+    }
+
+    /// Something was posted to the port of this replica.
+    pub(crate) fn notify(&mut self, group: GroupId) {
+        self.slots.get_mut(&group).into_iter().for_each(|slot| enqueue(&mut self.ready, slot));
+    }
+
+    /// Sends a request or a response to another node with the next turn.
+    pub(crate) fn send(&mut self, node: RaftId, group: GroupId, rpc: Rpc) {
+        self.common.bundles.push(node, group, Item::Rpc(rpc));
+    }
+
+    /// Every write up to this number is durable.
+    pub(crate) fn on_persisted(&mut self, number: u64) {
+        while let Some(batches) = self.common.writes.take_durable(number, self.common.pulses.tick) {
+            for (id, batch) in batches {
+                if let Some(slot) = self.slots.get_mut(&id.group).filter(|slot| slot.id == id) {
+                    slot.durable = Some(batch);
+                    enqueue(&mut self.ready, slot);
+                }
+            }
+        }
+    }
+
+    /// The driver has measured the log's disk. Each replica learns of it in its next step.
+    pub(crate) fn on_free_space(&mut self, space: FreeSpace) {
+        self.common.measured.space = Some(space);
+        self.common.measured.version += 1;
+    }
+
+    /// As [`MultiRaft::on_free_space`], for the other resources.
+    pub(crate) fn on_resources(&mut self, resources: Resources) {
+        self.common.measured.resources = Some(resources);
+        self.common.measured.version += 1;
+    }
+
+    /// The process of another node has exited. This may be false.
+    pub(crate) fn on_exited(&mut self, node: RaftId) {
+        self.common.pulses.silence(node);
+    }
+
+    /// Sets this node's wall clock, in milliseconds since 1970. Call it first in each turn.
+    pub(crate) fn set_clock(&mut self, wall_millis: u64) {
+        self.common.pulses.clock = wall_millis;
+    }
+
+    /// Takes a bundle of another node, whose handshake has shown who it is.
+    pub(crate) fn receive(&mut self, node: RaftId, bundle: &Message, out: &mut Output) {
+        let is_current = self.common.pulses.receive(node, bundle::header(bundle));
+        // The items of a new start must not be undone by the news that the former one has ended.
+        self.spread_news(out);
+        for (group, item) in bundle::items(bundle).filter(|_| is_current) {
+            match item {
+                Item::Raft(message) => self.on_message(node, group, message),
+                Item::Signal(signal) => self.on_signal(node, group, signal),
+                Item::Rpc(rpc) => out.rpcs.push((node, group, rpc)),
+            }
+        }
+    }
+
+    fn on_message(&mut self, node: RaftId, group: GroupId, message: Message) {
+        let is_for = |slot: &&mut Box<Slot>| slot.id.raft_id == message.to();
+        let Some(slot) = self.slots.get_mut(&group).filter(is_for) else { return };
+        let waiting = &mut self.common.waiting_bytes;
+        if node_of(message.from()) == node && *waiting < MAX_WAITING_BYTES {
+            *waiting += message.size();
+            slot.deliver(message);
+            enqueue(&mut self.ready, slot);
+        }
+    }
+
+    fn on_signal(&mut self, node: RaftId, group: GroupId, signal: Signal) {
+        let slot = self.slots.get_mut(&group);
+        let answer = match signal {
+            Signal::Absent => Some(Signal::Noted),
+            Signal::Offer(_) | Signal::Wake => slot.is_none().then_some(Signal::Absent),
+            Signal::Noted => return self.wakes.on_noted(group, node),
+            Signal::Accept(_) | Signal::Started => None,
+        };
+        if let Some(answer) = answer {
+            self.common.bundles.push(node, group, Item::Signal(answer));
+        }
+        if let Some(slot) = slot {
+            slot.on_signal(node, signal);
+            enqueue(&mut self.ready, slot);
+        }
+    }
+
+    /// Runs one turn.
+    pub(crate) fn step(&mut self, now: Now, out: &mut Output) {
+        if now.uptime >= self.next_tick {
+            self.tick(now);
+        }
+        self.spread_news(out);
+        for _ in 0..self.ready.len().min(STEPS_PER_TURN) {
+            self.ready.pop_front().into_iter().for_each(|group| self.run(group, false));
+        }
+        for _ in 0..self.ticking.len().min(STEPS_PER_TURN) {
+            self.ticking.pop().into_iter().for_each(|group| self.run(group, true));
+        }
+        self.grant_trims();
+        let common = &mut self.common;
+        common.bundles.take(&mut out.bundles);
+        if common.protocol > self.announced {
+            (self.announced, out.protocol) = (common.protocol, Some(common.protocol));
+        }
+        out.write = common.writes.take(common.pulses.tick);
+    }
+
+    /// The first step at this time or later ticks.
+    pub(crate) fn next_tick(&self) -> Uptime {
+        self.next_tick
+    }
+
+    /// When the driver must call [`MultiRaft::step`] although there is no input. It may be past.
+    pub(crate) fn deadline(&self) -> Uptime {
+        if self.ready.is_empty() && self.ticking.is_empty() { self.next_tick } else { Uptime::ZERO }
+    }
+
+    /// How many replicas run, and how many of them are awake.
+    pub(crate) fn counts(&self) -> (usize, usize) {
+        (self.slots.len(), self.awake.len())
+    }
+
+    fn tick(&mut self, now: Now) {
+        // A pause counts as one tick (H15).
+        self.next_tick = (self.next_tick + self.period).max(now.uptime + self.period / 4);
+        let common = &mut self.common;
+        common.pulses.tick();
+        // Sleeping followers notice a stalled disk only by the missing pulse (R12).
+        if !common.is_disk_stalled() {
+            self.nodes.iter().for_each(|node| common.bundles.pulse(*node, now.wall_millis));
+        }
+        let share = common.log_bytes / (2 * self.awake.len().max(1) as u64);
+        common.share_of_log =
+            (common.log_bytes > self.max_log_bytes).then(|| share.max(TRIM_BYTES));
+        self.wake_due(now);
+        if self.ticking.is_empty() {
+            self.ticking.extend(self.awake.iter().rev());
+        }
+    }
+
+    fn run(&mut self, group: GroupId, ticks: bool) {
+        let Some(slot) = self.slots.get_mut(&group) else { return };
+        let (was_awake, alarm) = (slot.sleep.since.is_none(), slot.alarm);
+        if ticks && !was_awake {
+            return;
+        }
+        slot.is_queued &= ticks;
+        let runs = slot.step(&mut self.common, ticks);
+        self.wakes.move_alarm(group, alarm, slot.alarm);
+        if !runs {
+            return self.remove(group);
+        }
+        match (was_awake, slot.sleep.since.is_none()) {
+            (true, false) => _ = self.awake.remove(&group),
+            (false, true) => _ = self.awake.insert(group),
+            (true, true) | (false, false) => {}
+        }
+        if slot.replica.has_backlog() {
+            enqueue(&mut self.ready, slot);
+        }
+    }
+
+    fn grant_trims(&mut self) {
+        let common = &mut self.common;
+        while common.trimming < MAX_TRIMMING
+            && let Some(group) = common.trim_queue.pop_front()
+        {
+            if let Some(slot) = self.slots.get_mut(&group).filter(|s| s.trim == Trim::Waits) {
+                slot.trim = Trim::Runs { until: common.pulses.tick + common.election_tick };
+                slot.replica.node_mut().trim();
+                common.trimming += 1;
+                enqueue(&mut self.ready, slot);
+            }
+        }
+    }
+}
+
+fn enqueue(ready: &mut VecDeque<GroupId>, slot: &mut Slot) {
+    if !std::mem::replace(&mut slot.is_queued, true) {
+        ready.push_back(slot.id.group);
+    }
+}

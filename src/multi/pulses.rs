@@ -1,0 +1,108 @@
+//! Which other nodes are heard. Nodes watch each other, so that sleeping groups need not (R43).
+//!
+//! Each node sends a pulse to every other one on each tick, unless its disk is stalled. A node is
+//! *silent* until its first pulse, after an election timeout without one, and once its process has
+//! exited. The timeout is counted in own ticks, so a pause of this process silences no peer (H15).
+//! A pulse is never a heartbeat: it confirms no leader and no read.
+
+use std::collections::BTreeMap;
+
+use super::node_of;
+use crate::types::RaftId;
+
+/// A change in what is known about another node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum News {
+    /// It has become silent, or a later start of it has shown that its process has ended.
+    Gone,
+    /// It was silent, and has sent a pulse.
+    Back,
+}
+
+#[derive(Debug, Default)]
+struct Peer {
+    /// The highest boot counter in its bundles.
+    boot: u64,
+    /// None while it is silent.
+    pulse: Option<Pulse>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Pulse {
+    /// The sender's clock, in milliseconds since 1970.
+    clock: u64,
+    /// This node's clock and tick at the arrival.
+    arrived: (u64, u64),
+}
+
+/// The other nodes, by their raft ids in group 0.
+#[derive(Debug)]
+pub(super) struct Pulses {
+    peers: BTreeMap<RaftId, Peer>,
+    /// The ticks of this node, and its clock in milliseconds since 1970.
+    pub(super) tick: u64,
+    pub(super) clock: u64,
+    /// The election timeout in ticks, and a tick in milliseconds.
+    timeout: u64,
+    tick_millis: u64,
+    /// The changes that the replicas have not been told of yet, in order.
+    pub(super) news: Vec<(RaftId, News)>,
+}
+
+impl Pulses {
+    pub(super) fn new(timeout: u64, tick_millis: u64) -> Self {
+        Self { peers: BTreeMap::new(), tick: 0, clock: 0, timeout, tick_millis, news: Vec::new() }
+    }
+
+    /// Records the header of a bundle. Returns false if an earlier start of the node has sent it.
+    pub(super) fn receive(&mut self, node: RaftId, (boot, clock): (u64, Option<u64>)) -> bool {
+        let known = self.peers.entry(node).or_default().boot;
+        if boot < known {
+            return false;
+        }
+        if boot > known {
+            self.silence(node);
+        }
+        let peer = self.peers.entry(node).or_default();
+        peer.boot = boot;
+        let pulse = clock.map(|clock| Pulse { clock, arrived: (self.clock, self.tick) });
+        if pulse.is_some() && std::mem::replace(&mut peer.pulse, pulse).is_none() {
+            self.news.push((node, News::Back));
+        }
+        true
+    }
+
+    /// The node counts as silent until its next pulse.
+    pub(super) fn silence(&mut self, node: RaftId) {
+        if self.peers.get_mut(&node).and_then(|peer| peer.pulse.take()).is_some() {
+            self.news.push((node, News::Gone));
+        }
+    }
+
+    pub(super) fn tick(&mut self) {
+        self.tick += 1;
+        for (node, peer) in &mut self.peers {
+            if peer.pulse.take_if(|pulse| self.tick - pulse.arrived.1 > self.timeout).is_some() {
+                self.news.push((*node, News::Gone));
+            }
+        }
+    }
+
+    /// Whether the node of this replica is heard.
+    pub(super) fn hears(&self, replica: RaftId) -> bool {
+        self.clock_of(replica).is_some()
+    }
+
+    /// The nodes that are heard.
+    pub(super) fn heard(&self) -> Vec<RaftId> {
+        self.peers.keys().copied().filter(|node| self.hears(*node)).collect()
+    }
+
+    /// An estimate of the clock on the node of this replica, which a jump of the own clock does not
+    /// affect (R29). None if that node is silent.
+    pub(super) fn clock_of(&self, replica: RaftId) -> Option<u64> {
+        let Pulse { clock, arrived } = self.peers.get(&node_of(replica))?.pulse?;
+        let by_ticks = (self.tick - arrived.1 + 1).saturating_mul(self.tick_millis);
+        Some(clock.saturating_add(self.clock.saturating_sub(arrived.0).min(by_ticks)))
+    }
+}

@@ -1,0 +1,289 @@
+//! One running replica among many: what waits for its next step, the step, and its effects.
+
+use std::fmt;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+use bytes::Bytes;
+
+use super::bundle::{Item, Signal};
+use super::sleep::{Facts, Sleep};
+use super::{Common, node_of};
+use crate::error::Error;
+use crate::log::LogBatch;
+use crate::log::shared::{Record, ReplicaId};
+use crate::node::Node;
+use crate::node::effect::Effect;
+use crate::node::event::Event;
+use crate::replica::Replica;
+use crate::replica::input::Input;
+use crate::store::panic_text;
+use crate::types::{Message, Position, RaftId};
+
+/// A log is trimmed before a sleep if it is larger than its state, and than this many bytes.
+pub(super) const TRIM_BYTES: u64 = 4 << 10;
+
+const FIXED_MEMBERS: &str = "the members of a group are chosen by the catalogue, and cannot be \
+    changed through its Mailbox";
+
+/// The driver's side of one replica.
+pub(crate) trait Port: fmt::Debug + Send {
+    /// Exchanges `empty` for what callers, the Store and other tasks have posted.
+    fn collect(&mut self, empty: &mut Input);
+
+    /// The file of this snapshot, if it is small enough to be a record of the log.
+    fn small_snapshot(&self, position: Position) -> Option<Bytes>;
+
+    /// Carries out an effect that concerns neither the lanes nor the writes of the log.
+    fn carry_out(&mut self, effect: Effect);
+
+    /// A step has ended.
+    fn stepped(&mut self, node: &Node, ticked: bool);
+
+    /// The replica has fallen asleep, so buffers should be freed.
+    fn shrink(&mut self);
+}
+
+/// How far the trimming of a log is. Only a few replicas of a node trim at a time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Trim {
+    No,
+    /// The replica waits for its turn.
+    Waits,
+    /// It has one of the turns, until the log is trimmed or this tick has come.
+    Runs {
+        until: u64,
+    },
+}
+
+/// A replica, and the input that waits for it outside of its port.
+#[derive(Debug)]
+pub(super) struct Slot {
+    pub(super) id: ReplicaId,
+    pub(super) replica: Replica,
+    port: Box<dyn Port>,
+    pub(super) sleep: Sleep,
+    /// Whether it is in the queue of replicas with input.
+    pub(super) is_queued: bool,
+    messages: Vec<Message>,
+    /// Events about other nodes. They follow the messages, which would undo an exit (R13).
+    pub(super) events: Vec<Event>,
+    /// The newest batch that has become durable since the last step.
+    pub(super) durable: Option<u64>,
+    /// The version of the node's measurements that the replica has seen.
+    measured: u64,
+    pub(super) trim: Trim,
+    /// The size of its log after the last step, in bytes.
+    pub(super) log_bytes: u64,
+    /// When a timer of the sleeping replica is due, on this node's clock.
+    pub(super) alarm: Option<u64>,
+}
+
+impl Slot {
+    pub(super) fn new(id: ReplicaId, replica: Replica, port: Box<dyn Port>) -> Self {
+        Self {
+            id,
+            replica,
+            port,
+            sleep: Sleep::default(),
+            is_queued: false,
+            messages: Vec::new(),
+            events: Vec::new(),
+            durable: None,
+            measured: 0,
+            trim: Trim::No,
+            log_bytes: 0,
+            alarm: None,
+        }
+    }
+
+    /// The member on this node, if there is one.
+    pub(super) fn member_on(&self, node: RaftId) -> Option<RaftId> {
+        self.replica.node().others().find(|id| node_of(*id) == node)
+    }
+
+    /// The size of the messages that wait, in bytes.
+    pub(super) fn message_bytes(&self) -> usize {
+        self.messages.iter().map(Message::size).sum()
+    }
+
+    pub(super) fn deliver(&mut self, message: Message) {
+        self.messages.push(message);
+    }
+
+    /// The process of this node has ended, or its replica has. If that one led, an election begins
+    /// without a timeout (R40). Returns whether it led.
+    pub(super) fn lose_leader_on(&mut self, node: RaftId) -> bool {
+        self.sleep.drop_offer_of(node);
+        let leader = self.replica.node().leader_raft_id();
+        let has_led = leader != 0 && node_of(leader) == node;
+        if has_led {
+            self.events.push(Event::PeerExited { peer: leader });
+            self.sleep.rouse();
+        }
+        has_led
+    }
+
+    /// A peer may have completed a quorum, or may not know the leader.
+    pub(super) fn welcome(&mut self) {
+        // No member has this id, so the event cannot be taken for a restart of the leader.
+        self.events.push(Event::PeerStarted { peer: RaftId::MAX });
+        self.sleep.rouse();
+    }
+
+    pub(super) fn on_signal(&mut self, from: RaftId, signal: Signal) {
+        match signal {
+            Signal::Offer(at) => self.sleep.on_offer(from, at),
+            Signal::Accept(at) => self.sleep.on_answer(from, Some(at)),
+            Signal::Wake => self.sleep.rouse(),
+            Signal::Started => {
+                self.lose_leader_on(from);
+                self.welcome();
+            }
+            Signal::Absent => {
+                self.lose_leader_on(from);
+                self.sleep.on_answer(from, None);
+            }
+            Signal::Noted => {}
+        }
+    }
+
+    /// Steps the replica. Returns false if it has failed: its port has the error then.
+    pub(super) fn step(&mut self, common: &mut Common, ticks: bool) -> bool {
+        let stepped = catch_unwind(AssertUnwindSafe(|| self.try_step(common, ticks)));
+        stepped.unwrap_or_else(|panic| {
+            (common.input, common.effects) = Default::default();
+            let error = Error::Internal { part: "node", reason: panic_text(&*panic) };
+            self.port.carry_out(Effect::Fatal(error));
+            false
+        })
+    }
+
+    fn try_step(&mut self, common: &mut Common, ticks: bool) -> bool {
+        let node = self.replica.node_mut();
+        node.set_clock(common.pulses.clock);
+        node.set_disk_stalled(common.is_disk_stalled());
+        if let Some(since) = &mut self.sleep.since {
+            let slept = common.pulses.tick - std::mem::replace(since, common.pulses.tick);
+            node.pass_time(slept, |id| common.pulses.clock_of(id));
+        }
+        self.gather(common);
+        self.replica.step_hosted(&mut common.input, ticks, &mut common.effects);
+        if !self.carry_out(common) {
+            return false;
+        }
+        self.port.stepped(self.replica.node(), ticks);
+        self.track_trim(common, ticks);
+        match (self.sleep.since, self.decide_sleep(common, ticks)) {
+            (None, true) => return self.fall_asleep(common),
+            (Some(_), true) => self.shrink(),
+            (_, false) => (self.sleep.since, self.alarm) = (None, None),
+        }
+        true
+    }
+
+    /// Fills `common.input` with everything that waits for this replica.
+    fn gather(&mut self, common: &mut Common) {
+        let input = &mut common.input;
+        self.port.collect(input);
+        for event in input.requests.extract_if(.., |e| matches!(e, Event::Change { .. })) {
+            if let Event::Change { reply, .. } = event {
+                reply.send(Err(Error::membership(FIXED_MEMBERS)));
+            }
+        }
+        input.completions.extend(self.durable.take().map(|number| Event::Persisted { number }));
+        if std::mem::replace(&mut self.measured, common.measured.version) != self.measured {
+            input.completions.extend(common.measured.resources.map(Event::Resources));
+            input.completions.extend(common.measured.space.map(Event::FreeSpace));
+        }
+        common.waiting_bytes -= self.message_bytes();
+        input.messages.extend(self.messages.drain(..).map(|message| (message.from(), message)));
+        input.requests.splice(..0, self.events.drain(..));
+        // The last heartbeat before a sleep may be answered after it has begun.
+        if input.messages.iter().any(|(_, message)| !message.answers_heartbeat()) {
+            self.sleep.rouse();
+        }
+    }
+
+    /// Returns false if the replica has failed.
+    fn carry_out(&mut self, common: &mut Common) -> bool {
+        let (replica, mut runs) = (self.id, true);
+        for effect in common.effects.drain(..) {
+            match effect {
+                Effect::Send(messages) => {
+                    for message in messages {
+                        let to = node_of(message.to());
+                        common.bundles.push(to, replica.group, Item::Raft(message));
+                    }
+                }
+                Effect::Persist { number, batch } => {
+                    let batch = LogBatch::from(batch);
+                    let file = batch.snapshot.and_then(|s| self.port.small_snapshot(s.position));
+                    let record = Record::Append { replica, batch, file };
+                    common.writes.push(record, Some((replica, number)));
+                }
+                Effect::UseProtocol(version) => common.protocol = common.protocol.max(version),
+                other => {
+                    if let Effect::Compact { through, .. } = other {
+                        common.writes.push(Record::Compact { replica, through }, None);
+                    }
+                    runs &= !matches!(other, Effect::Fatal(_));
+                    self.port.carry_out(other);
+                }
+            }
+        }
+        runs
+    }
+
+    /// Asks for a turn to trim the log, and gives the turn back.
+    fn track_trim(&mut self, common: &mut Common, ticked: bool) {
+        let node = self.replica.node();
+        let before = std::mem::replace(&mut self.log_bytes, node.log_bytes());
+        common.log_bytes = common.log_bytes - before + self.log_bytes;
+        match self.trim {
+            Trim::No => {
+                let for_sleep = self.sleep.is_near(common.heartbeat_tick).then_some(TRIM_BYTES);
+                let least = for_sleep.or_else(|| common.share_of_log.filter(|_| ticked));
+                if self.sleep.since.is_none() && least.is_some_and(|l| node.is_worth_trimming(l)) {
+                    self.trim = Trim::Waits;
+                    common.trim_queue.push_back(self.id.group);
+                }
+            }
+            // A Store that hangs must not keep its turn.
+            Trim::Runs { until } if !node.is_trimming() || common.pulses.tick >= until => {
+                self.trim = Trim::No;
+                common.trimming -= 1;
+            }
+            Trim::Waits | Trim::Runs { .. } => {}
+        }
+    }
+
+    fn decide_sleep(&mut self, common: &mut Common, ticked: bool) -> bool {
+        let facts = Facts {
+            node: self.replica.node(),
+            pulses: &common.pulses,
+            has_work: self.replica.holds_work() || self.trim != Trim::No,
+            ticked,
+            heartbeat_tick: common.heartbeat_tick,
+            election_tick: common.election_tick,
+        };
+        let (bundles, group) = (&mut common.bundles, self.id.group);
+        self.sleep
+            .decide(&facts, |to, signal| bundles.push(node_of(to), group, Item::Signal(signal)))
+    }
+
+    fn fall_asleep(&mut self, common: &mut Common) -> bool {
+        self.sleep.since = Some(common.pulses.tick);
+        self.alarm = self.replica.node_mut().fall_asleep();
+        // One more step publishes the status that stays until the replica wakes.
+        self.replica.step_hosted(&mut common.input, false, &mut common.effects);
+        let runs = self.carry_out(common);
+        self.shrink();
+        runs
+    }
+
+    fn shrink(&mut self) {
+        (self.messages, self.events) = Default::default();
+        self.replica.shrink();
+        self.port.shrink();
+    }
+}

@@ -1,0 +1,158 @@
+//! Wakes sleeping replicas for the events that no message of their own group announces (R43).
+//!
+//! | event | what wakes |
+//! | --- | --- |
+//! | a node goes silent, or has restarted | the followers of its leaders, which then campaign in order; leaders that have lost their quorum |
+//! | a node comes back | replicas without a leader at once; leaders a few hundred on each tick |
+//! | a leader stops, and its node keeps running | its followers, which are told until each has answered |
+//! | a timer of a state is due, or this node's clock has jumped | the leader |
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use super::bundle::{Item, Signal};
+use super::pulses::News;
+use super::slot::Slot;
+use super::{MultiRaft, Output, enqueue, node_of};
+use crate::log::shared::GroupId;
+use crate::node::event::Event;
+use crate::replica::{Now, Uptime};
+use crate::types::RaftId;
+
+/// The most leaders that one tick wakes because a node is back.
+const WAKES_PER_TICK: usize = 500;
+/// The wall clock has jumped if it has gained or lost this much against the uptime.
+const JUMP: Duration = Duration::from_secs(1);
+
+/// The replicas that are to be woken later, here or on other nodes.
+#[derive(Debug, Default)]
+pub(super) struct Wakes {
+    /// The sleeping leaders that wake on one of the next ticks.
+    leaders: BTreeSet<GroupId>,
+    /// The sleeping leaders with a timer, by the time on this node's clock at which it is due.
+    alarms: BTreeSet<(u64, GroupId)>,
+    /// The two clocks when the alarms were last known to fit the wall clock.
+    clocks: Option<(Uptime, u64)>,
+    /// For each leader that has stopped here, the nodes that have not answered that yet.
+    absences: BTreeMap<GroupId, Vec<RaftId>>,
+}
+
+impl Wakes {
+    pub(super) fn move_alarm(&mut self, group: GroupId, before: Option<u64>, now: Option<u64>) {
+        if before != now {
+            before.into_iter().for_each(|at| _ = self.alarms.remove(&(at, group)));
+            self.alarms.extend(now.map(|at| (at, group)));
+        }
+    }
+
+    pub(super) fn on_removed(&mut self, slot: &Slot) {
+        let (group, node) = (slot.id.group, slot.replica.node());
+        self.move_alarm(group, slot.alarm, None);
+        // A leader that was deposed a moment ago may have sleeping followers, too.
+        if node.is_leader() || node.leader_raft_id() == 0 {
+            self.absences.insert(group, node.others().map(node_of).collect());
+        }
+    }
+
+    pub(super) fn on_noted(&mut self, group: GroupId, node: RaftId) {
+        self.absences.get_mut(&group).into_iter().for_each(|nodes| nodes.retain(|n| *n != node));
+    }
+
+    pub(super) fn forget_absence(&mut self, group: GroupId) {
+        self.absences.remove(&group);
+    }
+
+    /// Takes the leaders whose timers are due, or may be: after a jump of the clock, all of them.
+    fn take_alarms(&mut self, now: Now) -> Vec<GroupId> {
+        let (uptime, wall) = *self.clocks.get_or_insert((now.uptime, now.wall_millis));
+        let expected = Duration::from_millis(wall) + now.uptime.saturating_sub(uptime);
+        let has_jumped = expected.abs_diff(Duration::from_millis(now.wall_millis)) > JUMP;
+        self.clocks.take_if(|_| has_jumped);
+        let mut due = Vec::new();
+        while self.alarms.first().is_some_and(|(at, _)| has_jumped || *at <= now.wall_millis) {
+            due.extend(self.alarms.pop_first().map(|(_, group)| group));
+        }
+        due
+    }
+}
+
+impl MultiRaft {
+    /// Tells the replicas which nodes have gone or come back.
+    pub(super) fn spread_news(&mut self, out: &mut Output) {
+        if self.common.pulses.news.is_empty() {
+            return;
+        }
+        for (node, news) in std::mem::take(&mut self.common.pulses.news) {
+            match news {
+                News::Gone => {
+                    self.on_gone(node);
+                    out.lost.push(node);
+                }
+                News::Back => self.on_back(node),
+            }
+        }
+        out.heard = Some(self.common.pulses.heard());
+    }
+
+    fn on_gone(&mut self, node: RaftId) {
+        let pulses = &self.common.pulses;
+        for slot in self.slots.values_mut() {
+            let (own, peer) = (slot.replica.node(), slot.member_on(node));
+            let has_input = match peer.filter(|_| own.is_leader()) {
+                // It may be about to sleep, or stream entries that are lost.
+                Some(peer) if slot.sleep.since.is_none() => {
+                    slot.events.push(Event::Unreachable { peer });
+                    true
+                }
+                // Check-quorum deposes it once it ticks.
+                Some(_) if !own.is_quorum_with(|id| pulses.hears(id)) => {
+                    slot.sleep.rouse();
+                    true
+                }
+                Some(_) => false,
+                None => slot.lose_leader_on(node),
+            };
+            if has_input {
+                enqueue(&mut self.ready, slot);
+            }
+        }
+    }
+
+    fn on_back(&mut self, node: RaftId) {
+        // A node that comes back needs a pulse before it can elect or call anything.
+        if !self.common.is_disk_stalled() {
+            self.common.bundles.pulse(node, self.common.pulses.clock);
+        }
+        for slot in self.slots.values_mut().filter(|slot| slot.member_on(node).is_some()) {
+            if slot.replica.node().leader_raft_id() == 0 {
+                slot.welcome();
+                enqueue(&mut self.ready, slot);
+            } else if slot.replica.node().is_leader() {
+                self.wakes.leaders.insert(slot.id.group);
+            }
+        }
+    }
+
+    /// Called on each tick.
+    pub(super) fn wake_due(&mut self, now: Now) {
+        let mut due = self.wakes.take_alarms(now);
+        due.extend((0..WAKES_PER_TICK).map_while(|_| self.wakes.leaders.pop_first()));
+        for group in due {
+            if let Some(slot) = self.slots.get_mut(&group) {
+                slot.alarm = None;
+                slot.sleep.rouse();
+                enqueue(&mut self.ready, slot);
+            }
+        }
+        let (common, members) = (&mut self.common, &self.nodes);
+        // A silent node may still hear this one, so it is told, too, but less often.
+        let tells_all = common.pulses.tick.is_multiple_of(common.election_tick);
+        self.wakes.absences.retain(|group, nodes| {
+            nodes.retain(|node| members.contains(node));
+            for node in nodes.iter().filter(|node| tells_all || common.pulses.hears(**node)) {
+                common.bundles.push(*node, *group, Item::Signal(Signal::Absent));
+            }
+            !nodes.is_empty()
+        });
+    }
+}

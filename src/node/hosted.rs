@@ -1,0 +1,162 @@
+//! What a node with many groups asks of each replica: whether it may sleep, and to give up memory
+//! and log (R42). `crate::multi` makes the decisions.
+//!
+//! A sleeping replica gets no ticks. When it runs again, [`Node::pass_time`] adds them at once, and
+//! takes from the pulses of the nodes what the heartbeats would have brought meanwhile.
+
+use super::Node;
+use super::effect::Spares;
+use super::membership::placement;
+use crate::types::{Member, MemberRole, Position, RaftId};
+
+impl Node {
+    /// Makes this a replica among many. `first` campaigns first, and `seed` orders the others.
+    pub(crate) fn hosted(mut self, first: RaftId, seed: u64) -> Self {
+        self.core.hosting.order = Some((first, seed));
+        self
+    }
+
+    /// Sets the members that the catalogue lists.
+    pub(crate) fn set_placement(&mut self, members: Vec<Member>) {
+        self.core.hosting.placement = members;
+    }
+
+    pub(crate) fn set_disk_stalled(&mut self, is_stalled: bool) {
+        self.core.hosting.disk_stalled = Some(is_stalled);
+    }
+
+    /// The raft id of the leader; 0 if none is known.
+    pub(crate) fn leader_raft_id(&self) -> RaftId {
+        self.core.raw.raft.leader_id
+    }
+
+    /// For how many ticks the leader has sent nothing.
+    pub(crate) fn leader_silence(&self) -> u64 {
+        self.core.silent_ticks(self.leader_raft_id()).unwrap_or(u64::MAX)
+    }
+
+    pub(crate) fn is_voter(&self) -> bool {
+        self.core.member_role() == Some(MemberRole::Voter)
+    }
+
+    /// The other members. Before the first snapshot, those that the catalogue lists.
+    pub(crate) fn others(&self) -> impl Iterator<Item = RaftId> {
+        let core = &self.core;
+        let known =
+            if core.membership.is_some() { core.members() } else { &core.hosting.placement };
+        known.iter().map(|member| member.raft_id).filter(|id| *id != core.raft_id())
+    }
+
+    /// Whether this replica and the others that satisfy `holds` form a quorum.
+    pub(crate) fn is_quorum_with(&self, holds: impl Fn(RaftId) -> bool) -> bool {
+        self.core.is_quorum(|id| id == self.core.raft_id() || holds(id))
+    }
+
+    /// The current term, and the last index of the log.
+    pub(crate) fn position(&self) -> Position {
+        Position { index: self.core.last_index(), term: self.core.term() }
+    }
+
+    /// Whether nothing waits for a tick: no call, write, Store job, transfer or comparison.
+    pub(crate) fn is_idle(&self) -> bool {
+        let (core, store) = (&self.core, &self.core.store);
+        self.proposals.is_idle()
+            && self.reads.is_idle()
+            && !core.pipeline.holds_writes()
+            && store.applied >= store.emitted
+            && store.installing.is_none()
+            && !store.is_paused
+            && !self.is_trimming()
+            && self.changes.is_idle()
+            && self.leadership.is_idle()
+            && self.snapshots.is_idle(core)
+            && self.comparer.is_idle()
+    }
+
+    /// Whether this replica is idle and has applied its whole log. A leader must also have no
+    /// member to change and no timer that is due.
+    pub(crate) fn is_quiet(&self) -> bool {
+        let core = &self.core;
+        if core.store.applied < core.last_index() || !self.has_replayed() || !self.is_idle() {
+            return false;
+        }
+        let catches_up = |m: &Member| core.is_learner(m.raft_id) && core.is_active(m.raft_id);
+        !core.is_leader()
+            || (core.is_established_leader()
+                && core.raw.raft.pending_read_count() == 0
+                && !core.is_joint()
+                && placement::is_reached(core)
+                && !core.members().iter().any(catches_up)
+                && self.timers.remaining(core) != Some(0))
+    }
+
+    /// Whether this leader has compared all of its replies with those of the active members (R33).
+    pub(crate) fn has_compared_replies(&self) -> bool {
+        self.comparer.has_compared_replies(&self.core)
+    }
+
+    /// Whether the applied entries in the log are larger than `least` bytes, and than the state.
+    pub(crate) fn is_worth_trimming(&self, least: u64) -> bool {
+        let applied = self.core.cache().bytes_between(0, self.core.store.applied);
+        !self.is_trimming() && applied > least.max(self.snapshots.newest_size())
+    }
+
+    /// Takes a snapshot, and then drops the applied entries that no active member needs.
+    pub(crate) fn trim(&mut self) {
+        self.core.hosting.trim_through = self.core.store.applied;
+    }
+
+    pub(crate) fn is_trimming(&self) -> bool {
+        self.core.hosting.trim_through > self.core.compacted()
+    }
+
+    /// Frees what a sleeping replica does not need. The next poll publishes the status. Returns the
+    /// time on this node's clock at which a timer of the state is due.
+    pub(crate) fn fall_asleep(&mut self) -> Option<u64> {
+        let core = &mut self.core;
+        let log = &mut core.raw.raft.raft_log;
+        log.unstable.entries.shrink_to_fit();
+        let through = log.persisted.min(log.applied);
+        if core.limits.eviction_window.is_some() {
+            core.raw.mut_store().unload(through, 0);
+        }
+        core.raw.mut_store().shrink();
+        core.raw.raft.maybe_free_inflight_buffers();
+        core.raw.raft.msgs.shrink_to_fit();
+        core.pipeline.shrink();
+        self.proposals.shrink();
+        self.comparer.shrink();
+        self.apply_progress.tick(core);
+        core.status_changed = true;
+        self.timers.remaining(core).map(|millis| core.clock.saturating_add(millis))
+    }
+
+    /// Frees the buffers of effects, after the last poll before a sleep.
+    pub(crate) fn shrink(&mut self) {
+        self.core.out.shrink_to_fit();
+        self.core.spares = Spares::default();
+        self.core.store.released.shrink_to_fit();
+    }
+
+    /// This replica has slept for these ticks. `clock_of` estimates the clock of a member's node,
+    /// or returns None if that node is silent. Only then does the sleep count as its silence.
+    pub(crate) fn pass_time(&mut self, ticks: u64, clock_of: impl Fn(RaftId) -> Option<u64>) {
+        let core = &mut self.core;
+        core.tick += ticks;
+        for (id, peer) in core.peers.iter_mut() {
+            let Some(clock) = clock_of(id) else {
+                peer.report = None;
+                continue;
+            };
+            let round =
+                peer.round.iter_mut().flat_map(|r| r.caught_up.iter_mut().chain([&mut r.started]));
+            let acknowledged = peer.acknowledged.iter_mut().map(|(_, at)| at);
+            peer.heard.iter_mut().chain(round).chain(acknowledged).for_each(|at| *at += ticks);
+            if let Some(received) = &mut peer.report {
+                (received.report.clock, received.clock) = (clock, core.clock);
+                received.tick = core.tick;
+            }
+        }
+        self.comparer.pass_time(ticks);
+    }
+}

@@ -1,0 +1,45 @@
+//! The step of a replica among many groups. Its node decides when it ticks, and it holds no job
+//! back for a moment, because one turn wakes the Stores of many groups together.
+
+use super::Replica;
+use super::held_jobs::HeldJobs;
+use super::input::Input;
+use crate::node::effect::Effect;
+
+impl Replica {
+    /// As [`Replica::step`], with one tick at the end if `ticks` is set. The caller sets the clock.
+    pub(crate) fn step_hosted(&mut self, input: &mut Input, ticks: bool, out: &mut Vec<Effect>) {
+        self.retries.append(&mut input.retries);
+        input.completions.drain(..).for_each(|event| self.node.handle(event));
+        for (from, message) in input.take_messages() {
+            self.node.receive(from, message);
+        }
+        self.retry_early();
+        self.handle_requests(&mut input.requests);
+        self.poll(out);
+        if ticks {
+            self.tick(out);
+        }
+        if !self.failed && !self.held.awaits_snapshot(&self.node) {
+            out.extend(self.held.release().map(Effect::Store));
+        }
+    }
+
+    /// Whether requests wait for the next step.
+    pub(crate) fn has_backlog(&self) -> bool {
+        !self.backlog.is_empty()
+    }
+
+    /// Whether requests or jobs wait outside of the node.
+    pub(crate) fn holds_work(&self) -> bool {
+        self.has_backlog() || !self.retries.is_empty() || !self.held.jobs().is_empty()
+    }
+
+    /// Frees the buffers of a replica that [holds no work](Self::holds_work).
+    pub(crate) fn shrink(&mut self) {
+        self.backlog.shrink_to_fit();
+        self.retries.shrink_to_fit();
+        self.held = HeldJobs::without_restore();
+        self.node.shrink();
+    }
+}
