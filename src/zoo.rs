@@ -29,7 +29,7 @@ macro_rules! bugs {
 }
 
 #[cfg(any(test, feature = "internal"))]
-use Layer::{CrashStates, Flips, IoFaults, Lean, Lifecycle, SharedLog, Sim, Skips};
+use Layer::{CrashStates, Flips, Groups, IoFaults, Lean, Lifecycle, SharedLog, Sim, Skips};
 
 /// The knobs with which a run begins by killing its leader.
 #[cfg(any(test, feature = "internal"))]
@@ -198,6 +198,20 @@ bugs! {
     DroppingNotCarried "dropping-not-carried" "I10" SharedLog(50), "a replica that is being dropped runs again once it is carried";
     CatalogueForgotten "catalogue-forgotten" "I10" SharedLog(50), "the index of the catalogue is lost with the records that named it";
     SlotUnchecked "slot-unchecked" "I10" SharedLog(50), "what is read for a replica or for carrying is not verified";
+
+    // Many groups.
+    SharedAckEarly "shared-ack-early" "R42" Groups(1000), "a replica takes its batch for durable before the shared log has written it";
+    StaleCatalogue "stale-catalogue" "R42" Groups(1000), "a node creates and drops replicas by a catalogue that it is still replaying";
+    DeleteEarly "delete-early" "R42" Groups(1000), "a delete returns before a majority of the replicas has stopped";
+    FailureUnreported "failure-unreported" "R42" Groups(200), "a node stays healthy although one of its replicas has failed";
+    SilenceUnnoticed "silence-unnoticed" "R43" Groups(200), "followers sleep on although the node of their leader is silent";
+    RestartUnnoticed "restart-unnoticed" "R43" Groups(200), "followers sleep on although the node of their leader has restarted";
+    AbsenceUntold "absence-untold" "R43" Groups(200), "the sleeping followers of a leader that has failed are not told";
+    ReturnUnnoticed "return-unnoticed" "R43" Groups(200), "replicas sleep on although a node has come back";
+    MinorityLeads "minority-leads" "R43" Groups(200), "a leader sleeps on although a majority is silent";
+    MessageUnnoticed "message-unnoticed" "R43" Groups(1000), "a leader sleeps on although a member sends to it";
+    AlarmLost "alarm-lost" "R43" Groups(200), "a leader sleeps through a timer of its state";
+    SilentAwaited "silent-awaited" "R43" Groups(200), "a leader stays awake until a silent member accepts its offer";
 }
 
 /// The layer of checks that must catch a defect, and its budget.
@@ -210,6 +224,8 @@ pub enum Layer {
     Lean(u64, &'static str),
     /// The simulation of whole nodes, within so many seeds.
     Lifecycle(u64),
+    /// The simulation of nodes with many groups, within so many seeds.
+    Groups(u64),
     /// The simulation of skips, within so many seeds.
     Skips(u64),
     /// Crash states of the files, within so many.

@@ -25,14 +25,16 @@ const LAYERS: &[&[&str]] = &[
     &["log::memory", "log::wal", "snapshot::dir", "transport::memory"],
     &["node"],
     &["replica", "offline"],
-    &["host"],
+    &["host", "multi"],
     &["driver", "transport::grpc"],
     &["cluster"],
     &["mailbox"],
     &["admin"],
     &["raft", "status_page"],
     &["typed"],
-    &["client", "redb", "sqlite"],
+    &["redb", "sqlite"],
+    &["groups"],
+    &["client"],
     &["testing", "bin"],
 ];
 
@@ -130,7 +132,7 @@ fn naming_faults(source: &Source, word: &str, homes: &[&str]) -> Vec<String> {
 }
 
 fn purity_faults(source: &Source) -> Vec<String> {
-    if source.module.first().is_none_or(|m| m != "node" && m != "replica") {
+    if source.module.first().is_none_or(|m| !["node", "replica", "multi"].contains(&m.as_str())) {
         return Vec::new();
     }
     let impure = IMPURE.iter().filter(|word| source.product.names(word));

@@ -48,7 +48,11 @@ use crate::vfs;
 /// Work for the log.
 #[derive(Debug)]
 enum Job {
-    Append { number: u64, batch: Batch, cost: usize },
+    Append {
+        number: u64,
+        batch: Batch,
+        cost: usize,
+    },
     Compact(Position),
     UseProtocol(u32),
     Read(Index),
@@ -205,7 +209,8 @@ impl LogQueue {
         let batch = batch.into();
         let cost = cost(&batch);
         let mut state = self.lock();
-        let (room, spare) = (state.gauge.queued(volume(&batch.entries, cost)), state.spare_entries.take());
+        let (room, spare) =
+            (state.gauge.queued(volume(&batch.entries, cost)), state.spare_entries.take());
         state.push(Job::Append { number, batch, cost }, cost);
         drop(state);
         self.report(room);

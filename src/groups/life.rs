@@ -32,6 +32,7 @@ use crate::replica::batch::panicked;
 use crate::retry::Retry;
 use crate::status::Level;
 use crate::types::{Member, RaftId};
+use crate::zoo::{self, Bug};
 
 /// The directory of a Store inside that of its replica.
 const STORE: &str = "store";
@@ -192,7 +193,7 @@ impl Life {
     fn fail(&self, error: &Error) {
         let (shared, group) = (self.shared(), self.id.group);
         shared.settle(group, true);
-        if shared.hub.host.phase() < Phase::Stopping {
+        if shared.hub.host.phase() < Phase::Stopping && !zoo::has(Bug::FailureUnreported) {
             error!(shared.hub.host.logger, "a replica has stopped until this node restarts; the \
                 other groups go on"; "group" => self.name(), "error" => %error);
             let cause = format!("its replica on this node has stopped: {error}");

@@ -28,6 +28,7 @@ use crate::multi::catalogue::Catalogue;
 use crate::multi::catalogue::records::Entry;
 use crate::status::Level;
 use crate::types::{ConfState, Membership, RaftId};
+use crate::zoo::{self, Bug};
 
 /// The most replicas that load their state at a time. Each holds its whole log in memory meanwhile.
 const MAX_STARTING: usize = 64;
@@ -106,6 +107,7 @@ impl Lives {
             shared.hub.census.report(listed.replica.group, Level::Unavailable, loading);
             self.spawn(Life::found(place.clone(), listed.replica, about, listed.is_dropping));
         }
+        let seen = if zoo::has(Bug::StaleCatalogue) { 0 } else { seen };
         let mut versions = shared.catalogue.watch();
         // The sender lives in `shared`, so neither wait can fail.
         let _ = versions.wait_for(|version| *version >= seen).await.map(drop);

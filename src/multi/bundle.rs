@@ -99,7 +99,9 @@ pub(super) fn items(bundle: &Message) -> impl Iterator<Item = (GroupId, Item)> {
 fn decode(kind: u8, mut body: &[u8]) -> Option<Item> {
     let mut number = || decode_varint(&mut body).ok();
     Some(match kind {
-        RAFT => Item::Raft(direct::decode(&Bytes::copy_from_slice(body), Vec::with_capacity(1))?.pop()?),
+        RAFT => {
+            Item::Raft(direct::decode(&Bytes::copy_from_slice(body), Vec::with_capacity(1))?.pop()?)
+        }
         // A snapshot comes only together with its file.
         LONG_RAFT => Item::Raft(
             Message::decode(Bytes::copy_from_slice(body)).ok().filter(|m| m.snapshot.is_none())?,

@@ -18,6 +18,7 @@ use bytes::Bytes;
 use super::node_of;
 use crate::log::shared::GroupId;
 use crate::types::{Incarnation, Member, NodeId, RaftId};
+use crate::zoo::{self, Bug};
 use records::{Command, Create, Entry, NodeRecord, Nodes, Refusal, Shards, State, Stopped};
 
 /// The address of a member of a group. Its messages travel between the nodes, wherever those are.
@@ -199,7 +200,9 @@ impl Catalogue {
         edit(&mut entry);
         changed.push(id);
         // The peers of a removed node refuse its messages, so its replicas are as good as stopped.
-        let has_stopped = |id: &&RaftId| entry.stopped.contains(id) || !self.is_member(**id);
+        let has_stopped = |id: &&RaftId| {
+            entry.stopped.contains(id) || !self.is_member(**id) || zoo::has(Bug::DeleteEarly)
+        };
         let stopped = entry.replicas.iter().filter(has_stopped).count();
         if !entry.is_deleting || 2 * stopped <= entry.replicas.len() && !entry.replicas.is_empty() {
             self.insert(entry);

@@ -31,6 +31,7 @@ use crate::node::effect::Effect;
 use crate::replica::input::Input;
 use crate::replica::{Now, Replica, Uptime};
 use crate::types::{Member, Message, RaftId};
+use crate::zoo::{self, Bug};
 use bundle::{Bundles, Item, Rpc, Signal};
 use pulses::Pulses;
 use slot::{Port, Slot, TRIM_BYTES, Trim};
@@ -169,7 +170,7 @@ impl MultiRaft {
     /// Starts a replica. No other replica of its group may run here.
     pub(crate) fn insert(&mut self, id: ReplicaId, replica: Replica, port: Box<dyn Port>) {
         let mut slot = Box::new(Slot::new(id, replica, port));
-        for other in slot.replica.node().others() {
+        for other in slot.replica.node().others().filter(|_| !zoo::has(Bug::RestartUnnoticed)) {
             self.common.bundles.push(node_of(other), id.group, Item::Signal(Signal::Started));
         }
         slot.welcome();

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 
 use super::node_of;
 use crate::types::RaftId;
+use crate::zoo::{self, Bug};
 
 /// A change in what is known about another node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,7 +61,7 @@ impl Pulses {
         if boot < known {
             return false;
         }
-        if boot > known {
+        if boot > known && !zoo::has(Bug::RestartUnnoticed) {
             self.silence(node);
         }
         let peer = self.peers.entry(node).or_default();

@@ -12,6 +12,7 @@ use super::node_of;
 use super::pulses::Pulses;
 use crate::node::Node;
 use crate::types::{Position, RaftId};
+use crate::zoo::{self, Bug};
 
 /// A leader offers sleep once it has been quiet for this many heartbeats. By then the followers
 /// know the commit index, and have reported their replies.
@@ -112,7 +113,8 @@ impl Sleep {
         let at = node.position();
         let answered = |id, answer| self.answers.contains(&(node_of(id), answer));
         let accepts = |id| pulses.hears(id) && answered(id, Some(at));
-        let is_settled = |id| accepts(id) || answered(id, None) || !pulses.hears(id);
+        let is_silent = |id| !pulses.hears(id) && !zoo::has(Bug::SilentAwaited);
+        let is_settled = |id| accepts(id) || answered(id, None) || is_silent(id);
         if node.is_quorum_with(accepts) && node.others().all(is_settled) {
             return true;
         }

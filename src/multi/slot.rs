@@ -18,6 +18,7 @@ use crate::replica::Replica;
 use crate::replica::input::Input;
 use crate::store::panic_text;
 use crate::types::{Message, Position, RaftId};
+use crate::zoo::{self, Bug};
 
 /// A log is trimmed before a sleep if it is larger than its state, and than this many bytes.
 pub(super) const TRIM_BYTES: u64 = 4 << 10;
@@ -199,7 +200,8 @@ impl Slot {
         input.messages.extend(self.messages.drain(..).map(|message| (message.from(), message)));
         input.requests.splice(..0, self.events.drain(..));
         // The last heartbeat before a sleep may be answered after it has begun.
-        if input.messages.iter().any(|(_, message)| !message.answers_heartbeat()) {
+        let is_called = input.messages.iter().any(|(_, message)| !message.answers_heartbeat());
+        if is_called && !(zoo::has(Bug::MessageUnnoticed) && self.replica.node().is_leader()) {
             self.sleep.rouse();
         }
     }

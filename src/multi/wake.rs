@@ -18,6 +18,7 @@ use crate::log::shared::GroupId;
 use crate::node::event::Event;
 use crate::replica::{Now, Uptime};
 use crate::types::RaftId;
+use crate::zoo::{self, Bug};
 
 /// The most leaders that one tick wakes because a node is back.
 const WAKES_PER_TICK: usize = 500;
@@ -41,7 +42,7 @@ impl Wakes {
     pub(super) fn move_alarm(&mut self, group: GroupId, before: Option<u64>, now: Option<u64>) {
         if before != now {
             before.into_iter().for_each(|at| _ = self.alarms.remove(&(at, group)));
-            self.alarms.extend(now.map(|at| (at, group)));
+            self.alarms.extend(now.filter(|_| !zoo::has(Bug::AlarmLost)).map(|at| (at, group)));
         }
     }
 
@@ -49,7 +50,7 @@ impl Wakes {
         let (group, node) = (slot.id.group, slot.replica.node());
         self.move_alarm(group, slot.alarm, None);
         // A leader that was deposed a moment ago may have sleeping followers, too.
-        if node.is_leader() || node.leader_raft_id() == 0 {
+        if (node.is_leader() || node.leader_raft_id() == 0) && !zoo::has(Bug::AbsenceUntold) {
             self.absences.insert(group, node.others().map(node_of).collect());
         }
     }
@@ -88,6 +89,7 @@ impl MultiRaft {
                     self.on_gone(node);
                     out.lost.push(node);
                 }
+                News::Back if zoo::has(Bug::ReturnUnnoticed) => {}
                 News::Back => self.on_back(node),
             }
         }
@@ -105,12 +107,15 @@ impl MultiRaft {
                     true
                 }
                 // Check-quorum deposes it once it ticks.
-                Some(_) if !own.is_quorum_with(|id| pulses.hears(id)) => {
+                Some(_)
+                    if !own
+                        .is_quorum_with(|id| pulses.hears(id) || zoo::has(Bug::MinorityLeads)) =>
+                {
                     slot.sleep.rouse();
                     true
                 }
                 Some(_) => false,
-                None => slot.lose_leader_on(node),
+                None => !zoo::has(Bug::SilenceUnnoticed) && slot.lose_leader_on(node),
             };
             if has_input {
                 enqueue(&mut self.ready, slot);

@@ -1,8 +1,10 @@
-//! `prove lifecycle`: simulates whole nodes with many seeds, or prints the trace of one.
+//! `prove lifecycle` and `prove groups`: simulate whole nodes with many seeds, or print the trace of
+//! one.
 
+use std::ops::Range;
 use std::process::ExitCode;
 
-use raftline::testing::sim::lifecycle;
+use raftline::testing::crash_states::Report;
 
 use crate::outcome::{at_least_one, conclude, default_jobs, fresh_seed};
 
@@ -25,12 +27,17 @@ pub(crate) struct Args {
     only: Option<u64>,
 }
 
-pub(crate) fn run(args: &Args) -> ExitCode {
+pub(crate) fn run(
+    args: &Args,
+    name: &str,
+    check: fn(Range<u64>, usize, bool) -> Report,
+    trace: fn(u64) -> String,
+) -> ExitCode {
     let (first, count) = args.only.map_or((args.first, args.seeds), |seed| (seed, 1));
     match args.only {
-        Some(seed) => println!("{}", lifecycle::trace(seed)),
+        Some(seed) => println!("{}", trace(seed)),
         None => println!("seeds from {first}, {} threads", args.jobs),
     }
     let seeds = first..first.saturating_add(count);
-    conclude("lifecycle", "lifecycle", || lifecycle::check(seeds, args.jobs, args.twice))
+    conclude(name, name, || check(seeds, args.jobs, args.twice))
 }

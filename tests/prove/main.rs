@@ -26,6 +26,7 @@ use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 use raftline::testing::crash_states::{flips, io_faults};
+use raftline::testing::sim::lifecycle::{self as nodes, groups};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -38,6 +39,8 @@ Examples:
   whole nodes that bootstrap, join, move and leave; and one seed with its trace:
     cargo test --release --test prove -- lifecycle --seeds 1000
     cargo test --release --test prove -- lifecycle --only 7
+  whole nodes with many groups that sleep, wake and are deleted:
+    cargo test --release --test prove -- groups --seeds 1000
   the files:
     cargo test --release --test prove -- crash-states --states 100000
     cargo test --release --test prove -- flips --stride 10
@@ -67,6 +70,8 @@ enum Check {
     Sim(sim::Args),
     /// Simulates whole nodes from their bootstrap on, with many seeds.
     Lifecycle(lifecycle::Args),
+    /// Simulates whole nodes with many groups, with many seeds.
+    Groups(lifecycle::Args),
     /// Simulates power losses after every disk operation, and checks recovery.
     CrashStates(crash_states::Args),
     /// Flips each bit of the log, identity and snapshot files, and checks recovery.
@@ -82,7 +87,8 @@ enum Check {
 fn main() -> ExitCode {
     match Args::parse().check {
         Check::Sim(args) => sim::run(&args),
-        Check::Lifecycle(args) => lifecycle::run(&args),
+        Check::Lifecycle(args) => lifecycle::run(&args, "lifecycle", nodes::check, nodes::trace),
+        Check::Groups(args) => lifecycle::run(&args, "groups", groups::check, groups::trace),
         Check::CrashStates(args) => crash_states::run(&args),
         Check::Flips(args) => args.run("flips", flips),
         Check::IoFaults(args) => args.run("io-faults", io_faults),

@@ -94,6 +94,7 @@ fn budget(layer: Layer) -> String {
         Layer::Sim(seeds) => format!("sim, {seeds} seeds"),
         Layer::Lean(seeds, _) => format!("sim leaning, {seeds} seeds"),
         Layer::Lifecycle(seeds) => format!("lifecycle, {seeds} seeds"),
+        Layer::Groups(seeds) => format!("groups, {seeds} seeds"),
         Layer::Skips(seeds) => format!("skips, {seeds} seeds"),
         Layer::CrashStates(states) => format!("crash-states, {states}"),
         Layer::SharedLog(cases) => format!("shared-log, {cases}"),
@@ -124,7 +125,7 @@ fn weight(layer: Layer) -> u64 {
     match layer {
         Layer::Sim(seeds) | Layer::Lean(seeds, _) | Layer::Lifecycle(seeds) => seeds * 100,
         Layer::CrashStates(cases) | Layer::Skips(cases) => cases,
-        Layer::SharedLog(cases) => cases * 100,
+        Layer::SharedLog(cases) | Layer::Groups(cases) => cases * 100,
         Layer::IoFaults | Layer::Flips => u64::MAX,
     }
 }
@@ -227,6 +228,10 @@ fn child(name: &str, first: u64) -> ExitCode {
         Layer::Lean(seeds, knobs) => simulate(first, seeds, knobs),
         Layer::Lifecycle(seeds) => {
             let report = sim::lifecycle::check(first..first + seeds, 1, false);
+            (report.cases, first_line(report))
+        }
+        Layer::Groups(seeds) => {
+            let report = sim::lifecycle::groups::check(first..first + seeds, 1, false);
             (report.cases, first_line(report))
         }
         Layer::Skips(seeds) => match sim::skips::check(first..first + seeds) {

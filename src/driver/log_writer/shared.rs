@@ -7,6 +7,7 @@ use super::{LogQueue, MAX_INLINE_BYTES, volume};
 use crate::error::StorageError;
 use crate::log::shared::{Record, SharedLog};
 use crate::log::{LogBatch, LogStorage};
+use crate::zoo::{self, Bug};
 
 /// Work on the log's thread. An error stops the node.
 pub(crate) type Work = Box<dyn FnOnce(&mut dyn SharedLog) -> Result<(), StorageError> + Send>;
@@ -93,6 +94,10 @@ impl Part {
     ) -> Result<bool, StorageError> {
         if self.done.is_empty() {
             return Ok(false);
+        }
+        if zoo::has(Bug::SharedAckEarly) && self.records.len() < 3 && own.is_empty() {
+            self.done.drain(..).for_each(|done| done());
+            return Ok(true);
         }
         shared(log)?.append_all(own, &self.records)?;
         self.records.clear();

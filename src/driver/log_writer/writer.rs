@@ -43,7 +43,7 @@ impl Writer {
             batches,
             bytes: 0,
             last: None,
- spare,
+            spare,
             #[cfg(feature = "groups")]
             shared: Default::default(),
         }

@@ -18,6 +18,8 @@
 //! | L6 | a resync keeps the old state as a backup, and that state never comes back |
 //! | R36 | a node replaces a damaged file while it runs, and reports no intact one |
 
+#[cfg(feature = "groups")]
+pub mod groups;
 mod machine;
 mod mistakes;
 mod network;
@@ -30,6 +32,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use futures::FutureExt;
+use futures::future::BoxFuture;
 use tokio::runtime::Builder;
 use tokio::time::Instant;
 
@@ -38,34 +41,67 @@ use crate::rng::Rng;
 use crate::system::Simulation;
 use crate::tasks::TaskSet;
 use crate::testing::contain::contained;
-use crate::testing::crash_states::{Outcome, Report, run_cases};
+use crate::testing::crash_states::{Counts, Outcome, Report, run_cases};
 use crate::testing::watch::{patience, watched};
 use world::World;
 
 /// The wall clock at the start of a run: in 2027.
 const EPOCH: Duration = Duration::from_secs(1_800_000_000);
 
+/// The machines of a run, and what happens to them.
+trait Scenario: Sized + 'static {
+    fn new(seed: u64, trace: Trace) -> Self;
+
+    /// Panics if a promise is broken.
+    fn play(&mut self) -> BoxFuture<'_, ()>;
+
+    /// The counts of the events, and a digest of all messages.
+    fn end(self) -> (Counts, u64);
+}
+
+impl Scenario for World {
+    fn new(seed: u64, trace: Trace) -> Self {
+        Self::new(seed, trace)
+    }
+
+    fn play(&mut self) -> BoxFuture<'_, ()> {
+        self.run().boxed()
+    }
+
+    fn end(self) -> (Counts, u64) {
+        (self.counts, self.network.digest())
+    }
+}
+
 /// Runs these seeds on `jobs` threads, until one fails. With `twice`, it also checks that a second
 /// run of each seed sends the same messages at the same times.
 pub fn check(seeds: Range<u64>, jobs: usize, twice: bool) -> Report {
+    check_of::<World>(seeds, jobs, twice)
+}
+
+/// The faults, operations and log lines of one seed.
+pub fn trace(seed: u64) -> String {
+    trace_of::<World>(seed)
+}
+
+fn check_of<S: Scenario>(seeds: Range<u64>, jobs: usize, twice: bool) -> Report {
     run_cases(jobs, seeds, u64::MAX, |seed| {
-        let (mut outcome, digest) = run(seed, Trace::default());
-        if twice && outcome.failure.is_none() && run(seed, Trace::default()).1 != digest {
+        let (mut outcome, digest) = run::<S>(seed, Trace::default());
+        if twice && outcome.failure.is_none() && run::<S>(seed, Trace::default()).1 != digest {
             outcome.failure = Some("the same seed gave two different runs".to_owned());
         }
         outcome
     })
 }
 
-/// The faults, operations and log lines of one seed.
-pub fn trace(seed: u64) -> String {
+fn trace_of<S: Scenario>(seed: u64) -> String {
     let trace = Trace::recording();
-    run(seed, trace.clone());
+    run::<S>(seed, trace.clone());
     trace.text()
 }
 
 /// Runs a seed on a thread of its own, which is abandoned if it hangs. Also returns a digest of all messages.
-fn run(seed: u64, trace: Trace) -> (Outcome, u64) {
+fn run<S: Scenario>(seed: u64, trace: Trace) -> (Outcome, u64) {
     let ran = watched(patience(), move |calls| {
         let _running = calls.enter((0, 0), "the run", []);
         let runtime = Builder::new_current_thread().enable_time().start_paused(true).build();
@@ -74,12 +110,12 @@ fn run(seed: u64, trace: Trace) -> (Outcome, u64) {
             let (mut rng, began) = (Rng::new(!seed), Instant::now());
             let random = Box::new(move || rng.next_u64());
             Simulation { random, wall_clock: Box::new(move || EPOCH + began.elapsed()) }.install();
-            World::new(seed, trace.since(began))
+            S::new(seed, trace.since(began))
         });
-        let ran = contained(|| runtime.block_on(TaskSet::new().run(world.run().boxed())));
+        let ran = contained(|| runtime.block_on(TaskSet::new().run(world.play())));
         let failure = ran.err().map(|panicked| panicked.text);
-        let digest = world.network.digest();
-        (Outcome { counts: world.counts, failure, ..Outcome::default() }, digest)
+        let (counts, digest) = world.end();
+        (Outcome { counts, failure, ..Outcome::default() }, digest)
     });
     ran.unwrap_or_else(|hang| (Outcome { failure: Some(hang.text), ..Outcome::default() }, 0))
 }

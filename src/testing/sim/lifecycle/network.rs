@@ -24,11 +24,15 @@ pub(super) struct Network {
     /// The addresses behind [`NAME`].
     pub(super) records: Arc<Mutex<Vec<String>>>,
     digest: Arc<Mutex<u64>>,
+    /// The bytes that groups other than group 0 have sent.
+    #[cfg_attr(not(feature = "groups"), expect(dead_code))]
+    bundled: Arc<Mutex<usize>>,
 }
 
 impl Network {
     pub(super) fn new(seed: u64) -> Self {
-        Self { links: MemoryNetwork::new(seed), records: Arc::default(), digest: Arc::default() }
+        let (records, digest, bundled) = Default::default();
+        Self { links: MemoryNetwork::new(seed), records, digest, bundled }
     }
 
     pub(super) fn endpoint(&self, addr: &str) -> Arc<dyn Transport> {
@@ -37,6 +41,11 @@ impl Network {
 
     pub(super) fn digest(&self) -> u64 {
         *lock(&self.digest)
+    }
+
+    #[cfg(feature = "groups")]
+    pub(super) fn bundled_bytes(&self) -> usize {
+        *lock(&self.bundled)
     }
 
     fn record(&self, traffic: impl Hash) {
@@ -66,6 +75,11 @@ impl Transport for Endpoint {
     fn send(&self, messages: Vec<Message>) {
         for Message { inner: m, .. } in &messages {
             self.network.record((m.from, m.to, m.term, m.index, m.commit, m.entries.len()));
+        }
+        #[cfg(feature = "groups")]
+        for bundle in messages.iter().filter(|m| crate::multi::bundle::is_bundle(m)) {
+            self.network.record(bundle.inner.context.len());
+            *lock(&self.network.bundled) += bundle.inner.context.len();
         }
         self.inner.send(messages);
     }

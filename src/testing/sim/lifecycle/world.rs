@@ -362,7 +362,7 @@ fn is_disk_error(error: &Error) -> bool {
 }
 
 /// Runs a call beside the world.
-fn spawn<T: Send + 'static>(
+pub(super) fn spawn<T: Send + 'static>(
     call: impl Future<Output = T> + Send + 'static,
 ) -> oneshot::Receiver<T> {
     let (task, result) = tasks::with_result(call);

@@ -1,0 +1,48 @@
+//! Deterministic simulation of whole nodes with many groups: the catalogue, the shared log, sleep,
+//! routing, and the life of each replica.
+//!
+//! A run alternates between two phases. In the first, clients create, call and delete groups through
+//! all nodes, under faults. In the second, all groups sleep, one thing fails, and **no call is
+//! made**, because a call would hide a missed wake-up.
+//!
+//! | | what must hold |
+//! | --- | --- |
+//! | G1 | the history of each group is linearizable; no write is applied twice, and no refused one |
+//! | G2 | a group ends only by a delete, and no call that begins after the delete has returned succeeds |
+//! | G3 | a term of a group has one leader; a node ends only if it was asked to, or its disk failed |
+//! | G4 | within three election timeouts, a group with a healthy majority has a leader, and a minority has none |
+//! | G5 | at rest, all replicas sleep and are equal, only pulses are sent, and every node is healthy |
+//! | G6 | at rest, the replicas are those that the catalogue lists, and the log is within its bound |
+//! | G7 | the timer of a sleeping group fires |
+//! | G8 | a replica that fails makes its node unhealthy, and stops nothing else |
+
+mod clients;
+mod journal;
+mod ledger;
+mod machine;
+mod rest;
+mod strikes;
+mod world;
+
+use std::ops::Range;
+
+use crate::testing::crash_states::Report;
+use world::World;
+
+/// Runs these seeds on `jobs` threads, until one fails. With `twice`, it also checks that a second
+/// run of each seed sends the same messages at the same times.
+pub fn check(seeds: Range<u64>, jobs: usize, twice: bool) -> Report {
+    super::check_of::<World>(seeds, jobs, twice)
+}
+
+/// The faults, calls and log lines of one seed.
+pub fn trace(seed: u64) -> String {
+    super::trace_of::<World>(seed)
+}
+
+#[test]
+fn many_groups_keep_their_promises_and_a_seed_repeats_its_run() {
+    let report = check(0..2, 1, true);
+    assert!(report.failure.is_none(), "{:?}", report.failure);
+    assert!(report.counts.of("acknowledged writes") > 0 && report.counts.of("rests") > 0);
+}

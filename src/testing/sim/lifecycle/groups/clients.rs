@@ -1,0 +1,62 @@
+//! The calls of clients. Each records its result in the ledger, which checks it.
+
+use std::sync::{Arc, Mutex};
+
+use super::journal::{Journal, Write};
+use super::ledger::Ledger;
+use crate::error::{Error, Outcome, Result};
+use crate::groups::Kind;
+use crate::lock::lock;
+
+/// A client of one node.
+#[derive(Clone)]
+pub(super) struct Client {
+    pub(super) journals: Kind<Journal>,
+    pub(super) ledger: Arc<Mutex<Ledger>>,
+}
+
+impl Client {
+    pub(super) async fn write(self, name: &'static str, write: Write, has_key: bool) -> Result<()> {
+        let group = self.journals.open(name).await?;
+        let (before, number) = (lock(&self.ledger).of(group.id(), name).before(), write.number);
+        let result = match has_key {
+            true => group.propose_once(number.to_be_bytes(), write).await,
+            false => group.propose(write).await,
+        };
+        let mut ledger = lock(&self.ledger);
+        ledger.check(group.id(), name, |history| match &result {
+            Ok(index) => history.wrote(before, number, *index),
+            Err(error) if error.outcome() == Outcome::NotApplied => history.refused(number),
+            Err(_) => {}
+        });
+        let what = match (&result, group.mailbox().is_ok()) {
+            (Ok(_), true) => "acknowledged writes",
+            (Ok(_), false) => "routed writes",
+            (Err(_), _) => "failed writes",
+        };
+        ledger.results.push((what, format!("{number} to {name} ({}): {result:?}", group.id())));
+        result.map(drop)
+    }
+
+    pub(super) async fn read(self, name: &'static str) -> Result<()> {
+        let Some(group) = self.journals.get(name).await? else { return Ok(()) };
+        let before = lock(&self.ledger).of(group.id(), name).before();
+        let writes = group.query(()).await?;
+        let mut ledger = lock(&self.ledger);
+        ledger.check(group.id(), name, |history| history.read(before, &writes));
+        ledger.results.push(("reads", format!("{name} has {} writes", writes.len())));
+        Ok(())
+    }
+
+    pub(super) async fn delete(self, name: &'static str) -> Result<()> {
+        let known = lock(&self.ledger).named(name);
+        *lock(&self.ledger).deletes.entry(name).or_default() += 1;
+        let result = self.journals.delete(name).await;
+        let mut ledger = lock(&self.ledger);
+        if matches!(result, Ok(()) | Err(Error::NoSuchGroup { .. })) {
+            known.into_iter().for_each(|id| ledger.of(id, name).is_deleted = true);
+            ledger.results.push(("deletes", format!("{name}: {result:?}")));
+        }
+        result
+    }
+}

@@ -1,0 +1,92 @@
+//! One machine: its disk, and the node that runs on it.
+
+use std::sync::Arc;
+
+use futures::future::AbortHandle;
+use slog::Logger;
+use tokio::sync::oneshot;
+
+use super::super::network::Network;
+use super::journal::Journal;
+use crate::config::Config;
+use crate::driver::multi::Hub;
+use crate::error::Result;
+use crate::groups::{Groups, Kind};
+use crate::log::shared::GroupId;
+use crate::mailbox::Mailbox;
+use crate::status::{Role, Status};
+use crate::tasks;
+use crate::testing::vfs::{CrashStyle, Fault, FaultyVfs};
+use crate::types::NodeId;
+
+pub(super) fn addr_of(id: NodeId) -> String {
+    format!("m{id}:1")
+}
+
+#[derive(Default)]
+pub(super) struct Machine {
+    pub(super) disk: FaultyVfs,
+    pub(super) process: Option<Process>,
+    /// The number of the disk call that fails since the last start.
+    pub(super) disk_fault: Option<u64>,
+}
+
+pub(super) struct Process {
+    pub(super) root: Mailbox,
+    pub(super) hub: Arc<Hub>,
+    pub(super) journals: Kind<Journal>,
+    pub(super) result: oneshot::Receiver<Result<()>>,
+    /// Whether a shutdown was requested.
+    pub(super) is_stopping: bool,
+    task: AbortHandle,
+}
+
+/// What all machines of a run have in common.
+pub(super) struct Setup {
+    pub(super) network: Network,
+    pub(super) config: Config,
+    pub(super) replicas: usize,
+    /// The addresses of the initial members.
+    pub(super) founders: Vec<String>,
+}
+
+impl Machine {
+    pub(super) fn start(&mut self, id: NodeId, setup: &Setup, logger: Logger) {
+        let (addr, config) = (addr_of(id), setup.config.clone());
+        let node = Groups::with_transport(setup.network.endpoint(&addr), addr, logger, config);
+        let node = node.expect("a valid configuration").on_disk(Arc::new(self.disk.clone()));
+        let mut node = node.replicas(setup.replicas);
+        let (journals, root) = (node.typed("journal", Journal::new), node.mailbox());
+        let hub = root.group.hub.get().expect("a node of Groups has a hub").clone();
+        let (task, result) = tasks::with_result(node.start(id, setup.founders.clone()));
+        let task = tasks::spawn(task);
+        self.process = Some(Process { root, hub, journals, result, is_stopping: false, task });
+    }
+
+    /// Ends the node without a clean shutdown, and waits until its address is free. With `power`,
+    /// unsynced data may be lost.
+    pub(super) async fn kill(&mut self, power: Option<CrashStyle>) {
+        self.disk.fail_at(1, Fault::PowerOff);
+        if let Some(Process { root, task, .. }) = self.process.take() {
+            task.abort();
+            drop(root.watch().wait_for(|status| status.role == Role::Stopped).await);
+        }
+        self.disk = power.map_or_else(|| self.disk.duplicate(), |style| self.disk.crash(style));
+        self.disk_fault = None;
+    }
+
+    pub(super) fn has_failed_disk(&self) -> bool {
+        self.disk_fault.is_some_and(|call| self.disk.calls() >= call)
+    }
+
+    /// The status of group 0. The default if the node does not run.
+    pub(super) fn status(&self) -> Status {
+        self.process.as_ref().map(|p| p.root.watch().borrow().clone()).unwrap_or_default()
+    }
+
+    /// The status of the replica of this group, if one runs here. Asking wakes nothing.
+    pub(super) fn replica(&self, group: GroupId) -> Option<Status> {
+        let hosted = self.process.as_ref()?.hub.hosted(group)?;
+        Some(hosted.group.status.borrow().clone())
+    }
+}

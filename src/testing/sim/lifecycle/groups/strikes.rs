@@ -1,0 +1,172 @@
+//! The faults that hit a sleeping cluster while no call is made, and the checks G4, G7 and G8.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::machine::{Machine, addr_of};
+use super::world::{NAMES, World};
+use crate::error::Error;
+use crate::log::shared::GroupId;
+use crate::status::{Level, Status};
+use crate::transport::memory::Faults;
+use crate::types::NodeId;
+
+/// The most nodes of a run.
+const MAX_NODES: usize = 5;
+
+/// For each group, the nodes of its replicas before the strike.
+type Placement = BTreeMap<GroupId, Vec<NodeId>>;
+
+impl World {
+    pub(super) async fn strike(&mut self) {
+        let listed = self.listed().await.expect("a cluster at rest answers");
+        let placed = |id: &GroupId| (*id, self.replicas(*id).into_keys().collect());
+        let (placement, id): (Placement, _) = (listed.keys().map(placed).collect(), self.any());
+        let max_delay = Duration::from_millis(self.rng.pick(&[0, 5, 20]));
+        self.setup.network.links.set_faults(Faults { max_delay, ..Faults::default() });
+        let mut is_heard = false;
+        match self.rng.below(11) {
+            0 => self.kill(id).await,
+            1 => self.shut_down(id),
+            2 | 3 => is_heard = self.isolate(id),
+            4 => return self.restart(&[id], &placement).await,
+            5 => return self.restart(&self.ids(), &placement).await,
+            6 | 7 => return self.fail_a_leader(&placement).await,
+            8 => return self.set_a_timer(id).await,
+            9 => return self.wipe(id).await,
+            _ => return self.grow(),
+        }
+        self.demand(3, |world| world.check_leaders(&placement, Some(id))).await;
+        // A node that is heard and hears nothing is not silent, so leaders wait for its answer.
+        let check_sleep = |world: &Self| if is_heard { Ok(()) } else { world.check_sleep(id) };
+        self.demand(10, check_sleep).await;
+        // The node misses a write in each group, and must catch up without a call when it is back.
+        for (group, name) in listed {
+            let mut others = placement[&group].iter().filter(|node| **node != id);
+            if let Some(other) = others.next().filter(|_| others.next().is_some()) {
+                self.insist(*other, |c, world| c.write(name, world.write(None), false)).await;
+            }
+        }
+        self.demand(10, check_sleep).await;
+    }
+
+    /// Waits for a condition, for at most this many election timeouts.
+    async fn demand(&mut self, timeouts: u32, check: impl Fn(&Self) -> Result<(), String>) {
+        let deadline = Instant::now() + self.setup.config.election_timeout() * timeouts;
+        loop {
+            self.tick(100).await;
+            let Err(violation) = check(self) else { return };
+            assert!(Instant::now() < deadline, "{violation}{}", self.describe());
+        }
+    }
+
+    /// G4, for a cluster that has lost this node.
+    fn check_leaders(&self, placement: &Placement, lost: Option<NodeId>) -> Result<(), String> {
+        for (group, nodes) in placement {
+            let mut replicas = self.replicas(*group);
+            let apart = lost.and_then(|id| replicas.remove(&id));
+            if nodes.len() > 1 && apart.is_some_and(|status| status.is_leader()) {
+                return Err(format!("G4: the group {group} is led by a node that is cut off"));
+            }
+            let has_majority =
+                2 * nodes.iter().filter(|id| lost != Some(**id)).count() > nodes.len();
+            let leader = replicas.values().find(|status| status.is_leader()).map(|s| s.id);
+            let is_led = leader.is_some_and(|id| replicas.values().all(|s| s.leader_id == id));
+            if has_majority != is_led {
+                return Err(format!("G4: the leader of the group {group} is {leader:?}"));
+            }
+        }
+        Ok(())
+    }
+
+    /// G5: a silent node keeps no group awake.
+    fn check_sleep(&self, silent: NodeId) -> Result<(), String> {
+        let is_awake = |machine: &Machine| {
+            machine.process.as_ref().is_some_and(|p| p.hub.counts.awake.load(Relaxed) > 0)
+        };
+        let awake = self.machines.iter().find(|(id, machine)| **id != silent && is_awake(machine));
+        awake.map_or(Ok(()), |(id, _)| Err(format!("G5: node {id} stays awake")))
+    }
+
+    /// Cuts the links of a node in both directions, or in one. Returns whether it can still send.
+    fn isolate(&mut self, id: NodeId) -> bool {
+        self.note("isolations", id);
+        let (sends, receives) = self.rng.pick(&[(false, false), (true, false), (false, true)]);
+        for other in self.ids().into_iter().filter(|other| *other != id) {
+            let cuts = [(!sends).then_some((id, other)), (!receives).then_some((other, id))];
+            for (from, to) in cuts.into_iter().flatten() {
+                self.setup.network.links.cut_one_way(&addr_of(from), &addr_of(to));
+            }
+        }
+        sends
+    }
+
+    /// Restarts nodes before anybody misses their pulses.
+    async fn restart(&mut self, ids: &[NodeId], placement: &Placement) {
+        for id in ids {
+            self.kill(*id).await;
+        }
+        ids.iter().for_each(|id| self.start(*id));
+        self.demand(3, |world| world.check_leaders(placement, None)).await;
+    }
+
+    /// G8: the Store of a sleeping leader fails, and its node keeps running.
+    async fn fail_a_leader(&mut self, placement: &Placement) {
+        let groups: Vec<GroupId> = placement.keys().copied().collect();
+        let Some(group) = (!groups.is_empty()).then(|| self.rng.pick(&groups)) else { return };
+        let Some(id) = self.replicas(group).into_values().find(Status::is_leader).map(|s| s.id)
+        else {
+            return;
+        };
+        self.note("failed replicas", id);
+        let hosted = self.machines[&id].process.as_ref().and_then(|p| p.hub.hosted(group));
+        hosted.iter().for_each(|h| h.group.host.fatal.report(Error::fatal("as planned")));
+        drop(hosted);
+        let mut others = placement.clone();
+        let own = Placement::from_iter(others.remove_entry(&group));
+        self.demand(3, |world| {
+            let health = world.machines[&id].status().health;
+            if world.machines[&id].status().health().level != Level::Unavailable {
+                return Err(format!("G8: a replica has failed on node {id}, which says: {health}"));
+            }
+            world.check_leaders(&own, Some(id)).and(world.check_leaders(&others, None))
+        })
+        .await;
+        self.kill(id).await;
+    }
+
+    /// G7: a timer that is due long after its group has fallen asleep.
+    async fn set_a_timer(&mut self, id: NodeId) {
+        self.note("timers", id);
+        let (name, delay) = (self.rng.pick(&NAMES), Duration::from_secs(4));
+        self.insist(id, |client, world| client.write(name, world.write(Some(delay)), false)).await;
+        let due = Instant::now() + delay + self.setup.config.election_timeout();
+        while Instant::now() < due {
+            self.tick(300).await;
+        }
+        for id in self.ids() {
+            let alarm = self.peek(id, name).await.and_then(|state| state.alarm);
+            assert!(alarm.is_none(), "G7: the timer of {name} is late{}", self.describe());
+        }
+    }
+
+    /// Replaces the disk of a node by an empty one, if every group can afford that.
+    async fn wipe(&mut self, id: NodeId) {
+        if self.setup.replicas >= 3 && self.machines.len() >= 3 {
+            self.kill(id).await;
+            self.note("wipes", id);
+            *self.at(id) = Machine::default();
+        }
+    }
+
+    fn grow(&mut self) {
+        let id = self.machines.len() as NodeId + 1;
+        if self.machines.len() < MAX_NODES {
+            self.note("joins", id);
+            self.machines.insert(id, Machine::default());
+        }
+    }
+}
