@@ -265,6 +265,7 @@ impl Groups {
                 return Err(mistake);
             }
             shared.settings.get_or_init(|| settings);
+            reconcile::prepare(&shared);
             let (ended, ()) = tokio::join!(biased; raft.start(id, peers), reconcile::run(&shared));
             ended
         };

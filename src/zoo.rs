@@ -207,6 +207,7 @@ bugs! {
     SilenceUnnoticed "silence-unnoticed" "R43" Groups(200), "followers sleep on although the node of their leader is silent";
     RestartUnnoticed "restart-unnoticed" "R43" Groups(200), "followers sleep on although the node of their leader has restarted";
     AbsenceUntold "absence-untold" "R43" Groups(200), "the sleeping followers of a leader that has failed are not told";
+    AbdicationUntold "abdication-untold" "R43" Groups(1000), "the sleeping followers of a leader that has stepped down are not told";
     ReturnUnnoticed "return-unnoticed" "R43" Groups(200), "replicas sleep on although a node has come back";
     MinorityLeads "minority-leads" "R43" Groups(200), "a leader sleeps on although a majority is silent";
     MessageUnnoticed "message-unnoticed" "R43" Groups(1000), "a leader sleeps on although a member sends to it";

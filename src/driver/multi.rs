@@ -20,35 +20,40 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::path::PathBuf;
 use std::sync::atomic::AtomicU64;
-use std::sync::{Arc, Mutex, PoisonError, RwLock, mpsc};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock, mpsc};
 
 use tokio::sync::{Semaphore, oneshot, watch};
 
 use super::group::Group;
 use super::inbox::Inbox;
 use super::log_writer::shared::Job;
+use super::snapshot_transfer::Turns;
 use crate::error::{Error, Result, StorageError};
 use crate::host::Host;
 use crate::lock::lock;
-use crate::log::shared::{GroupId, Record, SharedLog};
+use crate::log::shared::{GroupId, MAX_SMALL_SNAPSHOT, Record, ReplicaId, SharedLog};
 use crate::multi::bundle::Rpc;
 use crate::reply::Admission;
 use crate::transport::Transport;
-use crate::types::{Member, RaftId};
+use crate::types::{Incarnation, Member, NodeId, RaftId};
 use hosted::{Hosted, Launch};
 
 /// How much larger than the messages of its groups those of a node may be, in bytes.
 pub(crate) const BUNDLE_OVERHEAD: u64 = 64 << 10;
-/// The most snapshot files that the further groups of a node send at a time.
-const MAX_STREAMS: usize = 2;
+/// The most small snapshots that the further groups of a node send at a time.
+const MAX_SMALL_TRANSFERS: usize = 32;
 /// The most reads of evicted entries at a time. Each needs a thread.
 const MAX_READS: usize = 4;
+
+/// Says why this data directory must not join under this node id, if it must not.
+pub(crate) type Guard = Box<dyn Fn(NodeId, Incarnation) -> Option<String> + Send + Sync>;
 
 /// Work for the event loop.
 enum Order {
     Start(Box<Launch>),
     Stop(GroupId, oneshot::Sender<()>),
     Place(GroupId, Vec<Member>),
+    Rewrite(ReplicaId),
     Send(RaftId, GroupId, Rpc),
     Log(Job),
 }
@@ -95,12 +100,14 @@ pub(crate) struct Hub {
     persisted: AtomicU64,
     attached: watch::Sender<Option<Attached>>,
     hosted: RwLock<BTreeMap<GroupId, Arc<Hosted>>>,
-    /// The other nodes that are heard, by their raft ids in group 0.
+    pub(crate) guard: OnceLock<Guard>,
+    /// This node and the others that are heard, by their raft ids in group 0.
     heard: RwLock<Vec<RaftId>>,
     calls: Mutex<calls::Pending>,
     pub(crate) census: census::Census,
     pub(crate) counts: Counts,
-    streams: Semaphore,
+    /// The turns of all further groups to send a snapshot.
+    turns: Arc<Turns>,
     reads: Semaphore,
 }
 
@@ -123,11 +130,12 @@ impl Hub {
             persisted: AtomicU64::new(0),
             attached: watch::Sender::new(None),
             hosted: RwLock::default(),
+            guard: OnceLock::new(),
             heard: RwLock::default(),
             calls: Mutex::new(calls::Pending::new(token)),
             census: census::Census::default(),
             counts: Counts::default(),
-            streams: Semaphore::new(MAX_STREAMS),
+            turns: Turns::new(MAX_SMALL_SNAPSHOT as u64, MAX_SMALL_TRANSFERS),
             reads: Semaphore::new(MAX_READS),
         };
         root.hub.get_or_init(|| Arc::new(hub())).clone()
@@ -150,7 +158,7 @@ impl Hub {
         self.hosted.read().unwrap_or_else(PoisonError::into_inner).get(&group).cloned()
     }
 
-    /// Whether this other node has sent a pulse within the last election timeout.
+    /// Whether this is the own node, or has sent a pulse within the last election timeout.
     pub(crate) fn hears(&self, node: RaftId) -> bool {
         self.heard.read().unwrap_or_else(PoisonError::into_inner).contains(&node)
     }

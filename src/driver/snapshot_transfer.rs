@@ -43,12 +43,33 @@ const MAX_SENDING: usize = 2;
 /// the end.
 const STALL: Duration = Duration::from_secs(60);
 
+/// Bounds the outgoing transfers. A transfer opens its file only once it has a turn.
+#[derive(Debug)]
+pub(crate) struct Turns {
+    files: Semaphore,
+    /// For snapshots below `small_size` bytes, which must not wait behind large ones.
+    small: Semaphore,
+    small_size: u64,
+}
+
+impl Turns {
+    pub(crate) fn new(small_size: u64, small: usize) -> Arc<Self> {
+        let (files, small) = (Semaphore::new(MAX_SENDING), Semaphore::new(small));
+        Arc::new(Self { files, small, small_size })
+    }
+
+    fn of(&self, message: &Message) -> &Semaphore {
+        let is_small = message.snapshot.as_ref().is_some_and(|meta| meta.size < self.small_size);
+        if is_small { &self.small } else { &self.files }
+    }
+}
+
 #[derive(Debug)]
 pub(crate) struct Snapshotter {
     group: Arc<Group>,
     snapshots: SnapshotDir,
     transport: Arc<dyn Transport>,
-    slots: Semaphore,
+    turns: Arc<Turns>,
     /// The snapshot index of each outgoing transfer.
     in_use: Mutex<Vec<Index>>,
     pace: Pace,
@@ -64,10 +85,19 @@ impl Snapshotter {
         snapshots: SnapshotDir,
         transport: Arc<dyn Transport>,
     ) -> Arc<Self> {
-        let (slots, pace) =
-            (Semaphore::new(MAX_SENDING), Pace::new(group.host.config.snapshot_rate));
+        Self::sharing(group, snapshots, transport, Turns::new(0, 0))
+    }
+
+    /// One whose transfers take turns with those of other groups.
+    pub(crate) fn sharing(
+        group: Arc<Group>,
+        snapshots: SnapshotDir,
+        transport: Arc<dyn Transport>,
+        turns: Arc<Turns>,
+    ) -> Arc<Self> {
+        let pace = Pace::new(group.host.config.snapshot_rate);
         let ((in_use, incoming, tasks), expiry) = (Default::default(), Once::new());
-        Arc::new(Self { group, snapshots, transport, slots, in_use, pace, incoming, expiry, tasks })
+        Arc::new(Self { group, snapshots, transport, turns, in_use, pace, incoming, expiry, tasks })
     }
 
     /// Streams a `MsgSnapshot` and the file it names to a peer, then posts `SnapshotSent`. Never
@@ -210,9 +240,9 @@ impl Drop for Sending {
 
 impl Sending {
     async fn run(mut self, message: Message) {
-        let Snapshotter { group, snapshots, slots, .. } = &*self.snapshotter;
+        let Snapshotter { group, snapshots, turns, .. } = &*self.snapshotter;
         // Fails only if the semaphore is closed, which never happens.
-        let Ok(_slot) = slots.acquire().await else { return };
+        let Ok(_turn) = turns.of(&message).acquire().await else { return };
         let reading = Arc::new(Reading::default());
         match self.send(message, &reading).await {
             Ok(bytes) => {

@@ -6,6 +6,7 @@ use async_trait::async_trait;
 use prost::Message as _;
 use tokio::sync::watch;
 
+use super::names;
 use crate::error::{Error, Result};
 use crate::lock::lock;
 use crate::log::shared::GroupId;
@@ -13,7 +14,10 @@ use crate::mailbox::Mailbox;
 use crate::multi::catalogue::Catalogue;
 use crate::multi::catalogue::records::{Command, NodeRecord, Nodes, Proposal, Refusal, State};
 use crate::store::Store;
-use crate::types::Member;
+use crate::types::{Incarnation, Member, NodeId};
+
+/// Precedes every command, so that the bytes of a program are never taken for one.
+const MAGIC: &[u8] = b"\xffcatalogue";
 
 /// The catalogue as far as this node has applied it.
 #[derive(Debug, Default)]
@@ -47,6 +51,19 @@ impl LocalCatalogue {
         result
     }
 
+    /// Why this directory must not replace the one that has this node id, if it must not.
+    pub(super) fn objection(&self, node: NodeId, directory: Incarnation) -> Option<String> {
+        let catalogue = self.read();
+        let stranded = catalogue.stranded_by(node, directory);
+        let example = stranded.first().map(|entry| names::full(&entry.kind, &entry.name))?;
+        Some(format!(
+            "without the old data directory of node {node}, {} groups such as {example} would have \
+             no quorum for good: start the node with that directory. If it is lost, delete the \
+             groups that have one or two replicas and are unavailable",
+            stranded.len()
+        ))
+    }
+
     /// Records the members of group 0 in the catalogue, unless it knows them.
     pub(super) async fn record_nodes(&self, root: &Mailbox) -> Result<()> {
         let view = root.group.host.view();
@@ -68,8 +85,8 @@ impl LocalCatalogue {
 
 /// Applies a command to the catalogue. Returns why it was refused, if it was.
 pub(super) async fn propose(root: &Mailbox, command: Command) -> Result<Option<Refusal>> {
-    let reply = root.propose(Proposal { command: Some(command) }.encode_to_vec()).await;
-    match reply {
+    let encoded = Proposal { command: Some(command) }.encode_to_vec();
+    match root.propose([MAGIC, &encoded].concat()).await {
         Ok(reply) => Ok(reply.first().and_then(|code| Refusal::try_from(i32::from(*code)).ok())),
         // Every caller looks at the catalogue afterwards.
         Err(Error::ReplyLost) => Ok(None),
@@ -78,7 +95,7 @@ pub(super) async fn propose(root: &Mailbox, command: Command) -> Result<Option<R
 }
 
 fn decode(bytes: &[u8]) -> Option<Command> {
-    Proposal::decode(bytes).ok()?.command
+    Proposal::decode(bytes.strip_prefix(MAGIC)?).ok()?.command
 }
 
 const NOT_FOR_PROGRAMS: &str = "the Mailbox of Groups takes no commands and no queries: open a \

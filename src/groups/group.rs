@@ -14,6 +14,7 @@ use super::shared::Shared;
 use super::{names, router};
 use crate::config::LONGEST_TIMEOUT;
 use crate::driver::group::Check;
+use crate::driver::multi::hosted::Hosted;
 use crate::error::{Error, Outcome, Result};
 use crate::log::shared::GroupId;
 use crate::mailbox::Mailbox;
@@ -130,7 +131,7 @@ impl<M: Queries> Group<M> {
     }
 
     fn typed(&self) -> Option<Handle<M>> {
-        let hosted = self.target.shared.hub.hosted(self.target.id)?;
+        let hosted = self.target.hosted()?;
         let service: &dyn Any = &*hosted.service;
         Some(service.downcast_ref::<InTypes<M>>()?.handle.with_timeout(self.target.timeout))
     }
@@ -189,8 +190,14 @@ pub(super) struct Target {
 }
 
 impl Target {
-    fn local(&self) -> Option<Mailbox> {
+    /// The replica on this node, unless it still waits for its first snapshot.
+    fn hosted(&self) -> Option<Arc<Hosted>> {
         let hosted = self.shared.hub.hosted(self.id)?;
+        hosted.group.host.view().membership.is_some().then_some(hosted)
+    }
+
+    fn local(&self) -> Option<Mailbox> {
+        let hosted = self.hosted()?;
         let mut mailbox = Mailbox::new(hosted.group.clone());
         mailbox.timeout = self.timeout;
         Some(mailbox)

@@ -187,7 +187,14 @@ impl Life {
         };
         running.stop().await;
         self.shared().hub.census.forget(self.id.group);
-        failure.iter().for_each(|error| self.fail(error));
+        match failure {
+            // Acknowledged entries are lost, so no vote in this log can be trusted either (H10).
+            Some(lost @ Error::Storage(StorageError::Contract(_))) => {
+                self.shared().hub.host.fatal.report(lost);
+            }
+            Some(error) => self.fail(&error),
+            None => {}
+        }
     }
 
     fn fail(&self, error: &Error) {
@@ -203,11 +210,14 @@ impl Life {
 
     /// Drops the Store of a replica that no longer runs, and the replica once the catalogue wants it.
     async fn end(&self, running: Option<Running>, wanted: watch::Receiver<Wanted>) {
+        let members = running.as_ref().and_then(|r| r.group.host.view().membership.clone());
+        let voters =
+            members.filter(|m| !m.is_joint()).map_or_else(Vec::new, |m| m.conf_state.voters);
         let close = futures::future::OptionFuture::from(running.map(Running::close));
         let mut stopping = wanted.clone();
         let drop_replica = async {
             // A Store that hangs must not delay the report.
-            let (_, retired) = tokio::join!(biased; close, self.retire(wanted));
+            let (_, retired) = tokio::join!(biased; close, self.retire(wanted, &voters));
             retired?;
             let erased = async {
                 self.erase_with_retry().await;
@@ -222,8 +232,8 @@ impl Life {
     }
 
     /// Waits until the catalogue drops the replica, and then records and reports that it never runs
-    /// again. None if the node has stopped first.
-    async fn retire(&self, mut wanted: watch::Receiver<Wanted>) -> Option<()> {
+    /// again. `voters` are the last that it has applied. None if the node has stopped first.
+    async fn retire(&self, mut wanted: watch::Receiver<Wanted>, voters: &[RaftId]) -> Option<()> {
         let Shared { hub, root, catalogue: local, .. } = self.shared();
         let replica @ ReplicaId { group, raft_id } = self.id;
         let order =
@@ -240,7 +250,12 @@ impl Life {
                 .is_some_and(|e| is_awaited(e) && !e.stopped.contains(&raft_id))
         };
         let report = async {
-            let (mut retry, stopped) = (Retry::with_backoff(), Stopped { group, replica: raft_id });
+            let all_vote = |e: &Entry| {
+                e.replicas.len() == voters.len() && e.replicas.iter().all(|id| voters.contains(id))
+            };
+            let is_placed = local.read().group(group).is_some_and(all_vote);
+            let stopped = Stopped { group, replica: raft_id, is_placed };
+            let mut retry = Retry::with_backoff();
             while is_due() && propose(root, Command::Stopped(stopped)).await.is_err() {
                 retry.wait().await;
             }

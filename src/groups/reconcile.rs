@@ -18,6 +18,7 @@ use super::life::{About, Life, Place, Wanted};
 use super::shared::Shared;
 use crate::driver::data_dir::{BOOTSTRAP, bootstrap_batch};
 use crate::driver::metrics::groups::GroupGauges;
+use crate::driver::multi::census;
 use crate::driver::shutdown_timeout;
 use crate::error::{Error, Result};
 use crate::host::Phase;
@@ -27,11 +28,23 @@ use crate::log::shared::{GroupId, Listing, ReplicaId};
 use crate::multi::catalogue::Catalogue;
 use crate::multi::catalogue::records::Entry;
 use crate::status::Level;
+use crate::status::alarm::Kind;
 use crate::types::{ConfState, Membership, RaftId};
 use crate::zoo::{self, Bug};
 
 /// The most replicas that load their state at a time. Each holds its whole log in memory meanwhile.
 const MAX_STARTING: usize = 64;
+
+const STARTING: &str = "the replicas of this node are starting";
+
+/// Keeps the node from being healthy before it knows its replicas. Call it before the start.
+pub(super) fn prepare(shared: &Shared) {
+    shared.hub.census.report(census::ALL, Level::Unavailable, STARTING.to_owned());
+    shared.root.group.start_with_alarm(Kind::GroupsUnavailable, STARTING);
+    let catalogue = shared.catalogue.clone();
+    let guard = move |node, directory| catalogue.objection(node, directory);
+    shared.hub.guard.get_or_init(|| Box::new(guard));
+}
 
 /// Runs until the node stops, and then waits for the Stores to be dropped.
 pub(super) async fn run(shared: &Arc<Shared>) {
@@ -113,10 +126,14 @@ impl Lives {
         let _ = versions.wait_for(|version| *version >= seen).await.map(drop);
         let mut changed: Vec<GroupId> = self.wanted.keys().copied().collect();
         loop {
+            let is_listed = shared.catalogue.read().is_member(shared.node());
             changed.extend(shared.catalogue.take_changed());
             changed.sort_unstable();
             changed.dedup();
             changed.drain(..).for_each(|group| self.reconcile(&place, group));
+            if is_listed {
+                shared.hub.census.forget(census::ALL);
+            }
             tokio::select! {
                 biased;
                 _ = versions.changed() => {}
@@ -139,6 +156,10 @@ impl Lives {
             own.filter(|o| !self.wanted.contains_key(&group) && is_new(o))
         {
             let first = first_batch(shared, &catalogue, entry, raft_id);
+            if !entry.founders.contains(&raft_id) {
+                let empty = "its replica on this node is empty, and waits for a snapshot";
+                shared.hub.census.report(group, Level::AtRisk, empty.to_owned());
+            }
             let id = ReplicaId { group, raft_id };
             self.spawn(Life::new(place.clone(), id, About::of(entry), version, first));
         }

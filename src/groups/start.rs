@@ -36,7 +36,9 @@ use crate::types::{Identity, Incarnation, Index};
 /// Starts the replica, once it is its turn.
 pub(super) async fn start(life: &Life) -> Result<Running> {
     let turn = life.place.starts.acquire().await;
-    let mut starting = pin!(start_now(life));
+    let starting = AssertUnwindSafe(start_now(life)).catch_unwind();
+    let contain = |panic: Box<_>| Err(Error::fatal(panicked("start", &*panic)));
+    let mut starting = pin!(starting.map(|started| started.unwrap_or_else(contain)));
     // A Store that is slow to open must not keep the others from starting.
     if let Ok(started) = timeout(life.shared().config.slow_apply, &mut starting).await {
         return started;

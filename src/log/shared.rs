@@ -77,6 +77,8 @@ pub(crate) struct Usage {
     pub(crate) live: u64,
     /// What was carried since the log was opened.
     pub(crate) carried: u64,
+    /// The replica whose record cannot be read. No segment is freed until it is replaced.
+    pub(crate) unreadable: Option<ReplicaId>,
 }
 
 /// The part of a log that serves the groups other than 0. Its calls never overlap with each other,

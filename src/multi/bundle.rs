@@ -62,7 +62,7 @@ pub(crate) enum Signal {
     Wake,
     /// The sender's replica has just started, so it does not lead.
     Started,
-    /// No replica of the group runs on the sender.
+    /// No replica of the group runs on the sender, or it has stepped down and knows no leader.
     Absent,
     /// The answer to `Absent`.
     Noted,

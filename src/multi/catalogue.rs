@@ -5,7 +5,7 @@
 //! - The id of a group is never used again, and neither is a raft id within a group.
 //! - The founders of a group never change. Any later replica starts empty, and gets a snapshot. So a
 //!   node with an empty disk can never found a group a second time.
-//! - The name of a deleted group is free only once a majority of its replicas has stopped for good.
+//! - The name of a deleted group is free only once no quorum of its replicas can ever run again.
 
 pub(crate) mod records;
 #[cfg(test)]
@@ -85,6 +85,20 @@ impl Catalogue {
         self.names.get(kind).into_iter().flat_map(BTreeMap::values).filter_map(|id| self.group(*id))
     }
 
+    /// The groups that would lose their majority for good if this directory joined under this node
+    /// id, and so replaced the one that has it.
+    pub(crate) fn stranded_by(&self, node: NodeId, directory: Incarnation) -> Vec<&Entry> {
+        let is_old = |n: &&NodeRecord| {
+            n.node_id == node && !n.is_removed && n.incarnation != directory.to_bytes()
+        };
+        let Some(old) = self.nodes.values().find(is_old) else { return Vec::new() };
+        let needs_it = |entry: &&Entry| {
+            let has_replica = entry.replicas.iter().any(|id| node_of(*id) == old.raft_id);
+            has_replica && entry.replicas.len() < 3 && !entry.is_deleting
+        };
+        self.groups.values().filter(needs_it).collect()
+    }
+
     /// These replicas as members of their group, in the order of a membership.
     pub(crate) fn members(&self, replicas: &[RaftId]) -> Vec<Member> {
         let member = |raft_id: &RaftId| {
@@ -117,10 +131,12 @@ impl Catalogue {
             Command::Delete(group) => {
                 self.change(group, changed, |entry| entry.is_deleting = true);
             }
-            Command::Stopped(Stopped { group, replica }) => self.change(group, changed, |entry| {
+            Command::Stopped(report) => self.change(report.group, changed, |entry| {
+                let Stopped { replica, is_placed, .. } = report;
                 let is_listed = entry.is_deleting && entry.replicas.contains(&replica);
                 if is_listed && !entry.stopped.contains(&replica) {
                     entry.stopped.push(replica);
+                    entry.is_placed |= is_placed;
                 }
             }),
         }
@@ -204,7 +220,10 @@ impl Catalogue {
             entry.stopped.contains(id) || !self.is_member(**id) || zoo::has(Bug::DeleteEarly)
         };
         let stopped = entry.replicas.iter().filter(has_stopped).count();
-        if !entry.is_deleting || 2 * stopped <= entry.replicas.len() && !entry.replicas.is_empty() {
+        // Until all listed replicas vote, a minority of them may be a quorum.
+        let (listed, all_vote) = (entry.replicas.len(), entry.generation == 0 || entry.is_placed);
+        let has_ended = stopped == listed || (all_vote && 2 * stopped > listed);
+        if !(entry.is_deleting && has_ended) {
             self.insert(entry);
         }
     }
@@ -222,7 +241,7 @@ impl Catalogue {
     }
 
     /// Whether the node of this replica is a member of group 0.
-    fn is_member(&self, replica: RaftId) -> bool {
+    pub(crate) fn is_member(&self, replica: RaftId) -> bool {
         self.nodes.get(&node_of(replica)).is_some_and(|node| !node.is_removed)
     }
 

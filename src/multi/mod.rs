@@ -14,6 +14,7 @@
 
 pub(crate) mod bundle;
 pub(crate) mod catalogue;
+mod measured;
 mod pulses;
 mod sleep;
 pub(crate) mod slot;
@@ -33,6 +34,7 @@ use crate::replica::{Now, Replica, Uptime};
 use crate::types::{Member, Message, RaftId};
 use crate::zoo::{self, Bug};
 use bundle::{Bundles, Item, Rpc, Signal};
+use measured::Measured;
 use pulses::Pulses;
 use slot::{Port, Slot, TRIM_BYTES, Trim};
 use writes::{Write, Writes};
@@ -67,15 +69,6 @@ pub(crate) struct Output {
     pub(crate) heard: Option<Vec<RaftId>>,
 }
 
-/// The node's last measurements of its disk and file descriptors.
-#[derive(Debug, Default)]
-struct Measured {
-    space: Option<FreeSpace>,
-    resources: Option<Resources>,
-    /// Counts the changes.
-    version: u64,
-}
-
 /// What all replicas share.
 #[derive(Debug)]
 struct Common {
@@ -101,7 +94,7 @@ struct Common {
 
 impl Common {
     fn is_disk_stalled(&self) -> bool {
-        self.writes.stalled_for(self.pulses.tick) > self.heartbeat_tick
+        self.writes.is_stalled(self.pulses.tick, 4 * self.election_tick, self.heartbeat_tick)
     }
 }
 
@@ -198,6 +191,15 @@ impl MultiRaft {
         }
     }
 
+    /// The log cannot read a record of this replica, so the replica writes its whole state again.
+    pub(crate) fn rewrite(&mut self, id: ReplicaId) {
+        if let Some(slot) = self.slots.get_mut(&id.group).filter(|slot| slot.id == id) {
+            slot.replica.node_mut().rewrite();
+            slot.sleep.rouse();
+            enqueue(&mut self.ready, slot);
+        }
+    }
+
     /// Something was posted to the port of this replica.
     pub(crate) fn notify(&mut self, group: GroupId) {
         self.slots.get_mut(&group).into_iter().for_each(|slot| enqueue(&mut self.ready, slot));
@@ -222,14 +224,12 @@ impl MultiRaft {
 
     /// The driver has measured the log's disk. Each replica learns of it in its next step.
     pub(crate) fn on_free_space(&mut self, space: FreeSpace) {
-        self.common.measured.space = Some(space);
-        self.common.measured.version += 1;
+        self.common.measured.set_space(space);
     }
 
     /// As [`MultiRaft::on_free_space`], for the other resources.
     pub(crate) fn on_resources(&mut self, resources: Resources) {
-        self.common.measured.resources = Some(resources);
-        self.common.measured.version += 1;
+        self.common.measured.set_resources(resources);
     }
 
     /// The process of another node has exited. This may be false.
@@ -298,6 +298,7 @@ impl MultiRaft {
         }
         self.grant_trims();
         let common = &mut self.common;
+        common.measured.end_turn();
         common.bundles.take(&mut out.bundles);
         if common.protocol > self.announced {
             (self.announced, out.protocol) = (common.protocol, Some(common.protocol));
@@ -350,6 +351,7 @@ impl MultiRaft {
         if !runs {
             return self.remove(group);
         }
+        self.wakes.on_stepped(slot);
         match (was_awake, slot.sleep.since.is_none()) {
             (true, false) => _ = self.awake.remove(&group),
             (false, true) => _ = self.awake.insert(group),

@@ -95,7 +95,9 @@ impl Sleep {
         mut send: impl FnMut(RaftId, Signal),
     ) -> bool {
         let &Facts { node, pulses, .. } = facts;
-        if is_roused || !node.is_quiet() {
+        // Followers that it cannot hear would accept an offer, and not notice that it is deposed.
+        let has_quorum = node.is_quorum_with(|id| pulses.hears(id) || zoo::has(Bug::MinorityLeads));
+        if is_roused || !has_quorum || !node.is_quiet() {
             self.quiet_ticks = 0;
             self.answers.clear();
             return false;

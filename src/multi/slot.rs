@@ -63,6 +63,8 @@ pub(super) struct Slot {
     pub(super) replica: Replica,
     port: Box<dyn Port>,
     pub(super) sleep: Sleep,
+    /// Whether it was the leader after its last step.
+    pub(super) has_led: bool,
     /// Whether it is in the queue of replicas with input.
     pub(super) is_queued: bool,
     messages: Vec<Message>,
@@ -86,6 +88,7 @@ impl Slot {
             replica,
             port,
             sleep: Sleep::default(),
+            has_led: false,
             is_queued: false,
             messages: Vec::new(),
             events: Vec::new(),
@@ -194,7 +197,7 @@ impl Slot {
         input.completions.extend(self.durable.take().map(|number| Event::Persisted { number }));
         if std::mem::replace(&mut self.measured, common.measured.version) != self.measured {
             input.completions.extend(common.measured.resources.map(Event::Resources));
-            input.completions.extend(common.measured.space.map(Event::FreeSpace));
+            input.completions.extend(common.measured.space().map(Event::FreeSpace));
         }
         common.waiting_bytes -= self.message_bytes();
         input.messages.extend(self.messages.drain(..).map(|message| (message.from(), message)));
@@ -219,6 +222,7 @@ impl Slot {
                 }
                 Effect::Persist { number, batch } => {
                     let batch = LogBatch::from(batch);
+                    common.measured.take(batch.entries.iter().map(|e| e.data.len() as u64).sum());
                     let file = batch.snapshot.and_then(|s| self.port.small_snapshot(s.position));
                     let record = Record::Append { replica, batch, file };
                     common.writes.push(record, Some((replica, number)));
@@ -279,6 +283,7 @@ impl Slot {
         // One more step publishes the status that stays until the replica wakes.
         self.replica.step_hosted(&mut common.input, false, &mut common.effects);
         let runs = self.carry_out(common);
+        self.port.stepped(self.replica.node(), false);
         self.shrink();
         runs
     }

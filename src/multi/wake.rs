@@ -2,9 +2,9 @@
 //!
 //! | event | what wakes |
 //! | --- | --- |
-//! | a node goes silent, or has restarted | the followers of its leaders, which then campaign in order; leaders that have lost their quorum |
+//! | a node goes silent, or has restarted | the followers of its leaders, which then campaign in order; leaders that have lost their quorum, which step down; other leaders, for their health, a few hundred on each tick |
 //! | a node comes back | replicas without a leader at once; leaders a few hundred on each tick |
-//! | a leader stops, and its node keeps running | its followers, which are told until each has answered |
+//! | a leader stops or steps down, and its node keeps running | its followers, which are told until each has answered |
 //! | a timer of a state is due, or this node's clock has jumped | the leader |
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,6 +22,9 @@ use crate::zoo::{self, Bug};
 
 /// The most leaders that one tick wakes because a node is back.
 const WAKES_PER_TICK: usize = 500;
+/// For how many election timeouts a leader's absence is told. A node that has received nothing for
+/// that long has found this one silent.
+const ABSENCE_TIMEOUTS: u64 = 10;
 /// The wall clock has jumped if it has gained or lost this much against the uptime.
 const JUMP: Duration = Duration::from_secs(1);
 
@@ -34,8 +37,9 @@ pub(super) struct Wakes {
     alarms: BTreeSet<(u64, GroupId)>,
     /// The two clocks when the alarms were last known to fit the wall clock.
     clocks: Option<(Uptime, u64)>,
-    /// For each leader that has stopped here, the nodes that have not answered that yet.
-    absences: BTreeMap<GroupId, Vec<RaftId>>,
+    /// For each leader that has stopped or stepped down here: for how many ticks that has been told,
+    /// and the nodes that have not answered yet.
+    absences: BTreeMap<GroupId, (u64, Vec<RaftId>)>,
 }
 
 impl Wakes {
@@ -47,16 +51,32 @@ impl Wakes {
     }
 
     pub(super) fn on_removed(&mut self, slot: &Slot) {
-        let (group, node) = (slot.id.group, slot.replica.node());
-        self.move_alarm(group, slot.alarm, None);
-        // A leader that was deposed a moment ago may have sleeping followers, too.
-        if (node.is_leader() || node.leader_raft_id() == 0) && !zoo::has(Bug::AbsenceUntold) {
-            self.absences.insert(group, node.others().map(node_of).collect());
+        self.move_alarm(slot.id.group, slot.alarm, None);
+        if slot.has_led {
+            self.tell_absence(slot);
         }
     }
 
+    /// Notices that a replica has stepped down without a successor, or knows a leader again.
+    pub(super) fn on_stepped(&mut self, slot: &mut Slot) {
+        let node = slot.replica.node();
+        let has_led = std::mem::replace(&mut slot.has_led, node.is_leader());
+        if node.leader_raft_id() != 0 {
+            self.forget_absence(slot.id.group);
+        } else if has_led && !zoo::has(Bug::AbdicationUntold) {
+            self.tell_absence(slot);
+        }
+    }
+
+    fn tell_absence(&mut self, slot: &Slot) {
+        let nodes = slot.replica.node().others().filter(|_| !zoo::has(Bug::AbsenceUntold));
+        self.absences.insert(slot.id.group, (0, nodes.map(node_of).collect()));
+    }
+
     pub(super) fn on_noted(&mut self, group: GroupId, node: RaftId) {
-        self.absences.get_mut(&group).into_iter().for_each(|nodes| nodes.retain(|n| *n != node));
+        if let Some((_, nodes)) = self.absences.get_mut(&group) {
+            nodes.retain(|other| *other != node);
+        }
     }
 
     pub(super) fn forget_absence(&mut self, group: GroupId) {
@@ -97,7 +117,7 @@ impl MultiRaft {
     }
 
     fn on_gone(&mut self, node: RaftId) {
-        let pulses = &self.common.pulses;
+        let hears = |id| self.common.pulses.hears(id) || zoo::has(Bug::MinorityLeads);
         for slot in self.slots.values_mut() {
             let (own, peer) = (slot.replica.node(), slot.member_on(node));
             let has_input = match peer.filter(|_| own.is_leader()) {
@@ -106,15 +126,15 @@ impl MultiRaft {
                     slot.events.push(Event::Unreachable { peer });
                     true
                 }
-                // Check-quorum deposes it once it ticks.
-                Some(_)
-                    if !own
-                        .is_quorum_with(|id| pulses.hears(id) || zoo::has(Bug::MinorityLeads)) =>
-                {
-                    slot.sleep.rouse();
+                // The silence has lasted as long as check-quorum would wait.
+                Some(_) if !own.is_quorum_with(hears) => {
+                    slot.replica.node_mut().step_down();
                     true
                 }
-                Some(_) => false,
+                Some(_) => {
+                    self.wakes.leaders.insert(slot.id.group);
+                    false
+                }
                 None => !zoo::has(Bug::SilenceUnnoticed) && slot.lose_leader_on(node),
             };
             if has_input {
@@ -149,15 +169,15 @@ impl MultiRaft {
                 enqueue(&mut self.ready, slot);
             }
         }
-        let (common, members) = (&mut self.common, &self.nodes);
-        // A silent node may still hear this one, so it is told, too, but less often.
-        let tells_all = common.pulses.tick.is_multiple_of(common.election_tick);
-        self.wakes.absences.retain(|group, nodes| {
-            nodes.retain(|node| members.contains(node));
+        let common = &mut self.common;
+        self.wakes.absences.retain(|group, (age, nodes)| {
+            // A silent node may still hear this one, so it is told, too, but less often.
+            let tells_all = age.is_multiple_of(common.election_tick);
             for node in nodes.iter().filter(|node| tells_all || common.pulses.hears(**node)) {
                 common.bundles.push(*node, *group, Item::Signal(Signal::Absent));
             }
-            !nodes.is_empty()
+            *age += 1;
+            !nodes.is_empty() && *age < ABSENCE_TIMEOUTS * common.election_tick
         });
     }
 }

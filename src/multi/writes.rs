@@ -21,10 +21,20 @@ pub(super) struct Writes {
     records: Vec<Record>,
     /// The replicas with a batch among `records`, and the number that each has given it.
     batches: Vec<(ReplicaId, u64)>,
-    pending: VecDeque<(u64, Vec<(ReplicaId, u64)>)>,
+    pending: VecDeque<Pending>,
     last_number: u64,
     /// The tick since which a write has been pending and none has completed.
     waits_since: u64,
+    /// In how many ticks a write has completed.
+    completions: u64,
+}
+
+#[derive(Debug)]
+struct Pending {
+    number: u64,
+    batches: Vec<(ReplicaId, u64)>,
+    /// The tick and the number of completions when it was queued.
+    queued: (u64, u64),
 }
 
 impl Writes {
@@ -43,7 +53,8 @@ impl Writes {
             self.waits_since = tick;
         }
         self.last_number += 1;
-        self.pending.push_back((self.last_number, mem::take(&mut self.batches)));
+        let (batches, queued) = (mem::take(&mut self.batches), (tick, self.completions));
+        self.pending.push_back(Pending { number: self.last_number, batches, queued });
         Some(Write { number: self.last_number, records: mem::take(&mut self.records) })
     }
 
@@ -53,13 +64,32 @@ impl Writes {
         durable: u64,
         tick: u64,
     ) -> Option<Vec<(ReplicaId, u64)>> {
-        self.pending.front().filter(|(number, _)| *number <= durable)?;
-        self.waits_since = tick;
-        self.pending.pop_front().map(|(_, batches)| batches)
+        self.pending.front().filter(|pending| pending.number <= durable)?;
+        self.completions += u64::from(mem::replace(&mut self.waits_since, tick) != tick);
+        self.pending.pop_front().map(|pending| pending.batches)
     }
 
-    /// For how many ticks the disk has had work, and has completed none (R12).
-    pub(super) fn stalled_for(&self, tick: u64) -> u64 {
-        if self.pending.is_empty() { 0 } else { tick - self.waits_since }
+    /// Whether the disk is stalled (R12): it has completed no write for more than `each` ticks, or
+    /// the oldest has waited for more than `limit` while every write took that long.
+    pub(super) fn is_stalled(&self, tick: u64, limit: u64, each: u64) -> bool {
+        self.pending.front().is_some_and(|Pending { queued: (at, completions), .. }| {
+            let (age, done) = (tick - at, self.completions - completions);
+            tick - self.waits_since > each || (age > limit && (done + 1) * each < age)
+        })
+    }
+}
+
+#[test]
+fn a_disk_that_crawls_is_stalled_and_one_that_is_only_busy_is_not() {
+    for (ticks_for_each, is_stalled) in [(1, false), (9, true)] {
+        let mut writes = Writes::default();
+        for _ in 0..100 {
+            writes.push(Record::Dropped { replica: ReplicaId { group: 1, raft_id: 1 } }, None);
+            writes.take(0);
+        }
+        for number in 1..=45 / ticks_for_each {
+            assert!(writes.take_durable(number, number * ticks_for_each).is_some());
+        }
+        assert_eq!(writes.is_stalled(45, 40, 2), is_stalled);
     }
 }

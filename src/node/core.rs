@@ -118,6 +118,9 @@ pub(super) struct Hosting {
     pub(super) trim_through: Index,
     /// The members that the catalogue lists, as far as this node has applied it. May be empty.
     pub(super) placement: Vec<Member>,
+    /// The last term in which it fell asleep under a leader, and so had all of that leader's log.
+    #[cfg(feature = "groups")]
+    pub(super) slept_in: Term,
 }
 
 impl Hosting {

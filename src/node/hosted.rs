@@ -7,7 +7,12 @@
 use super::Node;
 use super::effect::Spares;
 use super::membership::placement;
+use super::snapshots;
+use crate::log::LogBatch;
 use crate::types::{Member, MemberRole, Position, RaftId};
+
+/// A replica that sleeps with a problem which may pass by itself looks again after this time.
+const RECHECK_MILLIS: u64 = 60_000;
 
 impl Node {
     /// Makes this a replica among many. `first` campaigns first, and `seed` orders the others.
@@ -37,6 +42,33 @@ impl Node {
 
     pub(crate) fn is_voter(&self) -> bool {
         self.core.member_role() == Some(MemberRole::Voter)
+    }
+
+    /// Whether this replica is not known to count towards the quorum of its group yet.
+    pub(crate) fn is_catching_up(&self) -> bool {
+        let core = &self.core;
+        let is_current = core.hosting.slept_in == core.term() || self.inbound.has_caught_up(core);
+        !(core.is_leader() || (self.is_voter() && is_current))
+    }
+
+    /// Stops leading, because no quorum has been heard for an election timeout.
+    pub(crate) fn step_down(&mut self) {
+        let raft = &mut self.core.raw.raft;
+        raft.become_follower(raft.term, raft_rs::INVALID_ID);
+    }
+
+    /// Writes the membership and a snapshot again, and drops the entries. After that the log needs
+    /// none of this replica's older records (R36).
+    pub(crate) fn rewrite(&mut self) {
+        self.trim();
+        let core = &mut self.core;
+        if let Some(position) = snapshots::readable(core).map(|meta| meta.position) {
+            snapshots::on_unreadable(core, position);
+        }
+        if let Some(membership) = &core.membership {
+            let membership = Some(core.sessions.record(membership, &[core.compacted()]));
+            core.persist(LogBatch { membership, ..LogBatch::default() }, None);
+        }
     }
 
     /// The other members. Before the first snapshot, those that the catalogue lists.
@@ -111,7 +143,8 @@ impl Node {
     }
 
     /// Frees what a sleeping replica does not need. The next poll publishes the status. Returns the
-    /// time on this node's clock at which a timer of the state is due.
+    /// time on this node's clock at which it must wake: for a timer of the state, or to look at a
+    /// problem again.
     pub(crate) fn fall_asleep(&mut self) -> Option<u64> {
         let core = &mut self.core;
         let log = &mut core.raw.raft.raft_log;
@@ -128,7 +161,15 @@ impl Node {
         self.comparer.shrink();
         self.apply_progress.tick(core);
         core.status_changed = true;
-        self.timers.remaining(core).map(|millis| core.clock.saturating_add(millis))
+        if core.raw.raft.leader_id != 0 {
+            core.hosting.slept_in = core.term();
+        }
+        let is_unwell = core.disk.refuses_commands()
+            || core.is_disk_stalled()
+            || !self.vitals.alarms(core).is_empty();
+        let delays =
+            self.timers.remaining(core).into_iter().chain(is_unwell.then_some(RECHECK_MILLIS));
+        delays.min().map(|millis| core.clock.saturating_add(millis))
     }
 
     /// Frees the buffers of effects, after the last poll before a sleep.

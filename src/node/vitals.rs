@@ -188,6 +188,8 @@ impl Vitals {
     /// The health problems that no field of `Status` shows.
     pub(super) fn alarms(&self, core: &Core) -> Vec<Alarm> {
         let mut alarms = self.findings.alarms();
+        // Clocks belong to the nodes, so group 0 reports them once for all.
+        alarms.retain(|alarm| alarm.kind != Kind::ClockSkew || !core.hosting.is_hosted());
         let fails = |id| core.is_leader() && core.is_active(id) && core.peers[id].calls_fail();
         alarms.extend(core.members().iter().filter(|m| fails(m.raft_id)).map(|m| Alarm {
             kind: Kind::MemberCallsFail,
@@ -205,7 +207,7 @@ impl Vitals {
         let (before, now) = (before.alarms(), self.findings.alarms());
         core.status_changed |= before.len() != now.len();
         let is_new = |a: &&Alarm| !before.iter().any(|b| (a.kind, a.node) == (b.kind, b.node));
-        for alarm in now.iter().filter(is_new) {
+        for alarm in now.iter().filter(is_new).filter(|_| !core.hosting.is_hosted()) {
             core.status_changed = true;
             slog::warn!(core.logger, "clock skew detected: check the health of this node";
                 "reason" => &alarm.detail);

@@ -92,7 +92,7 @@ pub struct Health {
 
 impl Health {
     /// Replaces the level and the summary, if `level` is worse than the current one.
-    pub(super) fn worsen(&mut self, level: Level, summary: &str) {
+    pub(crate) fn worsen(&mut self, level: Level, summary: &str) {
         if self.level < level {
             self.level = level;
             summary.clone_into(&mut self.summary);

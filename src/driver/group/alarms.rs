@@ -67,6 +67,12 @@ impl Group {
         });
     }
 
+    /// Raises an alarm that every start goes through, so it is not logged.
+    #[cfg(feature = "groups")]
+    pub(crate) fn start_with_alarm(&self, kind: Kind, detail: &str) {
+        lock(&self.alarms.raised).insert(kind, detail.to_owned());
+    }
+
     /// Checks that this node may serve calls.
     ///
     /// # Errors

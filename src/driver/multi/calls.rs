@@ -169,7 +169,11 @@ pub(super) fn receive(hub: &Arc<Hub>, node: RaftId, group: GroupId, rpc: Rpc) {
 
 async fn answer(hosted: Option<Arc<Hosted>>, node: RaftId, body: Bytes) -> Result<Frame, Refusal> {
     let Call { frame, number, bytes } = Call::decode(body)?;
-    let hosted = hosted.ok_or_else(no_replica)?;
+    // An empty replica takes only a snapshot. Other callers must not wait for it.
+    let is_transfer = matches!(frame, Frame::Snapshot(_) | Frame::AskHeld(_));
+    let serves =
+        |hosted: &Arc<Hosted>| is_transfer || hosted.group.host.view().membership.is_some();
+    let hosted = hosted.filter(serves).ok_or_else(no_replica)?;
     match frame {
         Frame::Request(request) => {
             if let (Some(program), Some(Kind::Propose(propose))) =

@@ -14,6 +14,9 @@ use crate::log::shared::GroupId;
 use crate::status::alarm::Kind;
 use crate::status::{Level, Status};
 
+/// Stands for all groups of the node.
+pub(crate) const ALL: GroupId = 0;
+
 /// How many groups an alarm names for each cause, and how many causes.
 const NAMED: usize = 3;
 
@@ -37,9 +40,18 @@ struct Problem {
 pub(crate) struct Census(Mutex<BTreeMap<GroupId, Problem>>);
 
 impl Census {
-    /// Records the status that a replica has published.
-    pub(super) fn on_status(&self, group: GroupId, status: &Status) {
-        let health = status.health();
+    /// Records the status that a replica has published, and whether it is still catching up.
+    pub(super) fn on_status(&self, group: GroupId, status: &Status, is_catching_up: bool) {
+        // Group 0 reports the disk. A sleeping replica would not notice that it has recovered.
+        let mut health = if status.disk_stalled || status.disk_short {
+            Status { disk_stalled: false, disk_short: false, disk_lacks: 0, ..status.clone() }
+                .health()
+        } else {
+            status.health()
+        };
+        if is_catching_up {
+            health.worsen(Level::AtRisk, "its replica on this node has not caught up yet");
+        }
         let mut problems = lock(&self.0);
         if health.level == Level::Healthy {
             problems.remove(&group);
@@ -88,6 +100,7 @@ fn describe(
     let line = |(cause, groups): &(String, Vec<GroupId>)| {
         let names: Vec<String> = groups.iter().take(NAMED).map(|id| name_of(*id)).collect();
         match groups.len() {
+            _ if groups[..] == [ALL] => cause.clone(),
             1 => format!("group {}: {cause}", names.concat()),
             count => format!("{count} groups, such as {}: {cause}", names.join(", ")),
         }

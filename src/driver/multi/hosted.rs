@@ -136,7 +136,8 @@ impl Hub {
         let (applying, holds) =
             (apply.start(store, origin, attached.holds.clone()), attached.holds.clone());
         let applying = tokio::spawn(applying.map(move |store| drop((store, holds))).boxed());
-        let snapshotter = Snapshotter::new(group.clone(), snapshots, lane.clone());
+        let snapshotter =
+            Snapshotter::sharing(group.clone(), snapshots, lane.clone(), self.turns.clone());
         let handler = PeerHandler::new(group.clone());
         handler.snapshots.get_or_init(|| snapshotter.clone());
         let forwarder = Forwarder { group: group.clone(), transport: lane };

@@ -96,8 +96,6 @@ impl Transport for Lane {
         [self.replica.group, from, to].into_iter().for_each(|number| context.put_u64_le(number));
         let inner = &mut message.inner;
         (inner.from, inner.to, inner.context) = (node_of(from), node, context.into());
-        // It fails only if the semaphore is closed, which never happens.
-        let _turn = self.hub.streams.acquire().await;
         self.transport.send_snapshot(message, body).await
     }
 

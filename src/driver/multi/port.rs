@@ -40,6 +40,8 @@ pub(super) struct ReplicaPort {
     bell: Waker,
     hub: Arc<Hub>,
     log: Arc<LogQueue>,
+    /// Whether the census knows the replica as catching up. None if it lacks the current status.
+    counted: Option<bool>,
 }
 
 impl ReplicaPort {
@@ -49,7 +51,7 @@ impl ReplicaPort {
         log: &Arc<LogQueue>,
     ) -> (ReplicaId, Replica, Self) {
         let bell = Arc::new(Bell { hub: hub.clone(), group: id.group }).into();
-        (id, replica, Self { id, parts, bell, hub: hub.clone(), log: log.clone() })
+        (id, replica, Self { id, parts, bell, hub: hub.clone(), log: log.clone(), counted: None })
     }
 
     fn remove_snapshots(&self, obsolete: Obsolete) {
@@ -106,7 +108,7 @@ impl Port for ReplicaPort {
             Effect::Publish(status) => group.status.send_modify(|s| {
                 *s = *status;
                 group.complete(s);
-                self.hub.census.on_status(self.id.group, s);
+                self.counted = None;
             }),
             Effect::PublishReplicas(replicas) => *lock(&group.replicas) = *replicas,
             Effect::Compared(reply, comparison) => reply.send(Ok(*comparison)),
@@ -123,6 +125,11 @@ impl Port for ReplicaPort {
     fn stepped(&mut self, node: &Node, ticked: bool) {
         if node.has_replayed() {
             self.parts.group.inbox.end_replay();
+        }
+        let is_catching_up = node.is_catching_up();
+        if self.counted.replace(is_catching_up) != Some(is_catching_up) {
+            let status = self.parts.group.status.borrow();
+            self.hub.census.on_status(self.id.group, &status, is_catching_up);
         }
         if ticked {
             self.parts.apply.check_progress();

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, PoisonError, mpsc};
+use std::sync::{Arc, Mutex, PoisonError, mpsc};
 
 use super::port::ReplicaPort;
 use super::{Attached, Hub, Order, Posted, calls};
@@ -12,12 +12,14 @@ use crate::driver::log_writer::LogQueue;
 use crate::driver::log_writer::shared::Job;
 use crate::error::Error;
 use crate::lock::lock;
+use crate::log::shared::ReplicaId;
 use crate::multi::bundle::is_bundle;
 use crate::multi::{MultiRaft, Output};
 use crate::node::event::{Change, Event};
 use crate::replica::input::Input;
 use crate::replica::{Now, Uptime};
 use crate::transport::Transport;
+use crate::types::RaftId;
 
 const KEEPS_REPLICAS: &str = "a node of Groups cannot be removed, because its replicas would be \
     lost. To replace its machine or its disk, start a node with the same id and an empty directory";
@@ -26,6 +28,8 @@ const KEEPS_REPLICAS: &str = "a node of Groups cannot be removed, because its re
 /// them, and fails their callers.
 pub(crate) struct Others {
     multi: MultiRaft,
+    /// The raft id of this node in group 0.
+    node: RaftId,
     hub: Arc<Hub>,
     transport: Arc<dyn Transport>,
     log: Arc<LogQueue>,
@@ -41,6 +45,8 @@ pub(crate) struct Others {
 struct Carrying {
     is_queued: AtomicBool,
     is_due: AtomicBool,
+    /// The last replica that had to write its state again, and the number of segments then.
+    rewritten: Mutex<Option<(ReplicaId, u64)>>,
 }
 
 impl Others {
@@ -53,13 +59,15 @@ impl Others {
         holds: &mpsc::Sender<()>,
     ) -> Option<Box<Self>> {
         let (hub, identity) = (root.hub.get()?.clone(), root.host.view().identity?);
-        let multi = MultiRaft::new(&root.host.config, identity.cluster?.1, identity.boot);
+        let (_, node) = identity.cluster?;
+        let multi = MultiRaft::new(&root.host.config, node, identity.boot);
+        *hub.heard.write().unwrap_or_else(PoisonError::into_inner) = vec![node];
         let (transport, holds) = (ports.transport.clone(), holds.clone());
         let attached = Attached { dir, transport: transport.clone(), reads_back, holds };
         hub.attached.send_replace(Some(attached));
         let (posted, out, carries) = Default::default();
         let log = ports.log.clone();
-        Some(Box::new(Self { multi, hub, transport, log, posted, out, carries, ticks: 0 }))
+        Some(Box::new(Self { multi, node, hub, transport, log, posted, out, carries, ticks: 0 }))
     }
 
     /// Takes the bundles out of the input of group 0, and reads what else concerns all groups.
@@ -81,11 +89,24 @@ impl Others {
         }
         let exit = |e: &Event| if let Event::PeerExited { peer } = e { Some(*peer) } else { None };
         input.requests.iter().filter_map(exit).for_each(|node| self.multi.on_exited(node));
-        for event in input.requests.extract_if(.., |event| removes_a_node(event)) {
-            if let Event::Change { reply, .. } = event {
-                reply.send(Err(Error::membership(KEEPS_REPLICAS)));
+        let objects = |event: &mut Event| self.objection(event).is_some();
+        for event in input.requests.extract_if(.., objects) {
+            if let (Some(reason), Event::Change { reply, .. }) = (self.objection(&event), event) {
+                reply.send(Err(Error::Membership(reason)));
             }
         }
+    }
+
+    /// Why this change of group 0 would lose replicas, if it would.
+    fn objection(&self, event: &Event) -> Option<String> {
+        use Change::{Join, Leave, Remove, Replace, SetMembers};
+        let Event::Change { change, .. } = event else { return None };
+        if let Join { node_id, incarnation, .. } = change {
+            return self.hub.guard.get()?(*node_id, *incarnation);
+        }
+        let removes =
+            matches!(*change, Remove { .. } | Leave { .. } | Replace { .. } | SetMembers { .. });
+        removes.then(|| KEEPS_REPLICAS.to_owned())
     }
 
     fn take_posted(&mut self) {
@@ -104,6 +125,10 @@ impl Others {
                     _ = done.send(());
                 }
                 Order::Place(group, members) => self.multi.place(group, members),
+                Order::Rewrite(replica) => self.multi.rewrite(replica),
+                Order::Send(node, group, rpc) if node == self.node => {
+                    self.out.rpcs.push((node, group, rpc));
+                }
                 Order::Send(node, group, rpc) => self.multi.send(node, group, rpc),
                 Order::Log(job) => self.log.push_shared(job),
             }
@@ -132,7 +157,8 @@ impl Others {
             };
             self.log.push_shared(Job::Write(write.records, Box::new(done)));
         }
-        if let Some(heard) = heard.take() {
+        if let Some(mut heard) = heard.take() {
+            heard.push(self.node);
             *self.hub.heard.write().unwrap_or_else(PoisonError::into_inner) = heard;
         }
         rpcs.drain(..).for_each(|(node, group, rpc)| calls::receive(&self.hub, node, group, rpc));
@@ -161,6 +187,7 @@ impl Others {
     /// Lets the log carry although nothing is written, and reads its size.
     fn carry(&self) {
         let (hub, carries) = (self.hub.clone(), self.carries.clone());
+        let segment = hub.host.config.log_segment_size;
         self.log.push_shared(Job::Run(Box::new(move |log| {
             carries.is_queued.store(false, Ordering::Relaxed);
             carries.is_due.store(log.carry()?, Ordering::Relaxed);
@@ -168,6 +195,11 @@ impl Others {
             counts.log_bytes.store(usage.total, Ordering::Relaxed);
             counts.live_bytes.store(usage.live, Ordering::Relaxed);
             counts.carried_bytes.store(usage.carried, Ordering::Relaxed);
+            // The log reads the record again with its next segment.
+            let stall = usage.unreadable.map(|replica| (replica, usage.total / segment));
+            if std::mem::replace(&mut *lock(&carries.rewritten), stall) != stall {
+                usage.unreadable.into_iter().for_each(|id| hub.order(Order::Rewrite(id)));
+            }
             Ok(())
         })));
     }
@@ -181,10 +213,4 @@ impl Drop for Others {
         drop(posted);
         lock(&self.hub.calls).close();
     }
-}
-
-fn removes_a_node(event: &Event) -> bool {
-    use Change::{Leave, Remove, Replace, SetMembers};
-    matches!(event, Event::Change { change, .. }
-        if matches!(*change, Remove { .. } | Leave { .. } | Replace { .. } | SetMembers { .. }))
 }

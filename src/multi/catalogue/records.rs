@@ -92,6 +92,9 @@ pub(crate) struct Stopped {
     pub(crate) group: GroupId,
     #[prost(uint64, tag = "2")]
     pub(crate) replica: RaftId,
+    /// It has applied a membership in which exactly the listed replicas vote.
+    #[prost(bool, tag = "3")]
+    pub(crate) is_placed: bool,
 }
 
 /// One group.
@@ -123,6 +126,9 @@ pub(crate) struct Entry {
     /// The replicas of a deleted group that have stopped.
     #[prost(uint64, repeated, tag = "10")]
     pub(crate) stopped: Vec<RaftId>,
+    /// One of them has reported that exactly the listed replicas vote.
+    #[prost(bool, tag = "11")]
+    pub(crate) is_placed: bool,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]

@@ -61,7 +61,7 @@ fn silent_nodes_are_chosen_last_and_never_campaign_first() {
 #[test]
 fn a_name_is_free_only_after_a_majority_has_stopped_and_then_gets_a_new_id() {
     let mut catalogue = with_nodes(3, 1);
-    let stopped = |replica| Command::Stopped(Stopped { group: 1, replica });
+    let stopped = |replica| Command::Stopped(Stopped { group: 1, replica, is_placed: false });
     assert_eq!(apply(&mut catalogue, Command::Create(creation("0"))), Ok(vec![]), "it exists");
     for command in [stopped(2), Command::Delete(1), stopped(1), stopped(1), stopped(9)] {
         assert!(apply(&mut catalogue, command).is_ok());
@@ -99,4 +99,30 @@ fn the_limit_of_replicas_and_the_number_of_shards_are_kept() {
     assert_eq!(create(Create { shards: 5, ..creation("c") }), Err(Refusal::OtherShardCount));
     let nowhere = apply(&mut Catalogue::default(), Command::Create(creation("a")));
     assert_eq!(nowhere, Err(Refusal::NoNodes));
+}
+
+#[test]
+fn a_group_that_has_grown_ends_by_a_majority_only_if_all_its_replicas_vote() {
+    for is_placed in [false, true] {
+        let mut catalogue = with_nodes(1, 1);
+        assert!(apply(&mut catalogue, nodes(2, &[(1, 1), (2, 2), (3, 3)])).is_ok());
+        assert!(apply(&mut catalogue, Command::Delete(1)).is_ok());
+        for replica in replicas(&catalogue, 1).split_off(1) {
+            let stopped = Command::Stopped(Stopped { group: 1, replica, is_placed });
+            assert!(apply(&mut catalogue, stopped).is_ok());
+        }
+        assert_eq!(catalogue.group(1).is_none(), is_placed, "the founder may be the only voter");
+    }
+}
+
+#[test]
+fn an_empty_directory_strands_only_groups_that_have_no_majority_without_the_old_one() {
+    let mut catalogue = with_nodes(3, 1);
+    let single = Create { replicas: 1, ..creation("single") };
+    assert_eq!(apply(&mut catalogue, Command::Create(single)), Ok(vec![2]));
+    let home = replicas(&catalogue, 2)[0];
+    let stranded = |node, directory| catalogue.stranded_by(node, Incarnation::from_u128(directory));
+    assert_eq!(stranded(home, 99), Vec::from_iter(catalogue.group(2)));
+    assert!(stranded(home, home.into()).is_empty(), "its own directory");
+    assert!(stranded(home % 3 + 1, 99).is_empty() && stranded(4, 99).is_empty());
 }

@@ -116,7 +116,8 @@ impl Groups {
 
     pub(super) fn usage(&self, writer: Option<&Writer>) -> Usage {
         let total = writer.map_or(self.loaded_size, |writer| size(writer, 0));
-        Usage { total, live: self.index.spans.live, carried: self.carried }
+        let unreadable = self.stall.as_ref().map(|(_, unreadable)| unreadable.replica);
+        Usage { total, live: self.index.spans.live, carried: self.carried, unreadable }
     }
 
     /// Takes the reserve for carrying from the free space of the log.

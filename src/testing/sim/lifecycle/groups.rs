@@ -14,7 +14,7 @@
 //! | G5 | at rest, all replicas sleep and are equal, only pulses are sent, and every node is healthy |
 //! | G6 | at rest, the replicas are those that the catalogue lists, and the log is within its bound |
 //! | G7 | the timer of a sleeping group fires |
-//! | G8 | a replica that fails makes its node unhealthy, and stops nothing else |
+//! | G8 | a replica that has failed or is still empty makes its node unhealthy, and stops nothing else |
 
 mod clients;
 mod journal;

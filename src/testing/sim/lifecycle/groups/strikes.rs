@@ -6,9 +6,11 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use super::journal::Write;
 use super::machine::{Machine, addr_of};
 use super::world::{NAMES, World};
 use crate::error::Error;
+use crate::lock::lock;
 use crate::log::shared::GroupId;
 use crate::status::{Level, Status};
 use crate::transport::memory::Faults;
@@ -28,7 +30,7 @@ impl World {
         let max_delay = Duration::from_millis(self.rng.pick(&[0, 5, 20]));
         self.setup.network.links.set_faults(Faults { max_delay, ..Faults::default() });
         let mut is_heard = false;
-        match self.rng.below(11) {
+        match self.rng.below(12) {
             0 => self.kill(id).await,
             1 => self.shut_down(id),
             2 | 3 => is_heard = self.isolate(id),
@@ -37,6 +39,7 @@ impl World {
             6 | 7 => return self.fail_a_leader(&placement).await,
             8 => return self.set_a_timer(id).await,
             9 => return self.wipe(id).await,
+            10 => return self.flood(id).await,
             _ => return self.grow(),
         }
         self.demand(3, |world| world.check_leaders(&placement, Some(id))).await;
@@ -153,12 +156,39 @@ impl World {
         }
     }
 
+    /// G6: one group fills so many segments that the records of the sleeping ones are carried.
+    async fn flood(&mut self, id: NodeId) {
+        self.note("floods", id);
+        let (name, size) = (self.rng.pick(&NAMES), self.setup.config.log_segment_size as usize);
+        for _ in 0..24 {
+            let large = |write| Write { padding: "f".repeat(size), ..write };
+            self.insist(id, |c, world| c.write(name, large(world.write(None)), false)).await;
+        }
+    }
+
     /// Replaces the disk of a node by an empty one, if every group can afford that.
     async fn wipe(&mut self, id: NodeId) {
         if self.setup.replicas >= 3 && self.machines.len() >= 3 {
             self.kill(id).await;
             self.note("wipes", id);
             *self.at(id) = Machine::default();
+            self.start(id);
+            self.await_repair(id).await;
+        }
+    }
+
+    /// G8: once a wiped node says that it is healthy, each group can afford to lose another node.
+    async fn await_repair(&mut self, id: NodeId) {
+        let deadline = Instant::now() + Duration::from_secs(60);
+        while self.machines[&id].status().health().level != Level::Healthy {
+            assert!(Instant::now() < deadline, "G6: node {id} is not repaired{}", self.describe());
+            self.tick(20).await;
+        }
+        let groups: Vec<GroupId> = lock(&self.ledger).groups.keys().copied().collect();
+        for group in groups {
+            let votes = |s: Status| s.members.iter().any(|m| m.id == id && m.voter);
+            let is_whole = self.machines[&id].replica(group).is_none_or(votes);
+            assert!(is_whole, "G8: node {id} is healthy before its repair{}", self.describe());
         }
     }
 

@@ -153,7 +153,7 @@ impl World {
         }
         self.calls.retain_mut(|call| call.try_recv().is_err_and(|e| e == TryRecvError::Empty));
         let violation = lock(&self.ledger).violation.take();
-        violation.into_iter().for_each(|violation| panic!("{violation}"));
+        assert!(violation.is_none(), "{}", violation.unwrap_or_default());
         assert_eq!(last_place(), None, "G3: a task has panicked");
         for (group, history) in &mut lock(&self.ledger).groups {
             let replicas = self.machines.values().filter_map(|machine| machine.replica(*group));
