@@ -15,6 +15,7 @@ mod election;
 mod ends;
 mod failover;
 mod full_disk;
+mod groups;
 mod grpc;
 mod host;
 mod jobs;

@@ -1,0 +1,123 @@
+//! Nodes of `Groups` on loopback, and the Store of their groups.
+
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex};
+
+use raftline::groups::{Kind, Raw, Replica, Stats, StoreFactory};
+use raftline::{Config, Groups, Level, Result, Store, async_trait};
+use tempfile::TempDir;
+use tokio::sync::{Semaphore, watch};
+
+use crate::support::{ANY_PORT, Faulty, Journal, Running, logger, on_disk, within_limit};
+
+/// Opens a [`Journal`] for each replica, and records the directories of those that it deletes.
+struct Journals(watch::Sender<Vec<PathBuf>>);
+
+#[async_trait]
+impl StoreFactory for Journals {
+    type Store = Journal;
+
+    async fn open(&self, replica: &Replica) -> Result<Journal> {
+        std::fs::write(replica.dir().join("own file"), replica.name()).unwrap();
+        Ok(Journal::default())
+    }
+
+    async fn delete(&self, replica: &Replica) -> Result<()> {
+        self.0.send_modify(|deleted| deleted.push(replica.dir().to_owned()));
+        Ok(())
+    }
+}
+
+struct Copies<S>(Mutex<S>);
+
+/// Opens a copy of this Store for each replica.
+pub(super) fn copies(store: impl Store + Clone) -> impl StoreFactory {
+    Copies(Mutex::new(store))
+}
+
+#[async_trait]
+impl<S: Store + Clone> StoreFactory for Copies<S> {
+    type Store = S;
+
+    async fn open(&self, _: &Replica) -> Result<S> {
+        Ok(self.0.lock().unwrap().clone())
+    }
+}
+
+pub(super) struct Node {
+    pub(super) running: Running,
+    pub(super) journals: Kind<Raw>,
+    pub(super) faulty: Kind<Raw>,
+    pub(super) stats: Stats,
+    pub(super) deleted: watch::Receiver<Vec<PathBuf>>,
+}
+
+impl Node {
+    /// Waits until the node has this level of health, and returns the text.
+    pub(super) async fn until_health(&self, level: Level) -> String {
+        let mut status = self.running.watch();
+        let reached = status.wait_for(|status| status.health().level == level);
+        within_limit(reached).await.unwrap().health.clone()
+    }
+}
+
+/// The directories and the addresses of a cluster, which outlive its nodes.
+pub(super) struct Site {
+    dir: TempDir,
+    addrs: Vec<String>,
+    replicas: usize,
+    /// A Store that was told to hang waits for a permit.
+    pub(super) release: Arc<Semaphore>,
+}
+
+impl Site {
+    pub(super) async fn start(count: u64, replicas: usize) -> (Self, Vec<Node>) {
+        let (dir, release) = (TempDir::new().unwrap(), Arc::new(Semaphore::new(0)));
+        let mut site = Self { dir, addrs: Vec::new(), replicas, release };
+        let bound: Vec<Groups> = (1..=count).map(|id| site.bind(id, ANY_PORT)).collect();
+        site.addrs = bound.iter().map(|node| node.listen_addr().unwrap().to_owned()).collect();
+        let nodes: Vec<Node> = (1..).zip(bound).map(|(id, node)| site.run(id, node)).collect();
+        for node in &nodes {
+            let mut status = node.running.watch();
+            let voters = |s: &raftline::Status| s.members.iter().filter(|m| m.voter).count();
+            let is_whole = |s: &_| voters(s) == nodes.len();
+            within_limit(status.wait_for(is_whole)).await.unwrap();
+            node.until_health(Level::Healthy).await;
+        }
+        (site, nodes)
+    }
+
+    pub(super) fn dir(&self, id: u64) -> PathBuf {
+        self.dir.path().join(id.to_string())
+    }
+
+    pub(super) fn restart(&self, id: u64) -> Node {
+        self.run(id, self.bind(id, &self.addrs[id as usize - 1]))
+    }
+
+    fn bind(&self, id: u64, addr: &str) -> Groups {
+        Groups::new(addr, logger(), config(&self.dir(id))).unwrap().replicas(self.replicas)
+    }
+
+    fn run(&self, id: u64, mut node: Groups) -> Node {
+        let (record, deleted) = watch::channel(Vec::new());
+        let journals = node.stores("journal", Journals(record));
+        let faulty = node.stores("faulty", copies(Faulty(self.release.clone())));
+        let (mailbox, stats) = (node.mailbox(), node.stats());
+        let addr = self.addrs[id as usize - 1].clone();
+        let task = tokio::spawn(node.start(id, self.addrs.clone()));
+        Node { running: Running { id, addr, mailbox, task }, journals, faulty, stats, deleted }
+    }
+}
+
+pub(super) const SEGMENT: u64 = 64 << 10;
+
+fn config(dir: &Path) -> Config {
+    Config { log_segment_size: SEGMENT, ..on_disk(dir) }
+}
+
+pub(super) async fn stop(nodes: impl IntoIterator<Item = Node>) {
+    for node in nodes {
+        node.running.stop().await;
+    }
+}
