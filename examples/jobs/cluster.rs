@@ -3,14 +3,14 @@
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use clap::Args;
 use serde_json::Value;
 use tokio::task::JoinSet;
 
 use crate::Failure;
-use crate::client::{Client, Response};
+use crate::caller::Caller;
 use crate::process::{Place, Process, places};
 use crate::queue::Job;
 
@@ -20,7 +20,8 @@ const WORKERS: usize = 16;
 const LEASE: u64 = 2;
 /// The delay between retries.
 const PAUSE: Duration = Duration::from_millis(20);
-const TIMEOUT: Duration = Duration::from_secs(120);
+/// The statuses that end a request: it has succeeded, or the Store has rejected it.
+const FINAL: &[u16] = &[200, 422];
 
 #[derive(Debug, Args)]
 pub(crate) struct Flags {
@@ -80,7 +81,7 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
     println!("killed all {NODES} nodes");
     let nodes = places.iter().map(Process::start).collect::<Result<Vec<_>, _>>()?;
     for node in &nodes {
-        let mut caller = Caller::new(&places, node.place.id as usize - 1);
+        let mut caller = Caller::new(&places, node.place.id as usize - 1, FINAL);
         let left = caller.retry("GET", "/jobs", "").await?;
         if left.body != b"[]" {
             return Err(format!("node {} has jobs again: {}", node.place.id, left.text()).into());
@@ -111,7 +112,7 @@ async fn wait_for(
 /// Enqueues every job whose number is `n` modulo [`WORKERS`]. An unknown outcome is retried, so a
 /// job may run twice, but is never lost.
 async fn enqueue(places: Vec<Place>, n: usize, jobs: usize, book: Shared) -> Result<(), Failure> {
-    let mut caller = Caller::new(&places, n);
+    let mut caller = Caller::new(&places, n, FINAL);
     for job in (n..jobs).step_by(WORKERS) {
         caller.retry("POST", "/jobs", &format!("job {job}")).await?;
         read(&book, |book| book.enqueued += 1);
@@ -121,7 +122,7 @@ async fn enqueue(places: Vec<Place>, n: usize, jobs: usize, book: Shared) -> Res
 
 /// Processes jobs until all have been enqueued and the queue is empty.
 async fn process(places: Vec<Place>, n: usize, jobs: usize, book: Shared) -> Result<(), Failure> {
-    let mut caller = Caller::new(&places, n + 1);
+    let mut caller = Caller::new(&places, n + 1, FINAL);
     loop {
         let taken = caller.retry("POST", &format!("/jobs/take?seconds={LEASE}"), "").await?;
         if let Some(Job { id, lease, text, .. }) = serde_json::from_slice(&taken.body)? {
@@ -135,39 +136,6 @@ async fn process(places: Vec<Place>, n: usize, jobs: usize, book: Shared) -> Res
         {
             return Ok(());
         } else {
-            tokio::time::sleep(PAUSE).await;
-        }
-    }
-}
-
-/// A client that fails over to the next node.
-struct Caller {
-    nodes: Vec<String>,
-    at: usize,
-    client: Client,
-}
-
-impl Caller {
-    fn new(places: &[Place], at: usize) -> Self {
-        let nodes: Vec<String> = places.iter().map(|place| place.http.clone()).collect();
-        let client = Client::new(nodes[at % nodes.len()].as_str());
-        Self { nodes, at, client }
-    }
-
-    /// Retries until the request succeeds or the Store rejects it.
-    async fn retry(&mut self, method: &str, path: &str, body: &str) -> Result<Response, Failure> {
-        let started = Instant::now();
-        loop {
-            let problem = match self.client.request(method, path, body.as_bytes()).await {
-                Ok(answer) if [200, 422].contains(&answer.status) => return Ok(answer),
-                Ok(answer) => answer.text(),
-                Err(e) => e.to_string(),
-            };
-            if started.elapsed() > TIMEOUT {
-                return Err(format!("{method} {path}: {problem}").into());
-            }
-            self.at += 1;
-            self.client = Client::new(self.nodes[self.at % self.nodes.len()].as_str());
             tokio::time::sleep(PAUSE).await;
         }
     }

@@ -19,6 +19,7 @@
 mod answers;
 #[path = "../kv/backup.rs"]
 mod backup;
+mod caller;
 #[path = "../kv/client.rs"]
 #[expect(dead_code, reason = "the kv example uses the rest")]
 mod client;
@@ -67,7 +68,9 @@ enum Command {
 async fn main() -> ExitCode {
     let done = match Cli::parse().command {
         // The database is inside the data directory, so that both are lost or kept together.
-        Command::Node(flags) => node::run(*flags, |dir| Jobs::open(&dir.join("jobs"))).await,
+        Command::Node(flags) => {
+            node::run(*flags, |dir| Jobs::open(&dir.join("jobs")), http::serve).await
+        }
         Command::Cluster(flags) => cluster::run(flags).await,
     };
     match done {

@@ -8,7 +8,7 @@ use axum::http::request::Parts;
 use raftline::{Answer, Mailbox, Result};
 
 /// The value of the header, if present.
-pub(crate) struct Key(Option<Vec<u8>>);
+pub(crate) struct Key(pub(crate) Option<Vec<u8>>);
 
 impl<S: Sync> FromRequestParts<S> for Key {
     type Rejection = Infallible;

@@ -87,7 +87,7 @@ async fn main() -> ExitCode {
     let cli = Cli::parse();
     let done = match (cli.command, cli.node.map(Box::new)) {
         (Some(Command::Node(flags)), _) | (None, Some(flags)) => {
-            node::run(*flags, |_| Ok(Kv::default())).await
+            node::run(*flags, |_| Ok(Kv::default()), http::serve).await
         }
         (Some(Command::Load(flags)), _) => load::run(flags).await,
         (Some(Command::Verify(flags)), _) => verify::run(flags).await,

@@ -8,15 +8,16 @@
 
 use std::io::Read;
 use std::path::{Path, PathBuf};
-use std::pin::pin;
 use std::time::Duration;
 
 use clap::Args;
+use futures::future::BoxFuture;
 use raftline::{Checks, Config, Error, Mailbox, NodeId, Raft, Store};
 use slog::{Drain, Logger, info, o};
+use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 
-use crate::{Failure, Misconfigured, http, metrics};
+use crate::{Failure, Misconfigured, metrics};
 
 /// How long open HTTP connections may delay shutdown.
 const HTTP_GRACE: Duration = Duration::from_secs(1);
@@ -206,46 +207,103 @@ fn id_from(host: &str) -> Result<NodeId, Misconfigured> {
 
 type Running = JoinHandle<raftline::Result<()>>;
 
-/// Runs a node until it leaves, is asked to stop, or fails. `open` opens its Store in the data
-/// directory.
+/// Resolves when something is to stop.
+type Stop = BoxFuture<'static, ()>;
+
+/// Runs a node with one group. `open` opens its Store in the data directory, and `serve` answers
+/// HTTP requests.
 ///
 /// # Errors
 /// If the flags are invalid, or the node fails.
-pub(crate) async fn run<S: Store>(
+pub(crate) async fn run<S: Store, F: Future<Output: Send> + Send + 'static>(
     flags: Flags,
     open: impl FnOnce(&Path) -> Result<S, Failure>,
+    serve: impl FnOnce(TcpListener, Mailbox, Stop) -> F,
 ) -> Result<(), Failure> {
-    // From here on a signal shuts the node down gracefully, whatever it is doing.
-    let mut signal = pin!(stop_signal()?);
-    let id = flags.id()?;
-    let logger = logger().new(o!("node" => id));
-    let config = flags.config(id)?;
-    metrics::install()?;
-    let (raft_addr, http_addr) = (own(id, &flags.raft_addr), own(id, &flags.http_addr));
-    let dir = config.data_dir.clone().unwrap_or_else(|| format!("raftline-{id}").into());
-    let raft = Raft::new(raft_addr.as_str(), open(&dir)?, logger.clone(), config);
-    let raft = raft.map_err(|e| match e {
-        // The library only knows the resolved address, so add the flag as it was written.
-        e @ Error::Listen { .. } => Failure::from(format!("--raft-addr {raft_addr}: {e}")),
-        other => other.into(),
-    })?;
-    let checks = flags.compare_every.unwrap_or_default().isolate_minority(flags.isolate_minority);
-    let raft = raft.with_checks(checks);
-    let mailbox = raft.mailbox();
-    let listener = tokio::net::TcpListener::bind(http_addr.as_str())
-        .await
-        .map_err(|e| format!("cannot listen for HTTP on {http_addr}: {e}"))?;
-    let (stop, stopped) = tokio::sync::oneshot::channel::<()>();
-    let stopped = async move { drop(stopped.await) };
-    let serving = tokio::spawn(http::serve(listener, mailbox.clone(), stopped));
+    let setup = Setup::new(flags)?;
+    let dir = setup.config.data_dir.clone();
+    let store = open(&dir.unwrap_or_else(|| format!("raftline-{}", setup.id).into()))?;
+    let raft = setup.bind(|addr, logger, config| Raft::new(addr, store, logger, config))?;
+    let (mailbox, raft) = (raft.mailbox(), raft.with_checks(setup.checks));
+    let node = raft.start(setup.id, setup.peers.clone());
+    setup.run(node, mailbox, serve).await
+}
 
-    let running = tokio::spawn(raft.start(id, flags.peer));
-    let ended = supervise(running, &mut signal, &mailbox, &logger).await;
-    // Let pending responses, such as that of `leave`, complete.
-    drop(stop);
-    let _ = tokio::time::timeout(HTTP_GRACE, serving).await;
-    info!(logger, "stopped");
-    ended
+/// What the flags say about a node, with one group or with many.
+pub(crate) struct Setup {
+    pub(crate) id: NodeId,
+    pub(crate) peers: Vec<String>,
+    pub(crate) checks: Checks,
+    config: Config,
+    raft_addr: String,
+    http_addr: String,
+    logger: Logger,
+    signal: Stop,
+}
+
+impl Setup {
+    /// Reads the flags. From here on a signal shuts the node down gracefully, whatever it is doing.
+    ///
+    /// # Errors
+    /// If the flags are invalid.
+    pub(crate) fn new(flags: Flags) -> Result<Self, Failure> {
+        let signal = Box::pin(stop_signal()?);
+        let id = flags.id()?;
+        let config = flags.config(id)?;
+        metrics::install()?;
+        let checks = flags.compare_every.unwrap_or_default();
+        Ok(Self {
+            id,
+            peers: flags.peer,
+            checks: checks.isolate_minority(flags.isolate_minority),
+            config,
+            raft_addr: own(id, &flags.raft_addr),
+            http_addr: own(id, &flags.http_addr),
+            logger: logger().new(o!("node" => id)),
+            signal,
+        })
+    }
+
+    /// Builds the node with `new`, which gets the address to listen on.
+    ///
+    /// # Errors
+    /// Those of `new`.
+    pub(crate) fn bind<N>(
+        &self,
+        new: impl FnOnce(String, Logger, Config) -> raftline::Result<N>,
+    ) -> Result<N, Failure> {
+        new(self.raft_addr.clone(), self.logger.clone(), self.config.clone()).map_err(|e| match e {
+            // The library only knows the resolved address, so add the flag as it was written.
+            e @ Error::Listen { .. } => format!("--raft-addr {}: {e}", self.raft_addr).into(),
+            other => other.into(),
+        })
+    }
+
+    /// Runs the node and its HTTP server until the node leaves, is asked to stop, or fails.
+    ///
+    /// # Errors
+    /// If the HTTP address cannot be used, or the node fails.
+    pub(crate) async fn run<F: Future<Output: Send> + Send + 'static>(
+        self,
+        node: impl Future<Output = raftline::Result<()>> + Send + 'static,
+        mailbox: Mailbox,
+        serve: impl FnOnce(TcpListener, Mailbox, Stop) -> F,
+    ) -> Result<(), Failure> {
+        let Self { http_addr, logger, signal, .. } = self;
+        let listener = TcpListener::bind(http_addr.as_str())
+            .await
+            .map_err(|e| format!("cannot listen for HTTP on {http_addr}: {e}"))?;
+        let (stop, stopped) = tokio::sync::oneshot::channel::<()>();
+        let stopped = Box::pin(async move { drop(stopped.await) });
+        let serving = tokio::spawn(serve(listener, mailbox.clone(), stopped));
+
+        let ended = supervise(tokio::spawn(node), signal, &mailbox, &logger).await;
+        // Let pending responses, such as that of `leave`, complete.
+        drop(stop);
+        let _ = tokio::time::timeout(HTTP_GRACE, serving).await;
+        info!(logger, "stopped");
+        ended
+    }
 }
 
 /// Waits until the node stops, and shuts it down when `signal` resolves.

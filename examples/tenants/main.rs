@@ -1,0 +1,87 @@
+//! Usage meters over HTTP, with one Raft group for each tenant. A tenant's first write creates its
+//! group, which sleeps whenever the tenant is quiet.
+//!
+//! ```text
+//! tenants cluster                  three processes and 1,000 tenants, with nodes killed in turn
+//! tenants node --id 1 --raft-addr '127.0.0.1:500{id}' --http-addr '127.0.0.1:800{id}' \
+//!    --peer 127.0.0.1:5001 --peer 127.0.0.1:5002 --peer 127.0.0.1:5003
+//! curl -X POST '127.0.0.1:8001/tenants/shop-17/mails?add=5'
+//! curl 127.0.0.1:8002/tenants/shop-17
+//! ```
+//!
+//! `usage.rs` is the state of one tenant, and `http.rs` serves the requests. The other modules are
+//! those of the kv and jobs examples.
+#![expect(clippy::print_stdout, clippy::print_stderr, reason = "a command-line program")]
+
+#[path = "../kv/answers.rs"]
+mod answers;
+#[path = "../jobs/caller.rs"]
+mod caller;
+#[path = "../kv/client.rs"]
+#[expect(dead_code, reason = "the kv example uses the rest")]
+mod client;
+mod cluster;
+#[path = "../kv/failure.rs"]
+mod failure;
+mod http;
+#[path = "../kv/key.rs"]
+#[expect(dead_code, reason = "the kv example uses the rest")]
+mod key;
+#[path = "../kv/members.rs"]
+mod members;
+#[path = "../kv/metrics.rs"]
+mod metrics;
+#[path = "../kv/node.rs"]
+#[expect(dead_code, reason = "the kv example uses the rest")]
+mod node;
+#[path = "../kv/process.rs"]
+mod process;
+mod usage;
+
+use std::process::ExitCode;
+
+use clap::{Parser, Subcommand};
+use raftline::Groups;
+
+use failure::{Failure, Misconfigured, code};
+use usage::Usage;
+
+#[derive(Debug, Parser)]
+#[command(about = "Usage meters, with one Raft group for each tenant")]
+struct Cli {
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(Debug, Subcommand)]
+enum Command {
+    /// Run one node.
+    Node(Box<node::Flags>),
+    /// Start three nodes, write to many tenants, kill each node and then all, and read all back.
+    Cluster(cluster::Flags),
+}
+
+#[tokio::main]
+async fn main() -> ExitCode {
+    let done = match Cli::parse().command {
+        Command::Node(flags) => run_node(*flags).await,
+        Command::Cluster(flags) => cluster::run(flags).await,
+    };
+    match done {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(e) => {
+            eprintln!("error: {e}");
+            ExitCode::from(code(&e))
+        }
+    }
+}
+
+async fn run_node(flags: node::Flags) -> Result<(), Failure> {
+    let setup = node::Setup::new(flags)?;
+    let mut groups = setup.bind(Groups::new)?.with_checks(setup.checks);
+    let tenants = groups.typed("tenant", |_name| Usage::default());
+    let (mailbox, stats) = (groups.mailbox(), groups.stats());
+    let node = groups.start(setup.id, setup.peers.clone());
+    let serve = |listener, mailbox, stop| http::serve(listener, tenants, stats, mailbox, stop);
+    setup.run(node, mailbox, serve).await
+}
