@@ -7,6 +7,7 @@ use std::process::{Child, ChildStdin, ChildStdout, Command as Process, Stdio};
 use std::time::{Duration, Instant};
 
 use raftline::NodeId;
+use serde::Serialize;
 use serde_json::Value;
 
 use crate::certificates;
@@ -34,8 +35,15 @@ pub(crate) fn free_addr() -> String {
 }
 
 impl Proc {
+    pub(crate) fn spawn(id: NodeId, addr: String, mut process: Process) -> Self {
+        let mut child = process.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+        let stdin = child.stdin.take().unwrap();
+        let stdout = BufReader::new(child.stdout.take().unwrap());
+        Self { id, addr, child: Killed(child), stdin, stdout }
+    }
+
     /// Sends a command. [`Proc::answer`] reads the response.
-    pub(crate) fn send(&mut self, command: &Command) {
+    pub(crate) fn send(&mut self, command: &impl Serialize) {
         writeln!(self.stdin, "{}", serde_json::to_string(command).unwrap()).unwrap();
         self.stdin.flush().unwrap();
     }
@@ -47,7 +55,7 @@ impl Proc {
             .unwrap_or_else(|e| panic!("node {} answered {line:?}: {e}", self.id))
     }
 
-    pub(crate) fn ask(&mut self, command: &Command) -> Value {
+    pub(crate) fn ask(&mut self, command: &impl Serialize) -> Value {
         self.send(command);
         self.answer()
     }
@@ -103,6 +111,27 @@ impl Proc {
         let status =
             std::fs::read_to_string(format!("/proc/{}/status", self.child.0.id())).unwrap();
         proc_field(&status, field) as f64 / 1024.0
+    }
+
+    pub(crate) fn threads(&self) -> usize {
+        std::fs::read_dir(format!("/proc/{}/task", self.child.0.id())).unwrap().count()
+    }
+
+    pub(crate) fn descriptors(&self) -> usize {
+        std::fs::read_dir(format!("/proc/{}/fd", self.child.0.id())).unwrap().count()
+    }
+
+    /// Stops the process with SIGSTOP, or lets it go on.
+    #[cfg(unix)]
+    pub(crate) fn freeze(&self, is_frozen: bool) {
+        use rustix::process::{Pid, Signal, kill_process};
+        let signal = if is_frozen { Signal::STOP } else { Signal::CONT };
+        kill_process(Pid::from_child(&self.child.0), signal).unwrap();
+    }
+
+    #[cfg(not(unix))]
+    pub(crate) fn freeze(&self, _: bool) {
+        unreachable!("the benchmark runs only on Linux");
     }
 
     pub(crate) fn kill(&mut self) {
@@ -185,10 +214,7 @@ impl Cluster {
         if let Some(via) = &via {
             process.args(["--via", via]);
         }
-        let mut child = process.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
-        let stdin = child.stdin.take().unwrap();
-        let stdout = BufReader::new(child.stdout.take().unwrap());
-        Proc { id, addr, child: Killed(child), stdin, stdout }
+        Proc::spawn(id, addr, process)
     }
 
     /// Waits until the status of every node satisfies `wanted`.

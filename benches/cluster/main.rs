@@ -20,6 +20,8 @@
 //! cargo bench --bench cluster -- transfer --gb 0.8 --jobs # the same with examples/jobs
 //! cargo bench --bench cluster -- snapshots                # a StateMachine of 2,000,000 values
 //! cargo bench --bench cluster -- digests                  # the cost of comparisons
+//! cargo bench --bench cluster -- groups                   # 10,000 groups, against their goals
+//! cargo bench --bench cluster -- groups --row quiet,restart --groups 1000
 //! cargo bench --bench cluster -- guard                    # regression check
 //! ```
 //!
@@ -36,6 +38,7 @@ mod control;
 mod database;
 mod digests;
 mod echo;
+mod groups;
 mod guard;
 mod histogram;
 mod instructions;
@@ -124,6 +127,10 @@ enum What {
     Digests,
     #[command(hide = true)]
     DigestLoad(digests::Load),
+    /// Measures nodes with many groups, and prints each figure beside its goal.
+    Groups(groups::GroupsArgs),
+    #[command(hide = true)]
+    GroupsNode(groups::node::NodeArgs),
     /// Regression check: fails if the per-operation costs under load exceed their bounds.
     Guard,
     #[command(hide = true)]
@@ -160,6 +167,8 @@ fn main() {
         What::Snapshots(args) => snapshots::run(&args),
         What::Digests => digests::run(),
         What::DigestLoad(load) => digests::load(&load),
+        What::Groups(args) => groups::run(&args),
+        What::GroupsNode(args) => groups::node::run(args),
         What::Guard => {
             if !guard::guard() {
                 std::process::exit(1);
