@@ -160,6 +160,11 @@ impl Applier {
         self.queue.push(jobs).finish(|event| self.group.inbox.complete(event))
     }
 
+    /// An empty list for the entries of a later apply.
+    pub(crate) fn spare(&self) -> Vec<Committed> {
+        self.queue.take_spare()
+    }
+
     /// Warns if the Store or its runtime has been busy for too long, and cancels a stalled
     /// snapshot. Call it periodically, from a thread that the Store cannot block.
     pub(crate) fn check_progress(&self) {
@@ -289,6 +294,7 @@ impl<S: Store> Task<S> {
             let count = self.skips.batch_len(rest.get(..most).unwrap_or_default());
             done += self.apply_batch(rest.get_mut(..count).unwrap_or_default()).await?;
         }
+        self.shared.queue.put_spare(entries);
         self.note_success().await;
         Ok(())
     }
@@ -300,7 +306,7 @@ impl<S: Store> Task<S> {
         let split =
             resumes(&*self.store) || self.suspects.splits(first) || self.skips.is_on_trial(first);
         batch.mark(&self.skips.recorded(first), split);
-        let Batch { proposals, counts, last, bytes } = batch;
+        let Batch { proposals, counts, last, bytes } = { batch };
         self.note_call(first, last).await;
         let answers = match proposals.first() {
             None => Ok(Vec::new()),

@@ -28,6 +28,7 @@ use crate::error::Error;
 use crate::lock::lock;
 use crate::node::Node;
 use crate::node::effect::{Effect, Job};
+use crate::node::event::Event;
 use crate::replica::input::{Input, Stop};
 use crate::replica::{Now, Replica, Uptime};
 use crate::system;
@@ -74,6 +75,8 @@ pub(crate) struct EventLoop {
     jobs: Vec<Job>,
     /// Other tasks on this thread have been given work, and run when the loop yields.
     sent: bool,
+    /// The last batch for a log that keeps nothing, until the replica is told that it is written.
+    discarded: Option<u64>,
 }
 
 impl EventLoop {
@@ -92,6 +95,7 @@ impl EventLoop {
             effects: Vec::new(),
             jobs: Vec::new(),
             sent: false,
+            discarded: None,
         }
     }
 
@@ -127,7 +131,7 @@ impl EventLoop {
             let mut now = read_clock(uptime);
             self.step(now)?;
             let mut wrote_log = false;
-            while self.start_work(wrote_log).await? {
+            while self.discarded.is_some() || self.start_work(wrote_log).await? {
                 // The write may concern any group, so it takes a whole turn to report it.
                 #[cfg(feature = "groups")]
                 if self.others.is_some() {
@@ -180,8 +184,12 @@ impl EventLoop {
     /// sockets are read before it.
     fn acknowledge(&mut self, now: Now) -> Result<(), Error> {
         let completions = &mut self.input.completions;
-        self.group.inbox.take_completions(completions);
-        completions.iter().for_each(|event| self.observer.completed(event));
+        if let Some(number) = self.discarded.take() {
+            completions.push(Event::Persisted { number });
+        } else {
+            self.group.inbox.take_completions(completions);
+            completions.iter().for_each(|event| self.observer.completed(event));
+        }
         self.replica.complete(now, completions, &mut self.effects);
         self.carry_out_effects()
     }
@@ -257,11 +265,13 @@ impl EventLoop {
     }
 
     fn wake_store(&mut self) {
-        if !self.jobs.is_empty()
-            && let Some(keep_from) = self.ports.apply.push(self.jobs.drain(..))
-        {
+        if self.jobs.is_empty() {
+            return;
+        }
+        if let Some(keep_from) = self.ports.apply.push(self.jobs.drain(..)) {
             self.ports.snapshotter.retain(keep_from);
         }
+        self.replica.spares().committed.put(self.ports.apply.spare());
     }
 
     fn carry_out(&mut self, effect: Effect) -> Result<(), Error> {
@@ -271,6 +281,10 @@ impl EventLoop {
                 self.sent = true;
                 ports.transport.send_drained(&mut messages);
                 self.replica.spares().messages.put(messages);
+            }
+            Effect::Persist { number, batch } if ports.log.is_void => {
+                self.discarded = Some(number);
+                self.replica.spares().entries.put(batch.entries);
             }
             Effect::Persist { number, batch } => {
                 let written = ports.log.append(number, batch);

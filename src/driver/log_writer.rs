@@ -166,6 +166,8 @@ pub(crate) struct LogQueue {
     local: bool,
     /// Whether a write takes no time worth measuring. See [`LogStorage::is_in_memory`].
     pub(super) in_memory: bool,
+    /// Whether nothing needs to be written. See [`LogStorage::is_void`].
+    pub(super) is_void: bool,
     /// In the simulator the event loop does every write, and the log thread only closes the log.
     inline_only: bool,
     group: Arc<Group>,
@@ -188,7 +190,7 @@ impl LogQueue {
             log.leave_free(config.disk_reserve);
         }
         let gauge = Gauge::new(config.disk_reserve, has_store);
-        let in_memory = log.is_in_memory();
+        let (in_memory, is_void) = (log.is_in_memory(), log.is_void());
         let state = Mutex::new(State {
             took: SLOW,
             in_memory,
@@ -200,7 +202,8 @@ impl LogQueue {
         let local = log.is_local() && (config.own_thread || config.durability != Durability::Fsync);
         let writer = Mutex::new(Some(Writer::new(log, group.inbox.clone())));
         let inline_only = system::is_simulated();
-        Self { state, wake: Condvar::new(), local, in_memory, inline_only, group, monitor, writer }
+        let wake = Condvar::new();
+        Self { state, wake, local, in_memory, is_void, inline_only, group, monitor, writer }
     }
 
     /// Queues a batch. After [`LogQueue::wake`] and the sync, `Persisted` follows with its number
@@ -225,7 +228,9 @@ impl LogQueue {
 
     /// Queues a compaction. Like an append, it starts only after [`LogQueue::wake`].
     pub(crate) fn compact(&self, through: Position) {
-        self.push(Job::Compact(through), MAX_INLINE_BYTES);
+        if !self.is_void {
+            self.push(Job::Compact(through), MAX_INLINE_BYTES);
+        }
     }
 
     /// Queues a read of the entries from this index on. The result is posted as a `LogRead` event.

@@ -53,6 +53,11 @@ impl LogStorage for MemoryLog {
         true
     }
 
+    /// Only a clone could load it again.
+    fn is_void(&self) -> bool {
+        Arc::strong_count(&self.held) == 1
+    }
+
     fn load(&mut self) -> Result<Recovered, StorageError> {
         Ok(lock(&self.held).clone())
     }

@@ -239,6 +239,13 @@ pub trait LogStorage: fmt::Debug + Send + 'static {
         false
     }
 
+    /// Whether nothing can ever read what a running node writes. The node's own cache is then the
+    /// whole log.
+    #[doc(hidden)]
+    fn is_void(&self) -> bool {
+        false
+    }
+
     /// The part of this log that serves further groups. None if it holds only one group.
     #[cfg(feature = "groups")]
     #[doc(hidden)]

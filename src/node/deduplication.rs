@@ -3,8 +3,9 @@
 
 use bytes::Bytes;
 
+use super::effect::Replies;
 use super::envelope;
-use super::event::{Applied, Proposal};
+use super::event::Proposal;
 use super::proposals::Proposals;
 use crate::error::Error;
 use crate::pb;
@@ -23,7 +24,7 @@ pub(super) fn deduplicate(
     notes: &pb::Notes,
     appended: Vec<Proposal>,
     proposals: &mut Proposals,
-) -> (Bytes, Vec<Reply<Applied>>) {
+) -> (Bytes, Replies) {
     let mut refused = Vec::new();
     let mut start = 0;
     for run in &notes.runs {
@@ -48,12 +49,8 @@ pub(super) fn deduplicate(
 }
 
 /// The replies to local callers whose commands another node appended. Empty if none is waiting.
-fn forwarded_replies(
-    proposals: &mut Proposals,
-    runs: &[pb::Run],
-    refused: &[Refused],
-) -> Vec<Reply<Applied>> {
-    let mut replies = Vec::new();
+fn forwarded_replies(proposals: &mut Proposals, runs: &[pb::Run], refused: &[Refused]) -> Replies {
+    let mut replies = Replies::new();
     let mut start = 0;
     for run in runs {
         let count = run.count as usize;
@@ -70,13 +67,15 @@ fn forwarded_replies(
 /// The replies for an entry that this node appended, without those of refused commands.
 fn appended_replies(
     proposals: &mut Proposals,
-    appended: Vec<Proposal>,
+    mut appended: Vec<Proposal>,
     refused: &[Refused],
-) -> Vec<Reply<Applied>> {
+) -> Replies {
+    let mut replies = Replies::with_capacity(appended.len());
     if refused.is_empty() {
-        return appended.into_iter().map(|p| p.reply).collect();
+        appended.drain(..).for_each(|p| replies.push(p.reply));
+        proposals.spare.put(appended);
+        return replies;
     }
-    let mut replies = Vec::with_capacity(appended.len());
     for (offset, p) in appended.into_iter().enumerate() {
         match refusal(refused, offset) {
             None => replies.push(p.reply),

@@ -1,6 +1,7 @@
 //! The effects that a node returns. The driver carries out the effects of one poll in their order.
 
 use bytes::Bytes;
+use smallvec::SmallVec;
 
 use super::event::{Applied, Change, Changed, Proposal, Read};
 use crate::error::Leader;
@@ -128,8 +129,11 @@ pub(crate) struct Committed {
     pub(crate) data: Bytes,
     /// The reply handles of the proposers, in the order of the commands. Empty if the commands were
     /// proposed on another node.
-    pub(crate) replies: Vec<Reply<Applied>>,
+    pub(crate) replies: Replies,
 }
+
+/// The reply handles of the proposers of one entry.
+pub(crate) type Replies = SmallVec<[Reply<Applied>; 1]>;
 
 /// A request that only the leader can carry out.
 #[derive(Debug)]

@@ -18,6 +18,7 @@
 //! wake:       from version 3 on: u64 LE, the timestamp
 //! ```
 
+mod blocks;
 mod notes;
 
 use bytes::Bytes;
@@ -27,6 +28,7 @@ use crate::protocol::{self, KEY_HORIZON, Release, VITALS, WAKES};
 use crate::types::fields::Part as _;
 use crate::types::spare::Spare;
 use crate::types::{BackupId, Index, sessions};
+pub(super) use blocks::Blocks;
 
 const COMMANDS: u8 = 1;
 const MEMBERSHIP: u8 = 2;
@@ -82,8 +84,12 @@ pub(crate) struct Packer {
 impl Packer {
     /// Packs commands for readers of this protocol version.
     pub(crate) fn new(protocol: u32, capacity: usize) -> Self {
+        Self::in_buffer(protocol, capacity, Vec::new())
+    }
+
+    fn in_buffer(protocol: u32, capacity: usize, mut data: Vec<u8>) -> Self {
         let has_notes = protocol >= V2;
-        let mut data = Vec::with_capacity(capacity + HEADER + LENGTH);
+        data.reserve_exact(capacity + HEADER + LENGTH);
         data.extend_from_slice(&[version_byte(protocol), COMMANDS]);
         if has_notes {
             data.extend_from_slice(&[0; LENGTH]);
@@ -103,7 +109,11 @@ impl Packer {
 
     /// Returns the finished payload. The leader's metadata, `notes`, is included from protocol
     /// version 2 on.
-    pub(crate) fn finish(mut self, notes: &pb::Notes) -> Bytes {
+    pub(crate) fn finish(self, notes: &pb::Notes) -> Bytes {
+        self.into_buffer(notes).into()
+    }
+
+    fn into_buffer(mut self, notes: &pb::Notes) -> Vec<u8> {
         if self.has_notes {
             let length = length_of(self.data.len() - HEADER - LENGTH).to_le_bytes();
             self.data.iter_mut().skip(HEADER).zip(length).for_each(|(byte, l)| *byte = l);
@@ -111,7 +121,7 @@ impl Packer {
             self.data.reserve_exact(notes.length());
             notes.write(&mut self.data);
         }
-        self.data.into()
+        self.data
     }
 }
 

@@ -337,6 +337,7 @@ impl Node {
 
     /// Must follow every call of the engine. Restores the seeded election timeout, and notifies the
     /// components if the term, the role or the leader has changed.
+    #[inline]
     fn observe_role(&mut self) {
         let core = &mut self.core;
         let (raft, base) = (&mut core.raw.raft, core.limits.election_tick);

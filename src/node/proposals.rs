@@ -18,7 +18,7 @@ use std::collections::{BTreeMap, VecDeque};
 use bytes::Bytes;
 
 use super::core::Core;
-use super::envelope::{self, Packer, V2};
+use super::envelope::{self, Blocks, V2};
 use super::event::{Again, Applied, Proposal};
 use super::replay::Replay;
 use super::{backpressure, clocks};
@@ -54,6 +54,8 @@ pub(super) struct Proposals {
     pub(super) replay: Replay,
     spare_packed: Spare<Packed>,
     spare_runs: Spare<pb::Run>,
+    pub(super) spare: Spare<Proposal>,
+    blocks: Blocks,
 }
 
 /// The proposals in an entry that this node has appended.
@@ -83,6 +85,8 @@ impl Proposals {
             replay: Replay::default(),
             spare_packed: Spare::default(),
             spare_runs: Spare::default(),
+            spare: Spare::default(),
+            blocks: Blocks::default(),
         }
     }
 
@@ -104,6 +108,7 @@ impl Proposals {
     #[cfg(feature = "groups")]
     pub(super) fn shrink(&mut self) {
         self.queue.shrink_to_fit();
+        (self.spare_packed, self.spare_runs, self.spare, self.blocks) = Default::default();
     }
 
     pub(super) fn has_queued(&self) -> bool {
@@ -169,9 +174,10 @@ impl Proposals {
     fn pack_one(&mut self, protocol: u32, own: &Sender, time: u64) -> Packed {
         let first = self.queue.front().map_or(0, |p| p.data.len());
         let capacity = PACK_BYTES.min(self.queue.len() * (first + 4)).max(first + 4);
-        let mut packer = Packer::new(protocol, capacity + RUN_BYTES);
+        let mut packer = self.blocks.packer(protocol, capacity + RUN_BYTES);
         let mut notes = pb::Notes { time, runs: self.spare_runs.take(), ..pb::Notes::default() };
-        let mut proposals = Vec::with_capacity(capacity / (first + 4));
+        let mut proposals = self.spare.take();
+        proposals.reserve_exact(capacity / (first + 4));
         while let Some(next) = self.queue.front() {
             let runs_bytes = notes.runs.len() * RUN_BYTES;
             let fits = packer.len() + runs_bytes + next.data.len() + 4 <= PACK_BYTES;
@@ -200,7 +206,7 @@ impl Proposals {
         if notes.runs.iter().all(|run| run.origin == 0) {
             notes.runs.clear();
         }
-        let data = packer.finish(&notes);
+        let data = self.blocks.finish(packer, &notes);
         self.spare_runs.put(notes.runs);
         Packed { data, proposals }
     }

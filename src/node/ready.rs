@@ -177,7 +177,7 @@ impl Node {
             let deadline = core.after_timeouts(u64::from(entry.kind != EntryKind::Normal));
             let membership = core.membership.as_ref().filter(|_| membership_changed);
             changes.decide(position, membership, number, deadline);
-            if let Some(reply) = replies.pop_if(|_| is_control) {
+            if is_control && let Some(reply) = replies.pop() {
                 reply.send(Ok(Applied { index, data: Vec::new() }));
             }
             if index <= core.store.floor && !zoo::has(Bug::ApplyAgain) {

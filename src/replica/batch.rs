@@ -8,6 +8,8 @@ use std::collections::{BTreeSet, TryReserveError};
 use std::error::Error as StdError;
 use std::{io, iter, mem};
 
+use smallvec::SmallVec;
+
 use super::skip::{ALL, BY_COMMAND, Positions};
 use super::suspects::{Cause, Culprit, Failure};
 use crate::error::{Error, Result};
@@ -29,9 +31,9 @@ const PREVIEW_BYTES: usize = 256;
 
 /// The decoded proposals of consecutive entries.
 pub(crate) struct Batch<'a> {
-    pub(crate) proposals: Vec<store::Command<'a>>,
+    pub(crate) proposals: SmallVec<[store::Command<'a>; 1]>,
     /// The number of proposals in each entry; 0 for a skipped one.
-    pub(crate) counts: Vec<usize>,
+    pub(crate) counts: SmallVec<[usize; 2]>,
     /// Index of the last entry.
     pub(crate) last: Index,
     pub(crate) bytes: usize,
@@ -45,8 +47,8 @@ impl<'a> Batch<'a> {
     ) -> Result<Self> {
         let first = || entries.iter().take(MAX_BATCH);
         let commands: usize = first().map(|entry| entry.replies.len().max(1)).sum();
-        let proposals = Vec::with_capacity(commands.min(MAX_BATCH));
-        let counts = Vec::with_capacity(first().len());
+        let proposals = SmallVec::with_capacity(commands.min(MAX_BATCH));
+        let counts = SmallVec::with_capacity(first().len());
         let mut batch = Self { proposals, counts, last: applied, bytes: 0 };
         for entry in entries {
             if batch.proposals.len() >= MAX_BATCH || batch.bytes >= MAX_BATCH_BYTES {

@@ -120,8 +120,8 @@ mod tests {
             data: "ab".into(),
             replies,
         };
-        assert_eq!(weight(&entry(Vec::new())), 2);
+        assert_eq!(weight(&entry(Vec::new().into())), 2);
         let (reply, _waiter) = crate::reply::reply(None);
-        assert_eq!(weight(&entry(vec![reply])), MAX_BYTES);
+        assert_eq!(weight(&entry([reply].into())), MAX_BYTES);
     }
 }

@@ -4,8 +4,8 @@
 use prost::encoding::{decode_varint, encoded_len_varint};
 
 // The wire types of protobuf.
-pub(crate) const NUMBER: u64 = 0;
-pub(crate) const BYTES: u64 = 2;
+const NUMBER: u64 = 0;
+const BYTES: u64 = 2;
 
 /// Takes encoded bytes, or only counts them.
 pub(crate) trait Sink: Sized {
@@ -82,18 +82,48 @@ pub(crate) trait Part {
     }
 }
 
-/// The fields of a protobuf message that are not read yet.
+/// The fields of a protobuf message that are not read yet. They are read in the order of their
+/// numbers, in which encoders write them. Any other input makes [`Fields::end`] fail.
 pub(crate) struct Fields<'a>(pub(crate) &'a [u8]);
 
 impl<'a> Fields<'a> {
-    /// The number and the wire type of the next field.
+    /// Skips the key of the next field, if it is this one.
     #[inline(always)]
-    pub(crate) fn key(&mut self) -> Option<(u64, u64)> {
-        self.number().map(|key| (key >> 3, key & 7))
+    fn skip_key(&mut self, field: u64, kind: u64) -> bool {
+        let key = field << 3 | kind;
+        let rest = match *self.0 {
+            [low, ref rest @ ..] if key < 0x80 && u64::from(low) == key => rest,
+            [low, high, ref rest @ ..] if key >= 0x80 && [low, high] == two_bytes(key) => rest,
+            _ => return false,
+        };
+        self.0 = rest;
+        true
+    }
+
+    /// The value of this field; 0 if another one is next. None if the bytes are invalid.
+    #[inline(always)]
+    pub(crate) fn number(&mut self, field: u64) -> Option<u64> {
+        if self.skip_key(field, NUMBER) { self.varint() } else { Some(0) }
+    }
+
+    /// As [`Fields::number`], for bytes or a message. The inner None: another field is next.
+    #[inline(always)]
+    pub(crate) fn bytes(&mut self, field: u64) -> Option<Option<&'a [u8]>> {
+        if !self.skip_key(field, BYTES) {
+            return Some(None);
+        }
+        let length = usize::try_from(self.varint()?).ok()?;
+        self.0.split_off(..length).map(Some)
+    }
+
+    /// None unless all bytes were read.
+    #[inline(always)]
+    pub(crate) fn end(&self) -> Option<()> {
+        self.0.is_empty().then_some(())
     }
 
     #[inline(always)]
-    pub(crate) fn number(&mut self) -> Option<u64> {
+    fn varint(&mut self) -> Option<u64> {
         let number;
         (number, self.0) = match *self.0 {
             [low @ ..0x80, ref rest @ ..] => (low.into(), rest),
@@ -104,12 +134,12 @@ impl<'a> Fields<'a> {
         };
         Some(number)
     }
+}
 
-    #[inline(always)]
-    pub(crate) fn bytes(&mut self) -> Option<&'a [u8]> {
-        let length = usize::try_from(self.number()?).ok()?;
-        self.0.split_off(..length)
-    }
+/// The varint of a number from 128 to 16,383.
+#[inline(always)]
+fn two_bytes(number: u64) -> [u8; 2] {
+    [number as u8 | 0x80, (number >> 7) as u8]
 }
 
 /// The number that `bytes` begin with, and the rest.

@@ -11,9 +11,12 @@ use std::task::{Poll, Waker};
 use tokio::time::Instant;
 
 use crate::lock::lock;
-use crate::node::effect::Job;
+use crate::node::effect::{Committed, Job};
 use crate::replica::job_queue::{JobQueue, Superseded};
 use crate::types::Index;
+
+/// A longer list is freed, because thousands of idle groups may each keep one.
+const MAX_SPARE: usize = 4;
 
 #[derive(Debug, Default)]
 pub(crate) struct StoreQueue {
@@ -28,6 +31,8 @@ struct State {
     closed: bool,
     /// Wakes the task, while it waits.
     waker: Option<Waker>,
+    /// The emptied list of the last small apply, on its way back to the node.
+    spare: Vec<Committed>,
 }
 
 /// Unlocks the queue, and wakes the task.
@@ -54,6 +59,19 @@ impl StoreQueue {
             wake(state);
         }
         superseded
+    }
+
+    /// Keeps the list of an apply that is done.
+    pub(crate) fn put_spare(&self, mut used: Vec<Committed>) {
+        if used.capacity() <= MAX_SPARE {
+            used.clear();
+            lock(&self.state).spare = used;
+        }
+    }
+
+    /// An empty list that may have capacity.
+    pub(crate) fn take_spare(&self) -> Vec<Committed> {
+        mem::take(&mut lock(&self.state).spare)
     }
 
     /// Whether a snapshot above this index was queued, so that the entry need not be applied.

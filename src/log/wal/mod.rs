@@ -77,7 +77,6 @@ const FULL_REMEDY: &str = "the disk is full: free some space on it, or enlarge i
                            node again. Nothing that it has acknowledged is lost";
 
 fn io_error(op: &'static str, path: &Path) -> impl FnOnce(io::Error) -> StorageError {
-    let path = path.to_path_buf();
     move |source| {
         let lost = zoo::has(Bug::ErrorReworded);
         let source = match source {
@@ -85,7 +84,7 @@ fn io_error(op: &'static str, path: &Path) -> impl FnOnce(io::Error) -> StorageE
             e if vfs::is_full(&e) => io::Error::new(e.kind(), format!("{e}; {FULL_REMEDY}")),
             e => e,
         };
-        StorageError::Io { op, path, source }
+        StorageError::Io { op, path: path.to_path_buf(), source }
     }
 }
 

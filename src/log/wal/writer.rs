@@ -14,6 +14,8 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
+use smallvec::SmallVec;
+
 use super::frame::{Encoder, SEAL_FRAME, Salt};
 use super::pool::{Fresh, Pool};
 use super::record::{Compaction, Frame, State};
@@ -184,7 +186,7 @@ impl Writer {
         if zoo::has(Bug::SplitBatch) && batches.iter().any(can_split) {
             return self.append(&batches.iter().flat_map(split).collect::<Vec<_>>());
         }
-        let frames: Vec<Frame<'_>> =
+        let frames: SmallVec<[Frame<'_>; 4]> =
             batches.iter().filter(|b| !b.is_empty()).map(Frame::Batch).collect();
         if frames.is_empty() {
             return Ok(());

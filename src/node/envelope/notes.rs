@@ -6,7 +6,7 @@
 use prost::{DecodeError, Message as _};
 
 use crate::pb::{Notes, Run};
-use crate::types::fields::{BYTES, Fields, NUMBER, Part, Sink};
+use crate::types::fields::{Fields, Part, Sink};
 
 impl Part for Notes {
     fn write(&self, out: &mut impl Sink) {
@@ -35,34 +35,25 @@ pub(super) fn decode(bytes: &[u8], runs: Vec<Run>) -> Result<Notes, DecodeError>
     plain(Fields(bytes), runs).map_or_else(|| Notes::decode(bytes), Ok)
 }
 
-fn plain(mut rest: Fields<'_>, runs: Vec<Run>) -> Option<Notes> {
-    let mut notes = Notes { runs, ..Notes::default() };
-    while !rest.0.is_empty() {
-        match rest.key()? {
-            (1, BYTES) => notes.runs.push(run(Fields(rest.bytes()?))?),
-            (2, NUMBER) => notes.time = rest.number()?,
-            (3, NUMBER) => notes.program = rest.number()?.try_into().ok()?,
-            (4, NUMBER) => notes.keyed = rest.number()? != 0,
-            _ => return None,
-        }
+fn plain(mut rest: Fields<'_>, mut runs: Vec<Run>) -> Option<Notes> {
+    while let Some(bytes) = rest.bytes(1)? {
+        runs.push(run(Fields(bytes))?);
     }
-    Some(notes)
+    let (time, program) = (rest.number(2)?, rest.number(3)?.try_into().ok()?);
+    let keyed = rest.number(4)? != 0;
+    rest.end().map(|()| Notes { runs, time, program, keyed })
 }
 
 fn run(mut rest: Fields<'_>) -> Option<Run> {
-    let mut run = Run::default();
-    while !rest.0.is_empty() {
-        match (rest.key()?, rest.number()?) {
-            ((1, NUMBER), origin) => run.origin = origin,
-            ((2, NUMBER), start) => run.start = start,
-            ((3, NUMBER), token) => run.token = token,
-            ((4, NUMBER), settled) => run.settled = settled,
-            ((5, NUMBER), first) => run.first = first,
-            ((6, NUMBER), count) => run.count = count.try_into().ok()?,
-            _ => return None,
-        }
-    }
-    Some(run)
+    let run = Run {
+        origin: rest.number(1)?,
+        start: rest.number(2)?,
+        token: rest.number(3)?,
+        settled: rest.number(4)?,
+        first: rest.number(5)?,
+        count: rest.number(6)?.try_into().ok()?,
+    };
+    rest.end().map(|()| run)
 }
 
 #[cfg(test)]

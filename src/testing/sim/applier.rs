@@ -122,7 +122,7 @@ impl World {
             // A call without commands cannot make the Store fail.
             let given = !batch.proposals.is_empty();
             let store_fault = if given { r.store_fault.take() } else { None };
-            let (counts, last) = (batch.counts.clone(), batch.last);
+            let (counts, last) = (batch.counts.to_vec(), batch.last);
             let entries = rest.iter().take(counts.len()).map(|entry| entry.index);
             self.oracle.emitted(id, entries, &batch, &mut self.marks);
             self.timers.check(&batch.proposals);
@@ -311,7 +311,7 @@ fn call_store(
     batch: &Batch<'_>,
     wrong: Option<(usize, Vec<u8>)>,
 ) -> Result<Answers, Panic> {
-    let mut commands = batch.proposals.clone();
+    let mut commands = batch.proposals.to_vec();
     if let Some((at, data)) = &wrong {
         commands[*at].data = data;
     }

@@ -96,6 +96,7 @@ impl Machine {
             self.store.state.extend(commands);
             self.store.applied = last;
             let answers = proposals.iter().map(|_| Ok(Vec::new())).collect();
+            drop(proposals);
             batch::answer(&mut entries, &counts, answers, &skip, None);
             entries.drain(..counts.len());
         }

@@ -9,7 +9,7 @@
 use bytes::Bytes;
 
 use super::{MAX_VITALS, entry_type, message_type};
-use crate::types::fields::{BYTES, Fields, NUMBER, Part, Sink};
+use crate::types::fields::{Fields, Part, Sink};
 use crate::types::{Message, eraftpb};
 
 /// A batch with more messages and entries is left to the decoder that has a memory limit. This
@@ -96,17 +96,14 @@ pub(crate) fn encode<'a>(messages: impl Iterator<Item = &'a Message>, out: &mut 
 pub(crate) fn decode(wire: &Bytes, mut messages: Vec<Message>) -> Option<Vec<Message>> {
     let mut decoder = Decoder { wire, parts_left: MAX_PARTS };
     let mut rest = Fields(wire);
-    while !rest.0.is_empty() {
-        match rest.key()? {
-            (2, BYTES) => {
-                messages.resize_with(messages.len() + 1, || Message::new(Default::default()));
-                decoder.message(Fields(rest.bytes()?), messages.last_mut()?)?;
-            }
-            (4, BYTES) => decoder.vitals(Fields(rest.bytes()?), &mut messages)?,
-            _ => return None,
-        }
+    while let Some(message) = rest.bytes(2)? {
+        messages.resize_with(messages.len() + 1, || Message::new(Default::default()));
+        decoder.message(Fields(message), messages.last_mut()?)?;
     }
-    Some(messages)
+    while let Some(vitals) = rest.bytes(4)? {
+        decoder.vitals(Fields(vitals), &mut messages)?;
+    }
+    rest.end().map(|()| messages)
 }
 
 struct Decoder<'a> {
@@ -118,57 +115,45 @@ impl Decoder<'_> {
     fn message(&mut self, mut rest: Fields<'_>, message: &mut Message) -> Option<()> {
         self.parts_left = self.parts_left.checked_sub(1)?;
         let Message { inner, aside, .. } = message;
-        while !rest.0.is_empty() {
-            match rest.key()? {
-                (1, NUMBER) => inner.msg_type = message_type(rest.number()?.try_into().ok()?)?,
-                (2, NUMBER) => inner.to = rest.number()?,
-                (3, NUMBER) => inner.from = rest.number()?,
-                (4, NUMBER) => inner.term = rest.number()?,
-                (5, NUMBER) => inner.log_term = rest.number()?,
-                (6, NUMBER) => inner.index = rest.number()?,
-                (7, BYTES) => inner.entries.push(self.entry(Fields(rest.bytes()?))?),
-                (8, NUMBER) => inner.commit = rest.number()?,
-                (9, NUMBER) => inner.commit_term = rest.number()?,
-                (11, NUMBER) => inner.request_snapshot = rest.number()?,
-                (12, NUMBER) => inner.reject = rest.number()? != 0,
-                (13, NUMBER) => inner.reject_hint = rest.number()?,
-                (14, BYTES) => inner.context = self.wire.slice_ref(rest.bytes()?),
-                (15, NUMBER) => inner.priority = rest.number()? as i64,
-                (16, NUMBER) => aside.applied = rest.number()?,
-                (17, NUMBER) => aside.health = rest.number()?.try_into().ok()?,
-                (18, NUMBER) => aside.protocol = rest.number()?.try_into().ok()?,
-                (19, NUMBER) => aside.program = rest.number()?.try_into().ok()?,
-                _ => return None,
-            }
+        inner.msg_type = message_type(rest.number(1)?.try_into().ok()?)?;
+        inner.to = rest.number(2)?;
+        inner.from = rest.number(3)?;
+        inner.term = rest.number(4)?;
+        inner.log_term = rest.number(5)?;
+        inner.index = rest.number(6)?;
+        while let Some(entry) = rest.bytes(7)? {
+            inner.entries.push(self.entry(Fields(entry))?);
         }
-        (inner.msg_type != eraftpb::MessageType::MsgSnapshot).then_some(())
+        inner.commit = rest.number(8)?;
+        inner.commit_term = rest.number(9)?;
+        inner.request_snapshot = rest.number(11)?;
+        inner.reject = rest.number(12)? != 0;
+        inner.reject_hint = rest.number(13)?;
+        if let Some(context) = rest.bytes(14)? {
+            inner.context = self.wire.slice_ref(context);
+        }
+        inner.priority = rest.number(15)? as i64;
+        aside.applied = rest.number(16)?;
+        aside.health = rest.number(17)?.try_into().ok()?;
+        aside.protocol = rest.number(18)?.try_into().ok()?;
+        aside.program = rest.number(19)?.try_into().ok()?;
+        rest.end().filter(|()| inner.msg_type != eraftpb::MessageType::MsgSnapshot)
     }
 
     fn entry(&mut self, mut rest: Fields<'_>) -> Option<eraftpb::Entry> {
         self.parts_left = self.parts_left.checked_sub(1)?;
-        let mut entry = eraftpb::Entry::default();
-        while !rest.0.is_empty() {
-            match rest.key()? {
-                (1, NUMBER) => entry.entry_type = entry_type(rest.number()?.try_into().ok()?)?,
-                (2, NUMBER) => entry.term = rest.number()?,
-                (3, NUMBER) => entry.index = rest.number()?,
-                (4, BYTES) => entry.data = self.wire.slice_ref(rest.bytes()?),
-                (5, BYTES) => entry.context = self.wire.slice_ref(rest.bytes()?),
-                _ => return None,
-            }
-        }
-        Some(entry)
+        let entry_type = entry_type(rest.number(1)?.try_into().ok()?)?;
+        let (term, index) = (rest.number(2)?, rest.number(3)?);
+        let shared = |bytes: Option<&[u8]>| bytes.map_or(Bytes::new(), |b| self.wire.slice_ref(b));
+        let (data, context) = (shared(rest.bytes(4)?), shared(rest.bytes(5)?));
+        rest.end()?;
+        Some(eraftpb::Entry { entry_type, term, index, data, context, ..Default::default() })
     }
 
     fn vitals(&self, mut rest: Fields<'_>, messages: &mut [Message]) -> Option<()> {
-        let (mut position, mut data) = (0, &[][..]);
-        while !rest.0.is_empty() {
-            match rest.key()? {
-                (1, NUMBER) => position = usize::try_from(rest.number()?).ok()?,
-                (2, BYTES) => data = rest.bytes()?,
-                _ => return None,
-            }
-        }
+        let position = usize::try_from(rest.number(1)?).ok()?;
+        let data = rest.bytes(2)?.unwrap_or_default();
+        rest.end()?;
         let vitals = Box::new(self.wire.slice_ref(data));
         let before = messages.get_mut(position)?.vitals.replace(vitals);
         (before.is_none() && data.len() <= MAX_VITALS).then_some(())

@@ -23,6 +23,7 @@ use crate::driver::tests::{group, membership};
 use crate::driver::wait_for::wait_for;
 use crate::error::StorageError;
 use crate::host::fatal::FatalSink;
+use crate::node::effect::Replies;
 use crate::node::envelope::{Envelope, Packer, open};
 use crate::node::event::{Event, Freshness};
 use crate::pb;
@@ -259,7 +260,7 @@ fn body(commands: &[&str]) -> Bytes {
 }
 
 fn entry(index: Index, commands: &[&str]) -> (Committed, Vec<Waiter<Applied>>) {
-    let (replies, waiters): (Vec<_>, _) = commands.iter().map(|_| reply(None)).unzip();
+    let (replies, waiters): (Replies, _) = commands.iter().map(|_| reply(None)).unzip();
     assert!(replies.iter().all(Reply::begin));
     (Committed { index, term: 1, time: 0, protocol: 3, data: body(commands), replies }, waiters)
 }

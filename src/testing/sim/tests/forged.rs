@@ -156,7 +156,12 @@ fn batch<'a>(index: Index, commands: &[&'a [u8]]) -> Batch<'a> {
     let context = Context::at(index, 1, 0);
     let proposals: Vec<Command<'a>> =
         commands.iter().map(|data| Command::new(data, context)).collect();
-    Batch { counts: vec![proposals.len()], proposals, last: index, bytes: 0 }
+    Batch {
+        counts: vec![proposals.len()].into(),
+        proposals: proposals.into(),
+        last: index,
+        bytes: 0,
+    }
 }
 
 fn entries(entry: Entry) -> LogBatch {
