@@ -184,6 +184,8 @@ mod manual {
     struct Resync;
     #[doc = include_str!("../docs/clients.md")]
     struct Clients;
+    #[doc = include_str!("../docs/groups.md")]
+    struct Groups;
     #[doc = include_str!("../docs/tls.md")]
     struct Certificates;
     #[doc = include_str!("../docs/testing.md")]

@@ -26,7 +26,8 @@ pub struct Replica {
 }
 
 impl Replica {
-    /// The name of the group. It is the text of a caller: do not use it as a path.
+    /// The name of the group. Do not name files or tables after it: it is the text of a caller, and
+    /// a new group may have it before the old one is deleted here.
     pub fn name(&self) -> &str {
         &self.name
     }
