@@ -83,6 +83,8 @@ struct Common {
     /// The size of the messages that wait in all slots, and of the entries in all logs, in bytes.
     waiting_bytes: usize,
     log_bytes: u64,
+    /// The bytes that wait for the Stores or the disk.
+    lag: u64,
     /// While all logs together are too large: the size from which a busy one is trimmed.
     share_of_log: Option<u64>,
     trim_queue: VecDeque<GroupId>,
@@ -134,6 +136,7 @@ impl MultiRaft {
             protocol: 0,
             waiting_bytes: 0,
             log_bytes: 0,
+            lag: 0,
             share_of_log: None,
             trim_queue: VecDeque::new(),
             trimming: 0,
@@ -179,6 +182,7 @@ impl MultiRaft {
         self.awake.remove(&group);
         self.common.waiting_bytes -= slot.message_bytes();
         self.common.log_bytes -= slot.log_bytes;
+        self.common.lag -= slot.lag;
         self.common.trimming -= usize::from(matches!(slot.trim, Trim::Runs { .. }));
         self.wakes.on_removed(&slot);
     }

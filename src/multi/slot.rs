@@ -75,8 +75,9 @@ pub(super) struct Slot {
     /// The version of the node's measurements that the replica has seen.
     measured: u64,
     pub(super) trim: Trim,
-    /// The size of its log after the last step, in bytes.
+    /// The size of its log and of its lag after the last step, in bytes.
     pub(super) log_bytes: u64,
+    pub(super) lag: u64,
     /// When a timer of the sleeping replica is due, on this node's clock.
     pub(super) alarm: Option<u64>,
 }
@@ -96,6 +97,7 @@ impl Slot {
             measured: 0,
             trim: Trim::No,
             log_bytes: 0,
+            lag: 0,
             alarm: None,
         }
     }
@@ -165,6 +167,7 @@ impl Slot {
     fn try_step(&mut self, common: &mut Common, ticks: bool) -> bool {
         let node = self.replica.node_mut();
         node.set_clock(common.pulses.clock);
+        node.set_lag_of_all(common.lag);
         node.set_disk_stalled(common.is_disk_stalled());
         if let Some(since) = &mut self.sleep.since {
             let slept = common.pulses.tick - std::mem::replace(since, common.pulses.tick);
@@ -176,6 +179,8 @@ impl Slot {
             return false;
         }
         self.port.stepped(self.replica.node(), ticks);
+        let before = std::mem::replace(&mut self.lag, self.replica.node().lag());
+        common.lag = common.lag - before + self.lag;
         self.track_trim(common, ticks);
         match (self.sleep.since, self.decide_sleep(common, ticks)) {
             (None, true) => return self.fall_asleep(common),

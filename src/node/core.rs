@@ -114,6 +114,8 @@ pub(super) struct Hosting {
     pub(super) order: Option<(RaftId, u64)>,
     /// Whether the disk is stalled. The own batches cannot show that: they wait behind others.
     pub(super) disk_stalled: Option<bool>,
+    /// The part of `Config::max_apply_lag` that all replicas use together, in bytes.
+    pub(super) lag_of_all: u64,
     /// The log must be compacted through this index soon; 0: none.
     pub(super) trim_through: Index,
     /// The members that the catalogue lists, as far as this node has applied it. May be empty.
@@ -341,6 +343,12 @@ impl Core {
         let Limits { heartbeat_tick: each, election_tick, .. } = self.limits;
         self.pipeline.stalled_for(self.tick) > each
             || (self.pipeline.crawls(self.tick, 4 * election_tick, each) && !self.is_sole_voter())
+    }
+
+    /// How many bytes the Store or the disk may lag (R19). One of many replicas may hold no more
+    /// than is still free, so a hanging one takes half at most.
+    pub(super) fn max_lag(&self) -> u64 {
+        self.config.max_apply_lag.saturating_sub(self.hosting.lag_of_all)
     }
 
     /// The tick that is `count` election timeouts from now.

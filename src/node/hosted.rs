@@ -7,7 +7,7 @@
 use super::Node;
 use super::effect::Spares;
 use super::membership::placement;
-use super::snapshots;
+use super::{messages, snapshots};
 use crate::log::LogBatch;
 use crate::types::{Member, MemberRole, Position, RaftId};
 
@@ -28,6 +28,16 @@ impl Node {
 
     pub(crate) fn set_disk_stalled(&mut self, is_stalled: bool) {
         self.core.hosting.disk_stalled = Some(is_stalled);
+    }
+
+    /// The bytes that wait for the Store or for the disk.
+    pub(crate) fn lag(&self) -> u64 {
+        messages::backlog(&self.core)
+    }
+
+    /// Sets the sum of [`Node::lag`] over all replicas of the node.
+    pub(crate) fn set_lag_of_all(&mut self, bytes: u64) {
+        self.core.hosting.lag_of_all = bytes;
     }
 
     /// The raft id of the leader; 0 if none is known.

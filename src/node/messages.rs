@@ -292,8 +292,12 @@ fn term_of(core: &Core, index: Index) -> Option<Term> {
 /// Whether the Store or the disk is too far behind. Entries that are durable but not committed do
 /// not count, because only further appends can commit or overwrite them.
 fn is_backlogged(core: &Core) -> bool {
-    let unapplied = core.bytes_emitted_after(core.store.applied);
-    unapplied.max(core.pipeline.bytes()) > core.config.max_apply_lag
+    backlog(core) > core.max_lag()
+}
+
+/// The bytes that wait for the Store or for the disk, whichever are more.
+pub(super) fn backlog(core: &Core) -> u64 {
+    core.bytes_emitted_after(core.store.applied).max(core.pipeline.bytes())
 }
 
 /// Whether the disk lacks space for the commands in an append. Membership changes and the empty

@@ -376,7 +376,7 @@ impl Proposals {
                      there, or raise its limit of open files. The command was not applied"
                 ),
             });
-        } else if core.apply_lag() > bound {
+        } else if core.apply_lag() > core.max_lag() {
             let what = "the store's apply lag";
             self.refuse_first(usize::MAX, || Error::Overloaded { what, bound });
         }

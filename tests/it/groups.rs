@@ -3,16 +3,18 @@
 mod nodes;
 
 use std::fs;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
 use raftline::groups::{Group, Raw};
 use raftline::{Config, Error, Groups, Level, Raft};
 use tempfile::TempDir;
+use tokio::sync::Semaphore;
 
 use crate::support::{
-    ANY_PORT, Journal, Spawn, assert_contains, assert_err, assert_fails, logger, number, on_disk,
-    volatile, within_limit,
+    ANY_PORT, Faulty, Journal, Spawn, assert_contains, assert_err, assert_fails, logger, number,
+    on_disk, volatile, within_limit,
 };
 use nodes::{Node, SEGMENT, Site, stop};
 
@@ -118,6 +120,37 @@ async fn a_store_that_hangs_or_panics_harms_only_its_own_callers() {
     node.faulty.delete("poisoned").await.unwrap();
     node.until_health(Level::Healthy).await;
     stop(nodes).await;
+}
+
+#[tokio::test]
+async fn hanging_stores_share_the_apply_lag_of_their_node_and_leave_room_for_others() {
+    const COMMAND: usize = 64 << 10;
+    const COMMANDS: usize = 16;
+    let (dir, release) = (TempDir::new().unwrap(), Arc::new(Semaphore::new(0)));
+    let (max_entry_size, max_apply_lag) = (2 * COMMAND as u64, (COMMANDS * COMMAND) as u64);
+    let config = Config { max_entry_size, max_apply_lag, ..on_disk(&dir) };
+    let mut node = Groups::new(ANY_PORT, logger(), config).unwrap();
+    let kind = node.stores("kind", nodes::copies(Faulty(release.clone())));
+    let program = async {
+        let mut taken = 0;
+        for name in ["a", "b", "c"] {
+            let group = kind.open(name).await?;
+            group.propose("has a leader").await?;
+            let impatient = group.with_timeout(Duration::from_millis(50));
+            while !impatient.propose("hang").await.is_err_and(|e| e.outcome_unknown()) {}
+            loop {
+                match impatient.propose(vec![0; COMMAND]).await.unwrap_err() {
+                    Error::Overloaded { .. } => break,
+                    error => taken += usize::from(error.outcome_unknown()),
+                }
+            }
+        }
+        kind.open("other").await?.propose(vec![0; COMMAND]).await?;
+        release.add_permits(1);
+        Ok(taken)
+    };
+    let taken = within_limit(node.start_with(1, [""; 0], program)).await.unwrap();
+    assert!((COMMANDS / 2..2 * COMMANDS).contains(&taken), "{taken}");
 }
 
 #[tokio::test]
