@@ -53,9 +53,8 @@ mod kind;
 mod life;
 mod names;
 mod reconcile;
-mod router;
+mod route;
 mod shared;
-mod start;
 mod stats;
 
 use std::fmt;
@@ -143,7 +142,7 @@ impl Groups {
             Config { grpc_message_size, ..config.clone() },
         )?;
         let (root, token) = (raft.mailbox(), random_number()?);
-        let hub = Hub::of(&root.group, token);
+        let hub = Hub::new(&root.group, token);
         let shared = Arc::new(Shared::new(hub, root, catalogue, config, token));
         let settings = Settings::new(raft.vfs());
         Ok(Self { raft, shared, settings, mistake: None })

@@ -74,7 +74,23 @@ pub(crate) struct Group {
     pub(crate) metrics: OnceLock<Metrics>,
     /// In group 0 of a node with many groups: the way to the others.
     #[cfg(feature = "groups")]
-    pub(crate) hub: OnceLock<Arc<super::multi::Hub>>,
+    pub(crate) further: OnceLock<Arc<dyn Further>>,
+}
+
+/// The further groups of a node, as its group 0 sees them.
+#[cfg(feature = "groups")]
+#[async_trait::async_trait]
+pub(crate) trait Further: std::any::Any + fmt::Debug + Send + Sync {
+    /// Receives the large snapshot of one of them from this node.
+    ///
+    /// # Errors
+    /// As `Handler::snapshot`.
+    async fn receive_stream(
+        &self,
+        node: crate::types::RaftId,
+        message: crate::types::Message,
+        body: crate::transport::SnapshotStream,
+    ) -> Result<(), crate::transport::Refusal>;
 }
 
 impl Group {
@@ -102,7 +118,7 @@ impl Group {
             staging: Staging::default(),
             metrics: OnceLock::new(),
             #[cfg(feature = "groups")]
-            hub: OnceLock::new(),
+            further: OnceLock::new(),
         }
     }
 

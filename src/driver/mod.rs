@@ -192,7 +192,13 @@ impl Driver {
         let forwarder = Forwarder { group: group.clone(), transport: transport.clone() };
         let ports = Ports { transport, log: log.clone(), apply, forwarder, snapshotter };
         #[cfg(feature = "groups")]
-        let others = multi::turn::Others::attach(&group, &ports, dir, window.is_some(), &holds);
+        let others = multi::turn::Others::attach(
+            &group,
+            (&ports.transport, &log),
+            dir,
+            window.is_some(),
+            &holds,
+        );
         let main = Box::pin(async move {
             let node = Node::new(&config, boot, seed, &group.host.logger)?
                 .with_window(window)

@@ -16,6 +16,7 @@ mod lane;
 mod port;
 pub(crate) mod turn;
 
+use std::any::Any;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::path::PathBuf;
@@ -27,6 +28,7 @@ use tokio::sync::{Semaphore, oneshot, watch};
 use super::group::Group;
 use super::inbox::Inbox;
 use super::log_writer::shared::Job;
+use super::metrics::groups::Counts;
 use super::snapshot_transfer::Turns;
 use crate::error::{Error, Result, StorageError};
 use crate::host::Host;
@@ -78,16 +80,6 @@ pub(crate) struct Attached {
     holds: mpsc::Sender<()>,
 }
 
-/// The numbers that the event loop and the log's thread keep current.
-#[derive(Debug, Default)]
-pub(crate) struct Counts {
-    pub(crate) replicas: AtomicU64,
-    pub(crate) awake: AtomicU64,
-    pub(crate) log_bytes: AtomicU64,
-    pub(crate) live_bytes: AtomicU64,
-    pub(crate) carried_bytes: AtomicU64,
-}
-
 /// What the tasks of a node with many groups share with its event loop.
 pub(crate) struct Hub {
     /// Those of group 0.
@@ -120,9 +112,9 @@ impl fmt::Debug for Hub {
 impl Hub {
     /// Makes this the group 0 of a node with many groups. The node must not have started. `token`
     /// is a random number for this run.
-    pub(crate) fn of(root: &Group, token: u64) -> Arc<Self> {
+    pub(crate) fn new(root: &Group, token: u64) -> Arc<Self> {
         root.host.has_groups.store(true, std::sync::atomic::Ordering::Relaxed);
-        let hub = || Self {
+        let hub = Arc::new(Self {
             host: root.host.clone(),
             inbox: root.inbox.clone(),
             admission: root.admission.clone(),
@@ -137,8 +129,15 @@ impl Hub {
             counts: Counts::default(),
             turns: Turns::new(MAX_SMALL_SNAPSHOT as u64, MAX_SMALL_TRANSFERS),
             reads: Semaphore::new(MAX_READS),
-        };
-        root.hub.get_or_init(|| Arc::new(hub())).clone()
+        });
+        root.further.get_or_init(|| hub.clone());
+        hub
+    }
+
+    /// The hub whose group 0 this is. None on a node with one group.
+    pub(crate) fn of(root: &Group) -> Option<Arc<Self>> {
+        let further: Arc<dyn Any + Send + Sync> = root.further.get()?.clone();
+        further.downcast().ok()
     }
 
     /// Waits until the event loop runs.

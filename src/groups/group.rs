@@ -1,6 +1,8 @@
 //! The handle of one group. Each call goes to the replica on this node if one runs, and otherwise
 //! to the nodes that have one.
 
+mod router;
+
 use std::any::Any;
 use std::fmt;
 use std::marker::PhantomData;
@@ -10,8 +12,8 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::factory::InTypes;
+use super::names;
 use super::shared::Shared;
-use super::{names, router};
 use crate::config::LONGEST_TIMEOUT;
 use crate::driver::group::Check;
 use crate::driver::multi::hosted::Hosted;

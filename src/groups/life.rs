@@ -6,6 +6,8 @@
 //!   catalogue, the Store's `delete`, the files, the record `Dropped`. A start continues it.
 //! - `delete` is called only after the Store has been dropped.
 
+mod start;
+
 use std::io::ErrorKind;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
@@ -17,8 +19,8 @@ use tokio::sync::{Semaphore, watch};
 
 use super::catalogue::propose;
 use super::factory::{Opener, Replica};
+use super::names;
 use super::shared::{Settings, Shared};
-use super::{names, start};
 use crate::driver::data_dir::blocking;
 use crate::driver::multi::Attached;
 use crate::driver::multi::files::Files;

@@ -8,7 +8,7 @@ use tokio::sync::oneshot;
 use super::catalogue::LocalCatalogue;
 use super::factory::Opener;
 use super::names;
-use super::router::Route;
+use super::route::Route;
 use crate::config::{Checks, Config};
 use crate::driver::multi::Hub;
 use crate::lock::lock;

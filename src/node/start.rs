@@ -164,8 +164,7 @@ impl Node {
         boot.check_versions(config)?;
         let install = boot.install();
         let store_floor = boot.store_floor(install.as_ref())?;
-        let conf_index = boot.membership.as_ref().map_or(0, |m| m.index);
-        let hs = boot.loaded(store_floor.max(conf_index));
+        let hs = boot.loaded(boot.membership.as_ref().map_or(0, |m| m.index).max(store_floor));
         check_loaded(&hs, boot.last())?;
         // The engine replays the whole log, because the sessions are rebuilt from it (R23).
         let applied = boot.compacted.index;
@@ -174,11 +173,10 @@ impl Node {
         let raw = boot.take_engine(config, hs, logger)?;
         let limits = Limits::new(config, boot.speaks);
         let token = if zoo::has(Bug::TokenFromSeed) { seed } else { boot.token };
-        let session = SessionId { origin: raft_id, start: boot.identity.boot, token };
-        let nonce = nonce(&boot.identity, token);
+        let (start, nonce) = (boot.identity.boot, nonce(&boot.identity, token));
         let mut node = Self {
             inbound: Default::default(),
-            proposals: Proposals::new(session),
+            proposals: Proposals::new(SessionId { origin: raft_id, start, token }),
             reads: Reads::new(raft_id, nonce, 2 * limits.heartbeat_tick, limits.election_tick),
             changes: Default::default(),
             leadership: Default::default(),

@@ -6,7 +6,16 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use metrics::Gauge;
 
 use super::Metrics;
-use crate::driver::multi::Counts;
+
+/// The numbers that the event loop and the log's thread keep current.
+#[derive(Debug, Default)]
+pub(crate) struct Counts {
+    pub(crate) replicas: AtomicU64,
+    pub(crate) awake: AtomicU64,
+    pub(crate) log_bytes: AtomicU64,
+    pub(crate) live_bytes: AtomicU64,
+    pub(crate) carried_bytes: AtomicU64,
+}
 
 /// A gauge's name, its help text, and its count.
 type Row = (&'static str, &'static str, fn(&Counts) -> &AtomicU64);

@@ -11,7 +11,6 @@ use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
 use super::files::Files;
-use super::lane::Lane;
 use super::{Attached, Hub, Order};
 use crate::driver::WINDOW;
 use crate::driver::applier::{Applier, Origin};
@@ -25,13 +24,15 @@ use crate::error::{Error, Result};
 use crate::host::Phase;
 use crate::lock::lock;
 use crate::log::shared::ReplicaId;
+use crate::multi::node_of;
 use crate::node::event::Applied;
 use crate::node::{Boot, Node};
 use crate::replica::Replica;
 use crate::snapshot::dir::SnapshotDir;
 use crate::store::idempotency::IdempotentStore;
 use crate::store::{Store, digest, panic_text};
-use crate::types::RaftId;
+use crate::transport::{Handler, Refusal, SnapshotStream, Transport};
+use crate::types::{Message, RaftId};
 
 /// What a replica does for callers on nodes that have none. The layers above the driver provide it.
 #[async_trait]
@@ -49,6 +50,20 @@ pub(crate) struct Hosted {
     pub(crate) service: Box<dyn Service>,
     pub(super) raft_id: RaftId,
     pub(super) handler: PeerHandler,
+}
+
+impl Hosted {
+    pub(super) async fn receive_snapshot(
+        &self,
+        node: RaftId,
+        message: Message,
+        body: SnapshotStream,
+    ) -> Result<(), Refusal> {
+        if node_of(message.from()) != node || message.to() != self.raft_id {
+            return Err(Refusal::Busy("the snapshot is for another replica".to_owned()));
+        }
+        self.handler.snapshot(message.from(), message, body).await
+    }
 }
 
 /// What carries out the effects of a replica. Dropping it fails the callers, and ends the apply
@@ -82,6 +97,8 @@ pub(crate) struct Start {
     pub(crate) id: ReplicaId,
     /// The voter that campaigns first.
     pub(crate) first: RaftId,
+    /// Carries its requests and its snapshots.
+    pub(crate) lane: Arc<dyn Transport>,
     pub(crate) group: Arc<Group>,
     pub(crate) service: Box<dyn Service>,
     pub(crate) store: IdempotentStore<dyn Store>,
@@ -114,7 +131,8 @@ impl Hub {
     /// # Errors
     /// If its state is inconsistent; `ShuttingDown`.
     pub(crate) fn start(self: &Arc<Self>, attached: &Attached, start: Start) -> Result<Running> {
-        let Start { id, first, group, service, store, boot, origin, files, snapshots } = start;
+        let Start { id, first, lane, group, service, store, boot, origin, files, snapshots } =
+            start;
         let lifetime = Lifetime { group: group.clone() };
         let (host, caller) = (&group.host, self.host.caller().ok_or(Error::ShuttingDown)?);
         let seed = host.config.seed.map_or_else(random_number, |seed| Ok(seed ^ id.group))?;
@@ -127,8 +145,6 @@ impl Hub {
         let node = node.hosted(first, id.group).with_window(attached.reads_back.then_some(WINDOW));
         let replica = Replica::new(node.with_checks(*lock(&group.checks), program), &host.config);
 
-        let (hub, transport) = (self.clone(), attached.transport.clone());
-        let lane = Arc::new(Lane { hub, replica: id, transport });
         host.set_caller(Some(caller.over(lane.clone())));
         group.snapshots.get_or_init(|| snapshots.clone());
         let disk = StoreDisk::of(&store, &snapshots, host.config.disk_reserve);

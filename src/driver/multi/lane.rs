@@ -12,9 +12,9 @@ use bytes::{Buf, BufMut};
 use futures::TryStreamExt;
 use tokio::time::timeout;
 
-use super::Hub;
 use super::calls::{Call, no_replica};
-use super::hosted::Hosted;
+use super::{Attached, Hub};
+use crate::driver::group::Further;
 use crate::log::shared::{MAX_SMALL_SNAPSHOT, ReplicaId};
 use crate::multi::catalogue::node_at;
 use crate::multi::node_of;
@@ -24,10 +24,10 @@ use crate::transport::{Handler, Held, Peers, Refusal, SnapshotStream, Transport,
 use crate::types::{Message, RaftId};
 
 #[derive(Debug)]
-pub(super) struct Lane {
-    pub(super) hub: Arc<Hub>,
-    pub(super) replica: ReplicaId,
-    pub(super) transport: Arc<dyn Transport>,
+struct Lane {
+    hub: Arc<Hub>,
+    replica: ReplicaId,
+    transport: Arc<dyn Transport>,
 }
 
 impl Lane {
@@ -126,11 +126,19 @@ impl Transport for Lane {
 }
 
 impl Hub {
-    /// Receives the large snapshot of a further group from this node.
-    ///
-    /// # Errors
-    /// As `Handler::snapshot`.
-    pub(crate) async fn receive_stream(
+    /// The transport for a replica.
+    pub(crate) fn lane(
+        self: &Arc<Self>,
+        attached: &Attached,
+        replica: ReplicaId,
+    ) -> Arc<dyn Transport> {
+        Arc::new(Lane { hub: self.clone(), replica, transport: attached.transport.clone() })
+    }
+}
+
+#[async_trait]
+impl Further for Hub {
+    async fn receive_stream(
         &self,
         node: RaftId,
         mut message: Message,
@@ -142,19 +150,5 @@ impl Hub {
         };
         (message.inner.from, message.inner.to) = (from, to);
         self.hosted(group).ok_or_else(no_replica)?.receive_snapshot(node, message, body).await
-    }
-}
-
-impl Hosted {
-    pub(super) async fn receive_snapshot(
-        &self,
-        node: RaftId,
-        message: Message,
-        body: SnapshotStream,
-    ) -> Result<(), Refusal> {
-        if node_of(message.from()) != node || message.to() != self.raft_id {
-            return Err(Refusal::Busy("the snapshot is for another replica".to_owned()));
-        }
-        self.handler.snapshot(message.from(), message, body).await
     }
 }

@@ -6,7 +6,6 @@ use std::sync::{Arc, Mutex, PoisonError, mpsc};
 
 use super::port::ReplicaPort;
 use super::{Attached, Hub, Order, Posted, calls};
-use crate::driver::event_loop::Ports;
 use crate::driver::group::Group;
 use crate::driver::log_writer::LogQueue;
 use crate::driver::log_writer::shared::Job;
@@ -53,20 +52,20 @@ impl Others {
     /// None unless `root` is the group 0 of a node with many groups.
     pub(in crate::driver) fn attach(
         root: &Group,
-        ports: &Ports,
+        (transport, log): (&Arc<dyn Transport>, &Arc<LogQueue>),
         dir: PathBuf,
         reads_back: bool,
         holds: &mpsc::Sender<()>,
     ) -> Option<Box<Self>> {
-        let (hub, identity) = (root.hub.get()?.clone(), root.host.view().identity?);
+        let (hub, identity) = (Hub::of(root)?, root.host.view().identity?);
         let (_, node) = identity.cluster?;
         let multi = MultiRaft::new(&root.host.config, node, identity.boot);
         *hub.heard.write().unwrap_or_else(PoisonError::into_inner) = vec![node];
-        let (transport, holds) = (ports.transport.clone(), holds.clone());
+        let (transport, holds) = (transport.clone(), holds.clone());
         let attached = Attached { dir, transport: transport.clone(), reads_back, holds };
         hub.attached.send_replace(Some(attached));
         let (posted, out, carries) = Default::default();
-        let log = ports.log.clone();
+        let log = log.clone();
         Some(Box::new(Self { multi, node, hub, transport, log, posted, out, carries, ticks: 0 }))
     }
 

@@ -338,8 +338,10 @@ impl Handler for PeerHandler {
         body: SnapshotStream,
     ) -> Result<(), Refusal> {
         #[cfg(feature = "groups")]
-        if let Some(hub) = self.group.hub.get().filter(|_| !message.inner.context.is_empty()) {
-            return hub.receive_stream(from, message, body).await;
+        if let Some(further) =
+            self.group.further.get().filter(|_| !message.inner.context.is_empty())
+        {
+            return further.receive_stream(from, message, body).await;
         }
         match self.snapshots.get() {
             Some(snapshots) => snapshots.receive(from, message, body).await,

@@ -57,7 +57,7 @@ impl Machine {
         let node = node.expect("a valid configuration").on_disk(Arc::new(self.disk.clone()));
         let mut node = node.replicas(setup.replicas);
         let (journals, root) = (node.typed("journal", Journal::new), node.mailbox());
-        let hub = root.group.hub.get().expect("a node of Groups has a hub").clone();
+        let hub = Hub::of(&root.group).expect("a node of Groups has a hub");
         let (task, result) = tasks::with_result(node.start(id, setup.founders.clone()));
         let task = tasks::spawn(task);
         self.process = Some(Process { root, hub, journals, result, is_stopping: false, task });

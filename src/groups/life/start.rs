@@ -9,8 +9,7 @@ use futures::FutureExt;
 use slog::warn;
 use tokio::time::timeout;
 
-use super::factory::Opened as OpenedStore;
-use super::life::Life;
+use super::Life;
 use crate::driver::applier::notes::Notes;
 use crate::driver::applier::thread::lend;
 use crate::driver::applier::{Origin, reentry};
@@ -19,6 +18,7 @@ use crate::driver::group::{Group, KeyTracking};
 use crate::driver::multi::files::Files;
 use crate::driver::multi::hosted::{Running, Start};
 use crate::error::{Error, Result, StorageError};
+use crate::groups::factory::Opened as OpenedStore;
 use crate::host::Host;
 use crate::lock::lock;
 use crate::log::memory::MemoryLog;
@@ -86,7 +86,8 @@ async fn start_now(life: &Life) -> Result<Running> {
         prepared?;
     }
     let (service, first) = (serve(Mailbox::new(group.clone())), life.about.first);
-    let start = Start { id, first, group, service, store, boot, origin, files, snapshots };
+    let lane = shared.hub.lane(&life.place.attached, id);
+    let start = Start { id, first, lane, group, service, store, boot, origin, files, snapshots };
     shared.hub.start(&life.place.attached, start)
 }
 

@@ -3,16 +3,16 @@
 //! A command goes to the last known leader, and follows its hints. It has a sequence number in a
 //! session of this node, so a retry is applied once at most (R23). A query goes to any replica.
 
-use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::future::pending;
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 
-use super::group::Target;
+use super::Target;
 use crate::driver::multi::calls::Call;
 use crate::error::{Error, Leader, Result, legacy};
+use crate::groups::route::Route;
 use crate::host::Phase;
 use crate::lock::lock;
 use crate::multi::node_of;
@@ -21,7 +21,7 @@ use crate::node::event::{Again, Proposal};
 use crate::pb::{self, refused::Code, response::Kind as Answer};
 use crate::replica::forward::{self, commands};
 use crate::replica::outcomes;
-use crate::reply::{Admission, clock, reply};
+use crate::reply::{clock, reply};
 use crate::transport::TransportError;
 use crate::transport::wire::Frame;
 use crate::types::sessions::{Sender, SessionId};
@@ -30,22 +30,6 @@ use crate::types::{NodeId, RaftId};
 /// Added to the raft id of a node in group 0, it is the origin of that node's session. No replica
 /// has such an id.
 const OF_NODE: RaftId = 1 << 61;
-
-/// What this node knows about a group that it calls from outside.
-#[derive(Debug)]
-pub(super) struct Route {
-    admission: Admission,
-    state: Mutex<State>,
-}
-
-#[derive(Debug, Default)]
-struct State {
-    last_number: u64,
-    /// The numbers that may still be sent.
-    open: BTreeSet<u64>,
-    /// The node that is asked next. 0: the first replica.
-    next: RaftId,
-}
 
 /// A sequence number, which is settled when this is dropped.
 struct Number<'a>(&'a Route, u64);

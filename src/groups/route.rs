@@ -1,0 +1,23 @@
+//! What a node remembers between its calls of a group that has no replica on it.
+
+use std::collections::BTreeSet;
+use std::sync::Mutex;
+
+use crate::reply::Admission;
+use crate::types::RaftId;
+
+/// What this node knows about a group that it calls from outside.
+#[derive(Debug)]
+pub(super) struct Route {
+    pub(super) admission: Admission,
+    pub(super) state: Mutex<State>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct State {
+    pub(super) last_number: u64,
+    /// The numbers that may still be sent.
+    pub(super) open: BTreeSet<u64>,
+    /// The node that is asked next. 0: the first replica.
+    pub(super) next: RaftId,
+}
