@@ -15,7 +15,7 @@ use crate::deadline::Deadline;
 use crate::history::{History, Op, Outcome, Record};
 
 /// Number of keys in use at a time.
-const KEYS: u64 = 8;
+pub(crate) const KEYS: u64 = 8;
 /// Number of operations on a key before it is replaced by a new one.
 const PER_KEY: usize = 100;
 /// Number of clients per node.
@@ -50,6 +50,8 @@ pub(crate) struct Workload {
     /// Average think time between two operations of a client, in microseconds.
     think_us: AtomicU64,
     has_keyed_retries: bool,
+    /// If set, only two slots are in use at a time, and the next takes over after this time.
+    stay: Option<Duration>,
 }
 
 impl Workload {
@@ -64,6 +66,7 @@ impl Workload {
             stop: AtomicBool::new(false),
             think_us: AtomicU64::new(crate::history::micros(think)),
             has_keyed_retries: false,
+            stay: None,
         }
     }
 
@@ -71,6 +74,12 @@ impl Workload {
     /// The answer to a retry must have the index of the first attempt that was applied.
     pub(crate) fn with_keyed_retries(self, has_keyed_retries: bool) -> Self {
         Self { has_keyed_retries, ..self }
+    }
+
+    /// Makes the clients use two slots at a time, and move on by one slot after each `stay`. The
+    /// others get no call meanwhile.
+    pub(crate) fn moving_on_after(self, stay: Duration) -> Self {
+        Self { stay: Some(stay), ..self }
     }
 
     /// Sets the average think time.
@@ -111,7 +120,11 @@ impl Workload {
 
     /// Picks a random key. Returns its slot, its name and its last observed value.
     fn pick(&self, rng: &mut Rng) -> (usize, String, Option<String>) {
-        let slot = usize::try_from(rng.below(KEYS)).unwrap_or(0);
+        let slot = match self.stay {
+            Some(stay) => (self.history.now().div_duration_f64(stay) as u64 + rng.below(2)) % KEYS,
+            None => rng.below(KEYS),
+        };
+        let slot = usize::try_from(slot).unwrap_or(0);
         let mut slots = self.slots.lock().unwrap_or_else(PoisonError::into_inner);
         let s = &mut slots[slot];
         if s.operations == PER_KEY {

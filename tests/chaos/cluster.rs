@@ -108,6 +108,7 @@ impl Cluster {
             for peer in &place.peers {
                 flag("--peer", peer);
             }
+            args.extend(program.has_groups.then(|| "--groups".to_owned()));
             let recipe = Recipe {
                 id: place.id,
                 prefix: place.prefix.clone(),

@@ -55,7 +55,7 @@ pub(crate) struct Written {
 
 impl Change {
     /// Returns the new value and the reply.
-    fn apply(self, old: Option<String>, context: &Context) -> (Option<String>, Written) {
+    pub(crate) fn apply(self, old: Option<String>, context: &Context) -> (Option<String>, Written) {
         let existed = old.is_some();
         let (new, changed) = match self {
             Self::Put(value) => (Some(value), true),

@@ -1,10 +1,10 @@
 //! Fault injection against real processes. Runs local clusters of the kv example with clients on
 //! every node, while it kills and pauses processes, cuts, delays and resets links, and fills a
 //! disk. Every operation is recorded and checked. With `--state sqlite` or `--state redb`, the nodes
-//! are this program itself, and keep their state in that database.
+//! are this program itself, and keep their state in that database. So they are in `groups`.
 //!
 //! ```sh
-//! cargo test --release --test chaos -- gate                    # the main scenarios, five minutes
+//! cargo test --release --test chaos -- gate                    # the main scenarios, six minutes
 //! cargo test --release --test chaos -- run --nodes 3 --ops 50000 --faults 40 --seed 7
 //! cargo test --release --test chaos -- found --times 10        # kills during bootstrap
 //! cargo test --release --test chaos -- namespaces              # as root: network namespaces
@@ -13,6 +13,7 @@
 //! cargo test --release --test chaos -- flaps                   # resets must cause no election
 //! cargo test --release --test chaos -- once --seconds 600      # exactly once despite leader kills
 //! cargo test --release --test chaos -- storage --state sqlite  # wipes, restores, unsynced commits
+//! cargo test --release --test chaos -- groups --nodes 5        # many groups that sleep and wake
 //! cargo test --release --test chaos -- upgrade --old "$(tests/released/kv COMMIT)"    # rolling upgrade
 //! ```
 //!
@@ -39,6 +40,8 @@ mod linux {
     pub(crate) mod disk;
     pub(crate) mod faults;
     pub(crate) mod flaps;
+    pub(crate) mod group_node;
+    pub(crate) mod groups;
     pub(crate) mod history;
     pub(crate) mod link;
     pub(crate) mod machine;

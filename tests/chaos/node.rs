@@ -1,5 +1,5 @@
-//! A node whose state is in a database. This program starts itself as one, with the flags and the
-//! routes of the kv example that the scenarios use.
+//! A node whose state is in a database, or in many groups. This program starts itself as one, with
+//! the flags and the routes of the kv example that the scenarios use.
 
 use std::collections::HashMap;
 use std::path::PathBuf;
@@ -12,7 +12,7 @@ use axum::{Json, Router};
 use raftline::redb::Redb;
 use raftline::sqlite::Sqlite;
 use raftline::typed::{Handle, Replicated};
-use raftline::{Checks, Config, Index, Mailbox, Raft, Result, Store};
+use raftline::{Checks, Config, Groups, Index, Mailbox, Raft, Result, Store};
 use serde_json::json;
 use slog::{Drain, Logger, o};
 use tokio::signal::unix::{SignalKind, signal};
@@ -21,7 +21,7 @@ use crate::answers::Answer;
 use crate::client::{INDEX, OUTCOME};
 use crate::cluster::TIMEOUT;
 use crate::machine::{Change, Database, Kv, Written, get_redb, get_sqlite};
-use crate::{Failure, backup};
+use crate::{Failure, backup, group_node};
 
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct Flags {
@@ -43,6 +43,8 @@ pub(crate) struct Flags {
     compare_every: String,
     #[arg(long)]
     shared_runtime: bool,
+    #[arg(long)]
+    groups: bool,
 }
 
 /// The reads of [`Kv`], whose transaction has another type in each database.
@@ -77,7 +79,7 @@ impl Map for Redb<Kv> {
 ///
 /// # Errors
 /// If it cannot start, or fails.
-pub(crate) async fn run(flags: &Flags, database: Database) -> Result<(), Failure> {
+pub(crate) async fn run(flags: &Flags, database: Option<Database>) -> Result<(), Failure> {
     let config = Config {
         data_dir: Some(flags.data_dir.clone()),
         advertise_addr: Some(flags.advertise_addr.clone()),
@@ -86,28 +88,49 @@ pub(crate) async fn run(flags: &Flags, database: Database) -> Result<(), Failure
     };
     let lines = slog_term::FullFormat::new(slog_term::PlainSyncDecorator::new(std::io::stderr()));
     let logger = Logger::root(lines.build().filter_level(slog::Level::Info).fuse(), o!());
+    let checks: Checks = serde_json::from_value(json!({ "compare_every": flags.compare_every }))?;
     let listen = flags.raft_addr.as_str();
     match database {
-        Database::Sqlite => serve(flags, Raft::sqlite(listen, Kv, logger, config)?).await,
-        Database::Redb => serve(flags, Raft::redb(listen, Kv, logger, config)?).await,
+        Some(Database::Sqlite) => {
+            serve_map(flags, checks, Raft::sqlite(listen, Kv, logger, config)?).await
+        }
+        Some(Database::Redb) => {
+            serve_map(flags, checks, Raft::redb(listen, Kv, logger, config)?).await
+        }
+        None if flags.groups => {
+            let mut node = Groups::new(listen, logger, config)?.with_checks(checks);
+            let (routes, mailbox) = (group_node::routes(&mut node), node.mailbox());
+            serve(flags, routes, mailbox, node.start(flags.id, flags.peer.clone())).await
+        }
+        None => Err("give --state sqlite, --state redb or --groups".into()),
     }
 }
 
-async fn serve<M: Map>(
+async fn serve_map<M: Map>(
     flags: &Flags,
+    checks: Checks,
     (raft, handle): (Raft<impl Store>, Handle<M>),
 ) -> Result<(), Failure> {
-    let mut terminate = signal(SignalKind::terminate())?;
-    let checks: Checks = serde_json::from_value(json!({ "compare_every": flags.compare_every }))?;
     let mailbox = handle.mailbox().clone();
-    let admin = backup::routes().route("/status", get(status)).route("/compare", post(compare));
     let routes = Router::new()
         .route("/kv/{key}", get(read::<M>).put(write::<M>).post(write::<M>).delete(write::<M>))
-        .with_state(handle)
-        .merge(admin.with_state(mailbox.clone()));
+        .with_state(handle);
+    serve(flags, routes, mailbox, raft.with_checks(checks).start(flags.id, flags.peer.clone()))
+        .await
+}
+
+async fn serve(
+    flags: &Flags,
+    routes: Router,
+    mailbox: Mailbox,
+    node: impl Future<Output = Result<()>> + Send + 'static,
+) -> Result<(), Failure> {
+    let mut terminate = signal(SignalKind::terminate())?;
+    let admin = backup::routes().route("/status", get(status)).route("/compare", post(compare));
+    let routes = routes.merge(admin.with_state(mailbox.clone()));
     let listener = tokio::net::TcpListener::bind(&flags.http_addr).await?;
     tokio::spawn(axum::serve(listener, routes).into_future());
-    let mut running = tokio::spawn(raft.with_checks(checks).start(flags.id, flags.peer.clone()));
+    let mut running = tokio::spawn(node);
     tokio::select! {
         ended = &mut running => return Ok(ended??),
         _ = terminate.recv() => mailbox.shutdown().await?,
@@ -123,18 +146,25 @@ async fn write<M: Map>(
     headers: HeaderMap,
     value: String,
 ) -> Answer<Response> {
-    let change = match method {
+    let change = change_of(method, &flags, value);
+    Ok(write_response(match headers.get("idempotency-key") {
+        Some(once) => handle.propose_once(once, (key, change)).await?,
+        None => handle.propose((key, change)).await?,
+    }))
+}
+
+pub(crate) fn change_of(method: Method, flags: &HashMap<String, String>, value: String) -> Change {
+    match method {
         Method::DELETE => Change::Delete,
         Method::POST => Change::Append(value),
         _ if flags.is_empty() => Change::Put(value),
         _ => Change::CompareAndSet { expected: flags.get("if").cloned(), value },
-    };
-    let Written { index, existed, changed } = match headers.get("idempotency-key") {
-        Some(once) => handle.propose_once(once, (key, change)).await?,
-        None => handle.propose((key, change)).await?,
-    };
+    }
+}
+
+pub(crate) fn write_response(Written { index, existed, changed }: Written) -> Response {
     let headers = [(OUTCOME, "applied".to_owned()), (INDEX, index.to_string())];
-    Ok((headers, Json(json!({ "existed": existed, "changed": changed }))).into_response())
+    (headers, Json(json!({ "existed": existed, "changed": changed }))).into_response()
 }
 
 async fn read<M: Map>(
@@ -142,9 +172,12 @@ async fn read<M: Map>(
     Path(key): Path<String>,
     Query(flags): Query<HashMap<String, String>>,
 ) -> Answer<Response> {
-    let (value, index) = M::get(&handle, key, flags.contains_key("stale")).await?;
+    Ok(read_response(M::get(&handle, key, flags.contains_key("stale")).await?))
+}
+
+pub(crate) fn read_response((value, index): (Option<String>, Index)) -> Response {
     let code = if value.is_some() { StatusCode::OK } else { StatusCode::NOT_FOUND };
-    Ok((code, [(INDEX, index.to_string())], value.unwrap_or_default()).into_response())
+    (code, [(INDEX, index.to_string())], value.unwrap_or_default()).into_response()
 }
 
 async fn status(State(mailbox): State<Mailbox>) -> Answer<Response> {

@@ -21,11 +21,13 @@ pub(crate) struct Program {
     pub(crate) path: PathBuf,
     /// None for the kv example, whose state is in memory.
     pub(crate) database: Option<Database>,
+    /// The nodes are this program itself, with many groups.
+    pub(crate) has_groups: bool,
 }
 
 impl Program {
     pub(crate) fn kv(path: &Path) -> Self {
-        Self { path: path.to_owned(), database: None }
+        Self { path: path.to_owned(), database: None, has_groups: false }
     }
 }
 

@@ -150,7 +150,7 @@ async fn inject_faults(
 }
 
 /// Waits for the next acknowledged write, and returns how long that took.
-async fn again(cluster: &mut Cluster, work: &Workload) -> Result<Duration, Failure> {
+pub(crate) async fn again(cluster: &mut Cluster, work: &Workload) -> Result<Duration, Failure> {
     let mut deadline = Deadline::new(AGAIN);
     let (healed, before) = (Instant::now(), work.acknowledged.load(Ordering::Relaxed));
     while work.acknowledged.load(Ordering::Relaxed) == before {
@@ -207,7 +207,10 @@ pub(crate) async fn recover(cluster: &mut Cluster, work: &Workload) -> Result<Du
     }
     let recovery = started.elapsed();
     converged(cluster, work, &mut clients, number).await?;
-    replicas::agree(cluster).await?;
+    // The catalogue of a node with many groups has no digest. Its scenario compares the groups.
+    if !cluster.program.has_groups {
+        replicas::agree(cluster).await?;
+    }
     Ok(recovery)
 }
 
@@ -279,7 +282,7 @@ fn worth_it(
     }
 }
 
-fn within_limits(seen: &Seen, cluster: &Cluster) -> Result<(), Failure> {
+pub(crate) fn within_limits(seen: &Seen, cluster: &Cluster) -> Result<(), Failure> {
     if let Some(wrong) = seen.rivals.first().or(seen.difference.as_ref()) {
         return Err(wrong.clone().into());
     }

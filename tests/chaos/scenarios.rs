@@ -14,7 +14,8 @@ use crate::machine::Database;
 use crate::places::Program;
 use crate::run::{Plan, Summary};
 use crate::{
-    bootstrap, disk, flaps, namespaces, node, once, places, process, run, slow, storage, upgrade,
+    bootstrap, disk, flaps, groups, namespaces, node, once, places, process, run, slow, storage,
+    upgrade,
 };
 
 /// The error type of this program.
@@ -23,6 +24,8 @@ pub(crate) type Failure = Box<dyn std::error::Error + Send + Sync>;
 /// The (nodes, operations, faults) of the proxy runs in `gate`: at least 40 faults and 50,000
 /// operations over two clusters.
 const GATE: &[(u64, usize, usize)] = &[(3, 40_000, 22), (5, 40_000, 22)];
+/// The (nodes, faults) of the runs with many groups in `gate`. Together they take a minute.
+const GATE_GROUPS: &[(u64, usize)] = &[(3, 8), (5, 8)];
 
 #[derive(Parser)]
 #[command(about = "Mistreats clusters of the kv example and checks what they answer")]
@@ -96,8 +99,15 @@ enum What {
         #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..))]
         rounds: u64,
     },
+    /// Injects the faults of `run`, and wipes nodes, while several groups sleep and wake.
+    Groups {
+        #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u64).range(3..=9))]
+        nodes: u64,
+        #[arg(long, default_value_t = 28)]
+        faults: usize,
+    },
     /// Runs all scenarios except `found` and `upgrade`. Without `--state`, `storage` runs on both
-    /// databases, and the others on the kv example.
+    /// databases, and the others on the kv example. With it, `groups` is left out.
     Gate,
     #[command(hide = true)]
     Node(node::Flags),
@@ -111,11 +121,12 @@ pub(crate) async fn main() -> ExitCode {
         return ExitCode::SUCCESS;
     };
     let done = match (&what, args.state) {
-        (What::Node(flags), Some(database)) => node::run(flags, database).await,
-        (What::Node(_) | What::Storage { .. }, None) => {
-            Err("give --state sqlite or --state redb".into())
-        }
+        (What::Node(flags), database) => node::run(flags, database).await,
+        (What::Storage { .. }, None) => Err("give --state sqlite or --state redb".into()),
         (What::Upgrade { .. }, Some(_)) => Err("upgrade runs the kv example: omit --state".into()),
+        (What::Groups { .. }, Some(_)) => {
+            Err("groups keeps its state in memory: omit --state".into())
+        }
         _ => until_interrupted(&args, &what).await,
     };
     match done {
@@ -153,7 +164,12 @@ async fn interrupted() -> Result<(), Failure> {
 /// The scenarios of a command, each with the program of its nodes.
 fn scenarios(args: &Args, what: &What) -> Result<Vec<(What, Program)>, Failure> {
     let own = std::env::current_exe()?;
-    let in_database = |database| Program { path: own.clone(), database: Some(database) };
+    let in_database =
+        |database| Program { path: own.clone(), database: Some(database), has_groups: false };
+    let with_groups = Program { path: own.clone(), database: None, has_groups: true };
+    if matches!(what, What::Groups { .. }) {
+        return Ok(vec![(what.clone(), with_groups)]);
+    }
     let program = match args.state {
         Some(database) => in_database(database),
         None => Program::kv(&places::program(args.kv.as_deref())?),
@@ -167,7 +183,10 @@ fn scenarios(args: &Args, what: &What) -> Result<Vec<(What, Program)>, Failure> 
     all.extend([What::SlowLink, What::Flaps, What::Once { clients: 64, seconds: 30 }]);
     let databases = args.state.map_or(vec![Database::Sqlite, Database::Redb], |one| vec![one]);
     let storage = databases.into_iter().map(|one| (What::Storage { rounds: 1 }, in_database(one)));
-    Ok(all.into_iter().map(|what| (what, program.clone())).chain(storage).collect())
+    let groups = GATE_GROUPS.iter().filter(|_| args.state.is_none());
+    let groups =
+        groups.map(|&(nodes, faults)| (What::Groups { nodes, faults }, with_groups.clone()));
+    Ok(all.into_iter().map(|what| (what, program.clone())).chain(storage).chain(groups).collect())
 }
 
 async fn everything(args: &Args, what: &What, seed: u64) -> Result<(), Failure> {
@@ -225,6 +244,7 @@ fn again(scenario: &What, database: Option<Database>, seed: u64) -> String {
         What::Once { clients, seconds } => format!("once --clients {clients} --seconds {seconds}"),
         What::Upgrade { old } => format!("upgrade --old {}", old.display()),
         What::Storage { rounds } => format!("storage --rounds {rounds}"),
+        What::Groups { nodes, faults } => format!("groups --nodes {nodes} --faults {faults}"),
         What::Gate | What::Node(_) => name(scenario, None),
     };
     let state = database.map(|one| format!(" --state {}", one.name())).unwrap_or_default();
@@ -251,6 +271,7 @@ fn name(scenario: &What, database: Option<Database>) -> String {
         What::Once { .. } => "exactly once".to_owned(),
         What::Upgrade { .. } => "upgrade".to_owned(),
         What::Storage { .. } => "storage".to_owned(),
+        What::Groups { nodes, .. } => format!("{nodes} nodes with groups"),
         What::Gate => "gate".to_owned(),
         What::Node(_) => "node".to_owned(),
     };
@@ -295,6 +316,10 @@ async fn perform(
         What::Flaps => flaps::run(program, dir, seed).await,
         What::Once { clients, seconds } => once::run((clients, seconds), program, dir, seed).await,
         What::Storage { rounds } => storage::run(rounds, program, dir, seed).await,
+        What::Groups { nodes, faults } => {
+            let mut cluster = places::on_loopback(nodes, program, dir, seed).await?;
+            groups::run(faults, &mut cluster, dir, seed).await
+        }
         What::Gate | What::Node(_) => Err("this is not a scenario".into()),
     }
 }
