@@ -130,6 +130,11 @@ impl Applier {
         holds: mpsc::Sender<()>,
     ) -> JoinHandle<Option<S>> {
         let (Origin { applied, last, notes, found, held }, host) = (origin, &self.group.host);
+        // With many groups, the notes of a replay would cost each replica a directory and a sync.
+        let suspects = match Suspects::new(&found, last) {
+            suspects if host.whole.get().is_some() => suspects.without_replay_notes(),
+            suspects => suspects,
+        };
         // Created outside the task, so that it also reports a runtime that never polls the task.
         let exit = ExitGuard { applier: self.clone(), finished: false };
         let blocks = store.blocks();
@@ -140,7 +145,7 @@ impl Applier {
             applied,
             deadline: None,
             skips: Skips::new(&host.config.skip_apply, &found, held),
-            suspects: Suspects::new(&found, last),
+            suspects,
             notes,
             note_warnings: Throttle::default(),
             queries: JoinSet::new(),

@@ -162,6 +162,12 @@ impl Suspects {
         self.split == Some(index)
     }
 
+    /// Writes no notes during the replay, and applies it in whole batches. A failure that the Store
+    /// reports is still recorded, but an abort of the process is not traced to an entry.
+    pub(crate) fn without_replay_notes(self) -> Self {
+        Self { replay_end: 0, ..self }
+    }
+
     /// The last index that may be in one batch with the entry at `first`.
     fn batch_end(&self, first: Index) -> Index {
         let tail = self.replay_end.saturating_sub(TAIL - 1)..=self.replay_end;

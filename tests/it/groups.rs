@@ -55,6 +55,36 @@ async fn every_node_serves_every_group_also_after_all_have_crashed() {
 }
 
 #[tokio::test]
+async fn a_small_typed_group_needs_no_file_also_when_it_replays_its_log() {
+    #[derive(Default, serde::Serialize, serde::Deserialize)]
+    struct Count(u64);
+
+    impl raftline::StateMachine for Count {
+        type Command = ();
+        type Reply = u64;
+        fn apply(&mut self, (): (), _: &raftline::Context) -> u64 {
+            self.0 += 1;
+            self.0
+        }
+    }
+
+    impl raftline::Queries for Count {
+        type Query = ();
+        type Answer = ();
+        fn query(&self, (): ()) {}
+    }
+
+    let dir = TempDir::new().unwrap();
+    for start in 1..=2 {
+        let mut node = Groups::new(ANY_PORT, logger(), on_disk(dir.path())).unwrap();
+        let counts = node.typed("count", |_| Count::default());
+        let count = async { counts.open("a").await?.propose(()).await };
+        assert_eq!(node.start_with(1, [""; 0], count).await.unwrap(), start);
+    }
+    assert!(!dir.path().join("groups").exists());
+}
+
+#[tokio::test]
 async fn a_wiped_node_is_healthy_only_once_it_has_its_small_and_large_replicas_back() {
     let (site, mut nodes) = Site::start(3, 3).await;
     let sizes = [("small", 10), ("large", 300_000)];
