@@ -220,17 +220,91 @@ pub trait DurableStore: Send + Sync + 'static {
     }
 }
 
-/// Adapts a [`DurableStore`] to [`Store`].
+/// How far the state in a database is, and the marks of its next changes.
 #[derive(Debug)]
-pub struct Durable<D> {
-    store: D,
+pub(crate) struct Marks {
     /// The mark that the database held when it was opened.
     found: Option<Mark>,
     /// The data directory of this node.
     directory: Incarnation,
-    applied: Index,
+    pub(crate) applied: Index,
     /// How many commands of the entry after `applied` are in the state.
-    commands: u32,
+    pub(crate) commands: u32,
+}
+
+impl Marks {
+    pub(crate) fn new(found: Option<Mark>) -> Self {
+        let applied = found.map_or(0, Mark::index);
+        // The number of commands is known only with the directory, in `belongs_to`.
+        let commands = found.is_some_and(Mark::is_partial).into();
+        Self { found, directory: Incarnation::from_u128(0), applied, commands }
+    }
+
+    /// As [`Store::belongs_to`].
+    pub(crate) fn belongs_to(&mut self, directory: Incarnation) -> Result<()> {
+        self.directory = directory;
+        let commands = self.found.and_then(|found| found.commands(directory));
+        self.commands = commands.unwrap_or(0);
+        match self.found {
+            Some(found) if commands.is_none() && !zoo::has(Bug::AnyDirectory) => {
+                Err(Error::rejected(format!(
+                    "the state that the Store holds, up to index {}, belongs to another data directory \
+                     (with the id {}; this one has the id {directory})",
+                    found.index(),
+                    found.directory
+                )))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// The mark of the state once this batch is applied.
+    pub(crate) fn after(&self, batch: &[Command<'_>]) -> Result<Mark> {
+        if self.commands > 0 && batch.first().is_some_and(|first| first.position <= self.commands) {
+            let reason = "the database holds a part of this entry, which only an unwrapped Durable \
+                can resume: pass it to Raft::new directly";
+            return Err(Error::fatal(reason));
+        }
+        let (applied, commands) = match batch.last() {
+            Some(last) if last.handling == Handling::Unfinished => {
+                (last.context.index.saturating_sub(1), last.position)
+            }
+            Some(last) => (last.context.index, 0),
+            // The rest of a resumed entry is skipped.
+            None => (self.applied + u64::from(self.commands > 0), 0),
+        };
+        Ok(Mark::new(self.directory, applied, commands))
+    }
+
+    /// The mark of the state that a snapshot holds.
+    pub(crate) fn of_snapshot(&self, snapshot: &Snapshot) -> Mark {
+        Mark::new(self.directory, snapshot.index(), 0)
+    }
+
+    /// The mark of the present state, which no entry up to `index` changes.
+    pub(crate) fn through(&self, index: Index) -> Mark {
+        Mark::new(self.directory, index, self.commands)
+    }
+
+    /// Records that the database has committed one of these marks.
+    pub(crate) fn on_written(&mut self, mark: Mark) {
+        (self.applied, self.commands) = (mark.index(), mark.commands(self.directory).unwrap_or(0));
+    }
+
+    /// Refuses a state that holds only a part of an entry (R35).
+    pub(crate) fn check_whole(&self) -> Result<()> {
+        match self.commands {
+            0 => Ok(()),
+            _ => Err(Error::fatal("the database holds only a part of the next entry")),
+        }
+    }
+}
+
+/// Adapts a [`DurableStore`] to [`Store`].
+#[derive(Debug)]
+pub struct Durable<D> {
+    store: D,
+    marks: Marks,
     has_failed: bool,
 }
 
@@ -240,12 +314,8 @@ impl<D: DurableStore> Durable<D> {
     /// # Errors
     /// If its mark cannot be read.
     pub fn new(store: D) -> Result<Self> {
-        let found = store.mark().map_err(error)?;
-        let applied = found.map_or(0, Mark::index);
-        // The number of commands is known only with the directory, in `belongs_to`.
-        let commands = found.is_some_and(Mark::is_partial).into();
-        let directory = Incarnation::from_u128(0);
-        Ok(Self { store, found, directory, applied, commands, has_failed: false })
+        let marks = Marks::new(store.mark().map_err(error)?);
+        Ok(Self { store, marks, has_failed: false })
     }
 
     #[cfg(any(feature = "redb", feature = "sqlite"))]
@@ -256,18 +326,6 @@ impl<D: DurableStore> Durable<D> {
     #[cfg(any(feature = "redb", feature = "sqlite"))]
     pub(crate) fn store_mut(&mut self) -> &mut D {
         &mut self.store
-    }
-
-    /// The applied index and the number of further commands, once this batch is applied.
-    fn after(&self, batch: &[Command<'_>]) -> (Index, u32) {
-        match batch.last() {
-            Some(last) if last.handling == Handling::Unfinished => {
-                (last.context.index.saturating_sub(1), last.position)
-            }
-            Some(last) => (last.context.index, 0),
-            // The rest of a resumed entry is skipped.
-            None => (self.applied + u64::from(self.commands > 0), 0),
-        }
     }
 
     /// Runs a call that changes the database. After an error or a panic, the Store's in-memory
@@ -289,7 +347,7 @@ impl<D: DurableStore> Durable<D> {
 }
 
 /// Converts a database error to a fatal one, but keeps an [`Error`] of this crate unchanged.
-fn error(e: BoxError) -> Error {
+pub(crate) fn error(e: BoxError) -> Error {
     match e.downcast::<Error>() {
         Ok(own) => *own,
         Err(other) => Error::Fatal(other),
@@ -297,9 +355,17 @@ fn error(e: BoxError) -> Error {
 }
 
 /// Like [`error`], but also makes a rejection fatal, so that it cannot be mistaken for a reply.
-fn failure(e: BoxError) -> Error {
+pub(crate) fn failure(e: BoxError) -> Error {
     match error(e) {
         Error::Rejected(reason) => Error::fatal(reason),
+        other => other,
+    }
+}
+
+/// Converts an error of `check`, which is a rejection unless it is an [`Error`] of another kind.
+pub(crate) fn refusal(e: BoxError) -> Error {
+    match error(e) {
+        Error::Fatal(reason) => Error::Rejected(reason.to_string()),
         other => other,
     }
 }
@@ -307,16 +373,13 @@ fn failure(e: BoxError) -> Error {
 #[async_trait]
 impl<D: DurableStore> Store for Durable<D> {
     async fn apply_commands(&mut self, batch: &[Command<'_>]) -> Vec<Result<Vec<u8>>> {
-        if self.commands > 0 && batch.first().is_some_and(|first| first.position <= self.commands) {
-            let reason = "the database holds a part of this entry, which only an unwrapped Durable \
-                can resume: pass it to Raft::new directly";
-            return vec![Err(Error::fatal(reason))];
-        }
-        let (applied, commands) = self.after(batch);
-        let mark = Mark::new(self.directory, applied, commands);
+        let mark = match self.marks.after(batch) {
+            Ok(mark) => mark,
+            Err(error) => return vec![Err(error)],
+        };
         match self.change(|store| store.apply(batch, mark)) {
             Ok(answers) => {
-                (self.applied, self.commands) = (applied, commands);
+                self.marks.on_written(mark);
                 answers.into_iter().map(|answer| answer.map_err(Error::Rejected)).collect()
             }
             Err(error) => vec![Err(error)],
@@ -328,14 +391,12 @@ impl<D: DurableStore> Store for Durable<D> {
     }
 
     async fn capture(&self) -> Result<Capture> {
-        if self.commands > 0 {
-            return Err(Error::fatal("the database holds only a part of the next entry"));
-        }
+        self.marks.check_whole()?;
         self.working()?.capture().map_err(failure)
     }
 
     async fn digest(&self) -> Result<Option<DigestView>> {
-        if self.commands > 0 {
+        if self.marks.commands > 0 {
             return Ok(None);
         }
         self.working()?.digest().map_err(failure)
@@ -346,14 +407,14 @@ impl<D: DurableStore> Store for Durable<D> {
     }
 
     async fn restore_from(&mut self, snapshot: &mut Snapshot) -> Result<()> {
-        let mark = Mark::new(self.directory, snapshot.index(), 0);
+        let mark = self.marks.of_snapshot(snapshot);
         self.change(|store| store.restore(snapshot, mark))?;
-        (self.applied, self.commands) = (mark.index, 0);
+        self.marks.on_written(mark);
         Ok(())
     }
 
     fn applied(&self) -> Option<Index> {
-        Some(self.applied)
+        Some(self.marks.applied)
     }
 
     fn allows_split_entries(&self) -> bool {
@@ -365,17 +426,17 @@ impl<D: DurableStore> Store for Durable<D> {
     }
 
     fn applied_commands(&self) -> Option<u32> {
-        Some(self.commands)
+        Some(self.marks.commands)
     }
 
     async fn sync_through(&mut self, index: Index) -> Result<bool> {
         if zoo::has(Bug::StoreUnsynced) {
             return Ok(true);
         }
-        let mark = Mark::new(self.directory, index, self.commands);
+        let mark = self.marks.through(index);
         let synced = self.change(|store| store.sync_through(mark))?;
         if synced {
-            self.applied = self.change(|store| store.mark())?.map_or(0, Mark::index);
+            self.marks.applied = self.change(|store| store.mark())?.map_or(0, Mark::index);
         }
         Ok(synced)
     }
@@ -389,20 +450,7 @@ impl<D: DurableStore> Store for Durable<D> {
     }
 
     async fn belongs_to(&mut self, directory: Incarnation) -> Result<()> {
-        self.directory = directory;
-        let commands = self.found.and_then(|found| found.commands(directory));
-        self.commands = commands.unwrap_or(0);
-        match self.found {
-            Some(found) if commands.is_none() && !zoo::has(Bug::AnyDirectory) => {
-                Err(Error::rejected(format!(
-                    "the state that the Store holds, up to index {}, belongs to another data directory \
-                     (with the id {}; this one has the id {directory})",
-                    found.index(),
-                    found.directory
-                )))
-            }
-            _ => Ok(()),
-        }
+        self.marks.belongs_to(directory)
     }
 
     fn disk_path(&self) -> Option<std::path::PathBuf> {
@@ -414,10 +462,7 @@ impl<D: DurableStore> Store for Durable<D> {
     }
 
     fn check(message: &[u8]) -> Result<()> {
-        D::check(message).map_err(|e| match error(e) {
-            Error::Fatal(reason) => Error::Rejected(reason.to_string()),
-            other => other,
-        })
+        D::check(message).map_err(refusal)
     }
 
     fn check_snapshot(snapshot: &mut Snapshot) -> Result<()> {
