@@ -22,7 +22,7 @@ mod scrub;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use super::cursor::Cursor;
 use super::file::OpenFile;
@@ -66,6 +66,8 @@ struct Shared {
     reserve: u64,
     numbers: Numbers,
     removals: Removals,
+    /// Whether this run has made the marker [`SnapshotDir::IN_STORE`] durable.
+    is_marked: AtomicBool,
 }
 
 fn file_name(position: Position) -> String {
@@ -96,7 +98,8 @@ impl SnapshotDir {
 
     fn new(vfs: Arc<dyn Vfs>, dir: PathBuf, reserve: u64) -> Self {
         let (temps, numbers, removals) = Default::default();
-        Self { shared: Arc::new(Shared { vfs, dir, temps, reserve, numbers, removals }) }
+        let is_marked = AtomicBool::new(false);
+        Self { shared: Arc::new(Shared { vfs, dir, temps, reserve, numbers, removals, is_marked }) }
     }
 
     /// The same directory, with this many bytes reserved for the log on the same disk.

@@ -4,6 +4,8 @@
 //! It is an empty file. It is durable before the first such record is written, and it is never
 //! removed.
 
+use std::sync::atomic::Ordering;
+
 use super::SnapshotDir;
 use crate::error::StorageError;
 use crate::log::SnapshotRecord;
@@ -19,6 +21,9 @@ impl SnapshotDir {
     /// # Errors
     /// `Io`.
     pub(crate) fn mark_in_store(&self) -> Result<(), StorageError> {
+        if self.shared.is_marked.load(Ordering::Acquire) {
+            return Ok(());
+        }
         let path = self.shared.dir.join(Self::IN_STORE);
         if !self.names()?.iter().any(|name| name == Self::IN_STORE) {
             let mut file = self.shared.open(&path, OpenMode::Create, "create")?;
@@ -28,7 +33,9 @@ impl SnapshotDir {
             return Ok(());
         }
         // Sync even if the file existed: the process that created it may have died before its sync.
-        self.shared.sync_dir()
+        self.shared.sync_dir()?;
+        self.shared.is_marked.store(true, Ordering::Release);
+        Ok(())
     }
 
     /// Whether this record has no file, because the Store holds its state.
