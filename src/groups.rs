@@ -47,6 +47,7 @@
 //! ```
 
 mod catalogue;
+mod database;
 mod factory;
 mod group;
 mod kind;
@@ -76,6 +77,7 @@ use crate::transport::Transport;
 use crate::typed::Queries;
 use crate::types::NodeId;
 use catalogue::{CatalogueStore, LocalCatalogue};
+pub use database::{Batch, Replies, SharedDatabase};
 use factory::{Opener, Stores, Typed};
 pub use factory::{Replica, StoreFactory};
 pub use group::{Group, Raw};
@@ -95,6 +97,8 @@ pub struct Groups {
     raft: Raft<CatalogueStore>,
     shared: Arc<Shared>,
     settings: Settings,
+    /// They close with the node, although handles outlive it.
+    databases: Vec<Arc<database::Access>>,
     /// The first mistake in a call that returns no error. The start returns it.
     mistake: Option<Error>,
 }
@@ -145,7 +149,7 @@ impl Groups {
         let hub = Hub::new(&root.group, token);
         let shared = Arc::new(Shared::new(hub, root, catalogue, config, token));
         let settings = Settings::new(raft.vfs());
-        Ok(Self { raft, shared, settings, mistake: None })
+        Ok(Self { raft, shared, settings, databases: Vec::new(), mistake: None })
     }
 
     /// Sets how many replicas a group gets that this node creates, from 1 to 9. In a smaller cluster
@@ -255,7 +259,7 @@ impl Groups {
         id: NodeId,
         peers: Vec<String>,
     ) -> futures::future::BoxFuture<'static, Result<()>> {
-        let Self { raft, shared, mut settings, mistake } = self;
+        let Self { raft, shared, mut settings, databases, mistake } = self;
         // Group 0 verifies the files of the log for all.
         settings.checks = lock(&shared.root.group.checks).scrub_every(None);
         let node = async move {
@@ -266,6 +270,7 @@ impl Groups {
             shared.settings.get_or_init(|| settings);
             reconcile::prepare(&shared);
             let (ended, ()) = tokio::join!(biased; raft.start(id, peers), reconcile::run(&shared));
+            database::close(databases, &shared.hub.host).await;
             ended
         };
         node.boxed()

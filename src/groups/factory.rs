@@ -78,6 +78,13 @@ pub(super) struct Opened {
     pub(super) serve: Box<dyn FnOnce(Mailbox) -> Box<dyn Service> + Send>,
 }
 
+impl Opened {
+    pub(super) fn bytewise(store: impl Store) -> Self {
+        let check_snapshot = snapshot_check(&store);
+        Self { store: Box::new(store), check_snapshot, serve: Box::new(|m| Box::new(Bytewise(m))) }
+    }
+}
+
 /// A kind of groups, whatever the type of its Stores.
 #[async_trait]
 pub(super) trait Opener: Send + Sync {
@@ -86,6 +93,11 @@ pub(super) trait Opener: Send + Sync {
 
     /// Whether its Stores may keep anything across a restart.
     fn may_keep_state(&self) -> bool;
+
+    /// Whether its states are in one database, so that a replica needs no [`Replica::dir`].
+    fn shares_database(&self) -> bool {
+        false
+    }
 
     async fn open(&self, replica: &Replica) -> Result<Opened>;
 
@@ -105,13 +117,7 @@ impl<F: StoreFactory> Opener for Stores<F> {
     }
 
     async fn open(&self, replica: &Replica) -> Result<Opened> {
-        let store = self.0.open(replica).await?;
-        let check_snapshot = snapshot_check(&store);
-        Ok(Opened {
-            store: Box::new(store),
-            check_snapshot,
-            serve: Box::new(|m| Box::new(Bytewise(m))),
-        })
+        self.0.open(replica).await.map(Opened::bytewise)
     }
 
     async fn delete(&self, replica: &Replica) -> Result<()> {

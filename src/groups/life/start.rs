@@ -5,6 +5,7 @@ use std::panic::AssertUnwindSafe;
 use std::pin::pin;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use futures::FutureExt;
 use slog::warn;
 use tokio::time::timeout;
@@ -104,7 +105,10 @@ async fn load(life: &Life) -> Result<(Arc<Files>, Loaded)> {
 
 async fn open_store(life: &Life, files: &Arc<Files>) -> Result<OpenedStore> {
     let (opener, replica) = (life.opener()?, life.replica());
-    if opener.may_keep_state() {
+    if opener.shares_database() {
+        // As a real file, the marker would cost each group a directory and three syncs.
+        files.put(files.path().join(SnapshotDir::IN_STORE), Bytes::new());
+    } else if opener.may_keep_state() {
         let (vfs, files, dir) = (life.settings()?.vfs.clone(), files.clone(), replica.dir.clone());
         let create = move || files.create().and_then(|()| vfs.create_dir_all(&dir));
         let dir = replica.dir.clone();

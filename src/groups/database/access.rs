@@ -1,0 +1,110 @@
+//! An open shared database, and the threads on which its methods are called.
+//!
+//! Invariant: no method that may block runs in the user's runtime, and the number of threads does
+//! not grow with the number of groups.
+
+use std::sync::{Arc, Mutex, mpsc};
+
+use tokio::runtime::Handle;
+use tokio::sync::{Semaphore, oneshot};
+
+use super::guard::{Called, Guard};
+use super::writer::{self, Job, Write};
+use super::{Replies, SharedDatabase};
+use crate::error::{Error, Result};
+use crate::lock::lock;
+use crate::store::stream::BoxError;
+use crate::tasks;
+
+/// How many reads of one database run at once. Further ones wait.
+const MAX_READS: usize = 8;
+/// How many of them one group may have, so that its slow queries leave room for the others.
+pub(super) const MAX_READS_OF_A_GROUP: usize = MAX_READS / 2;
+/// How many restores and removals run at once. Further ones wait.
+const MAX_REPLACEMENTS: usize = 4;
+
+pub(crate) struct Access {
+    pub(super) guard: Arc<Guard>,
+    /// The queue of the writer, once that has started. The writer ends when this is dropped.
+    jobs: Mutex<Option<mpsc::Sender<Job>>>,
+    reads: Arc<Semaphore>,
+    replacements: Arc<Semaphore>,
+}
+
+impl Access {
+    pub(super) fn new(database: Box<dyn SharedDatabase>) -> Self {
+        Self {
+            guard: Arc::new(Guard::new(database)),
+            jobs: Mutex::new(None),
+            reads: Arc::new(Semaphore::new(MAX_READS)),
+            replacements: Arc::new(Semaphore::new(MAX_REPLACEMENTS)),
+        }
+    }
+
+    /// Returns when the running calls have returned, and the database has been dropped.
+    pub(super) async fn close(self: Arc<Self>) {
+        let mut open = self.guard.open.subscribe();
+        // A database usually syncs when it closes. Without a thread, that happens here.
+        drop(tasks::thread("raftline-database", move || drop(self)));
+        let _ = open.changed().await;
+    }
+
+    /// Makes a short call on a blocking thread of the runtime. `holds` is dropped when the call
+    /// has returned, even if the future is dropped before.
+    pub(super) async fn read<T: Send + 'static>(
+        &self,
+        holds: impl Send + 'static,
+        read: impl FnOnce(&dyn SharedDatabase) -> Result<T, BoxError> + Send + 'static,
+    ) -> Result<Called<T>> {
+        let permit = self.reads.clone().acquire_owned().await.map_err(internal)?;
+        let guard = self.guard.clone();
+        let read = move || {
+            let _holds = (permit, holds);
+            guard.call(read)
+        };
+        tasks::blocking(read).await.map_err(internal)
+    }
+
+    /// Makes a call that replaces or removes the rows of a group, and returns `lent`. It may take
+    /// long, so it gets its own thread: one of the runtime would keep the program from exiting.
+    pub(super) async fn replace<L: Send + 'static>(
+        &self,
+        mut lent: L,
+        call: impl FnOnce(&dyn SharedDatabase, &mut L) -> Result<(), BoxError> + Send + 'static,
+    ) -> Result<(L, Called<()>)> {
+        let permit = self.replacements.clone().acquire_owned().await.map_err(internal)?;
+        let (guard, runtime, (give, done)) =
+            (self.guard.clone(), Handle::current(), oneshot::channel());
+        let work = move || {
+            let _runtime = runtime.enter();
+            let called = guard.call(|database| call(database, &mut lent));
+            // The caller may be the last thing that a stopping node waits for.
+            drop((guard, permit));
+            drop(give.send((lent, called)));
+        };
+        tasks::thread("raftline-rows", work).map_err(internal)?;
+        done.await.map_err(internal)
+    }
+
+    /// Commits a write together with those of other groups, and then waits for a sync if asked to.
+    pub(super) async fn write(&self, write: Option<Write>, needs_sync: bool) -> Result<Replies> {
+        let (reply, done) = oneshot::channel();
+        self.send(Job { write, needs_sync, reply })?;
+        done.await.map_err(internal)?.raise()
+    }
+
+    fn send(&self, job: Job) -> Result<()> {
+        let mut jobs = lock(&self.jobs);
+        let jobs = match &mut *jobs {
+            Some(jobs) => jobs,
+            none @ None => {
+                none.insert(writer::start(Arc::downgrade(&self.guard)).map_err(internal)?)
+            }
+        };
+        jobs.send(job).map_err(internal)
+    }
+}
+
+fn internal(reason: impl ToString) -> Error {
+    Error::Internal { part: "thread of the shared database", reason: reason.to_string() }
+}
