@@ -3,11 +3,15 @@
 //! Each replica has a small Store without a thread (`member`). It sends its writes to the one
 //! thread of the database (`writer`), which commits those of many groups together, as `plan`
 //! decides. All other calls run beside that thread (`access`).
+//!
+//! The typed state machines in SQLite and redb have a file for each replica instead (`typed`).
 
 mod access;
 mod guard;
 mod member;
 mod plan;
+#[cfg(any(feature = "redb", feature = "sqlite"))]
+mod typed;
 mod writer;
 
 use std::marker::PhantomData;

@@ -2,8 +2,10 @@
 
 use std::marker::PhantomData;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use async_trait::async_trait;
+use futures::future::BoxFuture;
 use tokio::runtime;
 
 use crate::driver::group::Check;
@@ -15,7 +17,7 @@ use crate::protocol::OLDEST;
 use crate::store::idempotency::snapshot_check;
 use crate::store::{SnapshotCheck, Store};
 use crate::typed::remote::{decode_value, encode_value};
-use crate::typed::{Handle, Machine, MessagePack, Queries};
+use crate::typed::{Handle, Machine, MessagePack, Queries, Queryable};
 
 /// One replica of a group on this node.
 #[derive(Clone, Debug)]
@@ -83,6 +85,19 @@ impl Opened {
         let check_snapshot = snapshot_check(&store);
         Self { store: Box::new(store), check_snapshot, serve: Box::new(|m| Box::new(Bytewise(m))) }
     }
+
+    /// `has_schema`: the state may have migrations.
+    pub(super) fn typed<T: Queryable>(
+        store: impl Store,
+        has_schema: bool,
+        handle: impl FnOnce(Mailbox) -> Handle<T> + Send + 'static,
+    ) -> Self {
+        let (check_snapshot, runtime) = (snapshot_check(&store), runtime::Handle::current());
+        let serve = move |mailbox| -> Box<dyn Service> {
+            Box::new(InTypes { handle: handle(mailbox), runtime, has_schema })
+        };
+        Self { store: Box::new(store), check_snapshot, serve: Box::new(serve) }
+    }
 }
 
 /// A kind of groups, whatever the type of its Stores.
@@ -97,6 +112,11 @@ pub(super) trait Opener: Send + Sync {
     /// Whether its states are in one database, so that a replica needs no [`Replica::dir`].
     fn shares_database(&self) -> bool {
         false
+    }
+
+    /// The least `Config::program_version` of its replicas.
+    fn program_version(&self) -> u32 {
+        0
     }
 
     async fn open(&self, replica: &Replica) -> Result<Opened>;
@@ -144,13 +164,8 @@ impl<M: Queries, F: Fn(&str) -> M + Send + Sync> Opener for Typed<M, F> {
     }
 
     async fn open(&self, replica: &Replica) -> Result<Opened> {
-        let (machine, runtime) =
-            (Machine::<M>::new((self.0)(&replica.name)), runtime::Handle::current());
-        let (store, check_snapshot) = (Box::new(machine.clone()), snapshot_check(&machine));
-        let serve = move |mailbox| -> Box<dyn Service> {
-            Box::new(InTypes { handle: machine.handle(mailbox), runtime })
-        };
-        Ok(Opened { store, check_snapshot, serve: Box::new(serve) })
+        let machine = Machine::<M>::new((self.0)(&replica.name));
+        Ok(Opened::typed(machine.clone(), false, move |mailbox| machine.handle(mailbox)))
     }
 
     async fn delete(&self, _: &Replica) -> Result<()> {
@@ -183,15 +198,16 @@ pub(super) struct InTypes<M> {
     pub(super) handle: Handle<M>,
     /// The program's code never runs on the node's thread, where it would delay all groups.
     runtime: runtime::Handle,
+    has_schema: bool,
 }
 
 #[async_trait]
-impl<M: Queries> Service for InTypes<M> {
+impl<M: Queryable> Service for InTypes<M> {
     async fn query(&self, query: Vec<u8>) -> Result<Applied> {
         let (index, handle) = (self.handle.mailbox().read_index().await?, self.handle.clone());
         let answer = self.runtime.spawn(async move {
             let query = decode_value::<M::Query, MessagePack>("query", &query)?;
-            encode_value::<_, MessagePack>("answer", handle.peek(|state| state.query(query))?)
+            encode_value::<_, MessagePack>("answer", M::answer_locally(&handle, query).await?.0)
         });
         let data = answer.await.map_err(|end| match end.is_panic() {
             true => Error::Invalid(format!("the query has failed: {end}")),
@@ -201,6 +217,18 @@ impl<M: Queries> Service for InTypes<M> {
     }
 
     async fn await_program(&self, program: u32, has_key: bool) -> Result<()> {
-        await_program(self.handle.mailbox(), program, has_key).await
+        let mailbox = self.handle.mailbox();
+        if let Some(migration) = self.migration(mailbox.timeout()) {
+            // After the gate, so that a command follows the migration that it needs. The first
+            // migration has a key, so it also opens the gate for keys.
+            await_program(mailbox, program, false).await?;
+            migration.await?;
+        }
+        await_program(mailbox, program, has_key).await
+    }
+
+    fn migration(&self, timeout: Duration) -> Option<BoxFuture<'static, Result<()>>> {
+        let handle = self.has_schema.then(|| self.handle.with_timeout(timeout))?;
+        Some(Box::pin(async move { M::migrate(&handle).await }))
     }
 }

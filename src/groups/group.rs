@@ -21,7 +21,7 @@ use crate::error::{Error, Outcome, Result};
 use crate::log::shared::GroupId;
 use crate::mailbox::Mailbox;
 use crate::typed::remote::{Encoded, decode_reply, decode_value, encode_command, encode_value};
-use crate::typed::{Handle, MessagePack, Queries};
+use crate::typed::{Handle, MessagePack, Queryable};
 
 /// The state of a [`Group`] whose commands, queries and replies are bytes.
 #[derive(Debug)]
@@ -80,7 +80,7 @@ impl<T> Group<T> {
     }
 }
 
-impl<M: Queries> Group<M> {
+impl<M: Queryable> Group<M> {
     /// Replicates a command, and returns the reply of `StateMachine::apply`. The command is applied
     /// once at most, also if the leader changes.
     ///
@@ -114,7 +114,8 @@ impl<M: Queries> Group<M> {
         if let Some(handle) = self.typed()
             && self.target.settle(handle.mailbox().read_index().await)?.is_some()
         {
-            return handle.peek(|state| state.query(query));
+            let answer = self.target.settle(M::answer_locally(&handle, query).await)?;
+            return Ok(answer.ok_or(Error::ShuttingDown)?.0);
         }
         let query = encode_value::<_, MessagePack>("query", query)?;
         decode_value::<_, MessagePack>(
@@ -233,6 +234,10 @@ impl Target {
         if let Some(mut mailbox) = self.local() {
             let proposed = async {
                 mailbox.timeout = mailbox.await_versions(command.protocol, program).await?;
+                let hosted = self.shared.hub.hosted(self.id);
+                if let Some(migration) = hosted.and_then(|h| h.service.migration(mailbox.timeout)) {
+                    migration.await?;
+                }
                 match key {
                     Some(key) => Ok(mailbox.propose_once(key, data.clone()).await?.data),
                     None => mailbox.propose(data.clone()).await,

@@ -24,8 +24,9 @@ use crate::retry::Retry;
 
 /// The groups that have the same type of state. Cheap to clone, and usable on any executor.
 ///
-/// `T` is the [`StateMachine`](crate::StateMachine), or [`Raw`](super::Raw) for a Store of bytes.
-/// Calls work before the node starts: they wait until their deadline.
+/// `T` is the [`StateMachine`](crate::StateMachine), `Sqlite<M>` or `Redb<M>` for one in a database,
+/// or [`Raw`](super::Raw) for a Store of bytes. Calls work before the node starts: they wait until
+/// their deadline.
 pub struct Kind<T> {
     kind: Untyped,
     state: PhantomData<fn() -> T>,

@@ -2,7 +2,9 @@
 //!
 //! The tests run on one thread, which the Stores share. So a Store that blocked would stop them.
 
+mod counters;
 mod lists;
+mod typed;
 
 use std::path::Path;
 use std::sync::Arc;

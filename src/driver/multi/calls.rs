@@ -18,6 +18,7 @@ use crate::lock::lock;
 use crate::log::shared::GroupId;
 use crate::multi::bundle::Rpc;
 use crate::multi::node_of;
+use crate::node::event::Applied;
 use crate::pb::request::Kind;
 use crate::replica::outcomes;
 use crate::tasks;
@@ -181,15 +182,14 @@ async fn answer(hosted: Option<Arc<Hosted>>, node: RaftId, body: Bytes) -> Resul
             {
                 let program = u32::try_from(program).unwrap_or(u32::MAX);
                 let gate = hosted.service.await_program(program, !propose.keyed.is_empty());
-                gate.await.map_err(|error| Refusal::Busy(error.to_string()))?;
+                match gate.await {
+                    Err(Error::Invalid(reason)) => return Ok(only(Err(Error::Rejected(reason)))),
+                    gate => gate.map_err(|error| Refusal::Busy(error.to_string()))?,
+                }
             }
             Ok(Frame::Response(hosted.handler.call(request).await))
         }
-        Frame::Chunk(query) => {
-            let outcomes = vec![outcomes::outcome(hosted.service.query(query.into()).await, None)];
-            let answer = crate::pb::response::Kind::Proposed(crate::pb::Proposed { outcomes });
-            Ok(Frame::Response(outcomes::respond(answer)))
-        }
+        Frame::Chunk(query) => Ok(only(hosted.service.query(query.into()).await)),
         Frame::Snapshot(message) => {
             let body = stream::iter([Ok(bytes)]).boxed();
             hosted.receive_snapshot(node, message, body).await.map(|()| Frame::End)
@@ -199,6 +199,13 @@ async fn answer(hosted: Option<Arc<Hosted>>, node: RaftId, body: Bytes) -> Resul
         }
         _ => Err(Refusal::Malformed("a request about a group is of an unknown kind".to_owned())),
     }
+}
+
+/// The response to one command or query.
+fn only(result: Result<Applied, Error>) -> Frame {
+    let outcomes = vec![outcomes::outcome(result, None)];
+    let answer = crate::pb::response::Kind::Proposed(crate::pb::Proposed { outcomes });
+    Frame::Response(outcomes::respond(answer))
 }
 
 pub(super) fn no_replica() -> Refusal {

@@ -4,9 +4,11 @@ use std::any::Any;
 use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, PoisonError};
+use std::time::Duration;
 
 use async_trait::async_trait;
 use futures::FutureExt;
+use futures::future::BoxFuture;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
@@ -40,8 +42,17 @@ pub(crate) trait Service: Any + Send + Sync {
     /// Answers a query linearizably.
     async fn query(&self, query: Vec<u8>) -> Result<Applied>;
 
-    /// Waits until every member can apply a command that needs this version of the program.
+    /// Waits until every member can apply a command that needs this version of the program, and
+    /// runs the migrations that are due.
+    ///
+    /// # Errors
+    /// `Invalid` if a migration has failed, so that a retry is useless.
     async fn await_program(&self, program: u32, has_key: bool) -> Result<()>;
+
+    /// Runs the migrations that are due. None if the state has no schema.
+    fn migration(&self, _timeout: Duration) -> Option<BoxFuture<'static, Result<()>>> {
+        None
+    }
 }
 
 /// A replica that runs on this node, as callers and peers see it.

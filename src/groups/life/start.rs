@@ -53,8 +53,9 @@ async fn start_now(life: &Life) -> Result<Running> {
     let (files, loaded) = load(life).await?;
     let OpenedStore { store, check_snapshot, serve } = open_store(life, &files).await?;
 
-    let host =
-        Host::new(shared.config.clone(), logger::for_group(&shared.hub.host.logger, life.name()));
+    let mut config = shared.config.clone();
+    config.program_version = config.program_version.max(opener.program_version());
+    let host = Host::new(config, logger::for_group(&shared.hub.host.logger, life.name()));
     host.whole.get_or_init(|| shared.hub.host.clone());
     let mut group = Group::new(host, opener.check());
     let mut store = IdempotentStore::new(store, group.feed.clone());

@@ -58,7 +58,7 @@ impl Probe {
         within_limit(self.0.subscribe().wait_for(wanted)).await.unwrap();
     }
 
-    fn enter(&self, method: &'static str) {
+    pub(super) fn enter(&self, method: &'static str) {
         self.0.send_modify(|seen| seen.calls.push(method));
         let mut seen = self.0.subscribe();
         futures::executor::block_on(seen.wait_for(|seen| !seen.held.contains(method))).unwrap();
