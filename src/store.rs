@@ -387,9 +387,10 @@ pub trait Store: Send + Sync + 'static {
     }
 
     /// Whether the methods of this Store block their thread, for example on files, a database or
-    /// contended locks. If true, the library calls them on a dedicated thread. If false, the
-    /// default, they run on the runtime that started the node, where a blocking call delays your
-    /// own tasks. [`Store::applied`], [`Store::check`] and this method must never block.
+    /// contended locks. If true, the library calls them on a dedicated thread, or in a node with
+    /// many groups on any thread of a pool. If false, the default, they run on the runtime that
+    /// started the node, where a blocking call delays your own tasks. [`Store::applied`],
+    /// [`Store::check`] and this method must never block.
     fn blocks(&self) -> bool {
         false
     }

@@ -24,6 +24,8 @@
 pub(crate) mod capture;
 mod digest;
 pub(crate) mod notes;
+#[cfg(feature = "groups")]
+pub(crate) mod pool;
 pub(crate) mod queue;
 mod recording;
 pub(crate) mod reentry;
@@ -33,11 +35,13 @@ pub(crate) mod thread;
 mod whole_state;
 
 use std::panic::AssertUnwindSafe;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, mpsc};
 use std::task::Poll;
 use std::time::Instant;
 
 use futures::FutureExt;
+use futures::future::BoxFuture;
 use tokio::runtime::Handle;
 use tokio::task::{JoinHandle, JoinSet};
 
@@ -57,6 +61,7 @@ use crate::snapshot::dir::SnapshotDir;
 use crate::store::digest::of_last_batch;
 use crate::store::skipping::resumes;
 use crate::store::{Store, wake};
+use crate::tasks;
 use crate::types::Index;
 use capture::SnapshotSlot;
 use notes::{Note, Notes};
@@ -108,6 +113,8 @@ pub(crate) struct Applier {
     queue: StoreQueue,
     slow_calls: SlowCallMonitor,
     slot: Arc<SnapshotSlot>,
+    /// Whether the task shares its threads with those of other groups.
+    is_pooled: AtomicBool,
 }
 
 impl Applier {
@@ -115,7 +122,8 @@ impl Applier {
         let config = &group.host.config;
         let slow_calls = SlowCallMonitor::new(config.slow_apply, group.host.logger.clone());
         let slot = Arc::new(SnapshotSlot::new(config.capture_rate));
-        Arc::new(Self { group, snapshots, disk, queue: StoreQueue::default(), slow_calls, slot })
+        let (queue, is_pooled) = Default::default();
+        Arc::new(Self { group, snapshots, disk, queue, slow_calls, slot, is_pooled })
     }
 
     /// Starts the task in the current runtime. `holds` is dropped after the Store, which tells its
@@ -129,6 +137,17 @@ impl Applier {
         origin: Origin,
         holds: mpsc::Sender<()>,
     ) -> JoinHandle<Option<S>> {
+        let blocks = store.blocks();
+        let task = self.task(store, origin, holds.clone());
+        if blocks { thread::spawn(task, &self.group.host.fatal, holds) } else { tokio::spawn(task) }
+    }
+
+    fn task<S: Store>(
+        self: &Arc<Self>,
+        store: S,
+        origin: Origin,
+        holds: mpsc::Sender<()>,
+    ) -> BoxFuture<'static, Option<S>> {
         let (Origin { applied, last, notes, found, held }, host) = (origin, &self.group.host);
         // With many groups, the notes of a replay would cost each replica a directory and a sync.
         let suspects = match Suspects::new(&found, last) {
@@ -153,10 +172,9 @@ impl Applier {
             digests: digest::Latest::default(),
             work: 0,
             shared: self.clone(),
-            _holds: holds.clone(),
+            _holds: holds,
         };
-        let task = reentry::scope(self.group.inbox.clone(), supervise(task, exit)).boxed();
-        if blocks { thread::spawn(task, &host.fatal, holds) } else { tokio::spawn(task) }
+        reentry::scope(self.group.inbox.clone(), supervise(task, exit)).boxed()
     }
 
     /// Queues jobs. After the task has ended they are dropped, which fails their callers. If a job
@@ -173,8 +191,10 @@ impl Applier {
     /// Warns if the Store or its runtime has been busy for too long, and cancels a stalled
     /// snapshot. Call it periodically, from a thread that the Store cannot block.
     pub(crate) fn check_progress(&self) {
-        // A wait for free space has an alarm of its own.
-        let waits_since = self.queue.waits_since().filter(|_| !self.disk.is_waiting());
+        // A wait for free space has an alarm of its own. A wait for a thread of the pool is caused
+        // by other Stores, and not by the runtime.
+        let is_excused = || self.disk.is_waiting() || self.is_pooled.load(Ordering::Relaxed);
+        let waits_since = self.queue.waits_since().filter(|_| !is_excused());
         self.slow_calls.check_progress(waits_since);
         self.slot.check_progress();
     }
@@ -272,6 +292,11 @@ impl<S: Store> Task<S> {
                 Job::Replace { index, backup } => self.replace(index, backup).await?,
                 Job::Digest { round } => self.digest(round).await,
                 Job::DropBackups { below } => self.drop_backups(below),
+            }
+            // A busy group must not keep a shared thread.
+            let Applier { is_pooled, queue, .. } = &*self.shared;
+            if is_pooled.load(Ordering::Relaxed) && queue.waits_since().is_some() {
+                tasks::give_way().await;
             }
         }
         Ok(())

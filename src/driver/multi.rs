@@ -25,6 +25,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock, mpsc};
 
 use tokio::sync::{Semaphore, oneshot, watch};
 
+use super::applier::pool::Pool;
 use super::group::Group;
 use super::inbox::Inbox;
 use super::log_writer::shared::Job;
@@ -101,6 +102,8 @@ pub(crate) struct Hub {
     /// The turns of all further groups to send a snapshot.
     turns: Arc<Turns>,
     reads: Semaphore,
+    /// The threads of the Stores that block.
+    stores: Arc<Pool>,
 }
 
 impl fmt::Debug for Hub {
@@ -129,6 +132,7 @@ impl Hub {
             counts: Counts::default(),
             turns: Turns::new(MAX_SMALL_SNAPSHOT as u64, MAX_SMALL_TRANSFERS),
             reads: Semaphore::new(MAX_READS),
+            stores: Pool::new(root.host.config.slow_apply),
         });
         root.further.get_or_init(|| hub.clone());
         hub

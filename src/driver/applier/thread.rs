@@ -86,6 +86,6 @@ pub(crate) async fn lend<S: Store, T: Send + 'static>(
     Ok((store, result))
 }
 
-fn internal(reason: impl ToString) -> Error {
+pub(super) fn internal(reason: impl ToString) -> Error {
     Error::Internal { part: "thread of the Store", reason: reason.to_string() }
 }

@@ -160,9 +160,7 @@ impl Hub {
         group.snapshots.get_or_init(|| snapshots.clone());
         let disk = StoreDisk::of(&store, &snapshots, host.config.disk_reserve);
         let apply = Applier::new(group.clone(), snapshots.clone(), disk);
-        let (applying, holds) =
-            (apply.start(store, origin, attached.holds.clone()), attached.holds.clone());
-        let applying = tokio::spawn(applying.map(move |store| drop((store, holds))).boxed());
+        let applying = apply.start_in(&self.stores, store, origin, attached.holds.clone());
         let snapshotter =
             Snapshotter::sharing(group.clone(), snapshots, lane.clone(), self.turns.clone());
         let handler = PeerHandler::new(group.clone());
