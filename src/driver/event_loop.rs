@@ -243,15 +243,19 @@ impl EventLoop {
     /// `wrote_log` is whether this turn has done so before.
     async fn start_work(&mut self, wrote_log: bool) -> Result<bool, Error> {
         let sent = std::mem::take(&mut self.sent);
-        if sent && (self.ports.log.is_asleep() || !self.jobs.is_empty()) {
+        let has_log = !self.ports.log.is_void;
+        if sent && (!self.jobs.is_empty() || (has_log && self.ports.log.is_asleep())) {
             let due = (!self.group.host.config.own_thread).then(Instant::now);
             tasks::give_way().await;
             if let Some(due) = due {
                 self.warn_if_late(due.elapsed());
             }
         }
-        if self.replica.node().is_leader() || wrote_log {
+        if self.replica.node().is_leader() || wrote_log || !has_log {
             self.wake_store();
+        }
+        if !has_log {
+            return Ok(false);
         }
         // A thread of the caller's runtime must not wait for a disk.
         let may_wait =

@@ -166,7 +166,7 @@ pub(crate) struct LogQueue {
     local: bool,
     /// Whether a write takes no time worth measuring. See [`LogStorage::is_in_memory`].
     pub(super) in_memory: bool,
-    /// Whether nothing needs to be written. See [`LogStorage::is_void`].
+    /// Whether the log needs no job at all. See [`LogStorage::is_void`].
     pub(super) is_void: bool,
     /// In the simulator the event loop does every write, and the log thread only closes the log.
     inline_only: bool,
@@ -228,9 +228,7 @@ impl LogQueue {
 
     /// Queues a compaction. Like an append, it starts only after [`LogQueue::wake`].
     pub(crate) fn compact(&self, through: Position) {
-        if !self.is_void {
-            self.push(Job::Compact(through), MAX_INLINE_BYTES);
-        }
+        self.push(Job::Compact(through), MAX_INLINE_BYTES);
     }
 
     /// Queues a read of the entries from this index on. The result is posted as a `LogRead` event.
@@ -241,7 +239,10 @@ impl LogQueue {
     /// Queues a request for the checks of the log's files.
     pub(super) fn file_checks(&self) -> oneshot::Receiver<FileChecks> {
         let (reply, checks) = oneshot::channel();
-        self.push(Job::FileChecks(reply), MAX_INLINE_BYTES);
+        match self.is_void {
+            true => drop(reply.send(Vec::new())),
+            false => self.push(Job::FileChecks(reply), MAX_INLINE_BYTES),
+        }
         checks
     }
 
@@ -384,7 +385,9 @@ impl LogQueue {
     }
 
     fn push(&self, job: Job, bytes: usize) {
-        self.lock().push(job, bytes);
+        if !self.is_void {
+            self.lock().push(job, bytes);
+        }
     }
 
     /// Waits for jobs, and polls the free space meanwhile. A request to close is returned together

@@ -30,11 +30,7 @@ pub(crate) trait Sink: Sized {
         }
     }
 
-    fn part(&mut self, field: u64, part: &impl Part) {
-        self.varint(field << 3 | BYTES);
-        self.varint(part.length() as u64);
-        part.write(self);
-    }
+    fn part(&mut self, field: u64, part: &impl Part);
 }
 
 impl Sink for Vec<u8> {
@@ -49,6 +45,26 @@ impl Sink for Vec<u8> {
 
     fn raw(&mut self, bytes: &[u8]) {
         self.extend_from_slice(bytes);
+    }
+
+    /// A short part is written first, and its length afterwards: moving it by a byte costs less than
+    /// counting it.
+    fn part(&mut self, field: u64, part: &impl Part) {
+        self.varint(field << 3 | BYTES);
+        if !part.is_short() {
+            self.varint(part.length() as u64);
+            return part.write(self);
+        }
+        self.push(0);
+        let start = self.len();
+        part.write(self);
+        let (length, [low, high]) = (self.len() - start, two_bytes((self.len() - start) as u64));
+        if length < 0x80 {
+            self[start - 1] = low & 0x7f;
+        } else {
+            self[start - 1] = low;
+            self.insert(start, high);
+        }
     }
 }
 
@@ -74,6 +90,11 @@ impl Sink for Length {
 /// A protobuf message. `proto/raft.proto` has the numbers of its fields.
 pub(crate) trait Part {
     fn write(&self, out: &mut impl Sink);
+
+    /// True only if it has far fewer than 16,384 bytes, which two bytes of a length can count.
+    fn is_short(&self) -> bool {
+        false
+    }
 
     fn length(&self) -> usize {
         let mut length = Length(0);

@@ -20,6 +20,8 @@ const MESSAGE_FIELDS: usize = 17;
 const ENTRY_FIELDS: usize = 6;
 /// The most bytes of a tag and a number or length.
 const MAX_FIELD: usize = 12;
+/// The most bytes of data in a part that counts as short.
+const SHORT: usize = 1 << 10;
 
 impl Part for Message {
     fn write(&self, out: &mut impl Sink) {
@@ -43,6 +45,11 @@ impl Part for Message {
         out.number(18, aside.protocol.into());
         out.number(19, aside.program.into());
     }
+
+    fn is_short(&self) -> bool {
+        let eraftpb::Message { entries, context, .. } = &self.inner;
+        context.len() <= SHORT && entries.len() <= 1 && entries.iter().all(Part::is_short)
+    }
 }
 
 impl Part for eraftpb::Entry {
@@ -52,6 +59,10 @@ impl Part for eraftpb::Entry {
         out.number(3, self.index);
         out.bytes(4, &self.data);
         out.bytes(5, &self.context);
+    }
+
+    fn is_short(&self) -> bool {
+        self.data.len() + self.context.len() <= SHORT
     }
 }
 
@@ -170,6 +181,7 @@ mod tests {
     use super::super::{from_wire, to_wire};
     use super::*;
     use crate::pb;
+    use crate::transport::recorder;
     use crate::transport::shape::{self, Shaped};
 
     fn decode(wire: &Bytes) -> Option<Vec<Message>> {
@@ -207,6 +219,15 @@ mod tests {
             prop_assert!((inside..=inside + 16 * messages.len()).contains(&wire.len()));
             prop_assert!(messages.iter().all(|m| encoded_len(m) <= max_len(m)));
             prop_assert_eq!(decode(&wire.into()), Some(messages));
+        }
+    }
+
+    #[test]
+    fn the_length_of_a_message_is_right_on_either_side_of_each_limit() {
+        for size in (0..2 * SHORT).chain(16_300..16_400) {
+            let (messages, mut wire) = ([recorder::append(1, 2, 3, size)], Vec::new());
+            encode(messages.iter(), &mut wire);
+            assert_eq!(wire, generated_encode(&messages), "{size} bytes");
         }
     }
 
