@@ -165,7 +165,7 @@ impl EventLoop {
     fn step(&mut self, now: Now) -> Result<(), Error> {
         #[cfg(feature = "groups")]
         if let Some(others) = &mut self.others {
-            others.take_input(now, &mut self.input);
+            others.take_input(now, &mut self.input, self.replica.node_mut());
         }
         self.input.completions.iter().for_each(|event| self.observer.completed(event));
         self.input.messages.iter().for_each(|(from, message)| self.observer.heard(*from, message));

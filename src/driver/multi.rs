@@ -38,7 +38,7 @@ use crate::log::shared::{GroupId, MAX_SMALL_SNAPSHOT, Record, ReplicaId, SharedL
 use crate::multi::bundle::Rpc;
 use crate::reply::Admission;
 use crate::transport::Transport;
-use crate::types::{Incarnation, Member, NodeId, RaftId};
+use crate::types::{Member, RaftId};
 use hosted::{Hosted, Launch};
 
 /// How much larger than the messages of its groups those of a node may be, in bytes.
@@ -48,8 +48,9 @@ const MAX_SMALL_TRANSFERS: usize = 32;
 /// The most reads of evicted entries at a time. Each needs a thread.
 const MAX_READS: usize = 4;
 
-/// Says why this data directory must not join under this node id, if it must not.
-pub(crate) type Guard = Box<dyn Fn(NodeId, Incarnation) -> Option<String> + Send + Sync>;
+/// Says why no empty directory may replace that of this member, given which nodes are heard.
+pub(crate) type Guard =
+    Box<dyn Fn(&Member, &dyn Fn(RaftId) -> bool) -> Option<String> + Send + Sync>;
 
 /// Work for the event loop.
 enum Order {

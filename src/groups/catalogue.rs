@@ -14,7 +14,7 @@ use crate::mailbox::Mailbox;
 use crate::multi::catalogue::Catalogue;
 use crate::multi::catalogue::records::{Command, NodeRecord, Nodes, Proposal, Refusal, State};
 use crate::store::Store;
-use crate::types::{Incarnation, Member, NodeId};
+use crate::types::{Member, RaftId};
 
 /// Precedes every command, so that the bytes of a program are never taken for one.
 const MAGIC: &[u8] = b"\xffcatalogue";
@@ -51,15 +51,15 @@ impl LocalCatalogue {
         result
     }
 
-    /// Why this directory must not replace the one that has this node id, if it must not.
-    pub(super) fn objection(&self, node: NodeId, directory: Incarnation) -> Option<String> {
-        let catalogue = self.read();
-        let stranded = catalogue.stranded_by(node, directory);
+    /// Why no empty directory may replace that of this member, if none may.
+    pub(super) fn objection(&self, old: &Member, hears: &dyn Fn(RaftId) -> bool) -> Option<String> {
+        let (catalogue, node) = (self.read(), old.node_id);
+        let stranded = catalogue.stranded_by(old.raft_id, hears);
         let example = stranded.first().map(|entry| names::full(&entry.kind, &entry.name))?;
         Some(format!(
             "without the old data directory of node {node}, {} groups such as {example} would have \
-             no quorum for good: start the node with that directory. If it is lost, delete the \
-             groups that have one or two replicas and are unavailable",
+             no quorum for good: start the node with that directory. If it is lost, start the other \
+             nodes and wait until they are healthy, or else delete those groups",
             stranded.len()
         ))
     }

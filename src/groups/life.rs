@@ -8,6 +8,7 @@
 
 mod start;
 
+use std::convert::Infallible;
 use std::io::ErrorKind;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
@@ -22,6 +23,7 @@ use super::factory::{Opener, Replica};
 use super::names;
 use super::shared::{Settings, Shared};
 use crate::driver::data_dir::blocking;
+use crate::driver::group::Group;
 use crate::driver::multi::Attached;
 use crate::driver::multi::files::Files;
 use crate::driver::multi::hosted::Running;
@@ -29,10 +31,10 @@ use crate::error::{Error, Result, StorageError};
 use crate::host::Phase;
 use crate::log::LogBatch;
 use crate::log::shared::{Listed, Record, ReplicaId};
-use crate::multi::catalogue::records::{Command, Entry, Stopped};
+use crate::multi::catalogue::records::{Command, Entry, Stopped, Voting};
 use crate::replica::batch::panicked;
 use crate::retry::Retry;
-use crate::status::Level;
+use crate::status::{Level, Role, Status};
 use crate::types::{Member, RaftId};
 use crate::zoo::{self, Bug};
 
@@ -132,7 +134,7 @@ impl Life {
         }
         let mut running = None;
         if !self.is_dropping && !self.about.is_void {
-            running = start::start(&self).boxed().await.map_err(|error| self.fail(&error)).ok();
+            running = start::start(&self).boxed().await.map_err(|error| self.on_error(error)).ok();
         }
         if let Some(running) = &mut running {
             self.shared().settle(self.id.group, false);
@@ -171,6 +173,7 @@ impl Life {
 
     /// Returns when the replica has failed, is to be dropped, or was stopped with the node.
     async fn supervise(&self, running: &mut Running, wanted: &mut watch::Receiver<Wanted>) {
+        let group = running.group.clone();
         let failure = loop {
             match &*wanted.borrow_and_update() {
                 Wanted::Run(members) if members.is_empty() => {}
@@ -180,6 +183,7 @@ impl Life {
             tokio::select! {
                 biased;
                 failure = running.ended() => break failure,
+                never = self.report_vote(&group) => match never {},
                 changed = wanted.changed() => if changed.is_err() {
                     // The requests in flight may still finish.
                     running.group.inbox.refuse_requests();
@@ -189,13 +193,36 @@ impl Life {
         };
         running.stop().await;
         self.shared().hub.census.forget(self.id.group);
-        match failure {
+        failure.into_iter().for_each(|error| self.on_error(error));
+    }
+
+    /// Tells the catalogue once a replica that has begun empty votes.
+    async fn report_vote(&self, replica: &Group) -> Infallible {
+        let Shared { root, catalogue: local, .. } = self.shared();
+        let ReplicaId { group, raft_id } = self.id;
+        let is_due = || local.read().group(group).is_some_and(|entry| entry.awaits(raft_id));
+        if is_due() {
+            Box::pin(async {
+                let votes =
+                    |s: &Status| !matches!(s.role, Role::Starting | Role::Learner | Role::Stopped);
+                // The sender lives in `replica`, so the wait cannot fail.
+                let _ = replica.status.subscribe().wait_for(votes).await.map(drop);
+                let (mut retry, voting) =
+                    (Retry::with_backoff(), Voting { group, replica: raft_id });
+                while is_due() && propose(root, Command::Voting(voting)).await.is_err() {
+                    retry.wait().await;
+                }
+            })
+            .await;
+        }
+        std::future::pending().await
+    }
+
+    fn on_error(&self, error: Error) {
+        match error {
             // Acknowledged entries are lost, so no vote in this log can be trusted either (H10).
-            Some(lost @ Error::Storage(StorageError::Contract(_))) => {
-                self.shared().hub.host.fatal.report(lost);
-            }
-            Some(error) => self.fail(&error),
-            None => {}
+            Error::Storage(StorageError::Contract(_)) => self.shared().hub.host.fatal.report(error),
+            _ => self.fail(&error),
         }
     }
 

@@ -42,7 +42,7 @@ pub(super) fn prepare(shared: &Shared) {
     shared.hub.census.report(census::ALL, Level::Unavailable, STARTING.to_owned());
     shared.root.group.start_with_alarm(Kind::GroupsUnavailable, STARTING);
     let catalogue = shared.catalogue.clone();
-    let guard = move |node, directory| catalogue.objection(node, directory);
+    let guard = move |old: &_, hears: &dyn Fn(RaftId) -> bool| catalogue.objection(old, hears);
     shared.hub.guard.get_or_init(|| Box::new(guard));
 }
 

@@ -19,7 +19,7 @@ use super::node_of;
 use crate::log::shared::GroupId;
 use crate::types::{Incarnation, Member, NodeId, RaftId};
 use crate::zoo::{self, Bug};
-use records::{Command, Create, Entry, NodeRecord, Nodes, Refusal, Shards, State, Stopped};
+use records::{Command, Create, Entry, NodeRecord, Nodes, Refusal, Shards, State, Stopped, Voting};
 
 /// The address of a member of a group. Its messages travel between the nodes, wherever those are.
 pub(crate) fn addr_of(node: NodeId) -> String {
@@ -85,16 +85,14 @@ impl Catalogue {
         self.names.get(kind).into_iter().flat_map(BTreeMap::values).filter_map(|id| self.group(*id))
     }
 
-    /// The groups that would lose their majority for good if this directory joined under this node
-    /// id, and so replaced the one that has it.
-    pub(crate) fn stranded_by(&self, node: NodeId, directory: Incarnation) -> Vec<&Entry> {
-        let is_old = |n: &&NodeRecord| {
-            n.node_id == node && !n.is_removed && n.incarnation != directory.to_bytes()
-        };
-        let Some(old) = self.nodes.values().find(is_old) else { return Vec::new() };
+    /// The groups that might lose their majority for good if this member of group 0 lost its
+    /// replicas. Only the voters on nodes that are heard count, because the others may be lost, too.
+    pub(crate) fn stranded_by(&self, node: RaftId, hears: impl Fn(RaftId) -> bool) -> Vec<&Entry> {
         let needs_it = |entry: &&Entry| {
-            let has_replica = entry.replicas.iter().any(|id| node_of(*id) == old.raft_id);
-            has_replica && entry.replicas.len() < 3 && !entry.is_deleting
+            let stays = |id: &&RaftId| node_of(**id) != node && hears(node_of(**id));
+            let left = entry.replicas.iter().filter(stays).filter(|id| !entry.awaits(**id)).count();
+            let has_replica = entry.replicas.iter().any(|id| node_of(*id) == node);
+            has_replica && 2 * left <= entry.replicas.len() && !entry.is_deleting
         };
         self.groups.values().filter(needs_it).collect()
     }
@@ -128,6 +126,12 @@ impl Catalogue {
         match command {
             Command::Nodes(nodes) => self.set_nodes(nodes, changed),
             Command::Create(create) => changed.extend(self.create(create)?),
+            Command::Voting(Voting { group, replica }) => self.change(group, changed, |entry| {
+                if entry.awaits(replica) {
+                    entry.promoted.retain(|id| entry.replicas.contains(id));
+                    entry.promoted.push(replica);
+                }
+            }),
             Command::Delete(group) => {
                 self.change(group, changed, |entry| entry.is_deleting = true);
             }

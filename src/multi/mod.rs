@@ -320,6 +320,10 @@ impl MultiRaft {
         if self.ready.is_empty() && self.ticking.is_empty() { self.next_tick } else { Uptime::ZERO }
     }
 
+    pub(crate) fn is_disk_stalled(&self) -> bool {
+        self.common.is_disk_stalled()
+    }
+
     /// How many replicas run, and how many of them are awake.
     pub(crate) fn counts(&self) -> (usize, usize) {
         (self.slots.len(), self.awake.len())

@@ -115,7 +115,9 @@ impl Sleep {
         let at = node.position();
         let answered = |id, answer| self.answers.contains(&(node_of(id), answer));
         let accepts = |id| pulses.hears(id) && answered(id, Some(at));
-        let is_silent = |id| !pulses.hears(id) && !zoo::has(Bug::SilentAwaited);
+        // The status stays as it is during the sleep, so it must show the silence by then.
+        let is_silent =
+            |id| !pulses.hears(id) && !node.is_active(id) && !zoo::has(Bug::SilentAwaited);
         let is_settled = |id| accepts(id) || answered(id, None) || is_silent(id);
         if node.is_quorum_with(accepts) && node.others().all(is_settled) {
             return true;

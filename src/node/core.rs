@@ -107,22 +107,20 @@ impl StoreQueue {
     }
 }
 
-/// What a node with many groups decides for this replica (R42). All of it is empty in group 0.
+/// What a node with many groups decides for this replica (R42). Group 0 learns only of the disk.
 #[derive(Debug, Default)]
 pub(super) struct Hosting {
     /// The voter that campaigns first, and the number that orders the others.
     pub(super) order: Option<(RaftId, u64)>,
-    /// Whether the disk is stalled. The own batches cannot show that: they wait behind others.
-    pub(super) disk_stalled: Option<bool>,
+    /// Whether the writes of the further groups are stalled. The own batches cannot show that: they
+    /// wait behind others, and group 0 seldom has any.
+    pub(super) disk_stalled: bool,
     /// The part of `Config::max_apply_lag` that all replicas use together, in bytes.
     pub(super) lag_of_all: u64,
     /// The log must be compacted through this index soon; 0: none.
     pub(super) trim_through: Index,
     /// The members that the catalogue lists, as far as this node has applied it. May be empty.
     pub(super) placement: Vec<Member>,
-    /// The last term in which it fell asleep under a leader, and so had all of that leader's log.
-    #[cfg(feature = "groups")]
-    pub(super) slept_in: Term,
 }
 
 impl Hosting {
@@ -337,8 +335,8 @@ impl Core {
     /// than four election timeouts. The latter does not count for a sole voter, which has no
     /// successor.
     pub(super) fn is_disk_stalled(&self) -> bool {
-        if let Some(is_stalled) = self.hosting.disk_stalled {
-            return is_stalled;
+        if self.hosting.disk_stalled || self.hosting.is_hosted() {
+            return self.hosting.disk_stalled;
         }
         let Limits { heartbeat_tick: each, election_tick, .. } = self.limits;
         self.pipeline.stalled_for(self.tick) > each
@@ -346,9 +344,11 @@ impl Core {
     }
 
     /// How many bytes the Store or the disk may lag (R19). One of many replicas may hold no more
-    /// than is still free, so a hanging one takes half at most.
+    /// than is still free, so a hanging one takes half at most. A little is always allowed, or many
+    /// hanging ones would stop the others.
     pub(super) fn max_lag(&self) -> u64 {
-        self.config.max_apply_lag.saturating_sub(self.hosting.lag_of_all)
+        let bound = self.config.max_apply_lag;
+        bound.saturating_sub(self.hosting.lag_of_all).max(bound / 256)
     }
 
     /// The tick that is `count` election timeouts from now.

@@ -123,6 +123,11 @@ impl Core {
         acknowledged.is_some_and(|(_, at)| self.tick - at <= self.limits.election_tick)
     }
 
+    /// On a leader, whether a member takes its entries. Under heavy load it may be behind.
+    pub(super) fn keeps_up(&self, id: RaftId) -> bool {
+        self.acknowledges(id) || (self.is_active(id) && self.makes_progress(id))
+    }
+
     /// On a leader, the index that a member's Store has applied, if the member has reported it.
     pub(super) fn applied_by(&self, id: RaftId) -> Option<Index> {
         let own = (id == self.raft_id()).then_some(self.store.applied);

@@ -9,6 +9,7 @@ use super::effect::Spares;
 use super::membership::placement;
 use super::{messages, snapshots};
 use crate::log::LogBatch;
+use crate::status::Level;
 use crate::types::{Member, MemberRole, Position, RaftId};
 
 /// A replica that sleeps with a problem which may pass by itself looks again after this time.
@@ -27,7 +28,8 @@ impl Node {
     }
 
     pub(crate) fn set_disk_stalled(&mut self, is_stalled: bool) {
-        self.core.hosting.disk_stalled = Some(is_stalled);
+        let before = std::mem::replace(&mut self.core.hosting.disk_stalled, is_stalled);
+        self.core.status_changed |= before != is_stalled && !self.core.hosting.is_hosted();
     }
 
     /// The bytes that wait for the Store or for the disk.
@@ -57,8 +59,13 @@ impl Node {
     /// Whether this replica is not known to count towards the quorum of its group yet.
     pub(crate) fn is_catching_up(&self) -> bool {
         let core = &self.core;
-        let is_current = core.hosting.slept_in == core.term() || self.inbound.has_caught_up(core);
+        let is_current = self.vitals.leader_health(core) == Some(Level::Healthy);
         !(core.is_leader() || (self.is_voter() && is_current))
+    }
+
+    /// Whether a message of this member has arrived within the last election timeout.
+    pub(crate) fn is_active(&self, id: RaftId) -> bool {
+        self.core.is_active(id)
     }
 
     /// Stops leading, because no quorum has been heard for an election timeout.
@@ -171,9 +178,7 @@ impl Node {
         self.comparer.shrink();
         self.apply_progress.tick(core);
         core.status_changed = true;
-        if core.raw.raft.leader_id != 0 {
-            core.hosting.slept_in = core.term();
-        }
+        self.vitals.assume_current(core);
         let is_unwell = core.disk.refuses_commands()
             || core.is_disk_stalled()
             || !self.vitals.alarms(core).is_empty();

@@ -9,6 +9,7 @@ use super::{Node, backpressure, probe_throttle, vitals};
 use crate::error::Error;
 use crate::log::cache;
 use crate::protocol::{self, Release};
+use crate::status::Level;
 use crate::types::eraftpb::{EntryType, MessageType};
 use crate::types::sessions::Sessions;
 use crate::types::{Index, Message, Position, RaftId, SnapshotMeta, Term};
@@ -243,9 +244,14 @@ impl Node {
         let stalled = self.core.is_leader() && self.core.is_disk_stalled();
         let silent = stalled && !zoo::has(Bug::SendWhileStalled);
         messages.retain_mut(|message| {
-            // A sleeping follower would keep reporting the level of the last heartbeat.
-            if message.is_heartbeat() && !self.core.hosting.is_hosted() {
-                message.aside.health = vitals::encode_level(self.cluster_health());
+            if message.is_heartbeat() {
+                // A sleeping follower would keep the level of the cluster, so it gets only its own.
+                let level = match self.core.hosting.is_hosted() {
+                    true if self.core.keeps_up(message.to()) => Level::Healthy,
+                    true => Level::AtRisk,
+                    false => self.cluster_health(),
+                };
+                message.aside.health = vitals::encode_level(level);
             }
             self.vitals.attach(&self.core, &mut self.comparer, message);
             match message.inner.get_msg_type() {

@@ -112,7 +112,7 @@ impl Node {
             last_index: core.last_index(),
             snapshot: self.snapshots.newest(),
             receives_percent: self.snapshots.received_percent(),
-            leader_says: self.vitals.leader_health(core),
+            leader_says: self.vitals.leader_health(core).filter(|_| !core.hosting.is_hosted()),
             protocol: core.protocol(),
             program_version: core.sessions.current.program(),
             uses_keys: core.sessions.current.is_keyed(),
@@ -152,8 +152,7 @@ impl Node {
         };
         let lags =
             if id == core.raft_id() { self.apply_progress.lags() } else { core.store_lags(id) };
-        // Under heavy load a member may be behind and still acknowledge new entries.
-        let acknowledges = core.acknowledges(id) || (core.is_active(id) && core.makes_progress(id));
+        let acknowledges = core.keeps_up(id);
         let sent = peer.transfer.and_then(|transfer| transfer.percent);
         let versions = versions::of(core, id);
         MemberStatus {

@@ -144,7 +144,8 @@ impl Vitals {
             if from == core.raw.raft.leader_id {
                 let level = LEVELS.iter().find(|(code, _)| *code == extra.health);
                 let health = level.map(|(_, level)| (core.term(), *level));
-                core.status_changed |= std::mem::replace(&mut self.leader_health, health) != health;
+                let has_changed = std::mem::replace(&mut self.leader_health, health) != health;
+                core.status_changed |= has_changed && !core.hosting.is_hosted();
                 self.set_findings(core, findings.unwrap_or_default());
             }
             return;
@@ -183,6 +184,12 @@ impl Vitals {
     pub(super) fn leader_health(&self, core: &Core) -> Option<Level> {
         let (term, level) = self.leader_health?;
         (term == core.term() && core.raw.raft.leader_id != 0 && !core.is_leader()).then_some(level)
+    }
+
+    /// A replica falls asleep, so it has the whole log of its leader, if it has one.
+    #[cfg(feature = "groups")]
+    pub(super) fn assume_current(&mut self, core: &Core) {
+        self.leader_health = (core.raw.raft.leader_id != 0).then(|| (core.term(), Level::Healthy));
     }
 
     /// The health problems that no field of `Status` shows.

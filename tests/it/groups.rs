@@ -106,6 +106,30 @@ async fn a_wiped_node_is_healthy_only_once_it_has_its_small_and_large_replicas_b
 }
 
 #[tokio::test]
+async fn a_restarted_node_becomes_healthy_although_reads_keep_its_group_awake() {
+    let (site, mut nodes) = Site::start(3, 3).await;
+    let group = nodes[0].journals.open("read").await.unwrap();
+    append(&group, "k", "x").await;
+    let leader = group.mailbox().unwrap().status().await.unwrap().leader_id;
+    let follower = nodes.remove(if leader == 3 { 1 } else { 2 });
+    assert_eq!(length(&follower, "read").await, 1);
+    let id = follower.running.id;
+    follower.running.stop().await;
+
+    let restarted = site.restart(id);
+    let reads = async {
+        loop {
+            group.query("").await.unwrap();
+        }
+    };
+    tokio::select! {
+        () = reads => {}
+        _ = restarted.until_health(Level::Healthy) => {}
+    }
+    stop(nodes.into_iter().chain([restarted])).await;
+}
+
+#[tokio::test]
 async fn an_empty_directory_does_not_replace_the_only_replica_of_a_group() {
     let (site, mut nodes) = Site::start(3, 1).await;
     for name in ["a", "b", "c"] {
@@ -163,7 +187,7 @@ async fn hanging_stores_share_the_apply_lag_of_their_node_and_leave_room_for_oth
     let kind = node.stores("kind", nodes::copies(Faulty(release.clone())));
     let program = async {
         let mut taken = 0;
-        for name in ["a", "b", "c"] {
+        for name in ["a", "b", "c", "d", "e", "f", "g", "h"] {
             let group = kind.open(name).await?;
             group.propose("has a leader").await?;
             let impatient = group.with_timeout(Duration::from_millis(50));
@@ -175,7 +199,16 @@ async fn hanging_stores_share_the_apply_lag_of_their_node_and_leave_room_for_oth
                 }
             }
         }
-        kind.open("other").await?.propose(vec![0; COMMAND]).await?;
+        let other = kind.open("other").await?;
+        let client = |_| {
+            let other = other.clone();
+            tokio::spawn(async move {
+                for _ in 0..100 {
+                    other.propose("small").await.unwrap();
+                }
+            })
+        };
+        join_all((0..8).map(client)).await.into_iter().for_each(Result::unwrap);
         release.add_permits(1);
         Ok(taken)
     };

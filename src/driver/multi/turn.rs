@@ -14,6 +14,7 @@ use crate::lock::lock;
 use crate::log::shared::ReplicaId;
 use crate::multi::bundle::is_bundle;
 use crate::multi::{MultiRaft, Output};
+use crate::node::Node;
 use crate::node::event::{Change, Event};
 use crate::replica::input::Input;
 use crate::replica::{Now, Uptime};
@@ -70,7 +71,7 @@ impl Others {
     }
 
     /// Takes the bundles out of the input of group 0, and reads what else concerns all groups.
-    pub(in crate::driver) fn take_input(&mut self, now: Now, input: &mut Input) {
+    pub(in crate::driver) fn take_input(&mut self, now: Now, input: &mut Input, root: &mut Node) {
         self.multi.set_clock(now.wall_millis);
         for event in &input.completions {
             if let Event::FreeSpace(space) = event {
@@ -83,25 +84,34 @@ impl Others {
         }
         // A replica that has started must not miss the bundles of this turn.
         self.take_posted();
+        root.set_disk_stalled(self.multi.is_disk_stalled());
         for (from, bundle) in input.messages.extract_if(.., |(_, message)| is_bundle(message)) {
             self.multi.receive(from, &bundle, &mut self.out);
         }
         let exit = |e: &Event| if let Event::PeerExited { peer } = e { Some(*peer) } else { None };
         input.requests.iter().filter_map(exit).for_each(|node| self.multi.on_exited(node));
-        let objects = |event: &mut Event| self.objection(event).is_some();
+        let objects = |event: &mut Event| self.objection(event, root).is_some();
         for event in input.requests.extract_if(.., objects) {
-            if let (Some(reason), Event::Change { reply, .. }) = (self.objection(&event), event) {
+            if let (Some(reason), Event::Change { reply, .. }) =
+                (self.objection(&event, root), event)
+            {
                 reply.send(Err(Error::Membership(reason)));
             }
         }
     }
 
     /// Why this change of group 0 would lose replicas, if it would.
-    fn objection(&self, event: &Event) -> Option<String> {
+    fn objection(&self, event: &Event, root: &Node) -> Option<String> {
         use Change::{Join, Leave, Remove, Replace, SetMembers};
         let Event::Change { change, .. } = event else { return None };
         if let Join { node_id, incarnation, .. } = change {
-            return self.hub.guard.get()?(*node_id, *incarnation);
+            let view = self.hub.host.view();
+            let old = view.membership.as_ref()?.by_node(*node_id);
+            let old = old.filter(|old| old.has_joined() && old.incarnation != *incarnation)?;
+            if !root.has_replayed() {
+                return Some("this node has not applied the catalogue yet: try again".to_owned());
+            }
+            return self.hub.guard.get()?(old, &|node| self.hub.hears(node));
         }
         let removes =
             matches!(*change, Remove { .. } | Leave { .. } | Replace { .. } | SetMembers { .. });

@@ -132,10 +132,13 @@ fn read_state(
     if let Some((record, file)) = recovered.snapshot.zip(file) {
         files.put(snapshots.path(record.position), file);
     }
+    let last = recovered.last_position().index;
+    let is_ahead = last > 0 && store_applied.is_some_and(|applied| applied > last);
     // The log has been read, and is written through the hub.
     let storage = Storage { log: Box::new(MemoryLog::new()), snapshots, dir: dir.clone() };
     let mut opened = Opened::of(storage, recovered, identity);
-    if let Some((damage, instead)) = opened.check(store_applied)? {
+    let lost = |error: Error| if is_ahead { Error::unusable_log(error.to_string()) } else { error };
+    if let Some((damage, instead)) = opened.check(store_applied).map_err(lost)? {
         warn!(host.logger, "a snapshot is damaged or missing: the replica starts from what is \
             intact. Check the disk"; "damage" => %damage, "starts_from" => instead);
     }

@@ -8,7 +8,7 @@ use crate::types::{NodeId, RaftId};
 #[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct Proposal {
     /// None if a newer release has written the command.
-    #[prost(oneof = "Command", tags = "1, 2, 3, 4")]
+    #[prost(oneof = "Command", tags = "1, 2, 3, 4, 7")]
     pub(crate) command: Option<Command>,
 }
 
@@ -18,6 +18,8 @@ pub(crate) enum Command {
     Nodes(Nodes),
     #[prost(message, tag = "2")]
     Create(Create),
+    #[prost(message, tag = "7")]
+    Voting(Voting),
     /// Begins to delete a group.
     #[prost(uint64, tag = "3")]
     Delete(GroupId),
@@ -85,6 +87,15 @@ pub(crate) struct Create {
     pub(crate) protocol: u32,
 }
 
+/// A replica that is no founder has become a voter.
+#[derive(Clone, Copy, PartialEq, prost::Message)]
+pub(crate) struct Voting {
+    #[prost(uint64, tag = "1")]
+    pub(crate) group: GroupId,
+    #[prost(uint64, tag = "2")]
+    pub(crate) replica: RaftId,
+}
+
 /// A replica of a deleted group has durably recorded that it never runs again.
 #[derive(Clone, Copy, PartialEq, prost::Message)]
 pub(crate) struct Stopped {
@@ -95,6 +106,14 @@ pub(crate) struct Stopped {
     /// It has applied a membership in which exactly the listed replicas vote.
     #[prost(bool, tag = "3")]
     pub(crate) is_placed: bool,
+}
+
+impl Entry {
+    /// Whether this replica is listed, and is not known to vote yet.
+    pub(crate) fn awaits(&self, replica: RaftId) -> bool {
+        let votes = self.founders.contains(&replica) || self.promoted.contains(&replica);
+        self.replicas.contains(&replica) && !votes
+    }
 }
 
 /// One group.
@@ -112,6 +131,9 @@ pub(crate) struct Entry {
     /// The replicas that are to exist now.
     #[prost(uint64, repeated, tag = "5")]
     pub(crate) replicas: Vec<RaftId>,
+    /// Those of them that are no founders, and have reported that they vote.
+    #[prost(uint64, repeated, tag = "14")]
+    pub(crate) promoted: Vec<RaftId>,
     /// How many replicas the group gets once there are enough nodes.
     #[prost(uint32, tag = "6")]
     pub(crate) wanted: u32,

@@ -116,13 +116,16 @@ fn a_group_that_has_grown_ends_by_a_majority_only_if_all_its_replicas_vote() {
 }
 
 #[test]
-fn an_empty_directory_strands_only_groups_that_have_no_majority_without_the_old_one() {
+fn a_node_may_lose_its_replicas_only_if_a_majority_is_heard_and_votes() {
     let mut catalogue = with_nodes(3, 1);
-    let single = Create { replicas: 1, ..creation("single") };
-    assert_eq!(apply(&mut catalogue, Command::Create(single)), Ok(vec![2]));
-    let home = replicas(&catalogue, 2)[0];
-    let stranded = |node, directory| catalogue.stranded_by(node, Incarnation::from_u128(directory));
-    assert_eq!(stranded(home, 99), Vec::from_iter(catalogue.group(2)));
-    assert!(stranded(home, home.into()).is_empty(), "its own directory");
-    assert!(stranded(home % 3 + 1, 99).is_empty() && stranded(4, 99).is_empty());
+    assert!(catalogue.stranded_by(3, |_| true).is_empty());
+    assert_eq!(catalogue.stranded_by(3, |node| node != 2).len(), 1, "two nodes at once");
+    assert!(catalogue.stranded_by(4, |_| false).is_empty(), "a node without a replica");
+
+    assert!(apply(&mut catalogue, nodes(5, &[(1, 1), (2, 2), (4, 3)])).is_ok());
+    assert_eq!(catalogue.stranded_by(2, |_| true).len(), 1, "the next node, before the repair");
+    assert!(catalogue.stranded_by(4, |_| true).is_empty(), "the same node again");
+    let voting = Voting { group: 1, replica: 1 << 32 | 4 };
+    assert_eq!(apply(&mut catalogue, Command::Voting(voting)), Ok(vec![1]));
+    assert!(catalogue.stranded_by(2, |_| true).is_empty());
 }

@@ -120,8 +120,7 @@ fn compaction_point(core: &Core, snapshot: Index) -> Index {
     if last_trimmed(core, snapshot) > 0 {
         let peers = core.members().iter().map(|m| m.raft_id).filter(|id| *id != core.raft_id());
         // A member that answers and takes no entries, as with a full disk, must not keep them.
-        let follows = |id| core.acknowledges(id) || (core.is_active(id) && core.makes_progress(id));
-        let heard = peers.filter(|id| core.is_leader() && follows(*id));
+        let heard = peers.filter(|id| core.is_leader() && core.keeps_up(*id));
         through = through.max(heard.map(|id| core.matched(id)).fold(snapshot, Index::min));
     }
     // Entries above a snapshot that is being sent are kept, up to a limit.
