@@ -188,8 +188,9 @@ impl Groups {
     /// commands of all groups that are ready, and one sync serves all that wait for it. A replica
     /// has no thread and no open file of its own. The name is as for [`Groups::typed`].
     ///
-    /// The database belongs to this node's data directory: a replica refuses to start on rows that
-    /// another directory or an earlier replica has left. It is dropped when the node has stopped.
+    /// Keep the database outside of `Config::data_dir`, which must be empty at the first start. But
+    /// wipe the two together: a replica refuses to start on rows that another directory or an
+    /// earlier replica has left. The database is dropped when the node has stopped.
     pub fn database<D: SharedDatabase>(&mut self, kind: &str, database: D) -> Kind<Raw> {
         let access = Arc::new(Access::new(Box::new(database)));
         let opener = Members::<D>(Arc::downgrade(&access), PhantomData);
