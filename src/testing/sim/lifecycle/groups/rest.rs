@@ -115,7 +115,9 @@ impl World {
             require(follows, || format!("G5: {name} is behind on node {id}"))?;
             states.push(self.peek(*id, name).await.ok_or("G6: a replica is not found")?);
         }
-        assert!(states.windows(2).all(|two| two[0] == two[1]), "G1: the replicas of {name} differ");
+        // A timer may have fired since the statuses were published.
+        let are_equal = states.windows(2).all(|two| two[0] == two[1]);
+        require(are_equal, || format!("G1: the replicas of {name} differ"))?;
         require(states.iter().all(|s| s.alarm.is_none()), || format!("G7: {name} has a timer"))
     }
 

@@ -29,8 +29,8 @@ use crate::transport::memory::Faults;
 use crate::types::NodeId;
 
 pub(super) const NAMES: [&str; 6] = ["a", "b", "c", "d", "e", LARGE];
-/// How often a run goes through its two phases.
-const ROUNDS: usize = 3;
+/// How often a run goes through its two phases. Most are short, so that more clusters are tried.
+const ROUNDS: [usize; 5] = [1, 1, 1, 1, 3];
 
 pub(super) struct World {
     pub(super) rng: Rng,
@@ -75,7 +75,7 @@ impl Scenario for World {
 
     fn play(&mut self) -> BoxFuture<'_, ()> {
         let run = async {
-            for _ in 0..ROUNDS {
+            for _ in 0..self.rng.pick(&ROUNDS) {
                 self.work().await;
                 self.rest().await;
                 for _ in 0..2 {
