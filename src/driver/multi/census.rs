@@ -12,7 +12,7 @@ use tokio::time::Instant;
 use crate::lock::lock;
 use crate::log::shared::GroupId;
 use crate::status::alarm::Kind;
-use crate::status::{Level, Status};
+use crate::status::{Health, Level, Status};
 
 /// Stands for all groups of the node.
 pub(crate) const ALL: GroupId = 0;
@@ -58,7 +58,7 @@ impl Census {
             return;
         }
         let since = problems.get(&group).map_or_else(|| Some(Instant::now()), |known| known.since);
-        problems.insert(group, Problem { level: health.level, cause: health.summary, since });
+        problems.insert(group, Problem { level: health.level, cause: cause_of(&health), since });
     }
 
     /// Records a problem of a replica that does not run. It counts at once.
@@ -92,6 +92,17 @@ impl Census {
     }
 }
 
+/// What is wrong, without the duration, so that groups with the same problem have the same text.
+fn cause_of(health: &Health) -> String {
+    // The summary of a leader that can commit only counts the voters.
+    let is_count = health.spare.is_some() && health.level < Level::Unavailable;
+    let problem = health.problems.first().filter(|_| is_count);
+    let text = problem.map_or(&health.summary, |problem| &problem.what);
+    let end = [" since this ", " for "].iter().filter_map(|part| text.find(part)).min();
+    let is_timed = |end: &usize| text[*end..].ends_with(" s") || text[*end..].contains(" s: ");
+    text[..end.filter(is_timed).unwrap_or(text.len())].to_owned()
+}
+
 fn describe(
     mut causes: Vec<(String, Vec<GroupId>)>,
     name_of: impl Fn(GroupId) -> String,
@@ -109,4 +120,19 @@ fn describe(
     let others: usize = causes.iter().skip(NAMED).map(|(_, groups)| groups.len()).sum();
     lines.extend((others > 0).then(|| format!("{others} more for other causes")));
     (!lines.is_empty()).then(|| lines.join("; "))
+}
+
+#[test]
+fn groups_with_one_cause_are_counted_together_however_long_they_have_had_it() {
+    let census = Census::default();
+    for group in 1..=5 {
+        let status = Status {
+            role: crate::status::Role::Follower,
+            leader_ms: 100 * group,
+            ..Status::default()
+        };
+        census.on_status(group, &status, false);
+    }
+    let [.., (_, unavailable)] = census.alarms(Duration::ZERO, |group| format!("g{group}"));
+    assert_eq!(unavailable.as_deref(), Some("5 groups, such as g1, g2, g3: no leader is known"));
 }
