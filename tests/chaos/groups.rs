@@ -80,11 +80,11 @@ pub(crate) async fn run(
     let watching = tokio::spawn(watch(places, program, pids, Arc::default(), stopped));
 
     let (mut timeline, mut seen, nodes) =
-        (Timeline::default(), Seen::default(), cluster.http_addrs());
+        (Timeline::default(), Seen::default(), Sampler::new(cluster));
     let done = async {
         tokio::select! {
             done = inject_faults(faults, cluster, &work, &mut timeline, Rng::new(seed)) => done?,
-            () = seen.follow(&nodes) => {}
+            () = seen.follow(nodes) => {}
         }
         elect_without_calls(cluster, &work, &mut timeline).await?;
         recover(cluster, &work).await?;
@@ -192,10 +192,10 @@ async fn wait_for(
     what: &str,
     wanted: impl Fn(&Sample) -> bool,
 ) -> Result<Sample, Failure> {
-    let mut deadline = Deadline::new(TIMEOUT);
+    let (mut deadline, mut nodes) = (Deadline::new(TIMEOUT), Sampler::new(cluster));
     loop {
         cluster.alive()?;
-        let last = sample(&cluster.http_addrs()).await;
+        let last = nodes.sample().await;
         if last.len() == cluster.up().len() && wanted(&last) {
             return Ok(last);
         }
@@ -204,20 +204,29 @@ async fn wait_for(
     }
 }
 
-async fn sample(nodes: &[(NodeId, String)]) -> Sample {
-    let ask = async |(id, addr): &(NodeId, String)| {
-        let mut client = Client::new(addr.as_str());
-        let response = timeout(STATUS, client.request("GET", "/replicas", b"")).await.ok()?.ok()?;
-        Some((*id, serde_json::from_slice(&response.body).ok()?))
-    };
-    join_all(nodes.iter().map(&ask)).await.into_iter().flatten().collect()
+/// A connection to each node. They are kept, because each closed one lingers in `/proc/net/tcp`,
+/// which the proxies must read.
+struct Sampler(Vec<(NodeId, Client)>);
+
+impl Sampler {
+    fn new(cluster: &Cluster) -> Self {
+        Self(cluster.http_addrs().into_iter().map(|(id, addr)| (id, Client::new(addr))).collect())
+    }
+
+    async fn sample(&mut self) -> Sample {
+        let asked = self.0.iter_mut().map(|(id, client)| async move {
+            let response = timeout(STATUS, client.request("GET", "/replicas", b"")).await;
+            Some((*id, serde_json::from_slice(&response.ok()?.ok()?.body).ok()?))
+        });
+        join_all(asked).await.into_iter().flatten().collect()
+    }
 }
 
 impl Seen {
     /// Samples the nodes until it is dropped.
-    async fn follow(&mut self, nodes: &[(NodeId, String)]) {
+    async fn follow(&mut self, mut nodes: Sampler) {
         loop {
-            for node in sample(nodes).await.into_values() {
+            for node in nodes.sample().await.into_values() {
                 self.replicas += node.running;
                 self.asleep += node.running.saturating_sub(node.awake);
                 for (name, replica) in node.groups.into_iter().filter(|(_, r)| r.leader != 0) {
