@@ -4,6 +4,8 @@
 
 mod changes;
 mod failure;
+#[cfg(feature = "groups")]
+pub(crate) mod groups;
 mod nodes;
 mod retries;
 mod serve;
@@ -39,6 +41,7 @@ const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Calls a cluster from a program that is not a member. The nodes must call
 /// [`Handle::serve_clients`](crate::typed::Handle::serve_clients). See `docs/clients.md`.
+/// For nodes with many groups, use a `Client<Groups>`, and its method `kind`.
 ///
 /// It finds the members, follows their changes, and retries on another node until the timeout of a
 /// call has passed. Clones are cheap, and share one connection. Calls need a tokio runtime.
@@ -70,7 +73,7 @@ impl<M, C> fmt::Debug for Client<M, C> {
     }
 }
 
-impl<M: Replicated, C: Codec> Client<M, C> {
+impl<M, C> Client<M, C> {
     /// Creates a client, which connects at its first call. An address is the `host:port` at which a
     /// node serves clients, a name with an address record for each node, or `srv:name`. One that
     /// works is enough.
@@ -91,8 +94,7 @@ impl<M: Replicated, C: Codec> Client<M, C> {
     /// The same client with another timeout for each call, including its retries. Default: 30 s.
     #[must_use]
     pub fn with_timeout(&self, timeout: Duration) -> Self {
-        let calls = Calls { timeout: timeout.min(LONGEST_TIMEOUT), ..self.calls.clone() };
-        Self { calls, types: PhantomData }
+        Self { calls: self.calls.with_timeout(timeout), types: PhantomData }
     }
 
     /// A new client that calls only the cluster with this
@@ -101,10 +103,20 @@ impl<M: Replicated, C: Codec> Client<M, C> {
     #[must_use]
     pub fn for_cluster(&self, id: impl Into<String>) -> Self {
         let nodes = Arc::new(self.calls.nodes.for_cluster(id.into()));
-        let calls = Calls { nodes, timeout: self.calls.timeout, last_index: Arc::default() };
+        let calls = Calls { nodes, last_index: Arc::default(), ..self.calls.clone() };
         Self { calls, types: PhantomData }
     }
 
+    /// The members whose address for clients is known, with that address, as one node lists them.
+    ///
+    /// # Errors
+    /// `Unreachable` or `WrongCluster`, at the timeout.
+    pub async fn members(&self) -> Result<Vec<(NodeId, String)>> {
+        self.calls.members().await
+    }
+}
+
+impl<M: Replicated, C: Codec> Client<M, C> {
     /// Replicates a command exactly once, and returns its reply. All attempts carry the same random
     /// idempotency key.
     ///
@@ -116,9 +128,7 @@ impl<M: Replicated, C: Codec> Client<M, C> {
     /// # Cancel safety
     /// Dropping the future abandons the reply; the command may still be applied.
     pub async fn propose(&self, command: M::Command) -> Result<M::Reply> {
-        let random = || system::random().map_err(|e| Error::NotReady { reason: e.to_string() });
-        let key = [random()?.to_le_bytes(), random()?.to_le_bytes()];
-        self.propose_once(key.as_flattened(), command).await
+        self.propose_once(random_key()?, command).await
     }
 
     /// Like [`Client::propose`], with your own key of 1 to 1024 bytes, so that you can repeat the
@@ -143,14 +153,6 @@ impl<M: Replicated, C: Codec> Client<M, C> {
     /// they have read.
     pub fn last_index(&self) -> Index {
         self.calls.last_index.load(Ordering::Acquire)
-    }
-
-    /// The members whose address for clients is known, with that address, as one node lists them.
-    ///
-    /// # Errors
-    /// `Unreachable` or `WrongCluster`, at the timeout.
-    pub async fn members(&self) -> Result<Vec<(NodeId, String)>> {
-        self.calls.members().await
     }
 
     /// Returns what the cluster applies after a position: each change once and in order, whichever
@@ -205,6 +207,9 @@ impl<M: Queryable, C: Codec> Client<M, C> {
 struct Calls {
     nodes: Arc<Nodes>,
     timeout: Duration,
+    /// The group that commands and queries go to, if the nodes run many.
+    group: Option<Arc<wire::Group>>,
+    /// An index of that group, or of the only one.
     last_index: Arc<AtomicU64>,
 }
 
@@ -216,7 +221,15 @@ impl Calls {
         }
         let seeds: Result<_, _> = addrs.iter().map(|addr| outside::normalize(addr)).collect();
         let nodes = Arc::new(Nodes::new(seeds.map_err(invalid)?, Dialer::new(tls)?));
-        Ok(Self { nodes, timeout: DEFAULT_TIMEOUT, last_index: Arc::default() })
+        Ok(Self { nodes, timeout: DEFAULT_TIMEOUT, group: None, last_index: Arc::default() })
+    }
+
+    fn with_timeout(&self, timeout: Duration) -> Self {
+        Self { timeout: timeout.min(LONGEST_TIMEOUT), ..self.clone() }
+    }
+
+    fn group(&self) -> Option<wire::Group> {
+        self.group.as_deref().cloned()
     }
 
     async fn propose(&self, key: Bytes, command: Encoded) -> Result<Bytes> {
@@ -230,6 +243,7 @@ impl Calls {
                 required_version,
                 cluster_id: node.cluster_id.clone(),
                 timeout_ms,
+                group: self.group(),
             };
             async move {
                 check_size(&node, &request)?;
@@ -248,8 +262,8 @@ impl Calls {
             Consistency::Stale => Some(0),
         };
         let send = |Attempt { node, timeout_ms, .. }| {
-            let (query, cluster_id) = (query.clone(), node.cluster_id.clone());
-            let request = wire::QueryRequest { query, at_least, cluster_id, timeout_ms };
+            let (query, cluster_id, group) = (query.clone(), node.cluster_id.clone(), self.group());
+            let request = wire::QueryRequest { query, at_least, cluster_id, timeout_ms, group };
             async move {
                 check_size(&node, &request)?;
                 node.service().query(request).await.map_err(|status| node.failure(&status))
@@ -273,7 +287,7 @@ impl Calls {
         effect: Effect,
         send: impl Fn(Attempt) -> F,
     ) -> Result<T> {
-        let result = retries::call(&self.nodes, self.timeout, effect, send).await;
+        let result = retries::call(self, effect, send).await;
         if let Err(Failure::Applied(_, index)) = &result {
             self.saw(*index);
         }
@@ -282,8 +296,29 @@ impl Calls {
 
     fn saw(&self, index: Index) {
         self.last_index.fetch_max(index, Ordering::AcqRel);
-        self.nodes.saw_index(index);
+        self.saw_committed(index);
     }
+
+    /// An index that is committed. Those that the nodes describe are the catalogue's, if they run
+    /// many groups, and say nothing about any other group.
+    fn committed(&self) -> Index {
+        match self.group {
+            Some(_) => self.last_index.load(Ordering::Acquire),
+            None => self.nodes.index(),
+        }
+    }
+
+    fn saw_committed(&self, index: Index) {
+        match self.group {
+            Some(_) => _ = self.last_index.fetch_max(index, Ordering::AcqRel),
+            None => self.nodes.saw_index(index),
+        }
+    }
+}
+
+fn random_key() -> Result<Vec<u8>> {
+    let random = || system::random().map_err(|e| Error::NotReady { reason: e.to_string() });
+    Ok([random()?.to_le_bytes(), random()?.to_le_bytes()].concat())
 }
 
 fn check_size(node: &Node, request: &impl Message) -> Result<()> {

@@ -52,9 +52,11 @@ mod factory;
 mod group;
 mod kind;
 mod life;
-mod names;
+pub(crate) mod names;
 mod reconcile;
 mod route;
+#[cfg(feature = "client")]
+pub(crate) mod served;
 mod shared;
 mod stats;
 

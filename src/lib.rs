@@ -107,6 +107,8 @@ mod zoo;
 
 pub use admin::resync::Resynced;
 pub use async_trait::async_trait;
+#[cfg(all(feature = "client", feature = "groups"))]
+pub use client::groups::{ClientGroup, ClientKind, ClientShards};
 #[cfg(feature = "client")]
 pub use client::{ChangesError, Client, ServeOptions};
 pub use config::{Checks, Config, Durability, Tls};

@@ -74,6 +74,7 @@ fn describe(error: Error) -> (Kind, String, [u64; 3]) {
         Error::NotReady { reason } => (Kind::NotReady, reason, [0; 3]),
         Error::WrongCluster(reason) => (Kind::WrongCluster, reason, [0; 3]),
         Error::Unknown { reason } => (Kind::Unknown, reason, [0; 3]),
+        Error::NoSuchGroup { name } => (Kind::NoSuchGroup, name, [0; 3]),
         Error::ReplyLost => (Kind::ReplyLost, text, [0; 3]),
         Error::NoLeader | Error::NotLeader { .. } => (Kind::NoLeader, text, [0; 3]),
         Error::Timeout => (Kind::Timeout, text, [0; 3]),
@@ -107,6 +108,7 @@ impl Failure {
             Kind::Overloaded => Error::Overloaded { what: "the node", bound: limit },
             Kind::DiskFull => Error::DiskFull { node, free: size, reserve: limit },
             Kind::WrongCluster => Error::WrongCluster(reason),
+            Kind::NoSuchGroup => Error::NoSuchGroup { name: reason },
         }))
     }
 }

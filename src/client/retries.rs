@@ -11,8 +11,9 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep_until, timeout_at};
 
+use super::Calls;
 use super::failure::Failure;
-use super::nodes::{Node, Nodes};
+use super::nodes::Node;
 use crate::error::{Error, Result};
 use crate::system;
 use crate::types::Index;
@@ -47,13 +48,13 @@ pub(super) enum Effect {
     Writes,
 }
 
-/// Runs `send` until it succeeds, fails for good, or `timeout` has passed.
+/// Runs `send` until it succeeds, fails for good, or the timeout has passed.
 pub(super) async fn call<T, F: Future<Output = Result<T, Failure>>>(
-    nodes: &Arc<Nodes>,
-    timeout: Duration,
+    calls: &Calls,
     effect: Effect,
     send: impl Fn(Attempt) -> F,
 ) -> Result<T, Failure> {
+    let (nodes, timeout) = (&calls.nodes, calls.timeout);
     let deadline = Instant::now() + timeout;
     let mut patience = FIRST_ATTEMPT.min(timeout / 3).max(SHORTEST_ATTEMPT);
     // The first attempt of unknown outcome: its `since`, and its error.
@@ -70,7 +71,7 @@ pub(super) async fn call<T, F: Future<Output = Result<T, Failure>>>(
                     break;
                 }
                 let for_node = time - MAX_GRACE.min(time / 4);
-                let since = doubt.as_ref().map_or_else(|| nodes.index(), |(since, _)| *since);
+                let since = doubt.as_ref().map_or_else(|| calls.committed(), |(since, _)| *since);
                 let timeout_ms = for_node.as_millis().max(1) as u64;
                 let attempt = Attempt { node: node.clone(), timeout_ms, since };
                 let failure = match timeout_at(now + time, send(attempt)).await {
@@ -85,11 +86,10 @@ pub(super) async fn call<T, F: Future<Output = Result<T, Failure>>>(
                     patience = patience.saturating_mul(2).min(timeout);
                 }
                 if let Failure::KeyExpired(index) = failure {
-                    nodes.saw_index(index);
-                    // The horizon only rises, so every replica would refuse each further attempt.
-                    if let Some((_, first)) = doubt {
-                        return Err(conclude(Some(first), failure.into()).into());
-                    }
+                    calls.saw_committed(index);
+                }
+                if let Some((_, first)) = doubt.take_if(|_| is_lasting(&failure)) {
+                    return Err(conclude(Some(first), failure.into()).into());
                 }
                 if leaves(&failure, attempts) {
                     nodes.leave(&node);
@@ -123,10 +123,17 @@ fn is_final(failure: &Failure, is_retry: bool) -> bool {
     match failure {
         Failure::Applied(..) => true,
         Failure::Error(error) => {
-            !is_retry && matches!(error, Error::Invalid(_) | Error::TooLarge { .. })
+            use Error::{Invalid, NoSuchGroup, TooLarge};
+            !is_retry && matches!(error, Invalid(_) | TooLarge { .. } | NoSuchGroup { .. })
         }
         Failure::KeyExpired(_) | Failure::Missed(_) => false,
     }
+}
+
+/// Whether every node would refuse each further attempt with the same `since`. The horizon only
+/// rises, and the id of a group is never used again.
+fn is_lasting(failure: &Failure) -> bool {
+    matches!(failure, Failure::KeyExpired(_) | Failure::Error(Error::NoSuchGroup { .. }))
 }
 
 /// Whether the next attempt should go to another node.

@@ -3,6 +3,8 @@
 
 mod addresses;
 mod barrier;
+#[cfg(feature = "groups")]
+mod groups;
 mod limits;
 mod metrics;
 mod service;
@@ -26,7 +28,7 @@ use crate::transport::grpc::GrpcOptions;
 use crate::transport::grpc::outside::{self, Listener};
 use crate::typed::{Codec, Handle, Queryable};
 use limits::{Limited, Limits};
-use service::{Service, Typed};
+use service::{Service, State};
 
 /// The upper end of every count and size in [`ServeOptions`].
 const MAX_LIMIT: usize = 1 << 28;
@@ -122,13 +124,13 @@ impl<M: Queryable, C: Codec> Handle<M, C> {
         options: ServeOptions,
     ) -> Result<SocketAddr> {
         let handle = self.for_clients();
-        start(handle.mailbox().clone(), Box::new(handle), &listen.to_string(), options)
+        start(handle.mailbox().clone(), State::One(Box::new(handle)), &listen.to_string(), options)
     }
 }
 
 fn start(
     mailbox: Mailbox,
-    typed: Box<dyn Typed>,
+    state: State,
     listen: &str,
     options: ServeOptions,
 ) -> Result<SocketAddr> {
@@ -148,7 +150,9 @@ fn start(
         return Err(Error::Config { field: "serve_clients", reason });
     }
     // A watcher that fails over to this node needs the changes from before it arrived.
-    mailbox.keep_changes();
+    if matches!(state, State::One(_)) {
+        mailbox.keep_changes();
+    }
     let (failed, failure) = mpsc::channel();
     let work = move || {
         let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
@@ -156,7 +160,7 @@ fn start(
             Err(error) => return drop(failed.send(internal(error))),
         };
         drop(failed);
-        let serve = || runtime.block_on(run(mailbox, typed, listener, options));
+        let serve = || runtime.block_on(run(mailbox, state, listener, options));
         // A node that has silently stopped serving its clients would look healthy.
         match catch_unwind(AssertUnwindSafe(serve)) {
             Ok(Ok(())) => {}
@@ -189,7 +193,7 @@ fn bind(listen: &str, options: &GrpcOptions) -> Result<(Listener, SocketAddr)> {
 /// Serves from the start of the node until it begins to shut down.
 async fn run(
     mailbox: Mailbox,
-    typed: Box<dyn Typed>,
+    state: State,
     listener: Listener,
     options: ServeOptions,
 ) -> io::Result<()> {
@@ -200,7 +204,7 @@ async fn run(
         let limits = Arc::new(Limits::new(options, mailbox.clone(), id));
         info!(host.logger, "serving clients"; "addr" => host.client_addr(),
             "max_connections" => limits.options.max_connections);
-        let service = Service::new(mailbox.clone(), typed, limits.clone());
+        let service = Service::new(mailbox.clone(), state, limits.clone());
         let addresses = service.addresses();
         let server =
             ClusterServer::new(service).max_decoding_message_size(limits.options.max_message_size);

@@ -16,6 +16,8 @@ use crate::node::event::Applied;
 use crate::protocol::OLDEST;
 use crate::store::idempotency::snapshot_check;
 use crate::store::{SnapshotCheck, Store};
+#[cfg(feature = "client")]
+use crate::typed::remote;
 use crate::typed::remote::{decode_value, encode_value};
 use crate::typed::{Handle, Machine, MessagePack, Queries, Queryable};
 
@@ -106,6 +108,12 @@ pub(super) trait Opener: Send + Sync {
     /// `Store::check` of its Stores.
     fn check(&self) -> Check;
 
+    /// Encodes the command of a client for the log.
+    #[cfg(feature = "client")]
+    fn transcode(&self, command: &[u8]) -> Result<remote::Encoded> {
+        Ok(remote::Encoded { bytes: command.to_vec(), protocol: 0, program: 0 })
+    }
+
     /// Whether its Stores may keep anything across a restart.
     fn may_keep_state(&self) -> bool;
 
@@ -157,6 +165,11 @@ impl<M, F> Typed<M, F> {
 impl<M: Queries, F: Fn(&str) -> M + Send + Sync> Opener for Typed<M, F> {
     fn check(&self) -> Check {
         Machine::<M>::check
+    }
+
+    #[cfg(feature = "client")]
+    fn transcode(&self, command: &[u8]) -> Result<remote::Encoded> {
+        remote::transcode::<M, MessagePack>(command)
     }
 
     fn may_keep_state(&self) -> bool {

@@ -19,9 +19,10 @@ use crate::driver::group::Check;
 use crate::driver::multi::hosted::Hosted;
 use crate::error::{Error, Outcome, Result};
 use crate::log::shared::GroupId;
-use crate::mailbox::Mailbox;
+use crate::mailbox::{Answer, Mailbox};
 use crate::typed::remote::{Encoded, decode_reply, decode_value, encode_command, encode_value};
 use crate::typed::{Handle, MessagePack, Queryable};
+use crate::types::Index;
 
 /// The state of a [`Group`] whose commands, queries and replies are bytes.
 #[derive(Debug)]
@@ -89,7 +90,7 @@ impl<M: Queryable> Group<M> {
     /// `ReplyLost`, which [`Group::propose_once`] avoids.
     pub async fn propose(&self, command: M::Command) -> Result<M::Reply> {
         let command = encode_command::<M, MessagePack>(command)?;
-        decode_reply::<M, MessagePack>(&self.target.propose(None, command).await?)
+        decode_reply::<M, MessagePack>(&self.target.propose(None, command).await?.data)
     }
 
     /// As [`Group::propose`], with an idempotency key: see [`Handle::propose_once`]. Each group
@@ -103,7 +104,8 @@ impl<M: Queryable> Group<M> {
         command: M::Command,
     ) -> Result<M::Reply> {
         let command = encode_command::<M, MessagePack>(command)?;
-        decode_reply::<M, MessagePack>(&self.target.propose(Some(key.as_ref()), command).await?)
+        let answer = self.target.propose(Some((key.as_ref(), 0)), command).await?;
+        decode_reply::<M, MessagePack>(&answer.data)
     }
 
     /// Answers a query linearizably: it sees every write that was acknowledged before the call.
@@ -120,7 +122,7 @@ impl<M: Queryable> Group<M> {
         let query = encode_value::<_, MessagePack>("query", query)?;
         decode_value::<_, MessagePack>(
             "answer",
-            &Box::pin(router::query(&self.target, query.into())).await?,
+            &Box::pin(router::query(&self.target, Some(query.into()))).await?.data,
         )
     }
 
@@ -147,7 +149,7 @@ impl Group<Raw> {
     /// As [`Mailbox::propose`]; `NoSuchGroup`. On a node without a replica, a failover can end in
     /// `ReplyLost`, which `propose_once` avoids.
     pub async fn propose(&self, command: impl Into<Vec<u8>>) -> Result<Vec<u8>> {
-        self.target.propose(None, plain(command.into())).await
+        Ok(self.target.propose(None, plain(command.into())).await?.data)
     }
 
     /// As `propose`, with an idempotency key: see [`Mailbox::propose_once`].
@@ -159,7 +161,7 @@ impl Group<Raw> {
         key: impl AsRef<[u8]>,
         command: impl Into<Vec<u8>>,
     ) -> Result<Vec<u8>> {
-        self.target.propose(Some(key.as_ref()), plain(command.into())).await
+        Ok(self.target.propose(Some((key.as_ref(), 0)), plain(command.into())).await?.data)
     }
 
     /// Returns the answer of `Store::query`, linearizably.
@@ -173,7 +175,7 @@ impl Group<Raw> {
         {
             return Ok(answer);
         }
-        Box::pin(router::query(&self.target, query.into())).await
+        Ok(Box::pin(router::query(&self.target, Some(query.into()))).await?.data)
     }
 }
 
@@ -229,7 +231,24 @@ impl Target {
         }
     }
 
-    async fn propose(&self, key: Option<&[u8]>, command: Encoded) -> Result<Vec<u8>> {
+    /// Answers a query in bytes linearizably. Without one, it returns only the index of such a read.
+    #[cfg(feature = "client")]
+    pub(super) async fn read(&self, query: Option<Bytes>) -> Result<Answer> {
+        if let Some(hosted) = self.hosted() {
+            let read = crate::reply::clock::timeout(self.timeout, hosted.read(query.clone())).await;
+            if let Some(answer) = self.settle(read.unwrap_or(Err(Error::Timeout)))? {
+                return Ok(answer.into());
+            }
+        }
+        router::query(self, query).await.map(Answer::from)
+    }
+
+    /// A key comes with the `since` of [`Mailbox::propose_since`].
+    pub(super) async fn propose(
+        &self,
+        key: Option<(&[u8], Index)>,
+        command: Encoded,
+    ) -> Result<Answer> {
         let (data, program) = (Bytes::from(command.bytes), command.program);
         if let Some(mut mailbox) = self.local() {
             let proposed = async {
@@ -239,14 +258,14 @@ impl Target {
                     migration.await?;
                 }
                 match key {
-                    Some(key) => Ok(mailbox.propose_once(key, data.clone()).await?.data),
-                    None => mailbox.propose(data.clone()).await,
+                    Some((key, since)) => mailbox.propose_since(key, since, data.clone()).await,
+                    None => mailbox.propose_indexed(data.clone()).await,
                 }
             };
             if let Some(reply) = self.settle(proposed.await)? {
                 return Ok(reply);
             }
         }
-        Box::pin(router::propose(self, key, data, program)).await
+        Box::pin(router::propose(self, key, data, program)).await.map(Answer::from)
     }
 }

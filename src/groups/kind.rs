@@ -28,7 +28,7 @@ use crate::retry::Retry;
 /// or [`Raw`](super::Raw) for a Store of bytes. Calls work before the node starts: they wait until
 /// their deadline.
 pub struct Kind<T> {
-    kind: Untyped,
+    pub(super) kind: Untyped,
     state: PhantomData<fn() -> T>,
 }
 
@@ -102,7 +102,7 @@ impl<T> Kind<T> {
     /// `NoSuchGroup`; `Invalid` for a shard; `Unknown` if a majority of its replicas has not stopped
     /// in time: the deletion goes on by itself. Otherwise those of [`Mailbox::propose`].
     pub async fn delete(&self, name: &str) -> Result<()> {
-        self.kind.delete(name).await
+        self.kind.delete(name, None).await
     }
 
     /// A fixed number of groups of this kind, over which keys are spread by their hash. The first
@@ -155,19 +155,19 @@ impl<T> Shards<T> {
 
 /// A kind without the type of its state, so that its code is built only once.
 #[derive(Clone)]
-struct Untyped {
-    shared: Arc<Shared>,
-    name: Arc<str>,
+pub(super) struct Untyped {
+    pub(super) shared: Arc<Shared>,
+    pub(super) name: Arc<str>,
     check: Check,
-    timeout: Duration,
+    pub(super) timeout: Duration,
 }
 
 impl Untyped {
-    fn root(&self) -> Mailbox {
+    pub(super) fn root(&self) -> Mailbox {
         self.shared.root.with_timeout(self.timeout)
     }
 
-    fn find(&self, name: &str) -> Option<GroupId> {
+    pub(super) fn find(&self, name: &str) -> Option<GroupId> {
         let catalogue = self.shared.catalogue.read();
         catalogue.find(&self.name, name).filter(|entry| !entry.is_deleting).map(|entry| entry.id)
     }
@@ -200,7 +200,7 @@ impl Untyped {
     }
 
     /// Waits for a replica that is starting here. If that takes too long, calls go to the others.
-    async fn target(&self, id: GroupId, name: &str) -> Target {
+    pub(super) async fn target(&self, id: GroupId, name: &str) -> Target {
         if let Some(arrival) = self.shared.arrival(id) {
             clock::timeout(self.timeout / 2, arrival).await;
         }
@@ -268,19 +268,32 @@ impl Untyped {
         Error::Config { field: "shards", reason }
     }
 
-    async fn delete(&self, name: &str) -> Result<()> {
+    pub(super) fn no_such_group(&self, name: &str) -> Error {
+        Error::NoSuchGroup { name: names::full(&self.name, name) }
+    }
+
+    /// Looks a name up linearizably. Its group may be being deleted already.
+    pub(super) async fn find_to_delete(&self, name: &str) -> Result<Option<GroupId>> {
         names::check(name)?;
         if names::is_shard(name) {
             return Err(Error::Invalid(
                 "a shard cannot be deleted: its keys would be lost".to_owned(),
             ));
         }
+        self.root().read_index().await?;
+        Ok(self.shared.catalogue.read().find(&self.name, name).map(|entry| entry.id))
+    }
+
+    /// With `only`, it deletes no other group than that one, and succeeds if that one is gone.
+    pub(super) async fn delete(&self, name: &str, only: Option<GroupId>) -> Result<()> {
         let (began, catalogue) = (clock::Time::now(), &self.shared.catalogue);
         let left = || self.timeout.saturating_sub(began.elapsed());
         let root = || self.shared.root.with_timeout(left());
-        root().read_index().await?;
-        let id = catalogue.read().find(&self.name, name).map(|entry| entry.id);
-        let id = id.ok_or_else(|| Error::NoSuchGroup { name: names::full(&self.name, name) })?;
+        let id = self.find_to_delete(name).await?;
+        if only.is_some() && id != only {
+            return Ok(());
+        }
+        let id = id.ok_or_else(|| self.no_such_group(name))?;
         propose(&root(), Command::Delete(id)).await?;
         let mut versions = catalogue.watch();
         let gone = async {

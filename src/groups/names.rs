@@ -60,7 +60,7 @@ pub(super) fn of_shard(number: u32, count: u32) -> String {
 
 /// The shard of a key: FNV-1a, then the finalizer of MurmurHash3, modulo the count. Stored data
 /// depends on it, so it never changes.
-pub(super) fn shard_of(key: &[u8], count: u32) -> u32 {
+pub(crate) fn shard_of(key: &[u8], count: u32) -> u32 {
     let mut hasher = fnv::FnvHasher::default();
     hasher.write(key);
     let round = |hash: u64, factor: u64| (hash ^ (hash >> 33)).wrapping_mul(factor);

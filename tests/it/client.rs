@@ -1,9 +1,9 @@
 //! Clients outside the cluster, on loopback. The members use a network in memory.
 
 mod keys;
-mod limits;
+pub(crate) mod limits;
 mod migrations;
-mod proxy;
+pub(crate) mod proxy;
 mod tls;
 
 use std::collections::BTreeSet;
@@ -32,7 +32,7 @@ use proxy::{Mode, Proxy};
     unused_qualifications,
     clippy::all
 )]
-mod wire {
+pub(crate) mod wire {
     tonic::include_proto!("raftline.client.v1");
 }
 

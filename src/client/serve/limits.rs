@@ -5,11 +5,14 @@
 //! - It counts until the node has finished with it, even if the client has cancelled it.
 //! - A response counts until the connection has written it.
 //! - Nothing waits for a limit: what exceeds one is refused.
+//! - The calls of one group among many hold no more than is still free, so half at most. A group
+//!   that is hot or hangs then refuses only its own callers.
 
+use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
@@ -51,6 +54,8 @@ pub(super) struct Limits {
     calls: AtomicUsize,
     request_bytes: AtomicUsize,
     response_bytes: AtomicUsize,
+    /// The calls and the bytes of each group that has any.
+    groups: Mutex<BTreeMap<u64, [usize; 2]>>,
     mailbox: Mailbox,
     throttle: Mutex<Throttle>,
 }
@@ -65,6 +70,7 @@ impl Limits {
             calls: AtomicUsize::new(0),
             request_bytes: AtomicUsize::new(0),
             response_bytes: AtomicUsize::new(0),
+            groups: Mutex::default(),
             options,
             mailbox,
             throttle: Mutex::default(),
@@ -73,6 +79,15 @@ impl Limits {
 
     fn share(&self, limit: u64) -> usize {
         usize::try_from(self.mailbox.share_of(limit)).unwrap_or(usize::MAX)
+    }
+
+    fn max_calls(&self) -> usize {
+        self.options.max_calls.min(self.share(self.mailbox.group.host.config.max_pending_requests))
+    }
+
+    fn max_request_bytes(&self) -> usize {
+        let share = self.share(self.mailbox.group.host.config.max_uncommitted_size);
+        self.options.max_request_bytes.min(share)
     }
 
     fn note(&self, limit: Limit, bound: usize) {
@@ -125,9 +140,9 @@ impl Limits {
 
     fn admit_call(self: &Arc<Self>) -> Result<Arc<Call>> {
         self.check_responses()?;
-        let share = self.share(self.mailbox.group.host.config.max_pending_requests);
-        let bound = self.options.max_calls.min(share);
-        let call = Call { limits: self.clone(), bytes: AtomicUsize::new(0) };
+        let bound = self.max_calls();
+        let call =
+            Call { limits: self.clone(), bytes: AtomicUsize::new(0), group: OnceLock::new() };
         if self.calls.fetch_add(1, Relaxed) >= bound {
             return Err(self.overloaded(Limit::Calls, bound));
         }
@@ -163,6 +178,8 @@ fn max_open_files() -> usize {
 pub(super) struct Call {
     limits: Arc<Limits>,
     bytes: AtomicUsize,
+    /// The group that it counts for, and with how many bytes.
+    group: OnceLock<(u64, usize)>,
 }
 
 impl Call {
@@ -175,13 +192,30 @@ impl Call {
 
     /// Counts more bytes for this request, such as those that a command gains when it is encoded.
     pub(super) fn charge(&self, bytes: usize) -> Result<()> {
-        let Limits { options, mailbox, request_bytes, .. } = &*self.limits;
         let own = self.bytes.fetch_add(bytes, Relaxed) + bytes;
-        let all = request_bytes.fetch_add(bytes, Relaxed) + bytes;
-        let share = self.limits.share(mailbox.group.host.config.max_uncommitted_size);
-        let bound = options.max_request_bytes.min(share);
+        let all = self.limits.request_bytes.fetch_add(bytes, Relaxed) + bytes;
+        let bound = self.limits.max_request_bytes();
         if all > bound && all > own {
             return Err(self.limits.overloaded(Limit::RequestBytes, bound));
+        }
+        Ok(())
+    }
+
+    /// Counts this request for a group. One request of a group always fits.
+    pub(super) fn assign(&self, group: u64) -> Result<()> {
+        let (limits, own) = (&self.limits, self.bytes.load(Relaxed));
+        let mut groups = lock(&limits.groups);
+        let [calls, bytes] = groups.get(&group).map_or([1, own], |[c, b]| [c + 1, b + own]);
+        for (limit, held, all, bound) in [
+            (Limit::Calls, calls, &limits.calls, limits.max_calls()),
+            (Limit::RequestBytes, bytes, &limits.request_bytes, limits.max_request_bytes()),
+        ] {
+            if calls > 1 && held > bound.saturating_sub(all.load(Relaxed)) {
+                return Err(limits.overloaded(limit, bound));
+            }
+        }
+        if self.group.set((group, own)).is_ok() {
+            groups.insert(group, [calls, bytes]);
         }
         Ok(())
     }
@@ -189,6 +223,12 @@ impl Call {
 
 impl Drop for Call {
     fn drop(&mut self) {
+        if let Some(&(group, own)) = self.group.get() {
+            let mut groups = lock(&self.limits.groups);
+            if let Some([calls @ (2..), bytes]) = groups.remove(&group) {
+                groups.insert(group, [calls - 1, bytes - own]);
+            }
+        }
         self.limits.calls.fetch_sub(1, Relaxed);
         self.limits.request_bytes.fetch_sub(*self.bytes.get_mut(), Relaxed);
     }

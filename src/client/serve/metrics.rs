@@ -10,6 +10,8 @@ pub(super) enum Method {
     Propose,
     Query,
     Watch,
+    /// Any other call about groups.
+    Groups,
 }
 
 /// A limit of [`ServeOptions`](super::ServeOptions).
@@ -43,7 +45,7 @@ pub(super) struct Metrics {
     pub(super) connections: Gauge,
     pub(super) calls: Gauge,
     pub(super) watchers: Gauge,
-    ended: [[Counter; 2]; 3],
+    ended: [[Counter; 2]; 4],
     refused: [Counter; 6],
 }
 
@@ -66,7 +68,7 @@ impl Metrics {
             connections: gauge("raftline_client_connections", "Open connections of clients"),
             calls: gauge("raftline_client_calls_in_flight", "Calls of clients in progress"),
             watchers: gauge("raftline_client_watchers", "Streams of changes to clients"),
-            ended: ["propose", "query", "watch"].map(by_result),
+            ended: ["propose", "query", "watch", "groups"].map(by_result),
             refused: Limit::NAMES.map(
                 |limit| metrics::counter!(refused, "node" => node.to_string(), "limit" => limit),
             ),

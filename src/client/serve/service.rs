@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use tokio::sync::{Semaphore, oneshot};
@@ -24,6 +25,7 @@ use super::limits::{Call, Limits};
 use super::metrics::Method;
 use super::watch;
 use crate::client::failure::Failure;
+use crate::client::wire::find_group_request::Find;
 use crate::client::wire::{self, cluster_server::Cluster, watch_request::After};
 use crate::error::{Error, Outcome, Result};
 use crate::mailbox::{Answer, Mailbox};
@@ -53,7 +55,7 @@ pub(super) trait Typed: Send + Sync {
 
 impl<M: Queryable, C: Codec> Typed for Handle<M, C> {
     fn transcode(&self, command: &[u8]) -> Result<Encoded> {
-        remote::encode_command::<M, C>(remote::decode_value::<_, C>("command", command)?)
+        remote::transcode::<M, C>(command)
     }
 
     fn migrate(&self) -> BoxFuture<'_, Result<()>> {
@@ -69,11 +71,62 @@ impl<M: Queryable, C: Codec> Typed for Handle<M, C> {
     }
 }
 
+/// The calls of a node with many groups. Each ends by its deadline.
+#[async_trait]
+pub(super) trait Kinds: Send + Sync {
+    async fn find(&self, kind: String, find: Find, deadline: Instant) -> Result<wire::Group>;
+
+    async fn list(&self, kind: &str, deadline: Instant) -> Result<Vec<String>>;
+
+    async fn delete(&self, group: &wire::Group, deadline: Instant) -> Result<()>;
+
+    async fn read_index(&self, group: &wire::Group, deadline: Instant) -> Result<Index>;
+
+    async fn propose(
+        &self,
+        group: &wire::Group,
+        request: &wire::ProposeRequest,
+        call: &Call,
+        deadline: Instant,
+    ) -> Result<Answer, Failure>;
+
+    /// Answers linearizably.
+    async fn query(&self, group: &wire::Group, query: Bytes, deadline: Instant) -> Result<Answer>;
+}
+
+/// What the node runs.
+pub(super) enum State {
+    One(Box<dyn Typed>),
+    #[cfg_attr(not(feature = "groups"), expect(dead_code, reason = "only Groups builds it"))]
+    Many(Box<dyn Kinds>),
+}
+
+const ONE_GROUP: &str = "this cluster runs one group, and no kinds of groups: call it with the \
+    Client of its state";
+const MANY_GROUPS: &str = "this cluster runs many groups, and serves only commands and \
+    linearizable queries that name one: use Client::<Groups> and open a group";
+
+impl State {
+    fn one(&self) -> Result<&dyn Typed> {
+        match self {
+            Self::One(typed) => Ok(&**typed),
+            Self::Many(_) => Err(Error::Invalid(MANY_GROUPS.to_owned())),
+        }
+    }
+
+    fn many(&self) -> Result<&dyn Kinds> {
+        match self {
+            Self::One(_) => Err(Error::Invalid(ONE_GROUP.to_owned())),
+            Self::Many(kinds) => Ok(&**kinds),
+        }
+    }
+}
+
 pub(super) struct Service(Arc<Served>);
 
 struct Served {
     mailbox: Mailbox,
-    typed: Box<dyn Typed>,
+    state: State,
     limits: Arc<Limits>,
     addresses: Arc<Addresses>,
     barrier: Arc<Barrier>,
@@ -81,10 +134,10 @@ struct Served {
 }
 
 impl Service {
-    pub(super) fn new(mailbox: Mailbox, typed: Box<dyn Typed>, limits: Arc<Limits>) -> Self {
+    pub(super) fn new(mailbox: Mailbox, state: State, limits: Arc<Limits>) -> Self {
         let (addresses, barrier) = Default::default();
         let queries = Semaphore::new(MAX_QUERIES);
-        Self(Arc::new(Served { mailbox, typed, limits, addresses, barrier, queries }))
+        Self(Arc::new(Served { mailbox, state, limits, addresses, barrier, queries }))
     }
 
     pub(super) fn addresses(&self) -> Arc<Addresses> {
@@ -157,7 +210,7 @@ impl Served {
 
     /// An error of a migration says nothing about the client's command, which was not proposed.
     async fn migrate(&self, deadline: Instant) -> Result<()> {
-        let migrated = timeout_at(deadline, self.typed.migrate()).await;
+        let migrated = timeout_at(deadline, self.state.one()?.migrate()).await;
         migrated.map_err(|_| Error::Timeout)?.map_err(|error| match error.outcome() {
             Outcome::NotApplied => error,
             Outcome::Applied | Outcome::Unknown => Error::NotReady { reason: error.to_string() },
@@ -171,11 +224,15 @@ impl Served {
     ) -> Result<wire::ProposeResponse, Failure> {
         self.cluster(&request.cluster_id)?;
         let deadline = self.deadline(request.timeout_ms);
+        if let Some(group) = &request.group {
+            let proposed = self.kinds_for(group, call)?.propose(group, &request, call, deadline);
+            let Answer { data, index } = proposed.await?;
+            return Ok(wire::ProposeResponse { reply: data.into(), index });
+        }
+        let typed = self.state.one()?;
         // Until every member runs the client's version, this node may misread the command.
         self.until(deadline).await_versions(0, request.required_version).await?;
-        let transcode = AssertUnwindSafe(|| self.typed.transcode(&request.command));
-        let command = catch_unwind(transcode).map_err(|panic| panicked("command", &*panic))??;
-        call.charge(command.bytes.len().saturating_sub(request.command.len()))?;
+        let command = transcode(&request.command, call, |command| typed.transcode(command))?;
         self.until(deadline).await_versions(command.protocol, command.program).await?;
         // After the gate, so that a command follows the migration that it needs.
         self.migrate(deadline).await?;
@@ -197,9 +254,26 @@ impl Served {
         }
     }
 
-    async fn query(&self, request: wire::QueryRequest) -> Result<wire::QueryResponse, Failure> {
+    async fn query(
+        &self,
+        request: wire::QueryRequest,
+        call: &Call,
+    ) -> Result<wire::QueryResponse, Failure> {
         self.cluster(&request.cluster_id)?;
         let deadline = self.deadline(request.timeout_ms);
+        if let (Some(group), None) = (&request.group, request.at_least) {
+            let answered = self.kinds_for(group, call)?.query(group, request.query, deadline);
+            let Answer { data, index } = answered.await?;
+            self.limits.check_responses()?;
+            return Ok(wire::QueryResponse {
+                answer: self.limits.unsent(data.into(), None),
+                index,
+            });
+        }
+        let typed = self.state.one()?;
+        if request.group.is_some() {
+            return Err(Error::Invalid(ONE_GROUP.to_owned()).into());
+        }
         let least = match request.at_least {
             Some(0) => self.until(deadline).read(None, Freshness::Stale).await?.index,
             Some(index) => self.until(deadline).read(None, Freshness::AtLeast(index)).await?.index,
@@ -214,7 +288,7 @@ impl Served {
         // A state in memory knows only the index of its last command, not that of a snapshot.
         let least = least.max(self.mailbox.group.status.borrow().applied);
         self.limits.check_responses()?;
-        let answered = AssertUnwindSafe(self.typed.answer(&request.query)).catch_unwind().await;
+        let answered = AssertUnwindSafe(typed.answer(&request.query)).catch_unwind().await;
         let (answer, index) =
             answered.map_err(|panic| panicked("query", &*panic))?.map_err(|error| {
                 match error.outcome() {
@@ -228,8 +302,20 @@ impl Served {
         })
     }
 
+    /// Counts a call for its group.
+    fn kinds_for(&self, group: &wire::Group, call: &Call) -> Result<&dyn Kinds> {
+        let kinds = self.state.many()?;
+        call.assign(group.id).map(|()| kinds)
+    }
+
+    /// Begins a call about groups, and returns its deadline.
+    fn begin(&self, cluster_id: &str, timeout_ms: u64) -> Result<Instant> {
+        self.cluster(cluster_id).map(|_| self.deadline(timeout_ms))
+    }
+
     fn watch(&self, request: wire::WatchRequest) -> Result<BoxStream<wire::WatchResponse>> {
         self.cluster(&request.cluster_id)?;
+        self.state.one()?;
         let after = match request.after {
             Some(After::Index(index)) => index.into(),
             Some(After::Position(position)) => position.parse()?,
@@ -237,6 +323,21 @@ impl Served {
         };
         watch::start(self.mailbox.clone(), self.limits.clone(), self.barrier.clone(), after)
     }
+}
+
+/// Encodes the command of a client for the log, and counts the bytes that it gains.
+pub(super) fn transcode(
+    sent: &[u8],
+    call: &Call,
+    encode: impl FnOnce(&[u8]) -> Result<Encoded>,
+) -> Result<Encoded> {
+    let encoded = catch_unwind(AssertUnwindSafe(|| encode(sent)));
+    let command = encoded.map_err(|panic| panicked("command", &*panic))??;
+    call.charge(command.bytes.len().saturating_sub(sent.len())).map(|()| command)
+}
+
+fn required<T>(field: Option<T>, name: &str) -> Result<T> {
+    field.ok_or_else(|| Error::Invalid(format!("the request lacks its field `{name}`")))
 }
 
 fn panicked(what: &str, panic: &(dyn std::any::Any + Send)) -> Error {
@@ -282,7 +383,9 @@ impl Cluster for Service {
         &self,
         request: Request<wire::QueryRequest>,
     ) -> Result<Response<wire::QueryResponse>, Status> {
-        let work = |served: Arc<Served>, request, _| async move { served.query(request).await };
+        let work = |served: Arc<Served>, request, call: Arc<Call>| async move {
+            served.query(request, &call).await
+        };
         self.run(Method::Query, request, work).await
     }
 
@@ -293,5 +396,56 @@ impl Cluster for Service {
         let stream = self.0.watch(request.into_inner());
         self.0.limits.metrics.ended(Method::Watch, stream.is_err());
         Ok(Response::new(stream.map_err(Failure::from)?))
+    }
+
+    async fn find_group(
+        &self,
+        request: Request<wire::FindGroupRequest>,
+    ) -> Result<Response<wire::Group>, Status> {
+        let work = |served: Arc<Served>, request: wire::FindGroupRequest, _| async move {
+            let deadline = served.begin(&request.cluster_id, request.timeout_ms)?;
+            let find = required(request.find, "find")?;
+            Ok(served.state.many()?.find(request.kind, find, deadline).await?)
+        };
+        self.run(Method::Groups, request, work).await
+    }
+
+    async fn list_groups(
+        &self,
+        request: Request<wire::ListGroupsRequest>,
+    ) -> Result<Response<wire::ListGroupsResponse>, Status> {
+        let work = |served: Arc<Served>, request: wire::ListGroupsRequest, _| async move {
+            let deadline = served.begin(&request.cluster_id, request.timeout_ms)?;
+            let names = served.state.many()?.list(&request.kind, deadline).await?;
+            served.limits.check_responses()?;
+            Ok(wire::ListGroupsResponse { names })
+        };
+        self.run(Method::Groups, request, work).await
+    }
+
+    async fn delete_group(
+        &self,
+        request: Request<wire::GroupRequest>,
+    ) -> Result<Response<wire::DeleteGroupResponse>, Status> {
+        let work = |served: Arc<Served>, request: wire::GroupRequest, _| async move {
+            let deadline = served.begin(&request.cluster_id, request.timeout_ms)?;
+            let group = required(request.group, "group")?;
+            served.state.many()?.delete(&group, deadline).await?;
+            Ok(wire::DeleteGroupResponse {})
+        };
+        self.run(Method::Groups, request, work).await
+    }
+
+    async fn read_index(
+        &self,
+        request: Request<wire::GroupRequest>,
+    ) -> Result<Response<wire::ReadIndexResponse>, Status> {
+        let work = |served: Arc<Served>, request: wire::GroupRequest, call: Arc<Call>| async move {
+            let deadline = served.begin(&request.cluster_id, request.timeout_ms)?;
+            let group = required(request.group, "group")?;
+            let index = served.kinds_for(&group, &call)?.read_index(&group, deadline).await?;
+            Ok(wire::ReadIndexResponse { index })
+        };
+        self.run(Method::Groups, request, work).await
     }
 }

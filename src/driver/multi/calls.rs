@@ -18,7 +18,7 @@ use crate::lock::lock;
 use crate::log::shared::GroupId;
 use crate::multi::bundle::Rpc;
 use crate::multi::node_of;
-use crate::node::event::Applied;
+use crate::node::event::{Applied, Freshness};
 use crate::pb::request::Kind;
 use crate::replica::outcomes;
 use crate::tasks;
@@ -32,7 +32,7 @@ use crate::types::RaftId;
 /// | frame | number | bytes | response |
 /// | --- | --- | --- | --- |
 /// | `Request` | the version of the program that its commands need, plus 1; or 0 from a replica | | `Response` |
-/// | `Chunk`, a query | | | `Response` with one outcome |
+/// | `Chunk`, a query | 1 if only the index of a read is wanted | | `Response` with one outcome |
 /// | `Snapshot` | | its whole body | `End` or `Refused` |
 /// | `AskHeld` | the raft id of the sender | | `Held` or `Refused` |
 #[derive(Debug)]
@@ -189,7 +189,7 @@ async fn answer(hosted: Option<Arc<Hosted>>, node: RaftId, body: Bytes) -> Resul
             }
             Ok(Frame::Response(hosted.handler.call(request).await))
         }
-        Frame::Chunk(query) => Ok(only(hosted.service.query(query.into()).await)),
+        Frame::Chunk(query) => Ok(only(hosted.read((number == 0).then_some(query)).await)),
         Frame::Snapshot(message) => {
             let body = stream::iter([Ok(bytes)]).boxed();
             hosted.receive_snapshot(node, message, body).await.map(|()| Frame::End)
@@ -206,6 +206,17 @@ fn only(result: Result<Applied, Error>) -> Frame {
     let outcomes = vec![outcomes::outcome(result, None)];
     let answer = crate::pb::response::Kind::Proposed(crate::pb::Proposed { outcomes });
     Frame::Response(outcomes::respond(answer))
+}
+
+impl Hosted {
+    /// Answers a query linearizably. Without one, it returns only the index of such a read.
+    pub(crate) async fn read(&self, query: Option<Bytes>) -> Result<Applied, Error> {
+        let Some(query) = query else {
+            let timeout = self.group.host.config.request_timeout;
+            return self.group.read(None, Freshness::Linearizable)?.wait(timeout).await;
+        };
+        self.service.query(query.into()).await
+    }
 }
 
 pub(super) fn no_replica() -> Refusal {

@@ -74,6 +74,11 @@ impl<T: Answering> Opener for OwnFile<T> {
         Durable::<Database<T>>::check
     }
 
+    #[cfg(feature = "client")]
+    fn transcode(&self, command: &[u8]) -> Result<crate::typed::remote::Encoded> {
+        crate::typed::remote::transcode::<T, crate::typed::MessagePack>(command)
+    }
+
     fn may_keep_state(&self) -> bool {
         true
     }

@@ -17,7 +17,7 @@ use crate::host::Phase;
 use crate::lock::lock;
 use crate::multi::node_of;
 use crate::node::envelope;
-use crate::node::event::{Again, Proposal};
+use crate::node::event::{Again, Applied, Proposal};
 use crate::pb::{self, refused::Code, response::Kind as Answer};
 use crate::replica::forward::{self, commands};
 use crate::replica::outcomes;
@@ -25,7 +25,7 @@ use crate::reply::{clock, reply};
 use crate::transport::TransportError;
 use crate::transport::wire::Frame;
 use crate::types::sessions::{Sender, SessionId};
-use crate::types::{NodeId, RaftId};
+use crate::types::{Index, NodeId, RaftId};
 
 /// Added to the raft id of a node in group 0, it is the origin of that node's session. No replica
 /// has such an id.
@@ -90,13 +90,15 @@ impl Route {
 /// Proposes a command that needs this version of the program, and returns its reply.
 pub(super) async fn propose(
     target: &Target,
-    key: Option<&[u8]>,
+    key: Option<(&[u8], Index)>,
     command: Bytes,
     program: u32,
-) -> Result<Vec<u8>> {
+) -> Result<Applied> {
     (target.check)(&command).map_err(Error::into_invalid)?;
-    let Some(key) = key else { return propose_numbered(target, command, false, program).await };
-    let data = envelope::with_key(key, 0, &command).map_err(Error::Invalid)?;
+    let Some((key, since)) = key else {
+        return propose_numbered(target, command, false, program).await;
+    };
+    let data = envelope::with_key(key, since, &command).map_err(Error::Invalid)?;
     let began = clock::Time::now();
     let first = propose_numbered(target, data.clone(), true, program).await;
     let Err(Error::ReplyLost) = first else { return first.map_err(legacy::keyed_error) };
@@ -115,7 +117,7 @@ async fn propose_numbered(
     data: Bytes,
     keyed: bool,
     program: u32,
-) -> Result<Vec<u8>> {
+) -> Result<Applied> {
     let (size, limit) = (data.len() as u64, target.shared.config.max_entry_size);
     if size > limit {
         return Err(Error::TooLarge { size, limit });
@@ -134,7 +136,7 @@ async fn propose_numbered(
         result = waiter.wait(target.timeout) => result,
     };
     target.shared.root.group.metrics().proposal_ended(result.as_ref().err());
-    result.map(|applied| applied.data)
+    result
 }
 
 /// Sends a proposal until its caller has an answer.
@@ -180,8 +182,10 @@ async fn send(target: &Target, number: &Number<'_>, mut proposal: Proposal, prog
     }
 }
 
-/// Answers a query linearizably.
-pub(super) async fn query(target: &Target, query: Bytes) -> Result<Vec<u8>> {
+/// Answers a query linearizably. Without one, it returns only the index of such a read.
+pub(super) async fn query(target: &Target, query: Option<Bytes>) -> Result<Applied> {
+    let (number, query) = (u64::from(query.is_none()), query.unwrap_or_default());
+    let call = || Call { number, ..Call::of(Frame::Chunk(query.clone())) };
     let (size, limit) = (query.len() as u64, target.shared.config.max_entry_size);
     if size > limit {
         return Err(Error::TooLarge { size, limit });
@@ -191,10 +195,7 @@ pub(super) async fn query(target: &Target, query: Bytes) -> Result<Vec<u8>> {
     let attempts = async {
         loop {
             if let Some(node) = route.choose(target)? {
-                match ask(target, node, Call::of(Frame::Chunk(query.clone())))
-                    .await
-                    .and_then(answer_of)
-                {
+                match ask(target, node, call()).await.and_then(answer_of) {
                     Err(error) if is_passing(&error) => route.move_on(target, node, 0),
                     result => return result,
                 };
@@ -212,7 +213,7 @@ fn is_passing(error: &Error) -> bool {
     error.outcome_unknown() || (error.is_retryable() && !matches!(error, Error::Overloaded { .. }))
 }
 
-fn answer_of(response: Answer) -> Result<Vec<u8>> {
+fn answer_of(response: Answer) -> Result<Applied> {
     let outcome = match response {
         Answer::Proposed(mut proposed) => proposed.outcomes.pop().unwrap_or_default(),
         Answer::Refused(r) => pb::Outcome { index: 0, kind: Some(pb::outcome::Kind::Refused(r)) },
@@ -222,7 +223,7 @@ fn answer_of(response: Answer) -> Result<Vec<u8>> {
         Some(pb::outcome::Kind::Refused(r)) if r.code() == Code::Invalid => {
             Err(Error::Invalid(format!("another node has refused the query: {}", r.message)))
         }
-        _ => Ok(outcomes::applied(outcome, 0, 0)?.data),
+        _ => outcomes::applied(outcome, 0, 0),
     }
 }
 

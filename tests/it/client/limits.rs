@@ -15,12 +15,12 @@ use super::*;
 use wire::cluster_client::ClusterClient;
 use wire::failure::Kind;
 
-pub(super) async fn connect(addr: &str) -> ClusterClient<Channel> {
+pub(crate) async fn connect(addr: &str) -> ClusterClient<Channel> {
     let endpoint = Channel::from_shared(format!("http://{addr}")).unwrap();
     ClusterClient::new(endpoint.connect().await.unwrap())
 }
 
-pub(super) fn append(number: u64) -> wire::ProposeRequest {
+pub(crate) fn append(number: u64) -> wire::ProposeRequest {
     let (command, key) = (MessagePack::encode(&number).unwrap().into(), number.to_string().into());
     wire::ProposeRequest { command, key, ..Default::default() }
 }
@@ -34,7 +34,7 @@ fn ask(query: &Query) -> wire::QueryRequest {
     wire::QueryRequest { query: MessagePack::encode(query).unwrap().into(), ..Default::default() }
 }
 
-pub(super) fn kind(status: &Status) -> Kind {
+pub(crate) fn kind(status: &Status) -> Kind {
     let trailer =
         status.metadata().get_bin("raftline-failure-bin").unwrap_or_else(|| panic!("{status}"));
     wire::Failure::decode(trailer.to_bytes().unwrap()).unwrap().kind()

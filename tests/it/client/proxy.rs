@@ -7,7 +7,7 @@ use tokio::sync::watch;
 use super::ANY_PORT;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Mode {
+pub(crate) enum Mode {
     Passes,
     /// Requests arrive, and the connections stay open.
     LosesResponses,
@@ -15,14 +15,14 @@ pub(super) enum Mode {
     Refuses,
 }
 
-pub(super) struct Proxy {
-    pub(super) addr: String,
+pub(crate) struct Proxy {
+    pub(crate) addr: String,
     mode: watch::Sender<Mode>,
     target: watch::Sender<String>,
 }
 
 impl Proxy {
-    pub(super) async fn new() -> Self {
+    pub(crate) async fn new() -> Self {
         let listener = TcpListener::bind(ANY_PORT).await.unwrap();
         let addr = listener.local_addr().unwrap().to_string();
         let ((mode, modes), (target, targets)) =
@@ -35,11 +35,11 @@ impl Proxy {
         Self { addr, mode, target }
     }
 
-    pub(super) fn lead_to(&self, addr: &str) {
+    pub(crate) fn lead_to(&self, addr: &str) {
         self.target.send_replace(addr.to_owned());
     }
 
-    pub(super) fn set(&self, mode: Mode) {
+    pub(crate) fn set(&self, mode: Mode) {
         self.mode.send_replace(mode);
     }
 }

@@ -1,0 +1,102 @@
+//! The kinds of a node as its service for clients calls them: in bytes, and by the id of a group.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+
+use super::factory::Opener;
+use super::group::Target;
+use super::{Groups, Kind, Raw, invalid, names};
+use crate::error::{Error, Result};
+use crate::log::shared::GroupId;
+use crate::mailbox::Answer;
+use crate::reply::clock::Time;
+use crate::typed::remote::Encoded;
+use crate::types::Index;
+
+/// A kind that clients may call, whatever the type of its state.
+pub(crate) struct ServedKind {
+    pub(crate) kind: Kind<Raw>,
+    opener: Arc<dyn Opener>,
+}
+
+/// A group for one call of a client.
+pub(crate) struct ServedGroup(Target);
+
+impl Groups {
+    /// # Errors
+    /// `Config` if no such kind is registered.
+    pub(crate) fn served(&self, kind: &str) -> Result<ServedKind> {
+        let opener = self.settings.kinds.get(kind).cloned().ok_or_else(|| {
+            invalid("kinds", format!("{kind:?} is not registered: do that before serve_clients"))
+        })?;
+        Ok(ServedKind { kind: Kind::new(self.shared.clone(), kind, opener.check()), opener })
+    }
+}
+
+impl ServedKind {
+    /// The same kind, with this timeout for each call.
+    pub(crate) fn within(&self, timeout: Duration) -> Self {
+        Self { kind: self.kind.with_timeout(timeout), opener: self.opener.clone() }
+    }
+
+    /// The version of the program that the replicas of this kind have on this node.
+    pub(crate) fn program_version(&self) -> u32 {
+        self.kind.kind.shared.config.program_version.max(self.opener.program_version())
+    }
+
+    /// Decodes the command of a client, and encodes it for the log. It may panic.
+    pub(crate) fn transcode(&self, command: &[u8]) -> Result<Encoded> {
+        self.opener.transcode(command)
+    }
+
+    pub(crate) fn no_such_group(&self, name: &str) -> Error {
+        self.kind.kind.no_such_group(name)
+    }
+
+    /// Looks a name up linearizably. Its group may be being deleted already.
+    pub(crate) async fn find_to_delete(&self, name: &str) -> Result<Option<GroupId>> {
+        self.kind.kind.find_to_delete(name).await
+    }
+
+    /// Deletes this group unless it is gone. A later one with the same name stays.
+    pub(crate) async fn delete(&self, name: &str, id: GroupId) -> Result<()> {
+        self.kind.kind.delete(name, Some(id)).await
+    }
+
+    /// The group with this id, with the rest of the timeout. It must be of this kind, so an id gives
+    /// no access to a kind that is not served.
+    pub(crate) async fn group(&self, name: &str, id: GroupId) -> Result<ServedGroup> {
+        let (kind, began) = (&self.kind.kind, Time::now());
+        if kind.find(name) != Some(id) {
+            names::check(name)?;
+            // The client may have it from a node that is further ahead.
+            kind.root().read_index().await?;
+            kind.find(name).filter(|found| *found == id).ok_or_else(|| kind.no_such_group(name))?;
+        }
+        let target = kind.target(id, name).await;
+        Ok(ServedGroup(Target { timeout: kind.timeout.saturating_sub(began.elapsed()), ..target }))
+    }
+}
+
+impl ServedGroup {
+    /// As [`Mailbox::propose_since`](crate::Mailbox::propose_since).
+    pub(crate) async fn propose(
+        &self,
+        key: &[u8],
+        since: Index,
+        command: Encoded,
+    ) -> Result<Answer> {
+        self.0.propose(Some((key, since)), command).await.map_err(|error| match error {
+            // That is how the refusal of another node arrives, such as that of a Store without keys.
+            Error::Membership(reason) => Error::Invalid(reason),
+            other => other,
+        })
+    }
+
+    /// Answers a query linearizably. Without one, it returns only the index of such a read.
+    pub(crate) async fn read(&self, query: Option<Bytes>) -> Result<Answer> {
+        self.0.read(query).await
+    }
+}
