@@ -1,6 +1,7 @@
 //! Snapshots and backups of a running node.
 
 use std::io::{self, Write};
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 
 use super::chunks::on_thread;
@@ -15,6 +16,11 @@ use crate::types::{Index, SnapshotMeta};
 /// How many times a backup tries to read a snapshot. A snapshot may be damaged, or be replaced by a
 /// newer one just as it is opened.
 const MAX_ATTEMPTS: usize = 5;
+
+/// The node's own Store is the catalogue, which holds no data of a group and is never restored.
+const MANY_GROUPS: &str = "a node with many groups has no backup of its own. Back up each group on \
+    a node that has a replica of it, with Group::mailbox and then Mailbox::backup. \
+    Kind::create_from makes a group from such a backup";
 
 impl Mailbox {
     /// Takes a snapshot of this node's Store now. Returns its log index when the snapshot is
@@ -44,6 +50,7 @@ impl Mailbox {
     /// # Errors
     /// Those of [`Mailbox::read_index`]; `NotReady` if no snapshot could be taken; `Storage` if no
     /// snapshot can be read, or `writer` fails. What was written until then is not a valid backup.
+    /// `Invalid` on the Mailbox of a node with many groups: use that of each group.
     pub async fn backup(&self, writer: impl Write + Send + 'static) -> Result<Backup> {
         self.backup_with_length(|_| writer).await
     }
@@ -75,6 +82,9 @@ impl Mailbox {
     /// A verified snapshot that holds every acknowledged write. If the newest one is damaged or
     /// gone, the node takes another one.
     pub(super) async fn open_backup(&self) -> Result<SnapshotReader> {
+        if self.group.host.has_groups.load(Ordering::Relaxed) {
+            return Err(Error::Invalid(MANY_GROUPS.to_owned()));
+        }
         self.read_index().await?;
         self.open_newest_snapshot().await
     }
