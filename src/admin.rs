@@ -5,7 +5,7 @@
 //! them.
 
 mod backup;
-mod chunks;
+pub(crate) mod chunks;
 mod compare;
 mod overview;
 pub(crate) mod remote;

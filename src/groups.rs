@@ -48,7 +48,9 @@
 
 mod catalogue;
 mod database;
+mod drafts;
 mod factory;
+mod from_backup;
 mod group;
 mod kind;
 mod life;

@@ -58,7 +58,7 @@ fn interrupted() -> Result<Bytes> {
 }
 
 /// Runs work on a thread of its own. A panic becomes an IO error of the operation `op`.
-pub(super) async fn on_thread<T: Send + 'static>(
+pub(crate) async fn on_thread<T: Send + 'static>(
     op: &'static str,
     work: impl FnOnce() -> Result<T, StorageError> + Send + 'static,
 ) -> Result<Result<T, StorageError>> {

@@ -22,7 +22,7 @@ use crate::log::shared::GroupId;
 use crate::mailbox::{Answer, Mailbox};
 use crate::typed::remote::{Encoded, decode_reply, decode_value, encode_command, encode_value};
 use crate::typed::{Handle, MessagePack, Queryable};
-use crate::types::Index;
+use crate::types::{Index, RaftId};
 
 /// The state of a [`Group`] whose commands, queries and replies are bytes.
 #[derive(Debug)]
@@ -241,6 +241,11 @@ impl Target {
             }
         }
         router::query(self, query).await.map(Answer::from)
+    }
+
+    /// Whether the replica on that other node answers a read in time, so that its Store works.
+    pub(super) async fn is_served_by(&self, node: RaftId) -> bool {
+        router::probe(self, node).await
     }
 
     /// A key comes with the `since` of [`Mailbox::propose_since`].

@@ -17,10 +17,15 @@ use crate::driver::group::Check;
 use crate::error::{Error, Result};
 use crate::log::shared::GroupId;
 use crate::mailbox::Mailbox;
-use crate::multi::catalogue::records::{Command, Create, Refusal};
+use crate::multi::catalogue::records::{Command, Create, Draft, Refusal};
 use crate::node::event::Freshness;
 use crate::reply::clock;
 use crate::retry::Retry;
+
+const BEING_DELETED: &str =
+    "a group with this name is being deleted, and a majority of its replicas has not stopped yet";
+const BEING_FILLED: &str =
+    "a group with this name is being created from a backup: try again when that has ended";
 
 /// The groups that have the same type of state. Cheap to clone, and usable on any executor.
 ///
@@ -68,7 +73,8 @@ impl<T> Kind<T> {
     /// # Errors
     /// `Invalid` for a bad name; `Config` if a node would exceed
     /// [`Groups::max_replicas`](super::Groups::max_replicas); those of [`Mailbox::propose`] if the
-    /// group is new and the catalogue has no quorum. It is always safe to call it again.
+    /// group is new and the catalogue has no quorum; `NotReady` if [`Kind::create_from`] is still
+    /// filling it at the deadline. It is always safe to call it again.
     pub async fn open(&self, name: &str) -> Result<Group<T>> {
         names::check_new(name)?;
         self.kind.open(name, 0).await.map(Group::new)
@@ -91,7 +97,7 @@ impl<T> Kind<T> {
         let Untyped { shared, name, .. } = &self.kind;
         self.kind.root().read_index().await?;
         let catalogue = shared.catalogue.read();
-        Ok(catalogue.of_kind(name).filter(|e| !e.is_deleting).map(|e| e.name.clone()).collect())
+        Ok(catalogue.of_kind(name).filter(|e| e.is_visible()).map(|e| e.name.clone()).collect())
     }
 
     /// Deletes a group with all its data, for good. When this returns, no write to it can succeed any
@@ -169,7 +175,7 @@ impl Untyped {
 
     pub(super) fn find(&self, name: &str) -> Option<GroupId> {
         let catalogue = self.shared.catalogue.read();
-        catalogue.find(&self.name, name).filter(|entry| !entry.is_deleting).map(|entry| entry.id)
+        catalogue.find(&self.name, name).filter(|entry| entry.is_visible()).map(|entry| entry.id)
     }
 
     /// As [`Untyped::find`], but after a start it waits until the own log has been applied.
@@ -185,7 +191,7 @@ impl Untyped {
     async fn open(&self, name: &str, shards: u32) -> Result<Target> {
         let id = match self.find_locally(name).await? {
             Some(id) => id,
-            None => Box::pin(self.create(name, shards)).await?,
+            None => Box::pin(self.create(name, shards, None)).await?,
         };
         Ok(self.target(id, name).await)
     }
@@ -208,29 +214,51 @@ impl Untyped {
         Target { shared, id, kind, name: name.into(), check, timeout }
     }
 
-    async fn create(&self, name: &str, shards: u32) -> Result<GroupId> {
+    /// Returns the group with this name, which may have existed before, or the caller's own draft.
+    pub(super) async fn create(
+        &self,
+        name: &str,
+        shards: u32,
+        draft: Option<Draft>,
+    ) -> Result<GroupId> {
         let pause = self.shared.config.heartbeat / 4;
         let mut retry = Retry::on_any_executor(pause).within(self.timeout);
+        let call = draft.as_ref().map(|draft| draft.call);
+        let holder = || {
+            let catalogue = self.shared.catalogue.read();
+            catalogue.find(&self.name, name).map(|entry| match entry.draft {
+                _ if entry.is_deleting => Err(BEING_DELETED),
+                Some(_) if entry.draft != call => Err(BEING_FILLED),
+                Some(_) | None => Ok(entry.id),
+            })
+        };
+        let mut last = None;
         loop {
             let root = self.shared.root.with_timeout(retry.remaining());
             // The members are known once this node has caught up.
-            root.read_index().await?;
-            self.shared.catalogue.record_nodes(&root).await?;
-            let refusal = propose(&root, Command::Create(self.creation(name, shards)?)).await?;
-            // Its heartbeats also tell the other nodes at once that the entry is committed.
-            root.read_index().await?;
-            let reason = match (self.find(name), refusal) {
-                (Some(id), _) => return Ok(id),
+            match (root.read_index().await, last) {
+                (Err(Error::Timeout), Some(reason)) => return Err(not_ready(reason)),
+                (read, _) => read?,
+            };
+            let mut refusal = None;
+            if holder().is_none() {
+                self.shared.catalogue.record_nodes(&root).await?;
+                let create = Create { draft: draft.clone(), ..self.creation(name, shards)? };
+                refusal = propose(&root, Command::Create(create)).await?;
+                // Its heartbeats also tell the other nodes at once that the entry is committed.
+                root.read_index().await?;
+            }
+            let reason = match (holder(), refusal) {
+                (Some(Ok(id)), _) => return Ok(id),
+                (Some(Err(reason)), _) => reason,
                 (None, Some(Refusal::Full)) => return Err(self.too_many()),
                 (None, Some(Refusal::OtherShardCount)) => return Err(self.other_count(shards)),
                 (None, Some(Refusal::NoNodes)) => "the members of the cluster are changing",
-                (None, Some(Refusal::BeingDeleted) | None) => {
-                    "a group with this name is being deleted, and a majority of its replicas has \
-                     not stopped yet"
-                }
+                (None, Some(Refusal::BeingDeleted) | None) => BEING_DELETED,
             };
+            last = Some(reason);
             if !retry.wait().await {
-                return Err(Error::NotReady { reason: reason.to_owned() });
+                return Err(not_ready(reason));
             }
         }
     }
@@ -247,6 +275,7 @@ impl Untyped {
             shards,
             silent: others.map(|peer| peer.raft_id).filter(|node| !hub.hears(*node)).collect(),
             protocol: view.protocol(),
+            draft: None,
         })
     }
 
@@ -281,7 +310,8 @@ impl Untyped {
             ));
         }
         self.root().read_index().await?;
-        Ok(self.shared.catalogue.read().find(&self.name, name).map(|entry| entry.id))
+        let catalogue = self.shared.catalogue.read();
+        Ok(catalogue.find(&self.name, name).filter(|e| e.draft.is_none()).map(|entry| entry.id))
     }
 
     /// With `only`, it deletes no other group than that one, and succeeds if that one is gone.
@@ -308,4 +338,8 @@ impl Untyped {
             )
         })
     }
+}
+
+pub(super) fn not_ready(reason: impl Into<String>) -> Error {
+    Error::NotReady { reason: reason.into() }
 }

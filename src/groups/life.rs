@@ -6,6 +6,7 @@
 //!   catalogue, the Store's `delete`, the files, the record `Dropped`. A start continues it.
 //! - `delete` is called only after the Store has been dropped.
 
+mod founder;
 mod start;
 
 use std::convert::Infallible;
@@ -229,6 +230,9 @@ impl Life {
     fn fail(&self, error: &Error) {
         let (shared, group) = (self.shared(), self.id.group);
         shared.settle(group, true);
+        if founder::take_failure(shared, group, error) {
+            return;
+        }
         if shared.hub.host.phase() < Phase::Stopping && !zoo::has(Bug::FailureUnreported) {
             error!(shared.hub.host.logger, "a replica has stopped until this node restarts; the \
                 other groups go on"; "group" => self.name(), "error" => %error);

@@ -4,6 +4,8 @@
 //! Invariant: nothing is created or dropped before this node has applied the catalogue as far as
 //! any record of its log has seen it. So a replay brings no replica back without its vote.
 
+mod sweep;
+
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -88,7 +90,9 @@ async fn watch_node(shared: &Shared) -> Infallible {
         let gauges = GroupGauges::new(root.group.metrics());
         loop {
             sleep(config.heartbeat * 2).await;
-            let alarms = hub.census.alarms(config.election_timeout(), |id| shared.name_of(id));
+            let drafts: Vec<GroupId> = catalogue.read().drafts().map(|entry| entry.id).collect();
+            let alarms =
+                hub.census.alarms(config.election_timeout(), &drafts, |id| shared.name_of(id));
             alarms.into_iter().for_each(|(kind, detail)| root.group.set_alarm(kind, detail));
             gauges.show(&hub.counts);
         }
@@ -97,6 +101,7 @@ async fn watch_node(shared: &Shared) -> Infallible {
         biased;
         never = nodes => never,
         never = health => never,
+        never = sweep::run(shared) => never,
     }
 }
 
@@ -188,9 +193,9 @@ impl Lives {
     }
 }
 
-/// The state with which a replica begins. Only a founder has any.
+/// The state with which a replica begins. Only a founder has any, and that of a backup gets it later.
 fn first_batch(shared: &Shared, catalogue: &Catalogue, entry: &Entry, own: RaftId) -> LogBatch {
-    let is_founder = entry.founders.contains(&own) && !entry.is_deleting;
+    let is_founder = entry.founders.contains(&own) && !entry.is_deleting && entry.source.is_empty();
     let Some((cluster_id, _)) = shared.hub.host.view().cluster().filter(|_| is_founder) else {
         return LogBatch::default();
     };

@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 use tokio::sync::oneshot;
 
 use super::catalogue::LocalCatalogue;
+use super::drafts::Drafts;
 use super::factory::Opener;
 use super::names;
 use super::route::Route;
@@ -56,6 +57,7 @@ pub(super) struct Shared {
     pub(super) token: u64,
     /// For each group that was called without a replica here.
     pub(super) routes: Mutex<BTreeMap<GroupId, Arc<Route>>>,
+    pub(super) drafts: Drafts,
     arrivals: Mutex<Arrivals>,
 }
 
@@ -70,8 +72,8 @@ impl Shared {
         let (data_dir, advertise_addr, peers, tls, bootstrap_expect) = Default::default();
         let of_node = Config { data_dir, advertise_addr, peers, tls, bootstrap_expect, ..config };
         let config = Config { min_members: 0, ..of_node }.effective();
-        let (settings, routes, arrivals) = Default::default();
-        Self { hub, root, catalogue, config, settings, token, routes, arrivals }
+        let (settings, routes, drafts, arrivals) = Default::default();
+        Self { hub, root, catalogue, config, settings, token, routes, drafts, arrivals }
     }
 
     /// The raft id of this node in group 0; 0 until it belongs to a cluster.
@@ -83,6 +85,11 @@ impl Shared {
     pub(super) fn own_replica(&self, entry: &Entry) -> Option<RaftId> {
         let node = self.node();
         entry.replicas.iter().copied().find(|replica| node_of(*replica) == node)
+    }
+
+    /// The number of its call, if this entry is a draft that this node founds.
+    pub(super) fn own_draft(&self, entry: &Entry) -> Option<u64> {
+        entry.draft.filter(|_| entry.founders == [self.node()])
     }
 
     /// Whether the catalogue lists this group, and its deletion has not begun.

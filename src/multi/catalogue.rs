@@ -6,12 +6,13 @@
 //! - The founders of a group never change. Any later replica starts empty, and gets a snapshot. So a
 //!   node with an empty disk can never found a group a second time.
 //! - The name of a deleted group is free only once no quorum of its replicas can ever run again.
+//!   That of a draft is free at once, because no caller has reached it.
 
 pub(crate) mod records;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
@@ -55,6 +56,7 @@ pub(crate) struct Catalogue {
     /// By kind, then by name.
     names: BTreeMap<String, BTreeMap<String, GroupId>>,
     loads: BTreeMap<RaftId, Load>,
+    drafts: BTreeSet<GroupId>,
 }
 
 impl Catalogue {
@@ -80,6 +82,11 @@ impl Catalogue {
         self.groups.get(self.names.get(kind)?.get(name)?)
     }
 
+    /// The groups that are being filled from a backup.
+    pub(crate) fn drafts(&self) -> impl Iterator<Item = &Entry> {
+        self.drafts.iter().filter_map(|id| self.group(*id))
+    }
+
     /// The groups of a kind, in the order of their names.
     pub(crate) fn of_kind(&self, kind: &str) -> impl Iterator<Item = &Entry> {
         self.names.get(kind).into_iter().flat_map(BTreeMap::values).filter_map(|id| self.group(*id))
@@ -92,7 +99,7 @@ impl Catalogue {
             let stays = |id: &&RaftId| node_of(**id) != node && hears(node_of(**id));
             let left = entry.replicas.iter().filter(stays).filter(|id| !entry.awaits(**id)).count();
             let has_replica = entry.replicas.iter().any(|id| node_of(*id) == node);
-            has_replica && 2 * left <= entry.replicas.len() && !entry.is_deleting
+            has_replica && 2 * left <= entry.replicas.len() && entry.is_visible()
         };
         self.groups.values().filter(needs_it).collect()
     }
@@ -135,6 +142,12 @@ impl Catalogue {
             Command::Delete(group) => {
                 self.change(group, changed, |entry| entry.is_deleting = true);
             }
+            Command::Publish(group) => self.change(group, changed, |entry| entry.draft = None),
+            Command::Discard(group) => {
+                if self.drafts.contains(&group) {
+                    changed.extend(self.remove(group).map(|entry| entry.id));
+                }
+            }
             Command::Stopped(report) => self.change(report.group, changed, |entry| {
                 let Stopped { replica, is_placed, .. } = report;
                 let is_listed = entry.is_deleting && entry.replicas.contains(&replica);
@@ -151,15 +164,17 @@ impl Catalogue {
         if let Some(entry) = self.find(&create.kind, &create.name) {
             return if entry.is_deleting { Err(Refusal::BeingDeleted) } else { Ok(None) };
         }
-        let Create { kind, name, replicas: wanted, max_replicas, shards, silent, protocol } =
+        let Create { kind, name, replicas: wanted, max_replicas, shards, silent, protocol, draft } =
             create;
         if shards > 0 && self.shards.get(&kind).is_some_and(|count| *count != shards) {
             return Err(Refusal::OtherShardCount);
         }
         let id = self.last_group + 1;
         let mut founders = self.least_loaded(id, &silent, &[]);
+        let has_backup = |node: &RaftId| draft.as_ref().is_none_or(|draft| draft.founder == *node);
+        founders.sort_by_key(|node| !has_backup(node));
         founders.truncate(wanted as usize);
-        if founders.is_empty() {
+        if !founders.first().is_some_and(has_backup) {
             return Err(Refusal::NoNodes);
         }
         if founders.iter().any(|node| self.load(*node).replicas >= max_replicas) {
@@ -171,16 +186,10 @@ impl Catalogue {
         }
         self.last_group = id;
         let replicas = founders.clone();
-        self.insert(Entry {
-            id,
-            kind,
-            name,
-            founders,
-            replicas,
-            wanted,
-            protocol,
-            ..Entry::default()
-        });
+        let mut entry =
+            Entry { id, kind, name, founders, replicas, wanted, protocol, ..Entry::default() };
+        draft.into_iter().for_each(|draft| entry.begin_as(draft));
+        self.insert(entry);
         Ok(Some(id))
     }
 
@@ -256,11 +265,13 @@ impl Catalogue {
     fn insert(&mut self, entry: Entry) {
         self.count(&entry, |count| *count += 1);
         self.names.entry(entry.kind.clone()).or_default().insert(entry.name.clone(), entry.id);
+        self.drafts.extend(entry.draft.map(|_| entry.id));
         self.groups.insert(entry.id, entry);
     }
 
     fn remove(&mut self, id: GroupId) -> Option<Entry> {
         let entry = self.groups.remove(&id)?;
+        self.drafts.remove(&id);
         self.count(&entry, |count| *count -= 1);
         self.loads.retain(|_, load| *load != Load::default());
         let names = self.names.get_mut(&entry.kind)?;

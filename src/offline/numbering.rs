@@ -35,7 +35,7 @@ pub(crate) fn term_above(known: Term, now: Duration) -> Term {
 }
 
 /// An index above all indices of a cluster that is known to have reached `known`.
-pub(super) fn index_above(known: Index, now: Duration) -> Index {
+pub(crate) fn index_above(known: Index, now: Duration) -> Index {
     above(known, now, u64::try_from(now.as_micros()).unwrap_or(0), INDEX_STEP)
 }
 

@@ -2,6 +2,7 @@
 //!
 //! The tests run on one thread, which the Stores share. So a Store that blocked would stop them.
 
+mod backups;
 mod counters;
 mod lists;
 mod typed;

@@ -16,6 +16,7 @@ mod ends;
 mod failover;
 mod full_disk;
 mod groups;
+mod groups_backup;
 mod groups_client;
 mod groups_database;
 mod grpc;

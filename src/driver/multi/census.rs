@@ -71,10 +71,11 @@ impl Census {
     }
 
     /// The detail of each alarm; None if it is not raised. A problem that is younger than `grace`
-    /// is left out, because every new group begins without a leader.
+    /// is left out, because every new group begins without a leader. So are the `hidden` groups.
     pub(crate) fn alarms(
         &self,
         grace: Duration,
+        hidden: &[GroupId],
         name_of: impl Fn(GroupId) -> String,
     ) -> [(Kind, Option<String>); 3] {
         let now = Instant::now();
@@ -83,7 +84,9 @@ impl Census {
             let counts =
                 |p: &Problem| p.level == level && p.since.is_none_or(|at| now >= at + grace);
             let mut causes: BTreeMap<&str, Vec<GroupId>> = BTreeMap::new();
-            for (group, problem) in problems.iter().filter(|(_, problem)| counts(problem)) {
+            for (group, problem) in
+                problems.iter().filter(|(id, p)| counts(p) && !hidden.contains(id))
+            {
                 causes.entry(&problem.cause).or_default().push(*group);
             }
             (kind, causes.into_iter().map(|(cause, groups)| (cause.to_owned(), groups)).collect())

@@ -184,9 +184,8 @@ async fn send(target: &Target, number: &Number<'_>, mut proposal: Proposal, prog
 
 /// Answers a query linearizably. Without one, it returns only the index of such a read.
 pub(super) async fn query(target: &Target, query: Option<Bytes>) -> Result<Applied> {
-    let (number, query) = (u64::from(query.is_none()), query.unwrap_or_default());
-    let call = || Call { number, ..Call::of(Frame::Chunk(query.clone())) };
-    let (size, limit) = (query.len() as u64, target.shared.config.max_entry_size);
+    let size = query.as_ref().map_or(0, Bytes::len) as u64;
+    let limit = target.shared.config.max_entry_size;
     if size > limit {
         return Err(Error::TooLarge { size, limit });
     }
@@ -195,7 +194,7 @@ pub(super) async fn query(target: &Target, query: Option<Bytes>) -> Result<Appli
     let attempts = async {
         loop {
             if let Some(node) = route.choose(target)? {
-                match ask(target, node, call()).await.and_then(answer_of) {
+                match ask(target, node, read(query.clone())).await.and_then(answer_of) {
                     Err(error) if is_passing(&error) => route.move_on(target, node, 0),
                     result => return result,
                 };
@@ -206,6 +205,16 @@ pub(super) async fn query(target: &Target, query: Option<Bytes>) -> Result<Appli
     let result = clock::timeout(target.timeout, attempts).await.unwrap_or(Err(Error::Timeout));
     target.shared.root.group.metrics().read_ended(result.as_ref().err());
     result
+}
+
+/// Whether the replica on this node answers a read before the deadline.
+pub(super) async fn probe(target: &Target, node: RaftId) -> bool {
+    let response = clock::timeout(target.timeout, ask(target, node, read(None))).await;
+    response.is_some_and(|response| response.and_then(answer_of).is_ok())
+}
+
+fn read(query: Option<Bytes>) -> Call {
+    Call { number: query.is_none().into(), ..Call::of(Frame::Chunk(query.unwrap_or_default())) }
 }
 
 /// Whether another replica may answer a query that has failed with this error.

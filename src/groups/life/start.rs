@@ -10,7 +10,7 @@ use futures::FutureExt;
 use slog::warn;
 use tokio::time::timeout;
 
-use super::Life;
+use super::{Life, founder};
 use crate::driver::applier::notes::Notes;
 use crate::driver::applier::thread::lend;
 use crate::driver::applier::{Origin, reentry};
@@ -52,6 +52,7 @@ async fn start_now(life: &Life) -> Result<Running> {
     let (shared, id, opener) = (life.shared(), life.id, life.opener()?);
     let (files, loaded) = load(life).await?;
     let OpenedStore { store, check_snapshot, serve } = open_store(life, &files).await?;
+    let loaded = founder::fill(life, &files, check_snapshot).await?.unwrap_or(loaded);
 
     let mut config = shared.config.clone();
     config.program_version = config.program_version.max(opener.program_version());

@@ -8,7 +8,7 @@ use crate::types::{NodeId, RaftId};
 #[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct Proposal {
     /// None if a newer release has written the command.
-    #[prost(oneof = "Command", tags = "1, 2, 3, 4, 7")]
+    #[prost(oneof = "Command", tags = "1, 2, 3, 4, 5, 6, 7")]
     pub(crate) command: Option<Command>,
 }
 
@@ -25,6 +25,12 @@ pub(crate) enum Command {
     Delete(GroupId),
     #[prost(message, tag = "4")]
     Stopped(Stopped),
+    /// Makes a draft an ordinary group.
+    #[prost(uint64, tag = "5")]
+    Publish(GroupId),
+    /// Removes a group if it is still a draft.
+    #[prost(uint64, tag = "6")]
+    Discard(GroupId),
 }
 
 /// Why a group was not created. The reply to a command is this number in one byte, or is empty.
@@ -85,6 +91,23 @@ pub(crate) struct Create {
     /// The protocol version of the cluster.
     #[prost(uint32, tag = "7")]
     pub(crate) protocol: u32,
+    /// If the group begins with the state of a backup.
+    #[prost(message, optional, tag = "8")]
+    pub(crate) draft: Option<Draft>,
+}
+
+/// A group that is being filled from a backup. It holds its name, and no caller can reach it.
+#[derive(Clone, PartialEq, prost::Message)]
+pub(crate) struct Draft {
+    /// The node that has the backup, and becomes the only founder.
+    #[prost(uint64, tag = "1")]
+    pub(crate) founder: RaftId,
+    /// A random number, by which that node finds the call.
+    #[prost(uint64, tag = "2")]
+    pub(crate) call: u64,
+    /// Tells this backup from others. It is not empty.
+    #[prost(bytes = "vec", tag = "3")]
+    pub(crate) source: Vec<u8>,
 }
 
 /// A replica that is no founder has become a voter.
@@ -151,6 +174,28 @@ pub(crate) struct Entry {
     /// One of them has reported that exactly the listed replicas vote.
     #[prost(bool, tag = "11")]
     pub(crate) is_placed: bool,
+    /// [`Draft::source`] if the group has begun with a backup, and otherwise empty.
+    #[prost(bytes = "vec", tag = "12")]
+    pub(crate) source: Vec<u8>,
+    /// [`Draft::call`] while the group is a draft.
+    #[prost(uint64, optional, tag = "13")]
+    pub(crate) draft: Option<u64>,
+}
+
+impl Entry {
+    /// Whether callers can find this group by its name.
+    pub(crate) fn is_visible(&self) -> bool {
+        !self.is_deleting && self.draft.is_none()
+    }
+
+    /// Makes a new group a draft. Every replica but the founder's starts empty, and gets a snapshot.
+    pub(super) fn begin_as(&mut self, Draft { founder, call, source }: Draft) {
+        (self.source, self.draft, self.founders) = (source, Some(call), vec![founder]);
+        for replica in self.replicas.iter_mut().filter(|node| **node != founder) {
+            self.generation += 1;
+            *replica |= u64::from(self.generation) << 32;
+        }
+    }
 }
 
 #[derive(Clone, PartialEq, prost::Message)]

@@ -129,3 +129,27 @@ fn a_node_may_lose_its_replicas_only_if_a_majority_is_heard_and_votes() {
     assert_eq!(apply(&mut catalogue, Command::Voting(voting)), Ok(vec![1]));
     assert!(catalogue.stranded_by(2, |_| true).is_empty());
 }
+
+#[test]
+fn a_draft_has_one_founder_and_is_either_published_or_discarded() {
+    let mut catalogue = with_nodes(5, 0);
+    let draft_on = |founder| {
+        let draft = Some(records::Draft { founder, call: 9, source: vec![1] });
+        Command::Create(Create { draft, ..creation("a") })
+    };
+    let is_visible = |catalogue: &Catalogue| catalogue.find("k", "a").map(Entry::is_visible);
+    assert_eq!(apply(&mut catalogue, draft_on(6)), Err(Refusal::NoNodes));
+    assert_eq!(apply(&mut catalogue, draft_on(5)), Ok(vec![1]));
+    assert!(catalogue.drafts().all(|entry| entry.founders == [5]));
+    let generations: Vec<u64> = replicas(&catalogue, 1).iter().map(|id| id >> 32).collect();
+    assert_eq!((generations, is_visible(&catalogue)), (vec![0, 1, 2], Some(false)));
+    assert_eq!(apply(&mut catalogue, Command::Create(creation("a"))), Ok(vec![]));
+
+    assert_eq!(apply(&mut catalogue, Command::Discard(1)), Ok(vec![1]));
+    assert_eq!(apply(&mut catalogue, draft_on(4)), Ok(vec![2]));
+    assert_eq!(apply(&mut catalogue, Command::Publish(1)), Ok(vec![]), "it comes too late");
+    assert_eq!(is_visible(&catalogue), Some(false));
+    assert_eq!(apply(&mut catalogue, Command::Publish(2)), Ok(vec![2]));
+    assert_eq!(apply(&mut catalogue, Command::Discard(2)), Ok(vec![]), "it comes too late");
+    assert_eq!((is_visible(&catalogue), catalogue.drafts().count()), (Some(true), 0));
+}

@@ -1,0 +1,80 @@
+//! What a call of `create_from` shares with the replica that founds its draft.
+//! `from_backup` lists the steps.
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::sync::Mutex;
+
+use tokio::sync::mpsc;
+
+use crate::driver::data_dir::random_number;
+use crate::error::{Error, Result, StorageError};
+use crate::lock::lock;
+use crate::offline::numbering;
+use crate::snapshot::sequential::BackupReader;
+use crate::system::wall_clock;
+use crate::types::Position;
+
+/// The calls of `create_from` that run on this node, by their random numbers.
+#[derive(Default)]
+pub(super) struct Drafts(Mutex<BTreeMap<u64, Job>>);
+
+struct Job {
+    /// None once the founder has taken it.
+    backup: Option<BackupReader<File>>,
+    position: Position,
+    /// Closes when the call ends.
+    caller: mpsc::Sender<Error>,
+}
+
+impl Drafts {
+    pub(super) fn is_running(&self, call: u64) -> bool {
+        lock(&self.0).contains_key(&call)
+    }
+
+    /// Returns the backup of a running call, once. With it come the position of the first snapshot,
+    /// and a channel that closes when the call ends.
+    pub(super) fn take(
+        &self,
+        call: u64,
+    ) -> Option<(BackupReader<File>, Position, mpsc::Sender<Error>)> {
+        let mut jobs = lock(&self.0);
+        let job = jobs.get_mut(&call)?;
+        Some((job.backup.take()?, job.position, job.caller.clone()))
+    }
+
+    /// Ends a running call with this error, unless it has an earlier one.
+    pub(super) fn fail(&self, call: u64, error: Error) {
+        lock(&self.0).get(&call).inspect(|job| drop(job.caller.try_send(error)));
+    }
+}
+
+/// A call of `create_from`. Dropping it gives its draft up.
+pub(super) struct Founding<'a> {
+    drafts: &'a Drafts,
+    pub(super) call: u64,
+    /// The position of the first snapshot.
+    pub(super) position: Position,
+    /// Why the founder has stopped.
+    pub(super) failures: mpsc::Receiver<Error>,
+}
+
+impl<'a> Founding<'a> {
+    pub(super) fn begin(drafts: &'a Drafts, backup: BackupReader<File>) -> Result<Self> {
+        let (call, (caller, failures)) = (random_number()?, mpsc::channel(1));
+        let Position { index, term } = backup.meta().position;
+        let position = Position { index: numbering::index_above(index, wall_clock()), term };
+        lock(&drafts.0).insert(call, Job { backup: Some(backup), position, caller });
+        Ok(Self { drafts, call, position, failures })
+    }
+}
+
+impl Drop for Founding<'_> {
+    fn drop(&mut self) {
+        lock(&self.drafts.0).remove(&self.call);
+    }
+}
+
+pub(super) fn unreadable(error: &StorageError) -> Error {
+    Error::Invalid(format!("the backup cannot be read: {error}"))
+}

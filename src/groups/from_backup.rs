@@ -1,0 +1,207 @@
+//! Creates a group from a backup.
+//!
+//! 1. The catalogue lists a *draft*, with this node as its only founder.
+//! 2. The founder begins with the backup as its snapshot, and its Store restores that (`life::founder`).
+//! 3. The other replicas start empty, restore a snapshot from the founder, and become voters.
+//! 4. The catalogue publishes the draft.
+//!
+//! Invariant: no caller reaches a draft, and it is published only after a majority of its replicas
+//! has the state. So a draft can be discarded at any step (`reconcile::sweep`), and a group never
+//! depends on one disk.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use futures::future::join_all;
+
+use super::catalogue::propose;
+use super::drafts::{Founding, unreadable};
+use super::group::{Group, Target};
+use super::kind::{Kind, Untyped, not_ready};
+use super::names;
+use crate::admin::chunks::on_thread;
+use crate::config::LONGEST_TIMEOUT;
+use crate::error::{Error, Result};
+use crate::host::Phase;
+use crate::log::shared::GroupId;
+use crate::mailbox::Mailbox;
+use crate::multi::catalogue::records::{Command, Draft};
+use crate::multi::node_of;
+use crate::node::event::Freshness;
+use crate::reply::clock::{self, Time};
+use crate::snapshot::sequential::BackupReader;
+use crate::types::{Index, RaftId, SnapshotMeta};
+
+/// The call gives up if the state reaches the other nodes more slowly than this, in bytes a second,
+/// or than half of `Config::snapshot_rate`. A replica that has failed looks no different.
+const SLOWEST_RATE: u64 = 1 << 20;
+
+impl<T> Kind<T> {
+    /// Creates a group with the state in a backup file, which [`Mailbox::backup`] has written for a
+    /// [`Raft`](crate::Raft) or for one group, in any cluster. The group also remembers the
+    /// idempotency keys of the backup. Its terms and log indices begin above those of the source.
+    ///
+    /// This node gets a replica. The group appears only when its Store, and a majority of all
+    /// replicas, have restored the state. Until then [`Kind::get`] and [`Kind::list`] do not show it,
+    /// and [`Kind::open`] waits. The timeout does not run while this node reads and restores the
+    /// file. The others get twice that time more, and a second for each MiB.
+    ///
+    /// It is safe to repeat, on any node. If the group was created from the same backup before, it
+    /// is returned as it is now, with all later writes.
+    ///
+    /// # Errors
+    /// `Invalid` if the file is damaged, the Store of this kind cannot restore it, or the name
+    /// belongs to a group of another origin; `NotReady` if no majority of the replicas
+    /// restores it in time; otherwise as [`Kind::open`]. Only after `Unknown` may the group exist.
+    ///
+    /// # Cancel safety
+    /// If the future is dropped or this node crashes, the group either appears whole, or is removed
+    /// and its name is free again.
+    #[doc(alias = "restore", alias = "import")]
+    pub async fn create_from(&self, name: &str, backup: impl AsRef<Path>) -> Result<Group<T>> {
+        Box::pin(self.kind.create_from(name, backup.as_ref().to_owned())).await.map(Group::new)
+    }
+}
+
+impl Untyped {
+    async fn create_from(&self, name: &str, path: PathBuf) -> Result<Target> {
+        names::check_new(name)?;
+        let opened = on_thread("read", move || BackupReader::open(&path)).await?;
+        let backup = opened.map_err(|e| unreadable(&e))?;
+        let (meta, shared) = (backup.meta().clone(), &*self.shared);
+        self.root().await_versions(meta.membership.protocol, 0).await?;
+        // This node has its raft id once it has caught up.
+        self.root().read_index().await?;
+        let (mut founding, source) = (Founding::begin(&shared.drafts, backup)?, source_of(&meta));
+        let draft = Draft { founder: shared.node(), call: founding.call, source: source.clone() };
+        let id = self.create(name, 0, Some(draft)).await?;
+        let found = shared.catalogue.read().group(id).map(|e| (e.draft, e.source == source));
+        match found.ok_or_else(discarded)? {
+            (None, true) => return Ok(self.target(id, name).await),
+            (None, false) => {
+                return Err(Error::Invalid(format!(
+                    "the group {:?} exists, and was not created from this backup: choose another \
+                     name, or delete it first",
+                    names::full(&self.name, name)
+                )));
+            }
+            (Some(_), _) => {}
+        }
+        let first = founding.position.index;
+        let filled = async {
+            let began = Time::now();
+            let founder = self.restored(id, first).await;
+            let rate = Some(shared.config.snapshot_rate / 2).filter(|rate| *rate > 0);
+            let seconds = meta.size / rate.unwrap_or(u64::MAX).min(SLOWEST_RATE);
+            let allowed = Duration::from_secs(seconds).saturating_add(began.elapsed() * 2);
+            self.spread(&self.target(id, name).await, &founder, allowed).await
+        };
+        tokio::select! {
+            biased;
+            error = self.failure(id, &mut founding) => return Err(error),
+            filled = filled => filled?,
+        }
+        self.publish(id).await?;
+        Ok(self.target(id, name).await)
+    }
+
+    /// Waits until the draft has failed or is gone, or the node stops.
+    async fn failure(&self, id: GroupId, founding: &mut Founding<'_>) -> Error {
+        loop {
+            if self.shared.hub.host.phase() >= Phase::Stopping {
+                return Error::ShuttingDown;
+            }
+            if let Ok(error) = founding.failures.try_recv() {
+                return error;
+            }
+            if !self.shared.exists(id) {
+                return discarded();
+            }
+            self.pause().await;
+        }
+    }
+
+    /// Waits until the founder has restored its snapshot at this index, and has applied its first
+    /// entry as the leader. [`Untyped::failure`] reports if it never will.
+    async fn restored(&self, id: GroupId, index: Index) -> Mailbox {
+        loop {
+            if let Some(hosted) = self.shared.hub.hosted(id) {
+                let mailbox = Mailbox::new(hosted.group.clone()).with_timeout(LONGEST_TIMEOUT);
+                if mailbox.read(None, Freshness::AtLeast(index.saturating_add(1))).await.is_ok() {
+                    return mailbox;
+                }
+            }
+            self.pause().await;
+        }
+    }
+
+    /// Waits until a majority of the replicas has restored the state and votes, and for a while also
+    /// for the others that are heard. A transfer is `allowed` this time beyond the timeout.
+    async fn spread(&self, draft: &Target, founder: &Mailbox, allowed: Duration) -> Result<()> {
+        let (shared, began) = (&self.shared, Time::now());
+        // When a majority was ready first, and when one could last be reached.
+        let (mut reached, mut hoped) = (None, Duration::ZERO);
+        let mut ready = vec![shared.node()];
+        loop {
+            // Before the reads, so that one which hangs does not use up the time of a later voter.
+            let now = began.elapsed();
+            let members = founder.group.host.view().membership.clone();
+            let mut voters = members.map(|m| m.conf_state.voters).unwrap_or_default();
+            voters.retain(|id| !ready.contains(id));
+            // A replica votes once it has stored the snapshot, which its Store may still refuse.
+            let served = join_all(voters.iter().map(|id| draft.is_served_by(node_of(*id)))).await;
+            ready.extend(voters.into_iter().zip(served).filter_map(|(id, is)| is.then_some(id)));
+            let listed = shared.catalogue.read().group(draft.id).map(|e| e.replicas.clone());
+            let listed = listed.ok_or_else(discarded)?;
+            let lacking: Vec<RaftId> =
+                listed.iter().copied().filter(|id| !ready.contains(id)).collect();
+            let silent = lacking.iter().filter(|id| !shared.hub.hears(node_of(**id))).count();
+            let is_minority = |count: usize| 2 * count < listed.len();
+            if is_minority(silent) {
+                hoped = now;
+            }
+            if is_minority(lacking.len()) {
+                let took = *reached.get_or_insert(now);
+                if silent == lacking.len() || now > took * 2 + self.timeout {
+                    return Ok(());
+                }
+            } else if now > hoped.min(allowed) + self.timeout {
+                let members = shared.catalogue.read().members(&lacking);
+                let nodes: Vec<_> = members.iter().map(|member| member.node_id).collect();
+                return Err(not_ready(format!(
+                    "the nodes {nodes:?} have not restored the backup, so no group was created: \
+                     start them or read their logs, and call create_from again"
+                )));
+            }
+            self.pause().await;
+        }
+    }
+
+    async fn publish(&self, id: GroupId) -> Result<()> {
+        let root = self.root();
+        propose(&root, Command::Publish(id)).await?;
+        root.read_index().await.map_err(|error| {
+            Error::unknown(format!(
+                "the new group is unconfirmed ({error}): call create_from again"
+            ))
+        })?;
+        if self.shared.exists(id) { Ok(()) } else { Err(discarded()) }
+    }
+
+    async fn pause(&self) {
+        clock::sleep(self.shared.config.heartbeat / 4).await;
+    }
+}
+
+fn discarded() -> Error {
+    not_ready(
+        "the unfinished group was removed, because the other nodes did not hear this one: call \
+         create_from again",
+    )
+}
+
+/// The bytes that tell this backup from others.
+fn source_of(SnapshotMeta { position, membership, size, crc32 }: &SnapshotMeta) -> Vec<u8> {
+    let numbers = [position.index, position.term, *size, u64::from(*crc32)].map(u64::to_le_bytes);
+    [&membership.cluster_id.to_bytes()[..], numbers.as_flattened()].concat()
+}

@@ -1,0 +1,126 @@
+//! Fills the founder of a draft from its backup.
+//!
+//! Invariant: the founder's log is empty until its snapshot is durable and has passed the Store's
+//! check (R1). So it leads with the state of the backup, or never.
+
+use std::fs::File;
+use std::sync::Arc;
+
+use slog::info;
+use tokio::sync::mpsc;
+
+use super::Life;
+use crate::admin::chunks::on_thread;
+use crate::driver::multi::files::Files;
+use crate::error::{Error, Result};
+use crate::groups::drafts::unreadable;
+use crate::groups::shared::Shared;
+use crate::log::shared::{GroupId, Loaded, Record};
+use crate::log::{LogBatch, SnapshotRecord};
+use crate::offline::numbering;
+use crate::replica::batch::reason_of;
+use crate::snapshot::dir::{SnapshotDir, SnapshotWriter};
+use crate::snapshot::sequential::BackupReader;
+use crate::store::SnapshotCheck;
+use crate::store::stream::Snapshot;
+use crate::system::wall_clock;
+use crate::types::{ConfState, HardState, Membership, Position};
+
+/// If a call waits for this replica, writes its backup as the first snapshot, and returns the state
+/// of the replica after that.
+pub(super) async fn fill(
+    life: &Life,
+    files: &Arc<Files>,
+    check: SnapshotCheck,
+) -> Result<Option<Loaded>> {
+    let (shared, replica) = (life.shared(), life.id);
+    let founder = || {
+        let catalogue = shared.catalogue.read();
+        let entry = catalogue.group(replica.group)?;
+        Some((shared.own_draft(entry)?, catalogue.members(&[replica.raft_id]), entry.protocol))
+    };
+    let Some((call, members, protocol)) = founder() else { return Ok(None) };
+    let Some((backup, position, caller)) = shared.drafts.take(call) else { return Ok(None) };
+    info!(shared.hub.host.logger, "creating a group from a backup"; "group" => life.name(),
+        "bytes" => backup.meta().size);
+    let membership = Membership {
+        cluster_id: shared.hub.host.view().cluster().ok_or(Error::ShuttingDown)?.0,
+        index: position.index,
+        members,
+        next_raft_id: replica.raft_id + 1,
+        conf_state: ConfState { voters: vec![replica.raft_id], ..ConfState::default() },
+        protocol,
+    };
+    let term = numbering::term_above(position.term, wall_clock());
+    let batch = LogBatch {
+        reset: Some(position),
+        hard_state: Some(HardState { term, vote: 0, commit: position.index }),
+        membership: Some(membership.encode()),
+        snapshot: Some(SnapshotRecord { position, installing: true }),
+        ..LogBatch::default()
+    };
+    let dir =
+        SnapshotDir::peek(files.clone(), files.path()).with_reserve(shared.config.disk_reserve);
+    let (path, waiting) = (dir.path(position), caller.clone());
+    let write =
+        move || Ok(copy(backup, dir.create(position, membership)?, position, check, &waiting));
+    tokio::select! {
+        biased;
+        // The thread may hang in a read of a pipe. It writes nothing after that.
+        () = caller.closed() => return Err(given_up()),
+        written = on_thread("copy", write) => written???,
+    }
+    let file = files.in_memory(&path);
+    shared.hub.write(vec![Record::Append { replica, batch, file }]).await?;
+    shared.hub.read(move |log| log.load_replica(replica)).await.map(Some)
+}
+
+/// Copies the state into the snapshot, which gets its name only if the Store can read it.
+fn copy(
+    backup: BackupReader<File>,
+    mut writer: SnapshotWriter,
+    position: Position,
+    check: SnapshotCheck,
+    caller: &mpsc::Sender<Error>,
+) -> Result<()> {
+    let size = backup.meta().size;
+    let is_wanted = || if caller.is_closed() { Err(given_up()) } else { Ok(()) };
+    writer.require_space(size)?;
+    for chunk in backup.chunks() {
+        let chunk = chunk.map_err(|e| unreadable(&e))?;
+        is_wanted()?;
+        writer.write(&chunk)?;
+    }
+    let mut snapshot = Snapshot::new(position.index, size, writer.read_back()?.into_body());
+    check(&mut snapshot).map_err(|error| foreign(&reason_of(error)))?;
+    drop(snapshot);
+    is_wanted()?;
+    Ok(writer.finish().map(drop)?)
+}
+
+fn given_up() -> Error {
+    Error::NotReady { reason: "the call of create_from has ended".to_owned() }
+}
+
+fn foreign(reason: &str) -> Error {
+    Error::Invalid(format!(
+        "the Store of this kind cannot restore the state in the backup, so no group was created. \
+         Use a backup of the same type of state. The Store reported: {reason}"
+    ))
+}
+
+/// If this node founds that draft, passes the failure of its replica to the call, and returns true.
+/// It is no problem of the node then, because the draft is about to be discarded.
+pub(super) fn take_failure(shared: &Shared, group: GroupId, error: &Error) -> bool {
+    let call = shared.catalogue.read().group(group).and_then(|entry| shared.own_draft(entry));
+    let Some(call) = call else { return false };
+    let error = match error {
+        Error::Invalid(reason) => Error::Invalid(reason.clone()),
+        Error::StoreFailed { reason, .. } => foreign(reason),
+        other => Error::NotReady {
+            reason: format!("no group was created, because its replica has failed: {other}"),
+        },
+    };
+    shared.drafts.fail(call, error);
+    true
+}
