@@ -136,6 +136,6 @@ fn groups_with_one_cause_are_counted_together_however_long_they_have_had_it() {
         };
         census.on_status(group, &status, false);
     }
-    let [.., (_, unavailable)] = census.alarms(Duration::ZERO, |group| format!("g{group}"));
+    let [.., (_, unavailable)] = census.alarms(Duration::ZERO, &[], |group| format!("g{group}"));
     assert_eq!(unavailable.as_deref(), Some("5 groups, such as g1, g2, g3: no leader is known"));
 }
