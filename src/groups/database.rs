@@ -232,13 +232,23 @@ impl<D: SharedDatabase> Opener for Members<D> {
         true
     }
 
+    fn failure(&self) -> Option<String> {
+        self.0.upgrade()?.guard.check_intact().err().map(|error| error.to_string())
+    }
+
     async fn open(&self, replica: &Replica) -> Result<Opened> {
         Member::<D>::open(self.access()?, replica.id()).await.map(Opened::bytewise)
     }
 
     async fn delete(&self, replica: &Replica) -> Result<()> {
         let (access, group) = (self.access()?, replica.id());
-        access.replace((), move |database, ()| database.remove(group)).await?.1.raise()?;
+        let directory = replica.directory;
+        let remove = move |database: &dyn SharedDatabase, (): &mut ()| match database.mark(group)? {
+            // These rows are another directory's, and may be the last copy of its state.
+            Some(mark) if mark.commands(directory).is_none() => Ok(()),
+            _ => database.remove(group),
+        };
+        access.replace((), remove).await?.1.raise()?;
         // Once the log has recorded the drop, nothing would remove rows that a crash brings back.
         access.write(None, true).await.map(drop)
     }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use futures::future::BoxFuture;
 use tokio::runtime;
+use tokio::task::JoinSet;
 
 use crate::driver::group::Check;
 use crate::driver::multi::hosted::Service;
@@ -14,12 +15,14 @@ use crate::error::{Error, Result};
 use crate::mailbox::{Consistency, Mailbox};
 use crate::node::event::Applied;
 use crate::protocol::OLDEST;
+use crate::reply::clock;
 use crate::store::idempotency::snapshot_check;
 use crate::store::{SnapshotCheck, Store};
 #[cfg(feature = "client")]
 use crate::typed::remote;
 use crate::typed::remote::{decode_value, encode_value};
 use crate::typed::{Handle, Machine, MessagePack, Queries, Queryable};
+use crate::types::Incarnation;
 
 /// One replica of a group on this node.
 #[derive(Clone, Debug)]
@@ -27,6 +30,8 @@ pub struct Replica {
     pub(super) name: String,
     pub(super) group: u64,
     pub(super) dir: PathBuf,
+    /// The id by which a Store recognises this replica (R21).
+    pub(super) directory: Incarnation,
 }
 
 impl Replica {
@@ -112,6 +117,11 @@ pub(super) trait Opener: Send + Sync {
     #[cfg(feature = "client")]
     fn transcode(&self, command: &[u8]) -> Result<remote::Encoded> {
         Ok(remote::Encoded { bytes: command.to_vec(), protocol: 0, program: 0 })
+    }
+
+    /// Why none of its Stores can work, although they may not have noticed.
+    fn failure(&self) -> Option<String> {
+        None
     }
 
     /// Whether its Stores may keep anything across a restart.
@@ -218,11 +228,18 @@ pub(super) struct InTypes<M> {
 impl<M: Queryable> Service for InTypes<M> {
     async fn query(&self, query: Vec<u8>) -> Result<Applied> {
         let (index, handle) = (self.handle.mailbox().read_index().await?, self.handle.clone());
-        let answer = self.runtime.spawn(async move {
+        let (admission, limit) = (&handle.mailbox().group.admission, handle.mailbox().timeout());
+        let _permit = admission.admit(query.len() as u64)?;
+        let answer = async move {
             let query = decode_value::<M::Query, MessagePack>("query", &query)?;
             encode_value::<_, MessagePack>("answer", M::answer_locally(&handle, query).await?.0)
-        });
-        let data = answer.await.map_err(|end| match end.is_panic() {
+        };
+        // Dropping the set ends the task, so the queries of callers that are gone do not pile up.
+        let mut task = JoinSet::new();
+        task.spawn_on(answer, &self.runtime);
+        let ended =
+            clock::timeout(limit, task.join_next()).await.flatten().ok_or(Error::Timeout)?;
+        let data = ended.map_err(|end| match end.is_panic() {
             true => Error::Invalid(format!("the query has failed: {end}")),
             false => Error::ShuttingDown,
         })??;

@@ -6,8 +6,8 @@
 //! 4. The catalogue publishes the draft.
 //!
 //! Invariant: no caller reaches a draft, and it is published only after a majority of its replicas
-//! has the state. So a draft can be discarded at any step (`reconcile::sweep`), and a group never
-//! depends on one disk.
+//! has the state. So a draft can be discarded at any step (`reconcile::sweep`). A replica
+//! whose node is down votes only after it is back.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;

@@ -15,6 +15,7 @@ use super::shared::Shared;
 use crate::config::LONGEST_TIMEOUT;
 use crate::driver::group::Check;
 use crate::error::{Error, Result};
+use crate::lock::lock;
 use crate::log::shared::GroupId;
 use crate::mailbox::Mailbox;
 use crate::multi::catalogue::records::{Command, Create, Draft, Refusal};
@@ -112,8 +113,10 @@ impl<T> Kind<T> {
     }
 
     /// A fixed number of groups of this kind, over which keys are spread by their hash. The first
-    /// shard that is opened fixes the number for the life of the cluster.
+    /// shard that is opened fixes the number for the life of the cluster. Clients can open
+    /// shards only of a number that the node's program has passed here.
     pub fn shards(&self, count: u32) -> Shards<T> {
+        lock(&self.kind.shared.shard_counts).insert((self.kind.name.clone(), count));
         Shards { kind: self.clone(), count }
     }
 }

@@ -36,7 +36,7 @@ use crate::multi::catalogue::records::{Command, Entry, Stopped, Voting};
 use crate::replica::batch::panicked;
 use crate::retry::Retry;
 use crate::status::{Level, Role, Status};
-use crate::types::{Member, RaftId};
+use crate::types::{Incarnation, Member, RaftId};
 use crate::zoo::{self, Bug};
 
 /// The directory of a Store inside that of its replica.
@@ -165,7 +165,12 @@ impl Life {
 
     pub(super) fn replica(&self) -> Replica {
         let dir = Files::path_of(&self.place.attached.dir, self.id).join(STORE);
-        Replica { name: self.about.name.clone(), group: self.id.group, dir }
+        let node = self.shared().hub.host.view().identity.map(|node| node.incarnation.to_bytes());
+        // It differs for each directory, group and raft id, so the remains of another replica are
+        // never taken for this one's.
+        let replica = u128::from(self.id.group) << 64 | u128::from(self.id.raft_id);
+        let directory = Incarnation::from_u128(node.map_or(0, u128::from_be_bytes) ^ replica);
+        Replica { name: self.about.name.clone(), group: self.id.group, dir, directory }
     }
 
     pub(super) fn name(&self) -> String {
@@ -230,14 +235,15 @@ impl Life {
     fn fail(&self, error: &Error) {
         let (shared, group) = (self.shared(), self.id.group);
         shared.settle(group, true);
-        if founder::take_failure(shared, group, error) {
+        if shared.hub.host.phase() >= Phase::Stopping || zoo::has(Bug::FailureUnreported) {
             return;
         }
-        if shared.hub.host.phase() < Phase::Stopping && !zoo::has(Bug::FailureUnreported) {
+        // Also for a draft, which may be published before its call has seen the failure.
+        let cause = format!("its replica on this node has stopped: {error}");
+        shared.hub.census.report(group, Level::Unavailable, cause);
+        if !founder::take_failure(shared, group, error) {
             error!(shared.hub.host.logger, "a replica has stopped until this node restarts; the \
                 other groups go on"; "group" => self.name(), "error" => %error);
-            let cause = format!("its replica on this node has stopped: {error}");
-            shared.hub.census.report(group, Level::Unavailable, cause);
         }
     }
 

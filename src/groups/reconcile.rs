@@ -90,6 +90,12 @@ async fn watch_node(shared: &Shared) -> Infallible {
         let gauges = GroupGauges::new(root.group.metrics());
         loop {
             sleep(config.heartbeat * 2).await;
+            let kinds = shared.settings.get().into_iter().flat_map(|settings| &settings.kinds);
+            let failed = kinds.filter_map(|(kind, opener)| Some((kind, opener.failure()?)));
+            for (kind, reason) in failed {
+                let cause = format!("all groups of the kind {kind:?}: {reason}");
+                hub.census.report(census::ALL, Level::Unavailable, cause);
+            }
             let drafts: Vec<GroupId> = catalogue.read().drafts().map(|entry| entry.id).collect();
             let alarms =
                 hub.census.alarms(config.election_timeout(), &drafts, |id| shared.name_of(id));

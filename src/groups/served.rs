@@ -7,8 +7,9 @@ use bytes::Bytes;
 
 use super::factory::Opener;
 use super::group::Target;
-use super::{Groups, Kind, Raw, invalid, names};
+use super::{Group, Groups, Kind, Raw, invalid, names};
 use crate::error::{Error, Result};
+use crate::lock::lock;
 use crate::log::shared::GroupId;
 use crate::mailbox::Answer;
 use crate::reply::clock::Time;
@@ -53,6 +54,19 @@ impl ServedKind {
 
     pub(crate) fn no_such_group(&self, name: &str) -> Error {
         self.kind.kind.no_such_group(name)
+    }
+
+    /// Opens a shard. Shards cannot be deleted, so a client must not choose their number.
+    pub(crate) async fn shard(&self, number: u32, count: u32) -> Result<Group<Raw>> {
+        let kind = &self.kind.kind;
+        if !lock(&kind.shared.shard_counts).contains(&(kind.name.clone(), count)) {
+            return Err(Error::Invalid(format!(
+                "correct the number of shards, or call Kind::shards({count}) in the program of \
+                 every node: this node has not divided {:?} into that many",
+                kind.name
+            )));
+        }
+        self.kind.shards(count).shard(number).await
     }
 
     /// Looks a name up linearizably. Its group may be being deleted already.

@@ -58,6 +58,8 @@ pub(super) struct Shared {
     /// For each group that was called without a replica here.
     pub(super) routes: Mutex<BTreeMap<GroupId, Arc<Route>>>,
     pub(super) drafts: Drafts,
+    /// The kinds that the program has divided into shards, and into how many.
+    pub(super) shard_counts: Mutex<BTreeSet<(Arc<str>, u32)>>,
     arrivals: Mutex<Arrivals>,
 }
 
@@ -72,8 +74,19 @@ impl Shared {
         let (data_dir, advertise_addr, peers, tls, bootstrap_expect) = Default::default();
         let of_node = Config { data_dir, advertise_addr, peers, tls, bootstrap_expect, ..config };
         let config = Config { min_members: 0, ..of_node }.effective();
-        let (settings, routes, drafts, arrivals) = Default::default();
-        Self { hub, root, catalogue, config, settings, token, routes, drafts, arrivals }
+        let (settings, shard_counts, routes, drafts, arrivals) = Default::default();
+        Self {
+            hub,
+            root,
+            catalogue,
+            config,
+            settings,
+            token,
+            shard_counts,
+            routes,
+            drafts,
+            arrivals,
+        }
     }
 
     /// The raft id of this node in group 0; 0 until it belongs to a cluster.

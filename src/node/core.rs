@@ -344,11 +344,12 @@ impl Core {
     }
 
     /// How many bytes the Store or the disk may lag (R19). One of many replicas may hold no more
-    /// than is still free, so a hanging one takes half at most. A little is always allowed, or many
-    /// hanging ones would stop the others.
+    /// than is still free, so a hanging one takes half at most. Up to twice the bound, each may
+    /// hold a little, or a few hanging ones would stop the others.
     pub(super) fn max_lag(&self) -> u64 {
         let bound = self.config.max_apply_lag;
-        bound.saturating_sub(self.hosting.lag_of_all).max(bound / 256)
+        let least = if self.hosting.lag_of_all / 2 < bound { bound / 256 } else { 0 };
+        bound.saturating_sub(self.hosting.lag_of_all).max(least)
     }
 
     /// The tick that is `count` election timeouts from now.

@@ -56,7 +56,7 @@ impl Mark {
     }
 
     /// The inverse of [`Mark::new`]. None if the mark is of another directory.
-    fn commands(self, directory: Incarnation) -> Option<u32> {
+    pub(crate) fn commands(self, directory: Incarnation) -> Option<u32> {
         let [own, other] = [self.directory, directory].map(|id| u128::from_be_bytes(id.to_bytes()));
         u32::try_from(own ^ other).ok().filter(|count| (*count > 0) == self.is_partial())
     }

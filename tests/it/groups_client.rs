@@ -179,7 +179,9 @@ async fn a_client_calls_groups_with_and_without_a_replica_over_one_connection() 
 async fn a_client_finds_the_shards_that_the_nodes_find() {
     let nodes = Setup::of(1, 1).start().await;
     let lists = lists_at(&nodes[0].addr);
-    let (outside, inside) = (lists.shards(4), nodes[0].lists.shards(4));
+    assert_fails(lists.shards(4).shard(0).await, "call Kind::shards(4)");
+    let inside = Vec::from_iter(nodes.iter().map(|node| node.lists.shards(4))).remove(0);
+    let outside = lists.shards(4);
     for key in 0..20_u64 {
         outside.of(key.to_be_bytes()).await.unwrap().propose(key).await.unwrap();
         let shard = inside.of(key.to_be_bytes()).await.unwrap();

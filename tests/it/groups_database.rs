@@ -282,20 +282,24 @@ async fn a_deleted_group_leaves_no_rows_and_its_name_starts_empty() {
 
 #[tokio::test]
 async fn r21_the_rows_of_another_directory_are_refused_and_kept() {
-    let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
-    let mut id = 0;
-    for (dir, writes) in dirs.iter().zip([1, 5]) {
-        let node = Node::alone(dir.path());
-        for _ in 0..writes {
-            id = node.fill(1).await[0].id();
+    for (foreign, own) in [(1, 5), (20, 1)] {
+        let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        let mut id = 0;
+        for (dir, writes) in dirs.iter().zip([foreign, own]) {
+            let node = Node::alone(dir.path());
+            for _ in 0..writes {
+                id = node.fill(1).await[0].id();
+            }
+            node.stop().await;
         }
+        std::fs::copy(dirs[0].path().join(FILE), dirs[1].path().join(FILE)).unwrap();
+        let node = Node::alone(dirs[1].path());
+        node.mailbox.reports("belongs to another data directory").await;
+        node.lists.delete("0").await.unwrap();
+        node.mailbox.until(|status| status.health().level == raftline::Level::Healthy).await;
         node.stop().await;
+        assert_eq!(stored(dirs[1].path()).length(id).unwrap(), foreign);
     }
-    std::fs::copy(dirs[0].path().join(FILE), dirs[1].path().join(FILE)).unwrap();
-    let node = Node::alone(dirs[1].path());
-    node.mailbox.reports("belongs to another data directory").await;
-    node.stop().await;
-    assert_eq!(stored(dirs[1].path()).length(id).unwrap(), 1);
 }
 
 #[tokio::test]

@@ -76,7 +76,7 @@ impl Kinds for Offered {
         let served = self.kind(&kind, deadline)?;
         let found = match find {
             Find::Open(name) => served.kind.open(&name).await,
-            Find::Shard(shard) => served.kind.shards(shard.count).shard(shard.number).await,
+            Find::Shard(shard) => served.shard(shard.number, shard.count).await,
             Find::Get(name) => {
                 served.kind.get(&name).await?.ok_or_else(|| served.no_such_group(&name))
             }

@@ -1,12 +1,15 @@
 //! An open shared database, and the threads on which its methods are called.
 //!
-//! Invariant: no method that may block runs in the user's runtime, and the number of threads does
-//! not grow with the number of groups.
+//! Invariant: no method that may block runs in the user's runtime, and the number of threads
+//! grows only with the number of groups whose reads hang.
 
+use std::pin::pin;
 use std::sync::{Arc, Mutex, mpsc};
+use std::time::Duration;
 
 use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, oneshot};
+use tokio::time::timeout;
 
 use super::guard::{Called, Guard};
 use super::writer::{self, Job, Write};
@@ -20,6 +23,8 @@ use crate::tasks;
 const MAX_READS: usize = 8;
 /// How many of them one group may have, so that its slow queries leave room for the others.
 pub(super) const MAX_READS_OF_A_GROUP: usize = MAX_READS / 2;
+/// A read that takes longer no longer counts, so groups whose reads hang do not stop the others.
+const SLOW_READ: Duration = Duration::from_secs(1);
 /// How many restores and removals run at once. Further ones wait.
 const MAX_REPLACEMENTS: usize = 4;
 
@@ -59,10 +64,15 @@ impl Access {
         let permit = self.reads.clone().acquire_owned().await.map_err(internal)?;
         let guard = self.guard.clone();
         let read = move || {
-            let _holds = (permit, holds);
+            let _holds = holds;
             guard.call(read)
         };
-        tasks::blocking(read).await.map_err(internal)
+        let mut reading = pin!(tasks::blocking(read));
+        if let Ok(read) = timeout(SLOW_READ, &mut reading).await {
+            return read.map_err(internal);
+        }
+        drop(permit);
+        reading.await.map_err(internal)
     }
 
     /// Makes a call that replaces or removes the rows of a group, and returns `lent`. It may take

@@ -23,7 +23,7 @@ use crate::groups::factory::Opened as OpenedStore;
 use crate::host::Host;
 use crate::lock::lock;
 use crate::log::memory::MemoryLog;
-use crate::log::shared::{Loaded, ReplicaId};
+use crate::log::shared::Loaded;
 use crate::logger;
 use crate::mailbox::Mailbox;
 use crate::node::Boot;
@@ -70,14 +70,19 @@ async fn start_now(life: &Life) -> Result<Running> {
     let identity =
         Identity { cluster: node.cluster.map(|(cluster, _)| (cluster, id.raft_id)), ..node };
     let (applied, of_replica, host) = (store.applied(), files.clone(), group.host.clone());
+    let (last, directory) = (loaded.recovered.last_position().index, life.replica().directory);
     let read = move || read_state(&host, &of_replica, loaded, identity, applied);
-    let (boot, snapshots, origin) =
-        if files.has_directory() { blocking(read).await? } else { read()? };
+    let state = if files.has_directory() { blocking(read).await } else { read() };
+    let (boot, snapshots, origin) = match state {
+        Err(error) if last > 0 && applied > Some(last) => {
+            return Err(explain_ahead(store, directory, error).await);
+        }
+        state => state?,
+    };
     store.skipped_keys = origin.notes.skipped_keys(&origin.found);
     if opener.may_keep_state() {
         // The snapshot of the initial state has no record in the log, so it must be a real file.
         let on_disk = SnapshotDir::peek(life.settings()?.vfs.clone(), files.path());
-        let directory = directory_of(identity.incarnation, id);
         let start =
             kept_state::Start::new(&boot, (files.path(), &on_disk), directory, &group.host.logger);
         let inbox = group.inbox.clone();
@@ -133,13 +138,10 @@ fn read_state(
     if let Some((record, file)) = recovered.snapshot.zip(file) {
         files.put(snapshots.path(record.position), file);
     }
-    let last = recovered.last_position().index;
-    let is_ahead = last > 0 && store_applied.is_some_and(|applied| applied > last);
     // The log has been read, and is written through the hub.
     let storage = Storage { log: Box::new(MemoryLog::new()), snapshots, dir: dir.clone() };
     let mut opened = Opened::of(storage, recovered, identity);
-    let lost = |error: Error| if is_ahead { Error::unusable_log(error.to_string()) } else { error };
-    if let Some((damage, instead)) = opened.check(store_applied).map_err(lost)? {
+    if let Some((damage, instead)) = opened.check(store_applied)? {
         warn!(host.logger, "a snapshot is damaged or missing: the replica starts from what is \
             intact. Check the disk"; "damage" => %damage, "starts_from" => instead);
     }
@@ -149,9 +151,15 @@ fn read_state(
     Ok((boot, snapshots, origin))
 }
 
-/// The id by which a Store recognises its replica (R21). It differs for each directory, group and
-/// raft id, so the remains of another replica are never taken for this one's.
-fn directory_of(node: Incarnation, ReplicaId { group, raft_id }: ReplicaId) -> Incarnation {
-    let replica = u128::from(group) << 64 | u128::from(raft_id);
-    Incarnation::from_u128(u128::from_be_bytes(node.to_bytes()) ^ replica)
+/// The error of a Store that has applied more than the log holds. If the two belong together, the
+/// log has lost acknowledged entries (H10).
+async fn explain_ahead(
+    store: IdempotentStore<dyn Store>,
+    directory: Incarnation,
+    ahead: Error,
+) -> Error {
+    match lend(store, (), move |store| store.belongs_to(directory)).await {
+        Ok((_, Ok(()))) => Error::unusable_log(ahead.to_string()),
+        Ok((_, Err(foreign))) | Err(foreign) => foreign,
+    }
 }
