@@ -90,6 +90,11 @@ impl Snapshots {
         !(is_due || serves || is_busy || core.cache().snapshot_is_lost())
     }
 
+    /// Whether a snapshot or a checkpoint has begun, and its record is not durable yet.
+    pub(super) fn is_capturing(&self) -> bool {
+        self.capturing
+    }
+
     pub(super) fn generation(&self) -> u64 {
         self.generation
     }

@@ -134,6 +134,12 @@ impl Replica {
     /// the log itself, to acknowledge the write before it reads further input.
     pub(crate) fn complete(&mut self, now: Now, events: &mut Vec<Event>, out: &mut Vec<Effect>) {
         self.node.set_clock(now.wall_millis);
+        if let [Event::Persisted { number }] = events[..] {
+            events.clear();
+            if self.node.finish_write(number, out) {
+                return;
+            }
+        }
         events.drain(..).for_each(|event| self.node.handle(event));
         self.poll(out);
         self.release_jobs(now.uptime, out);
@@ -215,8 +221,11 @@ impl Replica {
     fn poll(&mut self, out: &mut Vec<Effect>) {
         let start = out.len();
         self.node.poll(out);
-        if self.failed || out.len() == start {
+        if self.failed {
             return out.truncate(start);
+        }
+        if !out[start..].iter().any(|e| matches!(e, Effect::Store(_) | Effect::Fatal(_))) {
+            return;
         }
         if let Some(fatal) = out[start..].iter().position(|e| matches!(e, Effect::Fatal(_))) {
             self.failed = true;

@@ -1,7 +1,7 @@
 //! Reads and writes the fields of protobuf messages, for the few that every write passes through.
 //! The generated code costs several times as much.
 
-use prost::encoding::{decode_varint, encoded_len_varint};
+use prost::encoding::encoded_len_varint;
 
 // The wire types of protobuf.
 const NUMBER: u64 = 0;
@@ -164,6 +164,16 @@ fn two_bytes(number: u64) -> [u8; 2] {
 }
 
 /// The number that `bytes` begin with, and the rest.
-fn long_number(mut bytes: &[u8]) -> Option<(u64, &[u8])> {
-    Some((decode_varint(&mut bytes).ok()?, bytes))
+fn long_number(bytes: &[u8]) -> Option<(u64, &[u8])> {
+    let mut number = 0;
+    for at in 0..9 {
+        let byte = *bytes.get(at)?;
+        number |= u64::from(byte & 0x7f) << (7 * at);
+        if byte < 0x80 {
+            return Some((number, &bytes[at + 1..]));
+        }
+    }
+    // The tenth byte has room for one bit.
+    let last = bytes.get(9).filter(|byte| **byte < 2)?;
+    Some((number | u64::from(*last) << 63, &bytes[10..]))
 }

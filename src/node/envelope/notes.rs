@@ -28,6 +28,10 @@ impl Part for Run {
         out.number(5, first);
         out.number(6, count.into());
     }
+
+    fn is_short(&self) -> bool {
+        true
+    }
 }
 
 /// Decodes notes. `runs` must be empty, and only lends its capacity.

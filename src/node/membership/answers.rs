@@ -107,6 +107,11 @@ impl Answers {
         }
     }
 
+    /// Whether an answer may wait for a batch to become durable.
+    pub(in crate::node) fn awaits_disk(&self) -> bool {
+        !self.applied.is_empty()
+    }
+
     /// A quorum has confirmed a round, so this node still led after the round began.
     pub(in crate::node) fn on_quorum_confirmed(
         &mut self,
