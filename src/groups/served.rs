@@ -102,11 +102,7 @@ impl ServedGroup {
         since: Index,
         command: Encoded,
     ) -> Result<Answer> {
-        self.0.propose(Some((key, since)), command).await.map_err(|error| match error {
-            // That is how the refusal of another node arrives, such as that of a Store without keys.
-            Error::Membership(reason) => Error::Invalid(reason),
-            other => other,
-        })
+        self.0.propose(Some((key, since)), command).await
     }
 
     /// Answers a query linearizably. Without one, it returns only the index of such a read.

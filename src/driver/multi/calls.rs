@@ -183,7 +183,7 @@ async fn answer(hosted: Option<Arc<Hosted>>, node: RaftId, body: Bytes) -> Resul
                 let program = u32::try_from(program).unwrap_or(u32::MAX);
                 let gate = hosted.service.await_program(program, !propose.keyed.is_empty());
                 match gate.await {
-                    Err(Error::Invalid(reason)) => return Ok(only(Err(Error::Rejected(reason)))),
+                    Err(failed @ Error::Invalid(_)) => return Ok(only(Err(failed))),
                     gate => gate.map_err(|error| Refusal::Busy(error.to_string()))?,
                 }
             }

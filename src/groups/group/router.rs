@@ -135,6 +135,9 @@ async fn propose_numbered(
         never = sending => match never {},
         result = waiter.wait(target.timeout) => result,
     };
+    // That is how another node's refusal arrives: a failed migration, or a Store without keys.
+    let result =
+        result.map_err(|e| if let Error::Membership(why) = e { Error::Invalid(why) } else { e });
     target.shared.root.group.metrics().proposal_ended(result.as_ref().err());
     result
 }
