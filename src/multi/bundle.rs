@@ -2,7 +2,8 @@
 //!
 //! A bundle is an ordinary [`Message`] of a type that Raft never sends, so every transport carries
 //! it over the connections that it has. Its term is the sender's boot counter. Its index is the
-//! sender's clock if the bundle is a pulse, and otherwise 0. Its context holds the items:
+//! sender's clock if the bundle is a pulse, and otherwise 0. The commit index of a pulse is the
+//! sender's pace. Its context holds the items:
 //!
 //! ```text
 //! item = group (varint), kind (one byte), length (u32, little endian), body
@@ -80,9 +81,10 @@ pub(crate) fn is_bundle(message: &Message) -> bool {
     matches!(message.inner.get_msg_type(), CONTROL_BUNDLE | BULK_BUNDLE)
 }
 
-/// The sender's boot counter, and its clock if the bundle is a pulse.
-pub(super) fn header(bundle: &Message) -> (u64, Option<u64>) {
-    (bundle.inner.term, Some(bundle.inner.index).filter(|clock| *clock > 0))
+/// The sender's boot counter. If the bundle is a pulse, also its clock and its pace.
+pub(super) fn header(bundle: &Message) -> (u64, Option<(u64, u64)>) {
+    let inner = &bundle.inner;
+    (inner.term, (inner.index > 0).then_some((inner.index, inner.commit)))
 }
 
 /// The valid items of a bundle.
@@ -157,6 +159,7 @@ struct Open {
     items: Vec<u8>,
     /// The clock of a pulse; 0 if this bundle is none.
     clock: u64,
+    pace: u64,
 }
 
 impl Bundles {
@@ -186,8 +189,9 @@ impl Bundles {
     }
 
     /// Makes the next bundle to this node a pulse.
-    pub(super) fn pulse(&mut self, to: RaftId, clock: u64) {
-        self.open.entry((to, false)).or_default().clock = clock.max(1);
+    pub(super) fn pulse(&mut self, to: RaftId, clock: u64, pace: u64) {
+        let open = self.open.entry((to, false)).or_default();
+        (open.clock, open.pace) = (clock.max(1), pace);
     }
 
     /// Moves all bundles to `out`.
@@ -204,7 +208,7 @@ fn close((from, boot): (RaftId, u64), (to, is_bulk): (RaftId, bool), open: Open)
     let inner = &mut bundle.inner;
     inner.msg_type = if is_bulk { BULK_BUNDLE } else { CONTROL_BUNDLE };
     (inner.from, inner.to, inner.term, inner.index) = (from, to, boot, open.clock);
-    inner.context = open.items.into();
+    (inner.commit, inner.context) = (open.pace, open.items.into());
     bundle
 }
 

@@ -111,6 +111,8 @@ pub(crate) struct MultiRaft {
     /// The replicas that have not had the current tick yet. The next one waits for them, so an
     /// overloaded node ticks less often.
     ticking: Vec<GroupId>,
+    /// The tick of this node at which the replicas have last begun one.
+    ticked: u64,
     wakes: wake::Wakes,
     /// The other members of group 0.
     nodes: Vec<RaftId>,
@@ -149,6 +151,7 @@ impl MultiRaft {
             awake: BTreeSet::new(),
             ready: VecDeque::new(),
             ticking: Vec::new(),
+            ticked: 0,
             wakes: wake::Wakes::default(),
             nodes: Vec::new(),
             period: config.heartbeat,
@@ -333,16 +336,19 @@ impl MultiRaft {
         // A pause counts as one tick (H15).
         self.next_tick = (self.next_tick + self.period).max(now.uptime + self.period / 4);
         let common = &mut self.common;
-        common.pulses.tick();
+        common.pulses.tick(self.awake.len());
         // Sleeping followers notice a stalled disk only by the missing pulse (R12).
         if !common.is_disk_stalled() {
-            self.nodes.iter().for_each(|node| common.bundles.pulse(*node, now.wall_millis));
+            let pace = common.pulses.pace;
+            self.nodes.iter().for_each(|node| common.bundles.pulse(*node, now.wall_millis, pace));
         }
         let share = common.log_bytes / (2 * self.awake.len().max(1) as u64);
         common.share_of_log =
             (common.log_bytes > self.max_log_bytes).then(|| share.max(TRIM_BYTES));
         self.wake_due(now);
-        if self.ticking.is_empty() {
+        let pulses = &self.common.pulses;
+        if self.ticking.is_empty() && pulses.tick >= self.ticked + pulses.common_pace() {
+            self.ticked = pulses.tick;
             self.ticking.extend(self.awake.iter().rev());
         }
     }

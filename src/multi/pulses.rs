@@ -4,12 +4,19 @@
 //! *silent* until its first pulse, after an election timeout without one, and once its process has
 //! exited. The timeout is counted in own ticks, so a pause of this process silences no peer (H15).
 //! A pulse is never a heartbeat: it confirms no leader and no read.
+//!
+//! A pulse also carries the sender's *pace*: it ticks its replicas only on every so many ticks, or
+//! the heartbeats of thousands of them would leave no time for commands. All nodes keep the slowest
+//! pace, so that no follower's election timeout runs faster than its leader's heartbeats.
 
 use std::collections::BTreeMap;
 
 use super::node_of;
 use crate::types::RaftId;
 use crate::zoo::{self, Bug};
+
+/// The pace grows by one for every so many replicas that are awake.
+const AWAKE_PER_PACE: usize = 1000;
 
 /// A change in what is known about another node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,6 +41,7 @@ struct Pulse {
     clock: u64,
     /// This node's clock and tick at the arrival.
     arrived: (u64, u64),
+    pace: u64,
 }
 
 /// The other nodes, by their raft ids in group 0.
@@ -43,6 +51,8 @@ pub(super) struct Pulses {
     /// The ticks of this node, and its clock in milliseconds since 1970.
     pub(super) tick: u64,
     pub(super) clock: u64,
+    /// The pace that this node's own load needs.
+    pub(super) pace: u64,
     /// The election timeout in ticks, and a tick in milliseconds.
     timeout: u64,
     tick_millis: u64,
@@ -52,11 +62,23 @@ pub(super) struct Pulses {
 
 impl Pulses {
     pub(super) fn new(timeout: u64, tick_millis: u64) -> Self {
-        Self { peers: BTreeMap::new(), tick: 0, clock: 0, timeout, tick_millis, news: Vec::new() }
+        Self {
+            peers: BTreeMap::new(),
+            tick: 0,
+            clock: 0,
+            pace: 1,
+            timeout,
+            tick_millis,
+            news: Vec::new(),
+        }
     }
 
     /// Records the header of a bundle. Returns false if an earlier start of the node has sent it.
-    pub(super) fn receive(&mut self, node: RaftId, (boot, clock): (u64, Option<u64>)) -> bool {
+    pub(super) fn receive(
+        &mut self,
+        node: RaftId,
+        (boot, pulse): (u64, Option<(u64, u64)>),
+    ) -> bool {
         let known = self.peers.entry(node).or_default().boot;
         if boot < known {
             return false;
@@ -66,7 +88,8 @@ impl Pulses {
         }
         let peer = self.peers.entry(node).or_default();
         peer.boot = boot;
-        let pulse = clock.map(|clock| Pulse { clock, arrived: (self.clock, self.tick) });
+        let pulse =
+            pulse.map(|(clock, pace)| Pulse { clock, pace, arrived: (self.clock, self.tick) });
         if pulse.is_some() && std::mem::replace(&mut peer.pulse, pulse).is_none() {
             self.news.push((node, News::Back));
         }
@@ -80,13 +103,21 @@ impl Pulses {
         }
     }
 
-    pub(super) fn tick(&mut self) {
+    /// Counts a tick, at which this many replicas are awake.
+    pub(super) fn tick(&mut self, awake: usize) {
         self.tick += 1;
+        self.pace = 1 + (awake / AWAKE_PER_PACE) as u64;
         for (node, peer) in &mut self.peers {
             if peer.pulse.take_if(|pulse| self.tick - pulse.arrived.1 > self.timeout).is_some() {
                 self.news.push((*node, News::Gone));
             }
         }
+    }
+
+    /// On every how many ticks the replicas tick: at least once in an election timeout.
+    pub(super) fn common_pace(&self) -> u64 {
+        let others = self.peers.values().filter_map(|peer| Some(peer.pulse?.pace));
+        others.fold(self.pace, u64::max).min(self.timeout)
     }
 
     /// Whether the node of this replica is heard.
@@ -102,8 +133,23 @@ impl Pulses {
     /// An estimate of the clock on the node of this replica, which a jump of the own clock does not
     /// affect (R29). None if that node is silent.
     pub(super) fn clock_of(&self, replica: RaftId) -> Option<u64> {
-        let Pulse { clock, arrived } = self.peers.get(&node_of(replica))?.pulse?;
+        let Pulse { clock, arrived, .. } = self.peers.get(&node_of(replica))?.pulse?;
         let by_ticks = (self.tick - arrived.1 + 1).saturating_mul(self.tick_millis);
         Some(clock.saturating_add(self.clock.saturating_sub(arrived.0).min(by_ticks)))
     }
+}
+
+#[test]
+fn replicas_tick_at_the_pace_of_the_busiest_node_that_is_heard() {
+    let mut pulses = Pulses::new(10, 100);
+    pulses.tick(AWAKE_PER_PACE - 1);
+    assert_eq!(pulses.common_pace(), 1);
+    pulses.tick(2 * AWAKE_PER_PACE);
+    assert_eq!(pulses.common_pace(), 3);
+    for (pace, common) in [(2, 3), (7, 7), (u64::MAX, 10)] {
+        assert!(pulses.receive(2, (1, Some((5, pace)))));
+        assert_eq!(pulses.common_pace(), common);
+    }
+    pulses.silence(2);
+    assert_eq!(pulses.common_pace(), 3);
 }

@@ -157,7 +157,7 @@ fn await_leader(facts: &Facts<'_>, mut send: impl FnMut(RaftId, Signal)) -> bool
         return !node.is_quorum_with(|id| pulses.hears(id)) && !facts.has_work && node.is_idle();
     }
     // A voter wakes the others when it campaigns. A learner never does.
-    if facts.ticked && pulses.tick.is_multiple_of(facts.election_tick) {
+    if facts.ticked && node.ticks().is_multiple_of(facts.election_tick) {
         node.others().for_each(|id| send(id, Signal::Wake));
     }
     false

@@ -146,7 +146,7 @@ impl MultiRaft {
     fn on_back(&mut self, node: RaftId) {
         // A node that comes back needs a pulse before it can elect or call anything.
         if !self.common.is_disk_stalled() {
-            self.common.bundles.pulse(node, self.common.pulses.clock);
+            self.common.bundles.pulse(node, self.common.pulses.clock, self.common.pulses.pace);
         }
         for slot in self.slots.values_mut().filter(|slot| slot.member_on(node).is_some()) {
             if slot.replica.node().leader_raft_id() == 0 {

@@ -52,6 +52,11 @@ impl Node {
         self.core.silent_ticks(self.leader_raft_id()).unwrap_or(u64::MAX)
     }
 
+    /// The ticks since the start, with those that it has slept.
+    pub(crate) fn ticks(&self) -> u64 {
+        self.core.tick
+    }
+
     pub(crate) fn is_voter(&self) -> bool {
         self.core.member_role() == Some(MemberRole::Voter)
     }
