@@ -205,7 +205,7 @@ bugs! {
     DeleteEarly "delete-early" "R42" Groups(1000), "a delete returns before a majority of the replicas has stopped";
     FailureUnreported "failure-unreported" "R42" Groups(200), "a node stays healthy although one of its replicas has failed";
     SilenceUnnoticed "silence-unnoticed" "R43" Groups(200), "followers sleep on although the node of their leader is silent";
-    RestartUnnoticed "restart-unnoticed" "R43" Groups(200), "followers sleep on although the node of their leader has restarted";
+    RestartUnnoticed "restart-unnoticed" "R43" Groups(200), "followers sleep on although the process of their leader has exited, or has restarted";
     AbsenceUntold "absence-untold" "R43" Groups(200), "the sleeping followers of a leader that has failed are not told";
     AbdicationUntold "abdication-untold" "R43" Groups(1000), "the sleeping followers of a leader that has stepped down are not told";
     ReturnUnnoticed "return-unnoticed" "R43" Groups(200), "replicas sleep on although a node has come back";

@@ -241,7 +241,9 @@ impl MultiRaft {
 
     /// The process of another node has exited. This may be false.
     pub(crate) fn on_exited(&mut self, node: RaftId) {
-        self.common.pulses.silence(node);
+        if !zoo::has(Bug::RestartUnnoticed) {
+            self.common.pulses.silence(node);
+        }
     }
 
     /// Sets this node's wall clock, in milliseconds since 1970. Call it first in each turn.

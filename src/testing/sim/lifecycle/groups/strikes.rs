@@ -113,7 +113,9 @@ impl World {
             self.kill(*id).await;
         }
         ids.iter().for_each(|id| self.start(*id));
-        self.demand(3, |world| world.check_leaders(placement, None)).await;
+        // The survivors know at once. Without that, only an election timeout would end their lease.
+        let timeouts = if ids.len() == 1 { 1 } else { 3 };
+        self.demand(timeouts, |world| world.check_leaders(placement, None)).await;
     }
 
     /// G8: the Store of a sleeping leader fails, and its node keeps running.
