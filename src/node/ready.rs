@@ -112,6 +112,26 @@ impl Node {
         self.core.status_changed |= was_leader != self.core.is_durable_leader();
     }
 
+    /// Handles `Persisted` directly after a poll. Returns false if that needs another poll. Mostly it
+    /// only releases acknowledgements, which are appended to `out`.
+    pub(crate) fn finish_write(&mut self, number: u64, out: &mut Vec<Effect>) -> bool {
+        let core = &self.core;
+        let is_awaited = core.pipeline.holds_vote()
+            || core.is_sole_voter()
+            || !core.store.held.is_empty()
+            || self.snapshots.is_capturing()
+            || self.changes.answers.awaits_disk();
+        if !core.failed {
+            self.on_persisted(number);
+        }
+        let core = &mut self.core;
+        let is_done = !(is_awaited || core.failed || core.status_changed || core.raw.has_ready());
+        if is_done {
+            core.take_effects(out);
+        }
+        is_done
+    }
+
     /// Does the work that waited for durability. The engine is notified before any message is sent.
     fn release(&mut self, released: Released) {
         let core = &mut self.core;
