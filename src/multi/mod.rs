@@ -83,6 +83,8 @@ struct Common {
     /// The size of the messages that wait in all slots, and of the entries in all logs, in bytes.
     waiting_bytes: usize,
     log_bytes: u64,
+    /// While all logs together are larger, replicas that are awake evict their entries, too.
+    max_cached_bytes: u64,
     /// The bytes that wait for the Stores or the disk.
     lag: u64,
     /// While all logs together are too large: the size from which a busy one is trimmed.
@@ -138,6 +140,7 @@ impl MultiRaft {
             protocol: 0,
             waiting_bytes: 0,
             log_bytes: 0,
+            max_cached_bytes: config.log_segment_size,
             lag: 0,
             share_of_log: None,
             trim_queue: VecDeque::new(),

@@ -181,6 +181,9 @@ impl Slot {
         self.port.stepped(self.replica.node(), ticks);
         let before = std::mem::replace(&mut self.lag, self.replica.node().lag());
         common.lag = common.lag - before + self.lag;
+        if ticks && common.log_bytes > common.max_cached_bytes {
+            self.replica.node_mut().unload();
+        }
         self.track_trim(common, ticks);
         match (self.sleep.since, self.decide_sleep(common, ticks)) {
             (None, true) => return self.fall_asleep(common),

@@ -164,17 +164,24 @@ impl Node {
         self.core.hosting.trim_through > self.core.compacted()
     }
 
+    /// Evicts the applied entries from memory, except those that a member is about to get (R28).
+    pub(crate) fn unload(&mut self) {
+        let (core, log) = (&self.core, &self.core.raw.raft.raft_log);
+        let followers = self.others().filter(|id| core.is_leader() && core.keeps_up(*id));
+        let through =
+            followers.map(|id| core.matched(id)).fold(log.persisted.min(log.applied), u64::min);
+        if core.limits.eviction_window.is_some() {
+            self.core.raw.mut_store().unload(through, 0);
+        }
+    }
+
     /// Frees what a sleeping replica does not need. The next poll publishes the status. Returns the
     /// time on this node's clock at which it must wake: for a timer of the state, or to look at a
     /// problem again.
     pub(crate) fn fall_asleep(&mut self) -> Option<u64> {
+        self.unload();
         let core = &mut self.core;
-        let log = &mut core.raw.raft.raft_log;
-        log.unstable.entries.shrink_to_fit();
-        let through = log.persisted.min(log.applied);
-        if core.limits.eviction_window.is_some() {
-            core.raw.mut_store().unload(through, 0);
-        }
+        core.raw.raft.raft_log.unstable.entries.shrink_to_fit();
         core.raw.mut_store().shrink();
         core.raw.raft.maybe_free_inflight_buffers();
         core.raw.raft.msgs.shrink_to_fit();
