@@ -44,7 +44,7 @@ const BOUNDS: [Bound; 3] = [
 
 /// Maximum instructions of a call on x86-64, summed over the three nodes. Each bound is a tenth
 /// above the count of a build with the bug zoo, which only adds instructions.
-const INSTRUCTIONS: [(&str, u64); 2] = [("write", 118_000), ("read", 73_000)];
+const INSTRUCTIONS: [(&str, u64); 2] = [("write", 89_000), ("read", 65_000)];
 
 struct Measured {
     switches: f64,
