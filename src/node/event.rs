@@ -24,7 +24,7 @@ pub(crate) enum Event {
     Tick,
     /// A peer sent a message. The handshake has verified who the peer is. Only tests need it as an
     /// event: the replica calls `Node::receive`.
-    #[cfg(any(test, feature = "testing"))]
+    #[cfg(any(test, feature = "internal"))]
     Message { from: RaftId, message: Box<crate::types::Message> },
     /// Messages to this peer were lost.
     Unreachable { peer: RaftId },

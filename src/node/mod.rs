@@ -130,7 +130,7 @@ impl Node {
             | E::ReplaceState { .. }
                 if core.stopping => {}
             E::Tick => self.on_tick(),
-            #[cfg(any(test, feature = "testing"))]
+            #[cfg(any(test, feature = "internal"))]
             E::Message { from, message } => return self.receive(from, *message),
             E::Unreachable { peer } => core.raw.report_unreachable(peer),
             E::PeerExited { peer } => self.on_exited(peer),
