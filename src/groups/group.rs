@@ -127,7 +127,8 @@ impl<M: Queryable> Group<M> {
     }
 
     /// The handle of the replica on this node, for [`Handle::read`], [`Handle::peek`] and
-    /// [`Handle::changes`], which cannot be sent to another node.
+    /// [`Handle::changes`], which cannot be sent to another node. It ends with that replica: after a
+    /// delete its calls fail with `ShuttingDown`, and `peek` shows the last state. So do not keep it.
     ///
     /// # Errors
     /// `NotHere` if no replica runs on this node; `NoSuchGroup`.

@@ -167,7 +167,7 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
         code: "groups-degraded",
         level: Level::Degraded,
         summary: "groups on this node are degraded",
-        remedy: "fix the cause that is named; the other groups are not affected: docs/groups.md",
+        remedy: "wait if replicas start or catch up, and otherwise fix the cause: docs/groups.md",
         command: None,
     },
     Wording {
@@ -175,7 +175,7 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
         code: "groups-at-risk",
         level: Level::AtRisk,
         summary: "groups on this node are at risk",
-        remedy: "fix the cause that is named; the other groups are not affected: docs/groups.md",
+        remedy: "wait if replicas start or catch up, and otherwise fix the cause: docs/groups.md",
         command: None,
     },
     Wording {
@@ -183,7 +183,7 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
         code: "groups-unavailable",
         level: Level::Unavailable,
         summary: "groups on this node are unavailable",
-        remedy: "fix the cause that is named; the other groups are not affected: docs/groups.md",
+        remedy: "wait if replicas start or catch up, and otherwise fix the cause: docs/groups.md",
         command: None,
     },
     Wording {
