@@ -7,7 +7,7 @@
 mod backup;
 pub(crate) mod chunks;
 mod compare;
-mod overview;
+pub(crate) mod overview;
 pub(crate) mod remote;
 mod restore;
 pub(crate) mod resync;

@@ -47,6 +47,8 @@
 //! ```
 
 mod catalogue;
+pub mod cluster;
+mod conditions;
 mod database;
 mod drafts;
 mod factory;
@@ -55,16 +57,20 @@ mod group;
 mod kind;
 mod life;
 pub(crate) mod names;
+mod operations;
 mod reconcile;
 mod route;
 #[cfg(feature = "client")]
 pub(crate) mod served;
 mod shared;
 mod stats;
+mod steering;
+mod survey;
 
 use std::fmt;
 use std::net::ToSocketAddrs;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::FutureExt;
 use slog::Logger;
@@ -81,6 +87,7 @@ use crate::transport::Transport;
 use crate::typed::Queries;
 use crate::types::NodeId;
 use catalogue::{CatalogueStore, LocalCatalogue};
+pub use cluster::Cluster;
 pub use database::{Batch, Replies, SharedDatabase};
 use factory::{Opener, Stores, Typed};
 pub use factory::{Replica, StoreFactory};
@@ -88,9 +95,6 @@ pub use group::{Group, Raw};
 pub use kind::{Kind, Shards};
 use shared::{Settings, Shared};
 pub use stats::Stats;
-
-/// The most replicas that a group can have.
-const MAX_REPLICAS_OF_A_GROUP: usize = 9;
 
 /// A node that runs many groups, and is about to start.
 ///
@@ -157,12 +161,13 @@ impl Groups {
     }
 
     /// Sets how many replicas a group gets that this node creates, from 1 to 9. In a smaller cluster
-    /// it gets fewer, and the others as nodes join. Default: 3.
+    /// it gets fewer, and the others as nodes join. [`Cluster::set_replicas`] overrides it for a
+    /// kind. Default: 3.
     #[must_use]
     #[doc(alias = "replication_factor")]
     pub fn replicas(mut self, count: usize) -> Self {
         match u32::try_from(count) {
-            Ok(valid) if (1..=MAX_REPLICAS_OF_A_GROUP).contains(&count) => {
+            Ok(valid) if (1..=cluster::MAX_REPLICAS).contains(&valid) => {
                 self.settings.replicas = valid
             }
             _ => self.note(invalid("replicas", "must be between 1 and 9")),
@@ -175,6 +180,31 @@ impl Groups {
     #[must_use]
     pub fn max_replicas(mut self, count: usize) -> Self {
         self.settings.max_replicas = count as u64;
+        self
+    }
+
+    /// Names the failure domain of this node, such as its rack or availability zone. The replicas of
+    /// each group are spread over the zones as evenly as possible. The name is as for a kind. Nodes
+    /// without one count as one zone.
+    #[must_use]
+    #[doc(alias = "rack", alias = "locality")]
+    pub fn zone(mut self, name: &str) -> Self {
+        match names::check_plain("zone", name) {
+            Ok(()) => name.clone_into(&mut self.settings.zone),
+            Err(error) => self.note(error),
+        }
+        self
+    }
+
+    /// Sets how long a node may be silent before its replicas are replaced by new ones on other
+    /// nodes. It should be longer than a reboot, and the same on all nodes. It must be at least an
+    /// election timeout. Default: 5 minutes.
+    #[must_use]
+    pub fn repair_after(mut self, silence: Duration) -> Self {
+        if silence < self.shared.config.election_timeout() {
+            self.note(invalid("repair_after", "must be at least an election timeout"));
+        }
+        self.settings.repair_after = silence;
         self
     }
 
@@ -213,7 +243,7 @@ impl Groups {
 
     fn register<T>(&mut self, kind: &str, opener: Arc<dyn Opener>) -> Kind<T> {
         let check = opener.check();
-        if let Err(error) = names::check_kind(kind) {
+        if let Err(error) = names::check_plain("kind", kind) {
             self.note(error);
         } else if self.settings.kinds.insert(kind.to_owned(), opener).is_some() {
             self.note(invalid("kind", format!("{kind:?} is registered twice")));
@@ -235,6 +265,12 @@ impl Groups {
     /// lists the groups.
     pub fn mailbox(&self) -> Mailbox {
         self.raft.mailbox()
+    }
+
+    /// The handle for operators: where the groups are, and the calls that drain nodes, move
+    /// replicas and repair groups.
+    pub fn cluster(&self) -> Cluster {
+        Cluster::new(self.shared.clone())
     }
 
     /// The counts of this node's replicas and of its log.

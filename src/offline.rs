@@ -246,7 +246,8 @@ pub fn set_addresses(dir: impl AsRef<Path>, addresses: &[(NodeId, String)]) -> R
 
 /// Why the directory of many groups is refused by a tool that knows only one.
 const ONLY_ONE_GROUP: &str = "it is the data directory of a `Groups` node, and this works only for \
-                              that of a `Raft`. Nothing was changed";
+    that of a `Raft`. Nothing was changed. If a majority of the nodes is lost, start the others, run \
+    `raftctl backup DIR --survivors`, and restore DIR into a new cluster";
 
 fn require_one_group(vfs: &dyn Vfs, dir: &Path) -> Result<()> {
     if examine::is_shared(vfs, dir) { Err(refuse(dir, ONLY_ONE_GROUP)) } else { Ok(()) }

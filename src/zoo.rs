@@ -29,7 +29,9 @@ macro_rules! bugs {
 }
 
 #[cfg(any(test, feature = "internal"))]
-use Layer::{CrashStates, Flips, Groups, IoFaults, Lean, Lifecycle, SharedLog, Sim, Skips};
+use Layer::{
+    CrashStates, Flips, Groups, IoFaults, Lean, Lifecycle, Planner, SharedLog, Sim, Skips,
+};
 
 /// The knobs with which a run begins by killing its leader.
 #[cfg(any(test, feature = "internal"))]
@@ -213,6 +215,23 @@ bugs! {
     MessageUnnoticed "message-unnoticed" "R43" Groups(1000), "a leader sleeps on although a member sends to it";
     AlarmLost "alarm-lost" "R43" Groups(200), "a leader sleeps through a timer of its state";
     SilentAwaited "silent-awaited" "R43" Groups(200), "a leader stays awake until a silent member accepts its offer";
+
+    // Moves, and the planner.
+    UnlistEarly "unlist-early" "R44" Groups(1000), "a replica is dropped after one voter has recorded its removal";
+    RemoveBeforeAdd "remove-before-add" "R44" Groups(200), "a move removes the old replica before the new one votes";
+    ReplacementForgotten "replacement-forgotten" "R44" Groups(1000), "a node that is still dropping a replica never creates the next one of that group";
+    StalePlan "stale-plan" "R45" Planner(1000), "the catalogue follows the plan of a deposed planner";
+    MovesUnbounded "moves-unbounded" "R45" Planner(1000), "all repairs begin at once";
+    MoveForEver "move-for-ever" "R45" Planner(1000), "a move to a node that is lost is never cancelled";
+    RashRepair "rash-repair" "R45" Planner(1000), "replicas are replaced while more than a third of the nodes are silent";
+    RashBalance "rash-balance" "R45" Planner(1000), "replicas are balanced while a node is silent";
+    ZonesIgnored "zones-ignored" "R45" Planner(1000), "placement ignores the zones";
+    BalanceUndone "balance-undone" "R45" Planner(1000), "a replica moves between nodes that differ by one";
+    PinIgnored "pin-ignored" "R45" Planner(1000), "the planner balances a group that was placed by hand";
+    LeaderStays "leader-stays" "R45" Groups(200), "leadership never returns to the preferred leader";
+    StopWithoutHandover "stop-without-handover" "R45" Groups(200), "a node shuts down while it still leads groups";
+    CommitUnlogged "commit-unlogged" "R46" Groups(500), "a replica sleeps without its commit index in the log";
+    RecoveryDropsTail "recovery-drops-tail" "R46" Groups(1000), "a recovery takes a survivor with a shorter log";
 }
 
 /// The layer of checks that must catch a defect, and its budget.
@@ -227,6 +246,8 @@ pub enum Layer {
     Lifecycle(u64),
     /// The simulation of nodes with many groups, within so many seeds.
     Groups(u64),
+    /// The model of the planner, within so many seeds.
+    Planner(u64),
     /// The simulation of skips, within so many seeds.
     Skips(u64),
     /// Crash states of the files, within so many.

@@ -18,9 +18,9 @@ use crate::types::{Index, SnapshotMeta};
 const MAX_ATTEMPTS: usize = 5;
 
 /// The node's own Store is the catalogue, which holds no data of a group and is never restored.
-const MANY_GROUPS: &str = "a node with many groups has no backup of its own. Back up each group on \
-    a node that has a replica of it, with Group::mailbox and then Mailbox::backup. \
-    Kind::create_from makes a group from such a backup";
+const MANY_GROUPS: &str = "a node with many groups has no backup of its own. `raftctl backup DIR` \
+    backs up all groups. A program backs up one on a node that has a replica of it, with \
+    Group::mailbox and then Mailbox::backup. Kind::create_from makes a group from such a backup";
 
 impl Mailbox {
     /// Takes a snapshot of this node's Store now. Returns its log index when the snapshot is
@@ -81,7 +81,7 @@ impl Mailbox {
 
     /// A verified snapshot that holds every acknowledged write. If the newest one is damaged or
     /// gone, the node takes another one.
-    pub(super) async fn open_backup(&self) -> Result<SnapshotReader> {
+    pub(crate) async fn open_backup(&self) -> Result<SnapshotReader> {
         if self.group.host.has_groups.load(Ordering::Relaxed) {
             return Err(Error::Invalid(MANY_GROUPS.to_owned()));
         }
@@ -90,7 +90,7 @@ impl Mailbox {
     }
 
     /// As [`Mailbox::open_backup`], for everything that the Store has been given so far.
-    pub(super) async fn open_newest_snapshot(&self) -> Result<SnapshotReader> {
+    pub(crate) async fn open_newest_snapshot(&self) -> Result<SnapshotReader> {
         let patient = self.with_timeout(LONGEST_TIMEOUT);
         let mut attempts = 1;
         loop {

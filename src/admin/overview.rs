@@ -73,7 +73,7 @@ impl Mailbox {
     }
 
     /// The JSON for the status page: the status of this node, of the leader (null if none answers),
-    /// and of each other member that has a problem. `words` are (text, replacement) pairs that the
+    /// of each other member that has a problem, and of many groups. `words` are (text, replacement) pairs that the
     /// page applies to what it displays.
     pub(crate) async fn overview(&self, words: &[(String, String)]) -> String {
         let (view, leader) = (self.group.host.view(), self.group.leader());
@@ -87,11 +87,18 @@ impl Mailbox {
         let others =
             join_all(others.map(|other| self.view_of(other, "trouble")).collect::<Vec<_>>());
         let leader = async { self.view_of(leader.clone().filter(|l| l.id != own)?, "view").await };
-        let (leader, others) = tokio::join!(leader, others);
+        let groups = async {
+            let summary = self.group.operations()?.execute(b"1 summary", false).await.ok()?;
+            String::from_utf8(summary.into()).ok()
+        };
+        let (leader, others, groups) = tokio::join!(leader, others, groups);
+        let groups = groups.map(|groups| format!(r#","groups":{groups}"#)).unwrap_or_default();
         let leader = leader.unwrap_or_else(|| self.view_as_leader());
         let others = others.into_iter().flatten().collect::<Vec<_>>().join(",");
         let (node, words) = (self.own_view(true), json(&words));
-        format!(r#"{{"leader":{leader},"others":[{others}],"node":{node},"words":{words}}}"#)
+        format!(
+            r#"{{"leader":{leader},"others":[{others}],"node":{node},"words":{words}{groups}}}"#
+        )
     }
 
     async fn view_of(&self, peer: Leader, order: &'static str) -> Option<String> {
@@ -103,7 +110,7 @@ impl Mailbox {
     }
 }
 
-pub(super) fn json(value: &impl Serialize) -> String {
+pub(crate) fn json(value: &impl Serialize) -> String {
     let mut buffer = vec![0; 4096];
     loop {
         match serde_json_core::to_slice(value, &mut buffer) {

@@ -4,8 +4,8 @@
 //! command can only read the status. The steps of a resync and of a restore are requests of
 //! members, which need only the cluster id: see SECURITY.md.
 
-mod replicas;
-mod transfer;
+pub(crate) mod replicas;
+pub(crate) mod transfer;
 
 use std::str::FromStr;
 use std::time::Duration;
@@ -20,21 +20,23 @@ use crate::logger::ALWAYS;
 use crate::mailbox::Mailbox;
 use crate::pb::{self, outcome, refused::Code, response};
 use crate::types::NodeId;
-use transfer::{Transfer, download, upload};
+use transfer::{Transfers, download, upload};
 
 /// The maximum length of the text of a request, in bytes.
 const MAX_ORDER: usize = 4096;
 /// The prefix of a request that carries a chunk of an uploaded backup. The first line of such a
 /// request is the command, and the rest is the chunk.
 const UPLOAD: &[u8] = b"upload ";
+/// The prefix of the commands about groups.
+const GROUPS: &[u8] = b"groups ";
 
 /// The handler of `raftctl` requests on one node.
 #[derive(Debug)]
 pub(crate) struct Remote {
     mailbox: Mailbox,
     may_act: bool,
-    download: Transfer,
-    upload: Transfer,
+    download: Transfers,
+    upload: Transfers,
     resyncs: super::resync::Service,
 }
 
@@ -45,11 +47,18 @@ impl Remote {
         let config = &mailbox.group.host.config;
         let certified = own_listener && config.tls.as_ref().is_some_and(|tls| !tls.allow_plain);
         let may_act = certified || config.admin_without_tls;
-        let (download, upload, resyncs) = Default::default();
+        let (download, upload, resyncs) =
+            (Transfers::new(1), Transfers::new(1), Default::default());
         Self { mailbox, may_act, download, upload, resyncs }
     }
 
     async fn execute(&self, order: &[u8]) -> Result<Bytes> {
+        if let Some(order) = order.strip_prefix(GROUPS) {
+            let reason = "this node runs a single Raft, not Groups, or has not started yet";
+            let groups =
+                self.mailbox.group.operations().ok_or(Error::Invalid(reason.to_owned()))?;
+            return groups.execute(order, self.may_act).await;
+        }
         let mut lines =
             order.splitn(if order.starts_with(UPLOAD) { 2 } else { 1 }, |b| *b == b'\n');
         let (order, piece) = (lines.next().unwrap_or_default(), lines.next());
@@ -59,17 +68,8 @@ impl Remote {
             ["view"] => Ok(self.mailbox.view_as_leader().into()),
             ["trouble"] => Ok(self.mailbox.trouble().into()),
             ["overview"] => Ok(self.mailbox.overview(&[]).await.into()),
-            _ if !self.may_act => Err(Error::Invalid(
-                "this node refuses backups, comparisons and changes from raftctl, because it \
-                 accepts connections without TLS: set Config::admin_without_tls, or Config::tls \
-                 without allow_plain, and restart it"
-                    .to_owned(),
-            )),
-            ["piece", id] => match self.download.exchange(number(id)?, Bytes::new()).await {
-                // A download changes nothing, so its outcome is never unknown.
-                Err(Error::Unknown { reason }) => Err(Error::Invalid(reason)),
-                chunk => chunk,
-            },
+            _ if !self.may_act => Err(read_only()),
+            ["piece", id] => self.download.next_piece(number(id)?).await,
             ["upload", id] => {
                 let chunk = Bytes::copy_from_slice(piece.ok_or_else(unknown)?);
                 self.upload.exchange(number(id)?, chunk).await
@@ -111,20 +111,36 @@ impl Remote {
             }
             ["reset-time"] => mailbox.reset_time().await?,
             ["snapshot"] => return mailbox.snapshot_now().await,
-            ["backup"] => return self.download.begin(mailbox, download),
-            ["restore"] => return self.upload.begin(mailbox, |m, r| upload(m, r, false)),
-            ["restore", "foreign"] => return self.upload.begin(mailbox, |m, r| upload(m, r, true)),
+            ["backup"] => {
+                let open = async move { mailbox.open_backup().await };
+                return self.download.begin(&self.mailbox, |requests| download(open, requests));
+            }
+            ["restore"] | ["restore", "foreign"] => {
+                let foreign = action.len() > 1;
+                let restore =
+                    move |file| async move { mailbox.restore_stream(file, foreign).await };
+                return self.upload.begin(&self.mailbox, |requests| upload(restore, requests));
+            }
             _ => return Err(unknown()),
         }
         Ok(0)
     }
 }
 
-fn number<T: FromStr>(word: &str) -> Result<T> {
+pub(crate) fn read_only() -> Error {
+    Error::Invalid(
+        "this node refuses backups, comparisons and changes from raftctl, because it accepts \
+         connections without TLS: set Config::admin_without_tls, or Config::tls without \
+         allow_plain, and restart it"
+            .to_owned(),
+    )
+}
+
+pub(crate) fn number<T: FromStr>(word: &str) -> Result<T> {
     word.parse().map_err(|_| unknown())
 }
 
-fn unknown() -> Error {
+pub(crate) fn unknown() -> Error {
     Error::Invalid(
         "this node does not understand the command: check it, or use the raftctl of its release"
             .to_owned(),

@@ -5,6 +5,7 @@
 //! inbox. Everything that belongs to the process is in the [`Host`].
 
 mod alarms;
+pub(crate) mod further;
 mod idempotency;
 pub(crate) mod outcomes;
 
@@ -74,23 +75,7 @@ pub(crate) struct Group {
     pub(crate) metrics: OnceLock<Metrics>,
     /// In group 0 of a node with many groups: the way to the others.
     #[cfg(feature = "groups")]
-    pub(crate) further: OnceLock<Arc<dyn Further>>,
-}
-
-/// The further groups of a node, as its group 0 sees them.
-#[cfg(feature = "groups")]
-#[async_trait::async_trait]
-pub(crate) trait Further: std::any::Any + fmt::Debug + Send + Sync {
-    /// Receives the large snapshot of one of them from this node.
-    ///
-    /// # Errors
-    /// As `Handler::snapshot`.
-    async fn receive_stream(
-        &self,
-        node: crate::types::RaftId,
-        message: crate::types::Message,
-        body: crate::transport::SnapshotStream,
-    ) -> Result<(), crate::transport::Refusal>;
+    pub(crate) further: OnceLock<Arc<dyn further::Further>>,
 }
 
 impl Group {

@@ -39,6 +39,20 @@ impl Labels {
         metrics::gauge!(name, self.0.clone())
     }
 
+    fn proposals(&self) -> [Counter; 3] {
+        ["applied", "not_applied", "unknown"].map(|outcome| {
+            self.and("outcome", outcome)
+                .counter("raftline_proposals_total", "Proposals made on this node, by outcome")
+        })
+    }
+
+    fn reads(&self) -> [Counter; 2] {
+        ["answered", "failed"].map(|outcome| {
+            self.and("outcome", outcome)
+                .counter("raftline_reads_total", "Reads made on this node, by outcome")
+        })
+    }
+
     fn seconds(&self, name: &'static str, help: &'static str) -> Histogram {
         metrics::describe_histogram!(name, Unit::Seconds, help);
         metrics::histogram!(name, self.0.clone())
@@ -70,14 +84,7 @@ impl Metrics {
     /// Registers the metrics of a node with the recorder that is installed now.
     pub(crate) fn register(node: NodeId) -> Self {
         let l = Labels::default().and("node", node);
-        let proposals = ["applied", "not_applied", "unknown"].map(|outcome| {
-            l.and("outcome", outcome)
-                .counter("raftline_proposals_total", "Proposals made on this node, by outcome")
-        });
-        let reads = ["answered", "failed"].map(|outcome| {
-            l.and("outcome", outcome)
-                .counter("raftline_reads_total", "Reads made on this node, by outcome")
-        });
+        let (proposals, reads) = (l.proposals(), l.reads());
         let snapshots =
             ["taken", "synced", "failed", "sent", "send_failed", "restored"].map(|event| {
                 l.and("event", event).counter("raftline_snapshots_total", "Snapshot events by kind")

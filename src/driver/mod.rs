@@ -268,6 +268,10 @@ impl Driver {
 /// flight finish.
 async fn drain(group: &Arc<Group>) {
     group.inbox.refuse_requests();
+    #[cfg(feature = "groups")]
+    if let Some(further) = group.further.get() {
+        further.hand_over().await;
+    }
     let voters = group.host.view().membership.as_ref().map_or(0, |m| m.conf_state.voters.len());
     if group.leads() && voters > 1 {
         let (reply, waiter) = reply(None);

@@ -11,6 +11,7 @@
 pub(crate) mod calls;
 pub(crate) mod census;
 pub(crate) mod files;
+mod further;
 pub(crate) mod hosted;
 mod lane;
 mod port;
@@ -21,12 +22,13 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::path::PathBuf;
 use std::sync::atomic::AtomicU64;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock, mpsc};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock, Weak, mpsc};
 
 use tokio::sync::{Semaphore, oneshot, watch};
 
 use super::applier::pool::Pool;
 use super::group::Group;
+use super::group::further::Operations;
 use super::inbox::Inbox;
 use super::log_writer::shared::Job;
 use super::metrics::groups::Counts;
@@ -36,9 +38,11 @@ use crate::host::Host;
 use crate::lock::lock;
 use crate::log::shared::{GroupId, MAX_SMALL_SNAPSHOT, Record, ReplicaId, SharedLog};
 use crate::multi::bundle::Rpc;
+use crate::multi::pulses::Readiness;
+use crate::node::Placement;
 use crate::reply::Admission;
 use crate::transport::Transport;
-use crate::types::{Member, RaftId};
+use crate::types::RaftId;
 use hosted::{Hosted, Launch};
 
 /// How much larger than the messages of its groups those of a node may be, in bytes.
@@ -48,15 +52,12 @@ const MAX_SMALL_TRANSFERS: usize = 32;
 /// The most reads of evicted entries at a time. Each needs a thread.
 const MAX_READS: usize = 4;
 
-/// Says why no empty directory may replace that of this member, given which nodes are heard.
-pub(crate) type Guard =
-    Box<dyn Fn(&Member, &dyn Fn(RaftId) -> bool) -> Option<String> + Send + Sync>;
-
 /// Work for the event loop.
 enum Order {
     Start(Box<Launch>),
     Stop(GroupId, oneshot::Sender<()>),
-    Place(GroupId, Vec<Member>),
+    Place(GroupId, Placement),
+    HandOver(oneshot::Sender<()>),
     Rewrite(ReplicaId),
     Send(RaftId, GroupId, Rpc),
     Log(Job),
@@ -94,9 +95,11 @@ pub(crate) struct Hub {
     persisted: AtomicU64,
     attached: watch::Sender<Option<Attached>>,
     hosted: RwLock<BTreeMap<GroupId, Arc<Hosted>>>,
-    pub(crate) guard: OnceLock<Guard>,
+    pub(crate) operations: OnceLock<Weak<dyn Operations>>,
     /// This node and the others that are heard, by their raft ids in group 0.
-    heard: RwLock<Vec<RaftId>>,
+    heard: RwLock<Vec<(RaftId, Readiness)>>,
+    /// The groups led here with the most entries per second.
+    pub(crate) busiest: Mutex<Vec<(GroupId, u64)>>,
     calls: Mutex<calls::Pending>,
     pub(crate) census: census::Census,
     pub(crate) counts: Counts,
@@ -126,7 +129,8 @@ impl Hub {
             persisted: AtomicU64::new(0),
             attached: watch::Sender::new(None),
             hosted: RwLock::default(),
-            guard: OnceLock::new(),
+            operations: OnceLock::new(),
+            busiest: Mutex::default(),
             heard: RwLock::default(),
             calls: Mutex::new(calls::Pending::new(token)),
             census: census::Census::default(),
@@ -164,12 +168,18 @@ impl Hub {
 
     /// Whether this is the own node, or has sent a pulse within the last election timeout.
     pub(crate) fn hears(&self, node: RaftId) -> bool {
-        self.heard.read().unwrap_or_else(PoisonError::into_inner).contains(&node)
+        self.readiness(node).is_some()
     }
 
-    /// Passes the members that the catalogue lists to a replica.
-    pub(crate) fn place(&self, group: GroupId, members: Vec<Member>) {
-        self.order(Order::Place(group, members));
+    /// None if the node is silent.
+    pub(crate) fn readiness(&self, node: RaftId) -> Option<Readiness> {
+        let heard = self.heard.read().unwrap_or_else(PoisonError::into_inner);
+        heard.iter().find(|(heard, _)| *heard == node).map(|(_, readiness)| *readiness)
+    }
+
+    /// Passes what the catalogue wants of a group to its replica.
+    pub(crate) fn place(&self, group: GroupId, placement: Placement) {
+        self.order(Order::Place(group, placement));
     }
 
     /// Makes records durable.

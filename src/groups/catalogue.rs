@@ -6,7 +6,6 @@ use async_trait::async_trait;
 use prost::Message as _;
 use tokio::sync::watch;
 
-use super::names;
 use crate::error::{Error, Result};
 use crate::lock::lock;
 use crate::log::shared::GroupId;
@@ -14,7 +13,7 @@ use crate::mailbox::Mailbox;
 use crate::multi::catalogue::Catalogue;
 use crate::multi::catalogue::records::{Command, NodeRecord, Nodes, Proposal, Refusal, State};
 use crate::store::Store;
-use crate::types::{Member, RaftId};
+use crate::types::Member;
 
 /// Precedes every command, so that the bytes of a program are never taken for one.
 const MAGIC: &[u8] = b"\xffcatalogue";
@@ -51,19 +50,6 @@ impl LocalCatalogue {
         result
     }
 
-    /// Why no empty directory may replace that of this member, if none may.
-    pub(super) fn objection(&self, old: &Member, hears: &dyn Fn(RaftId) -> bool) -> Option<String> {
-        let (catalogue, node) = (self.read(), old.node_id);
-        let stranded = catalogue.stranded_by(old.raft_id, hears);
-        let example = stranded.first().map(|entry| names::full(&entry.kind, &entry.name))?;
-        Some(format!(
-            "without the old data directory of node {node}, {} groups such as {example} would have \
-             no quorum for good: start the node with that directory. If it is lost, start the other \
-             nodes and wait until they are healthy, or else delete those groups",
-            stranded.len()
-        ))
-    }
-
     /// Records the members of group 0 in the catalogue, unless it knows them.
     pub(super) async fn record_nodes(&self, root: &Mailbox) -> Result<()> {
         let view = root.group.host.view();
@@ -76,7 +62,7 @@ impl LocalCatalogue {
             raft_id: member.raft_id,
             node_id: member.node_id,
             incarnation: member.incarnation.to_bytes().to_vec(),
-            is_removed: false,
+            ..NodeRecord::default()
         };
         let nodes = m.members.iter().filter(|member| member.has_joined()).map(record).collect();
         propose(root, Command::Nodes(Nodes { membership: m.index, nodes })).await.map(drop)

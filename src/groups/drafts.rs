@@ -2,9 +2,10 @@
 //! `from_backup` lists the steps.
 
 use std::collections::BTreeMap;
-use std::fs::File;
+use std::io::Read;
 use std::sync::Mutex;
 
+use bytes::Bytes;
 use tokio::sync::mpsc;
 
 use crate::driver::data_dir::random_number;
@@ -13,7 +14,19 @@ use crate::lock::lock;
 use crate::offline::numbering;
 use crate::snapshot::sequential::BackupReader;
 use crate::system::wall_clock;
-use crate::types::Position;
+use crate::types::{Position, SnapshotMeta};
+
+/// A backup whose head has been read. Reading its chunks may block.
+pub(super) struct Backup {
+    pub(super) meta: SnapshotMeta,
+    pub(super) chunks: Box<dyn Iterator<Item = Result<Bytes, StorageError>> + Send>,
+}
+
+impl Backup {
+    pub(super) fn of(reader: BackupReader<impl Read + Send + 'static>) -> Self {
+        Self { meta: reader.meta().clone(), chunks: Box::new(reader.chunks()) }
+    }
+}
 
 /// The calls of `create_from` that run on this node, by their random numbers.
 #[derive(Default)]
@@ -21,7 +34,7 @@ pub(super) struct Drafts(Mutex<BTreeMap<u64, Job>>);
 
 struct Job {
     /// None once the founder has taken it.
-    backup: Option<BackupReader<File>>,
+    backup: Option<Backup>,
     position: Position,
     /// Closes when the call ends.
     caller: mpsc::Sender<Error>,
@@ -34,10 +47,7 @@ impl Drafts {
 
     /// Returns the backup of a running call, once. With it come the position of the first snapshot,
     /// and a channel that closes when the call ends.
-    pub(super) fn take(
-        &self,
-        call: u64,
-    ) -> Option<(BackupReader<File>, Position, mpsc::Sender<Error>)> {
+    pub(super) fn take(&self, call: u64) -> Option<(Backup, Position, mpsc::Sender<Error>)> {
         let mut jobs = lock(&self.0);
         let job = jobs.get_mut(&call)?;
         Some((job.backup.take()?, job.position, job.caller.clone()))
@@ -60,9 +70,9 @@ pub(super) struct Founding<'a> {
 }
 
 impl<'a> Founding<'a> {
-    pub(super) fn begin(drafts: &'a Drafts, backup: BackupReader<File>) -> Result<Self> {
+    pub(super) fn begin(drafts: &'a Drafts, backup: Backup) -> Result<Self> {
         let (call, (caller, failures)) = (random_number()?, mpsc::channel(1));
-        let Position { index, term } = backup.meta().position;
+        let Position { index, term } = backup.meta.position;
         let position = Position { index: numbering::index_above(index, wall_clock()), term };
         lock(&drafts.0).insert(call, Job { backup: Some(backup), position, caller });
         Ok(Self { drafts, call, position, failures })

@@ -9,19 +9,19 @@
 //! has the state. So a draft can be discarded at any step (`reconcile::sweep`). A replica
 //! whose node is down votes only after it is back.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 
 use futures::future::join_all;
 
 use super::catalogue::propose;
-use super::drafts::{Founding, unreadable};
+use super::drafts::{Backup, Founding, unreadable};
 use super::group::{Group, Target};
 use super::kind::{Kind, Untyped, not_ready};
 use super::names;
 use crate::admin::chunks::on_thread;
 use crate::config::LONGEST_TIMEOUT;
-use crate::error::{Error, Result};
+use crate::error::{Error, Result, StorageError};
 use crate::host::Phase;
 use crate::log::shared::GroupId;
 use crate::mailbox::Mailbox;
@@ -59,22 +59,29 @@ impl<T> Kind<T> {
     /// and its name is free again.
     #[doc(alias = "restore", alias = "import")]
     pub async fn create_from(&self, name: &str, backup: impl AsRef<Path>) -> Result<Group<T>> {
-        Box::pin(self.kind.create_from(name, backup.as_ref().to_owned())).await.map(Group::new)
+        names::check_new(name)?;
+        let path = backup.as_ref().to_owned();
+        let open = Box::new(move || BackupReader::open(&path).map(Backup::of));
+        Box::pin(self.kind.create_from(name, open)).await.map(Group::new)
     }
 }
 
 impl Untyped {
-    async fn create_from(&self, name: &str, path: PathBuf) -> Result<Target> {
-        names::check_new(name)?;
-        let opened = on_thread("read", move || BackupReader::open(&path)).await?;
-        let backup = opened.map_err(|e| unreadable(&e))?;
-        let (meta, shared) = (backup.meta().clone(), &*self.shared);
+    /// `open` may block. The name may be that of a shard.
+    pub(super) async fn create_from(
+        &self,
+        name: &str,
+        open: Box<dyn FnOnce() -> Result<Backup, StorageError> + Send>,
+    ) -> Result<Target> {
+        let shards = names::shard_count(name)?;
+        let backup = on_thread("read", open).await?.map_err(|e| unreadable(&e))?;
+        let (meta, shared) = (backup.meta.clone(), &*self.shared);
         self.root().await_versions(meta.membership.protocol, 0).await?;
         // This node has its raft id once it has caught up.
         self.root().read_index().await?;
         let (mut founding, source) = (Founding::begin(&shared.drafts, backup)?, source_of(&meta));
         let draft = Draft { founder: shared.node(), call: founding.call, source: source.clone() };
-        let id = self.create(name, 0, Some(draft)).await?;
+        let id = self.create(name, shards, Some(draft)).await?;
         let found = shared.catalogue.read().group(id).map(|e| (e.draft, e.source == source));
         match found.ok_or_else(discarded)? {
             (None, true) => return Ok(self.target(id, name).await),

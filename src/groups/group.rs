@@ -7,6 +7,7 @@ use std::any::Any;
 use std::fmt;
 use std::marker::PhantomData;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -77,7 +78,7 @@ impl<T> Group<T> {
     /// # Errors
     /// `NotHere` if no replica runs on this node; `NoSuchGroup`.
     pub fn mailbox(&self) -> Result<Mailbox> {
-        self.target.local().ok_or_else(|| self.target.not_here())
+        self.target.mailbox(self.target.hosted()).ok_or_else(|| self.target.not_here())
     }
 }
 
@@ -113,7 +114,7 @@ impl<M: Queryable> Group<M> {
     /// # Errors
     /// As [`Handle::query`]; `NoSuchGroup`.
     pub async fn query(&self, query: M::Query) -> Result<M::Answer> {
-        if let Some(handle) = self.typed()
+        if let Some(handle) = self.typed(self.target.serving())
             && self.target.settle(handle.mailbox().read_index().await)?.is_some()
         {
             let answer = self.target.settle(M::answer_locally(&handle, query).await)?;
@@ -128,16 +129,16 @@ impl<M: Queryable> Group<M> {
 
     /// The handle of the replica on this node, for [`Handle::read`], [`Handle::peek`] and
     /// [`Handle::changes`], which cannot be sent to another node. It ends with that replica: after a
-    /// delete its calls fail with `ShuttingDown`, and `peek` shows the last state. So do not keep it.
+    /// move or a delete its calls fail with `ShuttingDown`, and `peek` shows the last state. So do not keep it.
     ///
     /// # Errors
     /// `NotHere` if no replica runs on this node; `NoSuchGroup`.
     pub fn local(&self) -> Result<Handle<M>> {
-        self.typed().ok_or_else(|| self.target.not_here())
+        self.typed(self.target.hosted()).ok_or_else(|| self.target.not_here())
     }
 
-    fn typed(&self) -> Option<Handle<M>> {
-        let hosted = self.target.hosted()?;
+    fn typed(&self, hosted: Option<Arc<Hosted>>) -> Option<Handle<M>> {
+        let hosted = hosted?;
         let service: &dyn Any = &*hosted.service;
         Some(service.downcast_ref::<InTypes<M>>()?.handle.with_timeout(self.target.timeout))
     }
@@ -171,7 +172,7 @@ impl Group<Raw> {
     /// As [`Mailbox::query`]; `NoSuchGroup`.
     pub async fn query(&self, query: impl Into<Vec<u8>>) -> Result<Vec<u8>> {
         let query = query.into();
-        if let Some(mailbox) = self.target.local()
+        if let Some(mailbox) = self.target.mailbox(self.target.serving())
             && let Some(answer) = self.target.settle(mailbox.query(query.clone()).await)?
         {
             return Ok(answer);
@@ -202,9 +203,13 @@ impl Target {
         hosted.group.host.view().membership.is_some().then_some(hosted)
     }
 
-    fn local(&self) -> Option<Mailbox> {
-        let hosted = self.hosted()?;
-        let mut mailbox = Mailbox::new(hosted.group.clone());
+    /// That replica, unless a move may remove it before a call has its answer.
+    fn serving(&self) -> Option<Arc<Hosted>> {
+        self.hosted().filter(|hosted| !hosted.is_moving.load(Ordering::Relaxed))
+    }
+
+    fn mailbox(&self, hosted: Option<Arc<Hosted>>) -> Option<Mailbox> {
+        let mut mailbox = Mailbox::new(hosted?.group.clone());
         mailbox.timeout = self.timeout;
         Some(mailbox)
     }
@@ -235,7 +240,7 @@ impl Target {
     /// Answers a query in bytes linearizably. Without one, it returns only the index of such a read.
     #[cfg(feature = "client")]
     pub(super) async fn read(&self, query: Option<Bytes>) -> Result<Answer> {
-        if let Some(hosted) = self.hosted() {
+        if let Some(hosted) = self.serving() {
             let read = crate::reply::clock::timeout(self.timeout, hosted.read(query.clone())).await;
             if let Some(answer) = self.settle(read.unwrap_or(Err(Error::Timeout)))? {
                 return Ok(answer.into());
@@ -256,7 +261,7 @@ impl Target {
         command: Encoded,
     ) -> Result<Answer> {
         let (data, program) = (Bytes::from(command.bytes), command.program);
-        if let Some(mut mailbox) = self.local() {
+        if let Some(mut mailbox) = self.mailbox(self.serving()) {
             let proposed = async {
                 mailbox.timeout = mailbox.await_versions(command.protocol, program).await?;
                 let hosted = self.shared.hub.hosted(self.id);

@@ -18,7 +18,7 @@ use crate::error::{Error, Result};
 use crate::lock::lock;
 use crate::log::shared::GroupId;
 use crate::mailbox::Mailbox;
-use crate::multi::catalogue::records::{Command, Create, Draft, Refusal};
+use crate::multi::catalogue::records::{Command, Create, Draft, NodeRecord, Refusal};
 use crate::node::event::Freshness;
 use crate::reply::clock;
 use crate::retry::Retry;
@@ -52,8 +52,7 @@ impl<T> fmt::Debug for Kind<T> {
 
 impl<T> Kind<T> {
     pub(super) fn new(shared: Arc<Shared>, name: &str, check: Check) -> Self {
-        let timeout = shared.config.request_timeout;
-        Self { kind: Untyped { shared, name: name.into(), check, timeout }, state: PhantomData }
+        Self { kind: Untyped::new(shared, name, check), state: PhantomData }
     }
 
     /// The same kind with another timeout than `Config::request_timeout`, also for its groups.
@@ -63,8 +62,8 @@ impl<T> Kind<T> {
         Self { kind: Untyped { timeout, ..self.kind.clone() }, state: PhantomData }
     }
 
-    /// The group with this name. If there is none, it is created, and placed on the nodes with the
-    /// fewest replicas. Opening a known group contacts no other node and wakes nothing, so there is
+    /// The group with this name. If there is none, it is created, and placed across the zones on
+    /// the nodes with the fewest replicas. Opening a known group contacts no other node and wakes nothing, so there is
     /// no need to keep the handle.
     ///
     /// A name has 1 to 256 bytes, no control characters, and does not begin with `#`. For a moment
@@ -172,6 +171,11 @@ pub(super) struct Untyped {
 }
 
 impl Untyped {
+    pub(super) fn new(shared: Arc<Shared>, name: &str, check: Check) -> Self {
+        let timeout = shared.config.request_timeout;
+        Self { shared, name: name.into(), check, timeout }
+    }
+
     pub(super) fn root(&self) -> Mailbox {
         self.shared.root.with_timeout(self.timeout)
     }
@@ -246,6 +250,7 @@ impl Untyped {
             let mut refusal = None;
             if holder().is_none() {
                 self.shared.catalogue.record_nodes(&root).await?;
+                self.await_zones(retry.remaining() / 2).await;
                 let create = Create { draft: draft.clone(), ..self.creation(name, shards)? };
                 refusal = propose(&root, Command::Create(create)).await?;
                 // Its heartbeats also tell the other nodes at once that the entry is committed.
@@ -256,13 +261,28 @@ impl Untyped {
                 (Some(Err(reason)), _) => reason,
                 (None, Some(Refusal::Full)) => return Err(self.too_many()),
                 (None, Some(Refusal::OtherShardCount)) => return Err(self.other_count(shards)),
-                (None, Some(Refusal::NoNodes)) => "the members of the cluster are changing",
+                (None, Some(Refusal::NoNodes | Refusal::TooFewNodes | Refusal::Outdated)) => {
+                    "the members of the cluster are changing"
+                }
                 (None, Some(Refusal::BeingDeleted) | None) => BEING_DELETED,
             };
             last = Some(reason);
             if !retry.wait().await {
                 return Err(not_ready(reason));
             }
+        }
+    }
+
+    /// Gives the nodes that have just joined a moment to report their zones. Otherwise the first
+    /// groups of a cluster would have to be moved.
+    async fn await_zones(&self, longest: Duration) {
+        let Shared { hub, catalogue, settings, config, .. } = &*self.shared;
+        if settings.get().is_some_and(|settings| !settings.zone.is_empty()) {
+            let is_due = |node: &NodeRecord| node.zone.is_none() && hub.hears(node.raft_id);
+            let (waits, mut versions) =
+                (|| catalogue.read().nodes().any(is_due), catalogue.watch());
+            let known = async { while waits() && versions.changed().await.is_ok() {} };
+            clock::timeout(longest.min(config.election_timeout()), known).await;
         }
     }
 

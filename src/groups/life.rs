@@ -1,4 +1,4 @@
-//! The life of one replica on this node: created, started, perhaps failed, dropped.
+//! The life of one replica on this node: created, started, perhaps failed and started again, dropped.
 //!
 //! Invariants:
 //! - Its Store is opened only after the log has recorded the replica, so no Store is left behind.
@@ -7,24 +7,24 @@
 //! - `delete` is called only after the Store has been dropped.
 
 mod founder;
+mod recovery;
 mod start;
+mod supervise;
 
-use std::convert::Infallible;
 use std::io::ErrorKind;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
 use futures::FutureExt;
+use futures::future::{BoxFuture, MaybeDone, OptionFuture, maybe_done};
 use prost::Message as _;
 use slog::{error, warn};
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::{Semaphore, oneshot, watch};
 
-use super::catalogue::propose;
 use super::factory::{Opener, Replica};
 use super::names;
 use super::shared::{Settings, Shared};
 use crate::driver::data_dir::blocking;
-use crate::driver::group::Group;
 use crate::driver::multi::Attached;
 use crate::driver::multi::files::Files;
 use crate::driver::multi::hosted::Running;
@@ -32,15 +32,21 @@ use crate::error::{Error, Result, StorageError};
 use crate::host::Phase;
 use crate::log::LogBatch;
 use crate::log::shared::{Listed, Record, ReplicaId};
-use crate::multi::catalogue::records::{Command, Entry, Stopped, Voting};
+use crate::multi::catalogue::Catalogue;
+use crate::multi::catalogue::records::{Command, Entry, Move, Stopped};
+use crate::node::Placement;
 use crate::replica::batch::panicked;
 use crate::retry::Retry;
-use crate::status::{Level, Role, Status};
-use crate::types::{Incarnation, Member, RaftId};
+use crate::status::Level;
+use crate::store::SKIP_REMEDY;
+use crate::types::{Incarnation, Index, RaftId};
 use crate::zoo::{self, Bug};
+use supervise::Stop;
 
 /// The directory of a Store inside that of its replica.
 const STORE: &str = "store";
+
+pub(super) const STARTING: &str = "its replica on this node is starting";
 
 /// What the replicas of a running node share.
 pub(super) struct Place {
@@ -50,12 +56,31 @@ pub(super) struct Place {
 }
 
 /// What the catalogue wants of a replica.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Wanted {
-    /// It runs with these members. Empty while they are the founders, or are not known yet.
-    Run(Vec<Member>),
+    /// It runs. There is no placement while the group is as it was founded, or is not known yet.
+    /// Unless `recovery` is 0, it makes itself the only voter, with that as the next raft id.
+    Run { placement: Option<Box<Placement>>, recovery: RaftId },
     /// This version of the catalogue no longer lists it, or deletes its group.
     Drop { catalogue: u64 },
+}
+
+impl Wanted {
+    pub(super) const RUN: Self = Self::Run { placement: None, recovery: 0 };
+
+    /// What this entry wants of one of its replicas.
+    pub(super) fn of(catalogue: &Catalogue, entry: &Entry, own: RaftId) -> Self {
+        let Move { from, to, is_cancelled, .. } =
+            entry.moving.as_deref().cloned().unwrap_or_default();
+        let (members, next_raft_id) = (catalogue.members(&entry.replicas), entry.next_raft_id());
+        let placement =
+            Placement { members, next_raft_id, leader: entry.leader, from, to, is_cancelled };
+        let recovery = entry.recovery.filter(|recovery| recovery.survivor == own);
+        Self::Run {
+            placement: Some(placement.into()),
+            recovery: recovery.map_or(0, |r| r.next_raft_id),
+        }
+    }
 }
 
 /// What the log records about a replica, so that it can start without the catalogue.
@@ -76,13 +101,8 @@ pub(super) struct About {
 
 impl About {
     pub(super) fn of(entry: &Entry) -> Self {
-        let first = entry.founders.first().copied().unwrap_or(0);
-        Self {
-            kind: entry.kind.clone(),
-            name: entry.name.clone(),
-            first,
-            is_void: entry.is_deleting,
-        }
+        let (kind, name) = (entry.kind.clone(), entry.name.clone());
+        Self { kind, name, first: entry.leader, is_void: entry.is_deleting }
     }
 
     pub(super) fn read(place: &Place, listed: &Listed) -> Result<Self> {
@@ -105,6 +125,27 @@ pub(super) struct Life {
     /// The record that creates it, until that is written.
     creation: Option<Box<Record>>,
     is_dropping: bool,
+    /// How often it has started in this process, and the entries that the last retry may skip.
+    starts: u64,
+    skip: Vec<Index>,
+}
+
+/// What is left of a replica that no longer runs.
+struct Remains {
+    /// The last voters that it has applied, unless its configuration was joint.
+    voters: Vec<RaftId>,
+    /// Ends when its Store is dropped.
+    closed: MaybeDone<BoxFuture<'static, ()>>,
+}
+
+impl Remains {
+    fn of(running: Option<Running>) -> Self {
+        let members = running.as_ref().and_then(|r| r.group.host.view().membership.clone());
+        let voters =
+            members.filter(|m| !m.is_joint()).map_or_else(Vec::new, |m| m.conf_state.voters);
+        let close = OptionFuture::from(running.map(Running::close)).map(drop);
+        Self { voters, closed: maybe_done(close.boxed()) }
+    }
 }
 
 impl Life {
@@ -123,7 +164,7 @@ impl Life {
 
     /// A replica that the log holds.
     pub(super) fn found(place: Arc<Place>, id: ReplicaId, about: About, is_dropping: bool) -> Self {
-        Self { place, id, about, creation: None, is_dropping }
+        Self { place, id, about, creation: None, is_dropping, starts: 0, skip: Vec::new() }
     }
 
     /// Ends when the replica is dropped, or when the node stops, which closes `wanted`.
@@ -133,15 +174,53 @@ impl Life {
         {
             return;
         }
-        let mut running = None;
-        if !self.is_dropping && !self.about.is_void {
-            running = start::start(&self).boxed().await.map_err(|error| self.on_error(error)).ok();
+        let mut remains = Remains::of(None);
+        while !self.is_dropping && !self.about.is_void {
+            self.starts += 1;
+            let recovery = recovery::wanted(&wanted.borrow());
+            let (running, stop) = match start::start(&self, recovery).boxed().await {
+                Ok(mut running) => {
+                    self.shared().settle(self.id.group);
+                    let stop = self.supervise(&mut running, &mut wanted).await;
+                    (Some(running), stop)
+                }
+                Err(error) => (None, Stop::Failed(Box::new(error))),
+            };
+            remains = Remains::of(running);
+            let Some(skip) = self.await_restart(stop, &mut remains, &mut wanted).boxed().await
+            else {
+                break;
+            };
+            self.skip = skip;
         }
-        if let Some(running) = &mut running {
-            self.shared().settle(self.id.group, false);
-            self.supervise(running, &mut wanted).await;
-        }
-        self.end(running, wanted).boxed().await;
+        self.end(remains, wanted).boxed().await;
+    }
+
+    /// Waits until the Store is dropped and the replica is to start again. Returns the entries that
+    /// it may skip then. None if it is to be dropped, or the node stops.
+    async fn await_restart(
+        &self,
+        stop: Stop,
+        remains: &mut Remains,
+        wanted: &mut watch::Receiver<Wanted>,
+    ) -> Option<Vec<Index>> {
+        let retried = match stop {
+            Stop::Ended => return None,
+            Stop::Recovers => None,
+            Stop::Failed(error) => Some(self.fail(*error)?),
+        };
+        let restart = async {
+            let (skip, ()) = tokio::join!(biased; OptionFuture::from(retried), &mut remains.closed);
+            skip.map_or(Some(Vec::new()), Result::ok)
+        };
+        let skip = tokio::select! {
+            biased;
+            _ = wanted.wait_for(|wanted| matches!(wanted, Wanted::Drop { .. })) => None,
+            skip = restart => skip,
+        };
+        skip.inspect(|_| {
+            self.shared().hub.census.report(self.id.group, Level::Unavailable, STARTING.into())
+        })
     }
 
     pub(super) fn shared(&self) -> &Shared {
@@ -177,86 +256,32 @@ impl Life {
         names::full(&self.about.kind, &self.about.name)
     }
 
-    /// Returns when the replica has failed, is to be dropped, or was stopped with the node.
-    async fn supervise(&self, running: &mut Running, wanted: &mut watch::Receiver<Wanted>) {
-        let group = running.group.clone();
-        let failure = loop {
-            match &*wanted.borrow_and_update() {
-                Wanted::Run(members) if members.is_empty() => {}
-                Wanted::Run(members) => self.shared().hub.place(self.id.group, members.clone()),
-                Wanted::Drop { .. } => break None,
-            }
-            tokio::select! {
-                biased;
-                failure = running.ended() => break failure,
-                never = self.report_vote(&group) => match never {},
-                changed = wanted.changed() => if changed.is_err() {
-                    // The requests in flight may still finish.
-                    running.group.inbox.refuse_requests();
-                    break running.ended().await;
-                }
-            }
-        };
-        running.stop().await;
-        self.shared().hub.census.forget(self.id.group);
-        failure.into_iter().for_each(|error| self.on_error(error));
-    }
-
-    /// Tells the catalogue once a replica that has begun empty votes.
-    async fn report_vote(&self, replica: &Group) -> Infallible {
-        let Shared { root, catalogue: local, .. } = self.shared();
-        let ReplicaId { group, raft_id } = self.id;
-        let is_due = || local.read().group(group).is_some_and(|entry| entry.awaits(raft_id));
-        if is_due() {
-            Box::pin(async {
-                let votes =
-                    |s: &Status| !matches!(s.role, Role::Starting | Role::Learner | Role::Stopped);
-                // The sender lives in `replica`, so the wait cannot fail.
-                let _ = replica.status.subscribe().wait_for(votes).await.map(drop);
-                let (mut retry, voting) =
-                    (Retry::with_backoff(), Voting { group, replica: raft_id });
-                while is_due() && propose(root, Command::Voting(voting)).await.is_err() {
-                    retry.wait().await;
-                }
-            })
-            .await;
-        }
-        std::future::pending().await
-    }
-
-    fn on_error(&self, error: Error) {
-        match error {
-            // Acknowledged entries are lost, so no vote in this log can be trusted either (H10).
-            Error::Storage(StorageError::Contract(_)) => self.shared().hub.host.fatal.report(error),
-            _ => self.fail(&error),
-        }
-    }
-
-    fn fail(&self, error: &Error) {
+    /// Reports a failure. Returns the way in which a retry arrives; None if the node must stop.
+    fn fail(&self, error: Error) -> Option<oneshot::Receiver<Vec<Index>>> {
         let (shared, group) = (self.shared(), self.id.group);
-        shared.settle(group, true);
-        if shared.hub.host.phase() >= Phase::Stopping || zoo::has(Bug::FailureUnreported) {
-            return;
+        // Acknowledged entries are lost, so no vote in this log can be trusted either (H10).
+        if matches!(error, Error::Storage(StorageError::Contract(_))) {
+            shared.hub.host.fatal.report(error);
+            return None;
         }
-        // Also for a draft, which may be published before its call has seen the failure.
-        let cause = format!("its replica on this node has stopped: {error}");
-        shared.hub.census.report(group, Level::Unavailable, cause);
-        if !founder::take_failure(shared, group, error) {
-            error!(shared.hub.host.logger, "a replica has stopped until this node restarts; the \
-                other groups go on"; "group" => self.name(), "error" => %error);
+        if shared.hub.host.phase() < Phase::Stopping && !zoo::has(Bug::FailureUnreported) {
+            let cause = cause_of(&error);
+            // Also for a draft, which may be published before its call has seen the failure.
+            shared.hub.census.report(group, Level::Unavailable, cause.clone());
+            if !founder::take_failure(shared, group, &error) {
+                error!(shared.hub.host.logger, "a replica has stopped until `raftctl retry`, or a \
+                    restart of this node; the other groups go on"; "group" => self.name(), "error" => cause);
+            }
         }
+        Some(shared.give_up(group))
     }
 
     /// Drops the Store of a replica that no longer runs, and the replica once the catalogue wants it.
-    async fn end(&self, running: Option<Running>, wanted: watch::Receiver<Wanted>) {
-        let members = running.as_ref().and_then(|r| r.group.host.view().membership.clone());
-        let voters =
-            members.filter(|m| !m.is_joint()).map_or_else(Vec::new, |m| m.conf_state.voters);
-        let close = futures::future::OptionFuture::from(running.map(Running::close));
+    async fn end(&self, Remains { voters, closed }: Remains, wanted: watch::Receiver<Wanted>) {
         let mut stopping = wanted.clone();
         let drop_replica = async {
             // A Store that hangs must not delay the report.
-            let (_, retired) = tokio::join!(biased; close, self.retire(wanted, &voters));
+            let (_, retired) = tokio::join!(biased; closed, self.retire(wanted, &voters));
             retired?;
             let erased = async {
                 self.erase_with_retry().await;
@@ -266,14 +291,14 @@ impl Life {
         };
         if drop_replica.await.is_some() {
             self.shared().hub.census.forget(self.id.group);
-            self.shared().settle(self.id.group, false);
+            self.shared().settle(self.id.group);
         }
     }
 
     /// Waits until the catalogue drops the replica, and then records and reports that it never runs
     /// again. `voters` are the last that it has applied. None if the node has stopped first.
     async fn retire(&self, mut wanted: watch::Receiver<Wanted>, voters: &[RaftId]) -> Option<()> {
-        let Shared { hub, root, catalogue: local, .. } = self.shared();
+        let Shared { hub, catalogue: local, .. } = self.shared();
         let replica @ ReplicaId { group, raft_id } = self.id;
         let order =
             wanted.wait_for(|wanted| matches!(wanted, Wanted::Drop { .. })).await.ok()?.clone();
@@ -281,23 +306,17 @@ impl Life {
             hub.write(vec![Record::Dropping { replica, catalogue }]).await.ok()?;
         }
         hub.census.forget(group);
-        let is_due = || {
-            let is_awaited = |e: &Entry| e.is_deleting && e.replicas.contains(&raft_id);
-            local
-                .read()
-                .group(group)
-                .is_some_and(|e| is_awaited(e) && !e.stopped.contains(&raft_id))
+        let is_due = |e: &Entry| {
+            e.is_deleting && e.replicas.contains(&raft_id) && !e.stopped.contains(&raft_id)
         };
         let report = async {
-            let all_vote = |e: &Entry| {
-                e.replicas.len() == voters.len() && e.replicas.iter().all(|id| voters.contains(id))
+            let are_voters = |all: &Vec<RaftId>| {
+                all.len() == voters.len() && all.iter().all(|id| voters.contains(id))
             };
+            let all_vote = |entry: &Entry| entry.configurations().iter().any(are_voters);
             let is_placed = local.read().group(group).is_some_and(all_vote);
             let stopped = Stopped { group, replica: raft_id, is_placed };
-            let mut retry = Retry::with_backoff();
-            while is_due() && propose(root, Command::Stopped(stopped)).await.is_err() {
-                retry.wait().await;
-            }
+            self.insist(Command::Stopped(stopped), is_due).await;
         };
         until_closed(&mut wanted, report).await
     }
@@ -305,9 +324,10 @@ impl Life {
     async fn erase_with_retry(&self) {
         let (hub, mut retry) = (&self.shared().hub, Retry::with_backoff());
         while let Err(error) = self.erase().await {
-            warn!(hub.host.logger, "the data of a deleted group cannot be removed; it will be \
+            warn!(hub.host.logger, "the data of a dropped replica cannot be removed; it will be \
                 tried again"; "group" => self.name(), "error" => %error);
-            let cause = format!("it is deleted, and its data cannot be removed: {error}");
+            let cause =
+                format!("it is deleted or moved, and its data here cannot be removed: {error}");
             hub.census.report(self.id.group, Level::Degraded, cause);
             retry.wait().await;
         }
@@ -334,6 +354,19 @@ impl Life {
             Ok(removed.map_err(StorageError::io("remove", &Files::path_of(&dir, id)))?)
         })
         .await
+    }
+}
+
+/// Describes a failure. The remedies of a Store's failure name the settings of a single `Raft`.
+fn cause_of(error: &Error) -> String {
+    let stopped = "its replica on this node has stopped";
+    match error {
+        Error::StoreFailed { index, reason, remedy } if *remedy == SKIP_REMEDY => format!(
+            "{stopped}: the store failed at index {index}: {reason}. Fix the Store and restart. Only \
+             if the command itself is the cause, and no replica has applied it: `raftctl retry \
+             --group NAME --skip {index}`"
+        ),
+        other => format!("{stopped}: {other}"),
     }
 }
 

@@ -10,7 +10,8 @@ const MAX_NAME: usize = 256;
 /// The first character of the name of a shard, and of no other name.
 const SHARD: char = '#';
 
-pub(super) fn check_kind(kind: &str) -> Result<()> {
+/// Checks the name of a kind, or of a zone.
+pub(super) fn check_plain(field: &'static str, kind: &str) -> Result<()> {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
     if (1..=MAX_KIND).contains(&kind.len()) && kind.chars().all(is_plain) {
         return Ok(());
@@ -18,7 +19,7 @@ pub(super) fn check_kind(kind: &str) -> Result<()> {
     let shown: String = kind.chars().take(MAX_KIND).collect();
     let reason =
         format!("{shown:?} must be 1 to {MAX_KIND} ASCII letters, digits, '-', '_' or '.'");
-    Err(Error::Config { field: "kind", reason })
+    Err(Error::Config { field, reason })
 }
 
 /// Checks the name of a group that may exist.
@@ -58,6 +59,16 @@ pub(super) fn of_shard(number: u32, count: u32) -> String {
     format!("{SHARD}{number}-of-{count}")
 }
 
+/// Checks the name of a group from a backup. Returns the number of shards that it names, or 0.
+pub(super) fn shard_count(name: &str) -> Result<u32> {
+    let numbers = name.strip_prefix(SHARD).and_then(|name| name.split_once("-of-"));
+    let numbers = numbers.and_then(|(n, count)| Some((n.parse().ok()?, count.parse().ok()?)));
+    match numbers {
+        Some((number, count)) if number < count && of_shard(number, count) == name => Ok(count),
+        Some(_) | None => check_new(name).map(|()| 0),
+    }
+}
+
 /// The shard of a key: FNV-1a, then the finalizer of MurmurHash3, modulo the count. Stored data
 /// depends on it, so it never changes.
 pub(crate) fn shard_of(key: &[u8], count: u32) -> u32 {
@@ -72,6 +83,14 @@ pub(crate) fn shard_of(key: &[u8], count: u32) -> u32 {
 /// How errors and log lines name a group.
 pub(super) fn full(kind: &str, name: &str) -> String {
     format!("{kind}/{name}")
+}
+
+/// The kind and the name in a [`full`] name.
+pub(super) fn split(full: &str) -> Result<(&str, &str)> {
+    let shown: String = full.chars().take(MAX_NAME).collect();
+    let reason = format!("a group is named with its kind, as in account/shop-17, not as {shown:?}");
+    let (kind, name) = full.split_once('/').ok_or(Error::Invalid(reason))?;
+    check_plain("kind", kind).and_then(|()| check(name)).map(|()| (kind, name))
 }
 
 #[cfg(test)]
@@ -95,6 +114,8 @@ mod tests {
         for name in ["a", "../..", "zoë@example.com", "a/b #1", &"x".repeat(256)] {
             assert!(check_new(name).is_ok(), "{name:?}");
         }
-        assert!(["", "a/b", "ä", &"k".repeat(65)].iter().all(|kind| check_kind(kind).is_err()));
+        assert!(
+            ["", "a/b", "ä", &"k".repeat(65)].iter().all(|kind| check_plain("kind", kind).is_err())
+        );
     }
 }

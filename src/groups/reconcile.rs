@@ -4,6 +4,7 @@
 //! Invariant: nothing is created or dropped before this node has applied the catalogue as far as
 //! any record of its log has seen it. So a replay brings no replica back without its vote.
 
+mod report;
 mod sweep;
 
 use std::collections::BTreeMap;
@@ -11,15 +12,15 @@ use std::convert::Infallible;
 use std::sync::Arc;
 
 use futures::FutureExt;
-use slog::debug;
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
-use super::life::{About, Life, Place, Wanted};
+use super::life::{self, About, Life, Place, Wanted};
 use super::shared::Shared;
+use super::steering;
 use crate::driver::data_dir::{BOOTSTRAP, bootstrap_batch};
-use crate::driver::metrics::groups::GroupGauges;
+use crate::driver::group::further::Operations;
 use crate::driver::multi::census;
 use crate::driver::shutdown_timeout;
 use crate::error::{Error, Result};
@@ -40,12 +41,11 @@ const MAX_STARTING: usize = 64;
 const STARTING: &str = "the replicas of this node are starting";
 
 /// Keeps the node from being healthy before it knows its replicas. Call it before the start.
-pub(super) fn prepare(shared: &Shared) {
+pub(super) fn prepare(shared: &Arc<Shared>) {
     shared.hub.census.report(census::ALL, Level::Unavailable, STARTING.to_owned());
     shared.root.group.start_with_alarm(Kind::GroupsUnavailable, STARTING);
-    let catalogue = shared.catalogue.clone();
-    let guard = move |old: &_, hears: &dyn Fn(RaftId) -> bool| catalogue.objection(old, hears);
-    shared.hub.guard.get_or_init(|| Box::new(guard));
+    let operations: Arc<dyn Operations> = shared.clone();
+    shared.hub.operations.get_or_init(|| Arc::downgrade(&operations));
 }
 
 /// Runs until the node stops, and then waits for the Stores to be dropped.
@@ -72,41 +72,14 @@ pub(super) async fn run(shared: &Arc<Shared>) {
     }
 }
 
-/// Keeps the catalogue's list of nodes, the node's alarms and its gauges current.
-async fn watch_node(shared: &Shared) -> Infallible {
-    let Shared { hub, root, catalogue, config, .. } = shared;
-    drop(hub.attached().await);
-    let nodes = async {
-        loop {
-            if root.group.leads()
-                && let Err(error) = catalogue.record_nodes(root).await
-            {
-                debug!(hub.host.logger, "the catalogue does not list the members yet"; "reason" => %error);
-            }
-            sleep(config.heartbeat * 2).await;
-        }
-    };
-    let health = async {
-        let gauges = GroupGauges::new(root.group.metrics());
-        loop {
-            sleep(config.heartbeat * 2).await;
-            let kinds = shared.settings.get().into_iter().flat_map(|settings| &settings.kinds);
-            let failed = kinds.filter_map(|(kind, opener)| Some((kind, opener.failure()?)));
-            for (kind, reason) in failed {
-                let cause = format!("all groups of the kind {kind:?}: {reason}");
-                hub.census.report(census::ALL, Level::Unavailable, cause);
-            }
-            let drafts: Vec<GroupId> = catalogue.read().drafts().map(|entry| entry.id).collect();
-            let alarms =
-                hub.census.alarms(config.election_timeout(), &drafts, |id| shared.name_of(id));
-            alarms.into_iter().for_each(|(kind, detail)| root.group.set_alarm(kind, detail));
-            gauges.show(&hub.counts);
-        }
-    };
+/// The periodic work of the node.
+async fn watch_node(shared: &Arc<Shared>) -> Infallible {
+    drop(shared.hub.attached().await);
+    let Some(settings) = shared.settings.get() else { return std::future::pending().await };
     tokio::select! {
         biased;
-        never = nodes => never,
-        never = health => never,
+        never = steering::run(shared, settings) => never,
+        never = report::run(shared, settings) => never,
         never = sweep::run(shared) => never,
     }
 }
@@ -127,7 +100,7 @@ impl Lives {
             shared.hub.read(|log| Ok(log.listing())).await?;
         for listed in replicas {
             let about = About::read(&place, &listed)?;
-            let loading = "its replica on this node is starting".to_owned();
+            let loading = life::STARTING.to_owned();
             shared.hub.census.report(listed.replica.group, Level::Unavailable, loading);
             self.spawn(Life::found(place.clone(), listed.replica, about, listed.is_dropping));
         }
@@ -151,7 +124,12 @@ impl Lives {
                 Some(ended) = self.tasks.join_next() => {
                     let internal = |reason| Error::Internal { part: "task of a replica", reason };
                     let group = ended.map_err(|error| internal(error.to_string()))?;
-                    self.wanted.remove(&group);
+                    let old = self.wanted.remove(&group).map(|(raft_id, _)| raft_id);
+                    // A move may have brought the group back while its old replica was dropped.
+                    let new = shared.catalogue.read().group(group).and_then(|e| shared.own_replica(e));
+                    if new.is_some() && new != old && !zoo::has(Bug::ReplacementForgotten) {
+                        changed.push(group);
+                    }
                 }
             }
         }
@@ -167,7 +145,7 @@ impl Lives {
             own.filter(|o| !self.wanted.contains_key(&group) && is_new(o))
         {
             let first = first_batch(shared, &catalogue, entry, raft_id);
-            if !entry.founders.contains(&raft_id) {
+            if !entry.founders.contains(&raft_id) && !entry.moves(raft_id) {
                 let empty = "its replica on this node is empty, and waits for a snapshot";
                 shared.hub.census.report(group, Level::AtRisk, empty.to_owned());
             }
@@ -176,9 +154,10 @@ impl Lives {
         }
         if let Some((raft_id, wanted)) = self.wanted.get(&group) {
             match own.filter(|(entry, id)| id == raft_id && !entry.is_deleting) {
-                Some((entry, _)) if entry.generation == 0 => {}
-                Some((entry, _)) => {
-                    _ = wanted.send_replace(Wanted::Run(catalogue.members(&entry.replicas)))
+                Some((entry, _)) if entry.is_as_founded() && *wanted.borrow() == Wanted::RUN => {}
+                Some((entry, own)) => {
+                    let new = Wanted::of(&catalogue, entry, own);
+                    wanted.send_if_modified(|old| std::mem::replace(old, new.clone()) != new);
                 }
                 None => _ = wanted.send_replace(Wanted::Drop { catalogue: version }),
             }
@@ -187,13 +166,13 @@ impl Lives {
         drop(catalogue);
         if is_deleted {
             lock(&shared.routes).remove(&group);
-            shared.settle(group, false);
+            shared.settle(group);
         }
     }
 
     fn spawn(&mut self, life: Life) {
         let (ReplicaId { group, raft_id }, (wanted, orders)) =
-            (life.id, watch::channel(Wanted::Run(Vec::new())));
+            (life.id, watch::channel(Wanted::RUN));
         self.wanted.insert(group, (raft_id, wanted));
         self.tasks.spawn(life.run(orders).map(move |()| group).boxed());
     }

@@ -1,8 +1,9 @@
 //! What a node remembers between its calls of a group that has no replica on it.
 
 use std::collections::BTreeSet;
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 
+use crate::driver::metrics::groups::Tally;
 use crate::reply::Admission;
 use crate::types::RaftId;
 
@@ -10,6 +11,7 @@ use crate::types::RaftId;
 #[derive(Debug)]
 pub(super) struct Route {
     pub(super) admission: Admission,
+    pub(super) tally: Arc<Tally>,
     pub(super) state: Mutex<State>,
 }
 

@@ -1,38 +1,48 @@
 //! What the handles of groups share with the tasks that start and drop their replicas.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, OnceLock};
+use std::time::Duration;
 
 use tokio::sync::oneshot;
 
 use super::catalogue::LocalCatalogue;
+use super::conditions::Conditions;
 use super::drafts::Drafts;
 use super::factory::Opener;
 use super::names;
 use super::route::Route;
+use crate::admin::remote::transfer::Transfers;
 use crate::config::{Checks, Config};
+use crate::driver::metrics::groups::Tally;
 use crate::driver::multi::Hub;
+use crate::error::{Error, Result};
 use crate::lock::lock;
 use crate::log::shared::GroupId;
 use crate::mailbox::Mailbox;
 use crate::multi::catalogue::records::Entry;
-use crate::multi::node_of;
-use crate::types::RaftId;
+use crate::types::{Index, RaftId};
 use crate::vfs::Vfs;
+
+/// The most backups that raftctl moves at a time.
+const MAX_TRANSFERS: usize = 64;
 
 /// What the program decides before the start.
 pub(super) struct Settings {
     pub(super) kinds: BTreeMap<String, Arc<dyn Opener>>,
     pub(super) replicas: u32,
     pub(super) max_replicas: u64,
+    pub(super) zone: String,
+    pub(super) repair_after: Duration,
     pub(super) checks: Checks,
     pub(super) vfs: Arc<dyn Vfs>,
 }
 
 impl Settings {
     pub(super) fn new(vfs: Arc<dyn Vfs>) -> Self {
-        let (kinds, checks) = Default::default();
-        Self { kinds, replicas: 3, max_replicas: 20_000, checks, vfs }
+        let ((kinds, checks, zone), repair_after) = (Default::default(), Duration::from_secs(300));
+        Self { kinds, replicas: 3, max_replicas: 20_000, zone, repair_after, checks, vfs }
     }
 }
 
@@ -40,8 +50,9 @@ impl Settings {
 #[derive(Default)]
 struct Arrivals {
     waiting: BTreeMap<GroupId, Vec<oneshot::Sender<()>>>,
-    /// The groups whose replica here has failed, and does not run before the next start.
-    failed: BTreeSet<GroupId>,
+    /// The groups whose replica here has failed. Each starts again when it is sent the entries to
+    /// skip.
+    failed: BTreeMap<GroupId, oneshot::Sender<Vec<Index>>>,
 }
 
 pub(super) struct Shared {
@@ -60,6 +71,10 @@ pub(super) struct Shared {
     pub(super) drafts: Drafts,
     /// The kinds that the program has divided into shards, and into how many.
     pub(super) shard_counts: Mutex<BTreeSet<(Arc<str>, u32)>>,
+    pub(super) conditions: Conditions,
+    /// The backups that raftctl downloads and uploads.
+    pub(super) transfers: Transfers,
+    tallies: Mutex<BTreeMap<String, Arc<Tally>>>,
     arrivals: Mutex<Arrivals>,
 }
 
@@ -75,6 +90,8 @@ impl Shared {
         let of_node = Config { data_dir, advertise_addr, peers, tls, bootstrap_expect, ..config };
         let config = Config { min_members: 0, ..of_node }.effective();
         let (settings, shard_counts, routes, drafts, arrivals) = Default::default();
+        let ((conditions, tallies), transfers) =
+            (Default::default(), Transfers::new(MAX_TRANSFERS));
         Self {
             hub,
             root,
@@ -85,6 +102,9 @@ impl Shared {
             shard_counts,
             routes,
             drafts,
+            conditions,
+            transfers,
+            tallies,
             arrivals,
         }
     }
@@ -96,8 +116,29 @@ impl Shared {
 
     /// The replica that this entry lists on this node.
     pub(super) fn own_replica(&self, entry: &Entry) -> Option<RaftId> {
-        let node = self.node();
-        entry.replicas.iter().copied().find(|replica| node_of(*replica) == node)
+        entry.replica_on(self.node())
+    }
+
+    /// A kind that the program has registered.
+    pub(super) fn kind(&self, kind: &str) -> Result<&dyn Opener> {
+        let kinds = &self.settings.get().ok_or(Error::ShuttingDown)?.kinds;
+        kinds.get(kind).map(|opener| &**opener).ok_or_else(|| {
+            let (shown, known): (String, Vec<_>) =
+                (kind.chars().take(64).collect(), kinds.keys().collect());
+            Error::Invalid(format!("this program has no kind {shown:?}, only {known:?}"))
+        })
+    }
+
+    /// The metrics and counts of a kind. The node must know its id.
+    pub(super) fn tally(&self, kind: &str) -> Arc<Tally> {
+        let metrics = || self.root.group.metrics().of_kind(kind);
+        let new = || Arc::new(Tally { metrics: metrics(), counts: Arc::default() });
+        lock(&self.tallies).entry(kind.to_owned()).or_insert_with(new).clone()
+    }
+
+    /// How many groups this node leads.
+    pub(super) fn leaders(&self) -> u64 {
+        lock(&self.tallies).values().map(|tally| tally.counts.leaders.load(Relaxed)).sum()
     }
 
     /// The number of its call, if this entry is a draft that this node founds.
@@ -125,7 +166,7 @@ impl Shared {
         let mut arrivals = lock(&self.arrivals);
         let is_own = |entry: &Entry| !entry.is_deleting && self.own_replica(entry).is_some();
         let is_listed = self.catalogue.read().group(group).is_some_and(is_own);
-        if !is_listed || arrivals.failed.contains(&group) || self.hub.hosted(group).is_some() {
+        if !is_listed || arrivals.failed.contains_key(&group) || self.hub.hosted(group).is_some() {
             return None;
         }
         let (arrived, arrival) = oneshot::channel();
@@ -135,13 +176,32 @@ impl Shared {
         Some(arrival)
     }
 
-    /// The replica of this group has started, has failed, or is gone.
-    pub(super) fn settle(&self, group: GroupId, has_failed: bool) {
+    /// The replica of this group has started, or is gone.
+    pub(super) fn settle(&self, group: GroupId) {
         let mut arrivals = lock(&self.arrivals);
-        match has_failed {
-            true => arrivals.failed.insert(group),
-            false => arrivals.failed.remove(&group),
-        };
+        arrivals.failed.remove(&group);
         arrivals.waiting.remove(&group);
+    }
+
+    /// The replica of this group has failed. Returns the way in which [`Shared::retry`] reaches it.
+    pub(super) fn give_up(&self, group: GroupId) -> oneshot::Receiver<Vec<Index>> {
+        let (mut arrivals, (retry, retried)) = (lock(&self.arrivals), oneshot::channel());
+        arrivals.failed.insert(group, retry);
+        arrivals.waiting.remove(&group);
+        retried
+    }
+
+    pub(super) fn has_failed(&self, group: GroupId) -> bool {
+        lock(&self.arrivals).failed.contains_key(&group)
+    }
+
+    /// Starts the replica of this group again, if it has failed.
+    pub(super) fn retry(&self, group: GroupId, skip: &[Index]) {
+        // The replica may be being dropped, and no longer listen.
+        lock(&self.arrivals)
+            .failed
+            .remove(&group)
+            .into_iter()
+            .for_each(|r| _ = r.send(skip.into()));
     }
 }

@@ -94,6 +94,9 @@ impl Mailbox {
     /// `join` returns [`Error::Removed`]; it may be switched off as soon as this returns. Removing
     /// a node that is not a member succeeds.
     ///
+    /// On the Mailbox of `Groups`, this call, `replace` and `leave` first drain the node. If that
+    /// is not complete at the deadline, they fail with `NotReady`, and can be repeated.
+    ///
     /// # Errors
     /// `Membership` when it is the last voter, or when a majority of the voters that are left is
     /// not reachable: the cluster would be lost.
@@ -101,7 +104,7 @@ impl Mailbox {
         if self.group.host.view().identity.is_some_and(|i| i.node_id == node_id) {
             return self.leave().await;
         }
-        self.change(Change::Remove { node_id }).await
+        self.vacated(node_id).await?.change(Change::Remove { node_id }).await
     }
 
     /// Replaces one member by another atomically: `old` is removed, and `new` votes if `old` did.
@@ -116,7 +119,10 @@ impl Mailbox {
     /// `Membership` when `new` is not a member, or when a majority of the voters would not be
     /// reachable.
     pub async fn replace(&self, old: NodeId, new: NodeId) -> Result<()> {
-        self.change(Change::Replace { old, new }).await
+        // A replacement that will be refused must not move any replica.
+        let is_member = self.group.host.view().membership.iter().any(|m| m.by_node(new).is_some());
+        let rest = if is_member && old != new { self.vacated(old).await? } else { self.clone() };
+        rest.change(Change::Replace { old, new }).await
     }
 
     /// Sets the whole membership atomically; members that are not listed are removed. The listed
@@ -185,8 +191,21 @@ impl Mailbox {
     pub async fn leave(&self) -> Result<()> {
         // A node that is stopping cannot learn of its removal, so wait only one heartbeat interval.
         let stopped = self.group.host.phase() >= Phase::Stopping;
-        let most = if stopped { self.group.host.config.heartbeat } else { self.timeout };
+        let identity = self.group.host.view().identity;
+        let most = match identity {
+            _ if stopped => self.group.host.config.heartbeat,
+            Some(own) => self.vacated(own.node_id).await?.timeout,
+            None => self.timeout,
+        };
         clock::with_timers(leave::leave(&self.group, most.min(self.timeout))).await
+    }
+
+    /// Moves the replicas of many groups off a node. Returns a handle with the rest of the timeout.
+    async fn vacated(&self, node_id: NodeId) -> Result<Self> {
+        let Some(groups) = self.group.operations() else { return Ok(self.clone()) };
+        let began = clock::Time::now();
+        groups.vacate(node_id, self.timeout).await?;
+        Ok(self.with_timeout(self.timeout.saturating_sub(began.elapsed())))
     }
 
     async fn change(&self, change: Change) -> Result<()> {

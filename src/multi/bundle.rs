@@ -3,7 +3,7 @@
 //! A bundle is an ordinary [`Message`] of a type that Raft never sends, so every transport carries
 //! it over the connections that it has. Its term is the sender's boot counter. Its index is the
 //! sender's clock if the bundle is a pulse, and otherwise 0. The commit index of a pulse is the
-//! sender's pace. Its context holds the items:
+//! sender's pace, and its log term the sender's readiness. Its context holds the items:
 //!
 //! ```text
 //! item = group (varint), kind (one byte), length (u32, little endian), body
@@ -19,6 +19,7 @@ use std::iter;
 use bytes::{Buf, BufMut, Bytes};
 use prost::encoding::{decode_varint, encode_varint};
 
+use super::pulses::{Beat, Readiness};
 use crate::log::shared::GroupId;
 use crate::transport::convert::direct;
 use crate::types::{BULK_BUNDLE, Message, MessageType, Position, RaftId};
@@ -81,10 +82,15 @@ pub(crate) fn is_bundle(message: &Message) -> bool {
     matches!(message.inner.get_msg_type(), CONTROL_BUNDLE | BULK_BUNDLE)
 }
 
-/// The sender's boot counter. If the bundle is a pulse, also its clock and its pace.
-pub(super) fn header(bundle: &Message) -> (u64, Option<(u64, u64)>) {
+/// The sender's boot counter, and its pulse if the bundle is one.
+pub(super) fn header(bundle: &Message) -> (u64, Option<Beat>) {
     let inner = &bundle.inner;
-    (inner.term, (inner.index > 0).then_some((inner.index, inner.commit)))
+    let known =
+        [Readiness::Ready, Readiness::Full].into_iter().find(|r| *r as u64 == inner.log_term);
+    // A later release may have further reasons to take nothing.
+    let readiness = known.unwrap_or(Readiness::Stopping);
+    let beat = Beat { clock: inner.index, pace: inner.commit, readiness };
+    (inner.term, (beat.clock > 0).then_some(beat))
 }
 
 /// The valid items of a bundle.
@@ -157,9 +163,8 @@ pub(super) struct Bundles {
 #[derive(Debug, Default)]
 struct Open {
     items: Vec<u8>,
-    /// The clock of a pulse; 0 if this bundle is none.
-    clock: u64,
-    pace: u64,
+    /// Its clock is 0 if this bundle is no pulse.
+    beat: Beat,
 }
 
 impl Bundles {
@@ -189,9 +194,9 @@ impl Bundles {
     }
 
     /// Makes the next bundle to this node a pulse.
-    pub(super) fn pulse(&mut self, to: RaftId, clock: u64, pace: u64) {
+    pub(super) fn pulse(&mut self, to: RaftId, beat: Beat) {
         let open = self.open.entry((to, false)).or_default();
-        (open.clock, open.pace) = (clock.max(1), pace);
+        open.beat = Beat { clock: beat.clock.max(1), ..beat };
     }
 
     /// Moves all bundles to `out`.
@@ -207,8 +212,9 @@ fn close((from, boot): (RaftId, u64), (to, is_bulk): (RaftId, bool), open: Open)
     let mut bundle = Message::new(Default::default());
     let inner = &mut bundle.inner;
     inner.msg_type = if is_bulk { BULK_BUNDLE } else { CONTROL_BUNDLE };
-    (inner.from, inner.to, inner.term, inner.index) = (from, to, boot, open.clock);
-    (inner.commit, inner.context) = (open.pace, open.items.into());
+    (inner.from, inner.to, inner.term, inner.index) = (from, to, boot, open.beat.clock);
+    (inner.commit, inner.log_term) = (open.beat.pace, open.beat.readiness as u64);
+    inner.context = open.items.into();
     bundle
 }
 

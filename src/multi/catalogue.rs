@@ -1,13 +1,16 @@
 //! The catalogue: the state of group 0, which lists the groups and the nodes of their replicas.
 //!
-//! It is the only thing that creates or drops a replica (R42). It does not list leaders, so an
-//! election writes nothing here. Invariants:
+//! It is the only thing that creates or drops a replica (R42). It lists only the preferred
+//! leaders, so an election writes nothing here. Invariants:
 //! - The id of a group is never used again, and neither is a raft id within a group.
 //! - The founders of a group never change. Any later replica starts empty, and gets a snapshot. So a
 //!   node with an empty disk can never found a group a second time.
 //! - The name of a deleted group is free only once no quorum of its replicas can ever run again.
 //!   That of a draft is free at once, because no caller has reached it.
 
+mod entry;
+pub(crate) mod loads;
+mod moves;
 pub(crate) mod records;
 #[cfg(test)]
 mod tests;
@@ -20,7 +23,8 @@ use super::node_of;
 use crate::log::shared::GroupId;
 use crate::types::{Incarnation, Member, NodeId, RaftId};
 use crate::zoo::{self, Bug};
-use records::{Command, Create, Entry, NodeRecord, Nodes, Refusal, Shards, State, Stopped, Voting};
+use loads::Loads;
+use records::{Command, Count, Create, Entry, NodeRecord, Refusal, State, Stopped, Voting, Zone};
 
 /// The address of a member of a group. Its messages travel between the nodes, wherever those are.
 pub(crate) fn addr_of(node: NodeId) -> String {
@@ -32,14 +36,6 @@ pub(crate) fn node_at(addr: &str) -> Option<NodeId> {
     addr.strip_prefix("node-")?.parse().ok()
 }
 
-/// What a node holds.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-struct Load {
-    replicas: u64,
-    /// The groups in which it campaigns first.
-    leaders: u64,
-}
-
 /// The replicated state, and the indices that are derived from it.
 #[derive(Debug, Default, PartialEq)]
 pub(crate) struct Catalogue {
@@ -47,16 +43,21 @@ pub(crate) struct Catalogue {
     version: u64,
     /// The index of the membership of group 0 that `nodes` reflects.
     membership: u64,
+    /// Counts the plans, and the other changes after which a plan is outdated.
+    epoch: u64,
     /// Every node that has ever been a member, by its raft id in group 0.
     nodes: BTreeMap<RaftId, NodeRecord>,
     groups: BTreeMap<GroupId, Entry>,
     last_group: GroupId,
     /// The number of shards of each kind that has any.
     shards: BTreeMap<String, u32>,
+    /// The number of replicas of each kind for which the operator has set one.
+    replicas: BTreeMap<String, u32>,
     /// By kind, then by name.
     names: BTreeMap<String, BTreeMap<String, GroupId>>,
-    loads: BTreeMap<RaftId, Load>,
+    loads: Loads,
     drafts: BTreeSet<GroupId>,
+    moving: BTreeSet<GroupId>,
 }
 
 impl Catalogue {
@@ -67,6 +68,64 @@ impl Catalogue {
     /// The index of the last membership of group 0 that was recorded.
     pub(crate) fn membership(&self) -> u64 {
         self.membership
+    }
+
+    pub(crate) fn epoch(&self) -> u64 {
+        self.epoch
+    }
+
+    /// The highest id that a group has had.
+    pub(crate) fn last_group(&self) -> GroupId {
+        self.last_group
+    }
+
+    pub(crate) fn loads(&self) -> &Loads {
+        &self.loads
+    }
+
+    /// The members of group 0.
+    pub(crate) fn nodes(&self) -> impl Iterator<Item = &NodeRecord> {
+        self.nodes.values().filter(|node| !node.is_removed)
+    }
+
+    /// The member with this node id.
+    pub(crate) fn node(&self, id: NodeId) -> Option<&NodeRecord> {
+        self.nodes().find(|node| node.node_id == id)
+    }
+
+    /// The members that may get further replicas.
+    pub(crate) fn active(&self) -> impl Iterator<Item = RaftId> {
+        self.nodes().filter(|node| node.is_active()).map(|node| node.raft_id)
+    }
+
+    /// The node id of the node of this replica; 0 if it is unknown.
+    pub(crate) fn node_id_of(&self, replica: RaftId) -> NodeId {
+        self.nodes.get(&node_of(replica)).map_or(0, |node| node.node_id)
+    }
+
+    /// The zone of the node of this replica. Empty if it has none.
+    pub(crate) fn zone_of(&self, replica: RaftId) -> &str {
+        self.nodes.get(&node_of(replica)).map_or("", NodeRecord::zone)
+    }
+
+    /// All groups, in the order of their ids.
+    pub(crate) fn entries(&self) -> impl Iterator<Item = &Entry> {
+        self.groups.values()
+    }
+
+    /// The kinds that have groups, and how many.
+    pub(crate) fn kinds(&self) -> impl Iterator<Item = (&str, usize)> {
+        self.names.iter().map(|(kind, names)| (kind.as_str(), names.len()))
+    }
+
+    /// The groups with a move.
+    pub(crate) fn moving(&self) -> impl Iterator<Item = &Entry> {
+        self.moving.iter().filter_map(|id| self.group(*id)).filter(|entry| !entry.is_deleting)
+    }
+
+    /// How many groups still need this node. A deleted one does not.
+    pub(crate) fn held_by(&self, node: RaftId) -> usize {
+        self.entries().filter(|e| !e.is_deleting && e.replica_on(node).is_some()).count()
     }
 
     pub(crate) fn group(&self, id: GroupId) -> Option<&Entry> {
@@ -96,10 +155,16 @@ impl Catalogue {
     /// replicas. Only the voters on nodes that are heard count, because the others may be lost, too.
     pub(crate) fn stranded_by(&self, node: RaftId, hears: impl Fn(RaftId) -> bool) -> Vec<&Entry> {
         let needs_it = |entry: &&Entry| {
+            // A configuration with the new replica of a move is in force only once that votes.
+            let is_new = |id| entry.moving.as_ref().is_some_and(|moving| moving.to == id);
             let stays = |id: &&RaftId| node_of(**id) != node && hears(node_of(**id));
-            let left = entry.replicas.iter().filter(stays).filter(|id| !entry.awaits(**id)).count();
-            let has_replica = entry.replicas.iter().any(|id| node_of(*id) == node);
-            has_replica && 2 * left <= entry.replicas.len() && entry.is_visible()
+            let votes = |id: &&RaftId| !entry.awaits(**id) || is_new(**id);
+            let fails = |all: &Vec<RaftId>| {
+                let left = all.iter().filter(stays).filter(votes).count();
+                all.iter().any(|id| node_of(*id) == node) && 2 * left <= all.len()
+            };
+            let has_replica = entry.replica_on(node).is_some();
+            has_replica && entry.is_visible() && entry.configurations().iter().any(fails)
         };
         self.groups.values().filter(needs_it).collect()
     }
@@ -133,22 +198,23 @@ impl Catalogue {
         match command {
             Command::Nodes(nodes) => self.set_nodes(nodes, changed),
             Command::Create(create) => changed.extend(self.create(create)?),
-            Command::Voting(Voting { group, replica }) => self.change(group, changed, |entry| {
-                if entry.awaits(replica) {
-                    entry.promoted.retain(|id| entry.replicas.contains(id));
-                    entry.promoted.push(replica);
-                }
-            }),
-            Command::Delete(group) => {
-                self.change(group, changed, |entry| entry.is_deleting = true);
+            Command::Voting(Voting { group, replica }) => {
+                self.change(group, changed, |_, entry| {
+                    if entry.awaits(replica) {
+                        entry.promoted.push(replica);
+                    }
+                })
             }
-            Command::Publish(group) => self.change(group, changed, |entry| entry.draft = None),
+            Command::Delete(group) => {
+                self.change(group, changed, |_, entry| entry.is_deleting = true);
+            }
+            Command::Publish(group) => self.change(group, changed, |_, entry| entry.draft = None),
             Command::Discard(group) => {
                 if self.drafts.contains(&group) {
                     changed.extend(self.remove(group).map(|entry| entry.id));
                 }
             }
-            Command::Stopped(report) => self.change(report.group, changed, |entry| {
+            Command::Stopped(report) => self.change(report.group, changed, |_, entry| {
                 let Stopped { replica, is_placed, .. } = report;
                 let is_listed = entry.is_deleting && entry.replicas.contains(&replica);
                 if is_listed && !entry.stopped.contains(&replica) {
@@ -156,6 +222,15 @@ impl Catalogue {
                     entry.is_placed |= is_placed;
                 }
             }),
+            Command::Zone(Zone { node, zone }) => self.edit_node(node, |n| n.zone = Some(zone))?,
+            Command::Duty(order) => self.set_duty(order)?,
+            Command::Replicas(count) => self.set_replicas(count),
+            Command::Plan(plan) => self.follow(plan, changed)?,
+            Command::Pin(pin) => self.pin(pin, changed)?,
+            Command::Moved(report) => {
+                self.change(report.group, changed, |all, entry| all.witness(entry, report));
+            }
+            Command::Recover(order) => self.recover(order, changed)?,
         }
         Ok(())
     }
@@ -164,93 +239,66 @@ impl Catalogue {
         if let Some(entry) = self.find(&create.kind, &create.name) {
             return if entry.is_deleting { Err(Refusal::BeingDeleted) } else { Ok(None) };
         }
-        let Create { kind, name, replicas: wanted, max_replicas, shards, silent, protocol, draft } =
-            create;
+        let Create { kind, name, replicas, max_replicas, shards, silent, protocol, draft } = create;
         if shards > 0 && self.shards.get(&kind).is_some_and(|count| *count != shards) {
             return Err(Refusal::OtherShardCount);
         }
-        let id = self.last_group + 1;
-        let mut founders = self.least_loaded(id, &silent, &[]);
-        let has_backup = |node: &RaftId| draft.as_ref().is_none_or(|draft| draft.founder == *node);
-        founders.sort_by_key(|node| !has_backup(node));
-        founders.truncate(wanted as usize);
-        if !founders.first().is_some_and(has_backup) {
+        let (id, wanted) = (self.last_group + 1, *self.replicas.get(&kind).unwrap_or(&replicas));
+        let mut founders = Vec::from_iter(draft.as_ref().map(|draft| draft.founder));
+        for _ in founders.len()..wanted as usize {
+            let among = |is_silent: bool| {
+                let nodes = self.active().filter(|node| silent.contains(node) == is_silent);
+                self.best_node(&self.loads, (id, &kind), &founders, nodes)
+            };
+            founders.extend(among(false).or_else(|| among(true)));
+        }
+        if !founders.first().is_some_and(|node| self.is_member(*node)) {
             return Err(Refusal::NoNodes);
         }
-        if founders.iter().any(|node| self.load(*node).replicas >= max_replicas) {
+        if founders.iter().any(|node| self.loads.of(None, *node).replicas >= max_replicas) {
             return Err(Refusal::Full);
         }
-        founders.sort_by_key(|node| (silent.contains(node), self.load(*node).leaders));
+        let leaders = |node| [Some(&*kind), None].map(|kind| self.loads.of(kind, node).leaders);
+        founders.sort_by_key(|node| (silent.contains(node), leaders(*node)));
         if shards > 0 {
             self.shards.insert(kind.clone(), shards);
         }
         self.last_group = id;
-        let replicas = founders.clone();
-        let mut entry =
-            Entry { id, kind, name, founders, replicas, wanted, protocol, ..Entry::default() };
+        let (replicas, leader) = (founders.clone(), founders[0]);
+        let named = Entry { id, kind, name, protocol, ..Entry::default() };
+        let mut entry = Entry { founders, replicas, leader, wanted, ..named };
         draft.into_iter().for_each(|draft| entry.begin_as(draft));
         self.insert(entry);
         Ok(Some(id))
     }
 
-    /// Records the members of group 0, and gives each group the replicas that it lacks.
-    fn set_nodes(&mut self, Nodes { membership, nodes }: Nodes, changed: &mut Vec<GroupId>) {
-        if membership <= self.membership {
-            return;
-        }
-        self.membership = membership;
-        self.nodes.values_mut().for_each(|node| node.is_removed = true);
-        self.nodes.extend(nodes.into_iter().map(|node| (node.raft_id, node)));
-        for id in self.ids().collect::<Vec<_>>() {
-            let Some(entry) = self.group(id) else { continue };
-            let (kept, lost): (Vec<RaftId>, Vec<RaftId>) =
-                entry.replicas.iter().partition(|replica| self.is_member(**replica));
-            let lacks = (entry.wanted as usize).saturating_sub(kept.len());
-            let added = if lacks > 0 { self.least_loaded(id, &[], &kept) } else { Vec::new() };
-            if lost.is_empty() && added.is_empty() {
-                continue;
-            }
-            self.change(id, changed, |entry| {
-                if entry.is_deleting {
-                    return;
-                }
-                entry.replicas = kept;
-                for node in added.into_iter().take(lacks) {
-                    entry.generation += 1;
-                    entry.replicas.push(u64::from(entry.generation) << 32 | node);
-                }
-            });
-        }
-    }
-
     /// Changes a group, and removes it if that completes its deletion.
-    fn change(&mut self, id: GroupId, changed: &mut Vec<GroupId>, edit: impl FnOnce(&mut Entry)) {
+    fn change(
+        &mut self,
+        id: GroupId,
+        changed: &mut Vec<GroupId>,
+        edit: impl FnOnce(&Self, &mut Entry),
+    ) {
         let Some(mut entry) = self.remove(id) else { return };
-        edit(&mut entry);
+        edit(self, &mut entry);
         changed.push(id);
-        // The peers of a removed node refuse its messages, so its replicas are as good as stopped.
-        let has_stopped = |id: &&RaftId| {
-            entry.stopped.contains(id) || !self.is_member(**id) || zoo::has(Bug::DeleteEarly)
-        };
-        let stopped = entry.replicas.iter().filter(has_stopped).count();
-        // Until all listed replicas vote, a minority of them may be a quorum.
-        let (listed, all_vote) = (entry.replicas.len(), entry.generation == 0 || entry.is_placed);
-        let has_ended = stopped == listed || (all_vote && 2 * stopped > listed);
-        if !(entry.is_deleting && has_ended) {
+        if !(entry.is_deleting && self.has_ended(&entry)) {
             self.insert(entry);
         }
     }
 
-    /// The members that hold none of the replicas `without`, those with the fewest replicas first
-    /// and the silent ones last. Ties are broken differently for each group.
-    fn least_loaded(&self, group: GroupId, silent: &[RaftId], without: &[RaftId]) -> Vec<RaftId> {
-        let is_free = |node: &RaftId| without.iter().all(|replica| node_of(*replica) != *node);
-        let members = self.nodes.keys().copied().filter(|node| self.is_member(*node));
-        let mut nodes: Vec<RaftId> = members.filter(is_free).collect();
-        let turn = group % nodes.len().max(1) as u64;
-        nodes.rotate_left(turn as usize);
-        nodes.sort_by_key(|node| (silent.contains(node), self.load(*node).replicas));
-        nodes
+    /// Whether no quorum of the replicas of a deleted group can ever run again.
+    fn has_ended(&self, entry: &Entry) -> bool {
+        // The peers of a removed node refuse its messages, so its replicas are as good as stopped.
+        let has_stopped = |id: &RaftId| {
+            entry.stopped.contains(id) || !self.is_member(*id) || zoo::has(Bug::DeleteEarly)
+        };
+        let lacks_quorum =
+            |all: &Vec<RaftId>| 2 * all.iter().filter(|id| has_stopped(id)).count() > all.len();
+        // Until all listed replicas vote, a minority of them may be a quorum.
+        let all_vote = entry.generation == 0 || entry.is_placed;
+        entry.replicas.iter().all(has_stopped)
+            || (all_vote && entry.configurations().iter().all(lacks_quorum))
     }
 
     /// Whether the node of this replica is a member of group 0.
@@ -258,12 +306,9 @@ impl Catalogue {
         self.nodes.get(&node_of(replica)).is_some_and(|node| !node.is_removed)
     }
 
-    fn load(&self, node: RaftId) -> Load {
-        self.loads.get(&node).copied().unwrap_or_default()
-    }
-
     fn insert(&mut self, entry: Entry) {
-        self.count(&entry, |count| *count += 1);
+        self.loads.count(&entry, |count| *count += 1);
+        self.moving.extend(entry.moving.as_ref().map(|_| entry.id));
         self.names.entry(entry.kind.clone()).or_default().insert(entry.name.clone(), entry.id);
         self.drafts.extend(entry.draft.map(|_| entry.id));
         self.groups.insert(entry.id, entry);
@@ -272,8 +317,8 @@ impl Catalogue {
     fn remove(&mut self, id: GroupId) -> Option<Entry> {
         let entry = self.groups.remove(&id)?;
         self.drafts.remove(&id);
-        self.count(&entry, |count| *count -= 1);
-        self.loads.retain(|_, load| *load != Load::default());
+        self.moving.remove(&id);
+        self.loads.count(&entry, |count| *count -= 1);
         let names = self.names.get_mut(&entry.kind)?;
         names.remove(&entry.name);
         if names.is_empty() {
@@ -282,39 +327,33 @@ impl Catalogue {
         Some(entry)
     }
 
-    fn count(&mut self, entry: &Entry, change: impl Fn(&mut u64)) {
-        for replica in &entry.replicas {
-            let load = self.loads.entry(node_of(*replica)).or_default();
-            change(&mut load.replicas);
-            if entry.founders.first() == Some(replica) {
-                change(&mut load.leaders);
-            }
-        }
-    }
-
     /// The content of a snapshot.
     pub(crate) fn to_state(&self) -> State {
-        let shards = self.shards.iter();
+        let count = |(kind, count): (&String, &u32)| Count { kind: kind.clone(), count: *count };
         State {
             version: self.version,
             membership: self.membership,
+            epoch: self.epoch,
             nodes: self.nodes.values().cloned().collect(),
             groups: self.groups.values().cloned().collect(),
             last_group: self.last_group,
-            shards: shards
-                .map(|(kind, count)| Shards { kind: kind.clone(), count: *count })
-                .collect(),
+            shards: self.shards.iter().map(count).collect(),
+            replicas: self.replicas.iter().map(count).collect(),
         }
     }
 
     pub(crate) fn from_state(state: State) -> Self {
-        let State { version, membership, nodes, groups, last_group, shards } = state;
+        let State { version, membership, epoch, nodes, groups, last_group, shards, replicas } =
+            state;
+        let by_kind = |all: Vec<Count>| all.into_iter().map(|c| (c.kind, c.count)).collect();
         let mut catalogue = Self {
             version,
             membership,
+            epoch,
             nodes: nodes.into_iter().map(|node| (node.raft_id, node)).collect(),
             last_group,
-            shards: shards.into_iter().map(|shards| (shards.kind, shards.count)).collect(),
+            shards: by_kind(shards),
+            replicas: by_kind(replicas),
             ..Self::default()
         };
         groups.into_iter().for_each(|entry| catalogue.insert(entry));

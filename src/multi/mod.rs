@@ -14,8 +14,10 @@
 
 pub(crate) mod bundle;
 pub(crate) mod catalogue;
+mod leaders;
 mod measured;
-mod pulses;
+pub(crate) mod planner;
+pub(crate) mod pulses;
 mod sleep;
 pub(crate) mod slot;
 mod wake;
@@ -27,15 +29,16 @@ use std::time::Duration;
 use crate::config::Config;
 use crate::log::FreeSpace;
 use crate::log::shared::{GroupId, ReplicaId};
+use crate::node::Placement;
 use crate::node::disk_space::Resources;
 use crate::node::effect::Effect;
 use crate::replica::input::Input;
 use crate::replica::{Now, Replica, Uptime};
-use crate::types::{Member, Message, RaftId};
+use crate::types::{Message, RaftId};
 use crate::zoo::{self, Bug};
 use bundle::{Bundles, Item, Rpc, Signal};
 use measured::Measured;
-use pulses::Pulses;
+use pulses::{Pulses, Readiness};
 use slot::{Port, Slot, TRIM_BYTES, Trim};
 use writes::{Write, Writes};
 
@@ -47,6 +50,8 @@ const MAX_TRIMMING: usize = 16;
 const LIVE_SEGMENTS: u64 = 8;
 /// The maximum size of the messages that wait for their replicas, in bytes. Raft resends the rest.
 const MAX_WAITING_BYTES: usize = 64 << 20;
+/// How many of its busiest groups a node reports.
+const BUSIEST: usize = 50;
 
 /// The node of a replica, as its raft id in group 0. That is the lower half of the replica's raft
 /// id. The upper half counts the replicas that its group has got since it was created.
@@ -65,8 +70,10 @@ pub(crate) struct Output {
     pub(crate) rpcs: Vec<(RaftId, GroupId, Rpc)>,
     /// The nodes that will not answer the requests that were sent to them so far.
     pub(crate) lost: Vec<RaftId>,
-    /// The nodes that are heard, if that has changed.
-    pub(crate) heard: Option<Vec<RaftId>>,
+    /// This node and the others that are heard, if that or their readiness has changed.
+    pub(crate) heard: Option<Vec<(RaftId, Readiness)>>,
+    /// Once per election timeout: the groups led here with the most entries per second.
+    pub(crate) busiest: Option<Vec<(GroupId, u64)>>,
 }
 
 /// What all replicas share.
@@ -91,6 +98,8 @@ struct Common {
     share_of_log: Option<u64>,
     trim_queue: VecDeque<GroupId>,
     trimming: usize,
+    /// The groups whose leadership this node must still hand over before it stops.
+    handing: BTreeSet<GroupId>,
     /// The buffers of the replica that is being stepped.
     input: Input,
     effects: Vec<Effect>,
@@ -116,7 +125,8 @@ pub(crate) struct MultiRaft {
     /// The tick of this node at which the replicas have last begun one.
     ticked: u64,
     wakes: wake::Wakes,
-    /// The other members of group 0.
+    /// This node, and the other members of group 0.
+    node: RaftId,
     nodes: Vec<RaftId>,
     period: Duration,
     next_tick: Uptime,
@@ -145,6 +155,7 @@ impl MultiRaft {
             share_of_log: None,
             trim_queue: VecDeque::new(),
             trimming: 0,
+            handing: BTreeSet::new(),
             input: Input::default(),
             effects: Vec::new(),
         };
@@ -156,6 +167,7 @@ impl MultiRaft {
             ticking: Vec::new(),
             ticked: 0,
             wakes: wake::Wakes::default(),
+            node,
             nodes: Vec::new(),
             period: config.heartbeat,
             next_tick: Uptime::ZERO,
@@ -186,6 +198,7 @@ impl MultiRaft {
     pub(crate) fn remove(&mut self, group: GroupId) {
         let Some(slot) = self.slots.remove(&group) else { return };
         self.awake.remove(&group);
+        self.common.handing.remove(&group);
         self.common.waiting_bytes -= slot.message_bytes();
         self.common.log_bytes -= slot.log_bytes;
         self.common.lag -= slot.lag;
@@ -193,12 +206,15 @@ impl MultiRaft {
         self.wakes.on_removed(&slot);
     }
 
-    /// Sets the members that the catalogue lists for a group.
-    pub(crate) fn place(&mut self, group: GroupId, members: Vec<Member>) {
-        if let Some(slot) = self.slots.get_mut(&group) {
-            slot.replica.node_mut().set_placement(members);
-            self.notify(group);
+    /// Sets what the catalogue wants of a group.
+    pub(crate) fn place(&mut self, group: GroupId, placement: Placement) {
+        let Some(slot) = self.slots.get_mut(&group) else { return };
+        let before = slot.replica.node().preferred();
+        slot.replica.node_mut().set_placement(placement);
+        if slot.replica.node().preferred() != before {
+            slot.back.renew();
         }
+        enqueue(&mut self.ready, slot);
     }
 
     /// The log cannot read a record of this replica, so the replica writes its whole state again.
@@ -299,7 +315,7 @@ impl MultiRaft {
     /// Runs one turn.
     pub(crate) fn step(&mut self, now: Now, out: &mut Output) {
         if now.uptime >= self.next_tick {
-            self.tick(now);
+            self.tick(now, out);
         }
         self.spread_news(out);
         for _ in 0..self.ready.len().min(STEPS_PER_TURN) {
@@ -337,16 +353,52 @@ impl MultiRaft {
         (self.slots.len(), self.awake.len())
     }
 
-    fn tick(&mut self, now: Now) {
-        // A pause counts as one tick (H15).
-        self.next_tick = (self.next_tick + self.period).max(now.uptime + self.period / 4);
+    fn heard(&self) -> Vec<(RaftId, Readiness)> {
+        [self.common.pulses.heard(), vec![(self.node, self.common.pulses.readiness)]].concat()
+    }
+
+    fn pulse_all(&mut self) {
         let common = &mut self.common;
-        common.pulses.tick(self.awake.len());
         // Sleeping followers notice a stalled disk only by the missing pulse (R12).
         if !common.is_disk_stalled() {
-            let pace = common.pulses.pace;
-            self.nodes.iter().for_each(|node| common.bundles.pulse(*node, now.wall_millis, pace));
+            self.nodes.iter().for_each(|node| common.bundles.pulse(*node, common.pulses.beat()));
         }
+    }
+
+    /// The leaders that have appended the most entries per second since the last call.
+    fn count_busiest(&mut self) -> Vec<(GroupId, u64)> {
+        let millis = self.common.election_tick * self.common.pulses.tick_millis;
+        let mut busiest = Vec::new();
+        for group in &self.awake {
+            let Some(slot) = self.slots.get_mut(group) else { continue };
+            let now =
+                Some(slot.replica.node()).filter(|n| n.is_leader()).map(|n| n.position().index);
+            let entries = now.zip(std::mem::replace(&mut slot.counted, now));
+            let entries =
+                entries.map(|(now, before)| now.saturating_sub(before)).filter(|n| *n > 0);
+            busiest
+                .extend(entries.map(|entries| (*group, (entries * 1000).div_ceil(millis.max(1)))));
+        }
+        busiest.sort_by_key(|(_, rate)| std::cmp::Reverse(*rate));
+        busiest.truncate(BUSIEST);
+        busiest
+    }
+
+    fn tick(&mut self, now: Now, out: &mut Output) {
+        // A pause counts as one tick (H15).
+        self.next_tick = (self.next_tick + self.period).max(now.uptime + self.period / 4);
+        self.common.pulses.tick(self.awake.len());
+        let is_full = self.common.measured.space().is_some_and(FreeSpace::is_low);
+        let readiness = if is_full { Readiness::Full } else { Readiness::Ready };
+        if ![readiness, Readiness::Stopping].contains(&self.common.pulses.readiness) {
+            self.common.pulses.readiness = readiness;
+            out.heard = Some(self.heard());
+        }
+        self.pulse_all();
+        if self.common.pulses.tick.is_multiple_of(self.common.election_tick) {
+            out.busiest = Some(self.count_busiest());
+        }
+        let common = &mut self.common;
         let share = common.log_bytes / (2 * self.awake.len().max(1) as u64);
         common.share_of_log =
             (common.log_bytes > self.max_log_bytes).then(|| share.max(TRIM_BYTES));
@@ -371,10 +423,9 @@ impl MultiRaft {
             return self.remove(group);
         }
         self.wakes.on_stepped(slot);
-        match (was_awake, slot.sleep.since.is_none()) {
-            (true, false) => _ = self.awake.remove(&group),
-            (false, true) => _ = self.awake.insert(group),
-            (true, true) | (false, false) => {}
+        if was_awake != slot.sleep.since.is_none() {
+            _ = if was_awake { self.awake.remove(&group) } else { self.awake.insert(group) };
+            slot.port.set_awake(!was_awake);
         }
         if slot.replica.has_backlog() {
             enqueue(&mut self.ready, slot);

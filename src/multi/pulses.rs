@@ -18,6 +18,28 @@ use crate::zoo::{self, Bug};
 /// The pace grows by one for every so many replicas that are awake.
 const AWAKE_PER_PACE: usize = 1000;
 
+/// A node is *steady* once it has been heard and ready for this many election timeouts.
+pub(crate) const STEADY_TIMEOUTS: u32 = 5;
+
+/// Whether a node takes leaderships and replicas.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Readiness {
+    #[default]
+    Ready,
+    Stopping,
+    /// Its disk is nearly full.
+    Full,
+}
+
+/// What a pulse says.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Beat {
+    /// The sender's clock, in milliseconds since 1970.
+    pub(super) clock: u64,
+    pub(super) pace: u64,
+    pub(super) readiness: Readiness,
+}
+
 /// A change in what is known about another node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum News {
@@ -25,6 +47,9 @@ pub(super) enum News {
     Gone,
     /// It was silent, and has sent a pulse.
     Back,
+    /// It is heard, and is no longer ready.
+    Declines,
+    Steady,
 }
 
 #[derive(Debug, Default)]
@@ -33,15 +58,15 @@ struct Peer {
     boot: u64,
     /// None while it is silent.
     pulse: Option<Pulse>,
+    /// For how many ticks it has been heard and ready.
+    ready_ticks: u64,
 }
 
 #[derive(Clone, Copy, Debug)]
 struct Pulse {
-    /// The sender's clock, in milliseconds since 1970.
-    clock: u64,
+    beat: Beat,
     /// This node's clock and tick at the arrival.
     arrived: (u64, u64),
-    pace: u64,
 }
 
 /// The other nodes, by their raft ids in group 0.
@@ -52,10 +77,12 @@ pub(super) struct Pulses {
     pub(super) tick: u64,
     pub(super) clock: u64,
     /// The pace that this node's own load needs.
-    pub(super) pace: u64,
+    pace: u64,
+    /// This node's own.
+    pub(super) readiness: Readiness,
     /// The election timeout in ticks, and a tick in milliseconds.
     timeout: u64,
-    tick_millis: u64,
+    pub(super) tick_millis: u64,
     /// The changes that the replicas have not been told of yet, in order.
     pub(super) news: Vec<(RaftId, News)>,
 }
@@ -67,18 +94,20 @@ impl Pulses {
             tick: 0,
             clock: 0,
             pace: 1,
+            readiness: Readiness::Ready,
             timeout,
             tick_millis,
             news: Vec::new(),
         }
     }
 
+    /// The pulse of this node.
+    pub(super) fn beat(&self) -> Beat {
+        Beat { clock: self.clock, pace: self.pace, readiness: self.readiness }
+    }
+
     /// Records the header of a bundle. Returns false if an earlier start of the node has sent it.
-    pub(super) fn receive(
-        &mut self,
-        node: RaftId,
-        (boot, pulse): (u64, Option<(u64, u64)>),
-    ) -> bool {
+    pub(super) fn receive(&mut self, node: RaftId, (boot, beat): (u64, Option<Beat>)) -> bool {
         let known = self.peers.entry(node).or_default().boot;
         if boot < known {
             return false;
@@ -88,10 +117,12 @@ impl Pulses {
         }
         let peer = self.peers.entry(node).or_default();
         peer.boot = boot;
-        let pulse =
-            pulse.map(|(clock, pace)| Pulse { clock, pace, arrived: (self.clock, self.tick) });
-        if pulse.is_some() && std::mem::replace(&mut peer.pulse, pulse).is_none() {
-            self.news.push((node, News::Back));
+        let Some(beat) = beat else { return true };
+        let before = peer.pulse.replace(Pulse { beat, arrived: (self.clock, self.tick) });
+        if before.is_none_or(|before| before.beat.readiness != beat.readiness) {
+            peer.ready_ticks = 0;
+            let is_back = before.is_none() || beat.readiness == Readiness::Ready;
+            self.news.push((node, if is_back { News::Back } else { News::Declines }));
         }
         true
     }
@@ -111,12 +142,17 @@ impl Pulses {
             if peer.pulse.take_if(|pulse| self.tick - pulse.arrived.1 > self.timeout).is_some() {
                 self.news.push((*node, News::Gone));
             }
+            let is_ready = peer.pulse.is_some_and(|pulse| pulse.beat.readiness == Readiness::Ready);
+            peer.ready_ticks = if is_ready { peer.ready_ticks + 1 } else { 0 };
+            if peer.ready_ticks == u64::from(STEADY_TIMEOUTS) * self.timeout {
+                self.news.push((*node, News::Steady));
+            }
         }
     }
 
     /// On every how many ticks the replicas tick: at least once in an election timeout.
     pub(super) fn common_pace(&self) -> u64 {
-        let others = self.peers.values().filter_map(|peer| Some(peer.pulse?.pace));
+        let others = self.peers.values().filter_map(|peer| Some(peer.pulse?.beat.pace));
         others.fold(self.pace, u64::max).min(self.timeout)
     }
 
@@ -125,15 +161,28 @@ impl Pulses {
         self.clock_of(replica).is_some()
     }
 
-    /// The nodes that are heard.
-    pub(super) fn heard(&self) -> Vec<RaftId> {
-        self.peers.keys().copied().filter(|node| self.hears(*node)).collect()
+    /// Whether the node of this replica is heard, and ready.
+    pub(super) fn may_lead(&self, replica: RaftId) -> bool {
+        let pulse = self.peers.get(&node_of(replica)).and_then(|peer| peer.pulse);
+        pulse.is_some_and(|pulse| pulse.beat.readiness == Readiness::Ready)
+    }
+
+    pub(super) fn is_steady(&self, replica: RaftId) -> bool {
+        let is_long = |peer: &Peer| peer.ready_ticks >= u64::from(STEADY_TIMEOUTS) * self.timeout;
+        self.may_lead(replica) && self.peers.get(&node_of(replica)).is_some_and(is_long)
+    }
+
+    /// The other nodes that are heard.
+    pub(super) fn heard(&self) -> Vec<(RaftId, Readiness)> {
+        let heard = |(node, peer): (&RaftId, &Peer)| Some((*node, peer.pulse?.beat.readiness));
+        self.peers.iter().filter_map(heard).collect()
     }
 
     /// An estimate of the clock on the node of this replica, which a jump of the own clock does not
     /// affect (R29). None if that node is silent.
     pub(super) fn clock_of(&self, replica: RaftId) -> Option<u64> {
-        let Pulse { clock, arrived, .. } = self.peers.get(&node_of(replica))?.pulse?;
+        let Pulse { beat: Beat { clock, .. }, arrived } =
+            self.peers.get(&node_of(replica))?.pulse?;
         let by_ticks = (self.tick - arrived.1 + 1).saturating_mul(self.tick_millis);
         Some(clock.saturating_add(self.clock.saturating_sub(arrived.0).min(by_ticks)))
     }
@@ -147,7 +196,7 @@ fn replicas_tick_at_the_pace_of_the_busiest_node_that_is_heard() {
     pulses.tick(2 * AWAKE_PER_PACE);
     assert_eq!(pulses.common_pace(), 3);
     for (pace, common) in [(2, 3), (7, 7), (u64::MAX, 10)] {
-        assert!(pulses.receive(2, (1, Some((5, pace)))));
+        assert!(pulses.receive(2, (1, Some(Beat { clock: 5, pace, ..Beat::default() }))));
         assert_eq!(pulses.common_pace(), common);
     }
     pulses.silence(2);

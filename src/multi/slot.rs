@@ -6,6 +6,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use bytes::Bytes;
 
 use super::bundle::{Item, Signal};
+use super::leaders::Return;
 use super::sleep::{Facts, Sleep};
 use super::{Common, node_of};
 use crate::error::Error;
@@ -40,8 +41,11 @@ pub(crate) trait Port: fmt::Debug + Send {
     /// A step has ended.
     fn stepped(&mut self, node: &Node, ticked: bool);
 
-    /// The replica has fallen asleep, so buffers should be freed.
+    /// The replica sleeps after a step, so buffers should be freed.
     fn shrink(&mut self);
+
+    /// The replica has woken, or has fallen asleep. It starts awake.
+    fn set_awake(&mut self, is_awake: bool);
 }
 
 /// How far the trimming of a log is. Only a few replicas of a node trim at a time.
@@ -61,8 +65,11 @@ pub(super) enum Trim {
 pub(super) struct Slot {
     pub(super) id: ReplicaId,
     pub(super) replica: Replica,
-    port: Box<dyn Port>,
+    pub(super) port: Box<dyn Port>,
     pub(super) sleep: Sleep,
+    pub(super) back: Return,
+    /// The last index of this leader at the last count of the busiest groups.
+    pub(super) counted: Option<u64>,
     /// Whether it was the leader after its last step.
     pub(super) has_led: bool,
     /// Whether it is in the queue of replicas with input.
@@ -89,6 +96,8 @@ impl Slot {
             replica,
             port,
             sleep: Sleep::default(),
+            back: Return::default(),
+            counted: None,
             has_led: false,
             is_queued: false,
             messages: Vec::new(),
@@ -173,6 +182,12 @@ impl Slot {
             let slept = common.pulses.tick - std::mem::replace(since, common.pulses.tick);
             node.pass_time(slept, |id| common.pulses.clock_of(id));
         }
+        self.back.step(node, &common.pulses, common.election_tick, ticks);
+        if common.handing.contains(&self.id.group)
+            && !node.hand_over(|id| common.pulses.may_lead(id))
+        {
+            common.handing.remove(&self.id.group);
+        }
         self.gather(common);
         self.replica.step_hosted(&mut common.input, ticks, &mut common.effects);
         if !self.carry_out(common) {
@@ -185,6 +200,9 @@ impl Slot {
             self.replica.node_mut().unload();
         }
         self.track_trim(common, ticks);
+        if self.back.is_running() {
+            self.sleep.rouse();
+        }
         match (self.sleep.since, self.decide_sleep(common, ticks)) {
             (None, true) => return self.fall_asleep(common),
             (Some(_), true) => self.shrink(),
@@ -287,7 +305,14 @@ impl Slot {
 
     fn fall_asleep(&mut self, common: &mut Common) -> bool {
         self.sleep.since = Some(common.pulses.tick);
-        self.alarm = self.replica.node_mut().fall_asleep();
+        let (node, pulses) = (self.replica.node_mut(), &common.pulses);
+        let attempt = self.back.next_attempt(node, pulses);
+        let attempt = attempt.map(|ticks| pulses.clock + (ticks + 1) * pulses.tick_millis);
+        self.alarm = node.fall_asleep().into_iter().chain(attempt).min();
+        self.counted = node.is_leader().then(|| node.position().index);
+        if let Some(batch) = node.unlogged_commit() {
+            common.writes.push(Record::Append { replica: self.id, batch, file: None }, None);
+        }
         // One more step publishes the status that stays until the replica wakes.
         self.replica.step_hosted(&mut common.input, false, &mut common.effects);
         let runs = self.carry_out(common);

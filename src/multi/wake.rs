@@ -4,6 +4,7 @@
 //! | --- | --- |
 //! | a node goes silent, or has restarted | the followers of its leaders, which then campaign in order; leaders that have lost their quorum, which step down; other leaders, for their health, a few hundred on each tick |
 //! | a node comes back | replicas without a leader at once; leaders a few hundred on each tick |
+//! | a node has become steady | the leaders that are to return their leadership to it, a few hundred on each tick |
 //! | a leader stops or steps down, and its node keeps running | its followers, which are told until each has answered |
 //! | a timer of a state is due, or this node's clock has jumped | the leader |
 
@@ -11,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::bundle::{Item, Signal};
-use super::pulses::News;
+use super::pulses::{News, Readiness};
 use super::slot::Slot;
 use super::{MultiRaft, Output, enqueue, node_of};
 use crate::log::shared::GroupId;
@@ -107,13 +108,42 @@ impl MultiRaft {
             match news {
                 News::Gone => {
                     self.on_gone(node);
+                    self.renew_returns(node);
                     out.lost.push(node);
                 }
                 News::Back if zoo::has(Bug::ReturnUnnoticed) => {}
                 News::Back => self.on_back(node),
+                News::Declines => self.renew_returns(node),
+                News::Steady => {
+                    let due = self.slots.values().filter(|s| s.back.awaits(s.replica.node(), node));
+                    self.wakes.leaders.extend(due.map(|slot| slot.id.group));
+                }
             }
         }
-        out.heard = Some(self.common.pulses.heard());
+        out.heard = Some(self.heard());
+    }
+
+    fn renew_returns(&mut self, node: RaftId) {
+        let prefers = |slot: &&mut Box<Slot>| node_of(slot.replica.node().preferred()) == node;
+        self.slots.values_mut().filter(prefers).for_each(|slot| slot.back.renew());
+    }
+
+    /// Wakes all leaders, and has them transfer their leadership, because the node stops.
+    pub(crate) fn hand_over(&mut self) {
+        self.common.pulses.readiness = Readiness::Stopping;
+        // The others must know that first, or they would return the leaderships at once.
+        self.pulse_all();
+        let leaders = self.slots.values_mut().filter(|slot| slot.replica.node().leads_others());
+        for slot in leaders.filter(|_| !zoo::has(Bug::StopWithoutHandover)) {
+            self.common.handing.insert(slot.id.group);
+            slot.sleep.rouse();
+            enqueue(&mut self.ready, slot);
+        }
+    }
+
+    /// Whether no transfer of [`MultiRaft::hand_over`] is left.
+    pub(crate) fn has_handed_over(&self) -> bool {
+        self.common.handing.is_empty()
     }
 
     fn on_gone(&mut self, node: RaftId) {
@@ -146,7 +176,7 @@ impl MultiRaft {
     fn on_back(&mut self, node: RaftId) {
         // A node that comes back needs a pulse before it can elect or call anything.
         if !self.common.is_disk_stalled() {
-            self.common.bundles.pulse(node, self.common.pulses.clock, self.common.pulses.pace);
+            self.common.bundles.pulse(node, self.common.pulses.beat());
         }
         for slot in self.slots.values_mut().filter(|slot| slot.member_on(node).is_some()) {
             if slot.replica.node().leader_raft_id() == 0 {

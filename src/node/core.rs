@@ -119,8 +119,10 @@ pub(super) struct Hosting {
     pub(super) lag_of_all: u64,
     /// The log must be compacted through this index soon; 0: none.
     pub(super) trim_through: Index,
-    /// The members that the catalogue lists, as far as this node has applied it. May be empty.
-    pub(super) placement: Vec<Member>,
+    /// What the catalogue wants, as far as this node has applied it. Empty for the founders.
+    pub(super) placement: super::membership::placement::Placement,
+    /// This is the group 0 of a node with many groups.
+    pub(super) is_catalogue: bool,
 }
 
 impl Hosting {

@@ -6,11 +6,14 @@
 
 use super::Node;
 use super::effect::Spares;
-use super::membership::placement;
+use super::membership::placement::{self, Placement};
+use super::successor::is_good_choice;
 use super::{messages, snapshots};
 use crate::log::LogBatch;
-use crate::status::Level;
+use crate::status::{Level, Role};
+use crate::types::digest::mix;
 use crate::types::{Member, MemberRole, Position, RaftId};
+use crate::zoo::{self, Bug};
 
 /// A replica that sleeps with a problem which may pass by itself looks again after this time.
 const RECHECK_MILLIS: u64 = 60_000;
@@ -22,9 +25,69 @@ impl Node {
         self
     }
 
-    /// Sets the members that the catalogue lists.
-    pub(crate) fn set_placement(&mut self, members: Vec<Member>) {
-        self.core.hosting.placement = members;
+    /// Sets what the catalogue wants of the group.
+    pub(crate) fn set_placement(&mut self, placement: Placement) {
+        self.core.hosting.order.iter_mut().for_each(|(first, _)| *first = placement.leader);
+        self.core.hosting.placement = placement;
+    }
+
+    /// Makes this the group 0 of a node with many groups.
+    pub(crate) fn set_catalogue(&mut self) {
+        self.core.hosting.is_catalogue = true;
+    }
+
+    /// The preferred leader, unless it is about to be removed; 0: none.
+    pub(crate) fn preferred(&self) -> RaftId {
+        let hosting = &self.core.hosting;
+        let first = hosting.order.map(|(first, _)| first);
+        first.filter(|first| *first != hosting.placement.from).unwrap_or(0)
+    }
+
+    /// Whether an election has begun here without a transfer, which skips the pre-vote.
+    pub(crate) fn has_missed_its_leader(&self) -> bool {
+        self.core.role() == Role::PreCandidate
+    }
+
+    /// Begins to transfer leadership if that voter can take over now, and returns whether it has.
+    pub(crate) fn offer_leadership(&mut self, to: RaftId) -> bool {
+        let core = &mut self.core;
+        let is_free = !self.leadership.is_transferring() && !core.raw.raft.has_pending_conf();
+        let is_needed = snapshots::pins::must_keep_leading(core) || self.comparer.is_comparing();
+        let begins =
+            core.is_established_leader() && is_free && !is_needed && is_good_choice(core, to);
+        if begins {
+            self.leadership.begin(core, to);
+        }
+        begins
+    }
+
+    /// Transfers leadership to a voter that `may_lead`, because this node stops. Returns whether a
+    /// transfer is running.
+    pub(crate) fn hand_over(&mut self, may_lead: impl Fn(RaftId) -> bool) -> bool {
+        let core = &mut self.core;
+        if !core.is_leader() || self.leadership.is_transferring() {
+            return self.leadership.is_transferring();
+        }
+        let seed = core.hosting.order.map_or(0, |(_, seed)| seed);
+        let mut voters = core.incoming_voters().to_vec();
+        voters.retain(|id| may_lead(*id));
+        // Of equal voters the last one is chosen. Each group has another, so the leaders spread.
+        voters.sort_by_key(|id| mix(seed, *id));
+        self.leadership.force_transfer(core, &voters).is_ok()
+    }
+
+    /// The hard state, if only its commit index is not in the log. A sleeping replica writes that, so
+    /// that it still applies all its writes after a restart without a quorum (R46).
+    pub(crate) fn unlogged_commit(&mut self) -> Option<LogBatch> {
+        let (now, core) = (self.core.hard_state(), &mut self.core);
+        let is_due = (now.term, now.vote) == (core.logged.term, core.logged.vote)
+            && now.commit > core.logged.commit
+            && now.commit <= core.raw.raft.raft_log.persisted
+            && !zoo::has(Bug::CommitUnlogged);
+        is_due.then(|| {
+            core.logged = now;
+            LogBatch { hard_state: Some(now), ..LogBatch::default() }
+        })
     }
 
     pub(crate) fn set_disk_stalled(&mut self, is_stalled: bool) {
@@ -96,8 +159,11 @@ impl Node {
     /// The other members. Before the first snapshot, those that the catalogue lists.
     pub(crate) fn others(&self) -> impl Iterator<Item = RaftId> {
         let core = &self.core;
-        let known =
-            if core.membership.is_some() { core.members() } else { &core.hosting.placement };
+        let known = if core.membership.is_some() {
+            core.members()
+        } else {
+            &core.hosting.placement.members
+        };
         known.iter().map(|member| member.raft_id).filter(|id| *id != core.raft_id())
     }
 

@@ -282,7 +282,7 @@ impl Leadership {
         }
     }
 
-    fn begin(&mut self, core: &mut Core, to: RaftId) {
+    pub(super) fn begin(&mut self, core: &mut Core, to: RaftId) {
         if to == core.raft_id() || self.transfer.as_ref().is_some_and(|t| t.to == to) {
             return;
         }

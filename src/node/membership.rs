@@ -301,7 +301,7 @@ impl Changes {
 
     /// On a leader, makes the changes that need no request: promotes a learner, removes a dead
     /// voter, or raises a version. `replayed`: the Store has replayed the log (R31).
-    pub(super) fn tick(&mut self, core: &mut Core, leadership: &Leadership, replayed: bool) {
+    pub(super) fn tick(&mut self, core: &mut Core, leadership: &mut Leadership, replayed: bool) {
         if !core.is_leader() {
             return;
         }
@@ -313,7 +313,7 @@ impl Changes {
         let is_idle = self.queue.iter().all(|q| q.waits);
         let proposed = !core.is_joint()
             && (is_idle && (catch_up::promote_learner(core) || catch_up::remove_dead_voter(core))
-                || placement::follow(core)
+                || placement::follow(core, leadership)
                 || replayed && versions::raise_protocol(core));
         if proposed {
             self.current = Some(Current::last(core));

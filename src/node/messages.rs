@@ -7,7 +7,7 @@ use super::snapshots::pins;
 use super::validate::{self, GateView, Reject, Severity};
 use super::{Node, backpressure, probe_throttle, vitals};
 use crate::error::Error;
-use crate::log::cache;
+use crate::log::{FreeSpace, cache};
 use crate::protocol::{self, Release};
 use crate::status::Level;
 use crate::types::eraftpb::{EntryType, MessageType};
@@ -312,7 +312,10 @@ fn exceeds_disk_space(core: &Core, append: &Message) -> bool {
     let commands =
         append.inner.entries.iter().filter(|e| e.get_entry_type() == EntryType::EntryNormal);
     let bytes: u64 = commands.map(|e| e.data.len() as u64).sum();
-    bytes > 0 && backpressure::remaining_after(core, bytes).is_critical()
+    // The catalogue goes on for longer, because it drops the replicas that free the space.
+    let limit =
+        if core.hosting.is_catalogue { FreeSpace::is_exhausted } else { FreeSpace::is_critical };
+    bytes > 0 && limit(backpressure::remaining_after(core, bytes))
 }
 
 #[cfg(test)]

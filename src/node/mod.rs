@@ -65,6 +65,8 @@ use crate::types::{Index, Message, RaftId};
 use crate::zoo::{self, Bug};
 use effect::{Effect, Forward, Job, Spares};
 use event::{Applied, Event, Read};
+#[cfg(feature = "groups")]
+pub(crate) use membership::placement::Placement;
 pub(crate) use membership::versions;
 pub(crate) use start::Boot;
 

@@ -82,6 +82,11 @@ impl Workload {
         Self { stay: Some(stay), ..self }
     }
 
+    /// Makes the clients use this many slots instead of [`KEYS`].
+    pub(crate) fn with_slots(self, count: usize) -> Self {
+        Self { slots: Mutex::new(vec![Slot::default(); count]), ..self }
+    }
+
     /// Sets the average think time.
     pub(crate) fn think(&self, think: Duration) {
         self.think_us.store(crate::history::micros(think), Ordering::Relaxed);
@@ -120,12 +125,13 @@ impl Workload {
 
     /// Picks a random key. Returns its slot, its name and its last observed value.
     fn pick(&self, rng: &mut Rng) -> (usize, String, Option<String>) {
+        let mut slots = self.slots.lock().unwrap_or_else(PoisonError::into_inner);
+        let count = slots.len() as u64;
         let slot = match self.stay {
-            Some(stay) => (self.history.now().div_duration_f64(stay) as u64 + rng.below(2)) % KEYS,
-            None => rng.below(KEYS),
+            Some(stay) => (self.history.now().div_duration_f64(stay) as u64 + rng.below(2)) % count,
+            None => rng.below(count),
         };
         let slot = usize::try_from(slot).unwrap_or(0);
-        let mut slots = self.slots.lock().unwrap_or_else(PoisonError::into_inner);
         let s = &mut slots[slot];
         if s.operations == PER_KEY {
             *s = Slot { generation: s.generation + 1, ..Slot::default() };

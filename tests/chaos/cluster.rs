@@ -132,6 +132,20 @@ impl Cluster {
         self
     }
 
+    /// Makes only the first nodes the initial members. The others join them.
+    pub(crate) fn with_founders(mut self, count: usize) -> Self {
+        let later: Vec<_> =
+            self.nodes.iter().skip(count).map(|n| n.place.advertise.clone()).collect();
+        for args in self.nodes.iter_mut().map(|node| &mut node.recipe.args) {
+            while let Some(at) =
+                args.windows(2).position(|a| a[0] == "--peer" && later.contains(&a[1]))
+            {
+                args.drain(at..at + 2);
+            }
+        }
+        self
+    }
+
     /// Starts all nodes, which bootstrap a cluster together. Returns when all are voters.
     ///
     /// # Errors

@@ -33,6 +33,8 @@ struct Pairs {
     values: BTreeMap<String, String>,
     /// The index of the last command, in the log of this group.
     index: Index,
+    /// Makes the snapshots of some groups too large for the log, so that they have files.
+    ballast: String,
 }
 
 impl StateMachine for Pairs {
@@ -76,7 +78,9 @@ pub(crate) struct Replica {
 
 /// Registers the kind of the groups, and returns the routes to them.
 pub(crate) fn routes(node: &mut Groups) -> Router {
-    let kind = node.typed("pairs", |_| Pairs::default());
+    let ballast = |name: &str| "b".repeat(if name.ends_with("07") { 40_000 } else { 0 });
+    let kind =
+        node.typed("pairs", move |name| Pairs { ballast: ballast(name), ..Pairs::default() });
     Router::new()
         .route("/kv/{key}", get(read).put(write).post(write).delete(write))
         .route("/compare/{group}", post(compare))

@@ -274,7 +274,7 @@ async fn compare(cluster: &mut Cluster) -> Result<(), Failure> {
 }
 
 /// Checks the history of each group, and returns how many have which verdict.
-fn verify_each(records: &[Record]) -> Result<String, Failure> {
+pub(crate) fn verify_each(records: &[Record]) -> Result<String, Failure> {
     let mut histories: BTreeMap<&str, Vec<Record>> = BTreeMap::new();
     for record in records {
         histories.entry(group_of(&record.key)).or_default().push(record.clone());

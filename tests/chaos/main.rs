@@ -14,6 +14,7 @@
 //! cargo test --release --test chaos -- once --seconds 600      # exactly once despite leader kills
 //! cargo test --release --test chaos -- storage --state sqlite  # wipes, restores, unsynced commits
 //! cargo test --release --test chaos -- groups --nodes 5        # many groups that sleep and wake
+//! cargo test --release --test chaos -- growth                  # 1,000 groups while the nodes change
 //! cargo test --release --test chaos -- upgrade --old "$(tests/released/kv COMMIT)"    # rolling upgrade
 //! ```
 //!
@@ -42,6 +43,7 @@ mod linux {
     pub(crate) mod flaps;
     pub(crate) mod group_node;
     pub(crate) mod groups;
+    pub(crate) mod growth;
     pub(crate) mod history;
     pub(crate) mod link;
     pub(crate) mod machine;

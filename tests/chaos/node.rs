@@ -3,6 +3,7 @@
 
 use std::collections::HashMap;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use axum::extract::{Path, Query, State};
 use axum::http::{HeaderMap, Method, StatusCode};
@@ -45,6 +46,12 @@ pub(crate) struct Flags {
     shared_runtime: bool,
     #[arg(long)]
     groups: bool,
+    #[arg(long, default_value = "default")]
+    zone: String,
+    #[arg(long, default_value_t = 300)]
+    repair_after_seconds: u64,
+    #[arg(long, default_value_t = 0)]
+    program_version: u32,
 }
 
 /// The reads of [`Kv`], whose transaction has another type in each database.
@@ -84,6 +91,7 @@ pub(crate) async fn run(flags: &Flags, database: Option<Database>) -> Result<(),
         data_dir: Some(flags.data_dir.clone()),
         advertise_addr: Some(flags.advertise_addr.clone()),
         own_thread: !flags.shared_runtime,
+        program_version: flags.program_version,
         ..serde_json::from_slice(&std::fs::read(&flags.config)?)?
     };
     let lines = slog_term::FullFormat::new(slog_term::PlainSyncDecorator::new(std::io::stderr()));
@@ -98,7 +106,8 @@ pub(crate) async fn run(flags: &Flags, database: Option<Database>) -> Result<(),
             serve_map(flags, checks, Raft::redb(listen, Kv, logger, config)?).await
         }
         None if flags.groups => {
-            let mut node = Groups::new(listen, logger, config)?.with_checks(checks);
+            let node = Groups::new(listen, logger, config)?.with_checks(checks).zone(&flags.zone);
+            let mut node = node.repair_after(Duration::from_secs(flags.repair_after_seconds));
             let (routes, mailbox) = (group_node::routes(&mut node), node.mailbox());
             serve(flags, routes, mailbox, node.start(flags.id, flags.peer.clone())).await
         }

@@ -14,8 +14,8 @@ use crate::machine::Database;
 use crate::places::Program;
 use crate::run::{Plan, Summary};
 use crate::{
-    bootstrap, disk, flaps, groups, namespaces, node, once, places, process, run, slow, storage,
-    upgrade,
+    bootstrap, disk, flaps, groups, growth, namespaces, node, once, places, process, run, slow,
+    storage, upgrade,
 };
 
 /// The error type of this program.
@@ -106,7 +106,16 @@ enum What {
         #[arg(long, default_value_t = 28)]
         faults: usize,
     },
-    /// Runs all scenarios except `found` and `upgrade`. Without `--state`, `storage` runs on both
+    /// Grows a cluster with many groups from three nodes to six, drains and wipes a node, cuts a zone
+    /// off, and upgrades all nodes, under load.
+    Growth {
+        #[arg(long, default_value_t = 1000)]
+        groups: usize,
+        /// For how many seconds the cluster must make no move at the end.
+        #[arg(long, default_value_t = 5)]
+        rest: u64,
+    },
+    /// Runs all scenarios except `found`, `growth` and `upgrade`. Without `--state`, `storage` runs on both
     /// databases, and the others on the kv example. With it, `groups` is left out.
     Gate,
     #[command(hide = true)]
@@ -124,7 +133,7 @@ pub(crate) async fn main() -> ExitCode {
         (What::Node(flags), database) => node::run(flags, database).await,
         (What::Storage { .. }, None) => Err("give --state sqlite or --state redb".into()),
         (What::Upgrade { .. }, Some(_)) => Err("upgrade runs the kv example: omit --state".into()),
-        (What::Groups { .. }, Some(_)) => {
+        (What::Groups { .. } | What::Growth { .. }, Some(_)) => {
             Err("groups keeps its state in memory: omit --state".into())
         }
         _ => until_interrupted(&args, &what).await,
@@ -167,7 +176,7 @@ fn scenarios(args: &Args, what: &What) -> Result<Vec<(What, Program)>, Failure> 
     let in_database =
         |database| Program { path: own.clone(), database: Some(database), has_groups: false };
     let with_groups = Program { path: own.clone(), database: None, has_groups: true };
-    if matches!(what, What::Groups { .. }) {
+    if matches!(what, What::Groups { .. } | What::Growth { .. }) {
         return Ok(vec![(what.clone(), with_groups)]);
     }
     let program = match args.state {
@@ -245,6 +254,7 @@ fn again(scenario: &What, database: Option<Database>, seed: u64) -> String {
         What::Upgrade { old } => format!("upgrade --old {}", old.display()),
         What::Storage { rounds } => format!("storage --rounds {rounds}"),
         What::Groups { nodes, faults } => format!("groups --nodes {nodes} --faults {faults}"),
+        What::Growth { groups, rest } => format!("growth --groups {groups} --rest {rest}"),
         What::Gate | What::Node(_) => name(scenario, None),
     };
     let state = database.map(|one| format!(" --state {}", one.name())).unwrap_or_default();
@@ -272,6 +282,7 @@ fn name(scenario: &What, database: Option<Database>) -> String {
         What::Upgrade { .. } => "upgrade".to_owned(),
         What::Storage { .. } => "storage".to_owned(),
         What::Groups { nodes, .. } => format!("{nodes} nodes with groups"),
+        What::Growth { .. } => "growth".to_owned(),
         What::Gate => "gate".to_owned(),
         What::Node(_) => "node".to_owned(),
     };
@@ -320,6 +331,7 @@ async fn perform(
             let mut cluster = places::on_loopback(nodes, program, dir, seed).await?;
             groups::run(faults, &mut cluster, dir, seed).await
         }
+        What::Growth { groups, rest } => growth::run((groups, rest), program, dir, seed).await,
         What::Gate | What::Node(_) => Err("this is not a scenario".into()),
     }
 }

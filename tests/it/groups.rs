@@ -1,6 +1,7 @@
 //! Many groups in one process, over real sockets and files. `prove groups` covers faults and sleep.
 
 mod nodes;
+mod operators;
 
 use std::fs;
 use std::sync::Arc;
@@ -281,7 +282,7 @@ async fn mistakes_get_an_error_that_says_what_to_do() {
     assert_fails(group.propose("invalid").await, "invalid as asked");
     assert_fails(group.mailbox().unwrap().remove(2).await, "chosen by the catalogue");
     assert_fails(running.propose(vec![0x18, 0x01]).await, "open a group");
-    assert_fails(running.remove(2).await, "cannot be removed");
+    assert_fails(running.leave().await, "too few nodes");
 
     let shard = journals.shards(4).of("key").await.unwrap();
     assert_eq!(journals.shards(4).of("key").await.unwrap().id(), shard.id());

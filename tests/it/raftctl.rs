@@ -40,7 +40,7 @@ fn for_people(dir: &Path, at: &str, line: &str) -> tokio::process::Command {
 }
 
 /// Runs `raftctl` in `dir`, checks its exit code, and returns its JSON output.
-async fn raftctl(dir: &Path, at: &str, line: &str, code: i32) -> Value {
+pub(crate) async fn raftctl(dir: &Path, at: &str, line: &str, code: i32) -> Value {
     let output = program(dir, at, line).output().await.unwrap();
     assert_eq!(output.status.code(), Some(code), "{line}: {output:?}");
     serde_json::from_slice(&output.stdout).unwrap()

@@ -17,6 +17,7 @@
 mod crash_states;
 mod lifecycle;
 mod outcome;
+mod planner;
 mod shared_log;
 mod sim;
 mod survey;
@@ -39,8 +40,11 @@ Examples:
   whole nodes that bootstrap, join, move and leave; and one seed with its trace:
     cargo test --release --test prove -- lifecycle --seeds 1000
     cargo test --release --test prove -- lifecycle --only 7
-  whole nodes with many groups that sleep, wake and are deleted:
+  whole nodes with many groups that sleep, wake, move and are deleted:
     cargo test --release --test prove -- groups --seeds 1000
+  their planner, on small clusters and on one of 50 nodes:
+    cargo test --release --test prove -- planner --seeds 1000
+    cargo test --release --test prove -- planner --groups 100000
   the files:
     cargo test --release --test prove -- crash-states --states 100000
     cargo test --release --test prove -- flips --stride 10
@@ -72,6 +76,8 @@ enum Check {
     Lifecycle(lifecycle::Args),
     /// Simulates whole nodes with many groups, with many seeds.
     Groups(lifecycle::Args),
+    /// Runs the planner of many groups on models of clusters.
+    Planner(planner::Args),
     /// Simulates power losses after every disk operation, and checks recovery.
     CrashStates(crash_states::Args),
     /// Flips each bit of the log, identity and snapshot files, and checks recovery.
@@ -89,6 +95,7 @@ fn main() -> ExitCode {
         Check::Sim(args) => sim::run(&args),
         Check::Lifecycle(args) => lifecycle::run(&args, "lifecycle", nodes::check, nodes::trace),
         Check::Groups(args) => lifecycle::run(&args, "groups", groups::check, groups::trace),
+        Check::Planner(args) => planner::run(&args),
         Check::CrashStates(args) => crash_states::run(&args),
         Check::Flips(args) => args.run("flips", flips),
         Check::IoFaults(args) => args.run("io-faults", io_faults),

@@ -95,6 +95,7 @@ fn budget(layer: Layer) -> String {
         Layer::Lean(seeds, _) => format!("sim leaning, {seeds} seeds"),
         Layer::Lifecycle(seeds) => format!("lifecycle, {seeds} seeds"),
         Layer::Groups(seeds) => format!("groups, {seeds} seeds"),
+        Layer::Planner(seeds) => format!("planner, {seeds} seeds"),
         Layer::Skips(seeds) => format!("skips, {seeds} seeds"),
         Layer::CrashStates(states) => format!("crash-states, {states}"),
         Layer::SharedLog(cases) => format!("shared-log, {cases}"),
@@ -124,7 +125,7 @@ fn choose(args: &Args) -> Result<Vec<&'static Entry>, String> {
 fn weight(layer: Layer) -> u64 {
     match layer {
         Layer::Sim(seeds) | Layer::Lean(seeds, _) | Layer::Lifecycle(seeds) => seeds * 100,
-        Layer::CrashStates(cases) | Layer::Skips(cases) => cases,
+        Layer::CrashStates(cases) | Layer::Skips(cases) | Layer::Planner(cases) => cases,
         Layer::SharedLog(cases) | Layer::Groups(cases) => cases * 100,
         Layer::IoFaults | Layer::Flips => u64::MAX,
     }
@@ -232,6 +233,10 @@ fn child(name: &str, first: u64) -> ExitCode {
         }
         Layer::Groups(seeds) => {
             let report = sim::lifecycle::groups::check(first..first + seeds, 1, false);
+            (report.cases, first_line(report))
+        }
+        Layer::Planner(seeds) => {
+            let report = sim::planner::check(first..first + seeds, 1);
             (report.cases, first_line(report))
         }
         Layer::Skips(seeds) => match sim::skips::check(first..first + seeds) {

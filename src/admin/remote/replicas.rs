@@ -25,7 +25,7 @@ struct Absent {
     why: String,
 }
 
-pub(super) async fn compare(mailbox: &Mailbox) -> Result<String> {
+pub(crate) async fn compare(mailbox: &Mailbox) -> Result<String> {
     let Comparison { index, groups, left_out } = mailbox.compare().await?;
     let absent = |(id, reason): (_, LeftOut)| Absent { id, reason, why: reason.to_string() };
     Ok(json(&Compared { index, groups, left_out: left_out.into_iter().map(absent).collect() }))

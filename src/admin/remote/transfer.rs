@@ -1,10 +1,12 @@
 //! Moves a backup between `raftctl` and this node, one chunk per request, without a temporary file.
 //!
 //! Invariants:
-//! - One upload and one download run at a time. A new one cancels the previous one.
+//! - The number of uploads and downloads is limited. A further one cancels the oldest.
 //! - A transfer without a request for [`IDLE_TIMEOUT`] is cancelled, so that it holds no file.
 //! - An upload replaces the state only after `raftctl` has sent the empty last chunk.
 
+use std::io::Read;
+use std::pin::pin;
 use std::sync::Mutex;
 use std::time::Duration;
 
@@ -18,33 +20,54 @@ use crate::driver::data_dir::random_number;
 use crate::error::{Error, Result};
 use crate::lock::lock;
 use crate::mailbox::Mailbox;
+use crate::snapshot::SnapshotReader;
 
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// What `raftctl` has sent, and the channel for the reply.
 type Request = (Bytes, oneshot::Sender<Result<Bytes>>);
 
-/// The backup download or upload in progress, if any: its id, and the channel to its task.
-#[derive(Debug, Default)]
-pub(super) struct Transfer(Mutex<Option<(u64, mpsc::Sender<Request>)>>);
+/// The backup downloads or uploads in progress: the id of each, and the channel to its task.
+#[derive(Debug)]
+pub(crate) struct Transfers {
+    running: Mutex<Vec<(u64, mpsc::Sender<Request>)>>,
+    most: usize,
+}
 
-impl Transfer {
-    /// Starts `serve`, which is [`download`] or [`upload`]. Returns the id of the transfer.
-    pub(super) fn begin<F: Future<Output = ()> + Send + 'static>(
+impl Transfers {
+    pub(crate) fn new(most: usize) -> Self {
+        Self { running: Mutex::default(), most }
+    }
+
+    /// Starts `serve`, which is [`download`] or [`upload`], on the node of this Mailbox. Returns the
+    /// id of the transfer.
+    pub(crate) fn begin<F: Future<Output = ()> + Send + 'static>(
         &self,
-        mailbox: Mailbox,
-        serve: impl FnOnce(Mailbox, mpsc::Receiver<Request>) -> F,
+        node: &Mailbox,
+        serve: impl FnOnce(mpsc::Receiver<Request>) -> F,
     ) -> Result<u64> {
         let (id, (sender, requests)) = (random_number()?, mpsc::channel(1));
-        *lock(&self.0) = Some((id, sender));
-        mailbox.group.host.caller().ok_or(Error::ShuttingDown)?.detach(serve(mailbox, requests));
+        let mut running = lock(&self.running);
+        running.retain(|(_, task)| !task.is_closed());
+        running.insert(0, (id, sender));
+        running.truncate(self.most);
+        node.group.host.caller().ok_or(Error::ShuttingDown)?.detach(serve(requests));
         Ok(id)
     }
 
+    /// The next chunk of a download.
+    pub(crate) async fn next_piece(&self, id: u64) -> Result<Bytes> {
+        match self.exchange(id, Bytes::new()).await {
+            // A download changes nothing, so its outcome is never unknown.
+            Err(Error::Unknown { reason }) => Err(Error::Invalid(reason)),
+            chunk => chunk,
+        }
+    }
+
     /// Passes one request to the transfer with this id, and returns its reply.
-    pub(super) async fn exchange(&self, id: u64, chunk: Bytes) -> Result<Bytes> {
+    pub(crate) async fn exchange(&self, id: u64, chunk: Bytes) -> Result<Bytes> {
         let ended = || Error::Invalid("the transfer timed out, or a newer one replaced it".into());
-        let running = lock(&self.0).clone().filter(|(running, _)| *running == id);
+        let running = lock(&self.running).iter().find(|(running, _)| *running == id).cloned();
         let (reply, replied) = oneshot::channel();
         running.ok_or_else(ended)?.1.send((chunk, reply)).await.map_err(|_| ended())?;
         replied.await.map_err(|_| Error::unknown("the transfer ended without a result"))?
@@ -52,14 +75,17 @@ impl Transfer {
 }
 
 /// Replies to each request with the next chunk of a new backup. The last one is empty.
-pub(super) async fn download(mailbox: Mailbox, mut requests: mpsc::Receiver<Request>) {
-    let mut opened = None;
+pub(crate) async fn download(
+    open: impl Future<Output = Result<SnapshotReader>>,
+    mut requests: mpsc::Receiver<Request>,
+) {
+    let (mut open, mut opened) = (pin!(open), None);
     while let Ok(Some((_, mut reply))) = timeout(IDLE_TIMEOUT, requests.recv()).await {
         let next = async {
             if let Some(chunks) = &mut opened {
                 return Chunks::next(chunks).await;
             }
-            let file = mailbox.open_backup().await?.file_chunks();
+            let file = open.as_mut().await?.file_chunks();
             opened.insert(Chunks::read_ahead(file.map(|chunk| Ok(chunk?)))?).next().await
         };
         let chunk = tokio::select! {
@@ -67,18 +93,21 @@ pub(super) async fn download(mailbox: Mailbox, mut requests: mpsc::Receiver<Requ
             chunk = next => chunk,
             () = reply.closed() => break,
         };
-        let failed = chunk.is_err();
-        if reply.send(chunk).is_err() || failed {
+        let continues = chunk.as_ref().is_ok_and(|chunk| !chunk.is_empty());
+        if reply.send(chunk).is_err() || !continues {
             break;
         }
     }
 }
 
-/// Restores a backup that `raftctl` uploads, one chunk per request. Replies to each request with 0,
-/// and to the last one with the log index of the restore.
-pub(super) async fn upload(mailbox: Mailbox, mut requests: mpsc::Receiver<Request>, foreign: bool) {
+/// Passes a backup that `raftctl` uploads to `restore`, one chunk per request. Replies to each
+/// request with 0 until `restore` has returned its number, which is not 0.
+pub(crate) async fn upload<F: Future<Output = Result<u64>> + Send>(
+    restore: impl FnOnce(Box<dyn Read + Send>) -> F,
+    mut requests: mpsc::Receiver<Request>,
+) {
     let (sender, receiver) = mpsc::channel(1);
-    let mut restore = mailbox.restore_stream(Chunks(receiver).into_reader(), foreign).boxed();
+    let mut restore = restore(Box::new(Chunks(receiver).into_reader())).boxed();
     // The restore is polled only during a request, so that its error can be returned.
     while let Ok(Some((chunk, reply))) = timeout(IDLE_TIMEOUT, requests.recv()).await {
         let is_last = chunk.is_empty();

@@ -159,7 +159,11 @@ pub(crate) struct Download {
 
 impl Download {
     pub(crate) async fn begin(node: &Connection) -> Result<Self, BoxError> {
-        let next = format!("piece {}", node.act("backup").await?);
+        Self::by(node, format!("piece {}", node.act("backup").await?)).await
+    }
+
+    /// `next` is the request for the next chunk.
+    pub(crate) async fn by(node: &Connection, next: String) -> Result<Self, BoxError> {
         Ok(Self { first: node.ask(next.clone(), CHUNK_TIMEOUT).await?, next })
     }
 
@@ -215,25 +219,37 @@ pub(crate) fn open(path: &Path) -> Result<Box<dyn Read>, BoxError> {
 }
 
 /// Replaces the state of the cluster by a backup. Returns the log index of the replacement.
-pub(crate) async fn upload(
+pub(crate) async fn restore(
     node: &Connection,
-    mut backup: impl Read,
+    backup: impl Read,
     foreign: bool,
 ) -> Result<u64, BoxError> {
     let action = if foreign { "restore foreign" } else { "restore" };
-    let unchanged = |error: BoxError| match error.is::<Unknown>() {
-        true => format!("nothing was replaced, because the upload has failed: {error}").into(),
-        false => error,
-    };
-    let words = format!("upload {}\n", node.act(action).await.map_err(unchanged)?);
+    upload(node, &format!("upload {}", node.act(action).await.map_err(unchanged)?), backup).await
+}
+
+/// Sends each chunk of a backup after these words, until the node answers with a number above 0.
+pub(crate) async fn upload(
+    node: &Connection,
+    words: &str,
+    mut backup: impl Read,
+) -> Result<u64, BoxError> {
     loop {
-        let mut order = words.clone().into_bytes();
+        let mut order = format!("{words}\n").into_bytes();
         let read = backup.by_ref().take(CHUNK_SIZE).read_to_end(&mut order);
         let is_end = read.map_err(|e| format!("the backup cannot be read: {e}"))? == 0;
         let answer = node.ask(order, CHUNK_TIMEOUT).await;
-        if is_end {
-            return Ok(serde_json::from_slice(&answer?)?);
+        let number =
+            serde_json::from_slice(&if is_end { answer } else { answer.map_err(unchanged) }?)?;
+        if is_end || number > 0 {
+            return Ok(number);
         }
-        answer.map_err(unchanged)?;
+    }
+}
+
+fn unchanged(error: BoxError) -> BoxError {
+    match error.is::<Unknown>() {
+        true => format!("nothing was replaced, because the upload has failed: {error}").into(),
+        false => error,
     }
 }

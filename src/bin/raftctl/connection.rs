@@ -19,9 +19,9 @@ use serde_json::Value;
 /// How long a node may take for an answer that needs no work.
 const QUICK: Duration = Duration::from_secs(5);
 /// The default of `--timeout`, in seconds.
-const TIMEOUT: u32 = 30;
+pub(crate) const TIMEOUT: u32 = 30;
 /// The same for commands that read or copy the whole state.
-const SLOW_TIMEOUT: u32 = 3600;
+pub(crate) const SLOW_TIMEOUT: u32 = 3600;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Target {
@@ -42,7 +42,7 @@ pub(crate) struct Target {
     #[arg(long, global = true, env = "RAFTCTL_CA")]
     #[arg(hide_env_values = true, allow_hyphen_values = true)]
     ca: Option<OsString>,
-    /// Seconds to wait for a change. Default: 30; for `compare` and `resync`, 3600.
+    /// Seconds to wait for a change. Default: 30; for `compare`, `resync`, `drain` and `move`, 3600.
     #[arg(long, global = true)]
     timeout: Option<u32>,
 }
@@ -60,7 +60,7 @@ pub(crate) struct Usage(pub(crate) String);
 pub(crate) struct Connection {
     transport: Arc<GrpcTransport>,
     addr: String,
-    timeout: Option<u32>,
+    pub(crate) timeout: Option<u32>,
     /// What the node reported when it was chosen.
     pub(crate) overview: Value,
 }
@@ -191,6 +191,40 @@ impl Connection {
     /// The cluster id of the connected node; empty if it has no cluster yet.
     pub(crate) fn cluster(&self) -> &str {
         self.overview["node"]["status"]["cluster_id"].as_str().unwrap_or_default()
+    }
+
+    /// Whether the node runs many groups.
+    pub(crate) fn has_groups(&self) -> bool {
+        !self.overview["groups"].is_null()
+    }
+
+    /// A connection to a node of the same cluster with many groups, at the address that it has there.
+    pub(crate) fn to(&self, id: &Value) -> Self {
+        let mut nodes = super::tables::list(&self.overview["groups"]["nodes"]).iter();
+        let other = nodes.find(|node| node["id"] == *id && id != self.id());
+        let addr = other.and_then(|node| node["addr"].as_str()).unwrap_or(&self.addr).to_owned();
+        Self {
+            transport: self.transport.clone(),
+            addr,
+            timeout: self.timeout,
+            overview: Value::Null,
+        }
+    }
+
+    /// Sends a command about groups with `--timeout`, or else with `default`, in seconds. `name` is
+    /// that of a group or a kind, if the command takes one.
+    pub(crate) async fn on_groups(
+        &self,
+        default: u32,
+        words: &str,
+        name: &str,
+    ) -> Result<Value, BoxError> {
+        let seconds = self.timeout.unwrap_or(default);
+        // Some commands make several calls.
+        let limit = Duration::from_secs(seconds.into()) * 2 + QUICK;
+        Ok(serde_json::from_slice(
+            &self.ask(format!("groups {seconds} {words}\n{name}"), limit).await?,
+        )?)
     }
 
     fn is_better_than(&self, other: &Self) -> bool {

@@ -1,13 +1,14 @@
 //! Administers a raftline cluster, over the Raft port of a running node or in the data directory of
 //! a stopped one.
 //!
-//! `running.rs` and `at_rest.rs` hold the two kinds of commands. It uses only the public interface
-//! of the crate.
+//! `running.rs` and `at_rest.rs` hold the two kinds of commands, and `groups.rs` those for many
+//! groups. It uses only the public interface of the crate.
 
 mod at_rest;
 mod backups;
 mod connection;
 mod entries;
+mod groups;
 mod replicas;
 mod running;
 mod system;
@@ -39,6 +40,15 @@ Begin with `raftctl --at HOST:PORT status`. It reports problems and how to fix t
                        start them with empty directories and the addresses of the right one. Nothing merges
                        the writes of the wrong one: `restore` its backup elsewhere to read them
 
+With many groups, `groups --unhealthy` lists those with a problem, and `plan` what would move and why.
+
+  add a node           start it with an empty directory; the groups spread by themselves
+  a node is full       `drain` it, or `move` its largest groups; start another node if none has room
+  a node or a zone     wait, and its replicas are replaced; or `remove` each node now. If the other nodes are
+  is lost              too few, or a group has no quorum: `remove --force`, then `recover-groups`
+  a Store has failed   `status --group` has the error; `retry --group`, with `--skip` for a poisoned command
+  most nodes are lost  start the others, `backup DIR --survivors`; start a new cluster, `restore DIR` there
+
 Exit codes: 0 success; 1 refused or failed, as for a damaged backup; 2 the command line is wrong;
 3 not healthy, replicas differ, a damaged directory, or not confirmed;
 4 the outcome is unknown, so check `members` or `status`; for `compare`: not every member was compared.";
@@ -51,6 +61,9 @@ struct Cli {
     /// Print JSON, one value on each line.
     #[arg(long, global = true)]
     json: bool,
+    /// With many groups: the one that the command is about.
+    #[arg(long, global = true, value_name = "KIND/NAME")]
+    group: Option<String>,
     #[command(subcommand)]
     command: Command,
 }
@@ -60,13 +73,16 @@ enum Command {
     #[command(flatten)]
     Running(running::Command),
     #[command(flatten)]
+    Groups(groups::Command),
+    #[command(flatten)]
     AtRest(at_rest::Command),
     /// Print the log entries in the data directory of a stopped node. Read-only.
     Entries(entries::Args),
     /// Replace the state of the running cluster by a backup; with DIR, bootstrap a new cluster from
-    /// it.
+    /// it. With many groups: create the groups of a backup, which must not exist.
     Restore {
-        /// The file of the backup; `-` is the standard input.
+        /// The file of the backup; `-` is the standard input. With many groups and without --group,
+        /// the directory that `backup` has written.
         backup: PathBuf,
         /// The data directory of the first node of a new cluster; it must be empty or missing.
         #[arg(requires_all = ["node", "addr"])]
@@ -112,9 +128,21 @@ async fn main() -> ExitCode {
     }))
 }
 
-async fn run(Cli { target, json, command }: Cli, out: &mut impl Write) -> Result<u8, BoxError> {
+async fn run(cli: Cli, out: &mut impl Write) -> Result<u8, BoxError> {
+    let Cli { target, json, group, command } = cli;
+    let group = group.as_deref();
     match command {
-        Command::Running(command) => running::run(command, &target, json, out).await,
+        Command::Running(command) => running::run(command, &target, group, json, out).await,
+        Command::Groups(command) => {
+            let node = target.connect().await?;
+            report(groups::run(command, &node, group).await, json, out)
+        }
+        Command::AtRest(_) | Command::Entries(_) | Command::Restore { dir: Some(_), .. }
+            if group.is_some() =>
+        {
+            Err(connection::Usage("--group needs a command for a running cluster".to_owned())
+                .into())
+        }
         Command::AtRest(command) => report(at_rest::run(command), json, out),
         Command::Entries(args) => entries::run(args, json, out),
         Command::Restore { backup, dir, node, addr, foreign, yes } => match (dir, node, addr) {
@@ -123,7 +151,7 @@ async fn run(Cli { target, json, command }: Cli, out: &mut impl Write) -> Result
             }
             _ => {
                 let command = running::Command::Restore { backup, foreign, yes };
-                running::run(command, &target, json, out).await
+                running::run(command, &target, group, json, out).await
             }
         },
         Command::Completions { shell } => {
@@ -135,13 +163,13 @@ async fn run(Cli { target, json, command }: Cli, out: &mut impl Write) -> Result
     }
 }
 
-/// Prints the result of a command that needs no running node. Returns the exit code.
+/// Prints the result of a command. Returns the exit code.
 fn report(
-    result: raftline::Result<at_rest::Output>,
+    result: Result<at_rest::Output, impl Into<BoxError>>,
     json: bool,
     out: &mut impl Write,
 ) -> Result<u8, BoxError> {
-    let mut output = result?;
+    let mut output = result.map_err(Into::into)?;
     output.facts["text"] = output.text.clone().into();
     writeln!(out, "{}", if json { output.facts.to_string() } else { output.text })?;
     Ok(output.code)

@@ -40,7 +40,7 @@ pub(crate) async fn resync(
 }
 
 /// Adds the verdict and the remedy to the node's answer to `compare`.
-fn describe(mut facts: Value, members: &[Value]) -> Output {
+pub(crate) fn describe(mut facts: Value, members: &[Value]) -> Output {
     let (groups, left_out) = (list(&facts["groups"]), list(&facts["left_out"]));
     let (index, quorum) = (text(&facts["index"]), groups.iter().find(|g| is_quorum(g, members)));
     let (code, result, headline) = match groups {

@@ -7,10 +7,10 @@ use std::time::{Duration, SystemTime};
 use raftline::{BoxError, NodeId};
 use serde_json::{Value, json};
 
-use super::at_rest::{NEEDS_ATTENTION, of_backup};
+use super::at_rest::{NEEDS_ATTENTION, Output, of_backup};
 use super::backups::{self, Destination, Download};
 use super::connection::{Connection, Repeat, Target};
-use super::{replicas, tables};
+use super::{groups, replicas, tables};
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Command {
@@ -39,10 +39,15 @@ pub(crate) enum Command {
     /// Reset the cluster's agreed time to the system clocks if it has jumped ahead. Correct the
     /// clocks first.
     ResetTime,
-    /// Write a backup of the state to a file, and verify it.
+    /// Write a backup of the state to a file, and verify it. With many groups: of all, or of --group.
     Backup {
-        /// A file, a named pipe or a device; `-` is the standard output.
+        /// A file, a named pipe or a device; `-` is the standard output. For all groups, a new
+        /// directory.
         file: PathBuf,
+        /// With many groups: needs no quorum. A group without a leader is read from its most advanced
+        /// replica, which may lack the last writes.
+        #[arg(long)]
+        survivors: bool,
         /// Do not ask before an existing file is replaced.
         #[arg(long)]
         yes: bool,
@@ -66,9 +71,13 @@ pub(crate) enum Change {
         #[arg(long)]
         learner: bool,
     },
-    /// Remove a member permanently.
+    /// Remove a member permanently. With many groups, it is drained first.
     Remove {
         id: NodeId,
+        /// With many groups: do not drain it, because it is lost for good. Groups that have no quorum
+        /// without it then need `recover-groups`.
+        #[arg(long)]
+        force: bool,
         /// Do not ask for confirmation.
         #[arg(long)]
         yes: bool,
@@ -85,7 +94,7 @@ pub(crate) enum Change {
     Promote { id: NodeId },
     /// Make a voter a learner.
     Demote { id: NodeId },
-    /// Transfer leadership to this voter, or to the most suitable one.
+    /// Transfer leadership to this voter, or to the most suitable one. With --group, it stays there.
     Transfer { to: Option<NodeId> },
     /// Set the leader weight of a member (default 0). The healthy voter with the highest weight
     /// leads.
@@ -111,22 +120,35 @@ fn address(text: &str) -> Result<String, &'static str> {
 pub(crate) async fn run(
     command: Command,
     target: &Target,
+    group: Option<&str>,
     json: bool,
     out: &mut impl Write,
 ) -> Result<u8, BoxError> {
     let node = target.connect().await?;
+    check_member(&command, &node.overview)?;
+    groups::check(&command, &node, group)?;
+    if let Some(loss) = loss(&command, &node)?
+        && let Some(refusal) = unconfirmed(&loss)?
+    {
+        return super::report(Ok::<_, BoxError>(refusal), json, out);
+    }
+    match groups::instead(&command, &node, group).await.transpose() {
+        Some(output) => super::report(output, json, out),
+        None => execute(command, target, node, json, out).await,
+    }
+}
+
+async fn execute(
+    command: Command,
+    target: &Target,
+    node: Connection,
+    json: bool,
+    out: &mut impl Write,
+) -> Result<u8, BoxError> {
     let overview = &node.overview;
     let mut print = |facts: &Value, text: String| {
         writeln!(out, "{}", if json { facts.to_string() } else { text })
     };
-    check_member(&command, overview)?;
-    if let Some(loss) = loss(&command, &node)?
-        && !confirmed(&loss)?
-    {
-        let text = format!("Nothing was changed. To {loss}, add --yes.");
-        print(&json!({ "done": false, "text": text }), text.clone())?;
-        return Ok(NEEDS_ATTENTION);
-    }
     match command {
         Command::Status => {
             print(overview, tables::status(overview))?;
@@ -151,7 +173,7 @@ pub(crate) async fn run(
             print(&of_backup(&backup), backup.to_string())?;
         }
         Command::Restore { backup, foreign, .. } => {
-            let index = backups::upload(&node, backups::open(&backup)?, foreign).await?;
+            let index = backups::restore(&node, backups::open(&backup)?, foreign).await?;
             let text = format!("The state was replaced at index {index}.");
             print(&json!({ "done": true, "index": index }), text)?;
         }
@@ -217,10 +239,16 @@ fn request(change: Change) -> (String, &'static str) {
 fn loss(command: &Command, node: &Connection) -> Result<Option<String>, BoxError> {
     let cluster = tables::plain(node.cluster());
     Ok(match command {
+        Command::Change(Change::Remove { id, yes: false, force: true }) => Some(format!(
+            "remove node {id} from cluster {cluster} permanently, and give up its replicas"
+        )),
         Command::Change(
-            Change::Remove { id, yes: false } | Change::Replace { old: id, yes: false, .. },
+            Change::Remove { id, yes: false, .. } | Change::Replace { old: id, yes: false, .. },
         ) => Some(format!("remove node {id} from cluster {cluster} permanently")),
-        Command::Backup { file, yes: false } => {
+        // The backup of all groups is a new directory, and a restore of groups replaces none.
+        Command::Backup { file, .. } if node.has_groups() && file.is_dir() => None,
+        Command::Restore { .. } if node.has_groups() => None,
+        Command::Backup { file, yes: false, .. } => {
             Destination::of(file)?.replaces().map(|path| format!("replace {}", path.display()))
         }
         Command::Resync { id, from, yes: false } => {
@@ -234,13 +262,16 @@ fn loss(command: &Command, node: &Connection) -> Result<Option<String>, BoxError
     })
 }
 
-fn confirmed(loss: &str) -> io::Result<bool> {
+/// Asks on a terminal. Returns what to print unless the answer is yes.
+pub(crate) fn unconfirmed(loss: &str) -> io::Result<Option<Output>> {
     let mut answer = String::new();
     if io::stdin().is_terminal() {
         write!(io::stderr(), "Really {loss}? [y/N] ")?;
         io::stdin().read_line(&mut answer)?;
     }
-    Ok(matches!(answer.trim(), "y" | "Y" | "yes"))
+    let text = format!("Nothing was changed. To {loss}, add --yes.");
+    let refusal = Output { code: NEEDS_ATTENTION, text, facts: json!({ "done": false }) };
+    Ok((!matches!(answer.trim(), "y" | "Y" | "yes")).then_some(refusal))
 }
 
 async fn watch(

@@ -3,7 +3,7 @@
 
 use serde_json::{Value, json};
 
-use super::replicas;
+use super::{groups, replicas};
 
 /// Escapes control characters.
 pub(crate) fn plain(text: &str) -> String {
@@ -73,7 +73,8 @@ pub(crate) fn status(overview: &Value) -> String {
             lines.extend((remedy != "-").then(|| format!("    what to do: {remedy}")));
         }
     }
-    lines.extend(comparison(overview));
+    // The catalogue of many groups is not compared.
+    lines.extend(comparison(overview).filter(|_| overview["groups"].is_null()));
     format!("{}\n\n{}", lines.join("\n"), members(overview))
 }
 
@@ -147,13 +148,15 @@ pub(crate) fn members(overview: &Value) -> String {
         ["NODE", "ADDRESS", "ROLE", "HEARD", "LAG", "WEIGHT", "PROTOCOL", "PROGRAM", "RELEASE"];
     let mut rows = vec![head.map(String::from)];
     rows.extend(list(&view["status"]["members"]).iter().map(row));
-    format!("{}\n{}", table(&rows), source(overview))
+    let groups = groups::tables::summary(&overview["groups"]);
+    format!("{}\n{}{groups}", table(&rows), source(overview))
 }
 
 /// Aligns the cells in columns.
 pub(crate) fn table<const N: usize>(rows: &[[String; N]]) -> String {
-    let width =
-        |column: usize| rows.iter().map(|row| row[column].len()).max().unwrap_or(0).min(300) + 2;
+    let width = |column: usize| {
+        rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0).min(300) + 2
+    };
     let line = |row: &[String; N]| {
         let cells =
             row.iter().enumerate().map(|(column, cell)| format!("{cell:0$}", width(column)));

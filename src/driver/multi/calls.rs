@@ -13,6 +13,7 @@ use tokio::sync::oneshot;
 
 use super::hosted::Hosted;
 use super::{Hub, Order};
+use crate::driver::group::further::Further;
 use crate::error::Error;
 use crate::lock::lock;
 use crate::log::shared::GroupId;
@@ -35,6 +36,7 @@ use crate::types::RaftId;
 /// | `Chunk`, a query | 1 if only the index of a read is wanted | | `Response` with one outcome |
 /// | `Snapshot` | | its whole body | `End` or `Refused` |
 /// | `AskHeld` | the raft id of the sender | | `Held` or `Refused` |
+/// | `Chunk` for group 0, a question about the node's replicas | | | `Chunk` or `Refused` |
 #[derive(Debug)]
 pub(crate) struct Call {
     pub(crate) frame: Frame,
@@ -155,7 +157,10 @@ pub(super) fn receive(hub: &Arc<Hub>, node: RaftId, group: GroupId, rpc: Rpc) {
         Rpc::Call { id, body } => {
             let hub = hub.clone();
             tasks::spawn(async move {
-                let response = answer(hub.hosted(group), node, body).await;
+                let response = match group {
+                    0 => answer_for_node(&hub, body).await,
+                    _ => answer(hub.hosted(group), node, body).await,
+                };
                 let mut body = response.unwrap_or_else(Frame::Refused).encode();
                 // The lane would drop it, and the caller would wait in vain.
                 if body.len() as u64 > hub.host.config.message_size() - super::BUNDLE_OVERHEAD / 2 {
@@ -168,12 +173,24 @@ pub(super) fn receive(hub: &Arc<Hub>, node: RaftId, group: GroupId, rpc: Rpc) {
     }
 }
 
+async fn answer_for_node(hub: &Hub, body: Bytes) -> Result<Frame, Refusal> {
+    let Frame::Chunk(question) = Call::decode(body)?.frame else { return Err(unknown_kind()) };
+    let answer = hub.operations().ok_or_else(no_replica)?.answer(question).await;
+    answer.map(Frame::Chunk).map_err(|error| Refusal::Busy(error.to_string()))
+}
+
+fn unknown_kind() -> Refusal {
+    Refusal::Malformed("a request about a group is of an unknown kind".to_owned())
+}
+
 async fn answer(hosted: Option<Arc<Hosted>>, node: RaftId, body: Bytes) -> Result<Frame, Refusal> {
     let Call { frame, number, bytes } = Call::decode(body)?;
-    // An empty replica takes only a snapshot. Other callers must not wait for it.
+    // An empty replica takes only a snapshot, and a removed one nothing. Callers must not wait.
     let is_transfer = matches!(frame, Frame::Snapshot(_) | Frame::AskHeld(_));
-    let serves =
-        |hosted: &Arc<Hosted>| is_transfer || hosted.group.host.view().membership.is_some();
+    let serves = |hosted: &Arc<Hosted>| {
+        let members = &hosted.group.host.view().membership;
+        is_transfer || members.as_ref().is_some_and(|m| !m.was_removed(hosted.raft_id))
+    };
     let hosted = hosted.filter(serves).ok_or_else(no_replica)?;
     match frame {
         Frame::Request(request) => {
@@ -197,7 +214,7 @@ async fn answer(hosted: Option<Arc<Hosted>>, node: RaftId, body: Bytes) -> Resul
         Frame::AskHeld(file) if node_of(number) == node => {
             hosted.handler.snapshot_held(number, file).map(Frame::Held)
         }
-        _ => Err(Refusal::Malformed("a request about a group is of an unknown kind".to_owned())),
+        _ => Err(unknown_kind()),
     }
 }
 

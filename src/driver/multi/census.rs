@@ -3,7 +3,7 @@
 //! Only those groups have a record, and a replica changes its own when it publishes a status. So
 //! nothing here visits all replicas, or wakes one.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 use std::time::Duration;
 
@@ -37,7 +37,13 @@ struct Problem {
 
 /// The problem of each group that has one.
 #[derive(Debug, Default)]
-pub(crate) struct Census(Mutex<BTreeMap<GroupId, Problem>>);
+pub(crate) struct Census {
+    problems: Mutex<BTreeMap<GroupId, Problem>>,
+    /// The groups whose replica here is being added or removed. Its status is no problem then.
+    moving: Mutex<BTreeSet<GroupId>>,
+    /// On the leader of the catalogue: the problems that no replica reports.
+    unreported: Mutex<Vec<(GroupId, Level, &'static str)>>,
+}
 
 impl Census {
     /// Records the status that a replica has published, and whether it is still catching up.
@@ -52,7 +58,7 @@ impl Census {
         if is_catching_up {
             health.worsen(Level::AtRisk, "its replica on this node has not caught up yet");
         }
-        let mut problems = lock(&self.0);
+        let mut problems = lock(&self.problems);
         if health.level == Level::Healthy {
             problems.remove(&group);
             return;
@@ -63,11 +69,40 @@ impl Census {
 
     /// Records a problem of a replica that does not run. It counts at once.
     pub(crate) fn report(&self, group: GroupId, level: Level, cause: String) {
-        lock(&self.0).insert(group, Problem { level, cause, since: None });
+        lock(&self.problems).insert(group, Problem { level, cause, since: None });
     }
 
     pub(crate) fn forget(&self, group: GroupId) {
-        lock(&self.0).remove(&group);
+        lock(&self.problems).remove(&group);
+        self.set_moving(group, false);
+    }
+
+    pub(crate) fn set_moving(&self, group: GroupId, is_moving: bool) {
+        let mut moving = lock(&self.moving);
+        _ = if is_moving { moving.insert(group) } else { moving.remove(&group) };
+    }
+
+    pub(crate) fn set_unreported(&self, problems: Vec<(GroupId, Level, &'static str)>) {
+        *lock(&self.unreported) = problems;
+    }
+
+    fn counts(&self, group: GroupId, problem: &Problem, grace: Duration) -> bool {
+        let lasts = |at: Instant| at.elapsed() >= grace && !lock(&self.moving).contains(&group);
+        problem.since.is_none_or(lasts)
+    }
+
+    /// The groups whose replica here has had a problem for at least `grace`.
+    pub(crate) fn unhealthy(&self, grace: Duration) -> Vec<GroupId> {
+        let problems = lock(&self.problems);
+        let lasting = problems.iter().filter(|(id, p)| **id != ALL && self.counts(**id, p, grace));
+        lasting.map(|(id, _)| *id).collect()
+    }
+
+    /// The level and the cause of such a problem.
+    pub(crate) fn problem(&self, group: GroupId, grace: Duration) -> Option<(Level, String)> {
+        let problems = lock(&self.problems);
+        let problem = problems.get(&group).filter(|problem| self.counts(group, problem, grace))?;
+        Some((problem.level, problem.cause.clone()))
     }
 
     /// The detail of each alarm; None if it is not raised. A problem that is younger than `grace`
@@ -78,16 +113,17 @@ impl Census {
         hidden: &[GroupId],
         name_of: impl Fn(GroupId) -> String,
     ) -> [(Kind, Option<String>); 3] {
-        let now = Instant::now();
         let causes = ALARMS.map(|(level, kind)| {
-            let problems = lock(&self.0);
-            let counts =
-                |p: &Problem| p.level == level && p.since.is_none_or(|at| now >= at + grace);
+            let (problems, unreported) = (lock(&self.problems), lock(&self.unreported));
+            let own =
+                problems.iter().filter(|(id, p)| p.level == level && self.counts(**id, p, grace));
+            let others = unreported.iter().filter(|(_, of, _)| *of == level);
+            let own = own.map(|(id, problem)| (*id, &*problem.cause));
             let mut causes: BTreeMap<&str, Vec<GroupId>> = BTreeMap::new();
-            for (group, problem) in
-                problems.iter().filter(|(id, p)| counts(p) && !hidden.contains(id))
-            {
-                causes.entry(&problem.cause).or_default().push(*group);
+            for (group, cause) in own.chain(others.map(|(id, _, cause)| (*id, *cause))) {
+                if !hidden.contains(&group) {
+                    causes.entry(cause).or_default().push(group);
+                }
             }
             (kind, causes.into_iter().map(|(cause, groups)| (cause.to_owned(), groups)).collect())
         });

@@ -3,6 +3,7 @@
 use std::any::Any;
 use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
@@ -15,9 +16,10 @@ use tokio::task::JoinHandle;
 use super::files::Files;
 use super::{Attached, Hub, Order};
 use crate::driver::WINDOW;
-use crate::driver::applier::{Applier, Origin};
+use crate::driver::applier::{Applier, Origin, notes};
 use crate::driver::data_dir::random_number;
 use crate::driver::group::{Group, Lifetime};
+use crate::driver::metrics::groups::KindCounts;
 use crate::driver::requests::forwarder::Forwarder;
 use crate::driver::requests::handler::PeerHandler;
 use crate::driver::resources::StoreDisk;
@@ -59,7 +61,9 @@ pub(crate) trait Service: Any + Send + Sync {
 pub(crate) struct Hosted {
     pub(crate) group: Arc<Group>,
     pub(crate) service: Box<dyn Service>,
-    pub(super) raft_id: RaftId,
+    pub(crate) raft_id: RaftId,
+    /// A move adds or removes it, so the calls of this node go to the leader directly.
+    pub(crate) is_moving: AtomicBool,
     pub(super) handler: PeerHandler,
 }
 
@@ -101,6 +105,7 @@ pub(super) struct Launch {
     pub(super) id: ReplicaId,
     pub(super) replica: Replica,
     pub(super) parts: Parts,
+    pub(super) counts: Arc<KindCounts>,
 }
 
 /// What a replica is started from.
@@ -117,6 +122,7 @@ pub(crate) struct Start {
     pub(crate) origin: Origin,
     pub(crate) files: Arc<Files>,
     pub(crate) snapshots: SnapshotDir,
+    pub(crate) counts: Arc<KindCounts>,
 }
 
 /// A replica that was started. Dropping it hides the replica from callers and peers.
@@ -142,14 +148,26 @@ impl Hub {
     /// # Errors
     /// If its state is inconsistent; `ShuttingDown`.
     pub(crate) fn start(self: &Arc<Self>, attached: &Attached, start: Start) -> Result<Running> {
-        let Start { id, first, lane, group, service, store, boot, origin, files, snapshots } =
-            start;
+        let Start {
+            id,
+            first,
+            lane,
+            group,
+            service,
+            store,
+            boot,
+            origin,
+            files,
+            snapshots,
+            counts,
+        } = start;
         let lifetime = Lifetime { group: group.clone() };
         let (host, caller) = (&group.host, self.host.caller().ok_or(Error::ShuttingDown)?);
         let seed = host.config.seed.map_or_else(random_number, |seed| Ok(seed ^ id.group))?;
         host.set_identity(boot.identity, boot.membership.clone());
-        let node =
-            catch_unwind(AssertUnwindSafe(|| Node::new(&host.config, boot, seed, &host.logger)));
+        let mut config = host.config.clone();
+        config.skip_apply.extend(notes::skipped(&origin.found));
+        let node = catch_unwind(AssertUnwindSafe(|| Node::new(&config, boot, seed, &host.logger)));
         let node =
             node.map_err(|e| Error::Internal { part: "node", reason: panic_text(&*e) })??;
         let program = digest::program(host.config.program_version, &store);
@@ -175,8 +193,9 @@ impl Hub {
             snapshotter: snapshotter.clone(),
             files,
         };
-        self.order(Order::Start(Box::new(Launch { id, replica, parts })));
-        let hosted = Hosted { group: group.clone(), service, raft_id: id.raft_id, handler };
+        self.order(Order::Start(Box::new(Launch { id, replica, parts, counts })));
+        let (raft_id, is_moving) = (id.raft_id, AtomicBool::new(false));
+        let hosted = Hosted { group: group.clone(), service, raft_id, is_moving, handler };
         self.hosted.write().unwrap_or_else(PoisonError::into_inner).insert(id.group, hosted.into());
         let (hub, applying) = (self.clone(), Some(applying));
         Ok(Running { hub, id, group, snapshotter, applying, _lifetime: lifetime })

@@ -8,19 +8,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use bytes::{Buf, BufMut};
+use bytes::BufMut;
 use futures::TryStreamExt;
 use tokio::time::timeout;
 
-use super::calls::{Call, no_replica};
+use super::calls::Call;
 use super::{Attached, Hub};
-use crate::driver::group::Further;
 use crate::log::shared::{MAX_SMALL_SNAPSHOT, ReplicaId};
 use crate::multi::catalogue::node_at;
 use crate::multi::node_of;
 use crate::pb;
 use crate::transport::wire::Frame;
-use crate::transport::{Handler, Held, Peers, Refusal, SnapshotStream, Transport, TransportError};
+use crate::transport::{Handler, Held, Peers, SnapshotStream, Transport, TransportError};
 use crate::types::{Message, RaftId};
 
 #[derive(Debug)]
@@ -133,22 +132,5 @@ impl Hub {
         replica: ReplicaId,
     ) -> Arc<dyn Transport> {
         Arc::new(Lane { hub: self.clone(), replica, transport: attached.transport.clone() })
-    }
-}
-
-#[async_trait]
-impl Further for Hub {
-    async fn receive_stream(
-        &self,
-        node: RaftId,
-        mut message: Message,
-        body: SnapshotStream,
-    ) -> Result<(), Refusal> {
-        let mut context = std::mem::take(&mut message.inner.context);
-        let [Ok(group), Ok(from), Ok(to)] = [(); 3].map(|()| context.try_get_u64_le()) else {
-            return Err(Refusal::Malformed("a snapshot does not name its group".to_owned()));
-        };
-        (message.inner.from, message.inner.to) = (from, to);
-        self.hosted(group).ok_or_else(no_replica)?.receive_snapshot(node, message, body).await
     }
 }

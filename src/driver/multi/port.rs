@@ -10,6 +10,7 @@ use super::Hub;
 use super::hosted::{Launch, Parts};
 use crate::driver::log_writer::LogQueue;
 use crate::driver::log_writer::shared::Job;
+use crate::driver::metrics::groups::Share;
 use crate::lock::lock;
 use crate::log::shared::{GroupId, ReplicaId};
 use crate::multi::slot::Port;
@@ -42,16 +43,18 @@ pub(super) struct ReplicaPort {
     log: Arc<LogQueue>,
     /// Whether the census knows the replica as catching up. None if it lacks the current status.
     counted: Option<bool>,
+    share: Share,
 }
 
 impl ReplicaPort {
     pub(super) fn new(
-        Launch { id, replica, parts }: Launch,
+        Launch { id, replica, parts, counts }: Launch,
         hub: &Arc<Hub>,
         log: &Arc<LogQueue>,
     ) -> (ReplicaId, Replica, Self) {
         let bell = Arc::new(Bell { hub: hub.clone(), group: id.group }).into();
-        (id, replica, Self { id, parts, bell, hub: hub.clone(), log: log.clone(), counted: None })
+        let (hub, log, share) = (hub.clone(), log.clone(), Share::new(counts));
+        (id, replica, Self { id, parts, bell, hub, log, counted: None, share })
     }
 
     fn remove_snapshots(&self, obsolete: Obsolete) {
@@ -126,6 +129,7 @@ impl Port for ReplicaPort {
         if node.has_replayed() {
             self.parts.group.inbox.end_replay();
         }
+        self.share.set_leader(node.is_leader());
         let is_catching_up = node.is_catching_up();
         if self.counted.replace(is_catching_up) != Some(is_catching_up) {
             let status = self.parts.group.status.borrow();
@@ -138,5 +142,9 @@ impl Port for ReplicaPort {
 
     fn shrink(&mut self) {
         self.parts.group.inbox.shrink();
+    }
+
+    fn set_awake(&mut self, is_awake: bool) {
+        self.share.set_awake(is_awake);
     }
 }

@@ -4,15 +4,19 @@ use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, mpsc};
 
+use tokio::sync::oneshot;
+
 use super::port::ReplicaPort;
 use super::{Attached, Hub, Order, Posted, calls};
 use crate::driver::group::Group;
+use crate::driver::group::further::Further;
 use crate::driver::log_writer::LogQueue;
 use crate::driver::log_writer::shared::Job;
 use crate::error::Error;
 use crate::lock::lock;
 use crate::log::shared::ReplicaId;
 use crate::multi::bundle::is_bundle;
+use crate::multi::pulses::Readiness;
 use crate::multi::{MultiRaft, Output};
 use crate::node::Node;
 use crate::node::event::{Change, Event};
@@ -20,9 +24,6 @@ use crate::replica::input::Input;
 use crate::replica::{Now, Uptime};
 use crate::transport::Transport;
 use crate::types::RaftId;
-
-const KEEPS_REPLICAS: &str = "a node of Groups cannot be removed, because its replicas would be \
-    lost. To replace its machine or its disk, start a node with the same id and an empty directory";
 
 /// The replicas of all groups but group 0, and what carries out their effects. Dropping it stops
 /// them, and fails their callers.
@@ -38,6 +39,8 @@ pub(crate) struct Others {
     out: Output,
     carries: Arc<Carrying>,
     ticks: u64,
+    /// The shutdown, while it waits for other nodes to lead this one's groups.
+    handed_over: Option<oneshot::Sender<()>>,
 }
 
 /// Whether the log has been asked to carry, and whether it had more to carry the last time.
@@ -61,13 +64,24 @@ impl Others {
         let (hub, identity) = (Hub::of(root)?, root.host.view().identity?);
         let (_, node) = identity.cluster?;
         let multi = MultiRaft::new(&root.host.config, node, identity.boot);
-        *hub.heard.write().unwrap_or_else(PoisonError::into_inner) = vec![node];
+        *hub.heard.write().unwrap_or_else(PoisonError::into_inner) = vec![(node, Readiness::Ready)];
         let (transport, holds) = (transport.clone(), holds.clone());
         let attached = Attached { dir, transport: transport.clone(), reads_back, holds };
         hub.attached.send_replace(Some(attached));
-        let (posted, out, carries) = Default::default();
+        let (posted, out, carries, ticks, handed_over) = Default::default();
         let log = log.clone();
-        Some(Box::new(Self { multi, node, hub, transport, log, posted, out, carries, ticks: 0 }))
+        Some(Box::new(Self {
+            multi,
+            node,
+            hub,
+            transport,
+            log,
+            posted,
+            out,
+            carries,
+            ticks,
+            handed_over,
+        }))
     }
 
     /// Takes the bundles out of the input of group 0, and reads what else concerns all groups.
@@ -84,6 +98,7 @@ impl Others {
         }
         // A replica that has started must not miss the bundles of this turn.
         self.take_posted();
+        root.set_catalogue();
         root.set_disk_stalled(self.multi.is_disk_stalled());
         for (from, bundle) in input.messages.extract_if(.., |(_, message)| is_bundle(message)) {
             self.multi.receive(from, &bundle, &mut self.out);
@@ -102,26 +117,31 @@ impl Others {
 
     /// Why this change of group 0 would lose replicas, if it would.
     fn objection(&self, event: &Event, root: &Node) -> Option<String> {
-        use Change::{Join, Leave, Remove, Replace, SetMembers};
         let Event::Change { change, .. } = event else { return None };
-        if let Join { node_id, incarnation, .. } = change {
-            let view = self.hub.host.view();
-            let old = view.membership.as_ref()?.by_node(*node_id);
-            let old = old.filter(|old| old.has_joined() && old.incarnation != *incarnation)?;
-            if !root.has_replayed() {
-                return Some("this node has not applied the catalogue yet: try again".to_owned());
-            }
-            return self.hub.guard.get()?(old, &|node| self.hub.hears(node));
+        let (view, operations) = (self.hub.host.view(), self.hub.operations()?);
+        let members = view.membership.as_ref()?;
+        let loses_a_directory = match change {
+            Change::Join { node_id, incarnation, .. } => members
+                .by_node(*node_id)
+                .is_some_and(|m| m.has_joined() && m.incarnation != *incarnation),
+            Change::Remove { .. } | Change::Leave { .. } => true,
+            Change::Replace { .. } | Change::SetMembers { .. } => true,
+            Change::Announce { .. } | Change::UpdateMember { .. } => false,
+            Change::AddLearner { .. } | Change::AddVoter { .. } => false,
+            Change::Promote { .. } | Change::Demote { .. } => false,
+        };
+        if loses_a_directory && !root.has_replayed() {
+            return Some("this node has not applied the catalogue yet: try again".to_owned());
         }
-        let removes =
-            matches!(*change, Remove { .. } | Leave { .. } | Replace { .. } | SetMembers { .. });
-        removes.then(|| KEEPS_REPLICAS.to_owned())
+        loses_a_directory.then(|| operations.objection(change, members))?
     }
 
     fn take_posted(&mut self) {
         if let Some(posted) = lock(&self.hub.posted).as_mut() {
             std::mem::swap(posted, &mut self.posted);
         }
+        // Before the orders, so that a replica which starts again gets no news of its last run.
+        self.multi.on_persisted(self.hub.persisted.load(Ordering::Acquire));
         for order in self.posted.orders.drain(..) {
             match order {
                 Order::Start(launch) => {
@@ -133,7 +153,11 @@ impl Others {
                     // The records of all earlier turns are queued, so later ones follow them.
                     _ = done.send(());
                 }
-                Order::Place(group, members) => self.multi.place(group, members),
+                Order::Place(group, placement) => self.multi.place(group, placement),
+                Order::HandOver(done) => {
+                    self.multi.hand_over();
+                    self.handed_over = Some(done);
+                }
                 Order::Rewrite(replica) => self.multi.rewrite(replica),
                 Order::Send(node, group, rpc) if node == self.node => {
                     self.out.rpcs.push((node, group, rpc));
@@ -143,7 +167,6 @@ impl Others {
             }
         }
         self.posted.ready.drain(..).for_each(|group| self.multi.notify(group));
-        self.multi.on_persisted(self.hub.persisted.load(Ordering::Acquire));
     }
 
     /// Steps the replicas, and carries out the result. Returns whether it has sent anything.
@@ -152,7 +175,7 @@ impl Others {
             self.on_tick();
         }
         self.multi.step(now, &mut self.out);
-        let Output { bundles, protocol, write, rpcs, lost, heard } = &mut self.out;
+        let Output { bundles, protocol, write, rpcs, lost, heard, busiest } = &mut self.out;
         let sent = !bundles.is_empty();
         if sent {
             self.transport.send(std::mem::take(bundles));
@@ -166,9 +189,12 @@ impl Others {
             };
             self.log.push_shared(Job::Write(write.records, Box::new(done)));
         }
-        if let Some(mut heard) = heard.take() {
-            heard.push(self.node);
+        if let Some(heard) = heard.take() {
             *self.hub.heard.write().unwrap_or_else(PoisonError::into_inner) = heard;
+        }
+        busiest.take().into_iter().for_each(|busiest| *lock(&self.hub.busiest) = busiest);
+        if let Some(done) = self.handed_over.take_if(|_| self.multi.has_handed_over()) {
+            _ = done.send(());
         }
         rpcs.drain(..).for_each(|(node, group, rpc)| calls::receive(&self.hub, node, group, rpc));
         lost.drain(..).for_each(|node| lock(&self.hub.calls).fail(node));

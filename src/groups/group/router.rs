@@ -48,7 +48,11 @@ impl Route {
         if !shared.exists(target.id) {
             return Err(target.no_such_group());
         }
-        let new = || Self { admission: shared.hub.admission.for_group(), state: Mutex::default() };
+        let new = || Self {
+            admission: shared.hub.admission.for_group(),
+            tally: shared.tally(&target.kind),
+            state: Mutex::default(),
+        };
         Ok(routes.entry(target.id).or_insert_with(|| Arc::new(new())).clone())
     }
 
@@ -68,10 +72,12 @@ impl Route {
         }
         let catalogue = shared.catalogue.read();
         let entry = catalogue.group(target.id).filter(|entry| !entry.is_deleting);
-        let replicas = &entry.ok_or_else(|| target.no_such_group())?.replicas;
-        let heard =
-            || replicas.iter().map(|id| node_of(*id)).filter(|node| shared.hub.hears(*node));
-        let next = lock(&self.state).next;
+        let (entry, next) = (entry.ok_or_else(|| target.no_such_group())?, lock(&self.state).next);
+        // A replica that is being removed may never answer, so only a leader's hint leads to it.
+        let is_last = !entry.staying().any(|id| !entry.awaits(id));
+        let stays = |id: &&RaftId| **id != entry.leaving() || node_of(**id) == next || is_last;
+        let nodes = || entry.replicas.iter().filter(stays).map(|id| node_of(*id));
+        let heard = || nodes().filter(|node| shared.hub.hears(*node));
         // The nodes take turns in the order of their ids.
         let later = heard().filter(|node| *node >= next).min().or_else(|| heard().min());
         Ok(if next == 0 { heard().next() } else { later })
@@ -138,7 +144,7 @@ async fn propose_numbered(
     // That is how another node's refusal arrives: a failed migration, or a Store without keys.
     let result =
         result.map_err(|e| if let Error::Membership(why) = e { Error::Invalid(why) } else { e });
-    target.shared.root.group.metrics().proposal_ended(result.as_ref().err());
+    route.tally.metrics.proposal_ended(result.as_ref().err());
     result
 }
 
@@ -206,7 +212,7 @@ pub(super) async fn query(target: &Target, query: Option<Bytes>) -> Result<Appli
         }
     };
     let result = clock::timeout(target.timeout, attempts).await.unwrap_or(Err(Error::Timeout));
-    target.shared.root.group.metrics().read_ended(result.as_ref().err());
+    route.tally.metrics.read_ended(result.as_ref().err());
     result
 }
 

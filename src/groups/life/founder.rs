@@ -3,7 +3,6 @@
 //! Invariant: the founder's log is empty until its snapshot is durable and has passed the Store's
 //! check (R1). So it leads with the state of the backup, or never.
 
-use std::fs::File;
 use std::sync::Arc;
 
 use slog::info;
@@ -13,14 +12,13 @@ use super::Life;
 use crate::admin::chunks::on_thread;
 use crate::driver::multi::files::Files;
 use crate::error::{Error, Result};
-use crate::groups::drafts::unreadable;
+use crate::groups::drafts::{Backup, unreadable};
 use crate::groups::shared::Shared;
 use crate::log::shared::{GroupId, Loaded, Record};
 use crate::log::{LogBatch, SnapshotRecord};
 use crate::offline::numbering;
 use crate::replica::batch::reason_of;
 use crate::snapshot::dir::{SnapshotDir, SnapshotWriter};
-use crate::snapshot::sequential::BackupReader;
 use crate::store::SnapshotCheck;
 use crate::store::stream::Snapshot;
 use crate::system::wall_clock;
@@ -42,7 +40,7 @@ pub(super) async fn fill(
     let Some((call, members, protocol)) = founder() else { return Ok(None) };
     let Some((backup, position, caller)) = shared.drafts.take(call) else { return Ok(None) };
     info!(shared.hub.host.logger, "creating a group from a backup"; "group" => life.name(),
-        "bytes" => backup.meta().size);
+        "bytes" => backup.meta.size);
     let membership = Membership {
         cluster_id: shared.hub.host.view().cluster().ok_or(Error::ShuttingDown)?.0,
         index: position.index,
@@ -77,16 +75,16 @@ pub(super) async fn fill(
 
 /// Copies the state into the snapshot, which gets its name only if the Store can read it.
 fn copy(
-    backup: BackupReader<File>,
+    backup: Backup,
     mut writer: SnapshotWriter,
     position: Position,
     check: SnapshotCheck,
     caller: &mpsc::Sender<Error>,
 ) -> Result<()> {
-    let size = backup.meta().size;
+    let size = backup.meta.size;
     let is_wanted = || if caller.is_closed() { Err(given_up()) } else { Ok(()) };
     writer.require_space(size)?;
-    for chunk in backup.chunks() {
+    for chunk in backup.chunks {
         let chunk = chunk.map_err(|e| unreadable(&e))?;
         is_wanted()?;
         writer.write(&chunk)?;

@@ -10,7 +10,7 @@ use futures::FutureExt;
 use slog::warn;
 use tokio::time::timeout;
 
-use super::{Life, founder};
+use super::{Life, founder, recovery};
 use crate::driver::applier::notes::Notes;
 use crate::driver::applier::thread::lend;
 use crate::driver::applier::{Origin, reentry};
@@ -32,12 +32,16 @@ use crate::replica::batch::panicked;
 use crate::snapshot::dir::SnapshotDir;
 use crate::store::Store;
 use crate::store::idempotency::IdempotentStore;
-use crate::types::{Identity, Incarnation, Index};
+use crate::types::{Identity, Incarnation, Index, RaftId};
 
-/// Starts the replica, once it is its turn.
-pub(super) async fn start(life: &Life) -> Result<Running> {
+/// The bits of a replica's boot counter that count its starts within one start of the node. Each
+/// start needs a higher one, because it names the session of its commands (R23).
+const START_BITS: u32 = 16;
+
+/// Starts the replica, once it is its turn. `recovery` is that of `Wanted::Run`.
+pub(super) async fn start(life: &Life, recovery: RaftId) -> Result<Running> {
     let turn = life.place.starts.acquire().await;
-    let starting = AssertUnwindSafe(start_now(life)).catch_unwind();
+    let starting = AssertUnwindSafe(start_now(life, recovery)).catch_unwind();
     let contain = |panic: Box<_>| Err(Error::fatal(panicked("start", &*panic)));
     let mut starting = pin!(starting.map(|started| started.unwrap_or_else(contain)));
     // A Store that is slow to open must not keep the others from starting.
@@ -48,13 +52,17 @@ pub(super) async fn start(life: &Life) -> Result<Running> {
     starting.await
 }
 
-async fn start_now(life: &Life) -> Result<Running> {
+async fn start_now(life: &Life, recovery: RaftId) -> Result<Running> {
     let (shared, id, opener) = (life.shared(), life.id, life.opener()?);
     let (files, loaded) = load(life).await?;
     let OpenedStore { store, check_snapshot, serve } = open_store(life, &files).await?;
     let loaded = founder::fill(life, &files, check_snapshot).await?.unwrap_or(loaded);
+    let loaded = recovery::apply(life, loaded, recovery).await?;
 
-    let mut config = shared.config.clone();
+    let (mut config, tally) = (shared.config.clone(), shared.tally(&life.about.kind));
+    // A replica that has got its state after a skip never sees that entry.
+    let is_ahead = |index: &Index| *index > loaded.recovered.compacted.index;
+    config.skip_apply = life.skip.iter().copied().filter(is_ahead).collect();
     config.program_version = config.program_version.max(opener.program_version());
     let host = Host::new(config, logger::for_group(&shared.hub.host.logger, life.name()));
     host.whole.get_or_init(|| shared.hub.host.clone());
@@ -63,12 +71,12 @@ async fn start_now(life: &Life) -> Result<Running> {
     group.admission = shared.hub.admission.for_group();
     (group.check_snapshot, group.key_tracking) = (check_snapshot, KeyTracking::of(&store));
     *lock(&group.checks) = life.settings()?.checks;
-    group.metrics.get_or_init(|| shared.root.group.metrics().clone());
+    group.metrics.get_or_init(|| tally.metrics.clone());
     let group = Arc::new(group);
 
     let node = shared.hub.host.view().identity.ok_or(Error::ShuttingDown)?;
-    let identity =
-        Identity { cluster: node.cluster.map(|(cluster, _)| (cluster, id.raft_id)), ..node };
+    let cluster = node.cluster.map(|(cluster, _)| (cluster, id.raft_id));
+    let identity = Identity { cluster, boot: (node.boot << START_BITS) + life.starts, ..node };
     let (applied, of_replica, host) = (store.applied(), files.clone(), group.host.clone());
     let (last, directory) = (loaded.recovered.last_position().index, life.replica().directory);
     let read = move || read_state(&host, &of_replica, loaded, identity, applied);
@@ -94,8 +102,9 @@ async fn start_now(life: &Life) -> Result<Running> {
         prepared?;
     }
     let (service, first) = (serve(Mailbox::new(group.clone())), life.about.first);
-    let lane = shared.hub.lane(&life.place.attached, id);
-    let start = Start { id, first, lane, group, service, store, boot, origin, files, snapshots };
+    let (lane, counts) = (shared.hub.lane(&life.place.attached, id), tally.counts.clone());
+    let start =
+        Start { id, first, lane, group, service, store, boot, origin, files, snapshots, counts };
     shared.hub.start(&life.place.attached, start)
 }
 
@@ -147,7 +156,7 @@ fn read_state(
     }
     let (boot, Storage { snapshots, .. }) = opened.into_boot(store_applied)?;
     snapshots.prepare()?;
-    let origin = Origin::read(&boot, Notes::new(files.clone(), dir), &[])?;
+    let origin = Origin::read(&boot, Notes::new(files.clone(), dir), &host.config.skip_apply)?;
     Ok((boot, snapshots, origin))
 }
 

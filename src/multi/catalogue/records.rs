@@ -8,7 +8,7 @@ use crate::types::{NodeId, RaftId};
 #[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct Proposal {
     /// None if a newer release has written the command.
-    #[prost(oneof = "Command", tags = "1, 2, 3, 4, 5, 6, 7")]
+    #[prost(oneof = "Command", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14")]
     pub(crate) command: Option<Command>,
 }
 
@@ -31,9 +31,24 @@ pub(crate) enum Command {
     /// Removes a group if it is still a draft.
     #[prost(uint64, tag = "6")]
     Discard(GroupId),
+    #[prost(message, tag = "8")]
+    Zone(Zone),
+    #[prost(message, tag = "9")]
+    Duty(SetDuty),
+    /// Sets how many replicas the groups of a kind have.
+    #[prost(message, tag = "10")]
+    Replicas(Count),
+    #[prost(message, tag = "11")]
+    Plan(Plan),
+    #[prost(message, tag = "12")]
+    Pin(Pin),
+    #[prost(message, tag = "13")]
+    Moved(Moved),
+    #[prost(message, tag = "14")]
+    Recover(Recover),
 }
 
-/// Why a group was not created. The reply to a command is this number in one byte, or is empty.
+/// Why a command was refused. The reply to a command is this number in one byte, or is empty.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
 #[repr(i32)]
 pub(crate) enum Refusal {
@@ -45,6 +60,10 @@ pub(crate) enum Refusal {
     Full = 2,
     /// The kind has another number of shards.
     OtherShardCount = 3,
+    /// Too few nodes would be left for the replicas of a group.
+    TooFewNodes = 4,
+    /// The catalogue has changed since the proposer looked at it.
+    Outdated = 5,
 }
 
 /// The members of group 0 as of a log index.
@@ -67,6 +86,148 @@ pub(crate) struct NodeRecord {
     pub(crate) incarnation: Vec<u8>,
     #[prost(bool, tag = "4")]
     pub(crate) is_removed: bool,
+    /// None until the node has reported it. It is empty if the program sets none.
+    #[prost(string, optional, tag = "5")]
+    pub(crate) zone: Option<String>,
+    #[prost(enumeration = "Duty", tag = "6")]
+    pub(crate) duty: i32,
+}
+
+impl NodeRecord {
+    /// Whether it is a member that may get further replicas.
+    pub(crate) fn is_active(&self) -> bool {
+        !self.is_removed && self.duty() == Duty::Active
+    }
+}
+
+/// What the operator wants of a node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
+#[repr(i32)]
+pub(crate) enum Duty {
+    Active = 0,
+    /// Its replicas move to other nodes.
+    Draining = 1,
+    /// As `Draining`, and it may be removed although it still has replicas.
+    Abandoned = 2,
+}
+
+/// A node reports its zone.
+#[derive(Clone, PartialEq, prost::Message)]
+pub(crate) struct Zone {
+    #[prost(uint64, tag = "1")]
+    pub(crate) node: RaftId,
+    #[prost(string, tag = "2")]
+    pub(crate) zone: String,
+}
+
+#[derive(Clone, Copy, PartialEq, prost::Message)]
+pub(crate) struct SetDuty {
+    #[prost(uint64, tag = "1")]
+    pub(crate) node: RaftId,
+    #[prost(enumeration = "Duty", tag = "2")]
+    pub(crate) duty: i32,
+}
+
+/// The orders of the planner. All are refused if another plan, or a change of the nodes, has come
+/// first, so a deposed planner moves nothing.
+#[derive(Clone, PartialEq, prost::Message)]
+pub(crate) struct Plan {
+    #[prost(uint64, tag = "1")]
+    pub(crate) epoch: u64,
+    #[prost(message, repeated, tag = "2")]
+    pub(crate) moves: Vec<Order>,
+    /// The new replicas whose moves are given up.
+    #[prost(message, repeated, tag = "3")]
+    pub(crate) cancels: Vec<Choice>,
+    /// The new preferred leaders.
+    #[prost(message, repeated, tag = "4")]
+    pub(crate) leaders: Vec<Choice>,
+}
+
+/// Begins a [`Move`].
+#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
+pub(crate) struct Order {
+    #[prost(uint64, tag = "1")]
+    pub(crate) group: GroupId,
+    /// The replica that leaves; 0: none.
+    #[prost(uint64, tag = "2")]
+    pub(crate) from: RaftId,
+    /// The node that gets a replica; 0: none.
+    #[prost(uint64, tag = "3")]
+    pub(crate) to: RaftId,
+}
+
+/// One replica of a group.
+#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
+pub(crate) struct Choice {
+    #[prost(uint64, tag = "1")]
+    pub(crate) group: GroupId,
+    #[prost(uint64, tag = "2")]
+    pub(crate) replica: RaftId,
+}
+
+/// A placement by hand, which the planner does not balance away. With neither a move nor a leader,
+/// it returns the group to the planner.
+#[derive(Clone, Copy, PartialEq, prost::Message)]
+pub(crate) struct Pin {
+    #[prost(message, required, tag = "1")]
+    pub(crate) order: Order,
+    /// The new preferred leader; 0: unchanged.
+    #[prost(uint64, tag = "2")]
+    pub(crate) leader: RaftId,
+}
+
+/// A change of the replicas of a group. Both replicas are listed until it ends (R44).
+#[derive(Clone, PartialEq, prost::Message)]
+pub(crate) struct Move {
+    /// The replica that leaves, and the one that comes. One of the two may be 0.
+    #[prost(uint64, tag = "1")]
+    pub(crate) from: RaftId,
+    #[prost(uint64, tag = "2")]
+    pub(crate) to: RaftId,
+    /// The group is to remove `to` again, unless that votes already.
+    #[prost(bool, tag = "3")]
+    pub(crate) is_cancelled: bool,
+    /// The voters that have reported its end.
+    #[prost(uint64, repeated, tag = "4")]
+    pub(crate) witnesses: Vec<RaftId>,
+}
+
+/// A voter has durably recorded a membership in which this move has ended.
+#[derive(Clone, Copy, PartialEq, prost::Message)]
+pub(crate) struct Moved {
+    #[prost(uint64, tag = "1")]
+    pub(crate) group: GroupId,
+    #[prost(uint64, tag = "2")]
+    pub(crate) witness: RaftId,
+    #[prost(uint64, tag = "3")]
+    pub(crate) from: RaftId,
+    #[prost(uint64, tag = "4")]
+    pub(crate) to: RaftId,
+    /// If false, `to` was removed again and `from` stays.
+    #[prost(bool, tag = "5")]
+    pub(crate) is_done: bool,
+}
+
+/// Makes one replica the only one of a group that has lost its quorum (R46).
+#[derive(Clone, Copy, PartialEq, prost::Message)]
+pub(crate) struct Recover {
+    #[prost(uint64, tag = "1")]
+    pub(crate) group: GroupId,
+    /// It is refused if the group has got another replica since the proposer looked at it.
+    #[prost(message, required, tag = "2")]
+    pub(crate) recovery: Recovery,
+}
+
+/// The last forced recovery of a group.
+#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
+pub(crate) struct Recovery {
+    /// The replica that makes itself the only voter.
+    #[prost(uint64, tag = "1")]
+    pub(crate) survivor: RaftId,
+    /// The next raft id of that membership. Every earlier one has a lower one.
+    #[prost(uint64, tag = "2")]
+    pub(crate) next_raft_id: RaftId,
 }
 
 /// Creates a group, unless one has this name. It holds the proposer's settings, so that all
@@ -126,17 +287,9 @@ pub(crate) struct Stopped {
     pub(crate) group: GroupId,
     #[prost(uint64, tag = "2")]
     pub(crate) replica: RaftId,
-    /// It has applied a membership in which exactly the listed replicas vote.
+    /// It has applied a membership whose voters are one of [`Entry::configurations`].
     #[prost(bool, tag = "3")]
     pub(crate) is_placed: bool,
-}
-
-impl Entry {
-    /// Whether this replica is listed, and is not known to vote yet.
-    pub(crate) fn awaits(&self, replica: RaftId) -> bool {
-        let votes = self.founders.contains(&replica) || self.promoted.contains(&replica);
-        self.replicas.contains(&replica) && !votes
-    }
 }
 
 /// One group.
@@ -148,7 +301,7 @@ pub(crate) struct Entry {
     pub(crate) kind: String,
     #[prost(string, tag = "3")]
     pub(crate) name: String,
-    /// The initial voters. The first one campaigns first.
+    /// The initial voters.
     #[prost(uint64, repeated, tag = "4")]
     pub(crate) founders: Vec<RaftId>,
     /// The replicas that are to exist now.
@@ -171,7 +324,7 @@ pub(crate) struct Entry {
     /// The replicas of a deleted group that have stopped.
     #[prost(uint64, repeated, tag = "10")]
     pub(crate) stopped: Vec<RaftId>,
-    /// One of them has reported that exactly the listed replicas vote.
+    /// One of them has reported [`Stopped::is_placed`].
     #[prost(bool, tag = "11")]
     pub(crate) is_placed: bool,
     /// [`Draft::source`] if the group has begun with a backup, and otherwise empty.
@@ -180,26 +333,21 @@ pub(crate) struct Entry {
     /// [`Draft::call`] while the group is a draft.
     #[prost(uint64, optional, tag = "13")]
     pub(crate) draft: Option<u64>,
+    /// The replica that should lead. Elections do not change it.
+    #[prost(uint64, tag = "15")]
+    pub(crate) leader: RaftId,
+    #[prost(message, optional, boxed, tag = "16")]
+    pub(crate) moving: Option<Box<Move>>,
+    /// The planner moves it only to repair it, or to drain a node.
+    #[prost(bool, tag = "17")]
+    pub(crate) is_pinned: bool,
+    #[prost(message, optional, tag = "18")]
+    pub(crate) recovery: Option<Recovery>,
 }
 
-impl Entry {
-    /// Whether callers can find this group by its name.
-    pub(crate) fn is_visible(&self) -> bool {
-        !self.is_deleting && self.draft.is_none()
-    }
-
-    /// Makes a new group a draft. Every replica but the founder's starts empty, and gets a snapshot.
-    pub(super) fn begin_as(&mut self, Draft { founder, call, source }: Draft) {
-        (self.source, self.draft, self.founders) = (source, Some(call), vec![founder]);
-        for replica in self.replicas.iter_mut().filter(|node| **node != founder) {
-            self.generation += 1;
-            *replica |= u64::from(self.generation) << 32;
-        }
-    }
-}
-
+/// A number that belongs to a kind.
 #[derive(Clone, PartialEq, prost::Message)]
-pub(crate) struct Shards {
+pub(crate) struct Count {
     #[prost(string, tag = "1")]
     pub(crate) kind: String,
     #[prost(uint32, tag = "2")]
@@ -220,5 +368,9 @@ pub(crate) struct State {
     #[prost(uint64, tag = "5")]
     pub(crate) last_group: GroupId,
     #[prost(message, repeated, tag = "6")]
-    pub(crate) shards: Vec<Shards>,
+    pub(crate) shards: Vec<Count>,
+    #[prost(message, repeated, tag = "7")]
+    pub(crate) replicas: Vec<Count>,
+    #[prost(uint64, tag = "8")]
+    pub(crate) epoch: u64,
 }

@@ -1,12 +1,13 @@
 //! The rules of the catalogue, one command at a time.
 
+use super::records::{Choice, Duty, Moved, Nodes, Order, Pin, Plan, SetDuty};
 use super::*;
 
 /// `(raft id in group 0, node id)` of each member.
 fn nodes(membership: u64, members: &[(RaftId, NodeId)]) -> Command {
     let record = |&(raft_id, node_id): &(RaftId, NodeId)| {
         let incarnation = Incarnation::from_u128(raft_id.into()).to_bytes().to_vec();
-        NodeRecord { raft_id, node_id, incarnation, is_removed: false }
+        NodeRecord { raft_id, node_id, incarnation, ..NodeRecord::default() }
     };
     Command::Nodes(Nodes { membership, nodes: members.iter().map(record).collect() })
 }
@@ -42,7 +43,7 @@ fn replicas(catalogue: &Catalogue, group: GroupId) -> Vec<RaftId> {
 #[test]
 fn replicas_and_first_candidates_are_spread_evenly() {
     let catalogue = with_nodes(5, 100);
-    for load in catalogue.loads.values() {
+    for load in (1..=5).map(|node| catalogue.loads.of(None, node)) {
         assert_eq!(load.replicas, 60);
         assert!((19..=21).contains(&load.leaders), "{:?}", catalogue.loads);
     }
@@ -82,12 +83,78 @@ fn a_wiped_node_gets_new_replicas_that_found_nothing() {
     assert_eq!(replicas(&catalogue, 1), [2, 1 << 32 | 4, 2 << 32 | 5]);
 }
 
-#[test]
-fn a_group_grows_to_its_number_of_replicas_as_nodes_join() {
-    let mut catalogue = with_nodes(1, 1);
+/// Begins a move of group 1.
+fn begin(catalogue: &mut Catalogue, from: RaftId, to: RaftId) -> Result<Vec<GroupId>, Refusal> {
+    apply(catalogue, Command::Pin(Pin { order: Order { group: 1, from, to }, leader: 0 }))
+}
+
+fn witness(
+    catalogue: &mut Catalogue,
+    witness: RaftId,
+    (from, to): (RaftId, RaftId),
+    is_done: bool,
+) {
+    assert!(
+        apply(catalogue, Command::Moved(Moved { group: 1, witness, from, to, is_done })).is_ok()
+    );
+}
+
+/// One group on the nodes 1 to 3, which moves from 3 to 4. Returns the new replica, too.
+fn moving() -> (Catalogue, RaftId) {
+    let mut catalogue = with_nodes(3, 1);
     assert!(apply(&mut catalogue, nodes(2, &[(1, 1), (2, 2), (3, 3), (4, 4)])).is_ok());
-    assert_eq!(replicas(&catalogue, 1).len(), 3);
-    assert_eq!(apply(&mut catalogue, nodes(3, &[(1, 1), (2, 2), (3, 3), (4, 4)])), Ok(vec![]));
+    assert_eq!(begin(&mut catalogue, 3, 2), Err(Refusal::Outdated), "it has a replica");
+    assert!(begin(&mut catalogue, 3, 4).is_ok());
+    assert_eq!(begin(&mut catalogue, 2, 0), Err(Refusal::Outdated), "one move at a time");
+    (catalogue, 1 << 32 | 4)
+}
+
+#[test]
+fn a_move_ends_as_a_majority_of_the_remaining_replicas_reports_even_if_it_was_cancelled() {
+    for is_done in [true, false] {
+        let (mut catalogue, new) = moving();
+        let cancels = vec![Choice { group: 1, replica: new }];
+        let plan = Plan { epoch: catalogue.epoch, cancels, ..Plan::default() };
+        assert!(apply(&mut catalogue, Command::Plan(plan.clone())).is_ok());
+        assert_eq!(apply(&mut catalogue, Command::Plan(plan)), Err(Refusal::Outdated));
+        let (gone, kept) = if is_done { (3, new) } else { (new, 3) };
+        [1, 1, gone].into_iter().for_each(|id| witness(&mut catalogue, id, (3, new), is_done));
+        witness(&mut catalogue, 2, (2, new), is_done);
+        assert_eq!(replicas(&catalogue, 1), [1, 2, 3, new]);
+        witness(&mut catalogue, kept, (3, new), is_done);
+        assert_eq!((replicas(&catalogue, 1), catalogue.moving().count()), (vec![1, 2, kept], 0));
+    }
+}
+
+#[test]
+fn a_replica_that_is_wiped_during_its_move_is_replaced_after_the_move() {
+    let (mut catalogue, new) = moving();
+    assert!(apply(&mut catalogue, nodes(3, &[(1, 1), (2, 2), (3, 3), (5, 4)])).is_ok());
+    assert!(catalogue.moving().all(|entry| entry.leaving() == new), "the move is cancelled");
+    [1, 2].into_iter().for_each(|id| witness(&mut catalogue, id, (3, new), true));
+    assert_eq!(replicas(&catalogue, 1), [1, 2, 2 << 32 | 5], "the swap had come first");
+}
+
+#[test]
+fn a_group_that_moves_ends_only_if_the_old_and_the_new_replicas_lack_a_quorum() {
+    let (mut catalogue, new) = moving();
+    let stopped = |replica| Command::Stopped(Stopped { group: 1, replica, is_placed: true });
+    for command in [Command::Delete(1), stopped(1), stopped(3)] {
+        assert!(apply(&mut catalogue, command).is_ok());
+    }
+    assert!(catalogue.group(1).is_some(), "replica 2 and the new one may be a quorum");
+    assert!(apply(&mut catalogue, stopped(new)).is_ok());
+    assert!(catalogue.group(1).is_none());
+}
+
+#[test]
+fn a_node_is_drained_only_if_enough_are_left_and_then_gets_no_new_group() {
+    let mut catalogue = with_nodes(4, 4);
+    let drain = |node| Command::Duty(SetDuty { node, duty: Duty::Draining.into() });
+    assert!(apply(&mut catalogue, drain(4)).is_ok());
+    assert_eq!(apply(&mut catalogue, drain(3)), Err(Refusal::TooFewNodes));
+    assert_eq!(apply(&mut catalogue, Command::Create(creation("new"))), Ok(vec![5]));
+    assert_eq!(replicas(&catalogue, 5), [1, 2, 3]);
 }
 
 #[test]
@@ -102,10 +169,10 @@ fn the_limit_of_replicas_and_the_number_of_shards_are_kept() {
 }
 
 #[test]
-fn a_group_that_has_grown_ends_by_a_majority_only_if_all_its_replicas_vote() {
+fn a_group_with_new_replicas_ends_by_a_majority_only_if_all_its_replicas_vote() {
     for is_placed in [false, true] {
-        let mut catalogue = with_nodes(1, 1);
-        assert!(apply(&mut catalogue, nodes(2, &[(1, 1), (2, 2), (3, 3)])).is_ok());
+        let mut catalogue = with_nodes(3, 1);
+        assert!(apply(&mut catalogue, nodes(2, &[(1, 1), (4, 2), (5, 3)])).is_ok());
         assert!(apply(&mut catalogue, Command::Delete(1)).is_ok());
         for replica in replicas(&catalogue, 1).split_off(1) {
             let stopped = Command::Stopped(Stopped { group: 1, replica, is_placed });

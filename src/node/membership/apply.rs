@@ -26,7 +26,8 @@ pub(in crate::node) fn conf_change(core: &mut Core, entry: &Entry) -> bool {
     };
     if let Some(m) = &mut core.membership {
         for new in change.upsert.iter().filter(|new| m.by_raft(new.raft_id).is_none()) {
-            if let Some(old) = m.by_node(new.node_id) {
+            // Among many groups, group 0 reports this once for all.
+            if let Some(old) = m.by_node(new.node_id).filter(|_| !core.hosting.is_hosted()) {
                 slog::warn!(core.logger, "replacing a silent member by an empty node with the same \
                     id, which is a learner until it has caught up";
                     "peer" => new.node_id, "addr" => &new.addr, "old_addr" => &old.addr);

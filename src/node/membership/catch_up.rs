@@ -74,7 +74,7 @@ pub(super) fn remove_dead_voter(core: &mut Core) -> bool {
 
 /// The entry for this change of the members. None if it cannot be appended now, as when the new
 /// voters would have no live quorum.
-pub(super) fn plan_now(core: &Core, change: impl FnOnce(&mut Target)) -> Option<Plan> {
+fn plan_now(core: &Core, change: impl FnOnce(&mut Target)) -> Option<Plan> {
     let verdict = Planner::new(core).and_then(|planner| planner.plan_with(change));
     if let Ok(Verdict::Append(plan)) = verdict { Some(plan) } else { None }
 }

@@ -1,44 +1,100 @@
-//! Brings the members of a hosted group in line with those that the catalogue lists (R42).
+//! Brings the members of a hosted group in line with those that the catalogue lists (R42, R44).
 //!
 //! The catalogue gives each new replica of a group a higher raft id than all before. So a leader
 //! whose node has applied only an older catalogue undoes nothing. Invariants:
 //! - A raft id is admitted only if it is above every id that the group has ever had.
-//! - A member is removed only if the catalogue lists a later one, and not this one.
+//! - A member is removed only if the catalogue has unlisted it, or as the end of a move.
+//! - A move gives the vote of the old replica to the new one in one joint change, after that has
+//!   caught up. The group never has fewer voters in between, nor two in a zone that had one.
 
-use super::catch_up::plan_now;
+use super::plan::{Planner, Verdict, may_promote};
 use super::propose;
 use super::target::Target;
 use crate::node::core::Core;
-use crate::types::{Member, RaftId};
+use crate::node::leadership::Leadership;
+use crate::types::{Member, Membership, RaftId};
+use crate::zoo::{self, Bug};
 
-/// Admits the next listed replica as a learner, and removes the members that it replaces. Returns
-/// whether a change was proposed.
-pub(super) fn follow(core: &mut Core) -> bool {
+/// What the catalogue wants of a group.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Placement {
+    pub(crate) members: Vec<Member>,
+    /// Every replica that this catalogue has ever listed has a lower raft id.
+    pub(crate) next_raft_id: RaftId,
+    /// The preferred leader.
+    pub(crate) leader: RaftId,
+    /// The replica that a move removes, and the one that it adds; 0: none.
+    pub(crate) from: RaftId,
+    pub(crate) to: RaftId,
+    /// `to` is removed again, unless it votes already.
+    pub(crate) is_cancelled: bool,
+}
+
+impl Placement {
+    /// Whether the move is done or undone in this membership. None while it runs.
+    pub(crate) fn outcome(&self, m: &Membership) -> Option<bool> {
+        let has_come = self.to == 0 || m.conf_state.voters.contains(&self.to);
+        let has_left = self.from == 0 || m.was_removed(self.from);
+        let is_undone = self.to != 0 && m.was_removed(self.to);
+        (!m.is_joint() && (is_undone || (has_come && has_left))).then_some(!is_undone)
+    }
+}
+
+/// Proposes the next change towards the placement, and returns whether it has.
+pub(super) fn follow(core: &mut Core, leadership: &mut Leadership) -> bool {
     if is_reached(core) {
         return false;
     }
     let change = |target: &mut Target| {
-        replaced(core).for_each(|id| target.remove(id));
-        missing(core).into_iter().for_each(|member| target.admit(member.clone()));
+        let (placement, new) = (&core.hosting.placement, missing(core));
+        if new.is_none() && unlisted(core).count() == 0 {
+            return end_move(core, target);
+        }
+        unlisted(core).for_each(|id| target.remove(id));
+        // The new replica of a move is promoted only together with the removal of the old one.
+        let admitted = |m: &Member| Member { learner_only: m.raft_id == placement.to, ..m.clone() };
+        new.into_iter().for_each(|member| target.admit(admitted(member)));
     };
-    let Some(plan) = plan_now(core, change) else { return false };
-    propose(core, plan)
-        .inspect_err(|e| slog::warn!(core.logger, "cannot replace a replica yet"; "reason" => %e))
-        .is_ok()
+    let proposed = match Planner::new(core).and_then(|planner| planner.plan_with(change)) {
+        Ok(Verdict::Append(plan)) => propose(core, plan).map(|()| true),
+        Ok(Verdict::TransferFirst(to)) => leadership.force_transfer(core, &to).map(|()| false),
+        Ok(Verdict::Unchanged(_) | Verdict::Wait(_) | Verdict::Blocked(_)) | Err(_) => Ok(false),
+    };
+    proposed.unwrap_or_else(|error| {
+        slog::debug!(core.logger, "cannot replace a replica yet"; "reason" => %error);
+        false
+    })
 }
 
-/// Whether there is no member to admit or to remove.
+fn end_move(core: &Core, target: &mut Target) {
+    let &Placement { from, to, is_cancelled, .. } = &core.hosting.placement;
+    match core.members().iter().find(|m| m.raft_id == to && core.is_learner(to)) {
+        Some(_) if is_cancelled => target.remove(to),
+        Some(new) if may_promote(core, new) => {
+            target.set_voter(new);
+            target.remove(from);
+        }
+        Some(_) if !zoo::has(Bug::RemoveBeforeAdd) => {}
+        Some(_) | None => target.remove(from),
+    }
+}
+
+/// Whether there is no member to admit, to promote or to remove.
 pub(in crate::node) fn is_reached(core: &Core) -> bool {
-    core.hosting.placement.is_empty() || (missing(core).is_none() && replaced(core).count() == 0)
+    let placement = &core.hosting.placement;
+    // The group has had a replica that this catalogue does not know yet.
+    let is_current = |m: &&Membership| m.next_raft_id <= placement.next_raft_id;
+    core.membership.as_ref().filter(is_current).is_none_or(|m| {
+        placement.outcome(m).is_some() && missing(core).is_none() && unlisted(core).count() == 0
+    })
 }
 
 fn missing(core: &Core) -> Option<&Member> {
     let next = core.membership.as_ref()?.next_raft_id;
-    core.hosting.placement.iter().filter(|m| m.raft_id >= next).min_by_key(|m| m.raft_id)
+    core.hosting.placement.members.iter().filter(|m| m.raft_id >= next).min_by_key(|m| m.raft_id)
 }
 
-fn replaced(core: &Core) -> impl Iterator<Item = RaftId> {
-    let listed = || core.hosting.placement.iter().map(|m| m.raft_id);
-    let is_replaced = move |id: &RaftId| listed().all(|l| l != *id) && listed().any(|l| l > *id);
-    core.members().iter().map(|m| m.raft_id).filter(is_replaced)
+fn unlisted(core: &Core) -> impl Iterator<Item = RaftId> {
+    let is_unlisted = |id: &RaftId| core.hosting.placement.members.iter().all(|m| m.raft_id != *id);
+    core.members().iter().map(|m| m.raft_id).filter(is_unlisted)
 }

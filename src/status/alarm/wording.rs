@@ -3,6 +3,9 @@
 use super::Kind;
 use crate::status::Level;
 
+const GROUPS_REMEDY: &str = "wait if replicas start or catch up. Otherwise `raftctl groups --unhealthy` \
+    lists the groups, and `raftctl status --group NAME` says how to fix one";
+
 /// How the health report shows one kind of alarm.
 pub(super) struct Wording {
     pub(super) kind: Kind,
@@ -167,7 +170,7 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
         code: "groups-degraded",
         level: Level::Degraded,
         summary: "groups on this node are degraded",
-        remedy: "wait if replicas start or catch up, and otherwise fix the cause: docs/groups.md",
+        remedy: GROUPS_REMEDY,
         command: None,
     },
     Wording {
@@ -175,7 +178,7 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
         code: "groups-at-risk",
         level: Level::AtRisk,
         summary: "groups on this node are at risk",
-        remedy: "wait if replicas start or catch up, and otherwise fix the cause: docs/groups.md",
+        remedy: GROUPS_REMEDY,
         command: None,
     },
     Wording {
@@ -183,7 +186,7 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
         code: "groups-unavailable",
         level: Level::Unavailable,
         summary: "groups on this node are unavailable",
-        remedy: "wait if replicas start or catch up, and otherwise fix the cause: docs/groups.md",
+        remedy: GROUPS_REMEDY,
         command: None,
     },
     Wording {

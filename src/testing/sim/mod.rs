@@ -108,6 +108,9 @@ mod net;
 mod oracle;
 mod phases;
 mod plan;
+#[cfg(all(feature = "groups", any(test, feature = "internal")))]
+#[doc(hidden)]
+pub mod planner;
 mod refusals;
 mod releases;
 mod report;

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
-use raftline::groups::{Kind, Raw, Replica, Stats, StoreFactory};
+use raftline::groups::{Cluster, Kind, Raw, Replica, Stats, StoreFactory};
 use raftline::{Config, Groups, Level, Result, Store, async_trait};
 use tempfile::TempDir;
 use tokio::sync::{Semaphore, watch};
@@ -49,6 +49,7 @@ pub(super) struct Node {
     pub(super) journals: Kind<Raw>,
     pub(super) faulty: Kind<Raw>,
     pub(super) stats: Stats,
+    pub(super) cluster: Cluster,
     pub(super) deleted: watch::Receiver<Vec<PathBuf>>,
 }
 
@@ -95,6 +96,15 @@ impl Site {
         self.run(id, self.bind(id, &self.addrs[id as usize - 1]))
     }
 
+    /// Starts a node that is no initial member.
+    pub(super) fn join(&self, id: u64) -> Node {
+        self.run(id, self.bind(id, ANY_PORT))
+    }
+
+    pub(super) fn root(&self) -> &Path {
+        self.dir.path()
+    }
+
     fn bind(&self, id: u64, addr: &str) -> Groups {
         Groups::new(addr, logger(), config(&self.dir(id))).unwrap().replicas(self.replicas)
     }
@@ -103,17 +113,24 @@ impl Site {
         let (record, deleted) = watch::channel(Vec::new());
         let journals = node.stores("journal", Journals(record));
         let faulty = node.stores("faulty", copies(Faulty(self.release.clone())));
-        let (mailbox, stats) = (node.mailbox(), node.stats());
-        let addr = self.addrs[id as usize - 1].clone();
+        let (mailbox, stats, cluster) = (node.mailbox(), node.stats(), node.cluster());
+        let addr = node.listen_addr().unwrap().to_owned();
         let task = tokio::spawn(node.start(id, self.addrs.clone()));
-        Node { running: Running { id, addr, mailbox, task }, journals, faulty, stats, deleted }
+        Node {
+            running: Running { id, addr, mailbox, task },
+            journals,
+            faulty,
+            stats,
+            cluster,
+            deleted,
+        }
     }
 }
 
 pub(super) const SEGMENT: u64 = 64 << 10;
 
 fn config(dir: &Path) -> Config {
-    Config { log_segment_size: SEGMENT, ..on_disk(dir) }
+    Config { log_segment_size: SEGMENT, admin_without_tls: true, ..on_disk(dir) }
 }
 
 pub(super) async fn stop(nodes: impl IntoIterator<Item = Node>) {

@@ -2,7 +2,7 @@
 //! routing, and the life of each replica.
 //!
 //! A run alternates between two phases. In the first, clients create, call and delete groups through
-//! all nodes, under faults. In the second, all groups sleep, one thing fails, and **no call is
+//! all nodes, and an operator adds and drains nodes and moves replicas, under faults. In the second, all groups sleep, one thing fails, and **no call is
 //! made**, because a call would hide a missed wake-up.
 //!
 //! | | what must hold |
@@ -15,11 +15,17 @@
 //! | G6 | at rest, the replicas are those that the catalogue lists, and the log is within its bound |
 //! | G7 | the timer of a sleeping group fires |
 //! | G8 | a replica that has failed or is still empty makes its node unhealthy, and stops nothing else |
+//! | G9 | a move removes the old replica only once the new one votes, and unlists it only once a majority knows |
+//! | G10 | at rest, nothing is left to move, the zones are used, and the preferred leaders lead |
+//! | G11 | a lost node is replaced without a call; one that shuts down hands its groups over first |
+//! | G12 | a replica that has slept restarts with all its writes; a recovery loses none that a survivor has |
 
 mod clients;
+mod disasters;
 mod journal;
 mod ledger;
 mod machine;
+mod moves;
 mod rest;
 mod strikes;
 mod world;

@@ -1,6 +1,7 @@
 //! One machine: its disk, and the node that runs on it.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::future::AbortHandle;
 use slog::Logger;
@@ -11,13 +12,13 @@ use super::journal::Journal;
 use crate::config::Config;
 use crate::driver::multi::Hub;
 use crate::error::Result;
-use crate::groups::{Groups, Kind};
+use crate::groups::{Cluster, Groups, Kind};
 use crate::log::shared::GroupId;
 use crate::mailbox::Mailbox;
 use crate::status::{Role, Status};
 use crate::tasks;
 use crate::testing::vfs::{CrashStyle, Fault, FaultyVfs};
-use crate::types::NodeId;
+use crate::types::{Membership, NodeId, RaftId};
 
 pub(super) fn addr_of(id: NodeId) -> String {
     format!("m{id}:1")
@@ -35,6 +36,7 @@ pub(super) struct Process {
     pub(super) root: Mailbox,
     pub(super) hub: Arc<Hub>,
     pub(super) journals: Kind<Journal>,
+    pub(super) cluster: Cluster,
     pub(super) result: oneshot::Receiver<Result<()>>,
     /// Whether a shutdown was requested.
     pub(super) is_stopping: bool,
@@ -46,6 +48,9 @@ pub(super) struct Setup {
     pub(super) network: Network,
     pub(super) config: Config,
     pub(super) replicas: usize,
+    /// The nodes take turns in this many zones.
+    pub(super) zones: u64,
+    pub(super) repair_after: Duration,
     /// The addresses of the initial members.
     pub(super) founders: Vec<String>,
 }
@@ -55,12 +60,15 @@ impl Machine {
         let (addr, config) = (addr_of(id), setup.config.clone());
         let node = Groups::with_transport(setup.network.endpoint(&addr), addr, logger, config);
         let node = node.expect("a valid configuration").on_disk(Arc::new(self.disk.clone()));
-        let mut node = node.replicas(setup.replicas);
+        let node = node.replicas(setup.replicas).repair_after(setup.repair_after);
+        let mut node = node.zone(&format!("z{}", id % setup.zones));
+        let cluster = node.cluster();
         let (journals, root) = (node.typed("journal", Journal::new), node.mailbox());
         let hub = Hub::of(&root.group).expect("a node of Groups has a hub");
         let (task, result) = tasks::with_result(node.start(id, setup.founders.clone()));
         let task = tasks::spawn(task);
-        self.process = Some(Process { root, hub, journals, result, is_stopping: false, task });
+        self.process =
+            Some(Process { root, hub, journals, cluster, result, is_stopping: false, task });
     }
 
     /// Ends the node without a clean shutdown, and waits until its address is free. With `power`,
@@ -82,6 +90,12 @@ impl Machine {
     /// The status of group 0. The default if the node does not run.
     pub(super) fn status(&self) -> Status {
         self.process.as_ref().map(|p| p.root.watch().borrow().clone()).unwrap_or_default()
+    }
+
+    /// The membership that the replica of this group has durably applied, if one runs here.
+    pub(super) fn members(&self, group: GroupId) -> Option<(RaftId, Membership)> {
+        let hosted = self.process.as_ref()?.hub.hosted(group)?;
+        Some((hosted.raft_id, hosted.group.host.view().membership.clone()?))
     }
 
     /// The status of the replica of this group, if one runs here. Asking wakes nothing.

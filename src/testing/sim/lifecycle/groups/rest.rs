@@ -1,4 +1,4 @@
-//! Waits for a cluster without calls or faults to come to rest, and checks G5 to G7.
+//! Waits for a cluster without calls or faults to come to rest, and checks G5 to G7 and G10.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -10,6 +10,7 @@ use tokio::time::Instant;
 use super::journal::Journal;
 use super::machine::Process;
 use super::world::{NAMES, World};
+use crate::groups::cluster::{GroupStatus, Selection};
 use crate::lock::lock;
 use crate::log::shared::GroupId;
 use crate::status::{Level, Status};
@@ -59,6 +60,21 @@ impl World {
         let listed = self.listed().await.expect("a cluster at rest answers");
         lock(&self.ledger).check_ends(&listed.into_keys().collect());
         self.note("rests", 0);
+        self.survey().await;
+    }
+
+    /// G5: an operator sees healthy groups, and asking wakes none.
+    async fn survey(&mut self) {
+        let cluster = self.cluster().expect("invariant: all nodes run at rest");
+        let groups = cluster.groups(Selection::All, "", NAMES.len()).await;
+        let is_well = |g: &GroupStatus| g.level == Level::Healthy && g.leader == Some(g.preferred);
+        assert!(groups.iter().all(is_well), "G5: the operator sees {groups:?}");
+        self.tick(300).await;
+        let nodes = cluster.nodes().await;
+        assert!(
+            nodes.iter().all(|n| n.is_heard && n.awake == 0),
+            "G5: a survey has woken {nodes:?}"
+        );
     }
 
     /// Asks the catalogue, which wakes no group.
@@ -85,6 +101,12 @@ impl World {
             require(is_whole && status.has_leader(), || format!("G5: node {id} lacks members"))?;
         }
         let listed = self.listed().await?;
+        // Every node may become the planner, and must have seen the others for long enough.
+        for process in self.machines.values().filter_map(|machine| machine.process.as_ref()) {
+            let plan = process.cluster.plan().await.map_err(|error| error.to_string())?;
+            let waits = plan.waiting.iter().any(|reason| !reason.contains("no node can take"));
+            require(plan.steps.is_empty() && !waits, || format!("G10: {plan:?}"))?;
+        }
         for (group, name) in &listed {
             self.check_group(*group, name).await?;
         }
@@ -100,11 +122,10 @@ impl World {
     }
 
     async fn check_group(&self, group: GroupId, name: &str) -> Result<(), String> {
-        let (replicas, wanted) = (self.replicas(group), self.setup.replicas);
-        let count = replicas.len();
-        require(count == wanted.min(self.machines.len()), || format!("G6: {name} has {count}"))?;
+        let replicas = self.replicas(group);
         let leader = replicas.values().find(|status| status.is_leader());
         let leader = leader.ok_or_else(|| format!("G4: {name} has no leader"))?;
+        self.check_placement(group, leader.id)?;
         let mut states = Vec::new();
         for (id, status) in &replicas {
             let mut members: Vec<_> = status.members.iter().map(|m| (m.id, m.voter)).collect();

@@ -16,9 +16,6 @@ use crate::status::{Level, Status};
 use crate::transport::memory::Faults;
 use crate::types::NodeId;
 
-/// The most nodes of a run.
-const MAX_NODES: usize = 5;
-
 /// For each group, the nodes of its replicas before the strike.
 type Placement = BTreeMap<GroupId, Vec<NodeId>>;
 
@@ -30,9 +27,11 @@ impl World {
         let max_delay = Duration::from_millis(self.rng.pick(&[0, 5, 20]));
         self.setup.network.links.set_faults(Faults { max_delay, ..Faults::default() });
         let mut is_heard = false;
-        match self.rng.below(12) {
+        let (groups, all): (Vec<GroupId>, Vec<_>) =
+            (listed.keys().copied().collect(), listed.clone().into_iter().collect());
+        match self.rng.below(19) {
             0 => self.kill(id).await,
-            1 => self.shut_down(id),
+            1 => self.stop_gently(id, &groups).await,
             2 | 3 => is_heard = self.isolate(id),
             4 => return self.restart(&[id], &placement).await,
             5 => return self.restart(&self.ids(), &placement).await,
@@ -40,6 +39,15 @@ impl World {
             8 => return self.set_a_timer(id).await,
             9 => return self.wipe(id).await,
             10 => return self.flood(id).await,
+            11..=13 if !all.is_empty() => {
+                let (group, name) = self.rng.pick(&all);
+                return self.crash_during_moves(group, name).await;
+            }
+            14 => return self.lose(id, &groups).await,
+            15 => return self.remove(id, &groups).await,
+            16 => return self.start_alone(id, &groups).await,
+            17 => return self.lose_a_majority(&all).await,
+            18 if self.rng.one_in(10) => return self.idle().await,
             _ => return self.grow(),
         }
         self.demand(3, |world| world.check_leaders(&placement, Some(id))).await;
@@ -57,7 +65,11 @@ impl World {
     }
 
     /// Waits for a condition, for at most this many election timeouts.
-    async fn demand(&mut self, timeouts: u32, check: impl Fn(&Self) -> Result<(), String>) {
+    pub(super) async fn demand(
+        &mut self,
+        timeouts: u32,
+        check: impl Fn(&Self) -> Result<(), String>,
+    ) {
         let deadline = Instant::now() + self.setup.config.election_timeout() * timeouts;
         loop {
             self.tick(100).await;
@@ -170,7 +182,9 @@ impl World {
 
     /// Replaces the disk of a node by an empty one, if every group can afford that.
     async fn wipe(&mut self, id: NodeId) {
-        if self.setup.replicas >= 3 && self.machines.len() >= 3 {
+        let groups: Vec<GroupId> = lock(&self.ledger).groups.keys().copied().collect();
+        let is_safe = |group: &GroupId| [0, 3, 4, 5].contains(&self.replicas(*group).len());
+        if groups.iter().all(is_safe) && self.machines.len() >= 3 {
             self.kill(id).await;
             self.note("wipes", id);
             *self.at(id) = Machine::default();
@@ -191,14 +205,6 @@ impl World {
             let votes = |s: Status| s.members.iter().any(|m| m.id == id && m.voter);
             let is_whole = self.machines[&id].replica(group).is_none_or(votes);
             assert!(is_whole, "G8: node {id} is healthy before its repair{}", self.describe());
-        }
-    }
-
-    fn grow(&mut self) {
-        let id = self.machines.len() as NodeId + 1;
-        if self.machines.len() < MAX_NODES {
-            self.note("joins", id);
-            self.machines.insert(id, Machine::default());
         }
     }
 }

@@ -36,9 +36,11 @@ pub(super) struct World {
     pub(super) rng: Rng,
     pub(super) setup: Setup,
     pub(super) machines: BTreeMap<NodeId, Machine>,
+    /// The highest id that a node has had.
+    pub(super) last_id: NodeId,
     pub(super) ledger: Arc<Mutex<Ledger>>,
     pub(super) counts: Counts,
-    trace: Trace,
+    pub(super) trace: Trace,
     /// The calls that have not returned.
     pub(super) calls: Vec<oneshot::Receiver<Result<()>>>,
     /// The largest padding of a write, in bytes.
@@ -61,8 +63,18 @@ impl Scenario for World {
         };
         let (nodes, replicas) = rng.pick(&[(3, 3), (3, 3), (4, 3), (5, 3), (5, 5), (3, 1), (2, 3)]);
         let (network, founders) = (Network::new(rng.next_u64()), (1..=nodes).map(addr_of));
+        let (zones, repair_after) =
+            (rng.pick(&[1, 1, 3]), Duration::from_secs(rng.pick(&[4, 300])));
         Self {
-            setup: Setup { network, config, replicas, founders: founders.collect() },
+            setup: Setup {
+                network,
+                config,
+                replicas,
+                zones,
+                repair_after,
+                founders: founders.collect(),
+            },
+            last_id: nodes,
             machines: (1..=nodes).map(|id| (id, Machine::default())).collect(),
             ledger: Arc::default(),
             counts: Counts::default(),
@@ -144,7 +156,7 @@ impl World {
         drop(spawn(async move { root.shutdown().await }));
     }
 
-    /// Lets up to this many milliseconds pass, and checks G3.
+    /// Lets up to this many milliseconds pass, and checks G3 and G9.
     pub(super) async fn tick(&mut self, longest: u64) {
         sleep(Duration::from_millis(1 + self.rng.below(longest))).await;
         for (what, result) in std::mem::take(&mut lock(&self.ledger).results) {
@@ -159,6 +171,7 @@ impl World {
             let replicas = self.machines.values().filter_map(|machine| machine.replica(*group));
             replicas.filter(|s| s.role == Role::Leader).for_each(|s| history.led(s.term, s.id));
         }
+        self.check_moves();
         for id in self.ids() {
             let machine = self.at(id);
             let has_failed_disk = machine.has_failed_disk();
@@ -178,6 +191,7 @@ impl World {
     async fn work(&mut self) {
         let until = Instant::now() + Duration::from_millis(2_000 + self.rng.below(8_000));
         let (calm, deletes) = (self.rng.pick(&[5, 15, 50, 1_000]), self.rng.pick(&[15, 200]));
+        let operations = self.rng.pick(&[5, 20, 1_000]);
         while Instant::now() < until {
             // A pause lets groups fall asleep in the middle of the faults.
             let longest = self.rng.pick(&[5, 5, 30, 30, 100, 100, 100, 900]);
@@ -188,6 +202,9 @@ impl World {
             }
             if self.rng.one_in(calm) {
                 self.inject_fault().await;
+            }
+            if self.rng.one_in(operations) {
+                self.operate();
             }
             for _ in 0..self.rng.pick(&[1, 1, 4]) {
                 self.call(deletes);

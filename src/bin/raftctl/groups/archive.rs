@@ -1,0 +1,217 @@
+//! Backs up one group or all, and creates groups from backups.
+//!
+//! The backup of all groups is a directory with one ordinary backup for each group, and an index
+//! that has a line of JSON for each. The index is written last, so a directory without it is
+//! incomplete. No name of a group is ever part of a path.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::io::Write;
+use std::path::Path;
+
+use futures::{StreamExt, stream};
+use raftline::BoxError;
+use raftline::offline::Backup;
+use raftline::vfs::{RealVfs, Vfs};
+use serde_json::{Value, json};
+
+use super::{pages, usage};
+use crate::at_rest::{NEEDS_ATTENTION, Output, is_standard, of_backup};
+use crate::backups::{self, Destination, Download};
+use crate::connection::{Connection, TIMEOUT};
+use crate::system;
+use crate::tables::{list, plain, text};
+
+const INDEX: &str = "groups.jsonl";
+/// How many groups are copied at a time.
+const CONCURRENT: usize = 16;
+/// How many groups a report names for each problem.
+const NAMED: usize = 20;
+
+/// The node whose replica is asked: the connected one if it votes, or else the leader, or else the
+/// most advanced one.
+pub(super) fn holder<'a>(node: &Connection, group: &'a Value) -> Result<&'a Value, BoxError> {
+    let rank = |r: &&Value| {
+        let is_near =
+            !group["leader"].is_null() && r["node"] == *node.id() && r["state"] == "voter";
+        (is_near, r["node"] == group["leader"], r["applied"].as_u64())
+    };
+    let running = list(&group["replicas"]).iter().filter(|replica| replica["last_index"] != 0);
+    let best =
+        running.max_by_key(rank).ok_or("none of its replicas runs on a node that answers")?;
+    Ok(&best["node"])
+}
+
+/// Returns the backup, and whether a quorum has confirmed that it holds every acknowledged write.
+async fn back_up(
+    node: &Connection,
+    group: &Value,
+    destination: &Destination,
+    survivors: bool,
+) -> Result<(Backup, bool), BoxError> {
+    let is_confirmed = !group["leader"].is_null();
+    if !is_confirmed && !survivors {
+        return Err("it has no leader. --survivors takes the state of its best replica".into());
+    }
+    let node = node.to(holder(node, group)?);
+    let words = format!("backup {}{}", group["id"], if is_confirmed { "" } else { " stale" });
+    let next = format!("groups 1 piece {}", node.on_groups(TIMEOUT, &words, "").await?);
+    Ok((destination.write(&node, Download::by(&node, next).await?).await?, is_confirmed))
+}
+
+pub(super) async fn back_up_one(
+    node: &Connection,
+    name: &str,
+    file: &Path,
+    survivors: bool,
+) -> Result<Output, BoxError> {
+    let (destination, group) =
+        (Destination::of(file)?, node.on_groups(TIMEOUT, "group", name).await?);
+    let (backup, is_confirmed) = back_up(node, &group, &destination, survivors).await?;
+    let doubt =
+        if is_confirmed { "" } else { " It had no leader, so the last writes may be missing." };
+    Ok(Output { code: 0, text: format!("{backup}{doubt}"), facts: of_backup(&backup) })
+}
+
+pub(super) async fn back_up_all(
+    node: &Connection,
+    dir: &Path,
+    survivors: bool,
+) -> Result<Output, BoxError> {
+    let is_used = dir.read_dir().map_or(dir.exists(), |mut entries| entries.next().is_some());
+    if is_used || is_standard(dir) {
+        return usage(
+            "the backup of all groups needs a new or empty directory; for one, use --group",
+        );
+    }
+    let groups = all_groups(node, survivors).await?;
+    fs::create_dir_all(dir).map_err(|e| format!("cannot create {}: {e}", dir.display()))?;
+    let dir = &std::path::absolute(dir)?;
+    let copy = async |group: &Value| {
+        let (name, file) = (group["name"].as_str()?, format!("{}.backup", group["id"].as_u64()?));
+        let destination = Destination::File { path: dir.join(&file), exists: false };
+        let mut copied = back_up(node, group, &destination, survivors).await;
+        // Since it was listed, the group may have moved, elected a leader, or been deleted.
+        if copied.is_err() {
+            match node.on_groups(TIMEOUT, "group", name).await {
+                Ok(now) => copied = back_up(node, &now, &destination, survivors).await,
+                Err(_) if is_deleted(node, group).await => return None,
+                Err(_) => {}
+            }
+        }
+        Some(match copied {
+            Ok((backup, confirmed)) => json!({ "group": name, "file": file,
+                "index": backup.position.index, "size": backup.size, "confirmed": confirmed }),
+            Err(error) => json!({ "group": name, "error": error.to_string() }),
+        })
+    };
+    let rows: Vec<_> = stream::iter(&groups).map(copy).buffered(CONCURRENT).collect().await;
+    let rows: Vec<Value> = rows.into_iter().flatten().collect();
+    write_index(dir, &rows).map_err(|e| format!("cannot write the index of the backup: {e}"))?;
+    let mut output = report(&rows, "backed up");
+    output.text += "\nEach group is of one moment, but two groups are not of the same one.";
+    let unconfirmed = rows.iter().filter(|row| row["confirmed"] == false).count();
+    output.facts["unconfirmed"] = unconfirmed.into();
+    if unconfirmed > 0 {
+        output.text +=
+            &format!("\n{unconfirmed} had no leader, and may lack their last writes: see {INDEX}.");
+    }
+    Ok(output)
+}
+
+/// Without a quorum, the catalogue of the node may lack the newest groups, so the logs are asked too.
+async fn all_groups(node: &Connection, survivors: bool) -> Result<Vec<Value>, BoxError> {
+    if !survivors {
+        let current = node.on_groups(TIMEOUT, "catch-up", "").await;
+        current.map_err(|e| {
+            format!("the groups cannot be listed: {e}. Without a quorum, add --survivors")
+        })?;
+    }
+    let (mut groups, _) = pages(node, "all", "", usize::MAX).await?;
+    if survivors {
+        groups.extend_from_slice(list(&node.on_groups(TIMEOUT, "newer", "").await?));
+    }
+    // Of two groups with one name, the later one is the newer.
+    let by_name: BTreeMap<String, Value> =
+        groups.into_iter().map(|g| (g["name"].to_string(), g)).collect();
+    Ok(by_name.into_values().collect())
+}
+
+async fn is_deleted(node: &Connection, group: &Value) -> bool {
+    let words = format!("is-deleted {}", group["id"]);
+    node.on_groups(TIMEOUT, &words, "").await.is_ok_and(|answer| answer == true)
+}
+
+fn write_index(dir: &Path, rows: &[Value]) -> std::io::Result<()> {
+    let partial = dir.join(format!("{INDEX}.partial"));
+    let mut file = system::create_private(&partial)?;
+    file.write_all(rows.iter().map(|row| format!("{row}\n")).collect::<String>().as_bytes())?;
+    system::sync(&file)?;
+    drop(file);
+    RealVfs.rename(&partial, &dir.join(INDEX))?;
+    [Some(dir), dir.parent()].into_iter().flatten().try_for_each(|dir| RealVfs.sync_dir(dir))
+}
+
+fn report(rows: &[Value], verb: &str) -> Output {
+    let failed: Vec<&Value> = rows.iter().filter(|row| !row["error"].is_null()).collect();
+    let count = rows.len() - failed.len();
+    let mut lines = vec![format!("{count} of {} groups are {verb}.", rows.len())];
+    let line =
+        |row: &&Value| format!("NOT {verb}: {}: {}", text(&row["group"]), text(&row["error"]));
+    lines.extend(failed.iter().take(NAMED).map(line));
+    lines.extend((failed.len() > NAMED).then(|| "--json lists all that are not.".to_owned()));
+    let code = if failed.is_empty() { 0 } else { NEEDS_ATTENTION };
+    let facts = json!({ "done": failed.is_empty(), "groups": count, "failed": failed });
+    Output { code, text: lines.join("\n"), facts }
+}
+
+pub(super) async fn restore_one(
+    node: &Connection,
+    group: &str,
+    file: &Path,
+) -> Result<(), BoxError> {
+    let backup = backups::open(file)?;
+    let words = format!("groups 1 upload {}", node.on_groups(TIMEOUT, "restore", group).await?);
+    backups::upload(node, &words, backup).await.map(drop)
+}
+
+pub(super) async fn restore_all(node: &Connection, dir: &Path) -> Result<Output, BoxError> {
+    let rows = read_index(dir)?;
+    // The node that reads a backup gets a replica, so the nodes take turns.
+    let is_fit =
+        |n: &&Value| n["is_heard"] == true && n["is_draining"] == false && n["is_full"] == false;
+    let nodes = list(&node.overview["groups"]["nodes"]).iter().filter(is_fit);
+    let nodes: Vec<Connection> = nodes.map(|fit| node.to(&fit["id"])).collect();
+    let restore = async |(turn, row): (usize, &Value)| {
+        let (name, node) = (&row["group"], nodes.get(turn % nodes.len().max(1)).unwrap_or(node));
+        let restored = match name.as_str().zip(row["file"].as_str()) {
+            Some((name, file)) => restore_one(node, name, &dir.join(file)).await,
+            None => Err(format!("it is not in the backup: {}", text(&row["error"])).into()),
+        };
+        json!({ "group": name, "error": restored.err().map(|error| error.to_string()) })
+    };
+    let rows = stream::iter(rows.iter().enumerate()).map(restore).buffered(CONCURRENT);
+    let mut output = report(&rows.collect::<Vec<_>>().await, "restored");
+    if output.code != 0 {
+        output.text += "\nIt is safe to repeat the command.";
+    }
+    Ok(output)
+}
+
+fn read_index(dir: &Path) -> Result<Vec<Value>, BoxError> {
+    let (path, shown) = (dir.join(INDEX), plain(&dir.join(INDEX).display().to_string()));
+    let index = fs::read_to_string(path).map_err(|e| {
+        format!("cannot read {shown}: {e}. Name the directory of a complete backup, or use --group for one file")
+    })?;
+    let is_plain = |file: &str| Path::new(file).file_name().is_some_and(|name| name == file);
+    let is_valid =
+        |row: &Value| row["group"].is_string() && row["file"].as_str().is_none_or(is_plain);
+    let row = |(number, line): (usize, &str)| {
+        let row = serde_json::from_str(line).ok().filter(is_valid);
+        row.ok_or_else(|| {
+            format!("line {number} of {shown} is damaged; nothing was restored").into()
+        })
+    };
+    let lines = (1..).zip(index.trim_start_matches('\u{feff}').lines());
+    lines.filter(|(_, line)| !line.trim().is_empty()).map(row).collect()
+}

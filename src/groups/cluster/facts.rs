@@ -1,0 +1,131 @@
+//! What a [`Cluster`](super::Cluster) shows. `raftctl --json` prints these types.
+
+use serde::Serialize;
+
+use crate::status::Level;
+use crate::types::{Index, NodeId};
+
+/// One node.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct NodeStatus {
+    /// Its node id.
+    pub id: NodeId,
+    /// Its Raft address.
+    pub addr: String,
+    /// Empty if it has none.
+    pub zone: String,
+    /// Whether it has answered. The counts of leaders and of replicas that are awake are 0 if not.
+    pub is_heard: bool,
+    /// Whether it is being drained, or has been.
+    pub is_draining: bool,
+    /// Whether it gets no replicas, because its disk is nearly full or recently was.
+    pub is_full: bool,
+    /// The replicas that the catalogue lists on it, with those that are coming or leaving.
+    pub replicas: u64,
+    /// How many of them are awake.
+    pub awake: u64,
+    /// The groups that it leads now.
+    pub leaders: u64,
+}
+
+/// Which groups [`Cluster::groups`](super::Cluster::groups) returns.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Selection {
+    /// All, by kind and name.
+    All,
+    /// Those that are not healthy, by kind and name.
+    Unhealthy,
+    /// Those with a move in progress, by kind and name.
+    Moving,
+    /// Those with the most entries per second first. Each node counts its 50 busiest.
+    Busiest,
+}
+
+/// One group.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct GroupStatus {
+    /// Its kind and name, as in `account/shop-17`.
+    pub name: String,
+    /// Its id, which is never used again.
+    pub id: u64,
+    /// The worst level that a replica reports.
+    pub level: Level,
+    /// What is wrong. Empty if it is healthy.
+    pub cause: String,
+    /// How to fix it. Empty if waiting is enough.
+    pub remedy: String,
+    /// The node that leads it.
+    pub leader: Option<NodeId>,
+    /// The node that should lead it.
+    pub preferred: NodeId,
+    /// Whether it was placed by hand.
+    pub is_pinned: bool,
+    /// Log entries per second, if it is among the busiest of its leader's node. Otherwise 0. One
+    /// entry can hold many commands.
+    pub rate: u64,
+    /// By node id.
+    pub replicas: Vec<ReplicaStatus>,
+}
+
+/// One replica of a group. Its indices may be an election timeout old while it is awake.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct ReplicaStatus {
+    /// Its node.
+    pub node: NodeId,
+    /// What it does.
+    pub state: ReplicaState,
+    /// The last entry that its Store has applied. 0 unless it runs.
+    pub applied: Index,
+    /// The last entry of its log. 0 unless it runs.
+    pub last_index: Index,
+}
+
+/// What a replica does.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum ReplicaState {
+    /// It runs, and votes.
+    Voter,
+    /// It is new, and does not vote yet.
+    Joining,
+    /// A move removes it.
+    Leaving,
+    /// Its node is loading it.
+    Starting,
+    /// It has stopped with an error.
+    Failed,
+    /// Its node does not answer.
+    Silent,
+}
+
+/// What the planner would do now, without its limit on concurrent moves. It has one step for each
+/// group, and more may follow.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct Plan {
+    /// The moves that have begun.
+    pub moving: Vec<Step>,
+    /// The next steps, the most urgent first.
+    pub steps: Vec<Step>,
+    /// For each reason why steps are not taken, a sentence.
+    pub waiting: Vec<String>,
+}
+
+/// One step for one group.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct Step {
+    /// The kind and name of the group.
+    pub group: String,
+    /// The node that loses the replica or the leadership. None if a replica is only added.
+    pub from: Option<NodeId>,
+    /// The node that gets it. None if a replica is only removed.
+    pub to: Option<NodeId>,
+    /// Why, in a few words.
+    pub reason: &'static str,
+}

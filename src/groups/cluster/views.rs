@@ -1,0 +1,267 @@
+//! The calls of a [`Cluster`] that only read. They use this node's catalogue and the nodes that
+//! answer, so they also work without a quorum. None wakes a group.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{Cluster, GroupStatus, NodeStatus, Plan, ReplicaState, ReplicaStatus, Selection, Step};
+use crate::admin::chunks::on_thread;
+use crate::error::Result;
+use crate::groups::names;
+use crate::groups::steering::unreported;
+use crate::groups::survey::{self, Question, Reports, Row};
+use crate::log::shared::GroupId;
+use crate::multi::catalogue::Catalogue;
+use crate::multi::catalogue::records::{Entry, NodeRecord};
+use crate::multi::node_of;
+use crate::multi::planner::{self, Condition, Obstacle, Reason, Situation};
+use crate::status::Level;
+use crate::types::RaftId;
+
+/// A node that has not answered within this many election timeouts counts as silent.
+const PATIENCE: u32 = 3;
+
+impl Cluster {
+    /// The nodes, by their ids.
+    pub async fn nodes(&self) -> Vec<NodeStatus> {
+        self.nodes_in(&self.ask(Question::default()).await)
+    }
+
+    /// At most `limit` groups. For the next page, pass the name of the last one as `after`; for the
+    /// first, an empty one.
+    pub async fn groups(&self, which: Selection, after: &str, limit: usize) -> Vec<GroupStatus> {
+        let selected = self.select(which, &self.ask(Question::default()).await, after);
+        self.describe(selected.into_iter().take(limit).collect()).await
+    }
+
+    /// One group.
+    ///
+    /// # Errors
+    /// `Invalid` for a bad name; `NoSuchGroup` if this node's catalogue does not list it.
+    pub async fn group(&self, group: &str) -> Result<GroupStatus> {
+        let found = self.describe(vec![self.entry(group)?.id]).await.pop();
+        found.ok_or_else(|| crate::error::Error::NoSuchGroup { name: group.to_owned() })
+    }
+
+    /// What is moving, what would move next and why, and what keeps groups from moving. No step
+    /// means that the cluster is at rest.
+    ///
+    /// # Errors
+    /// `NotReady` if no thread can be started.
+    pub async fn plan(&self) -> Result<Plan> {
+        let (local, situation) = (self.shared.catalogue.clone(), self.shared.situation());
+        Ok(on_thread("plan", move || Ok(plan(&local.read(), &situation))).await??)
+    }
+
+    pub(in crate::groups) async fn ask(&self, question: Question) -> Reports {
+        let patience = self.shared.config.election_timeout() * PATIENCE;
+        let limit = if question.reads_log { self.timeout } else { self.timeout.min(patience) };
+        survey::ask(&self.shared, &question, limit).await
+    }
+
+    pub(in crate::groups) fn nodes_in(&self, reports: &Reports) -> Vec<NodeStatus> {
+        let (situation, view) = (self.shared.situation(), self.shared.hub.host.view());
+        let catalogue = self.shared.catalogue.read();
+        let status = |node: &NodeRecord| {
+            let (raft_id, report) = (node.raft_id, reports.get(&node.raft_id));
+            let leaving = catalogue.moving().filter(|e| node_of(e.leaving()) == raft_id).count();
+            let member = view.membership.as_ref().and_then(|m| m.by_raft(raft_id));
+            NodeStatus {
+                id: node.node_id,
+                addr: member.map_or("", |member| view.addresses.addr(member)).to_owned(),
+                zone: node.zone().to_owned(),
+                is_heard: report.is_some(),
+                is_draining: !node.is_active(),
+                is_full: situation.of(raft_id) == Condition::Full,
+                replicas: catalogue.loads().of(None, raft_id).replicas + leaving as u64,
+                awake: report.map_or(0, |report| report.awake),
+                leaders: report.map_or(0, |report| report.leaders),
+            }
+        };
+        let mut nodes: Vec<NodeStatus> = catalogue.nodes().map(status).collect();
+        nodes.sort_by_key(|node| node.id);
+        nodes
+    }
+
+    /// The selected groups, in order.
+    pub(in crate::groups) fn select(
+        &self,
+        which: Selection,
+        reports: &Reports,
+        after: &str,
+    ) -> Vec<GroupId> {
+        let (catalogue, situation) = (self.shared.catalogue.read(), situation_in(reports));
+        let after = after.split_once('/').unwrap_or((after, ""));
+        let kinds = catalogue.kinds().filter(|(kind, _)| *kind >= after.0);
+        let all = kinds.flat_map(|(kind, _)| catalogue.of_kind(kind));
+        let all = all.filter(|e| e.is_visible() && (&*e.kind, &*e.name) > after);
+        let id = |entry: &Entry| entry.id;
+        match which {
+            Selection::All => all.map(id).collect(),
+            Selection::Moving => all.filter(|entry| entry.moving.is_some()).map(id).collect(),
+            Selection::Unhealthy => {
+                let reported: BTreeSet<_> = reports.values().flat_map(|r| &r.unhealthy).collect();
+                let nodes = catalogue.active().count();
+                let is_unhealthy = |e: &&Entry| {
+                    let is_silent = |replica: &RaftId| !situation.hears(*replica);
+                    reported.contains(&e.id)
+                        || e.replicas.iter().any(is_silent)
+                        || unreported(e, &situation, nodes).is_some()
+                };
+                all.filter(is_unhealthy).map(id).collect()
+            }
+            Selection::Busiest => {
+                let rates: BTreeMap<_, _> = reports.values().flat_map(|r| &r.busiest).collect();
+                let mut busiest: Vec<_> =
+                    rates.keys().filter_map(|id| catalogue.group(**id)).collect();
+                busiest.sort_by_key(|entry| Reverse(rates.get(&entry.id)));
+                let last = busiest.iter().position(|e| (&*e.kind, &*e.name) == after);
+                busiest.into_iter().skip(last.map_or(0, |at| at + 1)).map(id).collect()
+            }
+        }
+    }
+
+    /// The statuses of those of these groups that still exist.
+    pub(in crate::groups) async fn describe(&self, groups: Vec<GroupId>) -> Vec<GroupStatus> {
+        let reports = self.ask(Question { groups: groups.clone(), ..Question::default() }).await;
+        let (catalogue, situation) = (self.shared.catalogue.read(), situation_in(&reports));
+        let entries =
+            groups.iter().filter_map(|id| catalogue.group(*id)).filter(|e| e.is_visible());
+        entries.map(|entry| status(&catalogue, entry, &reports, &situation)).collect()
+    }
+}
+
+/// A situation in which exactly the nodes that have answered are heard.
+fn situation_in(reports: &Reports) -> Situation {
+    let nodes = reports.keys().map(|node| (*node, Condition::Steady)).collect();
+    Situation { nodes, max_replicas: 0 }
+}
+
+/// What the node of this replica has reported about it.
+pub(super) fn row_of<'a>(reports: &'a Reports, entry: &Entry, replica: RaftId) -> Option<&'a Row> {
+    let row = reports.get(&node_of(replica))?.rows.get(&entry.id);
+    row.filter(|row| [0, replica].contains(&row.replica))
+}
+
+fn status(
+    catalogue: &Catalogue,
+    entry: &Entry,
+    reports: &Reports,
+    situation: &Situation,
+) -> GroupStatus {
+    let replica = |id: &RaftId| {
+        let row = row_of(reports, entry, *id).cloned().unwrap_or_default();
+        let state = match () {
+            () if !situation.hears(*id) => ReplicaState::Silent,
+            () if row.has_failed => ReplicaState::Failed,
+            () if *id == entry.leaving() => ReplicaState::Leaving,
+            () if entry.awaits(*id) => ReplicaState::Joining,
+            () if row.replica == 0 => ReplicaState::Starting,
+            () => ReplicaState::Voter,
+        };
+        let Row { applied, last_index, .. } = row;
+        ReplicaStatus { node: catalogue.node_id_of(*id), state, applied, last_index }
+    };
+    let mut replicas: Vec<ReplicaStatus> = entry.replicas.iter().map(replica).collect();
+    replicas.sort_by_key(|replica| replica.node);
+    let rows = || entry.replicas.iter().filter_map(|id| Some((*id, row_of(reports, entry, *id)?)));
+    let leader = rows().filter(|(_, row)| row.led_term > 0).max_by_key(|(_, row)| row.led_term);
+    let reported = rows().map(|(id, row)| {
+        ((row.level(), row.has_failed), format!("node {}: {}", catalogue.node_id_of(id), row.cause))
+    });
+    let silent = replicas.iter().find(|replica| replica.state == ReplicaState::Silent);
+    let silent = silent.map(|r| ((Level::Degraded, false), format!("node {} is silent", r.node)));
+    let listed = unreported(entry, situation, catalogue.active().count());
+    let listed = listed.map(|(level, cause)| ((level, false), cause.to_owned()));
+    let worst = silent.into_iter().chain(reported).chain(listed).max_by_key(|(rank, _)| *rank);
+    let (level, cause) = worst
+        .filter(|((level, _), _)| *level > Level::Healthy)
+        .map_or((Level::Healthy, String::new()), |((level, _), cause)| (level, cause));
+    GroupStatus {
+        name: names::full(&entry.kind, &entry.name),
+        id: entry.id,
+        level,
+        cause,
+        remedy: if level == Level::Healthy { "" } else { remedy(&replicas, level) }.to_owned(),
+        leader: leader.map(|(id, _)| catalogue.node_id_of(id)),
+        preferred: catalogue.node_id_of(entry.leader),
+        is_pinned: entry.is_pinned,
+        rate: reports.values().filter_map(|r| r.busiest.get(&entry.id)).max().copied().unwrap_or(0),
+        replicas,
+    }
+}
+
+fn remedy(replicas: &[ReplicaStatus], level: Level) -> &'static str {
+    let count = |state| replicas.iter().filter(|replica| replica.state == state).count();
+    let has_quorum =
+        2 * (count(ReplicaState::Voter) + count(ReplicaState::Leaving)) > replicas.len();
+    if count(ReplicaState::Failed) > 0 {
+        "fix the cause, then `raftctl retry --group NAME`. If only the data of one replica is \
+         damaged, `raftctl move` builds a new one on another node"
+    } else if count(ReplicaState::Silent) > 0 && level == Level::Unavailable && !has_quorum {
+        "start the silent nodes. Only if they are lost for good: `raftctl remove ID --force` for \
+         each, then `raftctl recover-groups`"
+    } else if count(ReplicaState::Silent) > 0 {
+        "start the silent node. Otherwise the planner replaces its replica after \
+         Groups::repair_after, or at once after `raftctl drain ID`"
+    } else if level == Level::Unavailable && !has_quorum && count(ReplicaState::Starting) == 0 {
+        "if its voters were on nodes that have been removed, `raftctl recover-groups`"
+    } else {
+        ""
+    }
+}
+
+fn plan(catalogue: &Catalogue, situation: &Situation) -> Plan {
+    let name = |id| catalogue.group(id).map(|e| names::full(&e.kind, &e.name)).unwrap_or_default();
+    let node = |id: RaftId| (id != 0).then(|| catalogue.node_id_of(id));
+    let step = |group, from, to, reason| Step {
+        group: name(group),
+        from: node(from),
+        to: node(to),
+        reason,
+    };
+    let moving = catalogue.moving().filter_map(|entry| Some((entry.id, entry.moving.as_deref()?)));
+    let moving = moving.map(|(group, m)| {
+        step(group, m.from, m.to, if m.is_cancelled { "being cancelled" } else { "in progress" })
+    });
+    let planned = planner::plan(catalogue, situation, usize::MAX);
+    let steps = planned.steps.iter().map(|s| step(s.group, s.from, s.to, describe(s)));
+    let waiting = planned.waiting.iter().map(|(obstacle, groups)| match groups[..] {
+        [] => explain(*obstacle).to_owned(),
+        [only] => format!("{}: {}", name(only), explain(*obstacle)),
+        [first, ..] => {
+            format!("{} groups, such as {}: {}", groups.len(), name(first), explain(*obstacle))
+        }
+    });
+    Plan { moving: moving.collect(), steps: steps.collect(), waiting: waiting.collect() }
+}
+
+fn describe(step: &planner::Step) -> &'static str {
+    match step.reason {
+        Reason::Cancel => "cancel: the target is lost, full or draining",
+        Reason::Repair => "repair: the node is lost",
+        Reason::Drain => "drain",
+        Reason::Count if step.to == 0 => "too many replicas",
+        Reason::Count => "too few replicas",
+        Reason::Zones => "spread over zones",
+        Reason::Replicas => "balance replicas",
+        Reason::Leaders => "balance leaders",
+    }
+}
+
+fn explain(obstacle: Obstacle) -> &'static str {
+    match obstacle {
+        Obstacle::NoQuorum => {
+            "too few of its voters are heard to change its members: see `raftctl groups --unhealthy`"
+        }
+        Obstacle::NoNode => {
+            "no node can take a replica. Each has one already, or is silent, draining, full or at \
+             Groups::max_replicas: start another node"
+        }
+        Obstacle::ManySilent => {
+            "nothing is repaired while more than a third of the nodes are silent. If they are lost \
+             for good, `raftctl drain` or `remove` each"
+        }
+        Obstacle::Unsteady => "nothing is balanced while a node is silent, or has just started",
+    }
+}

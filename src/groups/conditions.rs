@@ -1,0 +1,84 @@
+//! Turns the pulses of the nodes into the conditions that the planner works with.
+//!
+//! Every node keeps them, so that a new leader of the catalogue knows how long a node has been
+//! silent. Time is counted in calls, so that a pause of this process makes no node lost (H15).
+
+use std::collections::BTreeMap;
+use std::sync::Mutex;
+use std::time::Duration;
+
+use crate::lock::lock;
+use crate::multi::planner::Condition;
+use crate::multi::pulses::Readiness;
+use crate::types::RaftId;
+
+/// How long a node must be heard to be steady, and silent to be lost. A node stays full for the
+/// second time, too, or each replica that leaves it would make room for another one.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Patience {
+    pub(super) steady_after: Duration,
+    pub(super) repair_after: Duration,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct Watched {
+    is_heard: bool,
+    /// For how long it has been heard, or silent.
+    lasted: Duration,
+    /// For how much longer it counts as full.
+    full_for: Option<Duration>,
+}
+
+/// The members of group 0.
+#[derive(Debug, Default)]
+pub(super) struct Conditions(Mutex<BTreeMap<RaftId, (Watched, Condition)>>);
+
+impl Conditions {
+    /// Records the readiness of each member, None if it is silent, after this time has passed.
+    pub(super) fn update(
+        &self,
+        members: impl Iterator<Item = (RaftId, Option<Readiness>)>,
+        passed: Duration,
+        Patience { steady_after, repair_after }: Patience,
+    ) {
+        let mut all = lock(&self.0);
+        let next = |(node, readiness): (RaftId, Option<Readiness>)| {
+            let before = all.get(&node).map(|(watched, _)| *watched).unwrap_or_default();
+            let is_heard = readiness.is_some_and(|readiness| readiness != Readiness::Stopping);
+            let lasted =
+                if is_heard == before.is_heard { before.lasted + passed } else { Duration::ZERO };
+            let full_for = match readiness == Some(Readiness::Full) {
+                true => Some(repair_after),
+                false => before.full_for.and_then(|left| left.checked_sub(passed)),
+            };
+            let condition = match () {
+                () if !is_heard && lasted >= repair_after => Condition::Lost,
+                () if !is_heard => Condition::Silent,
+                () if full_for.is_some() => Condition::Full,
+                () if lasted < steady_after => Condition::Fresh,
+                () => Condition::Steady,
+            };
+            (node, (Watched { is_heard, lasted, full_for }, condition))
+        };
+        *all = members.map(next).collect();
+    }
+
+    pub(super) fn get(&self) -> BTreeMap<RaftId, Condition> {
+        lock(&self.0).iter().map(|(node, (_, condition))| (*node, *condition)).collect()
+    }
+}
+
+#[test]
+fn a_node_is_lost_and_steady_only_after_a_time_and_stays_full_for_one() {
+    use Condition::{Fresh, Full, Lost, Silent, Steady};
+    let (conditions, second) = (Conditions::default(), Duration::from_secs(1));
+    let patience = Patience { steady_after: second, repair_after: second * 2 };
+    let (ready, full) = (Some(Readiness::Ready), Some(Readiness::Full));
+    let seen =
+        [ready, ready, full, ready, ready, ready, Some(Readiness::Stopping), None, None, ready];
+    let found = seen.map(|readiness| {
+        conditions.update([(1, readiness)].into_iter(), second, patience);
+        conditions.get()[&1]
+    });
+    assert_eq!(found, [Fresh, Steady, Full, Full, Full, Steady, Silent, Silent, Lost, Fresh]);
+}

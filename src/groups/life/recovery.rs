@@ -1,0 +1,57 @@
+//! Makes the survivor of a group that has lost its quorum the only voter, as `offline::recover` does
+//! for a `Raft` (R46).
+//!
+//! Invariant: one record commits the survivor's whole log and replaces its membership. That
+//! membership's next raft id shows that the recovery is done, so it never runs twice.
+
+use slog::warn;
+
+use super::{Life, Wanted};
+use crate::driver::group::Group;
+use crate::error::{Error, Result};
+use crate::log::LogBatch;
+use crate::log::shared::{Loaded, Record};
+use crate::offline::numbering;
+use crate::system::wall_clock;
+use crate::types::{ConfState, HardState, Membership, RaftId, sessions};
+
+/// The next raft id of the recovery that this order asks for; 0: none.
+pub(super) fn wanted(wanted: &Wanted) -> RaftId {
+    if let Wanted::Run { recovery, .. } = wanted { *recovery } else { 0 }
+}
+
+pub(super) fn is_due(replica: &Group, next_raft_id: RaftId) -> bool {
+    replica.host.view().membership.as_ref().is_some_and(|m| m.next_raft_id < next_raft_id)
+}
+
+/// Writes the recovery unless it is done, and returns the state after it.
+pub(super) async fn apply(life: &Life, loaded: Loaded, next_raft_id: RaftId) -> Result<Loaded> {
+    let (shared, replica, log) = (life.shared(), life.id, &loaded.recovered);
+    let Some(record) = log.membership.clone().filter(|_| next_raft_id > 0) else {
+        return Ok(loaded);
+    };
+    let old = Membership::decode(record.clone()).map_err(Error::fatal)?;
+    if old.next_raft_id >= next_raft_id {
+        return Ok(loaded);
+    }
+    let (begin, last) = (log.compacted.index, log.last_position());
+    let sessions = sessions::recorded(record, begin).map_err(Error::fatal)?;
+    let membership = Membership {
+        // So that no membership change in the log is applied again.
+        index: last.index,
+        conf_state: ConfState { voters: vec![replica.raft_id], ..ConfState::default() },
+        members: shared.catalogue.read().members(&[replica.raft_id]),
+        next_raft_id,
+        ..old
+    };
+    let term = numbering::term_above(log.hard_state.term.max(last.term), wall_clock());
+    let batch = LogBatch {
+        hard_state: Some(HardState { term, vote: 0, commit: last.index }),
+        membership: Some(sessions::record(&membership, [(begin, &sessions)])),
+        ..LogBatch::default()
+    };
+    warn!(shared.hub.host.logger, "recovering a group from this replica alone; writes that only \
+        the lost replicas had are gone"; "group" => life.name(), "last_index" => last.index);
+    shared.hub.write(vec![Record::Append { replica, batch, file: None }]).await?;
+    shared.hub.read(move |log| log.load_replica(replica)).await
+}

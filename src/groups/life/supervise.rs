@@ -1,0 +1,127 @@
+//! Passes what the catalogue wants to a running replica, and reports to the catalogue how far that
+//! replica's membership has come (R44).
+
+use std::convert::Infallible;
+use std::future::pending;
+use std::sync::atomic::Ordering::Relaxed;
+
+use tokio::sync::watch;
+use tokio::time::sleep;
+
+use super::{Life, Wanted, recovery};
+use crate::driver::group::Group;
+use crate::driver::multi::hosted::Running;
+use crate::error::Error;
+use crate::groups::catalogue::propose;
+use crate::groups::shared::Shared;
+use crate::log::shared::ReplicaId;
+use crate::multi::catalogue::records::{Command, Entry, Moved, Voting};
+use crate::node::Placement;
+use crate::retry::Retry;
+use crate::status::{Role, Status};
+
+/// Why a replica no longer runs.
+pub(super) enum Stop {
+    /// It is to be dropped, or the node stops.
+    Ended,
+    Failed(Box<Error>),
+    /// It is to start again as the only voter.
+    Recovers,
+}
+
+impl Life {
+    /// Returns when the replica has been taken out of the event loop.
+    pub(super) async fn supervise(
+        &self,
+        running: &mut Running,
+        wanted: &mut watch::Receiver<Wanted>,
+    ) -> Stop {
+        let group = running.group.clone();
+        let ended =
+            |failure: Option<Error>| failure.map_or(Stop::Ended, |e| Stop::Failed(e.into()));
+        let stop = loop {
+            let placement = match wanted.borrow_and_update().clone() {
+                Wanted::Drop { .. } => break Stop::Ended,
+                Wanted::Run { recovery, .. } if recovery::is_due(&group, recovery) => {
+                    break Stop::Recovers;
+                }
+                Wanted::Run { placement, .. } => placement,
+            };
+            placement.iter().for_each(|placement| self.place(placement));
+            tokio::select! {
+                biased;
+                failure = running.ended() => break ended(failure),
+                never = self.report(&group, placement.as_deref()) => match never {},
+                changed = wanted.changed() => if changed.is_err() {
+                    // The requests in flight may still finish.
+                    running.group.inbox.refuse_requests();
+                    break ended(running.ended().await);
+                }
+            }
+        };
+        running.stop().await;
+        self.shared().hub.census.forget(self.id.group);
+        stop
+    }
+
+    fn place(&self, placement: &Placement) {
+        let (hub, ReplicaId { group, raft_id }) = (&self.shared().hub, self.id);
+        let is_moving = [placement.from, placement.to].contains(&raft_id);
+        hub.hosted(group).inspect(|hosted| hosted.is_moving.store(is_moving, Relaxed));
+        hub.census.set_moving(group, is_moving);
+        hub.place(group, placement.clone());
+    }
+
+    async fn report(&self, replica: &Group, placement: Option<&Placement>) -> Infallible {
+        if let Some(placement) = placement {
+            let (vote, end) = (self.report_vote(replica), self.report_move(replica, placement));
+            Box::pin(async { tokio::join!(biased; vote, end) }).await;
+        }
+        pending().await
+    }
+
+    /// Reports once a replica that has begun empty votes.
+    async fn report_vote(&self, replica: &Group) {
+        let ReplicaId { group, raft_id } = self.id;
+        let is_due = |entry: &Entry| entry.awaits(raft_id);
+        if self.shared().catalogue.read().group(group).is_some_and(is_due) {
+            let votes =
+                |s: &Status| !matches!(s.role, Role::Starting | Role::Learner | Role::Stopped);
+            // The sender lives in `replica`, so the wait cannot fail.
+            let _ = replica.status.subscribe().wait_for(votes).await.map(drop);
+            self.insist(Command::Voting(Voting { group, replica: raft_id }), is_due).await;
+        }
+    }
+
+    /// Reports once this replica votes in a membership in which the move has ended.
+    async fn report_move(&self, replica: &Group, placement: &Placement) {
+        let (&Placement { from, to, .. }, ReplicaId { group, raft_id }) = (placement, self.id);
+        let outcome = || {
+            // The view has a membership only once that is durable (R7).
+            let view = replica.host.view();
+            let members =
+                view.membership.as_ref().filter(|m| m.conf_state.voters.contains(&raft_id));
+            placement.outcome(members?)
+        };
+        if (from, to) == (0, 0) {
+            return;
+        }
+        loop {
+            if let Some(is_done) = outcome() {
+                let is_due = |e: &Entry| e.moves(from.max(to)) && !e.is_deleting;
+                let report = Moved { group, witness: raft_id, from, to, is_done };
+                return self.insist(Command::Moved(report), is_due).await;
+            }
+            sleep(self.shared().config.heartbeat).await;
+        }
+    }
+
+    /// Proposes a command to the catalogue, until that has it or no longer needs it.
+    pub(super) async fn insist(&self, command: Command, is_due: impl Fn(&Entry) -> bool) {
+        let (Shared { root, catalogue, .. }, mut retry) = (self.shared(), Retry::with_backoff());
+        let is_due = || catalogue.read().group(self.id.group).is_some_and(&is_due);
+        while is_due() && propose(root, command.clone()).await.is_err() {
+            retry.wait().await;
+        }
+    }
+}

@@ -1,0 +1,49 @@
+//! Keeps the alarms and the gauges of the node current. It visits only the groups that are unhealthy
+//! or moving.
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::sync::atomic::Ordering::Relaxed;
+
+use tokio::time::sleep;
+
+use crate::driver::multi::census;
+use crate::groups::shared::{Settings, Shared};
+use crate::log::shared::GroupId;
+use crate::status::Level;
+
+pub(super) async fn run(shared: &Shared, settings: &Settings) -> Infallible {
+    let Shared { hub, root, catalogue, config, .. } = shared;
+    let (log, grace) = (root.group.metrics().log_gauges(), config.election_timeout());
+    let tallies = settings.kinds.keys().map(|kind| (kind.as_str(), shared.tally(kind)));
+    let kinds: Vec<_> = tallies.map(|(kind, t)| (kind, t.metrics.kind_gauges(), t)).collect();
+    loop {
+        sleep(config.heartbeat * 2).await;
+        let failed = settings.kinds.iter().filter_map(|(kind, o)| Some((kind, o.failure()?)));
+        for (kind, reason) in failed {
+            let cause = format!("all groups of the kind {kind:?}: {reason}");
+            hub.census.report(census::ALL, Level::Unavailable, cause);
+        }
+        let drafts: Vec<GroupId> = catalogue.read().drafts().map(|entry| entry.id).collect();
+        let alarms = hub.census.alarms(grace, &drafts, |id| shared.name_of(id));
+        alarms.into_iter().for_each(|(kind, detail)| root.group.set_alarm(kind, detail));
+
+        let counts = &hub.counts;
+        log.show(
+            [&counts.log_bytes, &counts.live_bytes, &counts.carried_bytes].map(|n| n.load(Relaxed)),
+        );
+        let (unhealthy, catalogue) = (hub.census.unhealthy(grace), catalogue.read());
+        let mut sums: BTreeMap<&str, [u64; 3]> =
+            catalogue.kinds().map(|(kind, groups)| (kind, [0, groups as u64, 0])).collect();
+        let unhealthy = unhealthy.iter().filter_map(|id| Some((catalogue.group(*id)?, 0)));
+        for (entry, column) in unhealthy.chain(catalogue.moving().map(|entry| (entry, 2))) {
+            sums.entry(&entry.kind).or_default()[column] += 1;
+        }
+        for (kind, gauges, tally) in &kinds {
+            let own = [&tally.counts.replicas, &tally.counts.awake, &tally.counts.leaders];
+            let [replicas, awake, leaders] = own.map(|count| count.load(Relaxed));
+            let [unhealthy, groups, moving] = sums.get(kind).copied().unwrap_or_default();
+            gauges.show([replicas, awake, leaders, unhealthy, groups, moving]);
+        }
+    }
+}

@@ -1,0 +1,133 @@
+//! Keeps the catalogue's record of the nodes current, and on its leader proposes what the planner
+//! wants (R45). The planner runs only after the catalogue or the condition of a node has changed.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+
+use slog::{debug, info};
+use tokio::time::sleep;
+
+use super::catalogue::propose;
+use super::conditions::Patience;
+use super::shared::{Settings, Shared};
+use crate::driver::data_dir::blocking;
+use crate::error::Result;
+use crate::multi::catalogue::Catalogue;
+use crate::multi::catalogue::records::{Command, Entry, Zone};
+use crate::multi::planner::{self, MAX_MOVES, Situation};
+use crate::multi::pulses::STEADY_TIMEOUTS;
+use crate::status::Level;
+
+impl Shared {
+    /// The input of the planner on this node.
+    pub(super) fn situation(&self) -> Situation {
+        let max_replicas = self.settings.get().map_or(0, |settings| settings.max_replicas);
+        Situation { nodes: self.conditions.get(), max_replicas }
+    }
+}
+
+/// A problem of a group that none of its replicas reports. `nodes`: how many may have replicas.
+pub(super) fn unreported(
+    entry: &Entry,
+    situation: &Situation,
+    nodes: usize,
+) -> Option<(Level, &'static str)> {
+    let count = entry.replicas.len();
+    if !entry.is_visible() {
+        None
+    } else if !entry.replicas.iter().any(|replica| situation.hears(*replica)) {
+        Some((Level::Unavailable, "no node with one of its replicas is heard"))
+    } else if count < nodes.min(entry.wanted as usize) {
+        let level = if count < 3 { Level::AtRisk } else { Level::Degraded };
+        Some((level, "it has too few replicas"))
+    } else {
+        None
+    }
+}
+
+pub(super) async fn run(shared: &Arc<Shared>, settings: &Settings) -> Infallible {
+    tokio::select! {
+        biased;
+        never = watch_nodes(shared, settings) => never,
+        never = report_zone(shared, settings) => never,
+        never = lead(shared) => never,
+    }
+}
+
+async fn watch_nodes(shared: &Shared, settings: &Settings) -> Infallible {
+    let Shared { hub, catalogue, config, conditions, .. } = shared;
+    let steady_after = config.election_timeout() * STEADY_TIMEOUTS;
+    let patience = Patience { steady_after, repair_after: settings.repair_after };
+    loop {
+        sleep(config.heartbeat * 2).await;
+        let catalogue = catalogue.read();
+        let members = catalogue.nodes().map(|node| (node.raft_id, hub.readiness(node.raft_id)));
+        conditions.update(members, config.heartbeat * 2, patience);
+    }
+}
+
+async fn report_zone(shared: &Shared, settings: &Settings) -> Infallible {
+    let (node, mut versions) = (shared.node(), shared.catalogue.watch());
+    let is_due = |catalogue: &Catalogue| {
+        catalogue.nodes().any(|n| n.raft_id == node && n.zone.as_ref() != Some(&settings.zone))
+    };
+    loop {
+        if !is_due(&shared.catalogue.read()) {
+            // The sender lives in `shared`, so the wait cannot fail.
+            let _ = versions.changed().await;
+            continue;
+        }
+        let zone = Zone { node, zone: settings.zone.clone() };
+        if let Err(error) = propose(&shared.root, Command::Zone(zone)).await {
+            debug!(shared.hub.host.logger, "the zone is not recorded yet"; "reason" => %error);
+        }
+        sleep(shared.config.heartbeat * 2).await;
+    }
+}
+
+async fn lead(shared: &Arc<Shared>) -> Infallible {
+    let Shared { hub, root, catalogue, config, .. } = &**shared;
+    let mut planned = None;
+    loop {
+        if root.group.leads() {
+            let recorded = catalogue.record_nodes(root).await;
+            let input = Some((catalogue.read().version(), shared.situation()));
+            let steered = match input.clone().filter(|_| input != planned) {
+                Some((_, situation)) => steer(shared, situation).await,
+                None => Ok(()),
+            };
+            match recorded.and(steered) {
+                Ok(()) => planned = input,
+                Err(error) => {
+                    debug!(hub.host.logger, "the catalogue is not current"; "reason" => %error)
+                }
+            }
+        } else {
+            planned = None;
+            hub.census.set_unreported(Vec::new());
+        }
+        sleep(config.heartbeat * 2).await;
+    }
+}
+
+/// Runs the planner once, and proposes its steps.
+async fn steer(shared: &Arc<Shared>, situation: Situation) -> Result<()> {
+    let local = shared.catalogue.clone();
+    // It visits every group, which may take tens of milliseconds.
+    let (plan, problems) = blocking(move || {
+        let catalogue = local.read();
+        let nodes = catalogue.active().count();
+        let problem = |e: &Entry| unreported(e, &situation, nodes).map(|(l, why)| (e.id, l, why));
+        let problems: Vec<_> = catalogue.entries().filter_map(problem).collect();
+        Ok((planner::plan(&catalogue, &situation, MAX_MOVES).command(&catalogue), problems))
+    })
+    .await?;
+    shared.hub.census.set_unreported(problems);
+    let Some(plan) = plan else { return Ok(()) };
+    let (moves, cancels, leaders) = (plan.moves.len(), plan.cancels.len(), plan.leaders.len());
+    if propose(&shared.root, Command::Plan(plan)).await?.is_none() {
+        info!(shared.hub.host.logger, "the planner is placing groups"; "moves" => moves,
+            "cancelled" => cancels, "leaders" => leaders);
+    }
+    Ok(())
+}

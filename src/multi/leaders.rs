@@ -1,0 +1,75 @@
+//! Returns the leadership of a group to its preferred leader, and hands it over when the node stops
+//! (R45).
+//!
+//! A return is due only after an event: the preferred leader has changed, its node has failed or
+//! declined to lead, or there was an election. A transfer on request, or away from an unhealthy
+//! leader, is none of these, so the two never undo each other.
+
+use super::node_of;
+use super::pulses::Pulses;
+use crate::node::Node;
+use crate::types::RaftId;
+use crate::zoo::{self, Bug};
+
+/// The pause after an attempt that has failed, in election timeouts, and how often it doubles.
+const PAUSE_TIMEOUTS: u64 = 5;
+const MAX_DOUBLINGS: u32 = 6;
+
+/// One replica's part in the return to the preferred leader. Any of them may have to do it.
+#[derive(Debug, Default)]
+pub(super) struct Return {
+    /// The preferred leader has led since the last event.
+    is_done: bool,
+    attempts: u32,
+    /// The next attempt begins at this tick of the node.
+    not_before: u64,
+    /// While an attempt waits for the preferred leader to be fit: the tick at which it gives up.
+    until: Option<u64>,
+}
+
+impl Return {
+    /// The node of the preferred leader has failed, or declines to lead.
+    pub(super) fn renew(&mut self) {
+        *self = Self::default();
+    }
+
+    /// Whether this leader must wake, because that node has become steady.
+    pub(super) fn awaits(&self, node: &Node, steady: RaftId) -> bool {
+        !self.is_done && node.is_leader() && node_of(node.preferred()) == steady
+    }
+
+    /// Whether an attempt keeps the leader awake.
+    pub(super) fn is_running(&self) -> bool {
+        self.until.is_some()
+    }
+
+    /// In how many ticks a leader that falls asleep must wake for the next attempt.
+    pub(super) fn next_attempt(&self, node: &Node, pulses: &Pulses) -> Option<u64> {
+        self.is_due(node, pulses).then(|| self.not_before.saturating_sub(pulses.tick))
+    }
+
+    fn is_due(&self, node: &Node, pulses: &Pulses) -> bool {
+        let is_due = !self.is_done && node.is_leader() && pulses.is_steady(node.preferred());
+        is_due && !zoo::has(Bug::LeaderStays)
+    }
+
+    /// Called before each step of the replica. `timeout` is the election timeout in ticks.
+    pub(super) fn step(&mut self, node: &mut Node, pulses: &Pulses, timeout: u64, ticks: bool) {
+        let preferred = node.preferred();
+        if node.has_missed_its_leader() {
+            self.renew();
+        } else if !self.is_done && node.leader_raft_id() == preferred && pulses.may_lead(preferred)
+        {
+            *self = Self { is_done: true, ..Self::default() };
+        }
+        if !self.is_due(node, pulses) || pulses.tick < self.not_before {
+            self.until = None;
+            return;
+        }
+        let until = *self.until.get_or_insert(pulses.tick + timeout * pulses.common_pace());
+        if ticks && (node.offer_leadership(preferred) || pulses.tick >= until) {
+            self.not_before = pulses.tick + (PAUSE_TIMEOUTS << self.attempts) * timeout;
+            (self.attempts, self.until) = (MAX_DOUBLINGS.min(self.attempts + 1), None);
+        }
+    }
+}

@@ -1,0 +1,251 @@
+//! What an operator does with `raftctl` to a cluster with many groups, and each disaster of the manual.
+
+use std::fs;
+use std::time::Duration;
+
+use futures::future::join_all;
+use raftline::groups::cluster::{GroupStatus, ReplicaState, Selection};
+use raftline::{Error, Level, StatusPage};
+use serde_json::Value;
+
+use super::nodes::{Node, Site, stop};
+use super::{append, length};
+use crate::raftctl::raftctl;
+use crate::support::{assert_contains, assert_err, assert_fails, within_limit};
+
+async fn ctl(site: &Site, node: &Node, line: &str, code: i32) -> Value {
+    raftctl(site.root(), &node.running.addr, line, code).await
+}
+
+/// Creates the journals `g0`, `g1` and so on, each with one write.
+async fn fill(node: &Node, count: usize) -> Vec<String> {
+    let names: Vec<String> = (0..count).map(|n| format!("g{n}")).collect();
+    let write =
+        async |name: &String| append(&node.journals.open(name).await.unwrap(), "1", "x").await;
+    join_all(names.iter().map(write)).await;
+    names
+}
+
+/// Returns the groups once they are as wanted. Each question takes a round trip to all nodes.
+async fn until(node: &Node, wanted: impl Fn(&[GroupStatus]) -> bool) -> Vec<GroupStatus> {
+    let (mut status, mut last) = (node.running.watch(), Vec::new());
+    let asking = async {
+        loop {
+            last = node.cluster.groups(Selection::All, "", 1000).await;
+            if wanted(&last) {
+                return;
+            }
+            // Group 0 publishes its status at least once in an election timeout.
+            drop(tokio::time::timeout(Duration::from_secs(1), status.changed()).await);
+        }
+    };
+    let ended = tokio::time::timeout(Duration::from_secs(120), asking).await;
+    assert!(ended.is_ok(), "{last:#?}\n{:#?}", node.cluster.plan().await);
+    last
+}
+
+/// Whether every group is healthy, and has this many voters and no other replica.
+fn have(count: usize) -> impl Fn(&[GroupStatus]) -> bool {
+    move |groups| {
+        let votes = |g: &GroupStatus| g.replicas.iter().all(|r| r.state == ReplicaState::Voter);
+        let is_well = |g: &GroupStatus| g.level == Level::Healthy && g.leader.is_some();
+        groups.iter().all(|g| is_well(g) && votes(g) && g.replicas.len() == count)
+    }
+}
+
+fn holders(group: &GroupStatus) -> Vec<u64> {
+    group.replicas.iter().map(|replica| replica.node).collect()
+}
+
+fn held_by(groups: &[GroupStatus], node: u64) -> usize {
+    groups.iter().filter(|group| holders(group).contains(&node)).count()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_node_gets_its_share_and_a_removed_one_leaves_no_data() {
+    let (site, mut nodes) = Site::start(3, 3).await;
+    let names = fill(&nodes[0], 8).await;
+    assert_contains(&ctl(&site, &nodes[0], "drain 3", 1).await["error"], &["too few nodes"]);
+    nodes.push(site.join(4));
+    until(&nodes[0], |all| have(3)(all) && (1..=4).all(|node| held_by(all, node) == 6)).await;
+
+    ctl(&site, &nodes[0], "drain 2", 0).await;
+    within_limit(nodes[1].deleted.clone().wait_for(|deleted| deleted.len() == 8)).await.unwrap();
+    assert_eq!(length(&nodes[1], &names[0]).await, 1, "a drained node still serves calls");
+    assert_fails(nodes[0].running.change_membership(&[1, 2, 3], &[]).await, "not drained");
+    ctl(&site, &nodes[0], "undrain 2", 0).await;
+    until(&nodes[0], |all| have(3)(all) && held_by(all, 2) == 6).await;
+
+    ctl(&site, &nodes[0], "remove 3 --yes --force", 1).await;
+    ctl(&site, &nodes[0], "remove 3 --yes", 0).await;
+    assert_err!(within_limit(nodes.remove(2).running.task).await.unwrap(), Error::Removed { .. });
+    until(&nodes[0], |all| have(3)(all) && held_by(all, 3) == 0).await;
+    assert_eq!(join_all(names.iter().map(|name| length(&nodes[2], name))).await, [1; 8]);
+    stop(nodes).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn groups_are_moved_and_resized_by_hand_and_listed() {
+    let (site, nodes) = Site::start(3, 1).await;
+    let node = &nodes[0];
+    fill(node, 3).await;
+    let from = holders(&until(node, have(1)).await[0])[0];
+    let line = format!("move {from} {} --group journal/g0", from % 3 + 1);
+    for _ in 0..2 {
+        ctl(&site, node, &line, 0).await;
+    }
+    let shown = ctl(&site, node, "members --group journal/g0", 0).await;
+    assert_eq!(
+        (&shown["replicas"][0]["node"], &shown["is_pinned"]),
+        (&(from % 3 + 1).into(), &true.into())
+    );
+
+    for count in [3, 2] {
+        ctl(&site, node, &format!("replicas journal {count}"), 0).await;
+        until(node, have(count)).await;
+    }
+    for (line, code) in
+        [("replicas journal 10", 1), ("replicas other 3", 1), ("status --group g0", 1)]
+    {
+        ctl(&site, node, line, code).await;
+    }
+    for line in
+        ["move 1 2", "plan --group journal/g0", "resync 1 --group journal/g0", "retry --skip 5"]
+    {
+        ctl(&site, node, line, 2).await;
+    }
+    let other = holders(&node.cluster.group("journal/g1").await.unwrap())[1];
+    ctl(&site, node, &format!("transfer {other} --group journal/g1"), 0).await;
+    until(node, |all| all[1].leader == Some(other)).await;
+    assert_eq!(ctl(&site, node, "compare --group journal/g1", 0).await["result"], "agree");
+
+    let page = ctl(&site, node, "groups --after journal/g0 --limit 1", 0).await;
+    assert_eq!((&page["groups"][0]["name"], &page["further"]), (&"journal/g1".into(), &1.into()));
+    let page = StatusPage::new(node.running.mailbox.clone()).respond("json").await.1;
+    assert_eq!(serde_json::from_str::<Value>(&page).unwrap()["groups"]["groups"], 3);
+    ctl(&site, node, "delete --group journal/g2", 3).await;
+    ctl(&site, node, "delete --group journal/g2 --yes", 0).await;
+    assert_eq!(node.journals.list().await.unwrap(), ["g0", "g1"]);
+    stop(nodes).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_poisoned_group_is_repaired_without_a_restart() {
+    let (site, nodes) = Site::start(3, 3).await;
+    let group = nodes[0].faulty.open("poisoned").await.unwrap();
+    group.propose("before").await.unwrap();
+    let poison = tokio::spawn({
+        let group = group.clone();
+        async move { group.propose("panic").await }
+    });
+    let has_failed = |all: &[GroupStatus]| {
+        all[0].replicas.iter().filter(|replica| replica.state == ReplicaState::Failed).count() >= 2
+    };
+    until(&nodes[0], has_failed).await;
+    poison.abort();
+    ctl(&site, &nodes[0], "groups --unhealthy", 3).await;
+
+    // A retry may only narrow the failure down, and the last replica may reach the command later.
+    let (mut skip, has_ended) =
+        (String::new(), |all: &[GroupStatus]| all[0].cause.contains("stopped"));
+    let is_repaired = |all: &[GroupStatus]| {
+        have(3)(all) && all[0].replicas.iter().all(|r| r.applied == all[0].replicas[0].last_index)
+    };
+    loop {
+        let all = until(&nodes[0], |all| is_repaired(all) || has_ended(all)).await;
+        if is_repaired(&all) {
+            break;
+        }
+        if let Some((_, index)) = all[0].cause.split_once("--skip ") {
+            skip = format!(" --skip {}", index.trim_end_matches('`'));
+        }
+        ctl(&site, &nodes[0], &format!("retry --group faulty/poisoned{skip}"), 0).await;
+    }
+    group.propose("after").await.unwrap();
+    stop(nodes).await;
+
+    let nodes: Vec<Node> = (1..=3).map(|id| site.restart(id)).collect();
+    nodes[2].faulty.open("poisoned").await.unwrap().query("").await.unwrap();
+    stop(nodes).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_group_that_has_lost_its_majority_is_recovered_from_the_survivor() {
+    let (site, mut nodes) = Site::start(5, 3).await;
+    let names = fill(&nodes[0], 5).await;
+    let is_level =
+        |g: &GroupStatus| g.replicas.iter().all(|r| r.applied == g.replicas[0].last_index);
+    let before = until(&nodes[0], |all| have(3)(all) && all.iter().all(is_level)).await;
+    let lost = holders(&before[0])[1..].to_vec();
+    for id in lost.iter().rev() {
+        nodes.remove(*id as usize - 1).running.crash().await;
+    }
+    until(&nodes[0], |all| all[0].level == Level::Unavailable && all[0].leader.is_none()).await;
+    nodes[0].running.read_index().await.unwrap();
+    assert_fails(nodes[0].cluster.recover("journal/g0").await, "--force");
+
+    for id in lost {
+        ctl(&site, &nodes[0], &format!("remove {id} --force"), 3).await;
+        ctl(&site, &nodes[0], &format!("remove {id} --force --yes"), 0).await;
+    }
+    let is_loaded = |g: &GroupStatus| !g.cause.contains("starting");
+    until(&nodes[0], |all| all.iter().all(is_loaded)).await;
+    let plan = ctl(&site, &nodes[0], "recover-groups --group journal/g0", 3).await;
+    assert_eq!(plan["groups"][0]["survivor"], holders(&before[0])[0]);
+    for name in &names {
+        ctl(&site, &nodes[0], &format!("recover-groups --group journal/{name} --yes"), 0).await;
+    }
+    until(&nodes[0], have(3)).await;
+    assert_eq!(ctl(&site, &nodes[0], "recover-groups --yes", 0).await["groups"][0], Value::Null);
+    for name in &names {
+        let group = nodes[1].journals.open(name).await.unwrap();
+        assert_eq!([append(&group, "1", "x").await, append(&group, "2", "x").await], [1, 2]);
+    }
+    stop(nodes).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn all_groups_are_backed_up_and_restored_also_after_most_nodes_are_lost() {
+    let (old, mut nodes) = Site::start(3, 3).await;
+    let mut names = fill(&nodes[0], 4).await;
+    names.push("a name/with ünï cödé".to_owned());
+    append(&nodes[0].journals.open(&names[4]).await.unwrap(), "1", vec![7; 600_000]).await;
+    append(&nodes[0].journals.shards(4).of("key").await.unwrap(), "1", "x").await;
+    until(&nodes[0], have(3)).await;
+    assert_eq!(ctl(&old, &nodes[1], "backup whole", 0).await["groups"], 6);
+    ctl(&old, &nodes[1], "backup whole", 2).await;
+    ctl(&old, &nodes[1], "backup one --group journal/g0", 0).await;
+    assert_contains(ctl(&old, &nodes[1], "restore one --group journal/g1", 1).await, &["exists"]);
+    ctl(&old, &nodes[1], "restore one --group journal/copy", 0).await;
+    assert_eq!(length(&nodes[2], "copy").await, 1);
+
+    let has_applied =
+        |g: &GroupStatus| g.replicas.iter().all(|r| r.applied == g.replicas[0].last_index);
+    until(&nodes[0], |all| all.iter().all(has_applied)).await;
+    for node in nodes.split_off(1) {
+        node.running.crash().await;
+    }
+    until(&nodes[0], |all| all.iter().all(|group| group.leader.is_none())).await;
+    assert_contains(ctl(&old, &nodes[0], "backup rest --timeout 1", 1).await, &["--survivors"]);
+    let salvaged = ctl(&old, &nodes[0], "backup rest --survivors", 0).await;
+    assert_eq!((&salvaged["groups"], &salvaged["unconfirmed"]), (&7.into(), &7.into()));
+    nodes.remove(0).running.crash().await;
+
+    for dir in ["whole", "rest"] {
+        let (new, nodes) = Site::start(3, 3).await;
+        let line = format!("restore {}", old.root().join(dir).display());
+        for _ in 0..2 {
+            ctl(&new, &nodes[0], &line, 0).await;
+        }
+        assert_eq!(join_all(names.iter().map(|name| length(&nodes[1], name))).await, [1; 5]);
+        assert_eq!(
+            append(&nodes[2].journals.shards(4).of("key").await.unwrap(), "2", "x").await,
+            2
+        );
+        assert_fails(nodes[2].journals.shards(5).of("key").await, "another number of shards");
+        let index = old.root().join(dir).join("groups.jsonl");
+        fs::write(index, r#"{"group":"journal/x","file":"../one"}"#).unwrap();
+        assert_contains(ctl(&new, &nodes[0], &line, 1).await, &["line 1", "damaged"]);
+        stop(nodes).await;
+    }
+}
