@@ -223,10 +223,12 @@ bugs! {
     StalePlan "stale-plan" "R45" Planner(1000), "the catalogue follows the plan of a deposed planner";
     MovesUnbounded "moves-unbounded" "R45" Planner(1000), "all repairs begin at once";
     MoveForEver "move-for-ever" "R45" Planner(1000), "a move to a node that is lost is never cancelled";
+    StuckMovesCount "stuck-moves-count" "R45" Planner(1000), "moves that never end keep all others from beginning";
     RashRepair "rash-repair" "R45" Planner(1000), "replicas are replaced while more than a third of the nodes are silent";
     RashBalance "rash-balance" "R45" Planner(1000), "replicas are balanced while a node is silent";
     ZonesIgnored "zones-ignored" "R45" Planner(1000), "placement ignores the zones";
     BalanceUndone "balance-undone" "R45" Planner(1000), "a replica moves between nodes that differ by one";
+    MovedBack "moved-back" "R45" Planner(1000), "balancing moves a group back to a node that it has just left";
     PinIgnored "pin-ignored" "R45" Planner(1000), "the planner balances a group that was placed by hand";
     LeaderStays "leader-stays" "R45" Groups(200), "leadership never returns to the preferred leader";
     StopWithoutHandover "stop-without-handover" "R45" Groups(200), "a node shuts down while it still leads groups";

@@ -56,7 +56,13 @@ struct Cli {
 #[derive(Debug, Subcommand)]
 enum Command {
     /// Run one node.
-    Node(Box<node::Flags>),
+    Node {
+        #[command(flatten)]
+        flags: Box<node::Flags>,
+        /// Its rack or availability zone. The replicas of each tenant are spread over the zones.
+        #[arg(long, default_value = "default")]
+        zone: String,
+    },
     /// Start three nodes, write to many tenants, kill each node and then all, and read all back.
     Cluster(cluster::Flags),
 }
@@ -64,7 +70,7 @@ enum Command {
 #[tokio::main]
 async fn main() -> ExitCode {
     let done = match Cli::parse().command {
-        Command::Node(flags) => run_node(*flags).await,
+        Command::Node { flags, zone } => run_node(*flags, &zone).await,
         Command::Cluster(flags) => cluster::run(flags).await,
     };
     match done {
@@ -76,9 +82,9 @@ async fn main() -> ExitCode {
     }
 }
 
-async fn run_node(flags: node::Flags) -> Result<(), Failure> {
+async fn run_node(flags: node::Flags, zone: &str) -> Result<(), Failure> {
     let setup = node::Setup::new(flags)?;
-    let mut groups = setup.bind(Groups::new)?.with_checks(setup.checks);
+    let mut groups = setup.bind(Groups::new)?.with_checks(setup.checks).zone(zone);
     let tenants = groups.typed("tenant", |_name| Usage::default());
     let (mailbox, stats) = (groups.mailbox(), groups.stats());
     let node = groups.start(setup.id, setup.peers.clone());

@@ -74,9 +74,10 @@ impl Cluster {
     /// [`Mailbox::propose`] if the catalogue has no quorum.
     #[doc(alias = "decommission", alias = "cordon")]
     pub async fn drain(&self, node: NodeId) -> Result<()> {
-        let (mut retry, raft_id) = (self.retry_loop(), self.begin_drain(node).await?);
+        let mut retry = self.retry_loop();
+        self.begin_drain(node).await?;
         loop {
-            let left = self.shared.catalogue.read().held_by(raft_id);
+            let left = self.left_on(node)?;
             if left == 0 {
                 return Ok(());
             }
@@ -89,13 +90,22 @@ impl Cluster {
         }
     }
 
-    /// Returns the raft id of the node in group 0.
-    pub(super) async fn begin_drain(&self, node: NodeId) -> Result<RaftId> {
-        let (raft_id, duty) = self.member(node).await?;
-        if duty == Duty::Active {
-            self.set_duty(node, raft_id, Duty::Draining).await?;
+    pub(super) async fn begin_drain(&self, node: NodeId) -> Result<()> {
+        match self.member(node).await? {
+            (raft_id, Duty::Active) => self.set_duty(node, raft_id, Duty::Draining).await,
+            (_, Duty::Draining | Duty::Abandoned) => Ok(()),
         }
-        Ok(raft_id)
+    }
+
+    /// How many replicas a node still has whose drain has begun.
+    pub(super) fn left_on(&self, id: NodeId) -> Result<usize> {
+        let catalogue = self.shared.catalogue.read();
+        match catalogue.node(id) {
+            Some(node) if node.is_active() => {
+                Err(Error::Membership(format!("another caller has ended the drain of node {id}")))
+            }
+            node => Ok(node.map_or(0, |node| catalogue.held_by(node.raft_id))),
+        }
     }
 
     /// Ends a drain. The node gets its share of the replicas again.

@@ -3,11 +3,12 @@
 //! Every node keeps them, so that a new leader of the catalogue knows how long a node has been
 //! silent. Time is counted in calls, so that a pause of this process makes no node lost (H15).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 use std::time::Duration;
 
 use crate::lock::lock;
+use crate::log::shared::GroupId;
 use crate::multi::planner::Condition;
 use crate::multi::pulses::Readiness;
 use crate::types::RaftId;
@@ -29,9 +30,13 @@ struct Watched {
     full_for: Option<Duration>,
 }
 
-/// The members of group 0.
+/// The members of group 0, and the moves in progress.
 #[derive(Debug, Default)]
-pub(super) struct Conditions(Mutex<BTreeMap<RaftId, (Watched, Condition)>>);
+pub(super) struct Conditions {
+    nodes: Mutex<BTreeMap<RaftId, (Watched, Condition)>>,
+    /// For how much longer each move may run before it is overdue, by its group and newest replica.
+    moves: Mutex<BTreeMap<(GroupId, RaftId), Duration>>,
+}
 
 impl Conditions {
     /// Records the readiness of each member, None if it is silent, after this time has passed.
@@ -41,7 +46,7 @@ impl Conditions {
         passed: Duration,
         Patience { steady_after, repair_after }: Patience,
     ) {
-        let mut all = lock(&self.0);
+        let mut all = lock(&self.nodes);
         let next = |(node, readiness): (RaftId, Option<Readiness>)| {
             let before = all.get(&node).map(|(watched, _)| *watched).unwrap_or_default();
             let is_heard = readiness.is_some_and(|readiness| readiness != Readiness::Stopping);
@@ -63,8 +68,29 @@ impl Conditions {
         *all = members.map(next).collect();
     }
 
+    /// Records the moves in progress after this time has passed. Each may take as long as `allowed`.
+    pub(super) fn age(
+        &self,
+        moves: impl Iterator<Item = (GroupId, RaftId)>,
+        passed: Duration,
+        allowed: Duration,
+    ) {
+        let mut all = lock(&self.moves);
+        *all = moves
+            .map(|id| (id, all.get(&id).map_or(allowed, |left| left.saturating_sub(passed))))
+            .collect();
+    }
+
+    pub(super) fn overdue(&self) -> BTreeSet<GroupId> {
+        lock(&self.moves)
+            .iter()
+            .filter(|(_, left)| left.is_zero())
+            .map(|((group, _), _)| *group)
+            .collect()
+    }
+
     pub(super) fn get(&self) -> BTreeMap<RaftId, Condition> {
-        lock(&self.0).iter().map(|(node, (_, condition))| (*node, *condition)).collect()
+        lock(&self.nodes).iter().map(|(node, (_, condition))| (*node, *condition)).collect()
     }
 }
 

@@ -129,6 +129,15 @@ impl Shared {
         })
     }
 
+    /// The kinds whose shared database has failed, each with the cause. Their sleeping replicas do
+    /// not notice that.
+    pub(super) fn failed_kinds(&self) -> impl Iterator<Item = (&str, String)> {
+        let kinds = self.settings.get().into_iter().flat_map(|settings| &settings.kinds);
+        kinds.filter_map(|(kind, opener)| {
+            Some((kind.as_str(), format!("all groups of the kind {kind:?}: {}", opener.failure()?)))
+        })
+    }
+
     /// The metrics and counts of a kind. The node must know its id.
     pub(super) fn tally(&self, kind: &str) -> Arc<Tally> {
         let metrics = || self.root.group.metrics().of_kind(kind);

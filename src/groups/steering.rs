@@ -17,12 +17,16 @@ use crate::multi::catalogue::records::{Command, Entry, Zone};
 use crate::multi::planner::{self, MAX_MOVES, Situation};
 use crate::multi::pulses::STEADY_TIMEOUTS;
 use crate::status::Level;
+use crate::types::RaftId;
+
+/// A move is overdue after this many election timeouts.
+const OVERDUE_TIMEOUTS: u32 = 60;
 
 impl Shared {
     /// The input of the planner on this node.
     pub(super) fn situation(&self) -> Situation {
         let max_replicas = self.settings.get().map_or(0, |settings| settings.max_replicas);
-        Situation { nodes: self.conditions.get(), max_replicas }
+        Situation { nodes: self.conditions.get(), max_replicas, overdue: self.conditions.overdue() }
     }
 }
 
@@ -33,10 +37,15 @@ pub(super) fn unreported(
     nodes: usize,
 ) -> Option<(Level, &'static str)> {
     let count = entry.replicas.len();
+    let lacks_quorum =
+        |all: &[RaftId]| 2 * all.iter().filter(|id| situation.hears(**id)).count() <= all.len();
     if !entry.is_visible() {
         None
     } else if !entry.replicas.iter().any(|replica| situation.hears(*replica)) {
         Some((Level::Unavailable, "no node with one of its replicas is heard"))
+    } else if entry.moving.is_some() && lacks_quorum(&entry.configurations()[0]) {
+        // The two replicas of a move report nothing, and may be the only ones that are heard.
+        Some((Level::Unavailable, "it is moving, and a majority of its replicas is silent"))
     } else if count < nodes.min(entry.wanted as usize) {
         let level = if count < 3 { Level::AtRisk } else { Level::Degraded };
         Some((level, "it has too few replicas"))
@@ -63,6 +72,9 @@ async fn watch_nodes(shared: &Shared, settings: &Settings) -> Infallible {
         let catalogue = catalogue.read();
         let members = catalogue.nodes().map(|node| (node.raft_id, hub.readiness(node.raft_id)));
         conditions.update(members, config.heartbeat * 2, patience);
+        let moves =
+            catalogue.moving().filter_map(|e| e.moving.as_ref().map(|m| (e.id, m.from.max(m.to))));
+        conditions.age(moves, config.heartbeat * 2, config.election_timeout() * OVERDUE_TIMEOUTS);
     }
 }
 
@@ -124,7 +136,8 @@ async fn steer(shared: &Arc<Shared>, situation: Situation) -> Result<()> {
     .await?;
     shared.hub.census.set_unreported(problems);
     let Some(plan) = plan else { return Ok(()) };
-    let (moves, cancels, leaders) = (plan.moves.len(), plan.cancels.len(), plan.leaders.len());
+    let (moves, cancels, leaders) =
+        (plan.moves.len() + plan.repairs.len(), plan.cancels.len(), plan.leaders.len());
     if propose(&shared.root, Command::Plan(plan)).await?.is_none() {
         info!(shared.hub.host.logger, "the planner is placing groups"; "moves" => moves,
             "cancelled" => cancels, "leaders" => leaders);

@@ -123,6 +123,12 @@ pub(super) async fn answer(shared: &Shared, question: Bytes) -> Result<Bytes> {
         busiest: lock(&hub.busiest).iter().copied().collect(),
         ..Report::default()
     };
+    let failed: BTreeMap<&str, String> = shared.failed_kinds().collect();
+    for kind in failed.keys() {
+        let catalogue = shared.catalogue.read();
+        let own = catalogue.of_kind(kind).filter(|entry| shared.own_replica(entry).is_some());
+        report.unhealthy.extend(own.map(|entry| entry.id));
+    }
     if let Some(last) = question.last_group {
         let listing = hub.read(|log| Ok(log.listing())).await?.replicas.into_iter();
         for listed in listing.filter(|listed| listed.replica.group > last && !listed.is_dropping) {
@@ -132,6 +138,10 @@ pub(super) async fn answer(shared: &Shared, question: Bytes) -> Result<Bytes> {
     }
     for group in question.groups {
         let Some(mut row) = row(shared, group, grace) else { continue };
+        if let Some(cause) = shared.catalogue.read().group(group).and_then(|e| failed.get(&*e.kind))
+        {
+            (row.level, row.cause) = (Level::Unavailable as u32, cause.clone());
+        }
         if question.reads_log && row.replica != 0 {
             let id = ReplicaId { group, raft_id: row.replica };
             let last =

@@ -24,7 +24,9 @@ use crate::log::shared::GroupId;
 use crate::types::{Incarnation, Member, NodeId, RaftId};
 use crate::zoo::{self, Bug};
 use loads::Loads;
-use records::{Command, Count, Create, Entry, NodeRecord, Refusal, State, Stopped, Voting, Zone};
+use records::{
+    Choice, Command, Count, Create, Entry, NodeRecord, Refusal, State, Stopped, Voting, Zone,
+};
 
 /// The address of a member of a group. Its messages travel between the nodes, wherever those are.
 pub(crate) fn addr_of(node: NodeId) -> String {
@@ -45,6 +47,9 @@ pub(crate) struct Catalogue {
     membership: u64,
     /// Counts the plans, and the other changes after which a plan is outdated.
     epoch: u64,
+    /// Counts the commands that are neither a plan nor a report, and the repairs. Within one era, the
+    /// planner moves no group back to a node.
+    era: u64,
     /// Every node that has ever been a member, by its raft id in group 0.
     nodes: BTreeMap<RaftId, NodeRecord>,
     groups: BTreeMap<GroupId, Entry>,
@@ -195,6 +200,9 @@ impl Catalogue {
         changed: &mut Vec<GroupId>,
     ) -> Result<(), Refusal> {
         self.version += 1;
+        let is_report =
+            matches!(command, Command::Voting(_) | Command::Moved(_) | Command::Purged(_));
+        self.era += u64::from(!is_report && !matches!(command, Command::Plan(_)));
         match command {
             Command::Nodes(nodes) => self.set_nodes(nodes, changed),
             Command::Create(create) => changed.extend(self.create(create)?),
@@ -229,6 +237,9 @@ impl Catalogue {
             Command::Pin(pin) => self.pin(pin, changed)?,
             Command::Moved(report) => {
                 self.change(report.group, changed, |all, entry| all.witness(entry, report));
+            }
+            Command::Purged(Choice { group, replica }) => {
+                self.change(group, changed, |_, entry| entry.lost.retain(|id| *id != replica));
             }
             Command::Recover(order) => self.recover(order, changed)?,
         }
@@ -334,6 +345,7 @@ impl Catalogue {
             version: self.version,
             membership: self.membership,
             epoch: self.epoch,
+            era: self.era,
             nodes: self.nodes.values().cloned().collect(),
             groups: self.groups.values().cloned().collect(),
             last_group: self.last_group,
@@ -343,13 +355,14 @@ impl Catalogue {
     }
 
     pub(crate) fn from_state(state: State) -> Self {
-        let State { version, membership, epoch, nodes, groups, last_group, shards, replicas } =
+        let State { version, membership, epoch, era, nodes, groups, last_group, shards, replicas } =
             state;
         let by_kind = |all: Vec<Count>| all.into_iter().map(|c| (c.kind, c.count)).collect();
         let mut catalogue = Self {
             version,
             membership,
             epoch,
+            era,
             nodes: nodes.into_iter().map(|node| (node.raft_id, node)).collect(),
             last_group,
             shards: by_kind(shards),

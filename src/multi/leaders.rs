@@ -53,8 +53,8 @@ impl Return {
         is_due && !zoo::has(Bug::LeaderStays)
     }
 
-    /// Called before each step of the replica. `timeout` is the election timeout in ticks.
-    pub(super) fn step(&mut self, node: &mut Node, pulses: &Pulses, timeout: u64, ticks: bool) {
+    /// Called after each step of the replica. Before it, a leader that has exited may still be known.
+    pub(super) fn observe(&mut self, node: &Node, pulses: &Pulses) {
         let preferred = node.preferred();
         if node.has_missed_its_leader() {
             self.renew();
@@ -62,12 +62,16 @@ impl Return {
         {
             *self = Self { is_done: true, ..Self::default() };
         }
+    }
+
+    /// Called before each step of the replica. `timeout` is the election timeout in ticks.
+    pub(super) fn step(&mut self, node: &mut Node, pulses: &Pulses, timeout: u64, ticks: bool) {
         if !self.is_due(node, pulses) || pulses.tick < self.not_before {
             self.until = None;
             return;
         }
         let until = *self.until.get_or_insert(pulses.tick + timeout * pulses.common_pace());
-        if ticks && (node.offer_leadership(preferred) || pulses.tick >= until) {
+        if ticks && (node.offer_leadership(node.preferred()) || pulses.tick >= until) {
             self.not_before = pulses.tick + (PAUSE_TIMEOUTS << self.attempts) * timeout;
             (self.attempts, self.until) = (MAX_DOUBLINGS.min(self.attempts + 1), None);
         }

@@ -24,6 +24,8 @@ use crate::zoo::{self, Bug};
 
 /// The most moves at a time. Those for zones and balance may take half, so a repair need not wait.
 pub(crate) const MAX_MOVES: usize = 256;
+/// A node with this many overdue moves to it gets no further one.
+const MAX_OVERDUE: usize = 64;
 
 /// What the planner's node knows about a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -46,6 +48,8 @@ pub(crate) struct Situation {
     pub(crate) nodes: BTreeMap<RaftId, Condition>,
     /// The most replicas that a node may get.
     pub(crate) max_replicas: u64,
+    /// The groups whose move takes long: their state is large, or a Store has failed.
+    pub(crate) overdue: BTreeSet<GroupId>,
 }
 
 impl Situation {
@@ -61,7 +65,7 @@ impl Situation {
     /// Whether a majority of the voters of this group is heard, not counting the replica `without`.
     fn has_quorum(&self, entry: &Entry, without: RaftId) -> bool {
         let voters = || entry.replicas.iter().filter(|id| **id != without && !entry.awaits(**id));
-        2 * voters().filter(|id| self.hears(**id)).count() > voters().count()
+        2 * voters().filter(|id| self.hears(**id)).count() > voters().count() + entry.lost.len()
     }
 }
 
@@ -100,6 +104,8 @@ pub(crate) enum Obstacle {
     NoNode,
     /// More than a third of the nodes are silent.
     ManySilent,
+    /// A move is overdue, so it no longer counts against the limit.
+    Overdue,
     /// Zones and balance wait until all nodes are steady.
     Unsteady,
 }
@@ -121,6 +127,8 @@ impl Steps {
                 plan.cancels.push(Choice { group, replica: from });
             } else if reason == Reason::Leaders {
                 plan.leaders.push(Choice { group, replica: to });
+            } else if reason == Reason::Repair {
+                plan.repairs.push(Order { group, from, to });
             } else {
                 plan.moves.push(Order { group, from, to });
             }
@@ -132,7 +140,8 @@ impl Steps {
 /// The next steps, such that at most `max_moves` moves run.
 pub(crate) fn plan(catalogue: &Catalogue, situation: &Situation, max_moves: usize) -> Steps {
     let (loads, touched, out) = (catalogue.loads().clone(), BTreeSet::new(), Steps::default());
-    let mut planner = Planner { catalogue, situation, loads, touched, running: 0, out };
+    let mut planner =
+        Planner { catalogue, situation, loads, touched, running: 0, clogged: Vec::new(), out };
     planner.review_moves();
     // A drained node may be switched off.
     let matters = |node: &RaftId| {
@@ -162,6 +171,8 @@ struct Planner<'a> {
     touched: BTreeSet<GroupId>,
     /// The moves that can make progress, with the new ones.
     running: usize,
+    /// The nodes with so many overdue moves that they get no further one.
+    clogged: Vec<RaftId>,
     out: Steps,
 }
 
@@ -174,28 +185,47 @@ impl<'a> Planner<'a> {
 
     /// The nodes that can take a replica now.
     fn targets(&self) -> Vec<RaftId> {
-        self.catalogue.active().filter(|node| self.condition(*node) <= Condition::Fresh).collect()
+        let is_fit =
+            |n: &RaftId| self.condition(*n) <= Condition::Fresh && !self.clogged.contains(n);
+        self.catalogue.active().filter(is_fit).collect()
     }
 
     fn has_room(&self, node: RaftId) -> bool {
         self.loads.of(None, node).replicas < self.situation.max_replicas
     }
 
-    /// Counts the moves that run, and cancels those that would not end, or would be moved again.
+    /// Counts the moves that run, and cancels those that would not end, or would be moved again. A
+    /// move that is stuck must not keep other groups from being repaired, nor its own.
     fn review_moves(&mut self) {
-        let active: BTreeSet<RaftId> = self.catalogue.active().collect();
+        let (situation, active): (_, BTreeSet<_>) =
+            (self.situation, self.catalogue.active().collect());
+        let mut overdue: BTreeMap<RaftId, usize> = BTreeMap::new();
         for entry in self.catalogue.moving() {
             let is_open = |to: &RaftId| entry.awaits(*to) && entry.leaving() != *to;
             let new = entry.moving.as_ref().map(|moving| moving.to).filter(is_open);
-            let is_heard = new.is_none_or(|to| self.situation.hears(to));
-            self.running += usize::from(is_heard && self.situation.has_quorum(entry, 0));
+            let is_overdue =
+                situation.overdue.contains(&entry.id) && !zoo::has(Bug::StuckMovesCount);
+            if !situation.has_quorum(entry, 0) {
+                self.wait(Obstacle::NoQuorum, entry);
+            } else if is_overdue {
+                self.wait(Obstacle::Overdue, entry);
+                *overdue.entry(new.map_or(0, node_of)).or_default() += 1;
+            } else if new.is_none_or(|to| situation.hears(to)) {
+                self.running += 1;
+            }
+            let is_lost = |id: RaftId| situation.of(id) == Condition::Lost;
+            let delays_repair =
+                is_overdue && situation.hears(entry.leaving()) && entry.staying().any(is_lost);
             let is_unfit = |to: &RaftId| {
-                let is_unwell = matches!(self.situation.of(*to), Condition::Lost | Condition::Full);
-                (is_unwell || !active.contains(&node_of(*to))) && !zoo::has(Bug::MoveForEver)
+                let is_unwell = is_lost(*to) || situation.of(*to) == Condition::Full;
+                (is_unwell || delays_repair || !active.contains(&node_of(*to)))
+                    && !zoo::has(Bug::MoveForEver)
             };
             let cancel = |from| Step { group: entry.id, from, to: 0, reason: Reason::Cancel };
             self.out.steps.extend(new.filter(is_unfit).map(cancel));
         }
+        overdue.retain(|_, count| *count >= MAX_OVERDUE);
+        self.clogged = overdue.into_keys().collect();
     }
 
     /// Repairs groups, drains nodes, and gives each group its number of replicas.
@@ -239,7 +269,9 @@ impl<'a> Planner<'a> {
         let lost = find(&|id| self.situation.of(id) == Condition::Lost);
         let drained = find(&|id| !active.contains(&node_of(id)));
         let (count, wanted) = (entry.replicas.len(), entry.wanted as usize);
-        let is_miscounted = count > wanted || count < wanted.min(active.len());
+        // Which replica is spare shows only once all vote.
+        let is_filling = find(&|id| entry.awaits(id) && self.situation.hears(id)).is_some();
+        let is_miscounted = (count > wanted && !is_filling) || count < wanted.min(active.len());
         let need = match (lost, drained) {
             (Some(lost), _) if !is_outage => (Reason::Repair, lost),
             (_, Some(drained)) => (Reason::Drain, drained),

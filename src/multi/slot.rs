@@ -200,6 +200,7 @@ impl Slot {
             self.replica.node_mut().unload();
         }
         self.track_trim(common, ticks);
+        self.back.observe(self.replica.node(), &common.pulses);
         if self.back.is_running() {
             self.sleep.rouse();
         }

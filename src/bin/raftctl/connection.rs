@@ -50,7 +50,7 @@ pub(crate) struct Target {
 /// The error for a request whose outcome is unknown: it may still take effect.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
-pub(crate) struct Unknown(String);
+pub(crate) struct Unknown(pub(crate) String);
 
 /// The command line is wrong.
 #[derive(Debug, thiserror::Error)]

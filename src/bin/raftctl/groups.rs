@@ -10,7 +10,7 @@ use raftline::{BoxError, Index, NodeId};
 use serde_json::{Value, json};
 
 use super::at_rest::{NEEDS_ATTENTION, Output};
-use super::connection::{Connection, SLOW_TIMEOUT, TIMEOUT, Usage};
+use super::connection::{Connection, SLOW_TIMEOUT, TIMEOUT, Unknown, Usage};
 use super::replicas;
 use super::running::{self, Change, unconfirmed};
 use super::tables::{list, plain, text};
@@ -93,7 +93,7 @@ pub(crate) async fn run(
             let which =
                 flags.into_iter().find(|(is_set, _)| *is_set).map_or("all", |(_, which)| which);
             let (groups, further) = pages(node, which, &after, limit).await?;
-            let code = if unhealthy && !groups.is_empty() { NEEDS_ATTENTION } else { 0 };
+            let code = if unhealthy && groups.len() + further > 0 { NEEDS_ATTENTION } else { 0 };
             let text = tables::groups(&groups, further);
             Ok(Output { code, text, facts: json!({ "groups": groups, "further": further }) })
         }
@@ -262,8 +262,9 @@ async fn drain(node: &Connection, id: NodeId) -> Result<Output, BoxError> {
     let (began, limit) =
         (Instant::now(), Duration::from_secs(node.timeout.unwrap_or(SLOW_TIMEOUT).into()));
     let (mut last, mut changed) = (Value::Null, began);
+    node.on_groups(TIMEOUT, &format!("drain {id}"), "").await?;
     loop {
-        let left = node.on_groups(TIMEOUT, &format!("drain {id}"), "").await?;
+        let left = node.on_groups(TIMEOUT, &format!("left {id}"), "").await?;
         if left == 0 {
             return Ok(done("The node has no replicas, and gets none until `undrain`."));
         }
@@ -333,6 +334,13 @@ async fn recover(node: &Connection, group: Option<&str>, yes: bool) -> Result<Ou
             Ok(survivor) => {
                 lines.push(format!("{}: from the replica on node {survivor}", plain(&name)));
                 recovered.push(json!({ "group": name, "survivor": survivor }));
+            }
+            Err(error) if yes && error.is::<Unknown>() => {
+                let (name, count) = (plain(&name), recovered.len());
+                let text = format!(
+                    "{count} groups are recovered, and {name} may be: {error}. Repeat the command"
+                );
+                return Err(Unknown(text).into());
             }
             Err(error) => {
                 lines.push(format!(

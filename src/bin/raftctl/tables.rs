@@ -157,9 +157,10 @@ pub(crate) fn table<const N: usize>(rows: &[[String; N]]) -> String {
     let width = |column: usize| {
         rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0).min(300) + 2
     };
+    let widths: [usize; N] = std::array::from_fn(width);
     let line = |row: &[String; N]| {
         let cells =
-            row.iter().enumerate().map(|(column, cell)| format!("{cell:0$}", width(column)));
+            row.iter().enumerate().map(|(column, cell)| format!("{cell:0$}", widths[column]));
         cells.collect::<String>().trim_end().to_owned()
     };
     rows.iter().map(line).collect::<Vec<_>>().join("\n")

@@ -3,7 +3,7 @@
 //! Only those groups have a record, and a replica changes its own when it publishes a status. So
 //! nothing here visits all replicas, or wakes one.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::time::Duration;
 
@@ -19,6 +19,9 @@ pub(crate) const ALL: GroupId = 0;
 
 /// How many groups an alarm names for each cause, and how many causes.
 const NAMED: usize = 3;
+
+/// A replica that a move has removed has no leader until it is dropped, so it gets more time.
+const LEAVING_GRACES: u32 = 10;
 
 /// The alarm of each level of health.
 const ALARMS: [(Level, Kind); 3] = [
@@ -39,8 +42,9 @@ struct Problem {
 #[derive(Debug, Default)]
 pub(crate) struct Census {
     problems: Mutex<BTreeMap<GroupId, Problem>>,
-    /// The groups whose replica here is being added or removed. Its status is no problem then.
-    moving: Mutex<BTreeSet<GroupId>>,
+    /// The groups whose replica here is being added (true) or removed. The status of a new one is no
+    /// problem, and that of an old one only if it lasts.
+    moving: Mutex<BTreeMap<GroupId, bool>>,
     /// On the leader of the catalogue: the problems that no replica reports.
     unreported: Mutex<Vec<(GroupId, Level, &'static str)>>,
 }
@@ -74,12 +78,15 @@ impl Census {
 
     pub(crate) fn forget(&self, group: GroupId) {
         lock(&self.problems).remove(&group);
-        self.set_moving(group, false);
+        self.set_moving(group, None);
     }
 
-    pub(crate) fn set_moving(&self, group: GroupId, is_moving: bool) {
+    pub(crate) fn set_moving(&self, group: GroupId, is_new: Option<bool>) {
         let mut moving = lock(&self.moving);
-        _ = if is_moving { moving.insert(group) } else { moving.remove(&group) };
+        match is_new {
+            Some(is_new) => moving.insert(group, is_new),
+            None => moving.remove(&group),
+        };
     }
 
     pub(crate) fn set_unreported(&self, problems: Vec<(GroupId, Level, &'static str)>) {
@@ -87,7 +94,10 @@ impl Census {
     }
 
     fn counts(&self, group: GroupId, problem: &Problem, grace: Duration) -> bool {
-        let lasts = |at: Instant| at.elapsed() >= grace && !lock(&self.moving).contains(&group);
+        let lasts = |at: Instant| match lock(&self.moving).get(&group) {
+            Some(is_new) => !is_new && at.elapsed() >= grace * LEAVING_GRACES,
+            None => at.elapsed() >= grace,
+        };
         problem.since.is_none_or(lasts)
     }
 

@@ -95,7 +95,13 @@ fn survivor(catalogue: &Catalogue, entry: &Entry, reports: &Reports) -> Result<O
     let is_led = |row: &Row| {
         has_quorum(&row.voters) && (row.outgoing.is_empty() || has_quorum(&row.outgoing))
     };
-    if rows.iter().any(|(_, row)| is_led(row)) {
+    // A replica that is behind may have a membership that no longer holds, and cannot be elected.
+    let position = |row: &Row| (row.last_term, row.last_index);
+    let newest = rows.iter().map(|(_, row)| position(row)).max();
+    if rows
+        .iter()
+        .any(|(_, row)| is_led(row) && (Some(position(row)) == newest || row.led_term > 0))
+    {
         return Ok(None);
     }
     for id in members() {
@@ -110,7 +116,6 @@ fn survivor(catalogue: &Catalogue, entry: &Entry, reports: &Reports) -> Result<O
             return Err(not_ready(format!("the replica on node {node} is starting: try again")));
         }
     }
-    let position = |row: &Row| (row.last_term, row.last_index);
     let survivors = rows.iter().filter(|(_, row)| !row.voters.is_empty());
     let best = match zoo::has(Bug::RecoveryDropsTail) {
         false => survivors.max_by_key(|(_, row)| position(row)),

@@ -134,7 +134,7 @@ impl Cluster {
 /// A situation in which exactly the nodes that have answered are heard.
 fn situation_in(reports: &Reports) -> Situation {
     let nodes = reports.keys().map(|node| (*node, Condition::Steady)).collect();
-    Situation { nodes, max_replicas: 0 }
+    Situation { nodes, ..Situation::default() }
 }
 
 /// What the node of this replica has reported about it.
@@ -261,6 +261,9 @@ fn explain(obstacle: Obstacle) -> &'static str {
         Obstacle::ManySilent => {
             "nothing is repaired while more than a third of the nodes are silent. If they are lost \
              for good, `raftctl drain` or `remove` each"
+        }
+        Obstacle::Overdue => {
+            "its move takes long. Its state is large, or else `raftctl status --group` shows a problem"
         }
         Obstacle::Unsteady => "nothing is balanced while a node is silent, or has just started",
     }

@@ -15,7 +15,7 @@ use crate::error::Error;
 use crate::groups::catalogue::propose;
 use crate::groups::shared::Shared;
 use crate::log::shared::ReplicaId;
-use crate::multi::catalogue::records::{Command, Entry, Moved, Voting};
+use crate::multi::catalogue::records::{Choice, Command, Entry, Moved, Voting};
 use crate::node::Placement;
 use crate::retry::Retry;
 use crate::status::{Role, Status};
@@ -68,14 +68,14 @@ impl Life {
         let (hub, ReplicaId { group, raft_id }) = (&self.shared().hub, self.id);
         let is_moving = [placement.from, placement.to].contains(&raft_id);
         hub.hosted(group).inspect(|hosted| hosted.is_moving.store(is_moving, Relaxed));
-        hub.census.set_moving(group, is_moving);
+        hub.census.set_moving(group, is_moving.then_some(placement.to == raft_id));
         hub.place(group, placement.clone());
     }
 
     async fn report(&self, replica: &Group, placement: Option<&Placement>) -> Infallible {
         if let Some(placement) = placement {
             let (vote, end) = (self.report_vote(replica), self.report_move(replica, placement));
-            Box::pin(async { tokio::join!(biased; vote, end) }).await;
+            Box::pin(async { tokio::join!(biased; vote, end, self.report_purges(replica)) }).await;
         }
         pending().await
     }
@@ -113,6 +113,19 @@ impl Life {
                 return self.insist(Command::Moved(report), is_due).await;
             }
             sleep(self.shared().config.heartbeat).await;
+        }
+    }
+
+    /// Reports once the group has removed each voter whose node was removed by force.
+    async fn report_purges(&self, replica: &Group) {
+        let (Shared { catalogue, config, .. }, group) = (self.shared(), self.id.group);
+        let lost = catalogue.read().group(group).map(|entry| entry.lost.clone());
+        for id in lost.unwrap_or_default() {
+            while !replica.host.view().membership.as_ref().is_some_and(|m| m.was_removed(id)) {
+                sleep(config.election_timeout()).await;
+            }
+            self.insist(Command::Purged(Choice { group, replica: id }), |e| e.lost.contains(&id))
+                .await;
         }
     }
 

@@ -18,12 +18,14 @@ use crate::admin::remote::{number, read_only, replicas, unknown};
 use crate::error::{Error, Result};
 use crate::groups::cluster::{Cluster, GroupStatus, NodeStatus, Selection};
 use crate::groups::drafts::Backup;
-use crate::groups::kind::Untyped;
+use crate::groups::kind::{Untyped, not_ready};
 use crate::groups::names;
-use crate::groups::survey::Question;
+use crate::groups::survey::{self, Question};
 use crate::log::shared::GroupId;
 use crate::logger::ALWAYS;
 use crate::mailbox::Mailbox;
+use crate::multi::catalogue::records::NodeRecord;
+use crate::node::event::Freshness;
 use crate::offline::STREAM;
 use crate::snapshot::sequential::BackupReader;
 use crate::types::{Index, NodeId};
@@ -78,7 +80,7 @@ pub(super) async fn execute(cluster: Cluster, order: &[u8], may_act: bool) -> Re
         ["list", which, limit] => json(&list(&cluster, which, name()?, number(limit)?).await?),
         ["group"] => json(&cluster.group(name()?).await?),
         ["plan"] => json(&cluster.plan().await?),
-        ["newer"] => json(&newer(&cluster).await),
+        ["newer"] => json(&newer(&cluster).await?),
         ["catch-up"] => {
             json(&cluster.shared.root.with_timeout(cluster.timeout).read_index().await?)
         }
@@ -87,31 +89,15 @@ pub(super) async fn execute(cluster: Cluster, order: &[u8], may_act: bool) -> Re
             let was_listed = id <= cluster.shared.catalogue.read().last_group();
             json(&(was_listed && !cluster.shared.exists(id)))
         }
+        ["left", node] => json(&cluster.left_on(number(node)?)?),
         _ if !may_act => return Err(read_only()),
         ["piece", id] => return transfers.next_piece(number(id)?).await,
         ["upload", id] => {
             return transfers.exchange(number(id)?, Bytes::copy_from_slice(rest)).await;
         }
-        ["backup", id, ref stale @ ..] => {
-            let (mailbox, is_stale) = (replica(&cluster, number(id)?)?, stale == ["stale"]);
-            let open = async move {
-                if is_stale {
-                    mailbox.open_newest_snapshot().await
-                } else {
-                    mailbox.open_backup().await
-                }
-            };
-            json(&transfers.begin(&cluster.shared.root, |requests| download(open, requests))?)
-        }
-        ["restore"] => json(&begin_restore(&cluster, name()?)?),
         ["survivor"] => {
             let planned = cluster.plan_recovery(name()?).await?;
             json(&planned.map(|(_, id)| cluster.shared.catalogue.read().node_id_of(id)))
-        }
-        // raftctl repeats this one to show the progress.
-        ["drain", node] => {
-            let node = cluster.begin_drain(number(node)?).await?;
-            json(&cluster.shared.catalogue.read().held_by(node))
         }
         _ => act(&cluster, words, name()?).await?,
     }))
@@ -131,6 +117,11 @@ async fn act(cluster: &Cluster, words: &[&str], name: &str) -> Result<String> {
             let (kind, name) = kind_of(cluster, name)?;
             kind.delete(name, None).await?;
         }
+        ["drain", node] => cluster.begin_drain(number(node)?).await?,
+        ["backup", id, ref stale @ ..] => {
+            return Ok(json(&begin_backup(cluster, number(id)?, stale == ["stale"])?));
+        }
+        ["restore"] => return Ok(json(&begin_restore(cluster, name)?)),
         ["recover"] => return Ok(json(&cluster.recover(name).await?)),
         ["retry", ref skip @ ..] => {
             let skip: Vec<Index> = skip.iter().map(|index| number(index)).collect::<Result<_>>()?;
@@ -175,12 +166,33 @@ async fn list(cluster: &Cluster, which: &str, after: &str, limit: usize) -> Resu
     Ok(Page { count: groups.len() + further, groups })
 }
 
-async fn newer(cluster: &Cluster) -> Vec<Newer> {
-    let last_group = Some(cluster.shared.catalogue.read().last_group());
-    let reports = cluster.ask(Question { last_group, ..Question::default() }).await;
-    let names: BTreeMap<GroupId, String> = reports.into_values().flat_map(|r| r.newer).collect();
-    let groups = names.keys().copied().collect();
-    let reports = cluster.ask(Question { groups, ..Question::default() }).await;
+/// The groups that a list may lack without a quorum. Fails unless all nodes that are heard answer.
+async fn newer(cluster: &Cluster) -> Result<Vec<Newer>> {
+    let shared = &cluster.shared;
+    // This returns once the node has replayed its log.
+    shared.root.with_timeout(cluster.timeout).read(None, Freshness::Stale).await?;
+    if !shared.catalogue.read().is_member(shared.node()) {
+        return Err(not_ready("this node has no catalogue: name one that has its data with --at"));
+    }
+    let ask = async |question| {
+        let reports = survey::ask(shared, &question, cluster.timeout).await;
+        let is_mute =
+            |n: &&NodeRecord| shared.hub.hears(n.raft_id) && !reports.contains_key(&n.raft_id);
+        let mute = shared.catalogue.read().nodes().find(is_mute).map(|node| node.node_id);
+        mute.map_or(Ok(reports), |id| {
+            Err(not_ready(format!("node {id} is still starting: try again")))
+        })
+    };
+    let (last_group, mut names) = {
+        let catalogue = shared.catalogue.read();
+        // A draft may have been published.
+        let drafts = catalogue.drafts().map(|e| (e.id, names::full(&e.kind, &e.name)));
+        (Some(catalogue.last_group()), drafts.collect::<BTreeMap<GroupId, String>>())
+    };
+    let reports = ask(Question { last_group, ..Question::default() }).await?;
+    names.extend(reports.into_values().flat_map(|report| report.newer));
+    let reports =
+        ask(Question { groups: names.keys().copied().collect(), ..Question::default() }).await?;
     let catalogue = cluster.shared.catalogue.read();
     let newer = |(id, name)| {
         let rows = reports.iter().filter_map(|(node, report)| Some((*node, report.rows.get(&id)?)));
@@ -191,7 +203,16 @@ async fn newer(cluster: &Cluster) -> Vec<Newer> {
         });
         Newer { name, id, replicas: replicas.collect() }
     };
-    names.into_iter().map(newer).collect()
+    Ok(names.into_iter().map(newer).collect())
+}
+
+/// Begins a download. One that `is_stale` needs no quorum.
+fn begin_backup(cluster: &Cluster, group: GroupId, is_stale: bool) -> Result<u64> {
+    let mailbox = replica(cluster, group)?;
+    let open = async move {
+        if is_stale { mailbox.open_newest_snapshot().await } else { mailbox.open_backup().await }
+    };
+    cluster.shared.transfers.begin(&cluster.shared.root, |requests| download(open, requests))
 }
 
 /// Begins an upload that creates this group. Its last answer is the id of the group.

@@ -19,10 +19,9 @@ pub(super) async fn run(shared: &Shared, settings: &Settings) -> Infallible {
     let kinds: Vec<_> = tallies.map(|(kind, t)| (kind, t.metrics.kind_gauges(), t)).collect();
     loop {
         sleep(config.heartbeat * 2).await;
-        let failed = settings.kinds.iter().filter_map(|(kind, o)| Some((kind, o.failure()?)));
-        for (kind, reason) in failed {
-            let cause = format!("all groups of the kind {kind:?}: {reason}");
-            hub.census.report(census::ALL, Level::Unavailable, cause);
+        let failed: BTreeMap<&str, String> = shared.failed_kinds().collect();
+        for cause in failed.values() {
+            hub.census.report(census::ALL, Level::Unavailable, cause.clone());
         }
         let drafts: Vec<GroupId> = catalogue.read().drafts().map(|entry| entry.id).collect();
         let alarms = hub.census.alarms(grace, &drafts, |id| shared.name_of(id));
@@ -43,6 +42,7 @@ pub(super) async fn run(shared: &Shared, settings: &Settings) -> Infallible {
             let own = [&tally.counts.replicas, &tally.counts.awake, &tally.counts.leaders];
             let [replicas, awake, leaders] = own.map(|count| count.load(Relaxed));
             let [unhealthy, groups, moving] = sums.get(kind).copied().unwrap_or_default();
+            let unhealthy = if failed.contains_key(kind) { replicas } else { unhealthy };
             gauges.show([replicas, awake, leaders, unhealthy, groups, moving]);
         }
     }

@@ -46,6 +46,7 @@ impl Catalogue {
             let heir = self.nodes.get(&node_of(lost)).and_then(|old| self.node(old.node_id));
             let heir = heir.filter(|n| n.is_active() && entry.replica_on(n.raft_id).is_none());
             let successor = heir.map_or(0, |node| entry.add_replica(node.raft_id));
+            entry.lost.extend((successor == 0 && !entry.awaits(lost)).then_some(lost));
             entry.unlist(lost, successor);
         }
     }
@@ -88,8 +89,18 @@ impl Catalogue {
             return Err(Refusal::Outdated);
         }
         self.epoch += 1;
+        self.era += u64::from(!plan.repairs.is_empty());
         // An order can still fail, because its group may have been deleted meanwhile.
-        plan.moves.into_iter().for_each(|order| _ = self.begin(order, changed));
+        plan.repairs.into_iter().for_each(|order| _ = self.begin(order, changed));
+        for order in plan.moves {
+            if self.begin(order, changed).is_ok()
+                && let Some(entry) = self.groups.get_mut(&order.group).filter(|_| order.from != 0)
+            {
+                entry.left.retain(|_| entry.left_in == self.era);
+                entry.left.push(node_of(order.from));
+                entry.left_in = self.era;
+            }
+        }
         plan.leaders.into_iter().for_each(|choice| _ = self.prefer(choice, changed));
         for Choice { group, replica } in plan.cancels {
             self.change(group, changed, |_, entry| {
@@ -98,6 +109,11 @@ impl Catalogue {
             });
         }
         Ok(())
+    }
+
+    /// Whether a move of this group to this node would undo one of the planner.
+    pub(crate) fn would_undo(&self, entry: &Entry, node: RaftId) -> bool {
+        entry.left_in == self.era && entry.left.contains(&node) && !zoo::has(Bug::MovedBack)
     }
 
     pub(super) fn pin(&mut self, pin: Pin, changed: &mut Vec<GroupId>) -> Result<(), Refusal> {
@@ -172,7 +188,7 @@ impl Catalogue {
         self.group(group).filter(is_current).ok_or(Refusal::Outdated)?;
         self.epoch += 1;
         self.change(group, changed, |_, entry| {
-            (entry.replicas, entry.promoted) = (vec![survivor], vec![survivor]);
+            (entry.replicas, entry.promoted, entry.lost) = (vec![survivor], vec![survivor], vec![]);
             (entry.leader, entry.moving, entry.recovery) = (survivor, None, Some(recovery));
         });
         Ok(())

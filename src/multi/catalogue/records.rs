@@ -8,7 +8,7 @@ use crate::types::{NodeId, RaftId};
 #[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct Proposal {
     /// None if a newer release has written the command.
-    #[prost(oneof = "Command", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14")]
+    #[prost(oneof = "Command", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15")]
     pub(crate) command: Option<Command>,
 }
 
@@ -46,6 +46,9 @@ pub(crate) enum Command {
     Moved(Moved),
     #[prost(message, tag = "14")]
     Recover(Recover),
+    /// The group has removed one of its [`Entry::lost`] voters.
+    #[prost(message, tag = "15")]
+    Purged(Choice),
 }
 
 /// Why a command was refused. The reply to a command is this number in one byte, or is empty.
@@ -142,6 +145,9 @@ pub(crate) struct Plan {
     /// The new preferred leaders.
     #[prost(message, repeated, tag = "4")]
     pub(crate) leaders: Vec<Choice>,
+    /// The moves off lost nodes. Their groups may return when those nodes do.
+    #[prost(message, repeated, tag = "5")]
+    pub(crate) repairs: Vec<Order>,
 }
 
 /// Begins a [`Move`].
@@ -343,6 +349,15 @@ pub(crate) struct Entry {
     pub(crate) is_pinned: bool,
     #[prost(message, optional, tag = "18")]
     pub(crate) recovery: Option<Recovery>,
+    /// The unlisted voters on nodes that were removed by force. They count against its quorum until
+    /// the group has removed them, too.
+    #[prost(uint64, repeated, tag = "19")]
+    pub(crate) lost: Vec<RaftId>,
+    /// The nodes that the planner has moved it off in this era of the catalogue.
+    #[prost(uint64, repeated, tag = "20")]
+    pub(crate) left: Vec<RaftId>,
+    #[prost(uint64, tag = "21")]
+    pub(crate) left_in: u64,
 }
 
 /// A number that belongs to a kind.
@@ -373,4 +388,6 @@ pub(crate) struct State {
     pub(crate) replicas: Vec<Count>,
     #[prost(uint64, tag = "8")]
     pub(crate) epoch: u64,
+    #[prost(uint64, tag = "9")]
+    pub(crate) era: u64,
 }

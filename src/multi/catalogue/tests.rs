@@ -1,6 +1,6 @@
 //! The rules of the catalogue, one command at a time.
 
-use super::records::{Choice, Duty, Moved, Nodes, Order, Pin, Plan, SetDuty};
+use super::records::{Duty, Moved, Nodes, Order, Pin, Plan, SetDuty};
 use super::*;
 
 /// `(raft id in group 0, node id)` of each member.

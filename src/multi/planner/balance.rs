@@ -88,7 +88,9 @@ impl<'a> Planner<'a> {
         let least = u64::from(!zoo::has(Bug::BalanceUndone));
         let mut offers = None;
         for _ in 0..most {
-            nodes.sort_by_cached_key(|node| (self.count(kind, what, *node), *node));
+            nodes.sort_by_cached_key(|node| {
+                ([kind, None].map(|of| self.count(of, what, *node)), *node)
+            });
             let is_uneven = |from: &RaftId, to: &RaftId| {
                 let [from, to] = [from, to].map(|node| self.count(kind, what, *node));
                 from.saturating_sub(to) > least.max(to / tolerance)
@@ -138,6 +140,7 @@ impl<'a> Planner<'a> {
             entry.replica_on(to).is_some() == (what == Reason::Leaders)
                 && !self.touched.contains(&entry.id)
                 && of_kind(from) > of_kind(to)
+                && (what == Reason::Leaders || !catalogue.would_undo(entry, to))
         };
         let start = searched.entry((from, to)).or_default();
         *start += offered[*start..].iter().position(fits).unwrap_or(offered.len() - *start);

@@ -57,7 +57,11 @@ pub(super) fn follow(core: &mut Core, leadership: &mut Leadership) -> bool {
     };
     let proposed = match Planner::new(core).and_then(|planner| planner.plan_with(change)) {
         Ok(Verdict::Append(plan)) => propose(core, plan).map(|()| true),
-        Ok(Verdict::TransferFirst(to)) => leadership.force_transfer(core, &to).map(|()| false),
+        Ok(Verdict::TransferFirst(mut to)) => {
+            // Of equal voters the last one is chosen.
+            to.sort_by_key(|id| *id == core.hosting.placement.leader);
+            leadership.force_transfer(core, &to).map(|()| false)
+        }
         Ok(Verdict::Unchanged(_) | Verdict::Wait(_) | Verdict::Blocked(_)) | Err(_) => Ok(false),
     };
     proposed.unwrap_or_else(|error| {

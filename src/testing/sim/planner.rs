@@ -86,7 +86,7 @@ impl Run {
 
     fn event(&mut self) {
         let nodes: Vec<RaftId> = self.model.members.keys().copied().collect();
-        let (node, choice, model) = (self.rng.pick(&nodes), self.rng.below(12), &mut self.model);
+        let (node, choice, model) = (self.rng.pick(&nodes), self.rng.below(13), &mut self.model);
         self.events.push(format!("event {choice} on {node}"));
         model.left.clear();
         let duty = |duty: Duty| Command::Duty(SetDuty { node, duty: duty.into() });
@@ -104,6 +104,7 @@ impl Run {
                 _ = model.apply(Command::Replicas(Count { kind, count }));
             }
             10 => self.create(),
+            11 => model.poisoned.extend((1..=model.catalogue.last_group()).step_by(2).take(20)),
             _ => {
                 let group = 1 + self.rng.below(model.catalogue.last_group());
                 let from = model.catalogue.group(group).map_or(0, |entry| entry.leader);
@@ -144,7 +145,10 @@ impl Run {
                 zones.values().all(|nodes| held(nodes) + 1 >= most || held(nodes) == nodes.len());
             assert!(is_spread || entry.is_pinned || stuck > 0, "P2: {entry:?} in {zones:?}");
         }
-        if is_whole && catalogue.entries().all(|entry| !entry.is_pinned && entry.moving.is_none()) {
+        if is_whole
+            && self.model.poisoned.is_empty()
+            && catalogue.entries().all(|entry| !entry.is_pinned && entry.moving.is_none())
+        {
             self.check_balance(&zones.into_values().collect::<Vec<_>>());
         }
     }

@@ -244,8 +244,12 @@ async fn all_groups_are_backed_up_and_restored_also_after_most_nodes_are_lost() 
         );
         assert_fails(nodes[2].journals.shards(5).of("key").await, "another number of shards");
         let index = old.root().join(dir).join("groups.jsonl");
-        fs::write(index, r#"{"group":"journal/x","file":"../one"}"#).unwrap();
-        assert_contains(ctl(&new, &nodes[0], &line, 1).await, &["line 1", "damaged"]);
+        let whole = fs::read_to_string(&index).unwrap();
+        let cut = whole.trim_end().rsplit_once('\n').unwrap().0.to_owned();
+        for damaged in [cut, String::new(), whole.replace(r#""file":""#, r#""file":"../"#)] {
+            fs::write(&index, damaged).unwrap();
+            assert_contains(ctl(&new, &nodes[0], &line, 1).await, &["is damaged"]);
+        }
         stop(nodes).await;
     }
 }

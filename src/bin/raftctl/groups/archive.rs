@@ -1,13 +1,14 @@
 //! Backs up one group or all, and creates groups from backups.
 //!
 //! The backup of all groups is a directory with one ordinary backup for each group, and an index
-//! that has a line of JSON for each. The index is written last, so a directory without it is
+//! that has a line of JSON with their number, and one for each. The index is written last, so a directory without it is
 //! incomplete. No name of a group is ever part of a path.
 
 use std::collections::BTreeMap;
 use std::fs;
 use std::io::Write;
 use std::path::Path;
+use std::time::Duration;
 
 use futures::{StreamExt, stream};
 use raftline::BoxError;
@@ -18,7 +19,7 @@ use serde_json::{Value, json};
 use super::{pages, usage};
 use crate::at_rest::{NEEDS_ATTENTION, Output, is_standard, of_backup};
 use crate::backups::{self, Destination, Download};
-use crate::connection::{Connection, TIMEOUT};
+use crate::connection::{Connection, SLOW_TIMEOUT, TIMEOUT};
 use crate::system;
 use crate::tables::{list, plain, text};
 
@@ -56,7 +57,10 @@ async fn back_up(
     let node = node.to(holder(node, group)?);
     let words = format!("backup {}{}", group["id"], if is_confirmed { "" } else { " stale" });
     let next = format!("groups 1 piece {}", node.on_groups(TIMEOUT, &words, "").await?);
-    Ok((destination.write(&node, Download::by(&node, next).await?).await?, is_confirmed))
+    let limit = Duration::from_secs(node.timeout.unwrap_or(SLOW_TIMEOUT).into());
+    let begun = tokio::time::timeout(limit, Download::by(&node, next)).await;
+    let download = begun.map_err(|_| "its Store has taken no snapshot within --timeout")??;
+    Ok((destination.write(&node, download).await?, is_confirmed))
 }
 
 pub(super) async fn back_up_one(
@@ -105,7 +109,7 @@ pub(super) async fn back_up_all(
             Err(error) => json!({ "group": name, "error": error.to_string() }),
         })
     };
-    let rows: Vec<_> = stream::iter(&groups).map(copy).buffered(CONCURRENT).collect().await;
+    let rows: Vec<_> = stream::iter(&groups).map(copy).buffer_unordered(CONCURRENT).collect().await;
     let rows: Vec<Value> = rows.into_iter().flatten().collect();
     write_index(dir, &rows).map_err(|e| format!("cannot write the index of the backup: {e}"))?;
     let mut output = report(&rows, "backed up");
@@ -121,16 +125,12 @@ pub(super) async fn back_up_all(
 
 /// Without a quorum, the catalogue of the node may lack the newest groups, so the logs are asked too.
 async fn all_groups(node: &Connection, survivors: bool) -> Result<Vec<Value>, BoxError> {
-    if !survivors {
-        let current = node.on_groups(TIMEOUT, "catch-up", "").await;
-        current.map_err(|e| {
-            format!("the groups cannot be listed: {e}. Without a quorum, add --survivors")
-        })?;
-    }
-    let (mut groups, _) = pages(node, "all", "", usize::MAX).await?;
-    if survivors {
-        groups.extend_from_slice(list(&node.on_groups(TIMEOUT, "newer", "").await?));
-    }
+    // Before the list, so that a group which the catalogue gets in between is in one of the two.
+    let first = node.on_groups(TIMEOUT, if survivors { "newer" } else { "catch-up" }, "").await;
+    let advice = if survivors { "" } else { ". Without a quorum, add --survivors" };
+    let newer = first.map_err(|e| format!("the groups cannot be listed: {e}{advice}"))?;
+    let mut groups = [list(&newer), &pages(node, "all", "", usize::MAX).await?.0].concat();
+    groups.sort_by_key(|group| group["id"].as_u64());
     // Of two groups with one name, the later one is the newer.
     let by_name: BTreeMap<String, Value> =
         groups.into_iter().map(|g| (g["name"].to_string(), g)).collect();
@@ -145,6 +145,7 @@ async fn is_deleted(node: &Connection, group: &Value) -> bool {
 fn write_index(dir: &Path, rows: &[Value]) -> std::io::Result<()> {
     let partial = dir.join(format!("{INDEX}.partial"));
     let mut file = system::create_private(&partial)?;
+    writeln!(file, "{}", json!({ "groups": rows.len() }))?;
     file.write_all(rows.iter().map(|row| format!("{row}\n")).collect::<String>().as_bytes())?;
     system::sync(&file)?;
     drop(file);
@@ -190,7 +191,7 @@ pub(super) async fn restore_all(node: &Connection, dir: &Path) -> Result<Output,
         };
         json!({ "group": name, "error": restored.err().map(|error| error.to_string()) })
     };
-    let rows = stream::iter(rows.iter().enumerate()).map(restore).buffered(CONCURRENT);
+    let rows = stream::iter(rows.iter().enumerate()).map(restore).buffer_unordered(CONCURRENT);
     let mut output = report(&rows.collect::<Vec<_>>().await, "restored");
     if output.code != 0 {
         output.text += "\nIt is safe to repeat the command.";
@@ -206,12 +207,20 @@ fn read_index(dir: &Path) -> Result<Vec<Value>, BoxError> {
     let is_plain = |file: &str| Path::new(file).file_name().is_some_and(|name| name == file);
     let is_valid =
         |row: &Value| row["group"].is_string() && row["file"].as_str().is_none_or(is_plain);
+    let damaged = |what: String| format!("{shown} is damaged: {what}. Nothing was restored").into();
+    let lines = (1..).zip(index.trim_start_matches('\u{feff}').lines());
+    let mut lines = lines.filter(|(_, line)| !line.trim().is_empty());
+    let head: Option<Value> = lines.next().and_then(|(_, line)| serde_json::from_str(line).ok());
     let row = |(number, line): (usize, &str)| {
         let row = serde_json::from_str(line).ok().filter(is_valid);
-        row.ok_or_else(|| {
-            format!("line {number} of {shown} is damaged; nothing was restored").into()
-        })
+        row.ok_or_else(|| damaged(format!("line {number} describes no group")))
     };
-    let lines = (1..).zip(index.trim_start_matches('\u{feff}').lines());
-    lines.filter(|(_, line)| !line.trim().is_empty()).map(row).collect()
+    let rows: Vec<Value> = lines.map(row).collect::<Result<_, BoxError>>()?;
+    match head.is_some_and(|head| head["groups"] == rows.len()) {
+        true => Ok(rows),
+        false => Err(damaged(format!(
+            "it lists {} groups, and its first line does not say so",
+            rows.len()
+        ))),
+    }
 }

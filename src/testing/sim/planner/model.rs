@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use crate::log::shared::GroupId;
 use crate::multi::catalogue::Catalogue;
 use crate::multi::catalogue::records::{
-    Command, Create, Entry, Moved, NodeRecord, Nodes, Plan, Voting, Zone,
+    Choice, Command, Create, Entry, Moved, NodeRecord, Nodes, Plan, Voting, Zone,
 };
 use crate::multi::node_of;
 use crate::multi::planner::{self, Condition, Reason, Situation, Step};
@@ -27,16 +27,21 @@ pub(super) struct Model {
     /// The nodes that the planner has moved each group off, since the last event.
     pub(super) left: BTreeSet<(GroupId, RaftId)>,
     pub(super) slowest_plan: Duration,
+    /// The groups whose Stores have failed, so that no move of them ends.
+    pub(super) poisoned: BTreeSet<GroupId>,
     /// A plan that the catalogue has followed, as a deposed planner would propose it again.
     stale: Option<Plan>,
     /// The new replicas of wiped nodes, which do not vote yet.
     empty: Vec<Voting>,
+    /// The voters that their groups have yet to remove.
+    lost: Vec<Choice>,
 }
 
 impl Model {
     pub(super) fn new(zones: u64, max_moves: usize) -> Self {
         let situation = Situation { max_replicas: 20_000, ..Situation::default() };
-        let (catalogue, members, counts, left, slowest_plan, stale, empty) = Default::default();
+        let (catalogue, members, counts, left, slowest_plan, poisoned, stale, empty, lost) =
+            Default::default();
         Self {
             catalogue,
             situation,
@@ -46,8 +51,10 @@ impl Model {
             counts,
             left,
             slowest_plan,
+            poisoned,
             stale,
             empty,
+            lost,
         }
     }
 
@@ -94,6 +101,7 @@ impl Model {
         let Some(entry) = self.catalogue.group(group) else { return };
         let empty = entry.replicas.iter().filter(|id| entry.awaits(**id) && !entry.moves(**id));
         self.empty.extend(empty.map(|replica| Voting { group, replica: *replica }));
+        self.lost.extend(entry.lost.iter().map(|replica| Choice { group, replica: *replica }));
     }
 
     pub(super) fn create(&mut self, kind: &str) {
@@ -114,23 +122,31 @@ impl Model {
         self.catalogue.nodes().filter(|n| n.is_active() || holds(n)).map(|n| n.raft_id).collect()
     }
 
+    /// Whether this group can change its members.
     pub(super) fn has_quorum(&self, entry: &Entry) -> bool {
         let voters = || entry.replicas.iter().filter(|id| !entry.awaits(**id));
-        2 * voters().filter(|id| self.situation.hears(**id)).count() > voters().count()
+        let heard = voters().filter(|id| self.situation.hears(**id)).count();
+        2 * heard > voters().count() + entry.lost.len() && !self.poisoned.contains(&entry.id)
     }
 
     /// Plans once, and ends the moves that can end and for which `ends` returns true. Returns whether
     /// anything has happened.
     pub(super) fn round(&mut self, mut ends: impl FnMut() -> bool) -> bool {
+        let stuck = self.catalogue.moving().map(|entry| entry.id);
+        self.situation.overdue = stuck.filter(|id| self.poisoned.contains(id)).collect();
         let (began, version) = (Instant::now(), self.catalogue.version());
         let steps = planner::plan(&self.catalogue, &self.situation, self.max_moves);
         self.slowest_plan = self.slowest_plan.max(began.elapsed());
         let is_silent = |node: &RaftId| self.situation.of(*node) == Condition::Silent;
         let (is_outage, is_unsteady) =
             (self.is_outage(), self.nodes_that_count().iter().any(is_silent));
+        // The repair of a group that was moving when its node was lost comes later than that event.
+        if steps.steps.iter().any(|step| step.reason == Reason::Repair) {
+            self.left.clear();
+        }
         steps.steps.iter().for_each(|step| self.check(step, is_outage, is_unsteady));
         if let Some(plan) = steps.command(&self.catalogue) {
-            let (moves, before) = (plan.moves.len(), self.movable().len());
+            let (moves, before) = (plan.moves.len() + plan.repairs.len(), self.movable().len());
             assert!(moves == 0 || before + moves <= self.max_moves, "P6: {before} + {moves} moves");
             self.counts.add("plans", 1);
             self.apply(Command::Plan(plan.clone()));
@@ -148,6 +164,12 @@ impl Model {
                 self.apply(Command::Moved(Moved { witness, ..report }));
             }
             self.note_empty(report.group);
+        }
+        for lost in std::mem::take(&mut self.lost) {
+            match self.catalogue.group(lost.group).is_some_and(|entry| self.has_quorum(entry)) {
+                true => drop(self.apply(Command::Purged(lost))),
+                false => self.lost.push(lost),
+            }
         }
         for voting in std::mem::take(&mut self.empty) {
             let has_quorum = self.catalogue.group(voting.group).is_some_and(|e| self.has_quorum(e));

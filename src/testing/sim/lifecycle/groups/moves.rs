@@ -34,7 +34,9 @@ impl World {
     }
 
     pub(super) fn grow(&mut self) {
-        if self.machines.len() < MAX_NODES {
+        // A node that comes during the bootstrap is refused, because its list of nodes differs.
+        let is_founded = self.machines.values().all(|m| !m.status().cluster_id.is_empty());
+        if is_founded && self.machines.len() < MAX_NODES {
             self.last_id += 1;
             self.note("joins", self.last_id);
             self.machines.insert(self.last_id, Machine::default());

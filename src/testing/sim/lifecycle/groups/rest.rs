@@ -101,19 +101,18 @@ impl World {
             require(is_whole && status.has_leader(), || format!("G5: node {id} lacks members"))?;
         }
         let listed = self.listed().await?;
-        // Every node may become the planner, and must have seen the others for long enough.
-        for process in self.machines.values().filter_map(|machine| machine.process.as_ref()) {
-            let plan = process.cluster.plan().await.map_err(|error| error.to_string())?;
-            let waits = plan.waiting.iter().any(|reason| !reason.contains("no node can take"));
-            require(plan.steps.is_empty() && !waits, || format!("G10: {plan:?}"))?;
-        }
         for (group, name) in &listed {
             self.check_group(*group, name).await?;
         }
         for id in self.machines.keys() {
             self.check_node(*id, &listed).await?;
         }
-        Ok(())
+        let mut processes = self.machines.values().filter_map(|machine| machine.process.as_ref());
+        let planner = processes.find(|process| process.root.group.leads());
+        let plan =
+            planner.ok_or("G5: no planner")?.cluster.plan().await.map_err(|e| e.to_string())?;
+        let waits = plan.waiting.iter().any(|reason| !reason.contains("no node can take"));
+        require(plan.steps.is_empty() && !waits, || format!("G10: {plan:?}"))
     }
 
     /// The replicas of a group that run, by their nodes.

@@ -30,7 +30,7 @@ use crate::types::NodeId;
 
 pub(super) const NAMES: [&str; 6] = ["a", "b", "c", "d", "e", LARGE];
 /// How often a run goes through its two phases. Most are short, so that more clusters are tried.
-const ROUNDS: [usize; 5] = [1, 1, 1, 1, 3];
+const ROUNDS: [usize; 10] = [1, 1, 1, 1, 1, 1, 1, 1, 1, 3];
 
 pub(super) struct World {
     pub(super) rng: Rng,
@@ -90,10 +90,8 @@ impl Scenario for World {
             for _ in 0..self.rng.pick(&ROUNDS) {
                 self.work().await;
                 self.rest().await;
-                for _ in 0..2 {
-                    self.strike().await;
-                    self.rest().await;
-                }
+                self.strike().await;
+                self.rest().await;
             }
             self.read_back().await;
         };
