@@ -20,6 +20,9 @@ const MAX_DOUBLINGS: u32 = 6;
 pub(super) struct Return {
     /// The preferred leader has led since the last event.
     is_done: bool,
+    /// This replica was preferred without leading, so a leader with an older catalogue may still
+    /// transfer to it.
+    may_get_it: bool,
     attempts: u32,
     /// The next attempt begins at this tick of the node.
     not_before: u64,
@@ -30,7 +33,13 @@ pub(super) struct Return {
 impl Return {
     /// The node of the preferred leader has failed, or declines to lead.
     pub(super) fn renew(&mut self) {
-        *self = Self::default();
+        *self = Self { may_get_it: self.may_get_it, ..Self::default() };
+    }
+
+    /// The preferred leader is another replica than before. `was_own`: it was this one.
+    pub(super) fn on_change(&mut self, node: &Node, was_own: bool) {
+        self.may_get_it |= was_own && !node.is_leader();
+        self.renew();
     }
 
     /// Whether this leader must wake, because that node has become steady.
@@ -56,11 +65,14 @@ impl Return {
     /// Called after each step of the replica. Before it, a leader that has exited may still be known.
     pub(super) fn observe(&mut self, node: &Node, pulses: &Pulses) {
         let preferred = node.preferred();
-        if node.has_missed_its_leader() {
+        if node.has_missed_its_leader()
+            || (node.is_leader() && std::mem::take(&mut self.may_get_it))
+        {
             self.renew();
         } else if !self.is_done && node.leader_raft_id() == preferred && pulses.may_lead(preferred)
         {
-            *self = Self { is_done: true, ..Self::default() };
+            self.renew();
+            self.is_done = true;
         }
     }
 

@@ -212,7 +212,7 @@ impl MultiRaft {
         let before = slot.replica.node().preferred();
         slot.replica.node_mut().set_placement(placement);
         if slot.replica.node().preferred() != before {
-            slot.back.renew();
+            slot.back.on_change(slot.replica.node(), before == slot.id.raft_id);
         }
         enqueue(&mut self.ready, slot);
     }

@@ -151,14 +151,14 @@ impl MultiRaft {
         for slot in self.slots.values_mut() {
             let (own, peer) = (slot.replica.node(), slot.member_on(node));
             let has_input = match peer.filter(|_| own.is_leader()) {
-                // It may be about to sleep, or stream entries that are lost.
-                Some(peer) if slot.sleep.since.is_none() => {
-                    slot.events.push(Event::Unreachable { peer });
-                    true
-                }
                 // The silence has lasted as long as check-quorum would wait.
                 Some(_) if !own.is_quorum_with(hears) => {
                     slot.replica.node_mut().step_down();
+                    true
+                }
+                // It may be about to sleep, or stream entries that are lost.
+                Some(peer) if slot.sleep.since.is_none() => {
+                    slot.events.push(Event::Unreachable { peer });
                     true
                 }
                 Some(_) => {

@@ -12,6 +12,7 @@ use super::disk_space::DiskSpace;
 use super::effect::{Effect, Job, Spares};
 use super::election::Election;
 use super::envelope::V2;
+use super::hosting::Hosting;
 use super::limits::Limits;
 use super::peers::Peers;
 use super::pipeline::{Pending, Pipeline, Released};
@@ -104,30 +105,6 @@ pub(super) struct StoreQueue {
 impl StoreQueue {
     pub(super) fn new(emitted: Index, floor: Index, is_durable: bool) -> Self {
         Self { emitted, floor, applied: floor, syncs: is_durable, ..Self::default() }
-    }
-}
-
-/// What a node with many groups decides for this replica (R42). Group 0 learns only of the disk.
-#[derive(Debug, Default)]
-pub(super) struct Hosting {
-    /// The voter that campaigns first, and the number that orders the others.
-    pub(super) order: Option<(RaftId, u64)>,
-    /// Whether the writes of the further groups are stalled. The own batches cannot show that: they
-    /// wait behind others, and group 0 seldom has any.
-    pub(super) disk_stalled: bool,
-    /// The part of `Config::max_apply_lag` that all replicas use together, in bytes.
-    pub(super) lag_of_all: u64,
-    /// The log must be compacted through this index soon; 0: none.
-    pub(super) trim_through: Index,
-    /// What the catalogue wants, as far as this node has applied it. Empty for the founders.
-    pub(super) placement: super::membership::placement::Placement,
-    /// This is the group 0 of a node with many groups.
-    pub(super) is_catalogue: bool,
-}
-
-impl Hosting {
-    pub(super) fn is_hosted(&self) -> bool {
-        self.order.is_some()
     }
 }
 

@@ -6,7 +6,8 @@
 
 use super::Node;
 use super::effect::Spares;
-use super::membership::placement::{self, Placement};
+use super::hosting::Placement;
+use super::membership::placement;
 use super::successor::is_good_choice;
 use super::{messages, snapshots};
 use crate::log::LogBatch;

@@ -28,6 +28,7 @@ mod failover;
 mod failure_detector;
 #[cfg(feature = "groups")]
 mod hosted;
+mod hosting;
 #[cfg(any(test, feature = "testing"))]
 pub(crate) mod inspect;
 mod invariants;
@@ -66,7 +67,7 @@ use crate::zoo::{self, Bug};
 use effect::{Effect, Forward, Job, Spares};
 use event::{Applied, Event, Read};
 #[cfg(feature = "groups")]
-pub(crate) use membership::placement::Placement;
+pub(crate) use hosting::Placement;
 pub(crate) use membership::versions;
 pub(crate) use start::Boot;
 

@@ -369,5 +369,5 @@ async fn no_group_appears_while_only_its_founder_has_the_state() {
 async fn a_node_with_many_groups_has_no_backup_of_its_own() {
     let (_site, nodes) = Site::start(1).await;
     let refusal = nodes[0].running.backup(Vec::new()).await.unwrap_err();
-    assert_contains(refusal, &["Back up each group", "Kind::create_from"]);
+    assert_contains(refusal, &["raftctl backup DIR", "Kind::create_from"]);
 }

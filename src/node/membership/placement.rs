@@ -11,34 +11,10 @@ use super::plan::{Planner, Verdict, may_promote};
 use super::propose;
 use super::target::Target;
 use crate::node::core::Core;
+use crate::node::hosting::Placement;
 use crate::node::leadership::Leadership;
 use crate::types::{Member, Membership, RaftId};
 use crate::zoo::{self, Bug};
-
-/// What the catalogue wants of a group.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Placement {
-    pub(crate) members: Vec<Member>,
-    /// Every replica that this catalogue has ever listed has a lower raft id.
-    pub(crate) next_raft_id: RaftId,
-    /// The preferred leader.
-    pub(crate) leader: RaftId,
-    /// The replica that a move removes, and the one that it adds; 0: none.
-    pub(crate) from: RaftId,
-    pub(crate) to: RaftId,
-    /// `to` is removed again, unless it votes already.
-    pub(crate) is_cancelled: bool,
-}
-
-impl Placement {
-    /// Whether the move is done or undone in this membership. None while it runs.
-    pub(crate) fn outcome(&self, m: &Membership) -> Option<bool> {
-        let has_come = self.to == 0 || m.conf_state.voters.contains(&self.to);
-        let has_left = self.from == 0 || m.was_removed(self.from);
-        let is_undone = self.to != 0 && m.was_removed(self.to);
-        (!m.is_joint() && (is_undone || (has_come && has_left))).then_some(!is_undone)
-    }
-}
 
 /// Proposes the next change towards the placement, and returns whether it has.
 pub(super) fn follow(core: &mut Core, leadership: &mut Leadership) -> bool {

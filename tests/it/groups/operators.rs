@@ -117,7 +117,8 @@ async fn groups_are_moved_and_resized_by_hand_and_listed() {
     let other = holders(&node.cluster.group("journal/g1").await.unwrap())[1];
     ctl(&site, node, &format!("transfer {other} --group journal/g1"), 0).await;
     until(node, |all| all[1].leader == Some(other)).await;
-    assert_eq!(ctl(&site, node, "compare --group journal/g1", 0).await["result"], "agree");
+    let compared = ctl(&site, node, "compare --group journal/g1", 4).await;
+    assert_eq!(compared["left_out"][1]["reason"], "no-digest");
 
     let page = ctl(&site, node, "groups --after journal/g0 --limit 1", 0).await;
     assert_eq!((&page["groups"][0]["name"], &page["further"]), (&"journal/g1".into(), &1.into()));

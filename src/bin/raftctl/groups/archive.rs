@@ -16,12 +16,12 @@ use raftline::offline::Backup;
 use raftline::vfs::{RealVfs, Vfs};
 use serde_json::{Value, json};
 
+use super::super::at_rest::{NEEDS_ATTENTION, Output, is_standard, of_backup};
+use super::super::backups::{self, Destination, Download};
+use super::super::connection::{Connection, SLOW_TIMEOUT, TIMEOUT};
+use super::super::system;
+use super::super::tables::{list, plain, text};
 use super::{pages, usage};
-use crate::at_rest::{NEEDS_ATTENTION, Output, is_standard, of_backup};
-use crate::backups::{self, Destination, Download};
-use crate::connection::{Connection, SLOW_TIMEOUT, TIMEOUT};
-use crate::system;
-use crate::tables::{list, plain, text};
 
 const INDEX: &str = "groups.jsonl";
 /// How many groups are copied at a time.

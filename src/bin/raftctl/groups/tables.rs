@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use crate::tables::{list, table, text};
+use super::super::tables::{list, table, text};
 
 /// How many groups a plan names for each kind of step.
 const NAMED: usize = 3;

@@ -1,0 +1,52 @@
+//! The settings of a replica among many groups, which its node and the catalogue change while it runs.
+
+use crate::types::{Index, Member, Membership, RaftId};
+
+/// What a node with many groups decides for this replica (R42). Group 0 learns only of the disk.
+#[derive(Debug, Default)]
+pub(super) struct Hosting {
+    /// The voter that campaigns first, and the number that orders the others.
+    pub(super) order: Option<(RaftId, u64)>,
+    /// Whether the writes of the further groups are stalled. The own batches cannot show that: they
+    /// wait behind others, and group 0 seldom has any.
+    pub(super) disk_stalled: bool,
+    /// The part of `Config::max_apply_lag` that all replicas use together, in bytes.
+    pub(super) lag_of_all: u64,
+    /// The log must be compacted through this index soon; 0: none.
+    pub(super) trim_through: Index,
+    /// What the catalogue wants, as far as this node has applied it. Empty for the founders.
+    pub(super) placement: Placement,
+    /// This is the group 0 of a node with many groups.
+    pub(super) is_catalogue: bool,
+}
+
+impl Hosting {
+    pub(super) fn is_hosted(&self) -> bool {
+        self.order.is_some()
+    }
+}
+
+/// What the catalogue wants of a group.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Placement {
+    pub(crate) members: Vec<Member>,
+    /// Every replica that this catalogue has ever listed has a lower raft id.
+    pub(crate) next_raft_id: RaftId,
+    /// The preferred leader.
+    pub(crate) leader: RaftId,
+    /// The replica that a move removes, and the one that it adds; 0: none.
+    pub(crate) from: RaftId,
+    pub(crate) to: RaftId,
+    /// `to` is removed again, unless it votes already.
+    pub(crate) is_cancelled: bool,
+}
+
+impl Placement {
+    /// Whether the move is done or undone in this membership. None while it runs.
+    pub(crate) fn outcome(&self, m: &Membership) -> Option<bool> {
+        let has_come = self.to == 0 || m.conf_state.voters.contains(&self.to);
+        let has_left = self.from == 0 || m.was_removed(self.from);
+        let is_undone = self.to != 0 && m.was_removed(self.to);
+        (!m.is_joint() && (is_undone || (has_come && has_left))).then_some(!is_undone)
+    }
+}
