@@ -42,7 +42,7 @@ use crate::multi::pulses::Readiness;
 use crate::node::Placement;
 use crate::reply::Admission;
 use crate::transport::Transport;
-use crate::types::RaftId;
+use crate::types::{Index, RaftId};
 use hosted::{Hosted, Launch};
 
 /// How much larger than the messages of its groups those of a node may be, in bytes.
@@ -57,6 +57,7 @@ enum Order {
     Start(Box<Launch>),
     Stop(GroupId, oneshot::Sender<()>),
     Place(GroupId, Placement),
+    CommitLog(GroupId, oneshot::Sender<Option<Index>>),
     HandOver(oneshot::Sender<()>),
     Rewrite(ReplicaId),
     Send(RaftId, GroupId, Rpc),
@@ -180,6 +181,14 @@ impl Hub {
     /// Passes what the catalogue wants of a group to its replica.
     pub(crate) fn place(&self, group: GroupId, placement: Placement) {
         self.order(Order::Place(group, placement));
+    }
+
+    /// Has the replica of a group without a leader take its whole log as committed. Returns its
+    /// commit index; None if it does not run.
+    pub(crate) async fn commit_log(&self, group: GroupId) -> Option<Index> {
+        let (done, committed) = oneshot::channel();
+        self.order(Order::CommitLog(group, done));
+        committed.await.ok()?
     }
 
     /// Makes records durable.

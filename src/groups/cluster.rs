@@ -151,7 +151,7 @@ impl Cluster {
                 (Some(_), Some(_)) => return refuse(format!("node {to} has a replica of {group}")),
                 (Some(_), None) if has_begun || !self.takes_replicas(target) => {
                     return refuse(format!(
-                        "node {to} is draining, silent or full: choose another"
+                        "node {to} is draining or silent, or its disk has recently been full: choose another"
                     ));
                 }
                 (Some(replica), None) => {

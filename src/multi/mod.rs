@@ -34,7 +34,7 @@ use crate::node::disk_space::Resources;
 use crate::node::effect::Effect;
 use crate::replica::input::Input;
 use crate::replica::{Now, Replica, Uptime};
-use crate::types::{Message, RaftId};
+use crate::types::{Index, Message, RaftId};
 use crate::zoo::{self, Bug};
 use bundle::{Bundles, Item, Rpc, Signal};
 use measured::Measured;
@@ -215,6 +215,14 @@ impl MultiRaft {
             slot.back.on_change(slot.replica.node(), before == slot.id.raft_id);
         }
         enqueue(&mut self.ready, slot);
+    }
+
+    /// As `Node::commit_log`. None if no replica of the group runs here.
+    pub(crate) fn commit_log(&mut self, group: GroupId) -> Option<Index> {
+        let slot = self.slots.get_mut(&group)?;
+        slot.sleep.rouse();
+        enqueue(&mut self.ready, slot);
+        Some(slot.replica.node_mut().commit_log())
     }
 
     /// The log cannot read a record of this replica, so the replica writes its whole state again.

@@ -106,6 +106,8 @@ pub(crate) enum Obstacle {
     ManySilent,
     /// A move is overdue, so it no longer counts against the limit.
     Overdue,
+    /// A node gets nothing because of its disk. It names no groups.
+    Full,
     /// Zones and balance wait until all nodes are steady.
     Unsteady,
 }
@@ -152,6 +154,9 @@ pub(crate) fn plan(catalogue: &Catalogue, situation: &Situation, max_moves: usiz
     let nodes: Vec<Condition> = nodes.map(|node| planner.condition(node)).collect();
     let silent = nodes.iter().filter(|node| **node >= Condition::Silent).count();
     let is_outage = 3 * silent > nodes.len() && !zoo::has(Bug::RashRepair);
+    if nodes.contains(&Condition::Full) {
+        planner.out.waiting.insert(Obstacle::Full, Vec::new());
+    }
     planner.mend(is_outage, max_moves);
     let is_unsteady = |node: &Condition| matches!(node, Condition::Fresh | Condition::Silent);
     if is_outage || (nodes.iter().any(is_unsteady) && !zoo::has(Bug::RashBalance)) {

@@ -13,7 +13,7 @@ use super::{messages, snapshots};
 use crate::log::LogBatch;
 use crate::status::{Level, Role};
 use crate::types::digest::mix;
-use crate::types::{Member, MemberRole, Position, RaftId};
+use crate::types::{Index, Member, MemberRole, Position, RaftId};
 use crate::zoo::{self, Bug};
 
 /// A replica that sleeps with a problem which may pass by itself looks again after this time.
@@ -75,6 +75,16 @@ impl Node {
         // Of equal voters the last one is chosen. Each group has another, so the leaders spread.
         voters.sort_by_key(|id| mix(seed, *id));
         self.leadership.force_transfer(core, &voters).is_ok()
+    }
+
+    /// Takes every durable entry as committed, unless a leader is known. An operator may order that
+    /// only if the other replicas are lost for good (R46). Returns the commit index.
+    pub(crate) fn commit_log(&mut self) -> Index {
+        let raft = &mut self.core.raw.raft;
+        if raft.leader_id == 0 {
+            raft.raft_log.commit_to(raft.raft_log.persisted);
+        }
+        self.core.commit()
     }
 
     /// The hard state, if only its commit index is not in the log. A sleeping replica writes that, so

@@ -14,6 +14,7 @@ use super::connection::{Connection, SLOW_TIMEOUT, TIMEOUT, Unknown, Usage};
 use super::replicas;
 use super::running::{self, Change, unconfirmed};
 use super::tables::{list, plain, text};
+use archive::Source;
 
 /// The most groups in one request.
 const PAGE: usize = 2000;
@@ -86,8 +87,11 @@ pub(crate) async fn run(
     let act = async |words: String, name: &str, text: &str| {
         node.on_groups(TIMEOUT, &words, name).await.map(|_| done(text))
     };
+    let needs_quorum =
+        !matches!(command, Command::Groups { .. } | Command::Plan | Command::Retry { .. });
     match (command, group) {
         _ if !node.has_groups() => Err(NO_GROUPS.into()),
+        _ if needs_quorum && node.overview["leader"].is_null() => Err(tables::NO_QUORUM.into()),
         (Command::Groups { unhealthy, busiest, moving, after, limit }, None) => {
             let flags = [(unhealthy, "unhealthy"), (busiest, "busiest"), (moving, "moving")];
             let which =
@@ -166,11 +170,16 @@ pub(crate) async fn instead(
     use running::Command as C;
     Ok(Some(match (command, group) {
         _ if !node.has_groups() => return Ok(None),
-        (C::Backup { file, survivors, .. }, None) => {
-            archive::back_up_all(node, file, *survivors).await?
+        (C::Backup { survivors: false, .. } | C::Change(Change::Remove { .. }), None)
+            if node.overview["leader"].is_null() =>
+        {
+            return Err(tables::NO_QUORUM.into());
         }
-        (C::Backup { file, survivors, .. }, Some(group)) => {
-            archive::back_up_one(node, group, file, *survivors).await?
+        (C::Backup { file, survivors, whole_logs, .. }, None) => {
+            archive::back_up_all(node, file, Source::of(*survivors, *whole_logs)).await?
+        }
+        (C::Backup { file, survivors, whole_logs, .. }, Some(group)) => {
+            archive::back_up_one(node, group, file, Source::of(*survivors, *whole_logs)).await?
         }
         (C::Restore { backup, .. }, None) => archive::restore_all(node, backup).await?,
         (C::Restore { backup, .. }, Some(group)) => {
@@ -320,7 +329,7 @@ async fn retry(node: &Connection, group: Option<&str>, skip: &[Index]) -> Result
     let text = match restarted {
         0 => "No replica has failed on a node that answers.".to_owned(),
         _ => format!(
-            "{restarted} replicas are starting again. `groups --unhealthy` shows the result."
+            "{restarted} replicas are starting again. `groups --unhealthy` shows the result; repeat this for any that fails later."
         ),
     };
     Ok(Output { code: 0, text, facts: json!({ "restarted": restarted }) })

@@ -30,7 +30,8 @@ const GUIDE: &str = "\
 Begin with `raftctl --at HOST:PORT status`. It reports problems and how to fix them.
 
   a disk is lost       start the node with an empty data directory; if it is gone for good, `remove` it
-  a majority is lost   stop all nodes, `survey` the directories that have data, `recover` the best one,
+  a majority is lost   with many groups, see below. Otherwise stop all nodes,
+                       `survey` the directories that have data, `recover` the best one,
                        start it, and start the others with empty directories
   an address is wrong  `set-address`; without a leader, stop the nodes and run `addresses` in each directory
   a disk is full       free space, but delete nothing in the data directory; then `snapshot` shortens the log
@@ -79,7 +80,7 @@ enum Command {
     /// Print the log entries in the data directory of a stopped node. Read-only.
     Entries(entries::Args),
     /// Replace the state of the running cluster by a backup; with DIR, bootstrap a new cluster from
-    /// it. With many groups: create the groups of a backup, which must not exist.
+    /// it. With many groups: create the groups of a backup. It never replaces a group.
     Restore {
         /// The file of the backup; `-` is the standard input. With many groups and without --group,
         /// the directory that `backup` has written.

@@ -48,6 +48,10 @@ pub(crate) enum Command {
         /// replica, which may lack the last writes.
         #[arg(long)]
         survivors: bool,
+        /// With --survivors: each such replica first applies the rest of its log, which may hold
+        /// acknowledged writes. This changes it, so the lost nodes must never run again.
+        #[arg(long, requires = "survivors")]
+        whole_logs: bool,
         /// Do not ask before an existing file is replaced.
         #[arg(long)]
         yes: bool,

@@ -62,7 +62,16 @@ pub(crate) fn status(overview: &Value) -> String {
         .map(|name| text(&view(overview)["status"][name]));
     let mut lines =
         vec![format!("cluster {cluster}, term {term}, commit {commit}, program version {program}")];
+    // Each replica reports the problem of its group, so only one node's report is shown for a level.
+    let (mut levels, mut others) = (Vec::new(), Vec::new());
+    let is_of_groups = |problem: &Value| text(&problem["what"]).starts_with("[groups-");
     for view in views(overview) {
+        let (level, problems) = (&view["health"]["level"], list(&view["health"]["problems"]));
+        if levels.contains(&level) && problems.iter().all(is_of_groups) {
+            others.push(text(&view["status"]["id"]));
+            continue;
+        }
+        levels.extend(problems.iter().any(is_of_groups).then_some(level));
         let [id, role] = ["id", "role"].map(|name| text(&view["status"][name]));
         let [level, summary] = ["level", "summary"].map(|name| text(&view["health"][name]));
         let level = level.replace('-', " ").to_uppercase();
@@ -72,6 +81,15 @@ pub(crate) fn status(overview: &Value) -> String {
             let remedy = text(&problem["remedy"]);
             lines.extend((remedy != "-").then(|| format!("    what to do: {remedy}")));
         }
+    }
+    if !others.is_empty() {
+        lines.push(format!(
+            "problems of groups are also reported by the nodes {}",
+            others.join(", ")
+        ));
+    }
+    if !overview["groups"].is_null() && overview["leader"].is_null() {
+        lines.push(format!("NOTE: {}", groups::tables::NO_QUORUM));
     }
     // The catalogue of many groups is not compared.
     lines.extend(comparison(overview).filter(|_| overview["groups"].is_null()));

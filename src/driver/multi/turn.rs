@@ -154,6 +154,7 @@ impl Others {
                     _ = done.send(());
                 }
                 Order::Place(group, placement) => self.multi.place(group, placement),
+                Order::CommitLog(group, done) => _ = done.send(self.multi.commit_log(group)),
                 Order::HandOver(done) => {
                     self.multi.hand_over();
                     self.handed_over = Some(done);

@@ -200,7 +200,7 @@ fn remedy(replicas: &[ReplicaStatus], level: Level) -> &'static str {
          damaged, `raftctl move` builds a new one on another node"
     } else if count(ReplicaState::Silent) > 0 && level == Level::Unavailable && !has_quorum {
         "start the silent nodes. Only if they are lost for good: `raftctl remove ID --force` for \
-         each, then `raftctl recover-groups`"
+         each, then `raftctl recover-groups`. If most nodes are lost, see `raftctl status`"
     } else if count(ReplicaState::Silent) > 0 {
         "start the silent node. Otherwise the planner replaces its replica after \
          Groups::repair_after, or at once after `raftctl drain ID`"
@@ -264,6 +264,9 @@ fn explain(obstacle: Obstacle) -> &'static str {
         }
         Obstacle::Overdue => {
             "its move takes long. Its state is large, or else `raftctl status --group` shows a problem"
+        }
+        Obstacle::Full => {
+            "a node gets no replicas until its disk has had room for Groups::repair_after"
         }
         Obstacle::Unsteady => "nothing is balanced while a node is silent, or has just started",
     }

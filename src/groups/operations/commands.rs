@@ -121,6 +121,12 @@ async fn act(cluster: &Cluster, words: &[&str], name: &str) -> Result<String> {
         ["backup", id, ref stale @ ..] => {
             return Ok(json(&begin_backup(cluster, number(id)?, stale == ["stale"])?));
         }
+        ["commit-log", id] => {
+            let mailbox = replica(cluster, number(id)?)?;
+            let index =
+                cluster.shared.hub.commit_log(number(id)?).await.ok_or(Error::ShuttingDown)?;
+            mailbox.read(None, Freshness::AtLeast(index)).await?;
+        }
         ["restore"] => return Ok(json(&begin_restore(cluster, name)?)),
         ["recover"] => return Ok(json(&cluster.recover(name).await?)),
         ["retry", ref skip @ ..] => {

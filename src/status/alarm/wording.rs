@@ -3,7 +3,7 @@
 use super::Kind;
 use crate::status::Level;
 
-const GROUPS_REMEDY: &str = "wait if replicas start or catch up. Otherwise `raftctl groups --unhealthy` \
+const GROUPS_REMEDY: &str = "unless that passes by itself, `raftctl groups --unhealthy` \
     lists the groups, and `raftctl status --group NAME` says how to fix one";
 
 /// How the health report shows one kind of alarm.

@@ -228,7 +228,7 @@ async fn all_groups_are_backed_up_and_restored_also_after_most_nodes_are_lost() 
     }
     until(&nodes[0], |all| all.iter().all(|group| group.leader.is_none())).await;
     assert_contains(ctl(&old, &nodes[0], "backup rest --timeout 1", 1).await, &["--survivors"]);
-    let salvaged = ctl(&old, &nodes[0], "backup rest --survivors", 0).await;
+    let salvaged = ctl(&old, &nodes[0], "backup rest --survivors --whole-logs", 0).await;
     assert_eq!((&salvaged["groups"], &salvaged["unconfirmed"]), (&7.into(), &7.into()));
     nodes.remove(0).running.crash().await;
 
@@ -251,6 +251,38 @@ async fn all_groups_are_backed_up_and_restored_also_after_most_nodes_are_lost() 
             fs::write(&index, damaged).unwrap();
             assert_contains(ctl(&new, &nodes[0], &line, 1).await, &["is damaged"]);
         }
+        stop(nodes).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backup_without_a_quorum_names_the_entries_that_it_lacks_and_can_include_them() {
+    let (site, mut nodes) = Site::start(2, 2).await;
+    let group = nodes[0].journals.open("g").await.unwrap();
+    append(&group, "1", "x").await;
+    // The leader must still lead when it gets the command, which a busy machine may prevent.
+    let survivor = loop {
+        let leader = until(&nodes[0], have(2)).await[0].leader.unwrap();
+        let (survivor, lost) = (nodes.remove(leader as usize - 1), nodes.remove(0));
+        let group =
+            survivor.journals.open("g").await.unwrap().with_timeout(Duration::from_millis(500));
+        lost.running.crash().await;
+        drop(group.propose_once("2", "x").await);
+        let left = until(&survivor, |all| all[0].leader.is_none()).await;
+        if left[0].replicas.iter().any(|replica| replica.last_index > replica.applied) {
+            break survivor;
+        }
+        nodes = vec![survivor, site.restart(3 - leader)];
+        nodes.sort_by_key(|node| node.running.id);
+    };
+    let short = ctl(&site, &survivor, "backup short --survivors", 3).await;
+    assert_eq!(short["unapplied"][0], "journal/g");
+    ctl(&site, &survivor, "backup whole --survivors --whole-logs", 0).await;
+    survivor.running.crash().await;
+    for (dir, writes) in [("short", 1), ("whole", 2)] {
+        let (new, nodes) = Site::start(1, 1).await;
+        ctl(&new, &nodes[0], &format!("restore {}", site.root().join(dir).display()), 0).await;
+        assert_eq!(length(&nodes[0], "g").await, writes);
         stop(nodes).await;
     }
 }

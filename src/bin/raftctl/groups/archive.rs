@@ -29,13 +29,48 @@ const CONCURRENT: usize = 16;
 /// How many groups a report names for each problem.
 const NAMED: usize = 20;
 
+/// What the backup of a group without a leader holds.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Source {
+    /// It fails.
+    Quorum,
+    /// What the best replica knows to be committed.
+    Survivor,
+    /// The whole log of that replica.
+    WholeLog,
+}
+
+impl Source {
+    pub(super) fn of(survivors: bool, whole_logs: bool) -> Self {
+        match (survivors, whole_logs) {
+            (false, _) => Self::Quorum,
+            (true, false) => Self::Survivor,
+            (true, true) => Self::WholeLog,
+        }
+    }
+}
+
+const UNAPPLIED: &str = "The logs of these replicas end with entries that are not known to be committed, \
+    and may be acknowledged writes. If the lost nodes will never run again, repeat the backup with \
+    --whole-logs.";
+
+/// How many entries a replica of a group without a leader has beyond its backup.
+fn unapplied(group: &Value, backup: &Backup, is_confirmed: bool) -> u64 {
+    let last = list(&group["replicas"]).iter().filter_map(|r| r["last_index"].as_u64()).max();
+    last.filter(|_| !is_confirmed).unwrap_or(0).saturating_sub(backup.position.index)
+}
+
 /// The node whose replica is asked: the connected one if it votes, or else the leader, or else the
 /// most advanced one.
 pub(super) fn holder<'a>(node: &Connection, group: &'a Value) -> Result<&'a Value, BoxError> {
     let rank = |r: &&Value| {
         let is_near =
             !group["leader"].is_null() && r["node"] == *node.id() && r["state"] == "voter";
-        (is_near, r["node"] == group["leader"], r["applied"].as_u64())
+        (
+            is_near,
+            r["node"] == group["leader"],
+            [&r["applied"], &r["last_index"]].map(Value::as_u64),
+        )
     };
     let running = list(&group["replicas"]).iter().filter(|replica| replica["last_index"] != 0);
     let best =
@@ -48,13 +83,16 @@ async fn back_up(
     node: &Connection,
     group: &Value,
     destination: &Destination,
-    survivors: bool,
+    source: Source,
 ) -> Result<(Backup, bool), BoxError> {
     let is_confirmed = !group["leader"].is_null();
-    if !is_confirmed && !survivors {
+    if !is_confirmed && source == Source::Quorum {
         return Err("it has no leader. --survivors takes the state of its best replica".into());
     }
     let node = node.to(holder(node, group)?);
+    if !is_confirmed && source == Source::WholeLog {
+        node.on_groups(TIMEOUT, &format!("commit-log {}", group["id"]), "").await?;
+    }
     let words = format!("backup {}{}", group["id"], if is_confirmed { "" } else { " stale" });
     let next = format!("groups 1 piece {}", node.on_groups(TIMEOUT, &words, "").await?);
     let limit = Duration::from_secs(node.timeout.unwrap_or(SLOW_TIMEOUT).into());
@@ -67,20 +105,24 @@ pub(super) async fn back_up_one(
     node: &Connection,
     name: &str,
     file: &Path,
-    survivors: bool,
+    source: Source,
 ) -> Result<Output, BoxError> {
     let (destination, group) =
         (Destination::of(file)?, node.on_groups(TIMEOUT, "group", name).await?);
-    let (backup, is_confirmed) = back_up(node, &group, &destination, survivors).await?;
+    let (backup, is_confirmed) = back_up(node, &group, &destination, source).await?;
     let doubt =
         if is_confirmed { "" } else { " It had no leader, so the last writes may be missing." };
-    Ok(Output { code: 0, text: format!("{backup}{doubt}"), facts: of_backup(&backup) })
+    let (code, rest) = match unapplied(&group, &backup, is_confirmed) {
+        0 => (0, String::new()),
+        _ => (NEEDS_ATTENTION, format!("\n{UNAPPLIED}")),
+    };
+    Ok(Output { code, text: format!("{backup}{doubt}{rest}"), facts: of_backup(&backup) })
 }
 
 pub(super) async fn back_up_all(
     node: &Connection,
     dir: &Path,
-    survivors: bool,
+    source: Source,
 ) -> Result<Output, BoxError> {
     let is_used = dir.read_dir().map_or(dir.exists(), |mut entries| entries.next().is_some());
     if is_used || is_standard(dir) {
@@ -88,24 +130,25 @@ pub(super) async fn back_up_all(
             "the backup of all groups needs a new or empty directory; for one, use --group",
         );
     }
-    let groups = all_groups(node, survivors).await?;
+    let groups = all_groups(node, source != Source::Quorum).await?;
     fs::create_dir_all(dir).map_err(|e| format!("cannot create {}: {e}", dir.display()))?;
     let dir = &std::path::absolute(dir)?;
     let copy = async |group: &Value| {
         let (name, file) = (group["name"].as_str()?, format!("{}.backup", group["id"].as_u64()?));
         let destination = Destination::File { path: dir.join(&file), exists: false };
-        let mut copied = back_up(node, group, &destination, survivors).await;
+        let mut copied = back_up(node, group, &destination, source).await;
         // Since it was listed, the group may have moved, elected a leader, or been deleted.
         if copied.is_err() {
             match node.on_groups(TIMEOUT, "group", name).await {
-                Ok(now) => copied = back_up(node, &now, &destination, survivors).await,
+                Ok(now) => copied = back_up(node, &now, &destination, source).await,
                 Err(_) if is_deleted(node, group).await => return None,
                 Err(_) => {}
             }
         }
         Some(match copied {
             Ok((backup, confirmed)) => json!({ "group": name, "file": file,
-                "index": backup.position.index, "size": backup.size, "confirmed": confirmed }),
+                "index": backup.position.index, "size": backup.size, "confirmed": confirmed,
+                "unapplied": unapplied(group, &backup, confirmed) }),
             Err(error) => json!({ "group": name, "error": error.to_string() }),
         })
     };
@@ -119,6 +162,15 @@ pub(super) async fn back_up_all(
     if unconfirmed > 0 {
         output.text +=
             &format!("\n{unconfirmed} had no leader, and may lack their last writes: see {INDEX}.");
+    }
+    let is_short = |row: &&Value| row["unapplied"].as_u64().is_some_and(|count| count > 0);
+    let short: Vec<&Value> = rows.iter().filter(is_short).map(|row| &row["group"]).collect();
+    output.facts["unapplied"] = json!(short);
+    if !short.is_empty() {
+        let named: Vec<String> = short.iter().take(NAMED).map(|name| text(name)).collect();
+        output.text +=
+            &format!("\n{} lack entries: {}. {UNAPPLIED}", short.len(), named.join(", "));
+        (output.code, output.facts["done"]) = (NEEDS_ATTENTION, false.into());
     }
     Ok(output)
 }

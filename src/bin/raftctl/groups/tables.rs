@@ -9,6 +9,12 @@ use super::super::tables::{list, table, text};
 /// How many groups a plan names for each kind of step.
 const NAMED: usize = 3;
 
+pub(crate) const NO_QUORUM: &str = "the catalogue of the groups has no leader: start the missing nodes, \
+    or fix the network. If most nodes are lost for good, leave the others running, because `recover` is \
+    not for many groups: `raftctl backup DIR --survivors`, and `raftctl restore DIR` in a new cluster";
+const FULL: &str = "A node whose disk is nearly full gets no replicas, until it has had room for \
+    Groups::repair_after. To make room, free some space or `raftctl drain` it.";
+
 /// The nodes and the totals, for the end of the status. Empty for a single Raft.
 pub(crate) fn summary(groups: &Value) -> String {
     if groups.is_null() {
@@ -31,7 +37,9 @@ pub(crate) fn summary(groups: &Value) -> String {
     rows.extend(list(&groups["nodes"]).iter().map(row));
     let [unhealthy, moving] = ["unhealthy", "moving"].map(|which| text(&groups[which]["count"]));
     let total = text(&groups["groups"]);
-    format!("\n\n{}\n{total} groups, {unhealthy} unhealthy, {moving} moving.", table(&rows))
+    let is_full = list(&groups["nodes"]).iter().any(|node| node["is_full"] == true);
+    let advice = if is_full { format!("\n{FULL}") } else { String::new() };
+    format!("\n\n{}\n{total} groups, {unhealthy} unhealthy, {moving} moving.{advice}", table(&rows))
 }
 
 fn replicas(group: &Value) -> String {
@@ -46,11 +54,7 @@ fn replicas(group: &Value) -> String {
 /// `further`: how many more there are.
 pub(crate) fn groups(groups: &[Value], further: usize) -> String {
     let Some(last) = groups.last() else {
-        return if further == 0 {
-            "No such groups.".to_owned()
-        } else {
-            format!("{further} groups.")
-        };
+        return format!("{further} groups.");
     };
     let row = |g: &Value| {
         let rate = if g["rate"] == 0 { &Value::Null } else { &g["rate"] };
@@ -83,7 +87,8 @@ pub(crate) fn group(group: &Value) -> String {
         let is = |key: &str| group[key] == r["node"];
         let role = if is("leader") { "leader".to_owned() } else { text(&r["state"]) };
         let preferred = if is("preferred") { "yes" } else { "-" }.to_owned();
-        [text(&r["node"]), role, preferred, text(&r["applied"]), text(&r["last_index"])]
+        let index = |key: &str| text(if r["last_index"] == 0 { &Value::Null } else { &r[key] });
+        [text(&r["node"]), role, preferred, index("applied"), index("last_index")]
     };
     let mut rows = vec![["NODE", "ROLE", "PREFERRED", "APPLIED", "LAST INDEX"].map(String::from)];
     rows.extend(list(&group["replicas"]).iter().map(row));
