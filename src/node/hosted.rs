@@ -82,7 +82,8 @@ impl Node {
     pub(crate) fn commit_log(&mut self) -> Index {
         let raft = &mut self.core.raw.raft;
         if raft.leader_id == 0 {
-            raft.raft_log.commit_to(raft.raft_log.persisted);
+            let durable = raft.raft_log.persisted;
+            raft.raft_log.commit_to(durable);
         }
         self.core.commit()
     }

@@ -61,7 +61,8 @@ impl Scenario for World {
             capture_rate: 0,
             ..Config::default()
         };
-        let (nodes, replicas) = rng.pick(&[(3, 3), (3, 3), (4, 3), (5, 3), (5, 5), (3, 1), (2, 3)]);
+        let (nodes, replicas) =
+            rng.pick(&[(3, 3), (3, 3), (4, 3), (5, 3), (5, 4), (5, 5), (3, 1), (2, 3)]);
         let (network, founders) = (Network::new(rng.next_u64()), (1..=nodes).map(addr_of));
         let (zones, repair_after) =
             (rng.pick(&[1, 1, 3]), Duration::from_secs(rng.pick(&[4, 300])));
