@@ -184,7 +184,7 @@ impl Hub {
     }
 
     /// Has the replica of a group without a leader take its whole log as committed. Returns its
-    /// commit index; None if it does not run.
+    /// commit index; None if it does not run, or the nodes of a quorum are heard.
     pub(crate) async fn commit_log(&self, group: GroupId) -> Option<Index> {
         let (done, committed) = oneshot::channel();
         self.order(Order::CommitLog(group, done));

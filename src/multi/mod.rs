@@ -217,9 +217,12 @@ impl MultiRaft {
         enqueue(&mut self.ready, slot);
     }
 
-    /// As `Node::commit_log`. None if no replica of the group runs here.
+    /// As `Node::commit_log`. None if no replica of the group runs here, or if a quorum is heard, whose
+    /// next leader may overwrite the entries.
     pub(crate) fn commit_log(&mut self, group: GroupId) -> Option<Index> {
-        let slot = self.slots.get_mut(&group)?;
+        let hears = |id| self.common.pulses.hears(id);
+        let slot =
+            self.slots.get_mut(&group).filter(|s| !s.replica.node().is_quorum_with(hears))?;
         slot.sleep.rouse();
         enqueue(&mut self.ready, slot);
         Some(slot.replica.node_mut().commit_log())

@@ -144,7 +144,6 @@ pub(crate) fn plan(catalogue: &Catalogue, situation: &Situation, max_moves: usiz
     let (loads, touched, out) = (catalogue.loads().clone(), BTreeSet::new(), Steps::default());
     let mut planner =
         Planner { catalogue, situation, loads, touched, running: 0, clogged: Vec::new(), out };
-    planner.review_moves();
     // A drained node may be switched off.
     let matters = |node: &RaftId| {
         catalogue.active().any(|active| active == *node)
@@ -154,6 +153,7 @@ pub(crate) fn plan(catalogue: &Catalogue, situation: &Situation, max_moves: usiz
     let nodes: Vec<Condition> = nodes.map(|node| planner.condition(node)).collect();
     let silent = nodes.iter().filter(|node| **node >= Condition::Silent).count();
     let is_outage = 3 * silent > nodes.len() && !zoo::has(Bug::RashRepair);
+    planner.review_moves(is_outage);
     if nodes.contains(&Condition::Full) {
         planner.out.waiting.insert(Obstacle::Full, Vec::new());
     }
@@ -201,7 +201,7 @@ impl<'a> Planner<'a> {
 
     /// Counts the moves that run, and cancels those that would not end, or would be moved again. A
     /// move that is stuck must not keep other groups from being repaired, nor its own.
-    fn review_moves(&mut self) {
+    fn review_moves(&mut self, is_outage: bool) {
         let (situation, active): (_, BTreeSet<_>) =
             (self.situation, self.catalogue.active().collect());
         let mut overdue: BTreeMap<RaftId, usize> = BTreeMap::new();
@@ -219,6 +219,7 @@ impl<'a> Planner<'a> {
                 self.running += 1;
             }
             let is_lost = |id: RaftId| situation.of(id) == Condition::Lost;
+            let is_overdue = is_overdue && !is_outage;
             let delays_repair =
                 is_overdue && situation.hears(entry.leaving()) && entry.staying().any(is_lost);
             let is_unfit = |to: &RaftId| {

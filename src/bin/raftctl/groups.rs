@@ -91,7 +91,7 @@ pub(crate) async fn run(
         !matches!(command, Command::Groups { .. } | Command::Plan | Command::Retry { .. });
     match (command, group) {
         _ if !node.has_groups() => Err(NO_GROUPS.into()),
-        _ if needs_quorum && node.overview["leader"].is_null() => Err(tables::NO_QUORUM.into()),
+        _ if needs_quorum && lacks_quorum(node).await => Err(tables::NO_QUORUM.into()),
         (Command::Groups { unhealthy, busiest, moving, after, limit }, None) => {
             let flags = [(unhealthy, "unhealthy"), (busiest, "busiest"), (moving, "moving")];
             let which =
@@ -140,6 +140,12 @@ const NO_GROUPS: &str = "this is for a cluster with many groups, and the node ru
 const NOT_FOR_ONE: &str = "this command takes no --group. For one group there are status, members, \
     compare, snapshot, transfer ID, backup, restore, move, unpin, retry, recover-groups and delete";
 
+/// Whether the catalogue has no leader, and elects none within a few seconds, or within `--timeout`.
+async fn lacks_quorum(node: &Connection) -> bool {
+    const ELECTION: u32 = 10;
+    node.overview["leader"].is_null() && node.on_groups(ELECTION, "catch-up", "").await.is_err()
+}
+
 /// Refuses the flags for groups where they would be ignored.
 pub(crate) fn check(
     command: &running::Command,
@@ -171,7 +177,7 @@ pub(crate) async fn instead(
     Ok(Some(match (command, group) {
         _ if !node.has_groups() => return Ok(None),
         (C::Backup { survivors: false, .. } | C::Change(Change::Remove { .. }), None)
-            if node.overview["leader"].is_null() =>
+            if lacks_quorum(node).await =>
         {
             return Err(tables::NO_QUORUM.into());
         }

@@ -255,8 +255,8 @@ fn explain(obstacle: Obstacle) -> &'static str {
             "too few of its voters are heard to change its members: see `raftctl groups --unhealthy`"
         }
         Obstacle::NoNode => {
-            "no node can take a replica. Each has one already, or is silent, draining, full or at \
-             Groups::max_replicas: start another node"
+            "no node can take a replica. Each has one already, or is silent, draining, full, at \
+             Groups::max_replicas, or has many moves that take long: start another node"
         }
         Obstacle::ManySilent => {
             "nothing is repaired while more than a third of the nodes are silent. If they are lost \

@@ -81,6 +81,7 @@ pub(super) async fn execute(cluster: Cluster, order: &[u8], may_act: bool) -> Re
         ["group"] => json(&cluster.group(name()?).await?),
         ["plan"] => json(&cluster.plan().await?),
         ["newer"] => json(&newer(&cluster).await?),
+        ["longest-log", id] => json(&longest_log(&cluster, number(id)?).await?),
         ["catch-up"] => {
             json(&cluster.shared.root.with_timeout(cluster.timeout).read_index().await?)
         }
@@ -123,8 +124,9 @@ async fn act(cluster: &Cluster, words: &[&str], name: &str) -> Result<String> {
         }
         ["commit-log", id] => {
             let mailbox = replica(cluster, number(id)?)?;
-            let index =
-                cluster.shared.hub.commit_log(number(id)?).await.ok_or(Error::ShuttingDown)?;
+            let index = cluster.shared.hub.commit_log(number(id)?).await.ok_or_else(|| {
+                not_ready("a quorum of its nodes is heard: try again once it has a leader")
+            })?;
             mailbox.read(None, Freshness::AtLeast(index)).await?;
         }
         ["restore"] => return Ok(json(&begin_restore(cluster, name)?)),
@@ -210,6 +212,19 @@ async fn newer(cluster: &Cluster) -> Result<Vec<Newer>> {
         Newer { name, id, replicas: replicas.collect() }
     };
     Ok(names.into_iter().map(newer).collect())
+}
+
+/// The node whose replica of this group has the most advanced log, as an election would judge it.
+async fn longest_log(cluster: &Cluster, group: GroupId) -> Result<NodeId> {
+    let question = Question { groups: vec![group], reads_log: true, ..Question::default() };
+    let reports = cluster.ask(question).await;
+    let rows = reports.iter().filter_map(|(node, report)| Some((*node, report.rows.get(&group)?)));
+    let best = rows
+        .filter(|(_, row)| !row.voters.is_empty())
+        .max_by_key(|(_, r)| (r.last_term, r.last_index));
+    let (node, _) =
+        best.ok_or_else(|| not_ready("none of its replicas runs on a node that answers"))?;
+    Ok(cluster.shared.catalogue.read().node_id_of(node))
 }
 
 /// Begins a download. One that `is_stale` needs no quorum.

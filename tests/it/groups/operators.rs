@@ -53,6 +53,11 @@ fn have(count: usize) -> impl Fn(&[GroupStatus]) -> bool {
     }
 }
 
+fn has_applied_all(group: &GroupStatus) -> bool {
+    let last = group.replicas.iter().map(|replica| replica.last_index).max();
+    group.replicas.iter().all(|replica| Some(replica.applied) == last)
+}
+
 fn holders(group: &GroupStatus) -> Vec<u64> {
     group.replicas.iter().map(|replica| replica.node).collect()
 }
@@ -149,9 +154,7 @@ async fn a_poisoned_group_is_repaired_without_a_restart() {
     // A retry may only narrow the failure down, and the last replica may reach the command later.
     let (mut skip, has_ended) =
         (String::new(), |all: &[GroupStatus]| all[0].cause.contains("stopped"));
-    let is_repaired = |all: &[GroupStatus]| {
-        have(3)(all) && all[0].replicas.iter().all(|r| r.applied == all[0].replicas[0].last_index)
-    };
+    let is_repaired = |all: &[GroupStatus]| have(3)(all) && has_applied_all(&all[0]);
     loop {
         let all = until(&nodes[0], |all| is_repaired(all) || has_ended(all)).await;
         if is_repaired(&all) {
@@ -174,9 +177,7 @@ async fn a_poisoned_group_is_repaired_without_a_restart() {
 async fn a_group_that_has_lost_its_majority_is_recovered_from_the_survivor() {
     let (site, mut nodes) = Site::start(5, 3).await;
     let names = fill(&nodes[0], 5).await;
-    let is_level =
-        |g: &GroupStatus| g.replicas.iter().all(|r| r.applied == g.replicas[0].last_index);
-    let before = until(&nodes[0], |all| have(3)(all) && all.iter().all(is_level)).await;
+    let before = until(&nodes[0], |all| have(3)(all) && all.iter().all(has_applied_all)).await;
     let lost = holders(&before[0])[1..].to_vec();
     for id in lost.iter().rev() {
         nodes.remove(*id as usize - 1).running.crash().await;
@@ -220,9 +221,7 @@ async fn all_groups_are_backed_up_and_restored_also_after_most_nodes_are_lost() 
     ctl(&old, &nodes[1], "restore one --group journal/copy", 0).await;
     assert_eq!(length(&nodes[2], "copy").await, 1);
 
-    let has_applied =
-        |g: &GroupStatus| g.replicas.iter().all(|r| r.applied == g.replicas[0].last_index);
-    until(&nodes[0], |all| all.iter().all(has_applied)).await;
+    until(&nodes[0], |all| all.iter().all(has_applied_all)).await;
     for node in nodes.split_off(1) {
         node.running.crash().await;
     }
@@ -262,14 +261,17 @@ async fn a_backup_without_a_quorum_names_the_entries_that_it_lacks_and_can_inclu
     append(&group, "1", "x").await;
     // The leader must still lead when it gets the command, which a busy machine may prevent.
     let survivor = loop {
-        let leader = until(&nodes[0], have(2)).await[0].leader.unwrap();
+        let is_calm = |g: &GroupStatus| g.leader == Some(g.preferred) && has_applied_all(g);
+        let leader = until(&nodes[0], |all| have(2)(all) && is_calm(&all[0])).await[0].preferred;
         let (survivor, lost) = (nodes.remove(leader as usize - 1), nodes.remove(0));
         let group =
             survivor.journals.open("g").await.unwrap().with_timeout(Duration::from_millis(500));
         lost.running.crash().await;
-        drop(group.propose_once("2", "x").await);
+        let is_appended = group.propose_once("2", "x").await.unwrap_err().outcome_unknown();
         let left = until(&survivor, |all| all[0].leader.is_none()).await;
-        if left[0].replicas.iter().any(|replica| replica.last_index > replica.applied) {
+        if is_appended
+            && left[0].replicas.iter().any(|replica| replica.last_index > replica.applied)
+        {
             break survivor;
         }
         nodes = vec![survivor, site.restart(3 - leader)];

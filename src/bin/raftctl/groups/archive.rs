@@ -54,10 +54,10 @@ const UNAPPLIED: &str = "The logs of these replicas end with entries that are no
     and may be acknowledged writes. If the lost nodes will never run again, repeat the backup with \
     --whole-logs.";
 
-/// How many entries a replica of a group without a leader has beyond its backup.
-fn unapplied(group: &Value, backup: &Backup, is_confirmed: bool) -> u64 {
+/// How many entries a replica has beyond a backup that may not be whole.
+fn unapplied(group: &Value, backup: &Backup, is_whole: bool) -> u64 {
     let last = list(&group["replicas"]).iter().filter_map(|r| r["last_index"].as_u64()).max();
-    last.filter(|_| !is_confirmed).unwrap_or(0).saturating_sub(backup.position.index)
+    last.filter(|_| !is_whole).unwrap_or(0).saturating_sub(backup.position.index)
 }
 
 /// The node whose replica is asked: the connected one if it votes, or else the leader, or else the
@@ -78,6 +78,13 @@ pub(super) fn holder<'a>(node: &Connection, group: &'a Value) -> Result<&'a Valu
     Ok(&best["node"])
 }
 
+/// Has the replica with the most advanced log apply all of it, and connects to its node.
+async fn commit_longest_log(node: &Connection, group: &Value) -> Result<Connection, BoxError> {
+    let holder = node.to(&node.on_groups(TIMEOUT, &format!("longest-log {group}"), "").await?);
+    holder.on_groups(TIMEOUT, &format!("commit-log {group}"), "").await?;
+    Ok(holder)
+}
+
 /// Returns the backup, and whether a quorum has confirmed that it holds every acknowledged write.
 async fn back_up(
     node: &Connection,
@@ -89,10 +96,10 @@ async fn back_up(
     if !is_confirmed && source == Source::Quorum {
         return Err("it has no leader. --survivors takes the state of its best replica".into());
     }
-    let node = node.to(holder(node, group)?);
-    if !is_confirmed && source == Source::WholeLog {
-        node.on_groups(TIMEOUT, &format!("commit-log {}", group["id"]), "").await?;
-    }
+    let node = match !is_confirmed && source == Source::WholeLog {
+        true => commit_longest_log(node, &group["id"]).await?,
+        false => node.to(holder(node, group)?),
+    };
     let words = format!("backup {}{}", group["id"], if is_confirmed { "" } else { " stale" });
     let next = format!("groups 1 piece {}", node.on_groups(TIMEOUT, &words, "").await?);
     let limit = Duration::from_secs(node.timeout.unwrap_or(SLOW_TIMEOUT).into());
@@ -112,7 +119,8 @@ pub(super) async fn back_up_one(
     let (backup, is_confirmed) = back_up(node, &group, &destination, source).await?;
     let doubt =
         if is_confirmed { "" } else { " It had no leader, so the last writes may be missing." };
-    let (code, rest) = match unapplied(&group, &backup, is_confirmed) {
+    let (code, rest) = match unapplied(&group, &backup, is_confirmed || source == Source::WholeLog)
+    {
         0 => (0, String::new()),
         _ => (NEEDS_ATTENTION, format!("\n{UNAPPLIED}")),
     };
@@ -148,7 +156,7 @@ pub(super) async fn back_up_all(
         Some(match copied {
             Ok((backup, confirmed)) => json!({ "group": name, "file": file,
                 "index": backup.position.index, "size": backup.size, "confirmed": confirmed,
-                "unapplied": unapplied(group, &backup, confirmed) }),
+                "unapplied": unapplied(group, &backup, confirmed || source == Source::WholeLog) }),
             Err(error) => json!({ "group": name, "error": error.to_string() }),
         })
     };
