@@ -32,6 +32,17 @@ fn require(holds: bool, otherwise: impl FnOnce() -> String) -> Result<(), String
 impl World {
     /// Ends all faults, and waits until nothing is left to do.
     pub(super) async fn rest(&mut self) {
+        // An alarm from the time of the faults may wake a leader once more, but not at each survey.
+        for _ in 0..3 {
+            self.settle().await;
+            if self.survey().await {
+                return self.note("rests", 0);
+            }
+        }
+        panic!("G5: a survey wakes groups{}", self.describe());
+    }
+
+    async fn settle(&mut self) {
         self.setup.network.links.heal();
         let deadline = Instant::now() + LIMIT;
         let mut quiet_since = (Instant::now(), 0);
@@ -59,22 +70,16 @@ impl World {
         }
         let listed = self.listed().await.expect("a cluster at rest answers");
         lock(&self.ledger).check_ends(&listed.into_keys().collect());
-        self.note("rests", 0);
-        self.survey().await;
     }
 
-    /// G5: an operator sees healthy groups, and asking wakes none.
-    async fn survey(&mut self) {
+    /// G5: an operator sees healthy groups. Returns whether all have slept on.
+    async fn survey(&mut self) -> bool {
         let cluster = self.cluster().expect("invariant: all nodes run at rest");
         let groups = cluster.groups(Selection::All, "", NAMES.len()).await;
         let is_well = |g: &GroupStatus| g.level == Level::Healthy && g.leader == Some(g.preferred);
         assert!(groups.iter().all(is_well), "G5: the operator sees {groups:?}");
         self.tick(300).await;
-        let nodes = cluster.nodes().await;
-        assert!(
-            nodes.iter().all(|n| n.is_heard && n.awake == 0),
-            "G5: a survey has woken {nodes:?}"
-        );
+        cluster.nodes().await.iter().all(|node| node.is_heard && node.awake == 0)
     }
 
     /// Asks the catalogue, which wakes no group.

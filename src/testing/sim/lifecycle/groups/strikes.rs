@@ -121,13 +121,27 @@ impl World {
 
     /// Restarts nodes before anybody misses their pulses.
     async fn restart(&mut self, ids: &[NodeId], placement: &Placement) {
+        let leader = |group: &GroupId| {
+            let leader = self.replicas(*group).into_values().find(Status::is_leader)?;
+            ids.contains(&leader.id).then_some((*group, leader.id, leader.term))
+        };
+        let ended: Vec<_> = placement.keys().filter_map(leader).collect();
         for id in ids {
             self.kill(*id).await;
         }
         ids.iter().for_each(|id| self.start(*id));
         // The survivors know at once. Without that, only an election timeout would end their lease.
-        let timeouts = if ids.len() == 1 { 1 } else { 3 };
-        self.demand(timeouts, |world| world.check_leaders(placement, None)).await;
+        self.demand(1, |world| {
+            let is_followed = |&&(group, id, term): &&(GroupId, NodeId, _)| {
+                world.replicas(group).values().any(|s| (s.leader_id, s.term) == (id, term))
+            };
+            ended
+                .iter()
+                .find(is_followed)
+                .map_or(Ok(()), |old| Err(format!("G4: {old:?} is followed")))
+        })
+        .await;
+        self.demand(3, |world| world.check_leaders(placement, None)).await;
     }
 
     /// G8: the Store of a sleeping leader fails, and its node keeps running.
