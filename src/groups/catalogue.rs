@@ -62,6 +62,7 @@ impl LocalCatalogue {
             raft_id: member.raft_id,
             node_id: member.node_id,
             incarnation: member.incarnation.to_bytes().to_vec(),
+            is_voter: m.conf_state.voters.contains(&member.raft_id),
             ..NodeRecord::default()
         };
         let nodes = m.members.iter().filter(|member| member.has_joined()).map(record).collect();

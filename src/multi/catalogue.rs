@@ -258,8 +258,9 @@ impl Catalogue {
         let mut founders = Vec::from_iter(draft.as_ref().map(|draft| draft.founder));
         for _ in founders.len()..wanted as usize {
             let among = |is_silent: bool| {
-                // A silent node that has never reported may have crashed before its join was durable.
-                let is_fit = |n: &&NodeRecord| n.is_active() && (!is_silent || n.zone.is_some());
+                // A silent learner that has never reported may have crashed before its join was durable.
+                let has_run = |n: &NodeRecord| !is_silent || n.is_voter || n.zone.is_some();
+                let is_fit = |n: &&NodeRecord| n.is_active() && has_run(n);
                 let nodes = self.nodes().filter(is_fit).map(|node| node.raft_id);
                 let nodes = nodes.filter(|node| silent.contains(node) == is_silent);
                 self.best_node(&self.loads, (id, &kind), &founders, nodes)

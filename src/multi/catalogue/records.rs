@@ -94,6 +94,9 @@ pub(crate) struct NodeRecord {
     pub(crate) zone: Option<String>,
     #[prost(enumeration = "Duty", tag = "6")]
     pub(crate) duty: i32,
+    /// Whether it votes in group 0.
+    #[prost(bool, tag = "7")]
+    pub(crate) is_voter: bool,
 }
 
 impl NodeRecord {

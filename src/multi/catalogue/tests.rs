@@ -60,6 +60,17 @@ fn silent_nodes_are_chosen_last_and_never_campaign_first() {
 }
 
 #[test]
+fn a_silent_node_founds_a_group_only_if_it_is_known_to_have_run() {
+    for (is_voter, founders) in [(false, vec![1]), (true, vec![1, 2])] {
+        let mut catalogue = with_nodes(2, 0);
+        catalogue.nodes.values_mut().for_each(|node| node.is_voter = is_voter);
+        let create = Create { silent: vec![2], ..creation("a") };
+        assert!(apply(&mut catalogue, Command::Create(create)).is_ok());
+        assert_eq!(replicas(&catalogue, 1), founders);
+    }
+}
+
+#[test]
 fn a_name_is_free_only_after_a_majority_has_stopped_and_then_gets_a_new_id() {
     let mut catalogue = with_nodes(3, 1);
     let stopped = |replica| Command::Stopped(Stopped { group: 1, replica, is_placed: false });
