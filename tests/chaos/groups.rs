@@ -95,8 +95,7 @@ pub(crate) async fn run(
     let (used, records) = (watching.await?, work.history.records());
     save(&records, &dir.join("history.jsonl"))?;
     write_timeline(&timeline, &dir.join("timeline.txt"))?;
-    // A violation in the history may explain why the run has failed, so it goes first.
-    let verdicts = verify_each(&records)?;
+    let verdicts = verify_each(&records).map_err(|found| with_cause(found, done.as_ref().err()))?;
     done?;
     within_limits(&used, cluster)?;
     let changes = seen.leader_changes()?;
@@ -271,6 +270,15 @@ async fn compare(cluster: &mut Cluster) -> Result<(), Failure> {
         }
     }
     cluster.nodes.iter().try_for_each(|node| check_log(node.log()))
+}
+
+/// A violation may explain why a run has failed. But it may also be a false one, because the calls
+/// in flight at the failure are missing from the history. So both are reported.
+pub(crate) fn with_cause(violation: Failure, cause: Option<&Failure>) -> Failure {
+    match cause {
+        Some(cause) => format!("{cause}; the history, which may lack calls: {violation}").into(),
+        None => violation,
+    }
 }
 
 /// Checks the history of each group, and returns how many have which verdict.

@@ -18,7 +18,7 @@ use crate::client::Client;
 use crate::clients::{Workload, put, read};
 use crate::cluster::Cluster;
 use crate::deadline::Deadline;
-use crate::groups::verify_each;
+use crate::groups::{verify_each, with_cause};
 use crate::history::{Outcome, save};
 use crate::link::Mode;
 use crate::places::{Program, behind_proxies};
@@ -61,8 +61,7 @@ pub(crate) async fn run(
     let done = life.live(Rng::new(seed), Duration::from_secs(rest)).await;
     let records = life.work.history.records();
     save(&records, &dir.join("history.jsonl"))?;
-    // A violation in the history may explain why the run has failed, so it goes first.
-    let verdicts = verify_each(&records)?;
+    let verdicts = verify_each(&records).map_err(|found| with_cause(found, done.as_ref().err()))?;
     let balance = done.map_err(|e| format!("{e}; after {}", life.steps.join(", ")))?;
     life.cluster.nodes.iter().try_for_each(|node| check_log(node.log()))?;
     let count = |is: fn(&Outcome) -> bool| records.iter().filter(|r| is(&r.outcome)).count();
