@@ -62,9 +62,9 @@ impl<T> Kind<T> {
         Self { kind: Untyped { timeout, ..self.kind.clone() }, state: PhantomData }
     }
 
-    /// The group with this name. If there is none, it is created, and placed across the zones on
-    /// the nodes with the fewest replicas. Opening a known group contacts no other node and wakes nothing, so there is
-    /// no need to keep the handle.
+    /// Opens the group with this name, and creates it if it does not exist. The catalogue puts the
+    /// replicas of a new group in different zones, on the nodes with the fewest replicas. Opening a
+    /// known group contacts no other node and wakes nothing, so there is no need to keep the handle.
     ///
     /// A name has 1 to 256 bytes, no control characters, and does not begin with `#`. For a moment
     /// after another node has deleted a group, this may still return that group. Its calls then fail

@@ -1,9 +1,9 @@
 //! Returns the leadership of a group to its preferred leader, and hands it over when the node stops
 //! (R45).
 //!
-//! A return is due only after an event: the preferred leader has changed, its node has failed or
-//! declined to lead, or there was an election. A transfer on request, or away from an unhealthy
-//! leader, is none of these, so the two never undo each other.
+//! Leadership returns only after one of these events: the preferred leader has changed, its node
+//! has failed or declined to lead, or there was an election. A requested leadership transfer, or one
+//! away from an unhealthy leader, is not such an event, so this module does not revert it.
 
 use super::node_of;
 use super::pulses::Pulses;
