@@ -16,7 +16,6 @@ use slog::{info, warn};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep_until};
 
-use super::data_dir::BOOTSTRAP;
 use super::group::Group;
 use super::log_writer::{FileChecks, LogQueue};
 use super::pace::Pace;
@@ -103,8 +102,8 @@ impl Reading {
         self.group.inbox.complete(Event::Scrub(Report::Finished { complete: self.complete }));
     }
 
-    /// The newest snapshot, whether or not it has a file, and the older files. Before the first
-    /// snapshot, a start reads the one with the initial state of the Store.
+    /// The newest snapshot, whether or not it has a file, and all other files. A start falls back on
+    /// any that fits the log, even on a later one whose record a crash has lost.
     async fn snapshots(&mut self, newest: Option<Position>) -> Vec<Position> {
         let dir = self.dir.clone();
         let listed = tasks::blocking(move || dir.positions().map_err(|e| e.to_string())).await;
@@ -112,9 +111,7 @@ impl Reading {
             .and_then(|listed| listed)
             .inspect_err(|reason| self.skip(reason))
             .unwrap_or_default();
-        let is_older =
-            |p: &Position| newest.map_or(*p == BOOTSTRAP, |newest| p.index < newest.index);
-        newest.into_iter().chain(listed.into_iter().filter(is_older)).collect()
+        newest.into_iter().chain(listed.into_iter().filter(|p| Some(*p) != newest)).collect()
     }
 
     /// Reads a file, and once more if that fails. Returns the error of the second read.

@@ -3,6 +3,7 @@
 //! A pass reads every file that a restart or a peer could need. The repair depends on the file:
 //! - The newest snapshot is replaced by a new one, and an older one is deleted.
 //! - The snapshot of the initial state is deleted after the first regular one, which is then urgent.
+//! - A later snapshot that the log does not name is deleted once a new one covers it, which is urgent.
 //! - The log repairs its own files. For a segment it needs a compaction, which the snapshot policy
 //!   then treats as urgent.
 //! - A staged backup is deleted when its entry is compacted, which is urgent anyway (R27).
@@ -174,7 +175,10 @@ impl Scrub {
         }
         let has_snapshot = snapshots.newest() > 0;
         let is_initial = |f: &Finding| matches!(f.file, FileId::Snapshot(_)) && !has_snapshot;
-        let needs = |f: &Finding| if is_initial(f) { FIRST_ENTRY } else { f.needs() };
+        let needs = |f: &Finding| match f.file {
+            FileId::Snapshot(p) if p.index > snapshots.newest() => p.index.max(FIRST_ENTRY),
+            _ => f.needs(),
+        };
         core.disk.damaged_through = self.findings.iter().map(needs).max().unwrap_or(0);
         let is_old = |f: &Finding| matches!(f.file, FileId::Snapshot(p) if !is_newest(core, p));
         snapshots.drop_spare(self.findings.iter().any(is_old));

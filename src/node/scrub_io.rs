@@ -26,7 +26,7 @@ pub(crate) enum Order {
 /// The files to verify, in addition to those of the log.
 #[derive(Debug)]
 pub(crate) struct Pass {
-    /// This snapshot and all older ones. None: only that of the initial state, if there is one.
+    /// This snapshot must have a file. All other snapshot files are verified, too.
     pub(crate) newest: Option<Position>,
     pub(crate) backups: Vec<BackupId>,
     /// These are left out, because they are being repaired.

@@ -63,6 +63,8 @@ enum Damage {
     Snapshot,
     MissingSnapshot,
     OlderSnapshot,
+    /// A file above the newest snapshot, as after a crash before its record was written.
+    LaterSnapshot,
 }
 
 /// Damages a file of an idle cluster of one, waits for the repair, and kills and restarts the node.
@@ -79,6 +81,13 @@ async fn survives<S: Store>(damage: Damage, store: impl Fn() -> S) {
             let passes = lines.count(Level::Info, VERIFIED) + 3;
             lines.until_count(Level::Info, VERIFIED, passes).await;
             assert!(lines.has(Level::Error, "a file is damaged"), "no pass has read the file");
+        }
+        Damage::LaterSnapshot => {
+            node.snapshot_now().await.unwrap();
+            node.put("more").await;
+            let status = node.status().await.unwrap();
+            let name = format!("snapshot-{:020}-{}.snap", status.last_index, status.term);
+            fs::write(snapshots.join(name), "not a snapshot").unwrap();
         }
         Damage::OpenSegment => flip(&marked(dir)),
         Damage::ClosedSegment => {
@@ -115,7 +124,7 @@ async fn r36_a_cluster_of_one_replaces_each_kind_of_file() {
     use Damage as D;
     let log = [D::Identity, D::OpenSegment, D::ClosedSegment];
     let snapshots = [D::InitialSnapshot, D::Snapshot, D::MissingSnapshot, D::OlderSnapshot];
-    let all = log.into_iter().chain(snapshots);
+    let all = log.into_iter().chain(snapshots).chain([D::LaterSnapshot]);
     join_all(all.map(|damage| survives(damage, Journal::default))).await;
 }
 
