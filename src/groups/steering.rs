@@ -125,7 +125,7 @@ async fn lead(shared: &Arc<Shared>) -> Infallible {
 /// Runs the planner once, and proposes its steps.
 async fn steer(shared: &Arc<Shared>, situation: Situation) -> Result<()> {
     let local = shared.catalogue.clone();
-    // It visits every group, which may take tens of milliseconds.
+    // It visits every group, which takes too long for an async task.
     let (plan, problems) = blocking(move || {
         let catalogue = local.read();
         let nodes = catalogue.active().count();

@@ -93,8 +93,11 @@ impl Catalogue {
         // An order can still fail, because its group may have been deleted meanwhile.
         plan.repairs.into_iter().for_each(|order| _ = self.begin(order, changed));
         for order in plan.moves {
+            // Balance may return to a node that has only given up a surplus replica: the choice can
+            // have been forced by a silence, and a group may have no other node to go to.
+            let is_move = order.from != 0 && order.to != 0;
             if self.begin(order, changed).is_ok()
-                && let Some(entry) = self.groups.get_mut(&order.group).filter(|_| order.from != 0)
+                && let Some(entry) = self.groups.get_mut(&order.group).filter(|_| is_move)
             {
                 entry.left.retain(|_| entry.left_in == self.era);
                 entry.left.push(node_of(order.from));

@@ -6,7 +6,7 @@
 //! | P1 | a cluster comes to rest, and then no move is left that could not end |
 //! | P2 | at rest, groups have their replicas, on no lost or drained node, and spread over the zones |
 //! | P3 | at rest, replicas and preferred leaders are within 5 % of even, as far as the zones allow |
-//! | P4 | between two events, no group returns to a node that it has left |
+//! | P4 | between two events, no group returns to a node that it was moved off |
 //! | P5 | nothing is repaired in an outage, or balanced while a node is silent; no pinned group is balanced |
 //! | P6 | the moves are bounded, and the plan of a deposed planner changes nothing |
 //! | P7 | a new node causes at most 1.2 times the moves that balance needs |
@@ -179,4 +179,17 @@ fn the_planner_keeps_its_promises_on_small_clusters() {
     let report = check(0..10, 1);
     assert!(report.failure.is_none(), "{:?}", report.failure);
     assert!(report.counts.of("moves") > 0 && report.counts.of("refused plans") > 0);
+}
+
+#[test]
+fn replicas_become_even_after_their_number_was_lowered_during_a_silence() {
+    let mut run = Run { model: Model::new(1, 64), ..Run::new(0) };
+    (0..3).for_each(|_| run.model.add_node());
+    (0..30).for_each(|_| run.model.create(KINDS[0]));
+    run.model.situation.nodes.insert(3, Condition::Silent);
+    run.model.apply(Command::Replicas(Count { kind: KINDS[0].into(), count: 2 }));
+    run.model.settle();
+    assert_eq!(run.model.catalogue.loads().of(None, 3).replicas, 0);
+    run.model.situation.nodes.insert(3, Condition::Steady);
+    run.rest();
 }

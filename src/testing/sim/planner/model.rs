@@ -205,7 +205,8 @@ impl Model {
                 self.counts.add("moves", 1);
                 let is_undone = self.left.contains(&(step.group, step.to));
                 assert!(!is_undone, "P4: {step:?} undoes an earlier step");
-                self.left.extend((step.from != 0).then_some((step.group, node_of(step.from))));
+                let is_move = step.from != 0 && step.to != 0;
+                self.left.extend(is_move.then_some((step.group, node_of(step.from))));
             }
         }
     }
