@@ -234,10 +234,16 @@ impl Cluster {
         }
     }
 
+    /// Waits until this node's catalogue is current, and lists the current members. A change of the
+    /// members can return before this node has applied it.
+    async fn catch_up(&self) -> Result<()> {
+        self.root().read_index().await?;
+        self.shared.catalogue.record_nodes(&self.root()).await
+    }
+
     /// Looks a node up linearizably.
     async fn member(&self, node: NodeId) -> Result<(RaftId, Duty)> {
-        self.root().read_index().await?;
-        self.shared.catalogue.record_nodes(&self.root()).await?;
+        self.catch_up().await?;
         let find = |catalogue: &Catalogue| catalogue.node(node).map(|n| (n.raft_id, n.duty()));
         if find(&self.shared.catalogue.read()).is_none() {
             self.root().read_index().await?;

@@ -48,7 +48,7 @@ impl Cluster {
             Err(error) => return Err(error),
         }
         self.root().remove(node).await?;
-        self.shared.catalogue.record_nodes(&self.root()).await
+        self.catch_up().await
     }
 
     /// Recovers a group whose quorum is lost for good, because its replicas have failed or were on
@@ -76,7 +76,7 @@ impl Cluster {
         &self,
         group: &str,
     ) -> Result<Option<(Entry, RaftId)>> {
-        self.root().read_index().await?;
+        self.catch_up().await?;
         let entry = self.entry(group)?;
         let question = Question { groups: vec![entry.id], reads_log: true, ..Question::default() };
         let reports = self.ask(question).await;
