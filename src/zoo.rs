@@ -205,6 +205,7 @@ bugs! {
     SharedAckEarly "shared-ack-early" "R42" Groups(1000), "a replica takes its batch for durable before the shared log has written it";
     StaleCatalogue "stale-catalogue" "R42" Groups(1000), "a node creates and drops replicas by a catalogue that it is still replaying";
     DeleteEarly "delete-early" "R42" Groups(1000), "a delete returns before a majority of the replicas has stopped";
+    RequestRepeated "request-repeated" "R42" Groups(1000), "a request is handled twice if the transport repeats its bundle";
     FailureUnreported "failure-unreported" "R42" Groups(200), "a node stays healthy although one of its replicas has failed";
     SilenceUnnoticed "silence-unnoticed" "R43" Groups(200), "followers sleep on although the node of their leader is silent";
     RestartUnnoticed "restart-unnoticed" "R43" Groups(200), "followers sleep on although the process of their leader has exited, or has restarted";

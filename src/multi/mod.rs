@@ -18,6 +18,7 @@ mod leaders;
 mod measured;
 pub(crate) mod planner;
 pub(crate) mod pulses;
+mod repeats;
 mod sleep;
 pub(crate) mod slot;
 mod wake;
@@ -125,6 +126,7 @@ pub(crate) struct MultiRaft {
     /// The tick of this node at which the replicas have last begun one.
     ticked: u64,
     wakes: wake::Wakes,
+    repeats: repeats::Repeats,
     /// This node, and the other members of group 0.
     node: RaftId,
     nodes: Vec<RaftId>,
@@ -167,6 +169,7 @@ impl MultiRaft {
             ticking: Vec::new(),
             ticked: 0,
             wakes: wake::Wakes::default(),
+            repeats: repeats::Repeats::default(),
             node,
             nodes: Vec::new(),
             period: config.heartbeat,
@@ -290,6 +293,7 @@ impl MultiRaft {
             match item {
                 Item::Raft(message) => self.on_message(node, group, message),
                 Item::Signal(signal) => self.on_signal(node, group, signal),
+                Item::Rpc(Rpc::Call { id, .. }) if !self.repeats.admit(node, id) => {}
                 Item::Rpc(rpc) => out.rpcs.push((node, group, rpc)),
             }
         }

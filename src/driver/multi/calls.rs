@@ -116,7 +116,7 @@ impl Hub {
         call: Call,
     ) -> Result<Frame, TransportError> {
         let addr = || format!("the node with raft id {node}");
-        let (give, response) = oneshot::channel();
+        let ((give, response), body) = (oneshot::channel(), call.encode());
         let id = {
             let mut calls = lock(&self.calls);
             // Under the lock, so that the news of a silent node finds this request.
@@ -127,10 +127,11 @@ impl Hub {
             calls.last_id = calls.last_id.wrapping_add(1);
             let id = calls.last_id;
             calls.waiting.insert(id, (node, give));
+            // Under the lock too, because the receiver drops a request whose id is not the highest.
+            self.order(Order::Send(node, group, Rpc::Call { id, body }));
             id
         };
         let _forget = Forget(self, id);
-        self.order(Order::Send(node, group, Rpc::Call { id, body: call.encode() }));
         let lost = |reason: String| TransportError::Lost { addr: addr(), reason };
         let body =
             response.await.map_err(|_| lost("it went silent, or has restarted".to_owned()))?;

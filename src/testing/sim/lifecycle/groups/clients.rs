@@ -7,6 +7,9 @@ use super::ledger::Ledger;
 use crate::error::{Error, Outcome, Result};
 use crate::groups::Kind;
 use crate::lock::lock;
+use crate::mailbox::Mailbox;
+use crate::typed::MessagePack;
+use crate::typed::remote::{decode_reply, encode_command};
 
 /// A client of one node.
 #[derive(Clone)]
@@ -19,9 +22,10 @@ impl Client {
     pub(super) async fn write(self, name: &'static str, write: Write, has_key: bool) -> Result<()> {
         let group = self.journals.open(name).await?;
         let (before, number) = (lock(&self.ledger).of(group.id(), name).before(), write.number);
-        let result = match has_key {
-            true => group.propose_once(number.to_be_bytes(), write).await,
-            false => group.propose(write).await,
+        let result = match group.mailbox() {
+            _ if has_key => group.propose_once(number.to_be_bytes(), write).await,
+            Ok(mailbox) if number % 4 == 0 => propose_unnumbered(&mailbox, write).await,
+            _ => group.propose(write).await,
         };
         let mut ledger = lock(&self.ledger);
         ledger.check(group.id(), name, |history| match &result {
@@ -59,4 +63,11 @@ impl Client {
         }
         result
     }
+}
+
+/// Proposes a command without a sequence number, so that no session hides a second copy of it.
+async fn propose_unnumbered(mailbox: &Mailbox, write: Write) -> Result<usize> {
+    let command = encode_command::<Journal, MessagePack>(write)?.bytes;
+    let reply = mailbox.propose_many([command]).await.pop().expect("each command has an outcome");
+    decode_reply::<Journal, MessagePack>(&reply?)
 }
