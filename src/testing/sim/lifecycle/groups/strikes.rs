@@ -26,13 +26,13 @@ impl World {
         let (placement, id): (Placement, _) = (listed.keys().map(placed).collect(), self.any());
         let max_delay = Duration::from_millis(self.rng.pick(&[0, 5, 20]));
         self.setup.network.links.set_faults(Faults { max_delay, ..Faults::default() });
-        let mut is_heard = false;
+        let (mut is_heard, mut hears) = (false, false);
         let (groups, all): (Vec<GroupId>, Vec<_>) =
             (listed.keys().copied().collect(), listed.clone().into_iter().collect());
         match self.rng.below(19) {
             0 => self.kill(id).await,
             1 => self.stop_gently(id, &groups).await,
-            2 | 3 => is_heard = self.isolate(id),
+            2 | 3 => (is_heard, hears) = self.isolate(id),
             4 => return self.restart(&[id], &placement).await,
             5 => return self.restart(&self.ids(), &placement).await,
             6 | 7 => return self.fail_a_leader(&placement).await,
@@ -50,7 +50,15 @@ impl World {
             18 if self.rng.one_in(10) => return self.idle().await,
             _ => return self.grow(),
         }
-        self.demand(3, |world| world.check_leaders(&placement, Some(id))).await;
+        // A leader that still hears its followers wakes only when they miss it. Check-quorum then
+        // takes up to two timeouts.
+        let is_deposed = |world: &Self| world.check_deposed(&placement, id);
+        self.demand(3, |world| {
+            let deposed = if hears { Ok(()) } else { is_deposed(world) };
+            world.check_leaders(&placement, Some(id)).and(deposed)
+        })
+        .await;
+        self.demand(1, is_deposed).await;
         // A node that is heard and hears nothing is not silent, so leaders wait for its answer.
         let check_sleep = |world: &Self| if is_heard { Ok(()) } else { world.check_sleep(id) };
         self.demand(10, check_sleep).await;
@@ -82,10 +90,7 @@ impl World {
     fn check_leaders(&self, placement: &Placement, lost: Option<NodeId>) -> Result<(), String> {
         for (group, nodes) in placement {
             let mut replicas = self.replicas(*group);
-            let apart = lost.and_then(|id| replicas.remove(&id));
-            if nodes.len() > 1 && apart.is_some_and(|status| status.is_leader()) {
-                return Err(format!("G4: the group {group} is led by a node that is cut off"));
-            }
+            replicas.retain(|id, _| lost != Some(*id));
             let has_majority =
                 2 * nodes.iter().filter(|id| lost != Some(**id)).count() > nodes.len();
             let leader = replicas.values().find(|status| status.is_leader()).map(|s| s.id);
@@ -97,6 +102,17 @@ impl World {
         Ok(())
     }
 
+    /// G4: a node that is cut off leads no group with other members.
+    fn check_deposed(&self, placement: &Placement, id: NodeId) -> Result<(), String> {
+        let leads = |group| self.replicas(group).get(&id).is_some_and(Status::is_leader);
+        match placement.iter().find(|(group, nodes)| nodes.len() > 1 && leads(**group)) {
+            Some((group, _)) => {
+                Err(format!("G4: the group {group} is led by a node that is cut off"))
+            }
+            None => Ok(()),
+        }
+    }
+
     /// G5: a silent node keeps no group awake.
     fn check_sleep(&self, silent: NodeId) -> Result<(), String> {
         let is_awake = |machine: &Machine| {
@@ -106,8 +122,9 @@ impl World {
         awake.map_or(Ok(()), |(id, _)| Err(format!("G5: node {id} stays awake")))
     }
 
-    /// Cuts the links of a node in both directions, or in one. Returns whether it can still send.
-    fn isolate(&mut self, id: NodeId) -> bool {
+    /// Cuts the links of a node in both directions, or in one. Returns whether it can still send, and
+    /// receive.
+    fn isolate(&mut self, id: NodeId) -> (bool, bool) {
         self.note("isolations", id);
         let (sends, receives) = self.rng.pick(&[(false, false), (true, false), (false, true)]);
         for other in self.ids().into_iter().filter(|other| *other != id) {
@@ -116,7 +133,7 @@ impl World {
                 self.setup.network.links.cut_one_way(&addr_of(from), &addr_of(to));
             }
         }
-        sends
+        (sends, receives)
     }
 
     /// Restarts nodes before anybody misses their pulses.
@@ -163,6 +180,7 @@ impl World {
             if world.machines[&id].status().health().level != Level::Unavailable {
                 return Err(format!("G8: a replica has failed on node {id}, which says: {health}"));
             }
+            world.check_deposed(&own, id)?;
             world.check_leaders(&own, Some(id)).and(world.check_leaders(&others, None))
         })
         .await;

@@ -131,6 +131,12 @@ impl World {
 
     /// Starts a node, unless it runs.
     pub(super) fn start(&mut self, id: NodeId) {
+        // An empty node needs the address of a member, so the operator updates a list that has none.
+        let is_listed =
+            |other: &NodeId| *other != id && self.setup.founders.contains(&addr_of(*other));
+        if !self.machines.keys().any(is_listed) {
+            self.setup.founders = self.machines.keys().copied().map(addr_of).collect();
+        }
         if let Some(machine) = self.machines.get_mut(&id).filter(|m| m.process.is_none()) {
             machine.start(id, &self.setup, self.trace.logger(id));
             self.note("starts", id);
