@@ -15,8 +15,9 @@ use super::node_of;
 use crate::types::RaftId;
 use crate::zoo::{self, Bug};
 
-/// The pace grows by one for every so many replicas that are awake.
-const AWAKE_PER_PACE: usize = 1000;
+/// The numbers of awake replicas at which the pace grows by one. The steps get larger, because a
+/// failover wakes thousands, and their elections run at this pace.
+const PACE_STEPS: [usize; 9] = [250, 500, 750, 4000, 5000, 6000, 7000, 8000, 9000];
 
 /// A node is *steady* once it has been heard and ready for this many election timeouts.
 pub(crate) const STEADY_TIMEOUTS: u32 = 5;
@@ -137,7 +138,7 @@ impl Pulses {
     /// Counts a tick, at which this many replicas are awake.
     pub(super) fn tick(&mut self, awake: usize) {
         self.tick += 1;
-        self.pace = 1 + (awake / AWAKE_PER_PACE) as u64;
+        self.pace = 1 + PACE_STEPS.partition_point(|step| *step <= awake) as u64;
         for (node, peer) in &mut self.peers {
             if peer.pulse.take_if(|pulse| self.tick - pulse.arrived.1 > self.timeout).is_some() {
                 self.news.push((*node, News::Gone));
@@ -191,9 +192,9 @@ impl Pulses {
 #[test]
 fn replicas_tick_at_the_pace_of_the_busiest_node_that_is_heard() {
     let mut pulses = Pulses::new(10, 100);
-    pulses.tick(AWAKE_PER_PACE - 1);
+    pulses.tick(PACE_STEPS[0] - 1);
     assert_eq!(pulses.common_pace(), 1);
-    pulses.tick(2 * AWAKE_PER_PACE);
+    pulses.tick(PACE_STEPS[1]);
     assert_eq!(pulses.common_pace(), 3);
     for (pace, common) in [(2, 3), (7, 7), (u64::MAX, 10)] {
         assert!(pulses.receive(2, (1, Some(Beat { clock: 5, pace, ..Beat::default() }))));
