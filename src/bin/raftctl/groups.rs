@@ -1,6 +1,6 @@
 //! The commands for a cluster with many groups, and what the other commands do there.
 
-mod archive;
+pub(crate) mod archive;
 pub(crate) mod tables;
 
 use std::io::{self, IsTerminal, Write};

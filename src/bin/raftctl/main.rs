@@ -144,6 +144,9 @@ async fn run(cli: Cli, out: &mut impl Write) -> Result<u8, BoxError> {
             Err(connection::Usage("--group needs a command for a running cluster".to_owned())
                 .into())
         }
+        Command::AtRest(at_rest::Command::Verify { backup }) if backup.is_dir() => {
+            report(groups::archive::verify_all(&backup), json, out)
+        }
         Command::AtRest(command) => report(at_rest::run(command), json, out),
         Command::Entries(args) => entries::run(args, json, out),
         Command::Restore { backup, dir, node, addr, foreign, yes } => match (dir, node, addr) {

@@ -1,4 +1,4 @@
-//! Backs up one group or all, and creates groups from backups.
+//! Backs up one group or all, verifies such backups, and creates groups from them.
 //!
 //! The backup of all groups is a directory with one ordinary backup for each group, and an index
 //! that has a line of JSON with their number, and one for each. The index is written last, so a directory without it is
@@ -7,12 +7,12 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::io::Write;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use futures::{StreamExt, stream};
 use raftline::BoxError;
-use raftline::offline::Backup;
+use raftline::offline::{self, Backup};
 use raftline::vfs::{RealVfs, Vfs};
 use serde_json::{Value, json};
 
@@ -245,10 +245,10 @@ pub(super) async fn restore_all(node: &Connection, dir: &Path) -> Result<Output,
     let nodes: Vec<Connection> = nodes.map(|fit| node.to(&fit["id"])).collect();
     let restore = async |(turn, row): (usize, &Value)| {
         let (name, node) = (&row["group"], nodes.get(turn % nodes.len().max(1)).unwrap_or(node));
-        let restored = match name.as_str().zip(row["file"].as_str()) {
-            Some((name, file)) => restore_one(node, name, &dir.join(file)).await,
-            None => Err(format!("it is not in the backup: {}", text(&row["error"])).into()),
-        };
+        let restored = async {
+            restore_one(node, name.as_str().unwrap_or_default(), &file_of(dir, row)?).await
+        }
+        .await;
         json!({ "group": name, "error": restored.err().map(|error| error.to_string()) })
     };
     let rows = stream::iter(rows.iter().enumerate()).map(restore).buffer_unordered(CONCURRENT);
@@ -259,6 +259,21 @@ pub(super) async fn restore_all(node: &Connection, dir: &Path) -> Result<Output,
     Ok(output)
 }
 
+/// Verifies the index of a backup of all groups, and every file that it names.
+pub(crate) fn verify_all(dir: &Path) -> Result<Output, BoxError> {
+    let verify = |row: &Value| {
+        let verified = file_of(dir, row).and_then(|file| Ok(offline::inspect_backup(file)?));
+        json!({ "group": row["group"], "error": verified.err().map(|error| error.to_string()) })
+    };
+    Ok(report(&read_index(dir)?.iter().map(verify).collect::<Vec<_>>(), "intact"))
+}
+
+/// The file of a group in the index.
+fn file_of(dir: &Path, row: &Value) -> Result<PathBuf, BoxError> {
+    let missing = || format!("it is not in the backup: {}", text(&row["error"]));
+    Ok(dir.join(row["file"].as_str().ok_or_else(missing)?))
+}
+
 fn read_index(dir: &Path) -> Result<Vec<Value>, BoxError> {
     let (path, shown) = (dir.join(INDEX), plain(&dir.join(INDEX).display().to_string()));
     let index = fs::read_to_string(path).map_err(|e| {
@@ -267,7 +282,7 @@ fn read_index(dir: &Path) -> Result<Vec<Value>, BoxError> {
     let is_plain = |file: &str| Path::new(file).file_name().is_some_and(|name| name == file);
     let is_valid =
         |row: &Value| row["group"].is_string() && row["file"].as_str().is_none_or(is_plain);
-    let damaged = |what: String| format!("{shown} is damaged: {what}. Nothing was restored").into();
+    let damaged = |what: String| format!("{shown} is damaged: {what}. Nothing was changed").into();
     let lines = (1..).zip(index.trim_start_matches('\u{feff}').lines());
     let mut lines = lines.filter(|(_, line)| !line.trim().is_empty());
     let head: Option<Value> = lines.next().and_then(|(_, line)| serde_json::from_str(line).ok());
