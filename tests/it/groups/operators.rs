@@ -218,8 +218,8 @@ async fn all_groups_are_backed_up_and_restored_also_after_most_nodes_are_lost() 
     ctl(&old, &nodes[1], "backup whole", 2).await;
     assert_eq!(ctl(&old, &nodes[1], "verify whole", 0).await["groups"], 6);
     ctl(&old, &nodes[1], "backup cut", 0).await;
-    let mut files = std::fs::read_dir(old.root().join("cut")).unwrap().map(|f| f.unwrap().path());
-    std::fs::write(files.find(|file| !file.ends_with("groups.jsonl")).unwrap(), "").unwrap();
+    let mut files = fs::read_dir(old.root().join("cut")).unwrap().map(|f| f.unwrap().path());
+    fs::write(files.find(|file| !file.ends_with("groups.jsonl")).unwrap(), "").unwrap();
     assert_eq!(ctl(&old, &nodes[1], "verify cut", 3).await["groups"], 5);
     ctl(&old, &nodes[1], "backup one --group journal/g0", 0).await;
     assert_contains(ctl(&old, &nodes[1], "restore one --group journal/g1", 1).await, &["exists"]);
