@@ -175,12 +175,15 @@ impl Scrub {
         }
         let has_snapshot = snapshots.newest() > 0;
         let is_initial = |f: &Finding| matches!(f.file, FileId::Snapshot(_)) && !has_snapshot;
+        let coverable = snapshots.newest() + 1..=core.store.emitted;
         let needs = |f: &Finding| match f.file {
-            FileId::Snapshot(p) if p.index > snapshots.newest() => p.index.max(FIRST_ENTRY),
+            _ if is_initial(f) => FIRST_ENTRY,
+            FileId::Snapshot(p) if coverable.contains(&p.index) => p.index,
             _ => f.needs(),
         };
         core.disk.damaged_through = self.findings.iter().map(needs).max().unwrap_or(0);
-        let is_old = |f: &Finding| matches!(f.file, FileId::Snapshot(p) if !is_newest(core, p));
+        let is_old =
+            |f: &Finding| matches!(f.file, FileId::Snapshot(p) if p.index < snapshots.newest());
         snapshots.drop_spare(self.findings.iter().any(is_old));
         for finding in self.findings.iter_mut().filter(|f| !is_initial(f)) {
             finding.advance(core, snapshots);

@@ -86,6 +86,7 @@ async fn survives<S: Store>(damage: Damage, store: impl Fn() -> S) {
             node.snapshot_now().await.unwrap();
             node.put("more").await;
             let status = node.status().await.unwrap();
+            node.put("even more").await;
             let name = format!("snapshot-{:020}-{}.snap", status.last_index, status.term);
             fs::write(snapshots.join(name), "not a snapshot").unwrap();
         }
