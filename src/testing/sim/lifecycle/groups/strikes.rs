@@ -51,14 +51,14 @@ impl World {
             _ => return self.grow(),
         }
         // A leader that still hears its followers wakes only when they miss it. Check-quorum then
-        // takes up to two timeouts.
+        // takes up to two timeouts and a few ticks.
         let is_deposed = |world: &Self| world.check_deposed(&placement, id);
         self.demand(3, |world| {
             let deposed = if hears { Ok(()) } else { is_deposed(world) };
             world.check_leaders(&placement, Some(id)).and(deposed)
         })
         .await;
-        self.demand(1, is_deposed).await;
+        self.demand(3, is_deposed).await;
         // A node that is heard and hears nothing is not silent, so leaders wait for its answer.
         let check_sleep = |world: &Self| if is_heard { Ok(()) } else { world.check_sleep(id) };
         self.demand(10, check_sleep).await;
