@@ -35,7 +35,9 @@ impl Mailbox {
     /// disk blocks the event loop.
     fn own_view(&self, charts: bool) -> String {
         let status = self.group.status.borrow().clone();
-        let health = status.health_for(Audience::Operator, &status.alarms());
+        let has_groups = self.group.further.get().is_some();
+        let audience = if has_groups { Audience::OperatorOfGroups } else { Audience::Operator };
+        let health = status.health_for(audience, &status.alarms());
         let view = self.group.host.view();
         let members = view.membership.iter().flat_map(|m| &m.members);
         let weights: BTreeMap<_, _> =

@@ -88,7 +88,7 @@ impl Untyped {
             (None, false) => {
                 return Err(Error::Invalid(format!(
                     "the group {:?} exists, and was not created from this backup: choose another \
-                     name, or delete it first",
+                     name, or delete it first, with all that was written to it",
                     names::full(&self.name, name)
                 )));
             }

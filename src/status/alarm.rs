@@ -112,7 +112,7 @@ pub(super) fn add(alarms: &[Alarm], audience: Audience, health: &mut Health) {
     }
     for Alarm { kind, node, detail } in alarms {
         let &Wording { code, level, summary, remedy, command, .. } = kind.wording();
-        let remedy = command.filter(|_| audience == Audience::Operator).unwrap_or(remedy);
+        let remedy = command.filter(|_| audience != Audience::Program).unwrap_or(remedy);
         let mut detail = detail.clone();
         escape(&mut detail);
         let what = format!("[{code} {node}] {detail}");

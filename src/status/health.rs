@@ -262,12 +262,21 @@ fn restore_quorum(to: Audience, volatile: bool) -> String {
     if volatile {
         return "if the missing voters are running, fix the network".to_owned();
     }
+    let last_resort = match to {
+        Audience::OperatorOfGroups => {
+            "stop the clients, keep the other nodes running, and move the \
+            groups into a new cluster: raftctl backup DIR --survivors, docs/groups-operations.md"
+                .to_owned()
+        }
+        Audience::Program | Audience::Operator => format!(
+            "stop all nodes and recover from the most up-to-date data directory: {}, docs/recovery.md",
+            to.name(Action::Recover)
+        ),
+    };
     format!(
         "start the missing voters, or fix the network; if their addresses have changed, set the \
-         new ones: {}; only if a quorum is permanently lost, stop all nodes and recover from the \
-         most up-to-date data directory: {}, docs/recovery.md",
-        to.name(Action::SetAddresses),
-        to.name(Action::Recover)
+         new ones: {}; only if a quorum is permanently lost, {last_resort}",
+        to.name(Action::SetAddresses)
     )
 }
 

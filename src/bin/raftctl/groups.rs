@@ -107,7 +107,12 @@ pub(crate) async fn run(
         }
         (Command::Drain { id }, None) => drain(node, id).await,
         (Command::Undrain { id }, None) => {
-            act(format!("undrain {id}"), "", "The node gets replicas again.").await
+            act(
+                format!("undrain {id}"),
+                "",
+                "The node gets replicas again, unless `status` shows it as full.",
+            )
+            .await
         }
         (Command::Replicas { kind, count }, None) => {
             act(format!("replicas {count}"), &kind, "The number is set. `plan` shows the moves.")

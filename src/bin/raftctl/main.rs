@@ -48,7 +48,8 @@ With many groups, `groups --unhealthy` lists those with a problem, and `plan` wh
   a node or a zone     wait, and its replicas are replaced; or `remove` each node now. If the other nodes are
   is lost              too few, or a group has no quorum: `remove --force`, then `recover-groups`
   a Store has failed   `status --group` has the error; `retry --group`, with `--skip` for a poisoned command
-  most nodes are lost  start the others, `backup DIR --survivors`; start a new cluster, `restore DIR` there
+  most nodes are lost  stop the clients, start the other nodes, `backup DIR --survivors`, and add `--whole-logs`
+                       if it says so. Stop the nodes, start a new cluster, `restore DIR`, and then the clients
 
 Exit codes: 0 success; 1 refused or failed, as for a damaged backup; 2 the command line is wrong;
 3 not healthy, replicas differ, a damaged directory, or not confirmed;

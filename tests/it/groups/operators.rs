@@ -232,6 +232,8 @@ async fn all_groups_are_backed_up_and_restored_also_after_most_nodes_are_lost() 
     }
     until(&nodes[0], |all| all.iter().all(|group| group.leader.is_none())).await;
     assert_contains(ctl(&old, &nodes[0], "backup rest --timeout 1", 1).await, &["--survivors"]);
+    let advice = ctl(&old, &nodes[0], "status", 3).await.to_string();
+    assert!(!advice.contains("raftctl recover,"), "{advice}");
     let salvaged = ctl(&old, &nodes[0], "backup rest --survivors --whole-logs", 0).await;
     assert_eq!((&salvaged["groups"], &salvaged["unconfirmed"]), (&7.into(), &7.into()));
     nodes.remove(0).running.crash().await;
@@ -288,7 +290,9 @@ async fn a_backup_without_a_quorum_names_the_entries_that_it_lacks_and_can_inclu
     survivor.running.crash().await;
     for (dir, writes) in [("short", 1), ("whole", 2)] {
         let (new, nodes) = Site::start(1, 1).await;
-        ctl(&new, &nodes[0], &format!("restore {}", site.root().join(dir).display()), 0).await;
+        let line = format!("restore {}", site.root().join(dir).display());
+        let restored = ctl(&new, &nodes[0], &line, 0).await;
+        assert_eq!(restored["unapplied"][0] == "journal/g", dir == "short");
         assert_eq!(length(&nodes[0], "g").await, writes);
         stop(nodes).await;
     }

@@ -165,6 +165,18 @@ pub(super) async fn back_up_all(
     write_index(dir, &rows).map_err(|e| format!("cannot write the index of the backup: {e}"))?;
     let mut output = report(&rows, "backed up");
     output.text += "\nEach group is of one moment, but two groups are not of the same one.";
+    if source != Source::Quorum {
+        output.text += "\nGroups with a quorum still take writes, which this backup lacks. If clients \
+            have written since it began, stop them and repeat it.";
+    }
+    if add_doubts(&rows, &mut output) {
+        (output.code, output.facts["done"]) = (NEEDS_ATTENTION, false.into());
+    }
+    Ok(output)
+}
+
+/// Says which groups of a backup may lack writes. Returns whether `--whole-logs` would add some.
+fn add_doubts(rows: &[Value], output: &mut Output) -> bool {
     let unconfirmed = rows.iter().filter(|row| row["confirmed"] == false).count();
     output.facts["unconfirmed"] = unconfirmed.into();
     if unconfirmed > 0 {
@@ -178,9 +190,8 @@ pub(super) async fn back_up_all(
         let named: Vec<String> = short.iter().take(NAMED).map(|name| text(name)).collect();
         output.text +=
             &format!("\n{} lack entries: {}. {UNAPPLIED}", short.len(), named.join(", "));
-        (output.code, output.facts["done"]) = (NEEDS_ATTENTION, false.into());
     }
-    Ok(output)
+    !short.is_empty()
 }
 
 /// Without a quorum, the catalogue of the node may lack the newest groups, so the logs are asked too.
@@ -251,8 +262,9 @@ pub(super) async fn restore_all(node: &Connection, dir: &Path) -> Result<Output,
         .await;
         json!({ "group": name, "error": restored.err().map(|error| error.to_string()) })
     };
-    let rows = stream::iter(rows.iter().enumerate()).map(restore).buffer_unordered(CONCURRENT);
-    let mut output = report(&rows.collect::<Vec<_>>().await, "restored");
+    let results = stream::iter(rows.iter().enumerate()).map(restore).buffer_unordered(CONCURRENT);
+    let mut output = report(&results.collect::<Vec<_>>().await, "restored");
+    add_doubts(&rows, &mut output);
     if output.code != 0 {
         output.text += "\nIt is safe to repeat the command.";
     }
@@ -265,7 +277,10 @@ pub(crate) fn verify_all(dir: &Path) -> Result<Output, BoxError> {
         let verified = file_of(dir, row).and_then(|file| Ok(offline::inspect_backup(file)?));
         json!({ "group": row["group"], "error": verified.err().map(|error| error.to_string()) })
     };
-    Ok(report(&read_index(dir)?.iter().map(verify).collect::<Vec<_>>(), "intact"))
+    let rows = read_index(dir)?;
+    let mut output = report(&rows.iter().map(verify).collect::<Vec<_>>(), "intact");
+    add_doubts(&rows, &mut output);
+    Ok(output)
 }
 
 /// The file of a group in the index.

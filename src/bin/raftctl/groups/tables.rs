@@ -10,10 +10,10 @@ use super::super::tables::{list, table, text};
 const NAMED: usize = 3;
 
 pub(crate) const NO_QUORUM: &str = "the catalogue of the groups has no leader: start the missing nodes, \
-    or fix the network. If most nodes are lost for good, leave the others running, because `recover` is \
-    not for many groups: `raftctl backup DIR --survivors`, and `raftctl restore DIR` in a new cluster";
+    or fix the network. If most nodes are lost for good, stop the clients and keep the other nodes \
+    running: `raftctl backup DIR --survivors`, and `raftctl restore DIR` in a new cluster";
 const FULL: &str = "A node whose disk is nearly full gets no replicas, until it has had room for \
-    Groups::repair_after. To make room, free some space or `raftctl drain` it.";
+    Groups::repair_after (5 minutes by default). If it has none yet, free some space or `raftctl drain` it.";
 
 /// The nodes and the totals, for the end of the status. Empty for a single Raft.
 pub(crate) fn summary(groups: &Value) -> String {
@@ -114,8 +114,7 @@ pub(crate) fn plan(plan: &Value) -> String {
     };
     let mut rows = vec![["WHY", "FROM", "TO", "COUNT", "GROUPS"].map(String::from)];
     rows.extend(alike.into_iter().map(row));
-    let steps =
-        if rows.len() > 1 { table(&rows) } else { "Nothing moves, and nothing would.".to_owned() };
+    let steps = if rows.len() > 1 { table(&rows) } else { "Nothing moves now.".to_owned() };
     let waiting = list(&plan["waiting"]).iter().map(|why| format!("Waiting: {}.", text(why)));
     [steps].into_iter().chain(waiting).collect::<Vec<_>>().join("\n")
 }
