@@ -214,6 +214,7 @@ bugs! {
     ReturnUnnoticed "return-unnoticed" "R43" Groups(200), "replicas sleep on although a node has come back";
     MinorityLeads "minority-leads" "R43" Groups(200), "a leader sleeps on although a majority is silent";
     MessageUnnoticed "message-unnoticed" "R43" Groups(1000), "a leader sleeps on although a member sends to it";
+    BriefWakeIgnored "brief-wake-ignored" "R43" Groups(1000), "a follower that wakes and sleeps again in one step keeps the health of that moment";
     AlarmLost "alarm-lost" "R43" Groups(200), "a leader sleeps through a timer of its state";
     SilentAwaited "silent-awaited" "R43" Groups(200), "a leader stays awake until a silent member accepts its offer";
 

@@ -53,6 +53,10 @@ impl Sleep {
         self.is_roused = true;
     }
 
+    pub(super) fn is_roused(&self) -> bool {
+        self.is_roused
+    }
+
     pub(super) fn on_offer(&mut self, from: RaftId, at: Position) {
         self.offer = Some((from, at));
     }

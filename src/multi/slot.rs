@@ -204,9 +204,12 @@ impl Slot {
         if self.back.is_running() {
             self.sleep.rouse();
         }
-        match (self.sleep.since, self.decide_sleep(common, ticks)) {
-            (None, true) => return self.fall_asleep(common),
-            (Some(_), true) => self.shrink(),
+        // A heartbeat and an offer in one step wake a follower and put it to sleep again.
+        let is_roused = self.sleep.is_roused() && !zoo::has(Bug::BriefWakeIgnored);
+        let is_awake = self.sleep.since.is_none() || is_roused;
+        match (is_awake, self.decide_sleep(common, ticks)) {
+            (true, true) => return self.fall_asleep(common),
+            (false, true) => self.shrink(),
             (_, false) => (self.sleep.since, self.alarm) = (None, None),
         }
         true

@@ -62,6 +62,9 @@ impl World {
         // A node that is heard and hears nothing is not silent, so leaders wait for its answer.
         let check_sleep = |world: &Self| if is_heard { Ok(()) } else { world.check_sleep(id) };
         self.demand(10, check_sleep).await;
+        if self.rng.one_in(3) {
+            return self.return_slowly(id).await;
+        }
         // The node misses a write in each group, and must catch up without a call when it is back.
         for (group, name) in listed {
             let mut others = placement[&group].iter().filter(|node| **node != id);
@@ -70,6 +73,19 @@ impl World {
             }
         }
         self.demand(10, check_sleep).await;
+    }
+
+    /// Brings a node back over slow links, so that the messages of several ticks arrive together.
+    async fn return_slowly(&mut self, id: NodeId) {
+        self.note("slow returns", id);
+        let links = self.setup.network.links.clone();
+        links.heal();
+        links.set_faults(Faults { max_delay: Duration::from_millis(600), ..Faults::default() });
+        self.start(id);
+        let until = Instant::now() + self.setup.config.election_timeout() * 4;
+        while Instant::now() < until {
+            self.tick(400).await;
+        }
     }
 
     /// Waits for a condition, for at most this many election timeouts.
