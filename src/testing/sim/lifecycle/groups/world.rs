@@ -95,6 +95,10 @@ impl Scenario for World {
                 self.rest().await;
             }
             self.read_back().await;
+            // A running node and the network refer to each other, which would keep every disk in memory.
+            for machine in self.machines.values_mut() {
+                machine.kill(None).await;
+            }
         };
         run.boxed()
     }
