@@ -35,7 +35,7 @@ impl Mailbox {
     /// disk blocks the event loop.
     fn own_view(&self, charts: bool) -> String {
         let status = self.group.status.borrow().clone();
-        let has_groups = self.group.further.get().is_some();
+        let has_groups = self.group.operations().is_some();
         let audience = if has_groups { Audience::OperatorOfGroups } else { Audience::Operator };
         let health = status.health_for(audience, &status.alarms());
         let view = self.group.host.view();
