@@ -2,6 +2,7 @@
 //! the problems that other members report.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -35,7 +36,7 @@ impl Mailbox {
     /// disk blocks the event loop.
     fn own_view(&self, charts: bool) -> String {
         let status = self.group.status.borrow().clone();
-        let has_groups = self.group.operations().is_some();
+        let has_groups = self.group.host.has_groups.load(Ordering::Relaxed);
         let audience = if has_groups { Audience::OperatorOfGroups } else { Audience::Operator };
         let health = status.health_for(audience, &status.alarms());
         let view = self.group.host.view();

@@ -234,8 +234,8 @@ impl Cluster {
         }
     }
 
-    /// Waits until this node's catalogue is current, and lists the current members. A change of the
-    /// members can return before this node has applied it.
+    /// Waits until this node's catalogue is current, and records the current members in it. A
+    /// change of the members can return before this node has applied it.
     async fn catch_up(&self) -> Result<()> {
         self.root().read_index().await?;
         self.shared.catalogue.record_nodes(&self.root()).await

@@ -28,17 +28,27 @@ impl Audience {
     pub(super) fn name(self, action: Action) -> String {
         match (action, self) {
             (Action::AddVoter, Self::Program) => "Mailbox::add_voter".into(),
-            (Action::AddVoter, _) => "raftctl add ID ADDR".into(),
+            (Action::AddVoter, Self::Operator | Self::OperatorOfGroups) => {
+                "raftctl add ID ADDR".into()
+            }
             (Action::Remove(id), Self::Program) => format!("Mailbox::remove({id})"),
-            (Action::Remove(id), _) => format!("raftctl remove {id}"),
+            (Action::Remove(id), Self::Operator | Self::OperatorOfGroups) => {
+                format!("raftctl remove {id}")
+            }
             (Action::Replace(id), Self::Program) => format!("Mailbox::replace({id}, another)"),
-            (Action::Replace(id), _) => format!("raftctl replace {id} NEW"),
+            (Action::Replace(id), Self::Operator | Self::OperatorOfGroups) => {
+                format!("raftctl replace {id} NEW")
+            }
             (Action::Transfer, Self::Program) => "Mailbox::transfer_leadership".into(),
-            (Action::Transfer, _) => "raftctl transfer ID".into(),
+            (Action::Transfer, Self::Operator | Self::OperatorOfGroups) => {
+                "raftctl transfer ID".into()
+            }
             (Action::SetAddresses, Self::Program) => "raftline::offline::set_addresses".into(),
-            (Action::SetAddresses, _) => "raftctl addresses".into(),
+            (Action::SetAddresses, Self::Operator | Self::OperatorOfGroups) => {
+                "raftctl addresses".into()
+            }
             (Action::Recover, Self::Program) => "raftline::offline::recover".into(),
-            (Action::Recover, _) => "raftctl recover".into(),
+            (Action::Recover, Self::Operator | Self::OperatorOfGroups) => "raftctl recover".into(),
         }
     }
 }

@@ -48,7 +48,7 @@ pub(crate) enum Command {
     },
     /// Verify the checksums of a backup, and describe it. Read-only.
     Verify {
-        /// The file of the backup; `-` is the standard input.
+        /// The file of the backup, or the directory of a backup of all groups; `-` is the standard input.
         backup: PathBuf,
     },
     /// Record the new addresses of the members after all of them have changed. Run it in the

@@ -49,7 +49,7 @@ With many groups, `groups --unhealthy` lists those with a problem, and `plan` wh
   is lost              too few, or a group has no quorum: `remove --force`, then `recover-groups`
   a Store has failed   `status --group` has the error; `retry --group`, with `--skip` for a poisoned command
   most nodes are lost  stop the clients, start the other nodes, `backup DIR --survivors`, and add `--whole-logs`
-                       if it says so. Stop the nodes, start a new cluster, `restore DIR`, and then the clients
+                       if it says so. Stop the nodes, start a new cluster, `restore DIR`, start the clients
 
 Exit codes: 0 success; 1 refused or failed, as for a damaged backup; 2 the command line is wrong;
 3 not healthy, replicas differ, a damaged directory, or not confirmed;

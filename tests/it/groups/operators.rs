@@ -233,7 +233,7 @@ async fn all_groups_are_backed_up_and_restored_also_after_most_nodes_are_lost() 
     until(&nodes[0], |all| all.iter().all(|group| group.leader.is_none())).await;
     assert_contains(ctl(&old, &nodes[0], "backup rest --timeout 1", 1).await, &["--survivors"]);
     let advice = ctl(&old, &nodes[0], "status", 3).await.to_string();
-    assert!(!advice.contains("raftctl recover,"), "{advice}");
+    assert!(advice.contains("DIR --survivors") && !advice.contains("raftctl recover,"), "{advice}");
     let salvaged = ctl(&old, &nodes[0], "backup rest --survivors --whole-logs", 0).await;
     assert_eq!((&salvaged["groups"], &salvaged["unconfirmed"]), (&7.into(), &7.into()));
     nodes.remove(0).running.crash().await;

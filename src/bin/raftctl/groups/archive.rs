@@ -266,7 +266,7 @@ pub(super) async fn restore_all(node: &Connection, dir: &Path) -> Result<Output,
     let mut output = report(&results.collect::<Vec<_>>().await, "restored");
     add_doubts(&rows, &mut output);
     if output.code != 0 {
-        output.text += "\nIt is safe to repeat the command.";
+        output.text += "\nIt is safe to repeat the restore.";
     }
     Ok(output)
 }

@@ -13,7 +13,7 @@ pub(crate) const NO_QUORUM: &str = "the catalogue of the groups has no leader: s
     or fix the network. If most nodes are lost for good, stop the clients and keep the other nodes \
     running: `raftctl backup DIR --survivors`, and `raftctl restore DIR` in a new cluster";
 const FULL: &str = "A node whose disk is nearly full gets no replicas, until it has had room for \
-    Groups::repair_after (5 minutes by default). If it has none yet, free some space or `raftctl drain` it.";
+    Groups::repair_after (5 minutes by default). If it is still full, free some space or `raftctl drain` it.";
 
 /// The nodes and the totals, for the end of the status. Empty for a single Raft.
 pub(crate) fn summary(groups: &Value) -> String {
