@@ -1,7 +1,8 @@
 //! The groups of a node that are not healthy, so that its health is that of its worst group.
 //!
 //! Only those groups have a record, and a replica changes its own when it publishes a status. So
-//! nothing here visits all replicas, or wakes one.
+//! nothing here wakes a replica. While a node is down, every group may have a record, so the alarms
+//! are computed again only after a change.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -30,7 +31,7 @@ const ALARMS: [(Level, Kind); 3] = [
     (Level::Unavailable, Kind::GroupsUnavailable),
 ];
 
-#[derive(Debug)]
+#[derive(Debug, PartialEq)]
 struct Problem {
     level: Level,
     cause: String,
@@ -47,6 +48,8 @@ pub(crate) struct Census {
     moving: Mutex<BTreeMap<GroupId, bool>>,
     /// On the leader of the catalogue: the problems that no replica reports.
     unreported: Mutex<Vec<(GroupId, Level, &'static str)>>,
+    /// When any of these has last changed. None once the alarms show all that follows from that.
+    changed: Mutex<Option<Instant>>,
 }
 
 impl Census {
@@ -64,33 +67,49 @@ impl Census {
         }
         let mut problems = lock(&self.problems);
         if health.level == Level::Healthy {
-            problems.remove(&group);
-            return;
+            return self.note(problems.remove(&group).is_some());
         }
         let since = problems.get(&group).map_or_else(|| Some(Instant::now()), |known| known.since);
-        problems.insert(group, Problem { level: health.level, cause: cause_of(&health), since });
+        let problem = Problem { level: health.level, cause: cause_of(&health), since };
+        self.note(replace(&mut problems, group, problem));
     }
 
     /// Records a problem of a replica that does not run. It counts at once.
     pub(crate) fn report(&self, group: GroupId, level: Level, cause: String) {
-        lock(&self.problems).insert(group, Problem { level, cause, since: None });
+        self.note(replace(&mut lock(&self.problems), group, Problem { level, cause, since: None }));
     }
 
     pub(crate) fn forget(&self, group: GroupId) {
-        lock(&self.problems).remove(&group);
+        self.note(lock(&self.problems).remove(&group).is_some());
         self.set_moving(group, None);
     }
 
     pub(crate) fn set_moving(&self, group: GroupId, is_new: Option<bool>) {
         let mut moving = lock(&self.moving);
-        match is_new {
+        let before = match is_new {
             Some(is_new) => moving.insert(group, is_new),
             None => moving.remove(&group),
         };
+        self.note(before != is_new);
     }
 
     pub(crate) fn set_unreported(&self, problems: Vec<(GroupId, Level, &'static str)>) {
-        *lock(&self.unreported) = problems;
+        let mut unreported = lock(&self.unreported);
+        self.note(std::mem::replace(&mut *unreported, problems) != *unreported);
+    }
+
+    fn note(&self, has_changed: bool) {
+        if has_changed {
+            *lock(&self.changed) = Some(Instant::now());
+        }
+    }
+
+    /// Whether the problems that count may have changed since the last call. Call it before they
+    /// are read.
+    pub(crate) fn take_news(&self, grace: Duration) -> bool {
+        let longest = if lock(&self.moving).is_empty() { grace } else { grace * LEAVING_GRACES };
+        let mut changed = lock(&self.changed);
+        changed.take_if(|at| at.elapsed() >= longest).is_some() || changed.is_some()
     }
 
     fn counts(&self, group: GroupId, problem: &Problem, grace: Duration) -> bool {
@@ -141,6 +160,11 @@ impl Census {
     }
 }
 
+/// Returns whether the group had another problem before, or none.
+fn replace(problems: &mut BTreeMap<GroupId, Problem>, group: GroupId, problem: Problem) -> bool {
+    problems.insert(group, problem).as_ref() != problems.get(&group)
+}
+
 /// What is wrong, without the duration, so that groups with the same problem have the same text.
 fn cause_of(health: &Health) -> String {
     // The summary of a leader that can commit only counts the voters.
@@ -184,4 +208,38 @@ fn groups_with_one_cause_are_counted_together_however_long_they_have_had_it() {
     }
     let [.., (_, unavailable)] = census.alarms(Duration::ZERO, &[], |group| format!("g{group}"));
     assert_eq!(unavailable.as_deref(), Some("5 groups, such as g1, g2, g3: no leader is known"));
+}
+
+#[cfg(test)]
+#[tokio::test(start_paused = true)]
+async fn a_change_is_news_until_its_problem_counts_and_a_repeated_status_is_none() {
+    let (census, grace) = (Census::default(), Duration::from_secs(1));
+    let status = Status { role: crate::status::Role::Follower, ..Status::default() };
+    for (moving, graces) in [(None, 1), (Some(false), LEAVING_GRACES)] {
+        census.forget(7);
+        census.set_moving(7, moving);
+        census.on_status(7, &status, false);
+        for _ in 0..graces {
+            assert!(census.take_news(grace) && census.unhealthy(grace).is_empty());
+            tokio::time::advance(grace).await;
+        }
+        assert!(census.take_news(grace) && census.unhealthy(grace) == [7]);
+        census.on_status(7, &status, false);
+        census.set_unreported(Vec::new());
+        assert!(!census.take_news(grace));
+    }
+    let (healthy, cause) = (Status { leader_id: 2, ..status }, "it has too few replicas");
+    let changes: [&dyn Fn(); 5] = [
+        &|| census.set_unreported(vec![(8, Level::AtRisk, cause)]),
+        &|| census.set_moving(7, None),
+        &|| census.report(9, Level::AtRisk, cause.to_owned()),
+        &|| census.forget(9),
+        &|| census.on_status(7, &healthy, false),
+    ];
+    for (number, change) in changes.iter().enumerate() {
+        change();
+        tokio::time::advance(grace * LEAVING_GRACES).await;
+        assert!(census.take_news(grace) && !census.take_news(grace), "change {number}");
+    }
+    assert!(census.unhealthy(grace).is_empty());
 }

@@ -1,5 +1,5 @@
 //! Keeps the alarms and the gauges of the node current. It visits only the groups that are unhealthy
-//! or moving.
+//! or moving, and only after the census or the catalogue has changed.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -10,6 +10,7 @@ use tokio::time::sleep;
 use crate::driver::multi::census;
 use crate::groups::shared::{Settings, Shared};
 use crate::log::shared::GroupId;
+use crate::multi::catalogue::Catalogue;
 use crate::status::Level;
 
 pub(super) async fn run(shared: &Shared, settings: &Settings) -> Infallible {
@@ -17,33 +18,43 @@ pub(super) async fn run(shared: &Shared, settings: &Settings) -> Infallible {
     let (log, grace) = (root.group.metrics().log_gauges(), config.election_timeout());
     let tallies = settings.kinds.keys().map(|kind| (kind.as_str(), shared.tally(kind)));
     let kinds: Vec<_> = tallies.map(|(kind, t)| (kind, t.metrics.kind_gauges(), t)).collect();
+    let (mut version, mut sums) = (None, BTreeMap::new());
     loop {
         sleep(config.heartbeat * 2).await;
         let failed: BTreeMap<&str, String> = shared.failed_kinds().collect();
         for cause in failed.values() {
             hub.census.report(census::ALL, Level::Unavailable, cause.clone());
         }
-        let drafts: Vec<GroupId> = catalogue.read().drafts().map(|entry| entry.id).collect();
-        let alarms = hub.census.alarms(grace, &drafts, |id| shared.name_of(id));
-        alarms.into_iter().for_each(|(kind, detail)| root.group.set_alarm(kind, detail));
+        let now = Some(catalogue.read().version());
+        if hub.census.take_news(grace) || version != now {
+            let drafts: Vec<GroupId> = catalogue.read().drafts().map(|entry| entry.id).collect();
+            let alarms = hub.census.alarms(grace, &drafts, |id| shared.name_of(id));
+            alarms.into_iter().for_each(|(kind, detail)| root.group.set_alarm(kind, detail));
+            let unhealthy = hub.census.unhealthy(grace);
+            (version, sums) = (now, sum_by_kind(&catalogue.read(), &unhealthy));
+        }
 
         let counts = &hub.counts;
         log.show(
             [&counts.log_bytes, &counts.live_bytes, &counts.carried_bytes].map(|n| n.load(Relaxed)),
         );
-        let (unhealthy, catalogue) = (hub.census.unhealthy(grace), catalogue.read());
-        let mut sums: BTreeMap<&str, [u64; 3]> =
-            catalogue.kinds().map(|(kind, groups)| (kind, [0, groups as u64, 0])).collect();
-        let unhealthy = unhealthy.iter().filter_map(|id| Some((catalogue.group(*id)?, 0)));
-        for (entry, column) in unhealthy.chain(catalogue.moving().map(|entry| (entry, 2))) {
-            sums.entry(&entry.kind).or_default()[column] += 1;
-        }
         for (kind, gauges, tally) in &kinds {
             let own = [&tally.counts.replicas, &tally.counts.awake, &tally.counts.leaders];
             let [replicas, awake, leaders] = own.map(|count| count.load(Relaxed));
-            let [unhealthy, groups, moving] = sums.get(kind).copied().unwrap_or_default();
+            let [unhealthy, groups, moving] = sums.get(*kind).copied().unwrap_or_default();
             let unhealthy = if failed.contains_key(kind) { replicas } else { unhealthy };
             gauges.show([replicas, awake, leaders, unhealthy, groups, moving]);
         }
     }
+}
+
+/// For each kind: how many of its groups are among `unhealthy`, exist, and are moving.
+fn sum_by_kind(catalogue: &Catalogue, unhealthy: &[GroupId]) -> BTreeMap<String, [u64; 3]> {
+    let mut sums: BTreeMap<&str, [u64; 3]> =
+        catalogue.kinds().map(|(kind, groups)| (kind, [0, groups as u64, 0])).collect();
+    let unhealthy = unhealthy.iter().filter_map(|id| Some((catalogue.group(*id)?, 0)));
+    for (entry, column) in unhealthy.chain(catalogue.moving().map(|entry| (entry, 2))) {
+        sums.entry(&entry.kind).or_default()[column] += 1;
+    }
+    sums.into_iter().map(|(kind, sums)| (kind.to_owned(), sums)).collect()
 }
