@@ -215,6 +215,7 @@ bugs! {
     MinorityLeads "minority-leads" "R43" Groups(200), "a leader sleeps on although a majority is silent";
     MessageUnnoticed "message-unnoticed" "R43" Groups(1000), "a leader sleeps on although a member sends to it";
     BriefWakeIgnored "brief-wake-ignored" "R43" Groups(1000), "a follower that wakes and sleeps again in one step keeps the health of that moment";
+    QuorumOutlivesSleep "quorum-outlives-sleep" "R43" Groups(1500), "a leader that wakes counts the answers from before its sleep as a quorum";
     AlarmLost "alarm-lost" "R43" Groups(200), "a leader sleeps through a timer of its state";
     SilentAwaited "silent-awaited" "R43" Groups(200), "a leader stays awake until a silent member accepts its offer";
 

@@ -50,8 +50,8 @@ impl Inbox {
     }
 
     /// Posts the applied index and the digests of the replies without waking the loop, because a
-    /// wake-up per batch is too costly. The loop sees them in its next turn, at the next tick at the
-    /// latest. During the log replay after a start it does wake the loop, because commands wait for
+    /// wake-up per batch is too costly. The loop sees them in its next turn, at the next tick that it
+    /// handles at the latest. During the log replay after a start it does wake the loop, because commands wait for
     /// the replay.
     pub(crate) fn applied(&self, index: Index, digests: &[(Index, ReplyDigest)]) {
         let put = |state: &mut State| {
@@ -169,11 +169,11 @@ impl Inbox {
         state.news = state.input.has_more_than_completions();
     }
 
-    /// As [`Inbox::take`], for one of many groups: the next post calls `waker`.
+    /// Moves what was posted for one of many groups to `empty`. The next post calls `waker`.
     #[cfg(feature = "groups")]
     pub(crate) fn take_and_arm(&self, empty: &mut Input, waker: &Waker) {
         let mut state = lock(&self.state);
-        mem::swap(&mut state.input, empty);
+        empty.append(&mut state.input);
         state.waker.get_or_insert_with(|| waker.clone());
     }
 

@@ -143,8 +143,8 @@ impl Remains {
         let members = running.as_ref().and_then(|r| r.group.host.view().membership.clone());
         let voters =
             members.filter(|m| !m.is_joint()).map_or_else(Vec::new, |m| m.conf_state.voters);
-        let close = OptionFuture::from(running.map(Running::close)).map(drop);
-        Self { voters, closed: maybe_done(close.boxed()) }
+        let closed = running.map_or(MaybeDone::Done(()), |r| maybe_done(r.close().boxed()));
+        Self { voters, closed }
     }
 }
 

@@ -109,9 +109,9 @@ impl LogCache {
         }
     }
 
-    /// Takes back a list of entries that raft-rs has read.
-    pub(crate) fn reuse(&mut self, entries: Vec<eraftpb::Entry>) {
-        self.spare.get_mut().put(entries);
+    /// The list for the next entries that raft-rs reads.
+    pub(crate) fn spare(&mut self) -> &mut Spare<eraftpb::Entry> {
+        self.spare.get_mut()
     }
 
     /// Drops every entry. The log continues above `to`.

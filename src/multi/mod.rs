@@ -21,6 +21,7 @@ pub(crate) mod pulses;
 mod repeats;
 mod sleep;
 pub(crate) mod slot;
+mod waiting;
 mod wake;
 pub(crate) mod writes;
 
@@ -31,6 +32,7 @@ use crate::config::Config;
 use crate::log::FreeSpace;
 use crate::log::shared::{GroupId, ReplicaId};
 use crate::node::Placement;
+use crate::node::buffers::Buffers;
 use crate::node::disk_space::Resources;
 use crate::node::effect::Effect;
 use crate::replica::input::Input;
@@ -39,8 +41,9 @@ use crate::types::{Index, Message, RaftId};
 use crate::zoo::{self, Bug};
 use bundle::{Bundles, Item, Rpc, Signal};
 use measured::Measured;
-use pulses::{Pulses, Readiness};
+use pulses::{Pulses, Readiness, Round};
 use slot::{Port, Slot, TRIM_BYTES, Trim};
+use waiting::Waiting;
 use writes::{Write, Writes};
 
 /// The most replicas that one turn steps for their input, and the most that it steps for a tick.
@@ -49,8 +52,6 @@ const STEPS_PER_TURN: usize = 256;
 const MAX_TRIMMING: usize = 16;
 /// The logs of busy groups are trimmed when all logs together are larger than this many segments.
 const LIVE_SEGMENTS: u64 = 8;
-/// The maximum size of the messages that wait for their replicas, in bytes. Raft resends the rest.
-const MAX_WAITING_BYTES: usize = 64 << 20;
 /// How many of its busiest groups a node reports.
 const BUSIEST: usize = 50;
 
@@ -88,8 +89,8 @@ struct Common {
     measured: Measured,
     /// The newest protocol version that any replica has written.
     protocol: u32,
-    /// The size of the messages that wait in all slots, and of the entries in all logs, in bytes.
-    waiting_bytes: usize,
+    waiting: Waiting,
+    /// The size of the entries in all logs, in bytes.
     log_bytes: u64,
     /// While all logs together are larger, replicas that are awake evict their entries, too.
     max_cached_bytes: u64,
@@ -103,6 +104,7 @@ struct Common {
     handing: BTreeSet<GroupId>,
     /// The buffers of the replica that is being stepped.
     input: Input,
+    buffers: Buffers,
     effects: Vec<Effect>,
 }
 
@@ -118,6 +120,8 @@ pub(crate) struct MultiRaft {
     slots: BTreeMap<GroupId, Box<Slot>>,
     common: Common,
     awake: BTreeSet<GroupId>,
+    /// Those of them that knew no leader after their last step.
+    leaderless: BTreeSet<GroupId>,
     /// The replicas with input.
     ready: VecDeque<GroupId>,
     /// The replicas that have not had the current tick yet. The next one waits for them, so an
@@ -150,7 +154,7 @@ impl MultiRaft {
             writes: Writes::default(),
             measured: Measured::default(),
             protocol: 0,
-            waiting_bytes: 0,
+            waiting: Waiting::default(),
             log_bytes: 0,
             max_cached_bytes: config.log_segment_size,
             lag: 0,
@@ -159,12 +163,14 @@ impl MultiRaft {
             trimming: 0,
             handing: BTreeSet::new(),
             input: Input::default(),
+            buffers: Buffers::default(),
             effects: Vec::new(),
         };
         Self {
             slots: BTreeMap::new(),
             common,
             awake: BTreeSet::new(),
+            leaderless: BTreeSet::new(),
             ready: VecDeque::new(),
             ticking: Vec::new(),
             ticked: 0,
@@ -199,10 +205,11 @@ impl MultiRaft {
 
     /// Stops a replica, if it runs. It writes nothing after the current turn.
     pub(crate) fn remove(&mut self, group: GroupId) {
-        let Some(slot) = self.slots.remove(&group) else { return };
+        let Some(mut slot) = self.slots.remove(&group) else { return };
         self.awake.remove(&group);
+        self.leaderless.remove(&group);
         self.common.handing.remove(&group);
-        self.common.waiting_bytes -= slot.message_bytes();
+        self.common.waiting.drain(&mut slot.messages, drop);
         self.common.log_bytes -= slot.log_bytes;
         self.common.lag -= slot.lag;
         self.common.trimming -= usize::from(matches!(slot.trim, Trim::Runs { .. }));
@@ -302,10 +309,8 @@ impl MultiRaft {
     fn on_message(&mut self, node: RaftId, group: GroupId, message: Message) {
         let is_for = |slot: &&mut Box<Slot>| slot.id.raft_id == message.to();
         let Some(slot) = self.slots.get_mut(&group).filter(is_for) else { return };
-        let waiting = &mut self.common.waiting_bytes;
-        if node_of(message.from()) == node && *waiting < MAX_WAITING_BYTES {
-            *waiting += message.size();
-            slot.deliver(message);
+        if node_of(message.from()) == node && self.common.waiting.push(&mut slot.messages, message)
+        {
             enqueue(&mut self.ready, slot);
         }
     }
@@ -414,25 +419,30 @@ impl MultiRaft {
             out.busiest = Some(self.count_busiest());
         }
         let common = &mut self.common;
+        common.waiting.shrink(self.awake.len());
         let share = common.log_bytes / (2 * self.awake.len().max(1) as u64);
         common.share_of_log =
             (common.log_bytes > self.max_log_bytes).then(|| share.max(TRIM_BYTES));
         self.wake_due(now);
-        let pulses = &self.common.pulses;
-        if self.ticking.is_empty() && pulses.tick >= self.ticked + pulses.common_pace() {
-            self.ticked = pulses.tick;
-            self.ticking.extend(self.awake.iter().rev());
+        match self.common.pulses.round(self.ticked, self.leaderless.len()) {
+            Round::All if self.ticking.is_empty() => {
+                self.ticked = self.common.pulses.tick;
+                self.ticking.extend(self.awake.iter().rev());
+            }
+            Round::Leaderless if self.ticking.is_empty() => self.ticking.extend(&self.leaderless),
+            Round::All | Round::Leaderless | Round::Skipped => {}
         }
     }
 
     fn run(&mut self, group: GroupId, ticks: bool) {
         let Some(slot) = self.slots.get_mut(&group) else { return };
         let (was_awake, alarm) = (slot.sleep.since.is_none(), slot.alarm);
-        if ticks && !was_awake {
+        let due = slot.take_ticks(ticks && was_awake);
+        if ticks && !due.any() {
             return;
         }
         slot.is_queued &= ticks;
-        let runs = slot.step(&mut self.common, ticks);
+        let runs = slot.step(&mut self.common, due);
         self.wakes.move_alarm(group, alarm, slot.alarm);
         if !runs {
             return self.remove(group);
@@ -441,6 +451,10 @@ impl MultiRaft {
         if was_awake != slot.sleep.since.is_none() {
             _ = if was_awake { self.awake.remove(&group) } else { self.awake.insert(group) };
             slot.port.set_awake(!was_awake);
+        }
+        let lacks = slot.sleep.since.is_none() && slot.replica.node().leader_raft_id() == 0;
+        if std::mem::replace(&mut slot.is_leaderless, lacks) != lacks {
+            _ = if lacks { self.leaderless.insert(group) } else { self.leaderless.remove(&group) };
         }
         if slot.replica.has_backlog() {
             enqueue(&mut self.ready, slot);

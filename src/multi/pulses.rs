@@ -7,7 +7,8 @@
 //!
 //! A pulse also carries the sender's *pace*: it ticks its replicas only on every so many ticks, or
 //! the heartbeats of thousands of them would leave no time for commands. All nodes keep the slowest
-//! pace, so that no follower's election timeout runs faster than its leader's heartbeats.
+//! pace, so that no follower's election timeout runs faster than its leader's heartbeats. A few
+//! replicas without a leader are exempt, so that a second round of an election does not wait.
 
 use std::collections::BTreeMap;
 
@@ -15,12 +16,20 @@ use super::node_of;
 use crate::types::RaftId;
 use crate::zoo::{self, Bug};
 
-/// The numbers of awake replicas at which the pace grows by one. The steps get larger, because a
-/// failover wakes thousands, and their elections run at this pace.
+/// The numbers of awake replicas at which the pace grows by one. It stays the same from 750 to
+/// 4,000, because a failover wakes thousands, and their elections run at this pace.
 const PACE_STEPS: [usize; 9] = [250, 500, 750, 4000, 5000, 6000, 7000, 8000, 9000];
 
 /// A node is *steady* once it has been heard and ready for this many election timeouts.
 pub(crate) const STEADY_TIMEOUTS: u32 = 5;
+
+/// Which of the awake replicas get a tick of their node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Round {
+    All,
+    Leaderless,
+    Skipped,
+}
 
 /// Whether a node takes leaderships and replicas.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -157,6 +166,16 @@ impl Pulses {
         others.fold(self.pace, u64::max).min(self.timeout)
     }
 
+    /// Decides on the current tick. `last` is the one that all replicas have last got, and
+    /// `leaderless` counts those that are awake and know no leader.
+    pub(super) fn round(&self, last: u64, leaderless: usize) -> Round {
+        match self.tick >= last + self.common_pace() {
+            true => Round::All,
+            false if leaderless < PACE_STEPS[0] => Round::Leaderless,
+            false => Round::Skipped,
+        }
+    }
+
     /// Whether the node of this replica is heard.
     pub(super) fn hears(&self, replica: RaftId) -> bool {
         self.clock_of(replica).is_some()
@@ -202,4 +221,15 @@ fn replicas_tick_at_the_pace_of_the_busiest_node_that_is_heard() {
     }
     pulses.silence(2);
     assert_eq!(pulses.common_pace(), 3);
+}
+
+#[test]
+fn a_few_replicas_without_a_leader_get_the_ticks_that_the_others_skip() {
+    use Round::{All, Leaderless, Skipped};
+    let mut pulses = Pulses::new(10, 100);
+    let rounds = [(); 3].map(|()| {
+        pulses.tick(PACE_STEPS[1]);
+        [PACE_STEPS[0] - 1, PACE_STEPS[0]].map(|leaderless| pulses.round(0, leaderless))
+    });
+    assert_eq!(rounds, [[Leaderless, Skipped], [Leaderless, Skipped], [All, All]]);
 }

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use super::bundle::{Item, Signal};
 use super::leaders::Return;
 use super::sleep::{Facts, Sleep};
+use super::waiting::Keys;
 use super::{Common, node_of};
 use crate::error::Error;
 use crate::log::LogBatch;
@@ -16,9 +17,10 @@ use crate::node::Node;
 use crate::node::effect::Effect;
 use crate::node::event::Event;
 use crate::replica::Replica;
+use crate::replica::hosted::Due;
 use crate::replica::input::Input;
 use crate::store::panic_text;
-use crate::types::{Message, Position, RaftId};
+use crate::types::{Position, RaftId};
 use crate::zoo::{self, Bug};
 
 /// A log is trimmed before a sleep if it is larger than its state, and than this many bytes.
@@ -29,7 +31,7 @@ const FIXED_MEMBERS: &str = "the members of a group are chosen by the catalogue,
 
 /// The driver's side of one replica.
 pub(crate) trait Port: fmt::Debug + Send {
-    /// Exchanges `empty` for what callers, the Store and other tasks have posted.
+    /// Moves what callers, the Store and other tasks have posted to `empty`.
     fn collect(&mut self, empty: &mut Input);
 
     /// The file of this snapshot, if it is small enough to be a record of the log.
@@ -72,9 +74,13 @@ pub(super) struct Slot {
     pub(super) counted: Option<u64>,
     /// Whether it was the leader after its last step.
     pub(super) has_led: bool,
+    /// Whether it was awake and knew no leader after its last step.
+    pub(super) is_leaderless: bool,
     /// Whether it is in the queue of replicas with input.
     pub(super) is_queued: bool,
-    messages: Vec<Message>,
+    /// Whether its next step ticks, too.
+    owes_tick: bool,
+    pub(super) messages: Keys,
     /// Events about other nodes. They follow the messages, which would undo an exit (R13).
     pub(super) events: Vec<Event>,
     /// The newest batch that has become durable since the last step.
@@ -99,8 +105,10 @@ impl Slot {
             back: Return::default(),
             counted: None,
             has_led: false,
+            is_leaderless: false,
             is_queued: false,
-            messages: Vec::new(),
+            owes_tick: false,
+            messages: Keys::new(),
             events: Vec::new(),
             durable: None,
             measured: 0,
@@ -116,13 +124,12 @@ impl Slot {
         self.replica.node().others().find(|id| node_of(*id) == node)
     }
 
-    /// The size of the messages that wait, in bytes.
-    pub(super) fn message_bytes(&self) -> usize {
-        self.messages.iter().map(Message::size).sum()
-    }
-
-    pub(super) fn deliver(&mut self, message: Message) {
-        self.messages.push(message);
+    /// The ticks of the next step; `is_tick` if the node ticks its replicas. A follower is about to
+    /// get a heartbeat, so it saves a step if it leaves that tick to the step after this one.
+    pub(super) fn take_ticks(&mut self, is_tick: bool) -> Due {
+        let node = self.replica.node();
+        let defers = is_tick && !node.is_leader() && node.leader_raft_id() != 0;
+        Due { overdue: std::mem::replace(&mut self.owes_tick, defers), now: is_tick && !defers }
     }
 
     /// The process of this node has ended, or its replica has. If that one led, an election begins
@@ -163,8 +170,8 @@ impl Slot {
     }
 
     /// Steps the replica. Returns false if it has failed: its port has the error then.
-    pub(super) fn step(&mut self, common: &mut Common, ticks: bool) -> bool {
-        let stepped = catch_unwind(AssertUnwindSafe(|| self.try_step(common, ticks)));
+    pub(super) fn step(&mut self, common: &mut Common, due: Due) -> bool {
+        let stepped = catch_unwind(AssertUnwindSafe(|| self.try_step(common, due)));
         stepped.unwrap_or_else(|panic| {
             (common.input, common.effects) = Default::default();
             let error = Error::Internal { part: "node", reason: panic_text(&*panic) };
@@ -173,8 +180,8 @@ impl Slot {
         })
     }
 
-    fn try_step(&mut self, common: &mut Common, ticks: bool) -> bool {
-        let node = self.replica.node_mut();
+    fn try_step(&mut self, common: &mut Common, due: Due) -> bool {
+        let (node, ticks) = (self.replica.node_mut(), due.any());
         node.set_clock(common.pulses.clock);
         node.set_lag_of_all(common.lag);
         node.set_disk_stalled(common.is_disk_stalled());
@@ -189,7 +196,7 @@ impl Slot {
             common.handing.remove(&self.id.group);
         }
         self.gather(common);
-        self.replica.step_hosted(&mut common.input, ticks, &mut common.effects);
+        self.replica.step_hosted(&mut common.input, due, &mut common.buffers, &mut common.effects);
         if !self.carry_out(common) {
             return false;
         }
@@ -229,8 +236,7 @@ impl Slot {
             input.completions.extend(common.measured.resources.map(Event::Resources));
             input.completions.extend(common.measured.space().map(Event::FreeSpace));
         }
-        common.waiting_bytes -= self.message_bytes();
-        input.messages.extend(self.messages.drain(..).map(|message| (message.from(), message)));
+        common.waiting.drain(&mut self.messages, |m| input.messages.push((m.from(), m)));
         input.requests.splice(..0, self.events.drain(..));
         // The last heartbeat before a sleep may be answered after it has begun.
         let is_called = input.messages.iter().any(|(_, message)| !message.answers_heartbeat());
@@ -244,11 +250,12 @@ impl Slot {
         let (replica, mut runs) = (self.id, true);
         for effect in common.effects.drain(..) {
             match effect {
-                Effect::Send(messages) => {
-                    for message in messages {
+                Effect::Send(mut messages) => {
+                    for message in messages.drain(..) {
                         let to = node_of(message.to());
                         common.bundles.push(to, replica.group, Item::Raft(message));
                     }
+                    common.buffers.spares.messages.put(messages);
                 }
                 Effect::Persist { number, batch } => {
                     let batch = LogBatch::from(batch);
@@ -308,7 +315,7 @@ impl Slot {
     }
 
     fn fall_asleep(&mut self, common: &mut Common) -> bool {
-        self.sleep.since = Some(common.pulses.tick);
+        (self.sleep.since, self.owes_tick) = (Some(common.pulses.tick), false);
         let (node, pulses) = (self.replica.node_mut(), &common.pulses);
         let attempt = self.back.next_attempt(node, pulses);
         let attempt = attempt.map(|ticks| pulses.clock + (ticks + 1) * pulses.tick_millis);
@@ -318,7 +325,12 @@ impl Slot {
             common.writes.push(Record::Append { replica: self.id, batch, file: None }, None);
         }
         // One more step publishes the status that stays until the replica wakes.
-        self.replica.step_hosted(&mut common.input, false, &mut common.effects);
+        self.replica.step_hosted(
+            &mut common.input,
+            Due::default(),
+            &mut common.buffers,
+            &mut common.effects,
+        );
         let runs = self.carry_out(common);
         self.port.stepped(self.replica.node(), false);
         self.shrink();
@@ -326,7 +338,7 @@ impl Slot {
     }
 
     fn shrink(&mut self) {
-        (self.messages, self.events) = Default::default();
+        self.events = Vec::new();
         self.replica.shrink();
         self.port.shrink();
     }

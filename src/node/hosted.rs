@@ -5,7 +5,7 @@
 //! takes from the pulses of the nodes what the heartbeats would have brought meanwhile.
 
 use super::Node;
-use super::effect::Spares;
+use super::buffers::Buffers;
 use super::hosting::Placement;
 use super::membership::placement;
 use super::successor::is_good_choice;
@@ -23,6 +23,7 @@ impl Node {
     /// Makes this a replica among many. `first` campaigns first, and `seed` orders the others.
     pub(crate) fn hosted(mut self, first: RaftId, seed: u64) -> Self {
         self.core.hosting.order = Some((first, seed));
+        self.shrink();
         self
     }
 
@@ -262,7 +263,6 @@ impl Node {
         core.raw.raft.raft_log.unstable.entries.shrink_to_fit();
         core.raw.mut_store().shrink();
         core.raw.raft.maybe_free_inflight_buffers();
-        core.raw.raft.msgs.shrink_to_fit();
         core.pipeline.shrink();
         self.proposals.shrink();
         self.comparer.shrink();
@@ -277,11 +277,9 @@ impl Node {
         delays.min().map(|millis| core.clock.saturating_add(millis))
     }
 
-    /// Frees the buffers of effects, after the last poll before a sleep.
+    /// Frees the buffers that it has filled outside of a step, which were not lent to it.
     pub(crate) fn shrink(&mut self) {
-        self.core.out.shrink_to_fit();
-        self.core.spares = Spares::default();
-        self.core.store.released.shrink_to_fit();
+        self.exchange_buffers(&mut Buffers::default());
     }
 
     /// This replica has slept for these ticks. `clock_of` estimates the clock of a member's node,
@@ -289,6 +287,14 @@ impl Node {
     pub(crate) fn pass_time(&mut self, ticks: u64, clock_of: impl Fn(RaftId) -> Option<u64>) {
         let core = &mut self.core;
         core.tick += ticks;
+        // The answers from before the sleep would pass one check of the quorum, so that a leader
+        // whose followers no longer hear it would lead for a second election timeout.
+        if core.is_leader() && !zoo::has(Bug::QuorumOutlivesSleep) {
+            let raft = &mut core.raw.raft;
+            let own = raft.id;
+            raft.election_elapsed = 0;
+            raft.mut_prs().iter_mut().for_each(|(id, member)| member.recent_active = *id == own);
+        }
         for (id, peer) in core.peers.iter_mut() {
             let Some(clock) = clock_of(id) else {
                 peer.report = None;

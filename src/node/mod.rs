@@ -13,6 +13,8 @@
 
 mod apply_progress;
 mod backpressure;
+#[cfg(feature = "groups")]
+pub(crate) mod buffers;
 mod clocks;
 pub(crate) mod comparison;
 pub(crate) mod conf_change;

@@ -52,7 +52,7 @@ pub(super) struct Proposals {
     decided: Term,
     pub(super) own: Own,
     pub(super) replay: Replay,
-    spare_packed: Spare<Packed>,
+    pub(super) spare_packed: Spare<Packed>,
     spare_runs: Spare<pb::Run>,
     pub(super) spare: Spare<Proposal>,
     blocks: Blocks,
@@ -108,7 +108,7 @@ impl Proposals {
     #[cfg(feature = "groups")]
     pub(super) fn shrink(&mut self) {
         self.queue.shrink_to_fit();
-        (self.spare_packed, self.spare_runs, self.spare, self.blocks) = Default::default();
+        (self.spare_runs, self.spare, self.blocks) = Default::default();
     }
 
     pub(super) fn has_queued(&self) -> bool {

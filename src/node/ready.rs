@@ -220,7 +220,7 @@ impl Node {
         }
         queue_commands(core, &mut items);
         core.raw.advance_apply_to(last);
-        core.raw.mut_store().reuse(committed);
+        core.raw.mut_store().spare().put(committed);
     }
 
     /// Replaces everything up to its index by a snapshot from the leader. The Store restores it

@@ -44,7 +44,8 @@ impl Published {
 }
 
 impl Node {
-    /// Publishes the status if it differs from the last one.
+    /// Publishes the status if it differs from the last one. One of many replicas does not keep the
+    /// last one, and always publishes.
     pub(super) fn publish(&mut self) {
         self.core.status_changed = false;
         let replicas = self.comparer.replicas(&self.core);
@@ -60,7 +61,9 @@ impl Node {
         if zoo::has(Bug::RoleUntold) && status.role == Role::Leader {
             status.role = last.role;
         }
-        if status != *last {
+        if self.core.hosting.is_hosted() {
+            self.core.out.push(Effect::Publish(Box::new(status)));
+        } else if status != *last {
             *last = status.clone();
             self.core.out.push(Effect::Publish(Box::new(status)));
         }

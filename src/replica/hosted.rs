@@ -4,25 +4,53 @@
 use super::Replica;
 use super::held_jobs::HeldJobs;
 use super::input::Input;
+use crate::node::buffers::Buffers;
 use crate::node::effect::Effect;
 
+/// The ticks of one step.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Due {
+    /// One that was due earlier. It precedes the messages, or it would count as silence after them.
+    pub(crate) overdue: bool,
+    /// One at the end of the step.
+    pub(crate) now: bool,
+}
+
+impl Due {
+    pub(crate) fn any(self) -> bool {
+        self.overdue || self.now
+    }
+}
+
 impl Replica {
-    /// As [`Replica::step`], with one tick at the end if `ticks` is set. The caller sets the clock.
-    pub(crate) fn step_hosted(&mut self, input: &mut Input, ticks: bool, out: &mut Vec<Effect>) {
+    /// As [`Replica::step`], with the ticks that are `due`. The caller sets the clock.
+    pub(crate) fn step_hosted(
+        &mut self,
+        input: &mut Input,
+        due: Due,
+        buffers: &mut Buffers,
+        out: &mut Vec<Effect>,
+    ) {
+        self.node.exchange_buffers(buffers);
         self.retries.append(&mut input.retries);
         input.completions.drain(..).for_each(|event| self.node.handle(event));
+        if due.overdue {
+            self.poll(out);
+            self.tick(out);
+        }
         for (from, message) in input.take_messages() {
             self.node.receive(from, message);
         }
         self.retry_early();
         self.handle_requests(&mut input.requests);
         self.poll(out);
-        if ticks {
+        if due.now {
             self.tick(out);
         }
         if !self.failed && !self.held.awaits_snapshot(&self.node) {
             out.extend(self.held.release().map(Effect::Store));
         }
+        self.node.exchange_buffers(buffers);
     }
 
     /// Whether requests wait for the next step.

@@ -45,6 +45,15 @@ impl Input {
         fits
     }
 
+    /// Moves the events of `posted` here. Each keeps its own buffers.
+    #[cfg(feature = "groups")]
+    pub(crate) fn append(&mut self, posted: &mut Self) {
+        self.completions.append(&mut posted.completions);
+        self.messages.extend(posted.take_messages());
+        self.requests.append(&mut posted.requests);
+        self.retries.append(&mut posted.retries);
+    }
+
     /// Whether there is anything but completions.
     pub(crate) fn has_more_than_completions(&self) -> bool {
         let Self { stop, messages, requests, retries, .. } = self;

@@ -16,7 +16,7 @@ pub(crate) mod changes;
 pub(crate) mod forward;
 mod held_jobs;
 #[cfg(feature = "groups")]
-mod hosted;
+pub(crate) mod hosted;
 pub(crate) mod input;
 pub(crate) mod job_queue;
 pub(crate) mod member_call;

@@ -142,6 +142,7 @@ impl Port for ReplicaPort {
 
     fn shrink(&mut self) {
         self.parts.group.inbox.shrink();
+        drop(self.parts.apply.spare());
     }
 
     fn set_awake(&mut self, is_awake: bool) {

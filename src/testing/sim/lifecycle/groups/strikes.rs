@@ -26,13 +26,13 @@ impl World {
         let (placement, id): (Placement, _) = (listed.keys().map(placed).collect(), self.any());
         let max_delay = Duration::from_millis(self.rng.pick(&[0, 5, 20]));
         self.setup.network.links.set_faults(Faults { max_delay, ..Faults::default() });
-        let (mut is_heard, mut hears) = (false, false);
+        let mut is_heard = false;
         let (groups, all): (Vec<GroupId>, Vec<_>) =
             (listed.keys().copied().collect(), listed.clone().into_iter().collect());
         match self.rng.below(19) {
             0 => self.kill(id).await,
             1 => self.stop_gently(id, &groups).await,
-            2 | 3 => (is_heard, hears) = self.isolate(id),
+            2 | 3 => is_heard = self.isolate(id),
             4 => return self.restart(&[id], &placement).await,
             5 => return self.restart(&self.ids(), &placement).await,
             6 | 7 => return self.fail_a_leader(&placement).await,
@@ -50,15 +50,18 @@ impl World {
             18 if self.rng.one_in(10) => return self.idle().await,
             _ => return self.grow(),
         }
-        // A leader that still hears its followers wakes only when they miss it. Check-quorum then
-        // takes up to two timeouts and a few ticks.
-        let is_deposed = |world: &Self| world.check_deposed(&placement, id);
-        self.demand(3, |world| {
-            let deposed = if hears { Ok(()) } else { is_deposed(world) };
-            world.check_leaders(&placement, Some(id)).and(deposed)
+        let (struck, timeout) = (Instant::now(), self.setup.config.election_timeout());
+        // A leader that still hears its followers wakes when they miss it, and then checks its quorum.
+        let mut minorities = placement.clone();
+        minorities.retain(|_, nodes| nodes.len() == 2 && nodes.contains(&id));
+        self.demand_until(struck + timeout * 5 / 2, |world| {
+            world.check_leaders(&minorities, Some(id))
         })
         .await;
-        self.demand(3, is_deposed).await;
+        self.demand_until(struck + timeout * 3, |world| {
+            world.check_leaders(&placement, Some(id)).and(world.check_deposed(&placement, id))
+        })
+        .await;
         // A node that is heard and hears nothing is not silent, so leaders wait for its answer.
         let check_sleep = |world: &Self| if is_heard { Ok(()) } else { world.check_sleep(id) };
         self.demand(10, check_sleep).await;
@@ -95,6 +98,14 @@ impl World {
         check: impl Fn(&Self) -> Result<(), String>,
     ) {
         let deadline = Instant::now() + self.setup.config.election_timeout() * timeouts;
+        self.demand_until(deadline, check).await;
+    }
+
+    async fn demand_until(
+        &mut self,
+        deadline: Instant,
+        check: impl Fn(&Self) -> Result<(), String>,
+    ) {
         loop {
             self.tick(100).await;
             let Err(violation) = check(self) else { return };
@@ -138,9 +149,8 @@ impl World {
         awake.map_or(Ok(()), |(id, _)| Err(format!("G5: node {id} stays awake")))
     }
 
-    /// Cuts the links of a node in both directions, or in one. Returns whether it can still send, and
-    /// receive.
-    fn isolate(&mut self, id: NodeId) -> (bool, bool) {
+    /// Cuts the links of a node in both directions, or in one. Returns whether it can still send.
+    fn isolate(&mut self, id: NodeId) -> bool {
         self.note("isolations", id);
         let (sends, receives) = self.rng.pick(&[(false, false), (true, false), (false, true)]);
         for other in self.ids().into_iter().filter(|other| *other != id) {
@@ -149,7 +159,7 @@ impl World {
                 self.setup.network.links.cut_one_way(&addr_of(from), &addr_of(to));
             }
         }
-        (sends, receives)
+        sends
     }
 
     /// Restarts nodes before anybody misses their pulses.
