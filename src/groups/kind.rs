@@ -299,6 +299,7 @@ impl Untyped {
             silent: others.map(|peer| peer.raft_id).filter(|node| !hub.hears(*node)).collect(),
             protocol: view.protocol(),
             draft: None,
+            unknown_from: view.membership.as_ref().map(|members| members.next_raft_id),
         })
     }
 

@@ -250,7 +250,8 @@ impl Catalogue {
         if let Some(entry) = self.find(&create.kind, &create.name) {
             return if entry.is_deleting { Err(Refusal::BeingDeleted) } else { Ok(None) };
         }
-        let Create { kind, name, replicas, max_replicas, shards, silent, protocol, draft } = create;
+        let silent = Vec::from_iter(self.nodes.keys().copied().filter(|id| create.is_silent(*id)));
+        let Create { kind, name, replicas, max_replicas, shards, protocol, draft, .. } = create;
         if shards > 0 && self.shards.get(&kind).is_some_and(|count| *count != shards) {
             return Err(Refusal::OtherShardCount);
         }

@@ -264,6 +264,16 @@ pub(crate) struct Create {
     /// If the group begins with the state of a backup.
     #[prost(message, optional, tag = "8")]
     pub(crate) draft: Option<Draft>,
+    /// The proposer knows no node with this or a higher raft id, so those count as silent, too.
+    #[prost(uint64, optional, tag = "9")]
+    pub(crate) unknown_from: Option<RaftId>,
+}
+
+impl Create {
+    /// Whether the proposer did not hear this node.
+    pub(super) fn is_silent(&self, node: RaftId) -> bool {
+        self.silent.contains(&node) || self.unknown_from.is_some_and(|first| node >= first)
+    }
 }
 
 /// A group that is being filled from a backup. It holds its name, and no caller can reach it.

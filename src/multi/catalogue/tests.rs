@@ -71,6 +71,17 @@ fn a_silent_node_founds_a_group_only_if_it_is_known_to_have_run() {
 }
 
 #[test]
+fn a_node_that_has_joined_since_a_creation_was_proposed_counts_as_silent() {
+    for (unknown_from, founders) in [(2, vec![1]), (3, vec![1, 2])] {
+        let mut catalogue = with_nodes(2, 0);
+        catalogue.nodes.values_mut().for_each(|node| node.is_voter = false);
+        let create = Create { unknown_from: Some(unknown_from), ..creation("a") };
+        assert!(apply(&mut catalogue, Command::Create(create)).is_ok());
+        assert_eq!(replicas(&catalogue, 1), founders);
+    }
+}
+
+#[test]
 fn a_name_is_free_only_after_a_majority_has_stopped_and_then_gets_a_new_id() {
     let mut catalogue = with_nodes(3, 1);
     let stopped = |replica| Command::Stopped(Stopped { group: 1, replica, is_placed: false });
