@@ -161,7 +161,10 @@ pub enum Error {
     Membership(String),
     /// The group does not exist, or was deleted. Not applied. A handle never leads to a later group
     /// of the same name: open that one.
-    #[error("there is no group {name:?}: it was deleted, or never created; open it to create it")]
+    #[error(
+        "there is no group {name:?}: it was deleted, or never created. A handle does not follow its \
+         name to a new group: Kind::open returns that one, or creates it"
+    )]
     NoSuchGroup {
         /// The kind and the name of the group, as `kind/name`.
         name: String,

@@ -24,6 +24,9 @@ const NAMED: usize = 3;
 /// A replica that a move has removed has no leader until it is dropped, so it gets more time.
 const LEAVING_GRACES: u32 = 10;
 
+/// How a leader reports a silent member, if it was elected before the silence began, or after.
+const SILENCES: [&str; 2] = ["not heard from node", "has not answered yet"];
+
 /// The alarm of each level of health.
 const ALARMS: [(Level, Kind); 3] = [
     (Level::Degraded, Kind::GroupsDegraded),
@@ -170,6 +173,9 @@ fn cause_of(health: &Health) -> String {
     // The summary of a leader that can commit only counts the voters.
     let is_count = health.spare.is_some() && health.level < Level::Unavailable;
     let problem = health.problems.first().filter(|_| is_count);
+    if let Some(problem) = problem.filter(|p| SILENCES.iter().any(|words| p.what.contains(words))) {
+        return format!("not heard from node {}", problem.node);
+    }
     let text = problem.map_or(&health.summary, |problem| &problem.what);
     let end = [" since this ", " for "].iter().filter_map(|part| text.find(part)).min();
     let is_timed = |end: &usize| text[*end..].ends_with(" s") || text[*end..].contains(" s: ");
@@ -208,6 +214,32 @@ fn groups_with_one_cause_are_counted_together_however_long_they_have_had_it() {
     }
     let [.., (_, unavailable)] = census.alarms(Duration::ZERO, &[], |group| format!("g{group}"));
     assert_eq!(unavailable.as_deref(), Some("5 groups, such as g1, g2, g3: no leader is known"));
+}
+
+#[test]
+fn a_silent_node_is_one_cause_for_old_and_new_leaders() {
+    use crate::status::{MemberStatus, Role, VotingRole};
+    let (yes, role) = (Some(true), VotingRole::Voter);
+    let voter = MemberStatus {
+        role,
+        voter: true,
+        reachable: yes,
+        acknowledges: yes,
+        ..MemberStatus::default()
+    };
+    let member = |id| MemberStatus {
+        id,
+        addr: format!("node-{id}"),
+        incarnation: id.to_string(),
+        ..voter.clone()
+    };
+    let old = MemberStatus { reachable: Some(false), last_contact_ms: Some(1100), ..member(3) };
+    for silent in [old, MemberStatus { acknowledges: None, ..member(3) }] {
+        let members = vec![member(1), member(2), silent];
+        let status =
+            Status { id: 1, role: Role::Leader, leader_id: 1, members, ..Status::default() };
+        assert_eq!(cause_of(&status.health()), "not heard from node 3");
+    }
 }
 
 #[cfg(test)]
