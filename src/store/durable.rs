@@ -291,6 +291,11 @@ impl Marks {
         (self.applied, self.commands) = (mark.index(), mark.commands(self.directory).unwrap_or(0));
     }
 
+    /// Refuses a query while the state is that of no index, because it holds a part of an entry (R35).
+    pub(crate) fn check_readable(&self) -> Result<()> {
+        if self.commands > 0 { Err(partly_applied()) } else { Ok(()) }
+    }
+
     /// Refuses a state that holds only a part of an entry (R35).
     pub(crate) fn check_whole(&self) -> Result<()> {
         match self.commands {
@@ -346,6 +351,13 @@ impl<D: DurableStore> Durable<D> {
     }
 }
 
+/// The error of a read while the database holds a part of an entry.
+pub(crate) fn partly_applied() -> Error {
+    let reason = "the database holds only a part of an entry: retry when this node has applied the \
+        rest, or read through another node";
+    Error::NotReady { reason: reason.to_owned() }
+}
+
 /// Converts a database error to a fatal one, but keeps an [`Error`] of this crate unchanged.
 pub(crate) fn error(e: BoxError) -> Error {
     match e.downcast::<Error>() {
@@ -387,6 +399,7 @@ impl<D: DurableStore> Store for Durable<D> {
     }
 
     async fn query(&self, query: &[u8]) -> Result<Vec<u8>> {
+        self.marks.check_readable()?;
         self.working()?.query(query).map_err(error)
     }
 

@@ -232,6 +232,8 @@ async fn a_restart_names_the_command_and_a_fixed_database_resumes_behind_the_ear
         assert_eq!(again, index);
     }
     site.fixed = vec![1];
+    let partial = Durable::new(site.databases.as_ref().unwrap()[&1].clone()).unwrap();
+    assert_contains(partial.query(b"").await.unwrap_err(), &["only a part of an entry"]);
     let node = site.start(1);
     assert_eq!(read(&node).await, "0aboomc");
     node.stop().await;

@@ -71,6 +71,7 @@ impl<D: SharedDatabase> Store for Member<D> {
     }
 
     async fn query(&self, query: &[u8]) -> Result<Vec<u8>> {
+        self.marks.check_readable()?;
         let query = query.to_vec();
         let answer = self.read(move |database, group| database.query(group, &query)).await?;
         answer.resume().map_err(error)

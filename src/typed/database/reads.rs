@@ -13,7 +13,7 @@ use super::{Backend, Database, Readers, View, ViewOf};
 use crate::error::{Error, Result};
 use crate::mailbox::Mailbox;
 use crate::status::alarm::Kind;
-use crate::store::durable::{Durable, Mark};
+use crate::store::durable::{Durable, Mark, partly_applied};
 use crate::store::panic_text;
 use crate::typed::codec::{Subject, decode_as, encode_reply};
 use crate::typed::{Applied, Codec, Handle, Machine, MessagePack, Queryable};
@@ -155,8 +155,7 @@ impl<T, C: Codec> Handle<T, C> {
             let view = pool.readers.view()?;
             let mark = view.mark()?;
             if mark.is_some_and(Mark::is_partial) {
-                let reason = "the database holds only a part of an entry".to_owned();
-                return Err(Error::NotReady { reason });
+                return Err(partly_applied());
             }
             Ok((read(&pool.readers, &view)?, mark.map_or(0, Mark::index)))
         })
