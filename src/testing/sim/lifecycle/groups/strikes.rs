@@ -26,13 +26,13 @@ impl World {
         let (placement, id): (Placement, _) = (listed.keys().map(placed).collect(), self.any());
         let max_delay = Duration::from_millis(self.rng.pick(&[0, 5, 20]));
         self.setup.network.links.set_faults(Faults { max_delay, ..Faults::default() });
-        let mut is_heard = false;
+        let (mut is_heard, mut is_deaf) = (false, false);
         let (groups, all): (Vec<GroupId>, Vec<_>) =
             (listed.keys().copied().collect(), listed.clone().into_iter().collect());
         match self.rng.below(19) {
             0 => self.kill(id).await,
             1 => self.stop_gently(id, &groups).await,
-            2 | 3 => is_heard = self.isolate(id),
+            2 | 3 => (is_heard, is_deaf) = self.isolate(id),
             4 => return self.restart(&[id], &placement).await,
             5 => return self.restart(&self.ids(), &placement).await,
             6 | 7 => return self.fail_a_leader(&placement).await,
@@ -51,6 +51,11 @@ impl World {
             _ => return self.grow(),
         }
         let (struck, timeout) = (Instant::now(), self.setup.config.election_timeout());
+        if is_deaf {
+            // Its leaders step down as soon as the others are silent, without a check of the quorum.
+            let deadline = struck + timeout * 3 / 2;
+            self.demand_until(deadline, |world| world.check_deposed(&placement, id)).await;
+        }
         // A leader that still hears its followers wakes when they miss it, and then checks its quorum.
         let mut minorities = placement.clone();
         minorities.retain(|_, nodes| nodes.len() == 2 && nodes.contains(&id));
@@ -149,8 +154,9 @@ impl World {
         awake.map_or(Ok(()), |(id, _)| Err(format!("G5: node {id} stays awake")))
     }
 
-    /// Cuts the links of a node in both directions, or in one. Returns whether it can still send.
-    fn isolate(&mut self, id: NodeId) -> bool {
+    /// Cuts the links of a node in both directions, or in one. Returns whether it can still send, and
+    /// whether it receives nothing.
+    fn isolate(&mut self, id: NodeId) -> (bool, bool) {
         self.note("isolations", id);
         let (sends, receives) = self.rng.pick(&[(false, false), (true, false), (false, true)]);
         for other in self.ids().into_iter().filter(|other| *other != id) {
@@ -159,7 +165,7 @@ impl World {
                 self.setup.network.links.cut_one_way(&addr_of(from), &addr_of(to));
             }
         }
-        sends
+        (sends, !receives)
     }
 
     /// Restarts nodes before anybody misses their pulses.
