@@ -154,9 +154,7 @@ impl<T> Shards<T> {
     /// number of shards.
     pub async fn shard(&self, number: u32) -> Result<Group<T>> {
         let count = self.count;
-        if number >= count {
-            return Err(Error::Invalid(format!("there is no shard {number} among {count} shards")));
-        }
+        names::check_shard(number, count)?;
         self.kind.kind.open(&names::of_shard(number, count), count).await.map(Group::new)
     }
 }
@@ -313,9 +311,10 @@ impl Untyped {
     }
 
     fn other_count(&self, shards: u32) -> Error {
+        let count = self.shared.catalogue.read().shard_count(&self.name);
         let reason = format!(
             "the kind {:?} was created with another number of shards than {shards}, and that number \
-             never changes: Kind::list shows it",
+             never changes: pass {count} to Kind::shards",
             self.name
         );
         Error::Config { field: "shards", reason }
@@ -329,9 +328,9 @@ impl Untyped {
     pub(super) async fn find_to_delete(&self, name: &str) -> Result<Option<GroupId>> {
         names::check(name)?;
         if names::is_shard(name) {
-            return Err(Error::Invalid(
-                "a shard cannot be deleted: its keys would be lost".to_owned(),
-            ));
+            return Err(Error::Invalid(format!(
+                "{name:?} is the name of a shard, which cannot be deleted: its keys would be lost"
+            )));
         }
         self.root().read_index().await?;
         let catalogue = self.shared.catalogue.read();

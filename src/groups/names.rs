@@ -54,6 +54,15 @@ pub(super) fn is_shard(name: &str) -> bool {
     name.starts_with(SHARD)
 }
 
+pub(super) fn check_shard(number: u32, count: u32) -> Result<()> {
+    let reason = match count.checked_sub(1) {
+        Some(last) if number <= last => return Ok(()),
+        Some(last) => format!("there is no shard {number}: the shards are numbered 0 to {last}"),
+        None => "a kind has at least one shard: pass a number above 0 to Kind::shards".to_owned(),
+    };
+    Err(Error::Invalid(reason))
+}
+
 /// The name holds the count, so that a program with another count finds no shard, and is refused.
 pub(super) fn of_shard(number: u32, count: u32) -> String {
     format!("{SHARD}{number}-of-{count}")

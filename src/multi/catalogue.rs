@@ -123,6 +123,11 @@ impl Catalogue {
         self.names.iter().map(|(kind, names)| (kind.as_str(), names.len()))
     }
 
+    /// The number of shards of a kind; 0 if it has none.
+    pub(crate) fn shard_count(&self, kind: &str) -> u32 {
+        self.shards.get(kind).copied().unwrap_or(0)
+    }
+
     /// The groups with a move.
     pub(crate) fn moving(&self) -> impl Iterator<Item = &Entry> {
         self.moving.iter().filter_map(|id| self.group(*id)).filter(|entry| !entry.is_deleting)
@@ -252,7 +257,7 @@ impl Catalogue {
         }
         let silent = Vec::from_iter(self.nodes.keys().copied().filter(|id| create.is_silent(*id)));
         let Create { kind, name, replicas, max_replicas, shards, protocol, draft, .. } = create;
-        if shards > 0 && self.shards.get(&kind).is_some_and(|count| *count != shards) {
+        if shards > 0 && ![0, shards].contains(&self.shard_count(&kind)) {
             return Err(Refusal::OtherShardCount);
         }
         let (id, wanted) = (self.last_group + 1, *self.replicas.get(&kind).unwrap_or(&replicas));

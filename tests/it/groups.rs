@@ -286,7 +286,8 @@ async fn mistakes_get_an_error_that_says_what_to_do() {
 
     let shard = journals.shards(4).of("key").await.unwrap();
     assert_eq!(journals.shards(4).of("key").await.unwrap().id(), shard.id());
-    assert_fails(journals.shards(5).of("key").await, "another number of shards");
+    assert_fails(journals.shards(5).of("key").await, "pass 4 to Kind::shards");
+    assert_fails(journals.shards(0).of("key").await, "at least one shard");
     assert_fails(journals.shards(4).shard(4).await, "no shard 4");
     assert_fails(journals.delete(shard.name()).await, "cannot be deleted");
     assert_fails(Groups::new(ANY_PORT, logger(), volatile()), "durability");
