@@ -49,10 +49,8 @@ impl Inbox {
         self.post(|c| c.input.completions.push(event));
     }
 
-    /// Posts the applied index and the digests of the replies without waking the loop, because a
-    /// wake-up per batch is too costly. The loop sees them in its next turn, at the next tick that it
-    /// handles at the latest. During the log replay after a start it does wake the loop, because commands wait for
-    /// the replay.
+    /// Posts the applied index and the digests of the replies. A wake-up per batch is too costly, so
+    /// it wakes the loop only during the replay after a start, for which commands wait.
     pub(crate) fn applied(&self, index: Index, digests: &[(Index, ReplyDigest)]) {
         let put = |state: &mut State| {
             let replied = digests.iter().map(|&(index, digest)| Event::Replied { index, digest });

@@ -41,7 +41,7 @@ use crate::types::{Index, Message, RaftId};
 use crate::zoo::{self, Bug};
 use bundle::{Bundles, Item, Rpc, Signal};
 use measured::Measured;
-use pulses::{Pulses, Readiness, Round};
+use pulses::{Pulses, Readiness, TickTargets};
 use slot::{Port, Slot, TRIM_BYTES, Trim};
 use waiting::Waiting;
 use writes::{Write, Writes};
@@ -197,6 +197,7 @@ impl MultiRaft {
             self.common.bundles.push(node_of(other), id.group, Item::Signal(Signal::Started));
         }
         slot.welcome();
+        self.common.pulses.recent_starts += 1;
         self.wakes.forget_absence(id.group);
         self.slots.insert(id.group, slot);
         self.awake.insert(id.group);
@@ -424,13 +425,15 @@ impl MultiRaft {
         common.share_of_log =
             (common.log_bytes > self.max_log_bytes).then(|| share.max(TRIM_BYTES));
         self.wake_due(now);
-        match self.common.pulses.round(self.ticked, self.leaderless.len()) {
-            Round::All if self.ticking.is_empty() => {
+        match self.common.pulses.tick_targets(self.ticked, self.leaderless.len()) {
+            TickTargets::All if self.ticking.is_empty() => {
                 self.ticked = self.common.pulses.tick;
                 self.ticking.extend(self.awake.iter().rev());
             }
-            Round::Leaderless if self.ticking.is_empty() => self.ticking.extend(&self.leaderless),
-            Round::All | Round::Leaderless | Round::Skipped => {}
+            TickTargets::Leaderless if self.ticking.is_empty() => {
+                self.ticking.extend(&self.leaderless)
+            }
+            TickTargets::All | TickTargets::Leaderless | TickTargets::Nobody => {}
         }
     }
 

@@ -9,6 +9,9 @@
 //! the heartbeats of thousands of them would leave no time for commands. All nodes keep the slowest
 //! pace, so that no follower's election timeout runs faster than its leader's heartbeats. A few
 //! replicas without a leader are exempt, so that a second round of an election does not wait.
+//!
+//! While thousands of replicas start, the pace is slower still. Their first commands need no tick,
+//! so the heartbeats that let them fall asleep can wait.
 
 use std::collections::BTreeMap;
 
@@ -18,17 +21,22 @@ use crate::zoo::{self, Bug};
 
 /// The numbers of awake replicas at which the pace grows by one. It stays the same from 750 to
 /// 4,000, because a failover wakes thousands, and their elections run at this pace.
-const PACE_STEPS: [usize; 9] = [250, 500, 750, 4000, 5000, 6000, 7000, 8000, 9000];
+const PACE_STEPS: [usize; 9] = [250, 500, 750, MANY_AWAKE, 5000, 6000, 7000, 8000, 9000];
+const MANY_AWAKE: usize = 4000;
+/// The pace is multiplied by this while many replicas are awake, and many have just started.
+const STARTUP_FACTOR: u64 = 4;
+/// The least value of `Pulses::recent_starts` that counts as many: about seven starts on each tick.
+const MANY_STARTS: u64 = 50;
 
 /// A node is *steady* once it has been heard and ready for this many election timeouts.
 pub(crate) const STEADY_TIMEOUTS: u32 = 5;
 
 /// Which of the awake replicas get a tick of their node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Round {
+pub(super) enum TickTargets {
     All,
     Leaderless,
-    Skipped,
+    Nobody,
 }
 
 /// Whether a node takes leaderships and replicas.
@@ -88,6 +96,8 @@ pub(super) struct Pulses {
     pub(super) clock: u64,
     /// The pace that this node's own load needs.
     pace: u64,
+    /// Counts the replicas that start on this node, and loses an eighth on each tick.
+    pub(super) recent_starts: u64,
     /// This node's own.
     pub(super) readiness: Readiness,
     /// The election timeout in ticks, and a tick in milliseconds.
@@ -104,6 +114,7 @@ impl Pulses {
             tick: 0,
             clock: 0,
             pace: 1,
+            recent_starts: 0,
             readiness: Readiness::Ready,
             timeout,
             tick_millis,
@@ -147,7 +158,11 @@ impl Pulses {
     /// Counts a tick, at which this many replicas are awake.
     pub(super) fn tick(&mut self, awake: usize) {
         self.tick += 1;
-        self.pace = 1 + PACE_STEPS.partition_point(|step| *step <= awake) as u64;
+        self.pace = self.timeout.min(1 + PACE_STEPS.partition_point(|step| *step <= awake) as u64);
+        if awake >= MANY_AWAKE && self.recent_starts >= MANY_STARTS {
+            self.pace *= STARTUP_FACTOR;
+        }
+        self.recent_starts = self.recent_starts * 7 / 8;
         for (node, peer) in &mut self.peers {
             if peer.pulse.take_if(|pulse| self.tick - pulse.arrived.1 > self.timeout).is_some() {
                 self.news.push((*node, News::Gone));
@@ -160,19 +175,23 @@ impl Pulses {
         }
     }
 
-    /// On every how many ticks the replicas tick: at least once in an election timeout.
+    /// On every how many ticks the replicas tick: at least once in an election timeout, or in
+    /// [`STARTUP_FACTOR`] of them while a node starts its replicas.
     pub(super) fn common_pace(&self) -> u64 {
         let others = self.peers.values().filter_map(|peer| Some(peer.pulse?.beat.pace));
-        others.fold(self.pace, u64::max).min(self.timeout)
+        others.fold(self.pace, u64::max).min(self.timeout * STARTUP_FACTOR)
     }
 
     /// Decides on the current tick. `last` is the one that all replicas have last got, and
     /// `leaderless` counts those that are awake and know no leader.
-    pub(super) fn round(&self, last: u64, leaderless: usize) -> Round {
-        match self.tick >= last + self.common_pace() {
-            true => Round::All,
-            false if leaderless < PACE_STEPS[0] => Round::Leaderless,
-            false => Round::Skipped,
+    pub(super) fn tick_targets(&self, last: u64, leaderless: usize) -> TickTargets {
+        let pace = self.common_pace();
+        // Elections do not wait for the pace of a startup.
+        let is_overdue = pace > self.timeout && self.tick.is_multiple_of(self.timeout);
+        match self.tick >= last + pace {
+            true => TickTargets::All,
+            false if leaderless < PACE_STEPS[0] || is_overdue => TickTargets::Leaderless,
+            false => TickTargets::Nobody,
         }
     }
 
@@ -215,7 +234,7 @@ fn replicas_tick_at_the_pace_of_the_busiest_node_that_is_heard() {
     assert_eq!(pulses.common_pace(), 1);
     pulses.tick(PACE_STEPS[1]);
     assert_eq!(pulses.common_pace(), 3);
-    for (pace, common) in [(2, 3), (7, 7), (u64::MAX, 10)] {
+    for (pace, common) in [(2, 3), (7, 7), (u64::MAX, 40)] {
         assert!(pulses.receive(2, (1, Some(Beat { clock: 5, pace, ..Beat::default() }))));
         assert_eq!(pulses.common_pace(), common);
     }
@@ -225,11 +244,29 @@ fn replicas_tick_at_the_pace_of_the_busiest_node_that_is_heard() {
 
 #[test]
 fn a_few_replicas_without_a_leader_get_the_ticks_that_the_others_skip() {
-    use Round::{All, Leaderless, Skipped};
+    use TickTargets::{All, Leaderless, Nobody};
     let mut pulses = Pulses::new(10, 100);
     let rounds = [(); 3].map(|()| {
         pulses.tick(PACE_STEPS[1]);
-        [PACE_STEPS[0] - 1, PACE_STEPS[0]].map(|leaderless| pulses.round(0, leaderless))
+        [PACE_STEPS[0] - 1, PACE_STEPS[0]].map(|leaderless| pulses.tick_targets(0, leaderless))
     });
-    assert_eq!(rounds, [[Leaderless, Skipped], [Leaderless, Skipped], [All, All]]);
+    assert_eq!(rounds, [[Leaderless, Nobody], [Leaderless, Nobody], [All, All]]);
+}
+
+#[test]
+fn a_startup_slows_the_ticks_for_a_few_seconds_but_not_those_of_elections() {
+    let mut pulses = Pulses::new(10, 100);
+    pulses.recent_starts = 10_000;
+    pulses.tick(MANY_AWAKE - 1);
+    assert_eq!(pulses.common_pace(), 4);
+    let mut ticks = Vec::new();
+    while pulses.tick < 100 && !ticks.iter().any(|(_, to)| *to == TickTargets::All) {
+        pulses.tick(10_000);
+        ticks.push((pulses.tick, pulses.tick_targets(0, 1000)));
+    }
+    ticks.retain(|(_, to)| *to != TickTargets::Nobody);
+    let leaderless = [10, 20, 30].map(|tick| (tick, TickTargets::Leaderless));
+    assert_eq!(ticks, [&leaderless[..], &[(40, TickTargets::All)]].concat());
+    pulses.tick(10_000);
+    assert_eq!(pulses.common_pace(), 10);
 }

@@ -17,7 +17,7 @@ use crate::node::Node;
 use crate::node::effect::Effect;
 use crate::node::event::Event;
 use crate::replica::Replica;
-use crate::replica::hosted::Due;
+use crate::replica::hosted::StepTicks;
 use crate::replica::input::Input;
 use crate::store::panic_text;
 use crate::types::{Position, RaftId};
@@ -126,10 +126,13 @@ impl Slot {
 
     /// The ticks of the next step; `is_tick` if the node ticks its replicas. A follower is about to
     /// get a heartbeat, so it saves a step if it leaves that tick to the step after this one.
-    pub(super) fn take_ticks(&mut self, is_tick: bool) -> Due {
+    pub(super) fn take_ticks(&mut self, is_tick: bool) -> StepTicks {
         let node = self.replica.node();
         let defers = is_tick && !node.is_leader() && node.leader_raft_id() != 0;
-        Due { overdue: std::mem::replace(&mut self.owes_tick, defers), now: is_tick && !defers }
+        StepTicks {
+            overdue: std::mem::replace(&mut self.owes_tick, defers),
+            now: is_tick && !defers,
+        }
     }
 
     /// The process of this node has ended, or its replica has. If that one led, an election begins
@@ -170,7 +173,7 @@ impl Slot {
     }
 
     /// Steps the replica. Returns false if it has failed: its port has the error then.
-    pub(super) fn step(&mut self, common: &mut Common, due: Due) -> bool {
+    pub(super) fn step(&mut self, common: &mut Common, due: StepTicks) -> bool {
         let stepped = catch_unwind(AssertUnwindSafe(|| self.try_step(common, due)));
         stepped.unwrap_or_else(|panic| {
             (common.input, common.effects) = Default::default();
@@ -180,7 +183,7 @@ impl Slot {
         })
     }
 
-    fn try_step(&mut self, common: &mut Common, due: Due) -> bool {
+    fn try_step(&mut self, common: &mut Common, due: StepTicks) -> bool {
         let (node, ticks) = (self.replica.node_mut(), due.any());
         node.set_clock(common.pulses.clock);
         node.set_lag_of_all(common.lag);
@@ -327,7 +330,7 @@ impl Slot {
         // One more step publishes the status that stays until the replica wakes.
         self.replica.step_hosted(
             &mut common.input,
-            Due::default(),
+            StepTicks::default(),
             &mut common.buffers,
             &mut common.effects,
         );

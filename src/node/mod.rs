@@ -206,7 +206,7 @@ impl Node {
             if self.failover.poll(&mut self.core) {
                 self.observe_role();
             }
-            self.proposals.release_after_replay(&self.core);
+            self.proposals.release_after_replay(&mut self.core);
             self.forward_requests();
             self.append_proposals();
             self.changes.start_next(&mut self.core, &mut self.leadership);
@@ -244,6 +244,8 @@ impl Node {
     fn on_started(&mut self, peer: RaftId) {
         match self.core.raw.raft.leader_id == peer {
             true => self.on_exited(peer),
+            // The next heartbeat may be seconds away, and the peer knows no leader until then (R43).
+            false if self.core.hosting.is_hosted() && self.core.is_leader() => self.core.raw.ping(),
             false => self.failover.on_started(&self.core),
         }
     }
@@ -360,7 +362,8 @@ impl Node {
             slog::info!(core.logger, "leadership"; "term" => core.term(), "role" => %core.role(),
                 "leader" => core.node_of(leader));
         }
-        core.status_changed = true;
+        // Thousands of replicas cannot each build a status for every step of an election.
+        core.status_changed |= !core.hosting.is_hosted() || leader_changed || leader != 0;
         core.peers.on_role_change(leader_changed);
         // The engine never answers ReadIndex rounds of an earlier term or leader (H4).
         self.reads.retry_all();

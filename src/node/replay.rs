@@ -25,7 +25,7 @@ impl Replay {
     }
 
     /// Returns the held proposals when the replay finishes, and nothing before or after.
-    pub(super) fn poll(&mut self, core: &Core) -> Vec<Proposal> {
+    pub(super) fn poll(&mut self, core: &mut Core) -> Vec<Proposal> {
         if self.done {
             return Vec::new();
         }
@@ -35,6 +35,11 @@ impl Replay {
             self.target.get_or_insert(core.commit());
         }
         self.done = self.target.is_some_and(|target| core.store.applied >= target);
-        if self.done { std::mem::take(&mut self.held) } else { Vec::new() }
+        if !self.done {
+            return Vec::new();
+        }
+        // From now on, followers learn of a commit with the next append or heartbeat.
+        core.raw.skip_bcast_commit(true);
+        std::mem::take(&mut self.held)
     }
 }

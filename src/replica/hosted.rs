@@ -9,14 +9,14 @@ use crate::node::effect::Effect;
 
 /// The ticks of one step.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Due {
+pub(crate) struct StepTicks {
     /// One that was due earlier. It precedes the messages, or it would count as silence after them.
     pub(crate) overdue: bool,
     /// One at the end of the step.
     pub(crate) now: bool,
 }
 
-impl Due {
+impl StepTicks {
     pub(crate) fn any(self) -> bool {
         self.overdue || self.now
     }
@@ -27,7 +27,7 @@ impl Replica {
     pub(crate) fn step_hosted(
         &mut self,
         input: &mut Input,
-        due: Due,
+        due: StepTicks,
         buffers: &mut Buffers,
         out: &mut Vec<Effect>,
     ) {

@@ -202,6 +202,11 @@ impl SnapshotDir {
         Ok(reader)
     }
 
+    /// As [`Vfs::is_in_memory`].
+    pub(crate) fn is_in_memory(&self) -> bool {
+        self.shared.vfs.is_in_memory()
+    }
+
     /// The metadata of the snapshot at this position.
     ///
     /// # Errors

@@ -135,6 +135,8 @@ pub struct Snapshot {
     size: u64,
     body: Body,
     is_of_replica: bool,
+    /// Whether the body is small and in memory, so that reading it needs no blocking thread.
+    pub(crate) is_in_memory: bool,
     /// The first read error.
     failure: Option<String>,
 }
@@ -142,7 +144,8 @@ pub struct Snapshot {
 impl Snapshot {
     /// Creates a snapshot of `size` bytes that was taken at `index`, for testing a Store.
     pub fn new(index: Index, size: u64, body: impl Read + Send + 'static) -> Self {
-        Self { index, size, body: Box::new(body), is_of_replica: false, failure: None }
+        let body = Box::new(body);
+        Self { index, size, body, is_of_replica: false, is_in_memory: false, failure: None }
     }
 
     /// Sets [`Snapshot::is_of_replica`], for testing a Store.
@@ -185,12 +188,15 @@ impl Snapshot {
         self.read_with(read).await
     }
 
-    /// Passes the unread body to `read` on a blocking thread, and continues with the body that it
-    /// returns.
+    /// Passes the unread body to `read` on a blocking thread unless it is in memory, and continues
+    /// with the body that `read` returns.
     pub(super) async fn read_with<T: Send + 'static>(
         &mut self,
         read: impl FnOnce(Body) -> io::Result<(T, Body)> + Send + 'static,
     ) -> Result<T> {
+        if self.is_in_memory {
+            return self.read_here(read);
+        }
         let body = std::mem::replace(&mut self.body, Box::new(io::empty()));
         let read = tasks::blocking(move || read(body)).await;
         let read = read.unwrap_or_else(|e| Err(io::Error::other(e)));
@@ -269,4 +275,11 @@ impl Missing {
     pub(crate) fn is_in(error: &Error) -> bool {
         matches!(error, Error::Fatal(source) if source.is::<Self>())
     }
+}
+
+#[test]
+fn a_snapshot_in_memory_is_read_without_a_runtime() {
+    let mut snapshot = Snapshot { is_in_memory: true, ..Snapshot::new(1, 2, &b"ab"[..]) };
+    let read = futures::FutureExt::now_or_never(snapshot.read_all());
+    assert_eq!(read.and_then(Result::ok), Some(b"ab".to_vec()));
 }

@@ -121,6 +121,13 @@ pub trait Vfs: fmt::Debug + Send + Sync + 'static {
     fn read_uncached(&self, path: &Path, offset: u64, count: usize) -> io::Result<Vec<u8>> {
         read_range(&*self.open(path, OpenMode::Read)?, offset, count)
     }
+
+    /// Whether all files are small and in memory now, so that reading one needs no blocking thread.
+    /// Only the library's own file layer of a replica implements this.
+    #[doc(hidden)]
+    fn is_in_memory(&self) -> bool {
+        false
+    }
 }
 
 /// Reads `count` bytes at an offset; fewer if the file ends.

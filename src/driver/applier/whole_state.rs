@@ -117,11 +117,15 @@ impl<S: Store> Task<S> {
     }
 
     pub(super) fn drop_backups(&mut self, below: Index) {
-        self.in_background(move |dir, group| {
+        let remove = move |dir: &SnapshotDir, group: &Group| {
             if let Err(error) = dir.drop_backups(below) {
                 warn!(group.host.logger, "old backups could not be removed; the next start tries again"; "error" => %error);
             }
-        });
+        };
+        match self.shared.snapshots.is_in_memory() {
+            true => remove(&self.shared.snapshots, &self.shared.group),
+            false => self.in_background(remove),
+        }
     }
 
     /// Runs a file operation on a blocking thread while the Store continues.
@@ -193,7 +197,12 @@ impl<S: Store> Task<S> {
     ) -> Result<Restored> {
         self.drain_queries().await;
         let dir = self.shared.snapshots.clone();
-        let reader = match self.shared.on_disk_with_retry(move || open(&dir)).await {
+        let is_in_memory = dir.is_in_memory();
+        let opened = match is_in_memory {
+            true => open(&dir).map_err(Error::from),
+            false => self.shared.on_disk_with_retry(move || open(&dir)).await,
+        };
+        let reader = match opened {
             Err(Error::Storage(_)) if self.shared.queue.covers(index) => {
                 return Ok(Restored::Superseded);
             }
@@ -202,6 +211,7 @@ impl<S: Store> Task<S> {
         let size = reader.meta().size;
         self.shared.disk.wait_to_restore(size, || self.shared.queue.is_closed()).await?;
         let mut snapshot = label(Snapshot::new(index, size, reader.into_body()));
+        snapshot.is_in_memory = is_in_memory;
         let store = Arc::get_mut(&mut self.store).ok_or_else(still_shared)?;
         let call = AssertUnwindSafe(async { store.restore_from(&mut snapshot).await });
         let restored = self.shared.slow_calls.watch("restore", index, 0, call.catch_unwind()).await;

@@ -189,6 +189,10 @@ impl Vfs for Files {
     fn free_space(&self, _: &Path) -> Option<u64> {
         self.0.disk.free_space(self.0.path.parent()?.parent()?)
     }
+
+    fn is_in_memory(&self) -> bool {
+        !self.has_directory()
+    }
 }
 
 /// A snapshot in memory, which moves to the disk when it grows too large.

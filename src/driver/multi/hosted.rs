@@ -168,10 +168,11 @@ impl Hub {
         let mut config = host.config.clone();
         config.skip_apply.extend(notes::skipped(&origin.found));
         let node = catch_unwind(AssertUnwindSafe(|| Node::new(&config, boot, seed, &host.logger)));
-        let node =
+        let mut node =
             node.map_err(|e| Error::Internal { part: "node", reason: panic_text(&*e) })??;
         let program = digest::program(host.config.program_version, &store);
-        let node = node.hosted(first, id.group).with_window(attached.reads_back.then_some(WINDOW));
+        node.set_hosted(first, id.group);
+        let node = node.with_window(attached.reads_back.then_some(WINDOW));
         let replica = Replica::new(node.with_checks(*lock(&group.checks), program), &host.config);
 
         host.set_caller(Some(caller.over(lane.clone())));

@@ -13,14 +13,17 @@ use crate::log::shared::GroupId;
 use crate::multi::catalogue::Catalogue;
 use crate::status::Level;
 
+/// With this many unhealthy groups, as after a start, they are visited once per election timeout.
+const MANY_UNHEALTHY: usize = 1000;
+
 pub(super) async fn run(shared: &Shared, settings: &Settings) -> Infallible {
     let Shared { hub, root, catalogue, config, .. } = shared;
     let (log, grace) = (root.group.metrics().log_gauges(), config.election_timeout());
     let tallies = settings.kinds.keys().map(|kind| (kind.as_str(), shared.tally(kind)));
     let kinds: Vec<_> = tallies.map(|(kind, t)| (kind, t.metrics.kind_gauges(), t)).collect();
-    let (mut version, mut sums) = (None, BTreeMap::new());
+    let (mut version, mut sums, mut has_many) = (None, BTreeMap::new(), false);
     loop {
-        sleep(config.heartbeat * 2).await;
+        sleep(if has_many { grace } else { config.heartbeat * 2 }).await;
         let failed: BTreeMap<&str, String> = shared.failed_kinds().collect();
         for cause in failed.values() {
             hub.census.report(census::ALL, Level::Unavailable, cause.clone());
@@ -31,6 +34,7 @@ pub(super) async fn run(shared: &Shared, settings: &Settings) -> Infallible {
             let alarms = hub.census.alarms(grace, &drafts, |id| shared.name_of(id));
             alarms.into_iter().for_each(|(kind, detail)| root.group.set_alarm(kind, detail));
             let unhealthy = hub.census.unhealthy(grace);
+            has_many = unhealthy.len() >= MANY_UNHEALTHY;
             (version, sums) = (now, sum_by_kind(&catalogue.read(), &unhealthy));
         }
 
