@@ -10,8 +10,8 @@
 //! pace, so that no follower's election timeout runs faster than its leader's heartbeats. A few
 //! replicas without a leader are exempt, so that a second round of an election does not wait.
 //!
-//! While thousands of replicas start, the pace is slower still. Their first commands need no tick,
-//! so the heartbeats that let them fall asleep can wait.
+//! While a restarted node starts thousands of replicas, the pace is slower still. Their first
+//! commands need no tick, so the heartbeats that let them fall asleep can wait.
 
 use std::collections::BTreeMap;
 
@@ -25,6 +25,8 @@ const PACE_STEPS: [usize; 9] = [250, 500, 750, MANY_AWAKE, 5000, 6000, 7000, 800
 const MANY_AWAKE: usize = 4000;
 /// The pace is multiplied by this while many replicas are awake, and many have just started.
 const STARTUP_FACTOR: u64 = 4;
+/// That happens only in the first so many election timeouts of a node, so new groups cannot prolong it.
+const STARTUP_TIMEOUTS: u64 = 20;
 /// The least value of `Pulses::recent_starts` that counts as many: about seven starts on each tick.
 const MANY_STARTS: u64 = 50;
 
@@ -159,7 +161,8 @@ impl Pulses {
     pub(super) fn tick(&mut self, awake: usize) {
         self.tick += 1;
         self.pace = self.timeout.min(1 + PACE_STEPS.partition_point(|step| *step <= awake) as u64);
-        if awake >= MANY_AWAKE && self.recent_starts >= MANY_STARTS {
+        let is_early = self.tick <= STARTUP_TIMEOUTS * self.timeout;
+        if is_early && awake >= MANY_AWAKE && self.recent_starts >= MANY_STARTS {
             self.pace *= STARTUP_FACTOR;
         }
         self.recent_starts = self.recent_starts * 7 / 8;
@@ -186,7 +189,7 @@ impl Pulses {
     /// `leaderless` counts those that are awake and know no leader.
     pub(super) fn tick_targets(&self, last: u64, leaderless: usize) -> TickTargets {
         let pace = self.common_pace();
-        // Elections do not wait for the pace of a startup.
+        // During a startup, elections still get a tick in each election timeout.
         let is_overdue = pace > self.timeout && self.tick.is_multiple_of(self.timeout);
         match self.tick >= last + pace {
             true => TickTargets::All,
@@ -254,19 +257,22 @@ fn a_few_replicas_without_a_leader_get_the_ticks_that_the_others_skip() {
 }
 
 #[test]
-fn a_startup_slows_the_ticks_for_a_few_seconds_but_not_those_of_elections() {
-    let mut pulses = Pulses::new(10, 100);
-    pulses.recent_starts = 10_000;
-    pulses.tick(MANY_AWAKE - 1);
-    assert_eq!(pulses.common_pace(), 4);
-    let mut ticks = Vec::new();
-    while pulses.tick < 100 && !ticks.iter().any(|(_, to)| *to == TickTargets::All) {
+fn a_startup_slows_the_ticks_while_replicas_start_and_for_a_bounded_time() {
+    let pace = |tick, awake, recent_starts| {
+        let mut pulses = Pulses { tick, recent_starts, ..Pulses::new(10, 100) };
+        [(); 2].map(|()| {
+            pulses.tick(awake);
+            pulses.common_pace()
+        })
+    };
+    assert_eq!(pace(0, MANY_AWAKE - 1, 1000), [4, 4]);
+    assert_eq!(pace(0, 10_000, MANY_STARTS), [40, 10]);
+    assert_eq!(pace(STARTUP_TIMEOUTS * 10 - 1, 10_000, 1000), [40, 10]);
+
+    let mut pulses = Pulses { tick: 8, recent_starts: 1000, ..Pulses::new(10, 100) };
+    let targets = [(); 2].map(|()| {
         pulses.tick(10_000);
-        ticks.push((pulses.tick, pulses.tick_targets(0, 1000)));
-    }
-    ticks.retain(|(_, to)| *to != TickTargets::Nobody);
-    let leaderless = [10, 20, 30].map(|tick| (tick, TickTargets::Leaderless));
-    assert_eq!(ticks, [&leaderless[..], &[(40, TickTargets::All)]].concat());
-    pulses.tick(10_000);
-    assert_eq!(pulses.common_pace(), 10);
+        pulses.tick_targets(0, 10_000)
+    });
+    assert_eq!(targets, [TickTargets::Nobody, TickTargets::Leaderless]);
 }

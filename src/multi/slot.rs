@@ -159,6 +159,8 @@ impl Slot {
         match signal {
             Signal::Offer(at) => self.sleep.on_offer(from, at),
             Signal::Accept(at) => self.sleep.on_answer(from, Some(at)),
+            // The follower may keep a faster pace, if it does not hear the node that sets this one's.
+            Signal::Wake if self.replica.node().is_leader() => self.welcome(),
             Signal::Wake => self.sleep.rouse(),
             Signal::Started => {
                 self.lose_leader_on(from);

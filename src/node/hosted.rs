@@ -23,9 +23,6 @@ impl Node {
     /// Makes this a replica among many. `first` campaigns first, and `seed` orders the others.
     pub(crate) fn set_hosted(&mut self, first: RaftId, seed: u64) {
         self.core.hosting.order = Some((first, seed));
-        // Followers hold their commands until they know the first commit (R31), and the heartbeats
-        // of a node that starts thousands of replicas are a second apart. The replay ends this.
-        self.core.raw.skip_bcast_commit(self.has_replayed());
         self.shrink();
     }
 

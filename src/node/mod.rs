@@ -242,12 +242,11 @@ impl Node {
     }
 
     fn on_started(&mut self, peer: RaftId) {
-        match self.core.raw.raft.leader_id == peer {
-            true => self.on_exited(peer),
-            // The next heartbeat may be seconds away, and the peer knows no leader until then (R43).
-            false if self.core.hosting.is_hosted() && self.core.is_leader() => self.core.raw.ping(),
-            false => self.failover.on_started(&self.core),
+        if self.core.raw.raft.leader_id == peer {
+            return self.on_exited(peer);
         }
+        self.failover.on_started(&self.core);
+        self.proposals.replay.on_started(&mut self.core);
     }
 
     fn on_applied(&mut self, index: Index) {

@@ -14,6 +14,8 @@ pub(super) struct Replay {
     /// because until then the commit index may lag behind the log.
     target: Option<Index>,
     done: bool,
+    /// A member has started, so a leader broadcasts the first commit of its term.
+    broadcasts_commit: bool,
     /// The proposals that wait until the Store has replayed the log. Each holds a permit of the
     /// limit on pending requests, which bounds this list.
     pub(super) held: Vec<Proposal>,
@@ -24,8 +26,22 @@ impl Replay {
         self.done
     }
 
+    /// A member has started, and its replay waits for the commit index. Among many groups the next
+    /// tick may be seconds away, so a leader sends its heartbeats now, and a future one its commit.
+    pub(super) fn on_started(&mut self, core: &mut Core) {
+        if core.hosting.is_hosted() {
+            self.broadcasts_commit = true;
+            core.raw.skip_bcast_commit(false);
+            core.raw.ping();
+        }
+    }
+
     /// Returns the held proposals when the replay finishes, and nothing before or after.
     pub(super) fn poll(&mut self, core: &mut Core) -> Vec<Proposal> {
+        if self.broadcasts_commit && core.raw.raft.leader_id != 0 {
+            self.broadcasts_commit = !core.raw.raft.commit_to_current_term();
+            core.raw.skip_bcast_commit(!self.broadcasts_commit);
+        }
         if self.done {
             return Vec::new();
         }
@@ -35,11 +51,6 @@ impl Replay {
             self.target.get_or_insert(core.commit());
         }
         self.done = self.target.is_some_and(|target| core.store.applied >= target);
-        if !self.done {
-            return Vec::new();
-        }
-        // From now on, followers learn of a commit with the next append or heartbeat.
-        core.raw.skip_bcast_commit(true);
-        std::mem::take(&mut self.held)
+        if self.done { std::mem::take(&mut self.held) } else { Vec::new() }
     }
 }

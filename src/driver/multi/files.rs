@@ -149,7 +149,10 @@ impl Vfs for Files {
             (OpenMode::Create, None) => {
                 return self.create().and_then(|()| self.0.disk.open(path, mode));
             }
-            (OpenMode::Read | OpenMode::Write, None) => return self.0.disk.open(path, mode),
+            (OpenMode::Read | OpenMode::Write, None) if self.has_directory() => {
+                return self.0.disk.open(path, mode);
+            }
+            (OpenMode::Read | OpenMode::Write, None) => return Err(ErrorKind::NotFound.into()),
         };
         Ok(Box::new(SmallFile { dir: self.0.clone(), path: path.to_owned(), content, large: None }))
     }

@@ -33,29 +33,24 @@ fn r31_no_command_enters_the_log_before_the_store_has_replayed_it() {
 
 #[cfg(feature = "groups")]
 #[test]
-fn r31_a_leader_among_many_broadcasts_its_first_commit_and_no_later_one() {
+fn r31_among_many_groups_a_member_that_starts_replays_without_a_tick() {
+    let started = |peer| crate::node::event::Event::PeerStarted { peer };
     let mut c = Cluster::new(1).bootstrap(3, false);
     (1..=3).for_each(|id| c.node(id).set_hosted(1, 0));
-    c.elect(1);
-    assert!((1..=3).all(|id| c.node(id).has_replayed()), "a follower waits for a heartbeat");
+    c.crash(3);
+    c.event(1, started(2));
+    c.stabilize();
+    assert!(c.node(1).is_leader() && c.node(2).has_replayed(), "a start before the election");
+    c.start(3).expect("it starts");
+    c.event(1, started(3));
+    c.stabilize();
+    assert!(c.node(3).has_replayed(), "a start after the election");
+
     let first = c.core(2).commit();
     c.persist(1, "a");
     c.drive(1);
     c.stabilize();
-    assert_eq!([1, 2].map(|id| c.core(id).commit()), [first + 1, first]);
-}
-
-#[cfg(feature = "groups")]
-#[test]
-fn r31_a_replica_that_starts_late_replays_without_a_tick_of_its_leader() {
-    let mut c = Cluster::new(1).bootstrap(3, false);
-    (1..=3).for_each(|id| c.node(id).set_hosted(1, 0));
-    c.crash(3);
-    c.elect(1);
-    c.start(3).expect("it starts");
-    c.event(1, crate::node::event::Event::PeerStarted { peer: 3 });
-    c.stabilize();
-    assert!(c.node(3).has_replayed());
+    assert_eq!([1, 2].map(|id| c.core(id).commit()), [first + 1, first], "no further broadcast");
 }
 
 #[test]
