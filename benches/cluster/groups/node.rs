@@ -315,7 +315,13 @@ impl Node {
         while self.leaders().any(|leader| is_missing(&leader)) && begin.elapsed() < PATIENCE {
             sleep(PAUSE).await;
         }
-        self.leaders().filter(is_missing).count()
+        let missing = self.watched.iter().enumerate();
+        let missing = Vec::from_iter(missing.filter(|(_, s)| is_missing(&s.borrow().leader_id)));
+        for (group, status) in missing.iter().take(3) {
+            let (status, node) = (status.borrow().clone(), self.state());
+            let _ = writeln!(std::io::stderr(), "group {group} has no leader: {status:?} {node:?}");
+        }
+        missing.len()
     }
 
     async fn load(&self, load: Load) -> Outcome {
