@@ -206,7 +206,8 @@ impl Node {
             if self.failover.poll(&mut self.core) {
                 self.observe_role();
             }
-            self.proposals.release_after_replay(&mut self.core);
+            self.proposals.release_after_replay(&self.core);
+            self.proposals.replay.end_broadcasts(&mut self.core);
             self.forward_requests();
             self.append_proposals();
             self.changes.start_next(&mut self.core, &mut self.leadership);

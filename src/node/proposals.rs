@@ -356,7 +356,7 @@ impl Proposals {
     }
 
     /// Queues the held proposals once the Store has replayed the log (R31).
-    pub(super) fn release_after_replay(&mut self, core: &mut Core) {
+    pub(super) fn release_after_replay(&mut self, core: &Core) {
         if !self.replay.is_done() {
             self.replay.poll(core).into_iter().for_each(|p| self.propose(core, p));
         }

@@ -36,12 +36,17 @@ impl Replay {
         }
     }
 
-    /// Returns the held proposals when the replay finishes, and nothing before or after.
-    pub(super) fn poll(&mut self, core: &mut Core) -> Vec<Proposal> {
-        if self.broadcasts_commit && core.raw.raft.leader_id != 0 {
-            self.broadcasts_commit = !core.raw.raft.commit_to_current_term();
-            core.raw.skip_bcast_commit(!self.broadcasts_commit);
+    /// Ends the broadcasts of [`Replay::on_started`] once an entry of the current term is committed.
+    pub(super) fn end_broadcasts(&mut self, core: &mut Core) {
+        let raft = &core.raw.raft;
+        if self.broadcasts_commit && raft.leader_id != 0 && raft.commit_to_current_term() {
+            self.broadcasts_commit = false;
+            core.raw.skip_bcast_commit(true);
         }
+    }
+
+    /// Returns the held proposals when the replay finishes, and nothing before or after.
+    pub(super) fn poll(&mut self, core: &Core) -> Vec<Proposal> {
         if self.done {
             return Vec::new();
         }
