@@ -190,7 +190,7 @@ async fn a_client_finds_the_shards_that_the_nodes_find() {
     assert_fails(outside.shard(4).await, "no shard 4");
     assert_fails(lists.shards(0).of("a").await, "correct the number of shards");
     assert_err!(lists.shards(5).shard(0).await, Error::Invalid(_));
-    assert_fails(lists.delete("#0-of-4").await, "a shard cannot be deleted");
+    assert_fails(lists.delete("#0-of-4").await, "a shard, which cannot be deleted");
     assert_err!(lists.open("").await, Error::Invalid(_));
 }
 
