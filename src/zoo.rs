@@ -36,7 +36,7 @@ use Layer::{
 /// The knobs with which a run begins by killing its leader.
 #[cfg(any(test, feature = "internal"))]
 const FAILOVER: &str = "failover=1 nodes=5 seconds=5 latency_us=400 disk_us=300 loss=0 reorder=0 \
-    slow_link=0 silent=0 slow_capture=0 old=0";
+    duplicate=0 slow_link=0 silent=0 slow_capture=0 old=0";
 
 bugs! {
     // What leaves, and when.

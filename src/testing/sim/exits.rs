@@ -17,8 +17,16 @@ impl World {
     /// killed.
     pub(super) fn demand_failover(&mut self) {
         let get = |knob| self.plan.get(knob);
-        let noise =
-            [Knob::Loss, Knob::Reorder, Knob::SlowLink, Knob::Silent, Knob::SlowCapture, Knob::Old];
+        // The late copy of a duplicated message delays the later messages of its link.
+        let noise = [
+            Knob::Loss,
+            Knob::Duplicate,
+            Knob::Reorder,
+            Knob::SlowLink,
+            Knob::Silent,
+            Knob::SlowCapture,
+            Knob::Old,
+        ];
         let is_fast = get(Knob::LatencyUs).max(get(Knob::DiskUs)) <= FAST_US;
         let is_calm = is_fast && noise.into_iter().all(|knob| get(knob) == 0);
         if !is_calm || get(Knob::Failover) == 0 || get(Knob::Nodes) < 3 {
