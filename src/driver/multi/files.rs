@@ -6,7 +6,7 @@
 
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
@@ -30,6 +30,9 @@ struct Directory {
     disk: Arc<dyn Vfs>,
     path: PathBuf,
     exists: AtomicBool,
+    /// Counts the changes to the names on the disk, and how many of them are durable.
+    changes: AtomicU64,
+    synced: AtomicU64,
     small: Mutex<Vec<(PathBuf, Content)>>,
 }
 
@@ -44,7 +47,10 @@ impl Files {
             Err(error) if error.kind() == ErrorKind::NotFound => false,
             listed => listed.map(|_| true)?,
         };
-        Ok(Self(Arc::new(Directory { disk, path, exists: exists.into(), small: Mutex::default() })))
+        // An earlier process may have left a change that is not durable.
+        let (exists, changes, synced, small) =
+            (exists.into(), 1.into(), 0.into(), Mutex::default());
+        Ok(Self(Arc::new(Directory { disk, path, exists, changes, synced, small })))
     }
 
     pub(crate) fn path_of(data_dir: &Path, id: ReplicaId) -> PathBuf {
@@ -100,6 +106,12 @@ impl Directory {
         Ok(())
     }
 
+    /// Counts a call that may have changed a name on the disk, and returns its result.
+    fn changed<T>(&self, result: io::Result<T>) -> io::Result<T> {
+        self.changes.fetch_add(1, Ordering::AcqRel);
+        result
+    }
+
     fn find(&self, path: &Path) -> Option<Content> {
         lock(&self.small).iter().find(|(name, _)| name == path).map(|(_, content)| content.clone())
     }
@@ -147,7 +159,7 @@ impl Vfs for Files {
                 content
             }
             (OpenMode::Create, None) => {
-                return self.create().and_then(|()| self.0.disk.open(path, mode));
+                return self.create().and_then(|()| self.0.changed(self.0.disk.open(path, mode)));
             }
             (OpenMode::Read | OpenMode::Write, None) if self.has_directory() => {
                 return self.0.disk.open(path, mode);
@@ -164,7 +176,7 @@ impl Vfs for Files {
                 self.0.put(to.to_owned(), content);
             }
             None => {
-                self.0.disk.rename(from, to)?;
+                self.0.changed(self.0.disk.rename(from, to))?;
                 self.0.take(to);
             }
         }
@@ -177,12 +189,21 @@ impl Vfs for Files {
             true => self.0.disk.remove(path),
             false => Err(ErrorKind::NotFound.into()),
         };
-        on_disk
-            .or_else(|e| if was_small && e.kind() == ErrorKind::NotFound { Ok(()) } else { Err(e) })
+        match on_disk {
+            Err(error) if was_small && error.kind() == ErrorKind::NotFound => Ok(()),
+            other => self.0.changed(other),
+        }
     }
 
+    /// Does nothing if only snapshots in memory have changed since the last sync.
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
-        if self.has_directory() { self.0.disk.sync_dir(dir) } else { Ok(()) }
+        let Directory { disk, changes, synced, .. } = &*self.0;
+        let seen = changes.load(Ordering::Acquire);
+        if self.has_directory() && synced.load(Ordering::Acquire) < seen {
+            disk.sync_dir(dir)?;
+            synced.fetch_max(seen, Ordering::AcqRel);
+        }
+        Ok(())
     }
 
     fn lock(&self, path: &Path) -> io::Result<Option<Box<dyn VfsLock>>> {
@@ -213,7 +234,7 @@ impl SmallFile {
         let small = usize::try_from(len).ok().filter(|len| *len <= MAX_SMALL_SNAPSHOT);
         if self.large.is_none() && small.is_none() {
             self.dir.create()?;
-            let mut file = self.dir.disk.open(&self.path, OpenMode::Create)?;
+            let mut file = self.dir.changed(self.dir.disk.open(&self.path, OpenMode::Create))?;
             self.dir.take(&self.path);
             file.write_all_at(&std::mem::take(&mut *lock(&self.content)), 0)?;
             self.large = Some(file);
@@ -263,4 +284,36 @@ impl VfsFile for SmallFile {
     fn evict(&self, bytes: std::ops::Range<u64>) {
         self.large.iter().for_each(|file| file.evict(bytes.clone()));
     }
+}
+
+#[test]
+fn a_directory_is_synced_only_after_a_change_on_the_disk() -> io::Result<()> {
+    use crate::snapshot::dir::SnapshotDir;
+    use crate::types::Position;
+
+    let (disk, id) = (crate::testing::vfs::FaultyVfs::new(), ReplicaId { group: 1, raft_id: 1 });
+    let files = Arc::new(Files::open(Arc::new(disk.clone()), Path::new("/data"), id)?);
+    files.create()?;
+    let syncs = || {
+        let before = disk.calls();
+        files.sync_dir(files.path()).map(|()| disk.calls() > before)
+    };
+    assert_eq!([syncs()?, syncs()?], [true, false]);
+
+    let snapshots = SnapshotDir::peek(files.clone(), files.path());
+    let [old, new] = [2, 3].map(|index| snapshots.path(Position { index, term: 1 }));
+    files.open(&old, OpenMode::Create)?.write_all_at(b"small", 0)?;
+    files.rename(&old, &new)?;
+    files.remove(&new)?;
+    assert!(!syncs()?);
+
+    files.open(&old, OpenMode::Create)?.set_len(MAX_SMALL_SNAPSHOT as u64 + 1)?;
+    assert!(syncs()?);
+    files.rename(&old, &new)?;
+    assert!(syncs()?);
+    files.remove(&new)?;
+    assert!(syncs()?);
+    files.open(&files.path().join("skipped-7"), OpenMode::Create)?;
+    assert!(syncs()?);
+    Ok(())
 }
