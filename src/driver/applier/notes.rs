@@ -44,6 +44,9 @@ impl Note {
     }
 
     fn parse(name: &str) -> Option<Self> {
+        if !name.starts_with("skip") && !name.starts_with("apply") {
+            return None;
+        }
         let numbers: Vec<Index> = name.split('-').filter_map(|part| part.parse().ok()).collect();
         let [first, last, third, fourth] = [0, 1, 2, 3].map(|at| numbers.get(at).map_or(0, |n| *n));
         let failed = |culprit| Self::Failed { first, last, unapplied: third, culprit };
