@@ -73,7 +73,7 @@ impl Untyped {
         name: &str,
         open: Box<dyn FnOnce() -> Result<Backup, StorageError> + Send>,
     ) -> Result<Target> {
-        let shards = names::shard_count(name)?;
+        let shards = names::check_restored(name)?;
         let backup = on_thread("read", open).await?.map_err(|e| unreadable(&e))?;
         let (meta, shared) = (backup.meta.clone(), &*self.shared);
         self.root().await_versions(meta.membership.protocol, 0).await?;

@@ -69,7 +69,7 @@ pub(super) fn of_shard(number: u32, count: u32) -> String {
 }
 
 /// Checks the name of a group from a backup. Returns the number of shards that it names, or 0.
-pub(super) fn shard_count(name: &str) -> Result<u32> {
+pub(super) fn check_restored(name: &str) -> Result<u32> {
     let numbers = name.strip_prefix(SHARD).and_then(|name| name.split_once("-of-"));
     let numbers = numbers.and_then(|(n, count)| Some((n.parse().ok()?, count.parse().ok()?)));
     match numbers {

@@ -190,10 +190,10 @@ impl Pulses {
     pub(super) fn tick_targets(&self, last: u64, leaderless: usize) -> TickTargets {
         let pace = self.common_pace();
         // During a startup, elections still get a tick in each election timeout.
-        let is_overdue = pace > self.timeout && self.tick.is_multiple_of(self.timeout);
+        let elections_are_due = pace > self.timeout && self.tick.is_multiple_of(self.timeout);
         match self.tick >= last + pace {
             true => TickTargets::All,
-            false if leaderless < PACE_STEPS[0] || is_overdue => TickTargets::Leaderless,
+            false if leaderless < PACE_STEPS[0] || elections_are_due => TickTargets::Leaderless,
             false => TickTargets::Nobody,
         }
     }
