@@ -22,6 +22,7 @@ pub(super) fn rates(args: &GroupsArgs, table: &mut Table) {
     let cells = [(args.clients, 0.2), (16 * args.clients, 0.5)];
     let alone = cells.map(|(clients, _)| rate_of_one_group(clients, time));
     let mut cluster = Cluster::start(groups, args.flags(true));
+    cluster.await_balance();
     println!("busy: {groups} groups, {PAYLOAD} bytes a write");
     for ((clients, share), alone) in cells.into_iter().zip(alone) {
         cluster.settle();
@@ -63,6 +64,7 @@ pub(super) fn hang(args: &GroupsArgs, table: &mut Table) {
     let mut cluster = Cluster::start(groups, args.flags(true));
     let writes = mb * 1_000_000 / HANG_PAYLOAD as u64;
     let load = Load { clients: HANG_CLIENTS, payload: HANG_PAYLOAD, time: 10 * PATIENCE, writes };
+    cluster.await_balance();
     cluster.settle();
     let (before, log_before) = run_beside_samples(&mut cluster, load);
     cluster.settle();

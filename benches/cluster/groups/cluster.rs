@@ -99,6 +99,13 @@ impl Cluster {
         self.wait("all groups have a leader and sleep", |s| s.led == groups && s.awake == 0)
     }
 
+    /// Waits until the leaders are spread evenly. Until then, they move away from their clients.
+    pub(super) fn await_balance(&mut self) {
+        self.settle();
+        let share = self.groups.div_ceil(NODES);
+        self.wait("the leaders are spread evenly", |state| state.leads <= share);
+    }
+
     /// Takes out the node that leads the most groups. Returns it with their number.
     pub(super) fn take_busiest(&mut self) -> (Proc, u64) {
         let states = self.ask::<State>(&Command::State);
