@@ -306,6 +306,12 @@ impl Message {
         self.inner.get_msg_type() == MessageType::MsgHeartbeatResponse
     }
 
+    /// Whether it accepts an append.
+    #[cfg(feature = "groups")]
+    pub(crate) fn acknowledges(&self) -> bool {
+        self.inner.get_msg_type() == MessageType::MsgAppendResponse && !self.inner.reject
+    }
+
     pub(crate) fn new(inner: eraftpb::Message) -> Self {
         Self {
             inner,

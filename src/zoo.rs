@@ -203,6 +203,7 @@ bugs! {
 
     // Many groups.
     SharedAckEarly "shared-ack-early" "R42" Groups(1000), "a replica takes its batch for durable before the shared log has written it";
+    AckBeforeWrite "ack-before-write" "R42" Groups(1000), "a follower among many acknowledges entries before the shared log has written them";
     StaleCatalogue "stale-catalogue" "R42" Groups(1000), "a node creates and drops replicas by a catalogue that it is still replaying";
     DeleteEarly "delete-early" "R42" Groups(1000), "a delete returns before a majority of the replicas has stopped";
     RequestRepeated "request-repeated" "R42" Groups(1000), "a request is handled twice if the transport repeats its bundle";

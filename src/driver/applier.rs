@@ -183,6 +183,13 @@ impl Applier {
         self.queue.push(jobs).finish(|event| self.group.inbox.complete(event))
     }
 
+    /// As [`Applier::push`], but also returns the waker of the task, which the caller must wake.
+    #[cfg(feature = "groups")]
+    pub(crate) fn push_quietly(&self, job: Job) -> (Option<Index>, Option<std::task::Waker>) {
+        let (superseded, waker) = self.queue.push_quietly([job]);
+        (superseded.finish(|event| self.group.inbox.complete(event)), waker)
+    }
+
     /// An empty list for the entries of a later apply.
     pub(crate) fn spare(&self) -> Vec<Committed> {
         self.queue.take_spare()

@@ -254,6 +254,8 @@ impl EventLoop {
         if self.replica.node().is_leader() || wrote_log || !has_log {
             self.wake_store();
         }
+        #[cfg(feature = "groups")]
+        self.others.iter().for_each(|others| others.wake_stores());
         if !has_log {
             return Ok(false);
         }

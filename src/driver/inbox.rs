@@ -175,6 +175,12 @@ impl Inbox {
         state.waker.get_or_insert_with(|| waker.clone());
     }
 
+    /// Moves only the completions of one of many groups to `empty`.
+    #[cfg(feature = "groups")]
+    pub(crate) fn drain_completions(&self, empty: &mut Vec<Event>) {
+        empty.append(&mut lock(&self.state).input.completions);
+    }
+
     /// Frees the buffers, unless something has been posted.
     #[cfg(feature = "groups")]
     pub(crate) fn shrink(&self) {

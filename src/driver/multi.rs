@@ -23,6 +23,7 @@ use std::fmt;
 use std::path::PathBuf;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock, Weak, mpsc};
+use std::task::Waker;
 
 use tokio::sync::{Semaphore, oneshot, watch};
 
@@ -109,6 +110,8 @@ pub(crate) struct Hub {
     reads: Semaphore,
     /// The threads of the Stores that block.
     stores: Arc<Pool>,
+    /// The apply tasks that have got jobs in this turn. They are woken at its end, all together.
+    woken_stores: Mutex<Vec<Waker>>,
 }
 
 impl fmt::Debug for Hub {
@@ -139,6 +142,7 @@ impl Hub {
             turns: Turns::new(MAX_SMALL_SNAPSHOT as u64, MAX_SMALL_TRANSFERS),
             reads: Semaphore::new(MAX_READS),
             stores: Pool::new(root.host.config.slow_apply),
+            woken_stores: Mutex::default(),
         });
         root.further.get_or_init(|| hub.clone());
         hub

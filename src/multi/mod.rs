@@ -9,42 +9,43 @@
 //! - Nothing that runs on each tick visits a sleeping replica. Only a node that goes silent or
 //!   comes back makes it look at all of them.
 //! - A message never creates a replica. It is dropped if its replica does not run here.
-//! - A turn steps a bounded number of replicas, in the order in which they got input.
+//! - A turn steps a bounded number of replicas, in the order of the [`queue`].
 //! - An error or a panic of a replica stops only that replica.
 
 pub(crate) mod bundle;
 pub(crate) mod catalogue;
+mod common;
 mod leaders;
 mod measured;
 pub(crate) mod planner;
 pub(crate) mod pulses;
+pub(crate) mod queue;
 mod repeats;
 mod sleep;
 pub(crate) mod slot;
+#[cfg(test)]
+mod tests;
 mod waiting;
 mod wake;
 pub(crate) mod writes;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crate::config::Config;
 use crate::log::FreeSpace;
 use crate::log::shared::{GroupId, ReplicaId};
 use crate::node::Placement;
-use crate::node::buffers::Buffers;
 use crate::node::disk_space::Resources;
-use crate::node::effect::Effect;
-use crate::replica::input::Input;
 use crate::replica::{Now, Replica, Uptime};
 use crate::types::{Index, Message, RaftId};
 use crate::zoo::{self, Bug};
-use bundle::{Bundles, Item, Rpc, Signal};
-use measured::Measured;
-use pulses::{Pulses, Readiness, TickTargets};
+use bundle::{Item, Rpc, Signal};
+use common::Common;
+use pulses::{Readiness, TickTargets};
+use queue::Queue;
 use slot::{Port, Slot, TRIM_BYTES, Trim};
-use waiting::Waiting;
-use writes::{Write, Writes};
+use writes::{Awaited, Write};
 
 /// The most replicas that one turn steps for their input, and the most that it steps for a tick.
 const STEPS_PER_TURN: usize = 256;
@@ -78,42 +79,6 @@ pub(crate) struct Output {
     pub(crate) busiest: Option<Vec<(GroupId, u64)>>,
 }
 
-/// What all replicas share.
-#[derive(Debug)]
-struct Common {
-    heartbeat_tick: u64,
-    election_tick: u64,
-    pulses: Pulses,
-    bundles: Bundles,
-    writes: Writes,
-    measured: Measured,
-    /// The newest protocol version that any replica has written.
-    protocol: u32,
-    waiting: Waiting,
-    /// The size of the entries in all logs, in bytes.
-    log_bytes: u64,
-    /// While all logs together are larger, replicas that are awake evict their entries, too.
-    max_cached_bytes: u64,
-    /// The bytes that wait for the Stores or the disk.
-    lag: u64,
-    /// While all logs together are too large: the size from which a busy one is trimmed.
-    share_of_log: Option<u64>,
-    trim_queue: VecDeque<GroupId>,
-    trimming: usize,
-    /// The groups whose leadership this node must still hand over before it stops.
-    handing: BTreeSet<GroupId>,
-    /// The buffers of the replica that is being stepped.
-    input: Input,
-    buffers: Buffers,
-    effects: Vec<Effect>,
-}
-
-impl Common {
-    fn is_disk_stalled(&self) -> bool {
-        self.writes.is_stalled(self.pulses.tick, 4 * self.election_tick, self.heartbeat_tick)
-    }
-}
-
 /// The replicas of all groups but group 0.
 #[derive(Debug)]
 pub(crate) struct MultiRaft {
@@ -122,8 +87,7 @@ pub(crate) struct MultiRaft {
     awake: BTreeSet<GroupId>,
     /// Those of them that knew no leader after their last step.
     leaderless: BTreeSet<GroupId>,
-    /// The replicas with input.
-    ready: VecDeque<GroupId>,
+    queue: Queue,
     /// The replicas that have not had the current tick yet. The next one waits for them, so an
     /// overloaded node ticks less often.
     ticking: Vec<GroupId>,
@@ -143,35 +107,13 @@ pub(crate) struct MultiRaft {
 
 impl MultiRaft {
     /// `node` is the raft id of this node in group 0, and `boot` its boot counter.
-    pub(crate) fn new(config: &Config, node: RaftId, boot: u64) -> Self {
-        let election_tick = config.election_tick as u64;
-        let tick_millis = u64::try_from(config.heartbeat.as_millis()).unwrap_or(u64::MAX);
-        let common = Common {
-            heartbeat_tick: config.heartbeat_tick as u64,
-            election_tick,
-            pulses: Pulses::new(election_tick, tick_millis),
-            bundles: Bundles::new(node, boot),
-            writes: Writes::default(),
-            measured: Measured::default(),
-            protocol: 0,
-            waiting: Waiting::default(),
-            log_bytes: 0,
-            max_cached_bytes: config.log_segment_size,
-            lag: 0,
-            share_of_log: None,
-            trim_queue: VecDeque::new(),
-            trimming: 0,
-            handing: BTreeSet::new(),
-            input: Input::default(),
-            buffers: Buffers::default(),
-            effects: Vec::new(),
-        };
+    pub(crate) fn new(config: &Config, node: RaftId, boot: u64, calls_per_turn: usize) -> Self {
         Self {
             slots: BTreeMap::new(),
-            common,
+            common: Common::new(config, node, boot),
             awake: BTreeSet::new(),
             leaderless: BTreeSet::new(),
-            ready: VecDeque::new(),
+            queue: Queue::new(calls_per_turn),
             ticking: Vec::new(),
             ticked: 0,
             wakes: wake::Wakes::default(),
@@ -196,12 +138,12 @@ impl MultiRaft {
         for other in slot.replica.node().others().filter(|_| !zoo::has(Bug::RestartUnnoticed)) {
             self.common.bundles.push(node_of(other), id.group, Item::Signal(Signal::Started));
         }
-        slot.welcome();
+        slot.contact_peers();
         self.common.pulses.recent_starts += 1;
         self.wakes.forget_absence(id.group);
+        self.queue.push(&mut slot);
         self.slots.insert(id.group, slot);
         self.awake.insert(id.group);
-        self.notify(id.group);
     }
 
     /// Stops a replica, if it runs. It writes nothing after the current turn.
@@ -225,7 +167,7 @@ impl MultiRaft {
         if slot.replica.node().preferred() != before {
             slot.back.on_change(slot.replica.node(), before == slot.id.raft_id);
         }
-        enqueue(&mut self.ready, slot);
+        self.queue.push(slot);
     }
 
     /// As `Node::commit_log`. None if no replica of the group runs here, or if a quorum is heard, whose
@@ -235,7 +177,7 @@ impl MultiRaft {
         let slot =
             self.slots.get_mut(&group).filter(|s| !s.replica.node().is_quorum_with(hears))?;
         slot.sleep.rouse();
-        enqueue(&mut self.ready, slot);
+        self.queue.push(slot);
         Some(slot.replica.node_mut().commit_log())
     }
 
@@ -244,13 +186,13 @@ impl MultiRaft {
         if let Some(slot) = self.slots.get_mut(&id.group).filter(|slot| slot.id == id) {
             slot.replica.node_mut().rewrite();
             slot.sleep.rouse();
-            enqueue(&mut self.ready, slot);
+            self.queue.push(slot);
         }
     }
 
     /// Something was posted to the port of this replica.
     pub(crate) fn notify(&mut self, group: GroupId) {
-        self.slots.get_mut(&group).into_iter().for_each(|slot| enqueue(&mut self.ready, slot));
+        self.slots.get_mut(&group).into_iter().for_each(|slot| self.queue.push_called(slot));
     }
 
     /// Sends a request or a response to another node with the next turn.
@@ -261,10 +203,20 @@ impl MultiRaft {
     /// Every write up to this number is durable.
     pub(crate) fn on_persisted(&mut self, number: u64) {
         while let Some(batches) = self.common.writes.take_durable(number, self.common.pulses.tick) {
-            for (id, batch) in batches {
-                if let Some(slot) = self.slots.get_mut(&id.group).filter(|slot| slot.id == id) {
-                    slot.durable = Some(batch);
-                    enqueue(&mut self.ready, slot);
+            for Awaited { replica: id, number, acknowledgements, clock } in batches {
+                let Some(slot) = self.slots.get_mut(&id.group).filter(|slot| slot.id == id) else {
+                    continue;
+                };
+                let pulses = &self.common.pulses;
+                let is_recent = pulses.clock.abs_diff(clock) <= pulses.tick_millis;
+                for mut message in acknowledgements {
+                    // After a slow write, its report of this node's clock is out of date (R29).
+                    message.vitals.take_if(|_| !is_recent);
+                    self.common.bundles.push(node_of(message.to()), id.group, Item::Raft(message));
+                }
+                slot.durable = Some(number);
+                if !slot.deferrable.persisted {
+                    self.queue.push(slot);
                 }
             }
         }
@@ -310,9 +262,10 @@ impl MultiRaft {
     fn on_message(&mut self, node: RaftId, group: GroupId, message: Message) {
         let is_for = |slot: &&mut Box<Slot>| slot.id.raft_id == message.to();
         let Some(slot) = self.slots.get_mut(&group).filter(is_for) else { return };
-        if node_of(message.from()) == node && self.common.waiting.push(&mut slot.messages, message)
-        {
-            enqueue(&mut self.ready, slot);
+        let (is_genuine, is_urgent) =
+            (node_of(message.from()) == node, !slot.deferrable.includes(&message));
+        if is_genuine && self.common.waiting.push(&mut slot.messages, message) && is_urgent {
+            self.queue.push(slot);
         }
     }
 
@@ -329,7 +282,7 @@ impl MultiRaft {
         }
         if let Some(slot) = slot {
             slot.on_signal(node, signal);
-            enqueue(&mut self.ready, slot);
+            self.queue.push(slot);
         }
     }
 
@@ -339,8 +292,10 @@ impl MultiRaft {
             self.tick(now, out);
         }
         self.spread_news(out);
-        for _ in 0..self.ready.len().min(STEPS_PER_TURN) {
-            self.ready.pop_front().into_iter().for_each(|group| self.run(group, false));
+        let steps = self.queue.ready().min(STEPS_PER_TURN) + self.ticking.len().min(STEPS_PER_TURN);
+        self.common.is_overloaded = self.queue.admit(steps, &mut self.slots);
+        for _ in 0..self.queue.ready().min(STEPS_PER_TURN) {
+            self.queue.pop().into_iter().for_each(|group| self.run(group, false));
         }
         for _ in 0..self.ticking.len().min(STEPS_PER_TURN) {
             self.ticking.pop().into_iter().for_each(|group| self.run(group, true));
@@ -362,7 +317,7 @@ impl MultiRaft {
 
     /// When the driver must call [`MultiRaft::step`] although there is no input. It may be past.
     pub(crate) fn deadline(&self) -> Uptime {
-        if self.ready.is_empty() && self.ticking.is_empty() { self.next_tick } else { Uptime::ZERO }
+        if self.queue.is_empty() && self.ticking.is_empty() { self.next_tick } else { Uptime::ZERO }
     }
 
     pub(crate) fn is_disk_stalled(&self) -> bool {
@@ -444,7 +399,7 @@ impl MultiRaft {
         if ticks && !due.any() {
             return;
         }
-        slot.is_queued &= ticks;
+        slot.queued.is_ready &= ticks;
         let runs = slot.step(&mut self.common, due);
         self.wakes.move_alarm(group, alarm, slot.alarm);
         if !runs {
@@ -460,7 +415,7 @@ impl MultiRaft {
             _ = if lacks { self.leaderless.insert(group) } else { self.leaderless.remove(&group) };
         }
         if slot.replica.has_backlog() {
-            enqueue(&mut self.ready, slot);
+            self.queue.push(slot);
         }
     }
 
@@ -473,14 +428,8 @@ impl MultiRaft {
                 slot.trim = Trim::Runs { until: common.pulses.tick + common.election_tick };
                 slot.replica.node_mut().trim();
                 common.trimming += 1;
-                enqueue(&mut self.ready, slot);
+                self.queue.push(slot);
             }
         }
-    }
-}
-
-fn enqueue(ready: &mut VecDeque<GroupId>, slot: &mut Slot) {
-    if !std::mem::replace(&mut slot.is_queued, true) {
-        ready.push_back(slot.id.group);
     }
 }

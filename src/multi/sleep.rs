@@ -72,8 +72,9 @@ impl Sleep {
     }
 
     /// Whether the group is about to sleep, so that this is the time to trim its log.
-    pub(super) fn is_near(&self, heartbeat_tick: u64) -> bool {
-        self.offer.is_some() || self.quiet_ticks + 1 >= QUIET_HEARTBEATS * heartbeat_tick
+    pub(super) fn is_near(&self, heartbeat_tick: u64, ticked: bool) -> bool {
+        let quiet_ticks = self.quiet_ticks + u64::from(ticked);
+        self.offer.is_some() || quiet_ticks >= QUIET_HEARTBEATS * heartbeat_tick
     }
 
     /// Decides whether the replica sleeps after this step. Calls `send` with a raft id and a signal

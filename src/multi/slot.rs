@@ -6,14 +6,17 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use bytes::Bytes;
 
 use super::bundle::{Item, Signal};
+use super::common::Common;
 use super::leaders::Return;
+use super::node_of;
+use super::queue::Queued;
 use super::sleep::{Facts, Sleep};
 use super::waiting::Keys;
-use super::{Common, node_of};
 use crate::error::Error;
 use crate::log::LogBatch;
 use crate::log::shared::{Record, ReplicaId};
 use crate::node::Node;
+use crate::node::deferral::Deferrable;
 use crate::node::effect::Effect;
 use crate::node::event::Event;
 use crate::replica::Replica;
@@ -33,6 +36,9 @@ const FIXED_MEMBERS: &str = "the members of a group are chosen by the catalogue,
 pub(crate) trait Port: fmt::Debug + Send {
     /// Moves what callers, the Store and other tasks have posted to `empty`.
     fn collect(&mut self, empty: &mut Input);
+
+    /// As [`Port::collect`], but leaves the calls.
+    fn collect_completions(&mut self, empty: &mut Input);
 
     /// The file of this snapshot, if it is small enough to be a record of the log.
     fn small_snapshot(&self, position: Position) -> Option<Bytes>;
@@ -76,8 +82,7 @@ pub(super) struct Slot {
     pub(super) has_led: bool,
     /// Whether it was awake and knew no leader after its last step.
     pub(super) is_leaderless: bool,
-    /// Whether it is in the queue of replicas with input.
-    pub(super) is_queued: bool,
+    pub(super) queued: Queued,
     /// Whether its next step ticks, too.
     owes_tick: bool,
     pub(super) messages: Keys,
@@ -85,6 +90,7 @@ pub(super) struct Slot {
     pub(super) events: Vec<Event>,
     /// The newest batch that has become durable since the last step.
     pub(super) durable: Option<u64>,
+    pub(super) deferrable: Deferrable,
     /// The version of the node's measurements that the replica has seen.
     measured: u64,
     pub(super) trim: Trim,
@@ -106,11 +112,13 @@ impl Slot {
             counted: None,
             has_led: false,
             is_leaderless: false,
-            is_queued: false,
+            // The first step takes the calls, which also arms the inbox.
+            queued: Queued { takes_calls: true, ..Queued::default() },
             owes_tick: false,
             messages: Keys::new(),
             events: Vec::new(),
             durable: None,
+            deferrable: Deferrable::default(),
             measured: 0,
             trim: Trim::No,
             log_bytes: 0,
@@ -148,8 +156,9 @@ impl Slot {
         has_led
     }
 
-    /// A peer may have completed a quorum, or may not know the leader.
-    pub(super) fn welcome(&mut self) {
+    /// A peer may have completed a quorum, or may not know the leader. So a leader sends its
+    /// heartbeats now, and a replica without one campaigns.
+    pub(super) fn contact_peers(&mut self) {
         // No member has this id, so the event cannot be taken for a restart of the leader.
         self.events.push(Event::PeerStarted { peer: RaftId::MAX });
         self.sleep.rouse();
@@ -160,11 +169,11 @@ impl Slot {
             Signal::Offer(at) => self.sleep.on_offer(from, at),
             Signal::Accept(at) => self.sleep.on_answer(from, Some(at)),
             // The follower may keep a faster pace, if it does not hear the node that sets this one's.
-            Signal::Wake if self.replica.node().is_leader() => self.welcome(),
+            Signal::Wake if self.replica.node().is_leader() => self.contact_peers(),
             Signal::Wake => self.sleep.rouse(),
             Signal::Started => {
                 self.lose_leader_on(from);
-                self.welcome();
+                self.contact_peers();
             }
             Signal::Absent => {
                 self.lose_leader_on(from);
@@ -189,6 +198,7 @@ impl Slot {
         let (node, ticks) = (self.replica.node_mut(), due.any());
         node.set_clock(common.pulses.clock);
         node.set_lag_of_all(common.lag);
+        node.set_saves_heartbeats(common.is_overloaded && ticks);
         node.set_disk_stalled(common.is_disk_stalled());
         if let Some(since) = &mut self.sleep.since {
             let slept = common.pulses.tick - std::mem::replace(since, common.pulses.tick);
@@ -201,13 +211,16 @@ impl Slot {
             common.handing.remove(&self.id.group);
         }
         self.gather(common);
-        self.replica.step_hosted(&mut common.input, due, &mut common.buffers, &mut common.effects);
+        let holds_jobs = common.is_overloaded && common.may_defer() && !ticks;
+        let Common { input, buffers, effects, .. } = common;
+        self.replica.step_hosted(input, due, holds_jobs, buffers, effects);
         if !self.carry_out(common) {
             return false;
         }
         self.port.stepped(self.replica.node(), ticks);
         let before = std::mem::replace(&mut self.lag, self.replica.node().lag());
         common.lag = common.lag - before + self.lag;
+        self.defer(common);
         if ticks && common.log_bytes > common.max_cached_bytes {
             self.replica.node_mut().unload();
         }
@@ -230,7 +243,10 @@ impl Slot {
     /// Fills `common.input` with everything that waits for this replica.
     fn gather(&mut self, common: &mut Common) {
         let input = &mut common.input;
-        self.port.collect(input);
+        match std::mem::take(&mut self.queued.takes_calls) {
+            true => self.port.collect(input),
+            false => self.port.collect_completions(input),
+        }
         for event in input.requests.extract_if(.., |e| matches!(e, Event::Change { .. })) {
             if let Event::Change { reply, .. } = event {
                 reply.send(Err(Error::membership(FIXED_MEMBERS)));
@@ -244,7 +260,10 @@ impl Slot {
         common.waiting.drain(&mut self.messages, |m| input.messages.push((m.from(), m)));
         input.requests.splice(..0, self.events.drain(..));
         // The last heartbeat before a sleep may be answered after it has begun.
-        let is_called = input.messages.iter().any(|(_, message)| !message.answers_heartbeat());
+        let is_called = input
+            .messages
+            .iter()
+            .any(|(_, m)| !m.answers_heartbeat() && !self.deferrable.includes(m));
         if is_called && !(zoo::has(Bug::MessageUnnoticed) && self.replica.node().is_leader()) {
             self.sleep.rouse();
         }
@@ -282,6 +301,21 @@ impl Slot {
         runs
     }
 
+    /// Leaves the acknowledgements to the write of this turn, and decides which input can wait.
+    fn defer(&mut self, common: &mut Common) {
+        let node = self.replica.node_mut();
+        if let Some(batch) = common.writes.last_of(self.id) {
+            batch.acknowledgements = node.take_acknowledgements(batch.number);
+            batch.clock = common.pulses.clock;
+            if zoo::has(Bug::AckBeforeWrite) {
+                for message in batch.acknowledgements.drain(..) {
+                    common.bundles.push(node_of(message.to()), self.id.group, Item::Raft(message));
+                }
+            }
+        }
+        self.deferrable = if common.may_defer() { node.deferrable() } else { Default::default() };
+    }
+
     /// Asks for a turn to trim the log, and gives the turn back.
     fn track_trim(&mut self, common: &mut Common, ticked: bool) {
         let node = self.replica.node();
@@ -289,7 +323,8 @@ impl Slot {
         common.log_bytes = common.log_bytes - before + self.log_bytes;
         match self.trim {
             Trim::No => {
-                let for_sleep = self.sleep.is_near(common.heartbeat_tick).then_some(TRIM_BYTES);
+                let for_sleep =
+                    self.sleep.is_near(common.heartbeat_tick, ticked).then_some(TRIM_BYTES);
                 let least = for_sleep.or_else(|| common.share_of_log.filter(|_| ticked));
                 if self.sleep.since.is_none() && least.is_some_and(|l| node.is_worth_trimming(l)) {
                     self.trim = Trim::Waits;
@@ -309,7 +344,7 @@ impl Slot {
         let facts = Facts {
             node: self.replica.node(),
             pulses: &common.pulses,
-            has_work: self.replica.holds_work() || self.trim != Trim::No,
+            has_work: self.replica.holds_work() || self.queued.is_called || self.trim != Trim::No,
             ticked,
             heartbeat_tick: common.heartbeat_tick,
             election_tick: common.election_tick,
@@ -330,19 +365,18 @@ impl Slot {
             common.writes.push(Record::Append { replica: self.id, batch, file: None }, None);
         }
         // One more step publishes the status that stays until the replica wakes.
-        self.replica.step_hosted(
-            &mut common.input,
-            StepTicks::default(),
-            &mut common.buffers,
-            &mut common.effects,
-        );
+        let Common { input, buffers, effects, .. } = common;
+        self.replica.step_hosted(input, StepTicks::default(), false, buffers, effects);
         let runs = self.carry_out(common);
         self.port.stepped(self.replica.node(), false);
         self.shrink();
         runs
     }
 
+    /// Called after each step that leaves the replica asleep.
     fn shrink(&mut self) {
+        // No tick would follow.
+        self.deferrable = Deferrable::default();
         self.events = Vec::new();
         self.replica.shrink();
         self.port.shrink();

@@ -14,7 +14,7 @@ use std::time::Duration;
 use super::bundle::{Item, Signal};
 use super::pulses::{News, Readiness};
 use super::slot::Slot;
-use super::{MultiRaft, Output, enqueue, node_of};
+use super::{MultiRaft, Output, node_of};
 use crate::log::shared::GroupId;
 use crate::node::event::Event;
 use crate::replica::{Now, Uptime};
@@ -133,11 +133,16 @@ impl MultiRaft {
         self.common.pulses.readiness = Readiness::Stopping;
         // The others must know that first, or they would return the leaderships at once.
         self.pulse_all();
+        // The successor is chosen by the acknowledgements, of which some may wait for a step.
+        let waiting = self.slots.values().filter(|slot| !slot.messages.is_empty());
+        Vec::from_iter(waiting.map(|slot| slot.id.group))
+            .into_iter()
+            .for_each(|g| self.run(g, false));
         let leaders = self.slots.values_mut().filter(|slot| slot.replica.node().leads_others());
         for slot in leaders.filter(|_| !zoo::has(Bug::StopWithoutHandover)) {
             self.common.handing.insert(slot.id.group);
             slot.sleep.rouse();
-            enqueue(&mut self.ready, slot);
+            self.queue.push(slot);
         }
     }
 
@@ -168,7 +173,7 @@ impl MultiRaft {
                 None => !zoo::has(Bug::SilenceUnnoticed) && slot.lose_leader_on(node),
             };
             if has_input {
-                enqueue(&mut self.ready, slot);
+                self.queue.push(slot);
             }
         }
     }
@@ -180,8 +185,8 @@ impl MultiRaft {
         }
         for slot in self.slots.values_mut().filter(|slot| slot.member_on(node).is_some()) {
             if slot.replica.node().leader_raft_id() == 0 {
-                slot.welcome();
-                enqueue(&mut self.ready, slot);
+                slot.contact_peers();
+                self.queue.push(slot);
             } else if slot.replica.node().is_leader() {
                 self.wakes.leaders.insert(slot.id.group);
             }
@@ -196,7 +201,7 @@ impl MultiRaft {
             if let Some(slot) = self.slots.get_mut(&group) {
                 slot.alarm = None;
                 slot.sleep.rouse();
-                enqueue(&mut self.ready, slot);
+                self.queue.push(slot);
             }
         }
         let common = &mut self.common;

@@ -1,12 +1,25 @@
 //! Collects the records of all replicas into one write for each turn, and judges the disk.
 //!
-//! Invariant: a replica learns that a batch is durable only after the write that holds it, and all
-//! earlier writes, are durable (R2).
+//! Invariant: a replica learns that a batch is durable, and its acknowledgements are sent, only after
+//! the write that holds it, and all earlier writes, are durable (R2).
 
 use std::collections::VecDeque;
 use std::mem;
 
 use crate::log::shared::{Record, ReplicaId};
+use crate::types::Message;
+
+/// A batch whose replica waits for it.
+#[derive(Debug)]
+pub(super) struct Awaited {
+    pub(super) replica: ReplicaId,
+    /// The number that the replica has given it.
+    pub(super) number: u64,
+    /// They are sent once it is durable.
+    pub(super) acknowledgements: Vec<Message>,
+    /// The clock of this node when they were built.
+    pub(super) clock: u64,
+}
 
 /// The records of one turn, which the log makes durable with one sync.
 #[derive(Debug)]
@@ -19,8 +32,8 @@ pub(crate) struct Write {
 #[derive(Debug, Default)]
 pub(super) struct Writes {
     records: Vec<Record>,
-    /// The replicas with a batch among `records`, and the number that each has given it.
-    batches: Vec<(ReplicaId, u64)>,
+    /// The batches among `records`.
+    batches: Vec<Awaited>,
     pending: VecDeque<Pending>,
     last_number: u64,
     /// The tick since which a write has been pending and none has completed.
@@ -32,7 +45,7 @@ pub(super) struct Writes {
 #[derive(Debug)]
 struct Pending {
     number: u64,
-    batches: Vec<(ReplicaId, u64)>,
+    batches: Vec<Awaited>,
     /// The tick and the number of completions when it was queued.
     queued: (u64, u64),
 }
@@ -41,7 +54,14 @@ impl Writes {
     /// Adds a record. `batch` is set if the replica waits for it.
     pub(super) fn push(&mut self, record: Record, batch: Option<(ReplicaId, u64)>) {
         self.records.push(record);
-        self.batches.extend(batch);
+        let awaited =
+            |(replica, number)| Awaited { replica, number, acknowledgements: Vec::new(), clock: 0 };
+        self.batches.extend(batch.map(awaited));
+    }
+
+    /// The last batch of this turn, if it is this replica's and has no acknowledgements yet.
+    pub(super) fn last_of(&mut self, replica: ReplicaId) -> Option<&mut Awaited> {
+        self.batches.last_mut().filter(|b| b.replica == replica && b.acknowledgements.is_empty())
     }
 
     /// Ends the write of this turn. None if it is empty.
@@ -55,15 +75,12 @@ impl Writes {
         self.last_number += 1;
         let (batches, queued) = (mem::take(&mut self.batches), (tick, self.completions));
         self.pending.push_back(Pending { number: self.last_number, batches, queued });
-        Some(Write { number: self.last_number, records: mem::take(&mut self.records) })
+        let next = Vec::with_capacity(self.records.len().min(super::STEPS_PER_TURN));
+        Some(Write { number: self.last_number, records: mem::replace(&mut self.records, next) })
     }
 
     /// Takes the batches of the oldest write, if its number is at most `durable`.
-    pub(super) fn take_durable(
-        &mut self,
-        durable: u64,
-        tick: u64,
-    ) -> Option<Vec<(ReplicaId, u64)>> {
+    pub(super) fn take_durable(&mut self, durable: u64, tick: u64) -> Option<Vec<Awaited>> {
         self.pending.front().filter(|pending| pending.number <= durable)?;
         self.completions += u64::from(mem::replace(&mut self.waits_since, tick) != tick);
         self.pending.pop_front().map(|pending| pending.batches)

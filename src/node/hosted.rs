@@ -117,6 +117,11 @@ impl Node {
         self.core.hosting.lag_of_all = bytes;
     }
 
+    /// While this is set, appends take the place of most heartbeats (R43).
+    pub(crate) fn set_saves_heartbeats(&mut self, saves: bool) {
+        self.core.hosting.saves_heartbeats = saves;
+    }
+
     /// The raft id of the leader; 0 if none is known.
     pub(crate) fn leader_raft_id(&self) -> RaftId {
         self.core.raw.raft.leader_id

@@ -12,6 +12,8 @@ pub(super) struct Hosting {
     pub(super) disk_stalled: bool,
     /// The part of `Config::max_apply_lag` that all replicas use together, in bytes.
     pub(super) lag_of_all: u64,
+    /// This step is a tick of an overloaded node.
+    pub(super) saves_heartbeats: bool,
     /// The log must be compacted through this index soon; 0: none.
     pub(super) trim_through: Index,
     /// What the catalogue wants, as far as this node has applied it. Empty for the founders.

@@ -245,6 +245,9 @@ impl Node {
         let silent = stalled && !zoo::has(Bug::SendWhileStalled);
         messages.retain_mut(|message| {
             if message.is_heartbeat() {
+                if skips_heartbeat(&mut self.core, message) {
+                    return false;
+                }
                 // A sleeping follower would keep the level of the cluster, so it gets only its own.
                 let level = match self.core.hosting.is_hosted() {
                     true if self.core.keeps_up(message.to()) => Level::Healthy,
@@ -273,6 +276,24 @@ impl Node {
             self.core.out.push(Effect::Send(messages));
         }
     }
+}
+
+/// Whether a periodic heartbeat is left out, because the node is overloaded and the member has
+/// acknowledged new entries since the last tick. Heartbeats also carry health data, so it still gets
+/// about three in an election timeout.
+fn skips_heartbeat(core: &mut Core, heartbeat: &Message) -> bool {
+    if !core.hosting.is_hosted() {
+        return false;
+    }
+    let peer = core.peers.entry(heartbeat.to());
+    let skips = core.hosting.saves_heartbeats
+        && heartbeat.inner.context.is_empty()
+        && peer.acknowledged.is_some_and(|(_, at)| at == core.tick)
+        && core.tick - peer.last_heartbeat <= core.limits.election_tick / 4;
+    if !skips {
+        peer.last_heartbeat = core.tick;
+    }
+    skips
 }
 
 /// Rejects a snapshot if this program cannot read its protocol version, if it lacks the

@@ -21,6 +21,8 @@ pub(crate) mod conf_change;
 pub(crate) mod context;
 mod core;
 mod deduplication;
+#[cfg(feature = "groups")]
+pub(crate) mod deferral;
 pub(crate) mod disk_space;
 pub(crate) mod effect;
 mod election;

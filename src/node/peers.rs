@@ -38,6 +38,8 @@ pub(super) struct Peer {
     pub(super) versions: Option<Versions>,
     /// The last index that the peer has acknowledged, and the tick at which that index last grew.
     pub(super) acknowledged: Option<(Index, u64)>,
+    /// Among many groups: the tick of the last heartbeat that it was sent.
+    pub(super) last_heartbeat: u64,
     /// The tick at which the peer's data directory was admitted to the cluster.
     pub(super) admitted: Option<u64>,
     /// The peer's current catch-up round.

@@ -45,6 +45,15 @@ pub(super) struct Pending {
     pub(super) built: Option<Box<SnapshotMeta>>,
 }
 
+#[cfg(feature = "groups")]
+impl Pending {
+    /// Whether it only appends entries, and no message waits for it.
+    fn is_unawaited(&self) -> bool {
+        let only_appends = !self.vote && (self.first.is_some() || !self.writes);
+        only_appends && self.messages.is_empty()
+    }
+}
+
 /// The work that can continue because batches have become durable.
 #[derive(Debug, Default)]
 pub(super) struct Released {
@@ -103,6 +112,27 @@ impl Pipeline {
     #[cfg(feature = "groups")]
     pub(super) fn shrink(&mut self) {
         self.pending.shrink_to_fit();
+    }
+
+    /// Takes the messages of the batch `number`, if it is the last one, they only acknowledge
+    /// entries, and no pending batch does more than append entries.
+    #[cfg(feature = "groups")]
+    pub(super) fn take_acknowledgements(&mut self, number: u64) -> Vec<Message> {
+        let mut earlier = self.pending.iter_mut();
+        let Some(last) = earlier.next_back().filter(|last| last.number == number) else {
+            return Vec::new();
+        };
+        let is_plain = !last.vote && last.messages.iter().all(Message::acknowledges);
+        match is_plain && earlier.all(|p| p.is_unawaited()) {
+            true => std::mem::take(&mut last.messages),
+            false => Vec::new(),
+        }
+    }
+
+    /// As [`Pipeline::first_unsynced`], if all pending batches are [unawaited](Pending::is_unawaited).
+    #[cfg(feature = "groups")]
+    pub(super) fn first_unawaited(&self) -> Option<Index> {
+        self.first_unsynced().filter(|_| self.pending.iter().all(Pending::is_unawaited))
     }
 
     /// The first entry that a pending write touches; 0: a pending write replaces the whole log.
@@ -246,6 +276,27 @@ mod tests {
         assert_eq!(push(&mut p, Pending { writes: true, vote: true, ..beat() }), 0);
         assert_eq!(push(&mut p, beat()), 0);
         assert_eq!(p.persisted(3, 0).messages.len(), 2);
+    }
+
+    #[test]
+    #[cfg(feature = "groups")]
+    fn r2_acknowledgements_leave_the_pipeline_only_ahead_of_nothing_but_appends() {
+        let append = || Pending { first: Some(5), ..write() };
+        let acking = || Pending { messages: sending(MsgAppendResponse).messages, ..append() };
+        let voting = Pending { vote: true, ..append() };
+        for (earlier, last, taken) in [
+            (append(), acking(), 1),
+            (voting, acking(), 0),
+            (acking(), acking(), 0),
+            (append(), Pending { vote: true, ..acking() }, 0),
+        ] {
+            let mut p = Pipeline::default();
+            push(&mut p, earlier);
+            push(&mut p, last);
+            assert!(p.take_acknowledgements(1).is_empty(), "that batch is not the last");
+            assert_eq!(p.take_acknowledgements(2).len(), taken);
+            assert_eq!(p.first_unawaited().is_some(), taken == 1);
+        }
     }
 
     #[test]

@@ -256,6 +256,8 @@ fn wrap(core: &mut Core, mut messages: Vec<eraftpb::Message>) -> Vec<Message> {
         return Vec::new();
     }
     let mut wrapped = core.spares.messages.take();
+    // The list of a follower waits for the disk, and thousands of groups may each hold one.
+    wrapped.reserve_exact(messages.len());
     wrapped.extend(messages.drain(..).map(Message::new));
     if core.raw.raft.msgs.is_empty() && messages.capacity() <= KEPT_MESSAGES {
         core.raw.raft.msgs = messages;

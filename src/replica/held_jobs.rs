@@ -69,9 +69,7 @@ impl HeldJobs {
         if self.jobs.is_empty() || self.awaits_snapshot(node) {
             return false;
         }
-        node.is_leader()
-            || self.weight >= MAX_BYTES
-            || now >= *self.deadline.get_or_insert(now + MAX_DELAY)
+        !self.may_wait(node) || now >= *self.deadline.get_or_insert(now + MAX_DELAY)
     }
 
     /// Whether the restore of the local snapshot at startup is delayed because the leader may send
@@ -82,6 +80,11 @@ impl HeldJobs {
             && !self.jobs.iter().any(|job| matches!(job, Job::Query(_)))
             && node.may_get_snapshot();
         self.is_first
+    }
+
+    /// Whether no caller waits for the jobs, and they are small.
+    pub(super) fn may_wait(&self, node: &Node) -> bool {
+        !node.is_leader() && self.weight < MAX_BYTES
     }
 
     pub(super) fn release(&mut self) -> Drain<'_, Job> {

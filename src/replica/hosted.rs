@@ -1,5 +1,5 @@
-//! The step of a replica among many groups. Its node decides when it ticks, and it holds no job
-//! back for a moment, because one turn wakes the Stores of many groups together.
+//! The step of a replica among many groups. Its node decides when it ticks, and when its Store
+//! gets the jobs.
 
 use super::Replica;
 use super::held_jobs::HeldJobs;
@@ -23,11 +23,13 @@ impl StepTicks {
 }
 
 impl Replica {
-    /// As [`Replica::step`], with the ticks that are `due`. The caller sets the clock.
+    /// As [`Replica::step`], with the ticks that are `due`. The caller sets the clock. If
+    /// `may_hold`, a follower leaves small applies for a later step, so that its Store gets larger batches.
     pub(crate) fn step_hosted(
         &mut self,
         input: &mut Input,
         due: StepTicks,
+        may_hold: bool,
         buffers: &mut Buffers,
         out: &mut Vec<Effect>,
     ) {
@@ -47,7 +49,8 @@ impl Replica {
         if due.now {
             self.tick(out);
         }
-        if !self.failed && !self.held.awaits_snapshot(&self.node) {
+        let holds = may_hold && self.node.has_replayed() && self.held.may_wait(&self.node);
+        if !self.failed && !holds && !self.held.awaits_snapshot(&self.node) {
             out.extend(self.held.release().map(Effect::Store));
         }
         self.node.exchange_buffers(buffers);

@@ -48,17 +48,28 @@ impl StoreQueue {
     /// Queues jobs, unless the queue is closed. Returns the jobs that a snapshot has made obsolete
     /// (see [`JobQueue::push`]).
     pub(crate) fn push(&self, jobs: impl IntoIterator<Item = Job>) -> Superseded {
+        let (superseded, waker) = self.push_quietly(jobs);
+        waker.into_iter().for_each(Waker::wake);
+        superseded
+    }
+
+    /// As [`StoreQueue::push`], but returns the waker of the task, which the caller must wake.
+    #[inline]
+    pub(crate) fn push_quietly(
+        &self,
+        jobs: impl IntoIterator<Item = Job>,
+    ) -> (Superseded, Option<Waker>) {
         let mut state = lock(&self.state);
         if state.closed {
-            return Superseded::default();
+            return Default::default();
         }
         let was_empty = state.jobs.is_empty();
         let superseded = state.jobs.push(jobs);
-        if was_empty && !state.jobs.is_empty() {
-            state.since = Some(Instant::now());
-            wake(state);
+        if !was_empty || state.jobs.is_empty() {
+            return (superseded, None);
         }
-        superseded
+        state.since = Some(Instant::now());
+        (superseded, state.waker.take())
     }
 
     /// Keeps the list of an apply that is done.

@@ -92,6 +92,10 @@ impl Port for ReplicaPort {
         self.parts.group.inbox.take_and_arm(empty, &self.bell);
     }
 
+    fn collect_completions(&mut self, empty: &mut Input) {
+        self.parts.group.inbox.drain_completions(&mut empty.completions);
+    }
+
     fn small_snapshot(&self, position: Position) -> Option<Bytes> {
         self.parts.files.in_memory(&self.parts.group.snapshots.get()?.path(position))
     }
@@ -100,7 +104,9 @@ impl Port for ReplicaPort {
         let Parts { group, apply, forwarder, snapshotter, .. } = &self.parts;
         match effect {
             Effect::Store(job) => {
-                apply.push([job]).into_iter().for_each(|i| self.retain_snapshots(i))
+                let (superseded, waker) = apply.push_quietly(job);
+                lock(&self.hub.woken_stores).extend(waker);
+                superseded.into_iter().for_each(|index| self.retain_snapshots(index));
             }
             Effect::ReadLog { from } => self.read_log(from),
             Effect::SendSnapshot { to, message } => snapshotter.send(to, *message),

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, mpsc};
+use std::task::Waker;
 
 use tokio::sync::oneshot;
 
@@ -17,11 +18,13 @@ use crate::lock::lock;
 use crate::log::shared::ReplicaId;
 use crate::multi::bundle::is_bundle;
 use crate::multi::pulses::Readiness;
+use crate::multi::queue::CALLS_PER_TURN;
 use crate::multi::{MultiRaft, Output};
 use crate::node::Node;
 use crate::node::event::{Change, Event};
 use crate::replica::input::Input;
 use crate::replica::{Now, Uptime};
+use crate::system;
 use crate::transport::Transport;
 use crate::types::RaftId;
 
@@ -63,7 +66,9 @@ impl Others {
     ) -> Option<Box<Self>> {
         let (hub, identity) = (Hub::of(root)?, root.host.view().identity?);
         let (_, node) = identity.cluster?;
-        let multi = MultiRaft::new(&root.host.config, node, identity.boot);
+        // The simulator has few groups, and must overload a node with them.
+        let calls_per_turn = if system::is_simulated() { 1 } else { CALLS_PER_TURN };
+        let multi = MultiRaft::new(&root.host.config, node, identity.boot, calls_per_turn);
         *hub.heard.write().unwrap_or_else(PoisonError::into_inner) = vec![(node, Readiness::Ready)];
         let (transport, holds) = (transport.clone(), holds.clone());
         let attached = Attached { dir, transport: transport.clone(), reads_back, holds };
@@ -202,6 +207,12 @@ impl Others {
         sent
     }
 
+    /// Wakes the Stores that have got jobs. If each were woken by itself, a thread of their runtime
+    /// would wake up and park again for each.
+    pub(in crate::driver) fn wake_stores(&self) {
+        lock(&self.hub.woken_stores).drain(..).for_each(Waker::wake);
+    }
+
     pub(in crate::driver) fn deadline(&self) -> Uptime {
         self.multi.deadline()
     }
@@ -243,6 +254,7 @@ impl Others {
 
 impl Drop for Others {
     fn drop(&mut self) {
+        self.wake_stores();
         self.hub.attached.send_replace(None);
         // The orders are dropped outside of the lock, because that may post another one.
         let posted = lock(&self.hub.posted).take();

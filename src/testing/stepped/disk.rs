@@ -114,7 +114,7 @@ impl Disk {
     }
 
     /// Counts a start, and loads the durable state.
-    pub(super) fn boot(&mut self, seed: u64, store_applied: Option<Index>) -> Boot {
+    pub(crate) fn boot(&mut self, seed: u64, store_applied: Option<Index>) -> Boot {
         self.identity.boot += 1;
         self.durable.reached = 0;
         (self.written, self.last_number) = (self.durable.clone(), 0);
