@@ -18,15 +18,6 @@ pub(crate) const CALLS_PER_TURN: usize = 16;
 /// A long turn admits one for this many other steps. An entry causes about four.
 const STEPS_PER_CALL: usize = 8;
 
-/// The queues that hold one replica.
-#[derive(Debug, Default)]
-pub(super) struct Queued {
-    pub(super) is_ready: bool,
-    pub(super) is_called: bool,
-    /// It has left the queue of the called, so its next step takes the calls from its inbox.
-    pub(super) takes_calls: bool,
-}
-
 #[derive(Debug)]
 pub(super) struct Queue {
     /// The replicas with messages, durable writes or news of the nodes.

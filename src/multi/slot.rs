@@ -9,7 +9,6 @@ use super::bundle::{Item, Signal};
 use super::common::Common;
 use super::leaders::Return;
 use super::node_of;
-use super::queue::Queued;
 use super::sleep::{Facts, Sleep};
 use super::waiting::Keys;
 use crate::error::Error;
@@ -66,6 +65,15 @@ pub(super) enum Trim {
     Runs {
         until: u64,
     },
+}
+
+/// The queues that hold one replica.
+#[derive(Debug, Default)]
+pub(super) struct Queued {
+    pub(super) is_ready: bool,
+    pub(super) is_called: bool,
+    /// It has left the queue of the called, so its next step takes the calls from its inbox.
+    pub(super) takes_calls: bool,
 }
 
 /// A replica, and the input that waits for it outside of its port.

@@ -286,34 +286,39 @@ impl VfsFile for SmallFile {
     }
 }
 
-#[test]
-fn a_directory_is_synced_only_after_a_change_on_the_disk() -> io::Result<()> {
+#[cfg(test)]
+mod tests {
+    use super::*;
     use crate::snapshot::dir::SnapshotDir;
+    use crate::testing::vfs::FaultyVfs;
     use crate::types::Position;
 
-    let (disk, id) = (crate::testing::vfs::FaultyVfs::new(), ReplicaId { group: 1, raft_id: 1 });
-    let files = Arc::new(Files::open(Arc::new(disk.clone()), Path::new("/data"), id)?);
-    files.create()?;
-    let syncs = || {
-        let before = disk.calls();
-        files.sync_dir(files.path()).map(|()| disk.calls() > before)
-    };
-    assert_eq!([syncs()?, syncs()?], [true, false]);
+    #[test]
+    fn a_directory_is_synced_only_after_a_change_on_the_disk() -> io::Result<()> {
+        let (disk, id) = (FaultyVfs::new(), ReplicaId { group: 1, raft_id: 1 });
+        let files = Arc::new(Files::open(Arc::new(disk.clone()), Path::new("/data"), id)?);
+        files.create()?;
+        let syncs = || {
+            let before = disk.calls();
+            files.sync_dir(files.path()).map(|()| disk.calls() > before)
+        };
+        assert_eq!([syncs()?, syncs()?], [true, false]);
 
-    let snapshots = SnapshotDir::peek(files.clone(), files.path());
-    let [old, new] = [2, 3].map(|index| snapshots.path(Position { index, term: 1 }));
-    files.open(&old, OpenMode::Create)?.write_all_at(b"small", 0)?;
-    files.rename(&old, &new)?;
-    files.remove(&new)?;
-    assert!(!syncs()?);
+        let snapshots = SnapshotDir::peek(files.clone(), files.path());
+        let [old, new] = [2, 3].map(|index| snapshots.path(Position { index, term: 1 }));
+        files.open(&old, OpenMode::Create)?.write_all_at(b"small", 0)?;
+        files.rename(&old, &new)?;
+        files.remove(&new)?;
+        assert!(!syncs()?);
 
-    files.open(&old, OpenMode::Create)?.set_len(MAX_SMALL_SNAPSHOT as u64 + 1)?;
-    assert!(syncs()?);
-    files.rename(&old, &new)?;
-    assert!(syncs()?);
-    files.remove(&new)?;
-    assert!(syncs()?);
-    files.open(&files.path().join("skipped-7"), OpenMode::Create)?;
-    assert!(syncs()?);
-    Ok(())
+        files.open(&old, OpenMode::Create)?.set_len(MAX_SMALL_SNAPSHOT as u64 + 1)?;
+        assert!(syncs()?);
+        files.rename(&old, &new)?;
+        assert!(syncs()?);
+        files.remove(&new)?;
+        assert!(syncs()?);
+        files.open(&files.path().join("skipped-7"), OpenMode::Create)?;
+        assert!(syncs()?);
+        Ok(())
+    }
 }
