@@ -175,7 +175,8 @@ impl Inbox {
         state.waker.get_or_insert_with(|| waker.clone());
     }
 
-    /// Moves only the completions of one of many groups to `empty`.
+    /// Moves only the completions of one of many groups to `empty`. All groups share that vector,
+    /// so an exchange would leave its capacity in every inbox.
     #[cfg(feature = "groups")]
     pub(crate) fn drain_completions(&self, empty: &mut Vec<Event>) {
         empty.append(&mut lock(&self.state).input.completions);

@@ -111,7 +111,7 @@ pub(crate) struct Hub {
     /// The threads of the Stores that block.
     stores: Arc<Pool>,
     /// The apply tasks that have got jobs in this turn. They are woken at its end, all together.
-    woken_stores: Mutex<Vec<Waker>>,
+    stores_to_wake: Mutex<Vec<Waker>>,
 }
 
 impl fmt::Debug for Hub {
@@ -142,7 +142,7 @@ impl Hub {
             turns: Turns::new(MAX_SMALL_SNAPSHOT as u64, MAX_SMALL_TRANSFERS),
             reads: Semaphore::new(MAX_READS),
             stores: Pool::new(root.host.config.slow_apply),
-            woken_stores: Mutex::default(),
+            stores_to_wake: Mutex::default(),
         });
         root.further.get_or_init(|| hub.clone());
         hub

@@ -19,6 +19,7 @@ use std::iter;
 use bytes::{Buf, BufMut, Bytes};
 use prost::encoding::{decode_varint, encode_varint};
 
+use super::node_of;
 use super::pulses::{Beat, Readiness};
 use crate::log::shared::GroupId;
 use crate::transport::convert::direct;
@@ -191,6 +192,11 @@ impl Bundles {
         let length = u32::try_from(out.len() - head - 5).unwrap_or(u32::MAX);
         out[head] = kind;
         out[head + 1..head + 5].copy_from_slice(&length.to_le_bytes());
+    }
+
+    /// Pushes a message for the node of its receiver.
+    pub(super) fn push_raft(&mut self, group: GroupId, message: Message) {
+        self.push(node_of(message.to()), group, Item::Raft(message));
     }
 
     /// Makes the next bundle to this node a pulse.

@@ -212,7 +212,7 @@ impl MultiRaft {
                 for mut message in acknowledgements {
                     // After a slow write, its report of this node's clock is out of date (R29).
                     message.vitals.take_if(|_| !is_recent);
-                    self.common.bundles.push(node_of(message.to()), id.group, Item::Raft(message));
+                    self.common.bundles.push_raft(id.group, message);
                 }
                 slot.durable = Some(number);
                 if !slot.deferrable.persisted {

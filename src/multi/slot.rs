@@ -19,7 +19,7 @@ use crate::node::deferral::Deferrable;
 use crate::node::effect::Effect;
 use crate::node::event::Event;
 use crate::replica::Replica;
-use crate::replica::hosted::StepTicks;
+use crate::replica::hosted::{Applies, StepTicks};
 use crate::replica::input::Input;
 use crate::store::panic_text;
 use crate::types::{Position, RaftId};
@@ -219,9 +219,10 @@ impl Slot {
             common.handing.remove(&self.id.group);
         }
         self.gather(common);
-        let holds_jobs = common.is_overloaded && common.may_defer() && !ticks;
+        let batches = common.is_overloaded && common.may_defer() && !ticks;
+        let applies = if batches { Applies::Batched } else { Applies::Now };
         let Common { input, buffers, effects, .. } = common;
-        self.replica.step_hosted(input, due, holds_jobs, buffers, effects);
+        self.replica.step_hosted(input, due, applies, buffers, effects);
         if !self.carry_out(common) {
             return false;
         }
@@ -283,10 +284,7 @@ impl Slot {
         for effect in common.effects.drain(..) {
             match effect {
                 Effect::Send(mut messages) => {
-                    for message in messages.drain(..) {
-                        let to = node_of(message.to());
-                        common.bundles.push(to, replica.group, Item::Raft(message));
-                    }
+                    messages.drain(..).for_each(|m| common.bundles.push_raft(replica.group, m));
                     common.buffers.spares.messages.put(messages);
                 }
                 Effect::Persist { number, batch } => {
@@ -311,14 +309,12 @@ impl Slot {
 
     /// Leaves the acknowledgements to the write of this turn, and decides which input can wait.
     fn defer(&mut self, common: &mut Common) {
-        let node = self.replica.node_mut();
+        let (node, group) = (self.replica.node_mut(), self.id.group);
         if let Some(batch) = common.writes.last_of(self.id) {
             batch.acknowledgements = node.take_acknowledgements(batch.number);
             batch.clock = common.pulses.clock;
             if zoo::has(Bug::AckBeforeWrite) {
-                for message in batch.acknowledgements.drain(..) {
-                    common.bundles.push(node_of(message.to()), self.id.group, Item::Raft(message));
-                }
+                batch.acknowledgements.drain(..).for_each(|m| common.bundles.push_raft(group, m));
             }
         }
         self.deferrable = if common.may_defer() { node.deferrable() } else { Default::default() };
@@ -374,7 +370,7 @@ impl Slot {
         }
         // One more step publishes the status that stays until the replica wakes.
         let Common { input, buffers, effects, .. } = common;
-        self.replica.step_hosted(input, StepTicks::default(), false, buffers, effects);
+        self.replica.step_hosted(input, StepTicks::default(), Applies::Now, buffers, effects);
         let runs = self.carry_out(common);
         self.port.stepped(self.replica.node(), false);
         self.shrink();

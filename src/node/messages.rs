@@ -245,7 +245,7 @@ impl Node {
         let silent = stalled && !zoo::has(Bug::SendWhileStalled);
         messages.retain_mut(|message| {
             if message.is_heartbeat() {
-                if skips_heartbeat(&mut self.core, message) {
+                if !admit_heartbeat(&mut self.core, message) {
                     return false;
                 }
                 // A sleeping follower would keep the level of the cluster, so it gets only its own.
@@ -278,22 +278,22 @@ impl Node {
     }
 }
 
-/// Whether a periodic heartbeat is left out, because the node is overloaded and the member has
-/// acknowledged new entries since the last tick. Heartbeats also carry health data, so it still gets
-/// about three in an election timeout.
-fn skips_heartbeat(core: &mut Core, heartbeat: &Message) -> bool {
+/// Records a heartbeat as sent, or returns false to leave it out. An overloaded node leaves out a
+/// periodic one if the member has acknowledged new entries since the last tick. Heartbeats also carry
+/// health data, so the member still gets about three in an election timeout.
+fn admit_heartbeat(core: &mut Core, heartbeat: &Message) -> bool {
     if !core.hosting.is_hosted() {
-        return false;
+        return true;
     }
     let peer = core.peers.entry(heartbeat.to());
-    let skips = core.hosting.saves_heartbeats
+    let is_redundant = core.hosting.saves_heartbeats
         && heartbeat.inner.context.is_empty()
         && peer.acknowledged.is_some_and(|(_, at)| at == core.tick)
         && core.tick - peer.last_heartbeat <= core.limits.election_tick / 4;
-    if !skips {
+    if !is_redundant {
         peer.last_heartbeat = core.tick;
     }
-    skips
+    !is_redundant
 }
 
 /// Rejects a snapshot if this program cannot read its protocol version, if it lacks the

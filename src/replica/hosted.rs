@@ -22,14 +22,21 @@ impl StepTicks {
     }
 }
 
+/// When the Store of a follower gets small applies.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Applies {
+    Now,
+    /// They may wait for a later step, so that the Store gets larger batches.
+    Batched,
+}
+
 impl Replica {
-    /// As [`Replica::step`], with the ticks that are `due`. The caller sets the clock. If
-    /// `may_hold`, a follower leaves small applies for a later step, so that its Store gets larger batches.
+    /// As [`Replica::step`], with the ticks that are `due`. The caller sets the clock.
     pub(crate) fn step_hosted(
         &mut self,
         input: &mut Input,
         due: StepTicks,
-        may_hold: bool,
+        applies: Applies,
         buffers: &mut Buffers,
         out: &mut Vec<Effect>,
     ) {
@@ -49,7 +56,9 @@ impl Replica {
         if due.now {
             self.tick(out);
         }
-        let holds = may_hold && self.node.has_replayed() && self.held.may_wait(&self.node);
+        let holds = applies == Applies::Batched
+            && self.node.has_replayed()
+            && self.held.may_wait(&self.node);
         if !self.failed && !holds && !self.held.awaits_snapshot(&self.node) {
             out.extend(self.held.release().map(Effect::Store));
         }

@@ -44,6 +44,7 @@ impl Note {
     }
 
     fn parse(name: &str) -> Option<Self> {
+        // Every candidate below has one of these prefixes. This saves formatting them for other files.
         if !name.starts_with("skip") && !name.starts_with("apply") {
             return None;
         }

@@ -105,7 +105,7 @@ impl Port for ReplicaPort {
         match effect {
             Effect::Store(job) => {
                 let (superseded, waker) = apply.push_quietly(job);
-                lock(&self.hub.woken_stores).extend(waker);
+                lock(&self.hub.stores_to_wake).extend(waker);
                 superseded.into_iter().for_each(|index| self.retain_snapshots(index));
             }
             Effect::ReadLog { from } => self.read_log(from),

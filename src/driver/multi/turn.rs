@@ -210,7 +210,7 @@ impl Others {
     /// Wakes the Stores that have got jobs. If each were woken by itself, a thread of their runtime
     /// would wake up and park again for each.
     pub(in crate::driver) fn wake_stores(&self) {
-        lock(&self.hub.woken_stores).drain(..).for_each(Waker::wake);
+        lock(&self.hub.stores_to_wake).drain(..).for_each(Waker::wake);
     }
 
     pub(in crate::driver) fn deadline(&self) -> Uptime {

@@ -19,6 +19,14 @@ use crate::types::NodeId;
 /// For each group, the nodes of its replicas before the strike.
 type Placement = BTreeMap<GroupId, Vec<NodeId>>;
 
+/// The links of an isolated node that are cut.
+#[derive(Clone, Copy, PartialEq)]
+enum Cut {
+    Both,
+    Incoming,
+    Outgoing,
+}
+
 impl World {
     pub(super) async fn strike(&mut self) {
         let listed = self.listed().await.expect("a cluster at rest answers");
@@ -26,13 +34,13 @@ impl World {
         let (placement, id): (Placement, _) = (listed.keys().map(placed).collect(), self.any());
         let max_delay = Duration::from_millis(self.rng.pick(&[0, 5, 20]));
         self.setup.network.links.set_faults(Faults { max_delay, ..Faults::default() });
-        let (mut is_heard, mut is_deaf) = (false, false);
+        let mut cut = None;
         let (groups, all): (Vec<GroupId>, Vec<_>) =
             (listed.keys().copied().collect(), listed.clone().into_iter().collect());
         match self.rng.below(19) {
             0 => self.kill(id).await,
             1 => self.stop_gently(id, &groups).await,
-            2 | 3 => (is_heard, is_deaf) = self.isolate(id),
+            2 | 3 => cut = Some(self.isolate(id)),
             4 => return self.restart(&[id], &placement).await,
             5 => return self.restart(&self.ids(), &placement).await,
             6 | 7 => return self.fail_a_leader(&placement).await,
@@ -51,7 +59,7 @@ impl World {
             _ => return self.grow(),
         }
         let (struck, timeout) = (Instant::now(), self.setup.config.election_timeout());
-        if is_deaf {
+        if matches!(cut, Some(Cut::Both | Cut::Incoming)) {
             // Its leaders step down as soon as the others are silent, without a check of the quorum.
             let deadline = struck + timeout * 3 / 2;
             self.demand_until(deadline, |world| world.check_deposed(&placement, id)).await;
@@ -68,6 +76,7 @@ impl World {
         })
         .await;
         // A node that is heard and hears nothing is not silent, so leaders wait for its answer.
+        let is_heard = cut == Some(Cut::Incoming);
         let check_sleep = |world: &Self| if is_heard { Ok(()) } else { world.check_sleep(id) };
         self.demand(10, check_sleep).await;
         if self.rng.one_in(3) {
@@ -154,18 +163,19 @@ impl World {
         awake.map_or(Ok(()), |(id, _)| Err(format!("G5: node {id} stays awake")))
     }
 
-    /// Cuts the links of a node in both directions, or in one. Returns whether it can still send, and
-    /// whether it receives nothing.
-    fn isolate(&mut self, id: NodeId) -> (bool, bool) {
+    fn isolate(&mut self, id: NodeId) -> Cut {
         self.note("isolations", id);
-        let (sends, receives) = self.rng.pick(&[(false, false), (true, false), (false, true)]);
-        for other in self.ids().into_iter().filter(|other| *other != id) {
-            let cuts = [(!sends).then_some((id, other)), (!receives).then_some((other, id))];
-            for (from, to) in cuts.into_iter().flatten() {
-                self.setup.network.links.cut_one_way(&addr_of(from), &addr_of(to));
+        let cut = self.rng.pick(&[Cut::Both, Cut::Incoming, Cut::Outgoing]);
+        let (links, own) = (&self.setup.network.links, addr_of(id));
+        for other in self.ids().into_iter().filter(|other| *other != id).map(addr_of) {
+            if cut != Cut::Incoming {
+                links.cut_one_way(&own, &other);
+            }
+            if cut != Cut::Outgoing {
+                links.cut_one_way(&other, &own);
             }
         }
-        (sends, !receives)
+        cut
     }
 
     /// Restarts nodes before anybody misses their pulses.
