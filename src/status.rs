@@ -279,8 +279,8 @@ impl Status {
     /// Computes the health from the other fields and `alarms`. `audience` selects whether remedies
     /// name API calls or `raftctl` commands.
     pub(crate) fn health_for(&self, audience: Audience, alarms: &[Alarm]) -> Health {
-        let volatile = alarms.iter().any(|alarm| alarm.kind == Kind::VolatileNoQuorum);
-        let mut health = health::evaluate(self, audience, volatile);
+        let instead = alarms.iter().map(|alarm| alarm.kind).find(|kind| kind.replaces_recovery());
+        let mut health = health::evaluate(self, audience, instead);
         alarm::add(if self.role == Role::Stopped { &[] } else { alarms }, audience, &mut health);
         health
     }
@@ -294,16 +294,14 @@ impl Status {
         self.health = self.health_for(Audience::Program, alarms).to_string();
     }
 
-    /// For a node with `Durability::Volatile`: if it lacks a quorum, replaces the advice to recover
-    /// from a data directory, because there is none.
-    pub(crate) fn advise_volatile(&mut self) {
+    /// If this node lacks a quorum, raises an alarm that [replaces](Kind::replaces_recovery) the
+    /// advice to recover from a data directory.
+    pub(crate) fn replace_recovery(&mut self, kind: Kind, detail: &str) {
         if !health::lacks_quorum(self) {
             return;
         }
-        let (kind, mut alarms) = (Kind::VolatileNoQuorum, self.alarms());
-        alarms.retain(|alarm| alarm.kind != kind);
-        let detail = "with Durability::Volatile, a voter that restarts loses its state, and cannot \
-                      rejoin without a quorum of the others";
+        let mut alarms = self.alarms();
+        alarms.retain(|alarm| !alarm.kind.replaces_recovery());
         alarms.push(Alarm { kind, node: self.id, detail: detail.to_owned() });
         self.set_alarms(&alarms);
     }

@@ -2,7 +2,6 @@
 //! the problems that other members report.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -36,9 +35,7 @@ impl Mailbox {
     /// disk blocks the event loop.
     fn own_view(&self, charts: bool) -> String {
         let status = self.group.status.borrow().clone();
-        let has_groups = self.group.host.has_groups.load(Ordering::Relaxed);
-        let audience = if has_groups { Audience::OperatorOfGroups } else { Audience::Operator };
-        let health = status.health_for(audience, &status.alarms());
+        let health = status.health_for(Audience::Operator, &status.alarms());
         let view = self.group.host.view();
         let members = view.membership.iter().flat_map(|m| &m.members);
         let weights: BTreeMap<_, _> =

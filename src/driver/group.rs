@@ -19,7 +19,7 @@ use tokio::sync::watch;
 use super::inbox::Inbox;
 use super::metrics::Metrics;
 use super::staging::Staging;
-use crate::config::{Checks, Durability};
+use crate::config::Checks;
 use crate::error::{Error, Leader, Result};
 use crate::host::{Host, Phase};
 use crate::node::event::{Applied, Event, Freshness, Read};
@@ -150,8 +150,8 @@ impl Group {
     pub(crate) fn complete(&self, status: &mut Status) {
         self.host.complete(status);
         self.alarms.complete(status);
-        if self.host.config.durability == Durability::Volatile {
-            status.advise_volatile();
+        if let Some((kind, detail)) = self.instead_of_recovery() {
+            status.replace_recovery(kind, detail);
         }
     }
 

@@ -40,6 +40,10 @@ pub(crate) enum Kind {
     StoreDiskFull,
     /// A node with `Durability::Volatile` lacks a quorum.
     VolatileNoQuorum,
+    /// The catalogue of many groups lacks a quorum.
+    CatalogueNoQuorum,
+    /// One of many groups lacks a quorum.
+    GroupNoQuorum,
     /// Some replicas differ from a quorum.
     ReplicaDiffers,
     /// Replicas differ, and no quorum of them agrees.
@@ -75,6 +79,11 @@ impl Kind {
 
     pub(crate) fn summary(self) -> &'static str {
         self.wording().summary
+    }
+
+    /// Whether its remedy replaces the advice to recover from a data directory.
+    pub(super) fn replaces_recovery(self) -> bool {
+        matches!(self, Self::VolatileNoQuorum | Self::CatalogueNoQuorum | Self::GroupNoQuorum)
     }
 
     fn wording(self) -> &'static Wording {

@@ -10,6 +10,7 @@ use std::fmt;
 
 use serde::Serialize;
 
+use super::alarm::Kind;
 use super::remedy::Action;
 use super::{Audience, MemberStatus, Replication, Role, Status, VotingRole};
 use crate::types::NodeId;
@@ -112,16 +113,16 @@ impl fmt::Display for Health {
     }
 }
 
-/// Computes the health from a status. `volatile`: the cluster has no data directories to recover
-/// from.
-pub(super) fn evaluate(s: &Status, to: Audience, volatile: bool) -> Health {
+/// Computes the health from a status. `instead` is the alarm that replaces the advice to recover
+/// from a data directory.
+pub(super) fn evaluate(s: &Status, to: Audience, instead: Option<Kind>) -> Health {
     let mut health = match s.role {
         Role::Stopped => summary_only(Level::Unavailable, "stopped"),
         _ if s.removed => removed(s),
         Role::Starting => starting(s),
-        Role::Leader => leading(s, to, volatile),
+        Role::Leader => leading(s, to, instead),
         Role::Follower | Role::Learner | Role::PreCandidate | Role::Candidate => {
-            if s.leader_id == 0 { leaderless(s, to, volatile) } else { following(s) }
+            if s.leader_id == 0 { leaderless(s, to, instead) } else { following(s) }
         }
     };
     own::add(s, to, &mut health);
@@ -186,19 +187,30 @@ fn spare(s: &Status, counts: impl Fn(&MemberStatus) -> bool) -> i64 {
 /// Whether this node cannot reach a quorum. Always false for a follower that knows a leader.
 pub(super) fn lacks_quorum(s: &Status) -> bool {
     let is_member = !matches!(s.role, Role::Starting | Role::Stopped) && !s.removed;
-    is_member && (s.is_leader() || !s.has_leader()) && spare(s, |m| m.reachable != Some(false)) < 0
+    is_member
+        && match s.is_leader() {
+            true => spare(s, may_acknowledge) < 0,
+            false => !s.has_leader() && spare(s, |m| m.reachable != Some(false)) < 0,
+        }
 }
 
-fn leading(s: &Status, to: Audience, volatile: bool) -> Health {
-    let receives = |m: &MemberStatus| m.replication == Some(Replication::Snapshot);
-    let there = |m: &MemberStatus| m.reachable != Some(false) && !receives(m);
-    let sure = spare(s, |m| there(m) && m.acknowledges == Some(true));
-    let hoped = spare(s, |m| there(m) && m.acknowledges != Some(false));
+/// Whether the leader can send entries to this member.
+fn takes_entries(m: &MemberStatus) -> bool {
+    m.reachable != Some(false) && m.replication != Some(Replication::Snapshot)
+}
+
+fn may_acknowledge(m: &MemberStatus) -> bool {
+    takes_entries(m) && m.acknowledges != Some(false)
+}
+
+fn leading(s: &Status, to: Audience, instead: Option<Kind>) -> Health {
+    let sure = spare(s, |m| takes_entries(m) && m.acknowledges == Some(true));
+    let hoped = spare(s, may_acknowledge);
     // A voter that has not yet answered a new leader does not count as a lost quorum.
     let spare = sure.max(hoped.min(0));
     // A voter whose Store lags helps to commit, but cannot answer callers in time. So at least one
     // voter whose Store keeps up must remain after the failures.
-    let keep_up = s.members.iter().filter(|m| m.voter && there(m) && !m.store_lags).count();
+    let keep_up = s.members.iter().filter(|m| m.voter && takes_entries(m) && !m.store_lags).count();
     let spare = spare.min((keep_up as i64 - 1).max(0));
     let mut problems: Vec<Problem> =
         s.members.iter().filter_map(|m| member_problem(s, to, m, spare)).collect();
@@ -225,7 +237,7 @@ fn leading(s: &Status, to: Audience, volatile: bool) -> Health {
     }
     if spare < 0 {
         let what = format!("no quorum of the voters is reachable: {} more needed", -spare);
-        problems.insert(0, Problem::new(0, what, restore_quorum(to, volatile)));
+        problems.insert(0, Problem::new(0, what, restore_quorum(to, instead)));
     }
     Health { level, spare: Some(usize::try_from(spare).unwrap_or(0)), summary, problems }
 }
@@ -245,7 +257,7 @@ fn shrunk_cluster(s: &Status, to: Audience) -> Option<Problem> {
 
 /// Too few voters answer the vote requests of this node. That does not prove that they are down: a
 /// voter that hears a leader ignores them.
-fn unanswered(lacking: i64, to: Audience, volatile: bool) -> Problem {
+fn unanswered(lacking: i64, to: Audience, instead: Option<Kind>) -> Problem {
     let what = format!(
         "too few voters answer this node, {lacking} more needed: they are down, unreachable, or \
          follow a leader that this node cannot hear"
@@ -253,31 +265,28 @@ fn unanswered(lacking: i64, to: Audience, volatile: bool) -> Problem {
     let remedy = format!(
         "check the status of another node. If it has a leader, fix the network to this node; \
          otherwise, {}",
-        restore_quorum(to, volatile)
+        restore_quorum(to, instead)
     );
     Problem { node: 0, what, remedy }
 }
 
-fn restore_quorum(to: Audience, volatile: bool) -> String {
-    if volatile {
+fn restore_quorum(to: Audience, instead: Option<Kind>) -> String {
+    if instead == Some(Kind::VolatileNoQuorum) {
         return "if the missing voters are running, fix the network".to_owned();
     }
-    let last_resort = match to {
-        Audience::OperatorOfGroups => {
-            "stop the clients, keep the other nodes running, and move the \
-            groups into a new cluster: raftctl backup DIR --survivors, docs/groups-operations.md"
-                .to_owned()
-        }
-        Audience::Program | Audience::Operator => format!(
-            "stop all nodes and recover from the most up-to-date data directory: {}, docs/recovery.md",
-            to.name(Action::Recover)
-        ),
-    };
-    format!(
+    let mut remedy = format!(
         "start the missing voters, or fix the network; if their addresses have changed, set the \
-         new ones: {}; only if a quorum is permanently lost, {last_resort}",
+         new ones: {}",
         to.name(Action::SetAddresses)
-    )
+    );
+    if instead.is_none() {
+        remedy += &format!(
+            "; only if a quorum is permanently lost, stop all nodes and recover from the most \
+             up-to-date data directory: {}, docs/recovery.md",
+            to.name(Action::Recover)
+        );
+    }
+    remedy
 }
 
 /// The problem that the leader sees with a member, if any.
@@ -429,7 +438,7 @@ fn following(s: &Status) -> Health {
     summary_only(level, summary).with(refusals(s))
 }
 
-fn leaderless(s: &Status, to: Audience, volatile: bool) -> Health {
+fn leaderless(s: &Status, to: Audience, instead: Option<Kind>) -> Health {
     // Say "since this node started", because the cluster may have had no leader for longer.
     let since = if s.leader_ms >= s.up_ms { " since this node started," } else { "" };
     let none = format!("no leader is known{since} for {}", time(s.leader_ms));
@@ -446,7 +455,7 @@ fn leaderless(s: &Status, to: Audience, volatile: bool) -> Health {
     }
     let lacking = -spare(s, |m| m.reachable != Some(false));
     health.problems.push(if lacking > 0 {
-        unanswered(lacking, to, volatile)
+        unanswered(lacking, to, instead)
     } else if s.role == Role::Learner {
         let what = "a learner takes no part in elections, so it does not know the reason";
         Problem::new(0, what, "ask a voter for its status")

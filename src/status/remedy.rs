@@ -9,8 +9,6 @@ pub(crate) enum Audience {
     Program,
     /// An operator, who has `raftctl`.
     Operator,
-    /// The same, of a node with many groups. Its catalogue is never recovered in place.
-    OperatorOfGroups,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -28,27 +26,21 @@ impl Audience {
     pub(super) fn name(self, action: Action) -> String {
         match (action, self) {
             (Action::AddVoter, Self::Program) => "Mailbox::add_voter".into(),
-            (Action::AddVoter, Self::Operator | Self::OperatorOfGroups) => {
-                "raftctl add ID ADDR".into()
-            }
+            (Action::AddVoter, Self::Operator) => "raftctl add ID ADDR".into(),
             (Action::Remove(id), Self::Program) => format!("Mailbox::remove({id})"),
-            (Action::Remove(id), Self::Operator | Self::OperatorOfGroups) => {
+            (Action::Remove(id), Self::Operator) => {
                 format!("raftctl remove {id}")
             }
             (Action::Replace(id), Self::Program) => format!("Mailbox::replace({id}, another)"),
-            (Action::Replace(id), Self::Operator | Self::OperatorOfGroups) => {
+            (Action::Replace(id), Self::Operator) => {
                 format!("raftctl replace {id} NEW")
             }
             (Action::Transfer, Self::Program) => "Mailbox::transfer_leadership".into(),
-            (Action::Transfer, Self::Operator | Self::OperatorOfGroups) => {
-                "raftctl transfer ID".into()
-            }
+            (Action::Transfer, Self::Operator) => "raftctl transfer ID".into(),
             (Action::SetAddresses, Self::Program) => "raftline::offline::set_addresses".into(),
-            (Action::SetAddresses, Self::Operator | Self::OperatorOfGroups) => {
-                "raftctl addresses".into()
-            }
+            (Action::SetAddresses, Self::Operator) => "raftctl addresses".into(),
             (Action::Recover, Self::Program) => "raftline::offline::recover".into(),
-            (Action::Recover, Self::Operator | Self::OperatorOfGroups) => "raftctl recover".into(),
+            (Action::Recover, Self::Operator) => "raftctl recover".into(),
         }
     }
 }

@@ -7,6 +7,7 @@ use litemap::LiteMap;
 use slog::{info, warn};
 
 use super::Group;
+use crate::config::Durability;
 use crate::error::{Error, Result};
 use crate::lock::lock;
 use crate::status::alarm::{Alarm, Kind};
@@ -36,6 +37,27 @@ impl Alarms {
 }
 
 impl Group {
+    /// The alarm for a lost quorum and its detail, if `offline::recover` is not for this group.
+    pub(super) fn instead_of_recovery(&self) -> Option<(Kind, &'static str)> {
+        if self.host.config.durability == Durability::Volatile {
+            let detail = "with Durability::Volatile, a voter that restarts loses its state, and \
+                cannot rejoin without a quorum of the others";
+            Some((Kind::VolatileNoQuorum, detail))
+        } else if self.host.whole.get().is_some() {
+            Some((
+                Kind::GroupNoQuorum,
+                "this group takes no write without a quorum of its replicas",
+            ))
+        } else {
+            let detail =
+                "without a quorum of the catalogue, no group is created, moved or repaired";
+            self.host
+                .has_groups
+                .load(Ordering::Relaxed)
+                .then_some((Kind::CatalogueNoQuorum, detail))
+        }
+    }
+
     /// Raises an alarm with this detail, or clears it.
     pub(crate) fn set_alarm(&self, kind: Kind, detail: Option<String>) {
         let before = match detail.clone() {

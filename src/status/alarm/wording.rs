@@ -89,6 +89,25 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
         command: None,
     },
     Wording {
+        kind: Kind::CatalogueNoQuorum,
+        code: "catalogue-no-quorum",
+        level: Level::Unavailable,
+        summary: "no quorum is reachable",
+        remedy: "only if a quorum is permanently lost, stop the clients, keep the other nodes \
+            running, and move the groups into a new cluster: raftctl backup DIR --survivors, \
+            docs/groups-operations.md",
+        command: None,
+    },
+    Wording {
+        kind: Kind::GroupNoQuorum,
+        code: "group-no-quorum",
+        level: Level::Unavailable,
+        summary: "no quorum is reachable",
+        remedy: "only if those nodes are permanently lost: raftctl remove ID --force for each, \
+            then raftctl recover-groups, docs/groups-operations.md",
+        command: None,
+    },
+    Wording {
         kind: Kind::ReplicaDiffers,
         code: "replica-differs",
         level: Level::AtRisk,

@@ -284,3 +284,28 @@ fn a_node_whose_store_cannot_answer_reports_that_in_any_role() {
     let receives = Status { receives_percent: Some(40), ..follows(voters(3)) };
     check(receives, Unavailable, None, "40 % received");
 }
+
+#[test]
+fn an_alarm_replaces_the_advice_to_recover_wherever_that_is_given() {
+    let stalled = |id| MemberStatus { acknowledges: Some(false), ..member(id) };
+    let receiving = |id| MemberStatus { replication: Some(Replication::Snapshot), ..member(id) };
+    let lacking = [
+        leads([member(1), silent(2, 2000), silent(3, 2000)]),
+        leads([member(1), stalled(2), receiving(3)]),
+        knows_none([member(1), silent(2, 2000), silent(3, 2000)]),
+    ];
+    for kind in [Kind::VolatileNoQuorum, Kind::CatalogueNoQuorum, Kind::GroupNoQuorum] {
+        for mut status in lacking.clone() {
+            let before = status.health();
+            assert!(before.to_string().contains("offline::recover"), "{before}");
+            status.replace_recovery(kind, "a detail");
+            status.replace_recovery(kind, "a detail");
+            assert!(!status.health.contains("offline::recover"), "{}", status.health);
+            assert_eq!((status.alarms().len(), status.health().summary), (1, before.summary));
+        }
+        for mut status in [leads([member(1), member(2), silent(3, 2000)]), knows_none(voters(3))] {
+            status.replace_recovery(kind, "a detail");
+            assert_eq!(status.alarms(), []);
+        }
+    }
+}

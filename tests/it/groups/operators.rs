@@ -5,16 +5,22 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use raftline::groups::cluster::{GroupStatus, ReplicaState, Selection};
-use raftline::{Error, Level, StatusPage};
+use raftline::{Error, Level, Mailbox, StatusPage};
 use serde_json::Value;
 
 use super::nodes::{Node, Site, stop};
 use super::{append, length};
 use crate::raftctl::raftctl;
-use crate::support::{assert_contains, assert_err, assert_fails, within_limit};
+use crate::support::{Calls, assert_contains, assert_err, assert_fails, within_limit};
 
 async fn ctl(site: &Site, node: &Node, line: &str, code: i32) -> Value {
     raftctl(site.root(), &node.running.addr, line, code).await
+}
+
+/// Waits until the health has this advice for a lost quorum, in place of that for a `Raft`.
+async fn assert_advice(mailbox: &Mailbox, advice: &str) {
+    let health = mailbox.reports(advice).await.health;
+    assert!(!health.contains("offline::recover"), "{health}");
 }
 
 /// Creates the journals `g0`, `g1` and so on, each with one write.
@@ -185,6 +191,10 @@ async fn a_group_that_has_lost_its_majority_is_recovered_from_the_survivor() {
     until(&nodes[0], |all| all[0].level == Level::Unavailable && all[0].leader.is_none()).await;
     nodes[0].running.read_index().await.unwrap();
     assert_fails(nodes[0].cluster.recover("journal/g0").await, "--force");
+    let is_survivor = |node: &&Node| node.running.watch().borrow().id == holders(&before[0])[0];
+    let survivor = nodes.iter().find(is_survivor).unwrap();
+    let group = survivor.journals.open("g0").await.unwrap();
+    assert_advice(&group.mailbox().unwrap(), "raftctl recover-groups").await;
 
     for id in lost {
         ctl(&site, &nodes[0], &format!("remove {id} --force"), 3).await;
@@ -232,6 +242,7 @@ async fn all_groups_are_backed_up_and_restored_also_after_most_nodes_are_lost() 
     }
     until(&nodes[0], |all| all.iter().all(|group| group.leader.is_none())).await;
     assert_contains(ctl(&old, &nodes[0], "backup rest --timeout 1", 1).await, &["--survivors"]);
+    assert_advice(&nodes[0].running, "DIR --survivors").await;
     let advice = ctl(&old, &nodes[0], "status", 3).await.to_string();
     assert!(advice.contains("DIR --survivors") && !advice.contains("raftctl recover,"), "{advice}");
     let salvaged = ctl(&old, &nodes[0], "backup rest --survivors --whole-logs", 0).await;
