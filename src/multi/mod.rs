@@ -79,6 +79,16 @@ pub(crate) struct Output {
     pub(crate) busiest: Option<Vec<(GroupId, u64)>>,
 }
 
+/// Why a replica is stepped.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Cause {
+    /// It has left the queue.
+    Input,
+    Tick,
+    /// The node stops, and must take the input that was deferred.
+    HandOver,
+}
+
 /// The replicas of all groups but group 0.
 #[derive(Debug)]
 pub(crate) struct MultiRaft {
@@ -295,10 +305,10 @@ impl MultiRaft {
         let steps = self.queue.ready().min(STEPS_PER_TURN) + self.ticking.len().min(STEPS_PER_TURN);
         self.common.is_overloaded = self.queue.admit(steps, &mut self.slots);
         for _ in 0..self.queue.ready().min(STEPS_PER_TURN) {
-            self.queue.pop().into_iter().for_each(|group| self.run(group, false));
+            self.queue.pop().into_iter().for_each(|group| self.run(group, Cause::Input));
         }
         for _ in 0..self.ticking.len().min(STEPS_PER_TURN) {
-            self.ticking.pop().into_iter().for_each(|group| self.run(group, true));
+            self.ticking.pop().into_iter().for_each(|group| self.run(group, Cause::Tick));
         }
         self.grant_trims();
         let common = &mut self.common;
@@ -392,14 +402,15 @@ impl MultiRaft {
         }
     }
 
-    fn run(&mut self, group: GroupId, ticks: bool) {
+    fn run(&mut self, group: GroupId, cause: Cause) {
         let Some(slot) = self.slots.get_mut(&group) else { return };
+        let ticks = cause == Cause::Tick;
         let (was_awake, alarm) = (slot.sleep.since.is_none(), slot.alarm);
         let due = slot.take_ticks(ticks && was_awake);
         if ticks && !due.any() {
             return;
         }
-        slot.queued.is_ready &= ticks;
+        slot.queued.is_ready &= cause != Cause::Input;
         let runs = slot.step(&mut self.common, due);
         self.wakes.move_alarm(group, alarm, slot.alarm);
         if !runs {

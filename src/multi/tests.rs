@@ -318,6 +318,17 @@ fn r45_the_order_of_acknowledgements_does_not_choose_the_successor() {
 }
 
 #[test]
+fn a_handover_queues_no_replica_twice() {
+    let (mut c, _waiter) = with_unsynced_entry(&Config::default());
+    [2, 1, 3, 1].into_iter().for_each(|node| c.sync(node));
+    let leader = c.node(1);
+    leader.on_signal(2, 1, Signal::Wake);
+    assert!(!leader.slots[&1].messages.is_empty() && leader.queue.ready() == 1);
+    leader.hand_over();
+    assert_eq!(leader.queue.ready(), GROUPS.len());
+}
+
+#[test]
 fn a_group_takes_no_snapshot_for_a_sleep_until_it_is_quiet() {
     let mut c = Cluster::new(&Config::default());
     for _ in 0..10 {

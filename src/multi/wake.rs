@@ -14,7 +14,7 @@ use std::time::Duration;
 use super::bundle::{Item, Signal};
 use super::pulses::{News, Readiness};
 use super::slot::Slot;
-use super::{MultiRaft, Output, node_of};
+use super::{Cause, MultiRaft, Output, node_of};
 use crate::log::shared::GroupId;
 use crate::node::event::Event;
 use crate::replica::{Now, Uptime};
@@ -137,7 +137,7 @@ impl MultiRaft {
         let waiting = self.slots.values().filter(|slot| !slot.messages.is_empty());
         Vec::from_iter(waiting.map(|slot| slot.id.group))
             .into_iter()
-            .for_each(|g| self.run(g, false));
+            .for_each(|g| self.run(g, Cause::HandOver));
         let leaders = self.slots.values_mut().filter(|slot| slot.replica.node().leads_others());
         for slot in leaders.filter(|_| !zoo::has(Bug::StopWithoutHandover)) {
             self.common.handing.insert(slot.id.group);
