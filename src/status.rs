@@ -294,16 +294,17 @@ impl Status {
         self.health = self.health_for(Audience::Program, alarms).to_string();
     }
 
-    /// If this node lacks a quorum, raises an alarm that [replaces](Kind::replaces_recovery) the
-    /// advice to recover from a data directory.
+    /// While this node lacks a quorum, raises an alarm that [replaces](Kind::replaces_recovery) the
+    /// advice to recover from a data directory. Otherwise clears it.
     pub(crate) fn replace_recovery(&mut self, kind: Kind, detail: &str) {
-        if !health::lacks_quorum(self) {
-            return;
+        let (mut alarms, lacks_quorum) = (self.alarms(), health::lacks_quorum(self));
+        let was_raised = alarms.extract_if(.., |alarm| alarm.kind.replaces_recovery()).count() > 0;
+        if lacks_quorum {
+            alarms.push(Alarm { kind, node: self.id, detail: detail.to_owned() });
         }
-        let mut alarms = self.alarms();
-        alarms.retain(|alarm| !alarm.kind.replaces_recovery());
-        alarms.push(Alarm { kind, node: self.id, detail: detail.to_owned() });
-        self.set_alarms(&alarms);
+        if lacks_quorum || was_raised {
+            self.set_alarms(&alarms);
+        }
     }
 
     /// Updates the health text. Must follow every change of another field.

@@ -84,7 +84,7 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
         code: "volatile-no-quorum",
         level: Level::Unavailable,
         summary: "no quorum is reachable",
-        remedy: "if the missing voters have stopped or restarted, stop all nodes, then \
+        remedy: "only if a quorum of the voters has stopped or restarted, stop all nodes, then \
             start them again; the new cluster is empty",
         command: None,
     },
@@ -103,8 +103,9 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
         code: "group-no-quorum",
         level: Level::Unavailable,
         summary: "no quorum is reachable",
-        remedy: "only if those nodes are permanently lost: raftctl remove ID --force for each, \
-            then raftctl recover-groups, docs/groups-operations.md",
+        remedy: "only if most of its replicas are permanently lost, and most nodes still run: \
+            raftctl remove ID --force for each lost node, then raftctl recover-groups, \
+            docs/groups-operations.md",
         command: None,
     },
     Wording {

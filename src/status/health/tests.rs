@@ -302,6 +302,9 @@ fn an_alarm_replaces_the_advice_to_recover_wherever_that_is_given() {
             status.replace_recovery(kind, "a detail");
             assert!(!status.health.contains("offline::recover"), "{}", status.health);
             assert_eq!((status.alarms().len(), status.health().summary), (1, before.summary));
+            status.removed = true;
+            status.replace_recovery(kind, "a detail");
+            assert_eq!(status.alarms(), []);
         }
         for mut status in [leads([member(1), member(2), silent(3, 2000)]), knows_none(voters(3))] {
             status.replace_recovery(kind, "a detail");
