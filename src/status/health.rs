@@ -4,6 +4,7 @@
 //! only what this node can know: a leader knows which members are reachable, a follower knows its
 //! leader, and a voter without a leader knows which voters answered its vote requests.
 
+mod members;
 mod own;
 
 use std::fmt;
@@ -14,6 +15,7 @@ use super::alarm::Kind;
 use super::remedy::Action;
 use super::{Audience, MemberStatus, Replication, Role, Status, VotingRole};
 use crate::types::NodeId;
+use members::{member_problem, refusals, refuses, silence};
 
 /// What to do if a node has joined and no snapshot arrives.
 pub(crate) const NO_FIRST_SNAPSHOT: &str = "check that the leader can connect to the address of \
@@ -287,133 +289,6 @@ fn restore_quorum(to: Audience, instead: Option<Kind>) -> String {
         );
     }
     remedy
-}
-
-/// The problem that the leader sees with a member, if any.
-fn member_problem(s: &Status, to: Audience, m: &MemberStatus, spare: i64) -> Option<Problem> {
-    let MemberStatus { id, addr, .. } = m;
-    if m.incarnation.is_empty() {
-        let what =
-            format!("node {id} at {addr} was added, and its data directory has not joined yet");
-        return Some(Problem::new(
-            *id,
-            what,
-            format!("start it, or {}", to.name(Action::Remove(*id))),
-        ));
-    }
-    let (what, remedy) = if m.reachable == Some(false) && is_superseded(s, m) {
-        let what = format!("the data directory that node {id} had before is lost");
-        (what, "the new data directory takes its place automatically once it has caught up")
-    } else if m.reachable == Some(false) {
-        return Some(Problem::new(*id, silence(s, m), remedy_for_silence(to, m, spare)));
-    } else if refuses(s, m) {
-        (silence(s, m), "")
-    } else if m.voter && m.replication == Some(Replication::Snapshot) {
-        let percent = m.snapshot_percent.map_or(String::new(), |p| format!(", {p} % sent"));
-        let what =
-            format!("node {id} at {addr} is behind the log and receives a snapshot{percent}");
-        (what, "it counts towards the quorum again once it has the snapshot")
-    } else if m.voter && m.acknowledges.is_none() {
-        let since = format!("since this node became leader, for {}", time(s.leader_ms));
-        (format!("node {id} at {addr} has not answered yet {since}"), "check again in a moment")
-    } else if m.voter && m.acknowledges == Some(false) {
-        unacknowledged(m)
-    } else if m.store_lags && *id != s.id {
-        let applied =
-            m.applied.map_or(String::new(), |a| format!(": {a} of {} are applied", s.commit));
-        let what = format!(
-            "the Store of node {id} at {addr} does not keep up with what is committed{applied}"
-        );
-        (
-            what,
-            "ask that node for its status, and do not restart another node until it has caught up",
-        )
-    } else {
-        return None;
-    };
-    Some(Problem::new(*id, what, remedy))
-}
-
-/// What to do about an unreachable member. Without a quorum, a voter cannot be removed or replaced.
-fn remedy_for_silence(to: Audience, m: &MemberStatus, spare: i64) -> String {
-    let (remove, replace) = (to.name(Action::Remove(m.id)), to.name(Action::Replace(m.id)));
-    match m.voter {
-        true if spare < 0 => String::new(),
-        true if m.role == VotingRole::Outgoing => {
-            "the membership change in progress removes it".to_owned()
-        }
-        true => format!(
-            "start it if it does not run, with an empty data directory only if its disk is lost; \
-             if the machine does not come back, {replace} or {remove}"
-        ),
-        false => format!("start it if it does not run, or {remove}"),
-    }
-}
-
-/// Why a member does not acknowledge what the leader sends, as far as that is known, and the
-/// remedy.
-fn unacknowledged(m: &MemberStatus) -> (String, &'static str) {
-    let MemberStatus { id, addr, unreachable, .. } = m;
-    if !unreachable.is_empty() {
-        let what = format!("the connection to node {id} at {addr} broke: {unreachable}");
-        (what, "wait a moment: it either reconnects or is reported as unreachable")
-    } else if m.disk_short {
-        let what = format!(
-            "the disk of node {id} at {addr} is nearly full, or its process has no free file \
-             descriptors"
-        );
-        (what, "see the health of that node, and free some space or descriptors there")
-    } else {
-        let lag = m.lag.map_or(String::new(), |lag| format!(", and is {lag} entries behind"));
-        let what =
-            format!("node {id} at {addr} is reachable, but does not acknowledge new entries{lag}");
-        (what, "check its disk and its Store: one of them hangs or is too slow")
-    }
-}
-
-/// Whether a newer data directory has joined under the node id of this member.
-fn is_superseded(s: &Status, m: &MemberStatus) -> bool {
-    let newest = s.members.iter().rfind(|other| other.id == m.id);
-    newest.is_some_and(|newest| newest.incarnation != m.incarnation)
-}
-
-/// Describes a member that is silent, or that rejects this node.
-fn silence(s: &Status, m: &MemberStatus) -> String {
-    let MemberStatus { id, addr, refusal, .. } = m;
-    if refuses(s, m) {
-        return format!("this node is rejected at the address of node {id}: {refusal}");
-    }
-    if m.reachable != Some(false) {
-        return format!("node {id} at {addr} cannot be reached: {}", m.unreachable);
-    }
-    let reason = match m.unreachable.as_str() {
-        "" => String::new(),
-        reason => format!(": {reason}"),
-    };
-    let since = match m.last_contact_ms {
-        Some(ms) => format!("for {}", time(ms)),
-        None if s.role == Role::Leader => {
-            format!("since this node became leader, for {}", time(s.leader_ms))
-        }
-        None if s.leader_id == 0 && s.leader_ms < s.up_ms => {
-            format!("for at least {}", time(s.leader_ms))
-        }
-        None => format!("since this node started, for {}", time(s.up_ms)),
-    };
-    format!("not heard from node {id} at {addr} {since}{reason}")
-}
-
-/// Whether a member rejects connections from this node. A member whose data directory was replaced
-/// is ignored: its address now belongs to its successor or to this node, so a rejection is
-/// expected.
-fn refuses(s: &Status, m: &MemberStatus) -> bool {
-    !m.refusal.is_empty() && m.id != s.id && !is_superseded(s, m)
-}
-
-/// Members that reject this node.
-fn refusals(s: &Status) -> impl Iterator<Item = Problem> + '_ {
-    let refusing = s.members.iter().filter(|m| refuses(s, m));
-    refusing.map(|m| Problem { node: m.id, what: silence(s, m), remedy: String::new() })
 }
 
 fn following(s: &Status) -> Health {
