@@ -364,7 +364,7 @@ fn cause_of(error: &Error) -> String {
         Error::StoreFailed { index, reason, remedy } if *remedy == SKIP_REMEDY => format!(
             "{stopped}: the store failed at index {index}: {reason}. Fix the Store and restart. Only \
              if the command itself is the cause, and no replica has applied it: `raftctl retry \
-             --group NAME --skip {index}`"
+             --group KIND/NAME --skip {index}`"
         ),
         other => format!("{stopped}: {other}"),
     }

@@ -27,12 +27,12 @@ pub(super) fn check(name: &str) -> Result<()> {
     if !(1..=MAX_NAME).contains(&name.len()) {
         let length = name.len();
         return Err(Error::Invalid(format!(
-            "the name of a group has 1 to {MAX_NAME} bytes, not {length}"
+            "the name of a group must have 1 to {MAX_NAME} bytes, not {length}"
         )));
     }
     if name.chars().any(char::is_control) {
         return Err(Error::Invalid(format!(
-            "the name of a group has no control characters: {name:?}"
+            "the name of a group must not contain control characters: {name:?}"
         )));
     }
     Ok(())

@@ -244,7 +244,10 @@ impl Slot {
         match (is_awake, self.decide_sleep(common, ticks)) {
             (true, true) => return self.fall_asleep(common),
             (false, true) => self.shrink(),
-            (_, false) => (self.sleep.since, self.alarm) = (None, None),
+            (_, false) => {
+                (self.sleep.since, self.alarm) = (None, None);
+                self.replica.node_mut().stay_awake();
+            }
         }
         true
     }
@@ -363,7 +366,7 @@ impl Slot {
         let (node, pulses) = (self.replica.node_mut(), &common.pulses);
         let attempt = self.back.next_attempt(node, pulses);
         let attempt = attempt.map(|ticks| pulses.clock + (ticks + 1) * pulses.tick_millis);
-        self.alarm = node.fall_asleep().into_iter().chain(attempt).min();
+        self.alarm = node.fall_asleep(|id| pulses.hears(id)).into_iter().chain(attempt).min();
         self.counted = node.is_leader().then(|| node.position().index);
         if let Some(batch) = node.unlogged_commit() {
             common.writes.push(Record::Append { replica: self.id, batch, file: None }, None);

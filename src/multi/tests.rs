@@ -329,6 +329,23 @@ fn a_handover_queues_no_replica_twice() {
 }
 
 #[test]
+fn a_replica_that_sleeps_without_a_quorum_reports_the_silent_members() {
+    let mut c = Cluster::new(&Config::default());
+    let silent = |c: &mut Cluster| {
+        let members = c.node(3).slots[&1].replica.node().status().members;
+        Vec::from_iter(members.iter().filter(|m| m.reachable == Some(false)).map(|m| m.id))
+    };
+    [1, 2].into_iter().for_each(|node| c.node(3).on_exited(node));
+    (0..2).for_each(|_| c.sync(3));
+    assert!(c.node(3).slots[&1].sleep.since.is_some());
+    assert_eq!(silent(&mut c), [1, 2]);
+    c.uptime += Config::default().heartbeat;
+    [2, 3].into_iter().for_each(|node| c.turn(node));
+    assert!(c.node(3).slots[&1].sleep.since.is_none());
+    assert_eq!(silent(&mut c), [0; 0]);
+}
+
+#[test]
 fn a_group_takes_no_snapshot_for_a_sleep_until_it_is_quiet() {
     let mut c = Cluster::new(&Config::default());
     for _ in 0..10 {

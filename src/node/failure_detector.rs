@@ -92,6 +92,10 @@ impl Core {
         if leader != 0 || self.member_role() != Some(MemberRole::Voter) {
             return None;
         }
+        // One of many replicas sleeps without a quorum, so it does not campaign.
+        if self.hosting.silent.contains(&id) {
+            return Some(false);
+        }
         let campaigns = 3 * timeout;
         if self.silent_ticks(id).is_some_and(|ticks| ticks <= campaigns) {
             return Some(true);

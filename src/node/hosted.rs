@@ -260,9 +260,10 @@ impl Node {
 
     /// Frees what a sleeping replica does not need. The next poll publishes the status. Returns the
     /// time on this node's clock at which it must wake: for a timer of the state, or to look at a
-    /// problem again.
-    pub(crate) fn fall_asleep(&mut self) -> Option<u64> {
+    /// problem again. `hears` tells whether the node of a member is heard.
+    pub(crate) fn fall_asleep(&mut self, hears: impl Fn(RaftId) -> bool) -> Option<u64> {
         self.unload();
+        self.core.hosting.silent = self.others().filter(|id| !hears(*id)).collect();
         let core = &mut self.core;
         core.raw.raft.raft_log.unstable.entries.shrink_to_fit();
         core.raw.mut_store().shrink();
@@ -279,6 +280,11 @@ impl Node {
         let delays =
             self.timers.remaining(core).into_iter().chain(is_unwell.then_some(RECHECK_MILLIS));
         delays.min().map(|millis| core.clock.saturating_add(millis))
+    }
+
+    /// This replica is awake, so its own messages show which members are reachable.
+    pub(crate) fn stay_awake(&mut self) {
+        self.core.hosting.silent.clear();
     }
 
     /// Frees the buffers that it has filled outside of a step, which were not lent to it.

@@ -12,6 +12,8 @@ pub(super) struct Hosting {
     pub(super) disk_stalled: bool,
     /// The part of `Config::max_apply_lag` that all replicas use together, in bytes.
     pub(super) lag_of_all: u64,
+    /// The members whose nodes were silent when this replica fell asleep. Empty while it is awake.
+    pub(super) silent: Vec<RaftId>,
     /// This step is a tick of an overloaded node.
     pub(super) saves_heartbeats: bool,
     /// The log must be compacted through this index soon; 0: none.

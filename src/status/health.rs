@@ -298,7 +298,7 @@ fn following(s: &Status) -> Health {
         let problem = Problem::new(leader.id, silence(s, leader), remedy);
         return summary_only(Level::Degraded, "the leader is silent").with([problem]);
     }
-    let (id, addr) = (s.leader_id, &s.leader_addr);
+    let (id, node) = (s.leader_id, members::name(s.leader_id, &s.leader_addr));
     if leader.is_some_and(|m| refuses(s, m)) {
         let summary = format!("the leader, node {id}, rejects connections from this node");
         return summary_only(Level::Unavailable, summary).with(refusals(s));
@@ -309,7 +309,7 @@ fn following(s: &Status) -> Health {
         level => format!("which reports the cluster as {level}"),
     };
     let level = if refusals(s).next().is_some() { level.max(Level::Degraded) } else { level };
-    let summary = format!("follows node {id} at {addr}, {knows}: see its status");
+    let summary = format!("follows {node}, {knows}: see its status");
     summary_only(level, summary).with(refusals(s))
 }
 

@@ -196,7 +196,7 @@ fn remedy(replicas: &[ReplicaStatus], level: Level) -> &'static str {
     let has_quorum =
         2 * (count(ReplicaState::Voter) + count(ReplicaState::Leaving)) > replicas.len();
     if count(ReplicaState::Failed) > 0 {
-        "fix the cause, then `raftctl retry --group NAME`. If only the data of one replica is \
+        "fix the cause, then `raftctl retry --group KIND/NAME`. If only the data of one replica is \
          damaged, `raftctl move` builds a new one on another node"
     } else if count(ReplicaState::Silent) > 0 && level == Level::Unavailable && !has_quorum {
         "start the silent nodes. Only if they are lost for good: `raftctl remove ID --force` for \

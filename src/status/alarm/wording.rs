@@ -4,7 +4,7 @@ use super::Kind;
 use crate::status::Level;
 
 const GROUPS_REMEDY: &str = "unless that passes by itself, `raftctl groups --unhealthy` \
-    lists the groups, and `raftctl status --group NAME` says how to fix one";
+    lists the groups, and `raftctl status --group KIND/NAME` says how to fix one";
 
 /// How the health report shows one kind of alarm.
 pub(super) struct Wording {
@@ -93,9 +93,9 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
         code: "catalogue-no-quorum",
         level: Level::Unavailable,
         summary: "no quorum is reachable",
-        remedy: "only if a quorum is permanently lost, stop the clients, keep the other nodes \
-            running, and move the groups into a new cluster: raftctl backup DIR --survivors, \
-            docs/groups-operations.md",
+        remedy: "start the missing nodes; only if a quorum is permanently lost, stop the clients, \
+            keep the other nodes running, and move the groups into a new cluster: raftctl backup \
+            DIR --survivors, docs/groups-operations.md",
         command: None,
     },
     Wording {
@@ -103,9 +103,9 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
         code: "group-no-quorum",
         level: Level::Unavailable,
         summary: "no quorum is reachable",
-        remedy: "only if most of its replicas are permanently lost, and most nodes still run: \
-            raftctl remove ID --force for each lost node, then raftctl recover-groups, \
-            docs/groups-operations.md",
+        remedy: "start the missing nodes; only if most replicas are permanently lost, and most \
+            nodes still run: raftctl remove ID --force for each lost node, then raftctl \
+            recover-groups, which can lose acknowledged writes, docs/groups-operations.md",
         command: None,
     },
     Wording {

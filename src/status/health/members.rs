@@ -3,6 +3,13 @@
 use super::{Problem, time};
 use crate::status::remedy::Action;
 use crate::status::{Audience, MemberStatus, Replication, Role, Status, VotingRole};
+use crate::types::NodeId;
+
+/// Names a node with its address. A member of one of many groups has a placeholder without a port,
+/// which is left out.
+pub(super) fn name(id: NodeId, addr: &str) -> String {
+    if addr.contains(':') { format!("node {id} at {addr}") } else { format!("node {id}") }
+}
 
 /// The problem that the leader sees with a member, if any.
 pub(super) fn member_problem(
@@ -11,39 +18,35 @@ pub(super) fn member_problem(
     m: &MemberStatus,
     spare: i64,
 ) -> Option<Problem> {
-    let MemberStatus { id, addr, .. } = m;
+    let (id, node) = (m.id, name(m.id, &m.addr));
     if m.incarnation.is_empty() {
-        let what =
-            format!("node {id} at {addr} was added, and its data directory has not joined yet");
+        let what = format!("{node} was added, and its data directory has not joined yet");
         return Some(Problem::new(
-            *id,
+            id,
             what,
-            format!("start it, or {}", to.name(Action::Remove(*id))),
+            format!("start it, or {}", to.name(Action::Remove(id))),
         ));
     }
     let (what, remedy) = if m.reachable == Some(false) && is_superseded(s, m) {
         let what = format!("the data directory that node {id} had before is lost");
         (what, "the new data directory takes its place automatically once it has caught up")
     } else if m.reachable == Some(false) {
-        return Some(Problem::new(*id, silence(s, m), remedy_for_silence(to, m, spare)));
+        return Some(Problem::new(id, silence(s, m), remedy_for_silence(to, m, spare)));
     } else if refuses(s, m) {
         (silence(s, m), "")
     } else if m.voter && m.replication == Some(Replication::Snapshot) {
         let percent = m.snapshot_percent.map_or(String::new(), |p| format!(", {p} % sent"));
-        let what =
-            format!("node {id} at {addr} is behind the log and receives a snapshot{percent}");
+        let what = format!("{node} is behind the log and receives a snapshot{percent}");
         (what, "it counts towards the quorum again once it has the snapshot")
     } else if m.voter && m.acknowledges.is_none() {
         let since = format!("since this node became leader, for {}", time(s.leader_ms));
-        (format!("node {id} at {addr} has not answered yet {since}"), "check again in a moment")
+        (format!("{node} has not answered yet {since}"), "check again in a moment")
     } else if m.voter && m.acknowledges == Some(false) {
         unacknowledged(m)
-    } else if m.store_lags && *id != s.id {
+    } else if m.store_lags && id != s.id {
         let applied =
             m.applied.map_or(String::new(), |a| format!(": {a} of {} are applied", s.commit));
-        let what = format!(
-            "the Store of node {id} at {addr} does not keep up with what is committed{applied}"
-        );
+        let what = format!("the Store of {node} does not keep up with what is committed{applied}");
         (
             what,
             "ask that node for its status, and do not restart another node until it has caught up",
@@ -51,7 +54,7 @@ pub(super) fn member_problem(
     } else {
         return None;
     };
-    Some(Problem::new(*id, what, remedy))
+    Some(Problem::new(id, what, remedy))
 }
 
 /// What to do about an unreachable member. Without a quorum, a voter cannot be removed or replaced.
@@ -73,20 +76,19 @@ fn remedy_for_silence(to: Audience, m: &MemberStatus, spare: i64) -> String {
 /// Why a member does not acknowledge what the leader sends, as far as that is known, and the
 /// remedy.
 fn unacknowledged(m: &MemberStatus) -> (String, &'static str) {
-    let MemberStatus { id, addr, unreachable, .. } = m;
+    let (node, unreachable) = (name(m.id, &m.addr), &m.unreachable);
     if !unreachable.is_empty() {
-        let what = format!("the connection to node {id} at {addr} broke: {unreachable}");
+        let what = format!("the connection to {node} broke: {unreachable}");
         (what, "wait a moment: it either reconnects or is reported as unreachable")
     } else if m.disk_short {
         let what = format!(
-            "the disk of node {id} at {addr} is nearly full, or its process has no free file \
+            "the disk of {node} is nearly full, or its process has no free file \
              descriptors"
         );
         (what, "see the health of that node, and free some space or descriptors there")
     } else {
         let lag = m.lag.map_or(String::new(), |lag| format!(", and is {lag} entries behind"));
-        let what =
-            format!("node {id} at {addr} is reachable, but does not acknowledge new entries{lag}");
+        let what = format!("{node} is reachable, but does not acknowledge new entries{lag}");
         (what, "check its disk and its Store: one of them hangs or is too slow")
     }
 }
@@ -99,12 +101,12 @@ fn is_superseded(s: &Status, m: &MemberStatus) -> bool {
 
 /// Describes a member that is silent, or that rejects this node.
 pub(super) fn silence(s: &Status, m: &MemberStatus) -> String {
-    let MemberStatus { id, addr, refusal, .. } = m;
+    let (id, node, refusal) = (m.id, name(m.id, &m.addr), &m.refusal);
     if refuses(s, m) {
         return format!("this node is rejected at the address of node {id}: {refusal}");
     }
     if m.reachable != Some(false) {
-        return format!("node {id} at {addr} cannot be reached: {}", m.unreachable);
+        return format!("{node} cannot be reached: {}", m.unreachable);
     }
     let reason = match m.unreachable.as_str() {
         "" => String::new(),
@@ -120,7 +122,7 @@ pub(super) fn silence(s: &Status, m: &MemberStatus) -> String {
         }
         None => format!("since this node started, for {}", time(s.up_ms)),
     };
-    format!("not heard from node {id} at {addr} {since}{reason}")
+    format!("not heard from {node} {since}{reason}")
 }
 
 /// Whether a member rejects connections from this node. A member whose data directory was replaced

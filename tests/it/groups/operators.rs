@@ -20,7 +20,7 @@ async fn ctl(site: &Site, node: &Node, line: &str, code: i32) -> Value {
 /// Waits until the health has this advice for a lost quorum, in place of that for a `Raft`.
 async fn assert_advice(mailbox: &Mailbox, advice: &str) {
     let health = mailbox.reports(advice).await.health;
-    assert!(!health.contains("offline::recover"), "{health}");
+    assert!(!health.contains("offline::recover") && !health.contains("at node-"), "{health}");
 }
 
 /// Creates the journals `g0`, `g1` and so on, each with one write.
