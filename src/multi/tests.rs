@@ -26,6 +26,8 @@ struct Seen {
     steps: usize,
     applied: Index,
     snapshots: usize,
+    /// The members that its published status calls unreachable.
+    silent: Vec<RaftId>,
 }
 
 /// Its Store applies at once.
@@ -49,6 +51,10 @@ impl Port for TestPort {
         let seen = &mut *lock(&self.0);
         assert!(!matches!(effect, Effect::Fatal(_)), "{effect:?}");
         seen.snapshots += usize::from(matches!(effect, Effect::Store(Job::Capture { .. })));
+        if let Effect::Publish(status) = &effect {
+            let silent = status.members.iter().filter(|m| m.reachable == Some(false));
+            seen.silent = silent.map(|m| m.id).collect();
+        }
         let Effect::Store(Job::Apply(entries)) = effect else { return };
         for entry in entries {
             let index = entry.index;
@@ -330,19 +336,24 @@ fn a_handover_queues_no_replica_twice() {
 
 #[test]
 fn a_replica_that_sleeps_without_a_quorum_reports_the_silent_members() {
-    let mut c = Cluster::new(&Config::default());
-    let silent = |c: &mut Cluster| {
-        let members = c.node(3).slots[&1].replica.node().status().members;
-        Vec::from_iter(members.iter().filter(|m| m.reachable == Some(false)).map(|m| m.id))
-    };
-    [1, 2].into_iter().for_each(|node| c.node(3).on_exited(node));
-    (0..2).for_each(|_| c.sync(3));
-    assert!(c.node(3).slots[&1].sleep.since.is_some());
-    assert_eq!(silent(&mut c), [1, 2]);
-    c.uptime += Config::default().heartbeat;
-    [2, 3].into_iter().for_each(|node| c.turn(node));
-    assert!(c.node(3).slots[&1].sleep.since.is_none());
-    assert_eq!(silent(&mut c), [0; 0]);
+    for (node, lost) in [(1, [2, 3]), (3, [1, 2])] {
+        let mut c = Cluster::new(&Config::default());
+        let is_asleep = |c: &Cluster| c.nodes[&node].slots[&1].sleep.since.is_some();
+        (0..20).for_each(|_| c.tick());
+        assert!(is_asleep(&c), "node {node}");
+        lost.into_iter().for_each(|other| c.node(node).on_exited(other));
+        (0..2).for_each(|_| c.sync(node));
+        assert!(is_asleep(&c), "node {node}");
+        assert_eq!(c.seen(node, 1).silent, lost);
+
+        // Node 2 is heard again, but no answer of it arrives.
+        c.network.clear();
+        c.uptime += Config::default().heartbeat;
+        [2, node].into_iter().for_each(|node| c.turn(node));
+        c.uptime += Config::default().heartbeat;
+        c.turn(node);
+        assert!(!is_asleep(&c) && !c.seen(node, 1).silent.contains(&2), "node {node}");
+    }
 }
 
 #[test]

@@ -2,7 +2,7 @@
 //!
 //! | event | what wakes |
 //! | --- | --- |
-//! | a node goes silent, or has restarted | the followers of its leaders, which then campaign in order; leaders that have lost their quorum, which step down; other leaders, for their health, a few hundred on each tick |
+//! | a node goes silent, or has restarted | the followers of its leaders, which then campaign in order; leaders that have lost their quorum, which step down; for their health, replicas without a leader, and other leaders, a few hundred on each tick |
 //! | a node comes back | replicas without a leader at once; leaders a few hundred on each tick |
 //! | a node has become steady | the leaders that are to return their leadership to it, a few hundred on each tick |
 //! | a leader stops or steps down, and its node keeps running | its followers, which are told until each has answered |
@@ -155,20 +155,27 @@ impl MultiRaft {
         let hears = |id| self.common.pulses.hears(id) || zoo::has(Bug::MinorityLeads);
         for slot in self.slots.values_mut() {
             let (own, peer) = (slot.replica.node(), slot.member_on(node));
+            let is_asleep = slot.sleep.since.is_some();
             let has_input = match peer.filter(|_| own.is_leader()) {
                 // The silence has lasted as long as check-quorum would wait.
                 Some(_) if !own.is_quorum_with(hears) => {
                     slot.replica.node_mut().step_down();
+                    slot.sleep.rouse();
                     true
                 }
                 // It may be about to sleep, or stream entries that are lost.
-                Some(peer) if slot.sleep.since.is_none() => {
+                Some(peer) if !is_asleep => {
                     slot.events.push(Event::Unreachable { peer });
                     true
                 }
                 Some(_) => {
                     self.wakes.leaders.insert(slot.id.group);
                     false
+                }
+                // It sleeps without a quorum, and its status must name this member, too.
+                None if peer.is_some() && is_asleep && own.leader_raft_id() == 0 => {
+                    slot.sleep.rouse();
+                    true
                 }
                 None => !zoo::has(Bug::SilenceUnnoticed) && slot.lose_leader_on(node),
             };

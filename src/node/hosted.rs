@@ -284,7 +284,9 @@ impl Node {
 
     /// This replica is awake, so its own messages show which members are reachable.
     pub(crate) fn stay_awake(&mut self) {
-        self.core.hosting.silent.clear();
+        if !self.core.hosting.silent.is_empty() {
+            (self.core.hosting.silent, self.core.status_changed) = (Vec::new(), true);
+        }
     }
 
     /// Frees the buffers that it has filled outside of a step, which were not lent to it.
