@@ -277,17 +277,22 @@ async fn a_cancelled_resync_ends_its_pause_and_removes_its_backup() {
     for caller in [0, 1] {
         let (nodes, stores, disk) = pair(Shared::clone).await;
         let closed = stores[0].1.open.write().await;
-        tokio::select! {
-            ended = nodes[caller].resync_from(2, 1) => panic!("{ended:?}"),
-            () = within_limit(stores[0].1.reached.notified()) => assert!(has_backup(&disk)),
-        }
-        // The target would notice the missing polls only after more than two request timeouts.
-        let removed = async {
-            while has_backup(&disk) {
+        let until_backup = async |exists: bool| {
+            while has_backup(&disk) != exists {
                 tokio::task::yield_now().await;
             }
         };
-        tokio::time::timeout(config().request_timeout, removed).await.unwrap();
+        let is_held = async {
+            stores[0].1.reached.notified().await;
+            // The gate also holds a snapshot that the resync has not requested.
+            until_backup(true).await;
+        };
+        tokio::select! {
+            ended = nodes[caller].resync_from(2, 1) => panic!("{ended:?}"),
+            () = within_limit(is_held) => {}
+        }
+        // The target would notice the missing polls only after more than two request timeouts.
+        tokio::time::timeout(config().request_timeout, until_backup(false)).await.unwrap();
         drop(closed);
         assert!(is_spoilt(&state_of(&nodes[1]).await));
         crash_all(nodes).await;
