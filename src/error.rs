@@ -9,7 +9,7 @@ pub(crate) mod legacy;
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
 
-use crate::types::{ClusterId, Index, NodeId};
+use crate::types::{ClusterId, Index, NodeId, node_name};
 
 /// The result of every fallible call of the crate.
 pub type Result<T, E = Error> = std::result::Result<T, E>;
@@ -448,7 +448,7 @@ impl Error {
 }
 
 fn hint(leader: &Option<Leader>) -> String {
-    let describe = |l: &Leader| format!("; the leader is node {} at {}", l.id, l.addr);
+    let describe = |l: &Leader| format!("; the leader is {}", node_name(l.id, &l.addr));
     leader.as_ref().map(describe).unwrap_or_default()
 }
 

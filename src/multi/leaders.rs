@@ -3,12 +3,18 @@
 //!
 //! Leadership returns only after one of these events: the preferred leader has changed, its node
 //! has failed or declined to lead, or there was an election. A requested leadership transfer, or one
-//! away from an unhealthy leader, is not such an event, so this module does not revert it.
+//! away from an unhealthy leader, is not such an event.
+//!
+//! A replica may miss an election, and get the leadership by a later transfer. So every new term
+//! counts as an election, unless the replica has seen the transfer that began it. A learner sees
+//! none. Such a replica may revert a requested transfer, once.
+
+use raft_rs::CAMPAIGN_TRANSFER;
 
 use super::node_of;
 use super::pulses::Pulses;
 use crate::node::Node;
-use crate::types::RaftId;
+use crate::types::{Message, MessageType, RaftId, Term};
 use crate::zoo::{self, Bug};
 
 /// The pause after an attempt that has failed, in election timeouts, and how often it doubles.
@@ -23,6 +29,10 @@ pub(super) struct Return {
     /// This replica was preferred without leading, so a leader with an older catalogue may still
     /// transfer to it.
     may_get_it: bool,
+    /// The last term whose leader this replica has known.
+    term: Term,
+    /// The replica that a transfer is to make the leader of the term after that; 0: none.
+    transferee: RaftId,
     attempts: u32,
     /// The next attempt begins at this tick of the node.
     not_before: u64,
@@ -33,7 +43,22 @@ pub(super) struct Return {
 impl Return {
     /// The node of the preferred leader has failed, or declines to lead.
     pub(super) fn renew(&mut self) {
-        *self = Self { may_get_it: self.may_get_it, ..Self::default() };
+        (self.is_done, self.attempts, self.not_before, self.until) = (false, 0, 0, None);
+    }
+
+    pub(super) fn on_message(&mut self, message: &Message) {
+        match message.inner.get_msg_type() {
+            MessageType::MsgTimeoutNow if message.term() == self.term => {
+                self.transferee = message.to();
+            }
+            MessageType::MsgRequestVote
+                if message.inner.context == CAMPAIGN_TRANSFER
+                    && message.term() == self.term + 1 =>
+            {
+                self.transferee = message.from();
+            }
+            _ => {}
+        }
     }
 
     /// The preferred leader is another replica than before. `was_own`: it was this one.
@@ -64,13 +89,19 @@ impl Return {
 
     /// Called after each step of the replica. Before it, a leader that has exited may still be known.
     pub(super) fn observe(&mut self, node: &Node, pulses: &Pulses) {
-        let preferred = node.preferred();
-        if node.has_missed_its_leader()
-            || (node.is_leader() && std::mem::take(&mut self.may_get_it))
-        {
+        let (leader, term) = (node.leader_raft_id(), node.position().term);
+        if node.has_missed_its_leader() {
+            self.transferee = 0;
+        }
+        if leader != 0 && term != self.term {
+            let is_next = term == std::mem::replace(&mut self.term, term) + 1;
+            if std::mem::take(&mut self.transferee) != leader || !is_next {
+                self.renew();
+            }
+        }
+        if node.is_leader() && std::mem::take(&mut self.may_get_it) {
             self.renew();
-        } else if !self.is_done && node.leader_raft_id() == preferred && pulses.may_lead(preferred)
-        {
+        } else if !self.is_done && leader == node.preferred() && pulses.may_lead(leader) {
             self.renew();
             self.is_done = true;
         }

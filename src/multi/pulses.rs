@@ -30,6 +30,10 @@ const STARTUP_TIMEOUTS: u64 = 20;
 /// The least value of `Pulses::recent_starts` that counts as many: about seven starts on each tick.
 const MANY_STARTS: u64 = 50;
 
+/// For this many election timeouts after a node's start, its replicas that sleep without a leader
+/// report no member as silent. The other nodes may still be starting, or connecting.
+const GRACE_TIMEOUTS: u64 = 3;
+
 /// A node is *steady* once it has been heard and ready for this many election timeouts.
 pub(crate) const STEADY_TIMEOUTS: u32 = 5;
 
@@ -196,6 +200,11 @@ impl Pulses {
             false if leaderless < PACE_STEPS[0] || elections_are_due => TickTargets::Leaderless,
             false => TickTargets::Nobody,
         }
+    }
+
+    /// The ticks that are left of [`GRACE_TIMEOUTS`].
+    pub(super) fn grace_ticks(&self) -> u64 {
+        (GRACE_TIMEOUTS * self.timeout).saturating_sub(self.tick)
     }
 
     /// Whether the node of this replica is heard.

@@ -105,7 +105,7 @@ pub(super) struct Slot {
     /// The size of its log and of its lag after the last step, in bytes.
     pub(super) log_bytes: u64,
     pub(super) lag: u64,
-    /// When a timer of the sleeping replica is due, on this node's clock.
+    /// When the sleeping replica must wake, on this node's clock.
     pub(super) alarm: Option<u64>,
 }
 
@@ -246,7 +246,7 @@ impl Slot {
             (false, true) => self.shrink(),
             (_, false) => {
                 (self.sleep.since, self.alarm) = (None, None);
-                self.replica.node_mut().stay_awake();
+                self.replica.node_mut().set_silent(Vec::new());
             }
         }
         true
@@ -270,6 +270,7 @@ impl Slot {
             input.completions.extend(common.measured.space().map(Event::FreeSpace));
         }
         common.waiting.drain(&mut self.messages, |m| input.messages.push((m.from(), m)));
+        input.messages.iter().for_each(|(_, message)| self.back.on_message(message));
         input.requests.splice(..0, self.events.drain(..));
         // The last heartbeat before a sleep may be answered after it has begun.
         let is_called = input
@@ -364,9 +365,14 @@ impl Slot {
     fn fall_asleep(&mut self, common: &mut Common) -> bool {
         (self.sleep.since, self.owes_tick) = (Some(common.pulses.tick), false);
         let (node, pulses) = (self.replica.node_mut(), &common.pulses);
-        let attempt = self.back.next_attempt(node, pulses);
-        let attempt = attempt.map(|ticks| pulses.clock + (ticks + 1) * pulses.tick_millis);
-        self.alarm = node.fall_asleep(|id| pulses.hears(id)).into_iter().chain(attempt).min();
+        let (silent, wake_in) = match (node.leader_raft_id(), pulses.grace_ticks()) {
+            (0, 0) => (node.others().filter(|id| !pulses.hears(*id)).collect(), None),
+            (0, grace) => (Vec::new(), Some(grace)),
+            _ => (Vec::new(), self.back.next_attempt(node, pulses)),
+        };
+        node.set_silent(silent);
+        let wake_at = wake_in.map(|ticks| pulses.clock + (ticks + 1) * pulses.tick_millis);
+        self.alarm = node.fall_asleep().into_iter().chain(wake_at).min();
         self.counted = node.is_leader().then(|| node.position().index);
         if let Some(batch) = node.unlogged_commit() {
             common.writes.push(Record::Append { replica: self.id, batch, file: None }, None);

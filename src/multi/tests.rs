@@ -1,4 +1,4 @@
-//! Three nodes that are stepped by hand. Node 1 leads all groups.
+//! Nodes that are stepped by hand. Node 1 leads all groups.
 
 #![expect(clippy::unwrap_used, reason = "tests")]
 
@@ -14,7 +14,7 @@ use crate::node::event::{Again, Applied, Event, Proposal};
 use crate::replica::input::Input;
 use crate::reply::{Waiter, reply};
 use crate::testing::stepped::disk::{Disk, membership, voters};
-use crate::types::Position;
+use crate::types::{MessageType, Position};
 
 const NODES: [RaftId; 3] = [1, 2, 3];
 const GROUPS: [GroupId; 3] = [1, 2, 3];
@@ -83,15 +83,20 @@ struct Cluster {
 }
 
 impl Cluster {
-    /// A turn takes the calls of one group, so a node is overloaded if two have calls.
     fn new(config: &Config) -> Self {
+        Self::of(config, &NODES).with_leaders()
+    }
+
+    /// No node has run yet. A turn takes the calls of one group, so a node is overloaded if two
+    /// have calls.
+    fn of(config: &Config, ids: &[RaftId]) -> Self {
         let (nodes, ports, unsynced, network, uptime) = Default::default();
         let mut cluster = Self { nodes, ports, unsynced, network, uptime };
         let (members, logger) =
-            (membership(1, voters(&NODES), 4), slog::Logger::root(slog::Discard, slog::o!()));
-        for raft_id in NODES {
+            (membership(1, voters(ids), 9), slog::Logger::root(slog::Discard, slog::o!()));
+        for &raft_id in ids {
             let mut multi = MultiRaft::new(config, raft_id, 1, 1);
-            multi.set_nodes(NODES.into_iter().filter(|other| *other != raft_id).collect());
+            multi.set_nodes(ids.iter().copied().filter(|other| *other != raft_id).collect());
             for group in GROUPS {
                 let boot = Disk::bootstrapped(raft_id, &members).boot(raft_id, None);
                 let mut node = Node::new(config, boot, raft_id, &logger).unwrap();
@@ -101,12 +106,30 @@ impl Cluster {
             }
             cluster.nodes.insert(raft_id, multi);
         }
-        cluster.settle();
-        cluster.tick();
-        // The first acknowledgement after a tick may carry a report.
-        GROUPS.into_iter().for_each(|group| _ = cluster.write(group));
-        cluster.ports.values().for_each(|port| lock(&port.0).steps = 0);
         cluster
+    }
+
+    fn with_leaders(mut self) -> Self {
+        self.settle();
+        self.tick();
+        // The first acknowledgement after a tick may carry a report.
+        GROUPS.into_iter().for_each(|group| _ = self.write(group));
+        self.ports.values().for_each(|port| lock(&port.0).steps = 0);
+        self
+    }
+
+    /// Ends the process of a node. The others notice that at once.
+    fn kill(&mut self, node: RaftId) {
+        self.nodes.remove(&node);
+        self.nodes.values_mut().for_each(|other| other.on_exited(node));
+    }
+
+    fn leader_on(&self, node: RaftId) -> RaftId {
+        self.nodes[&node].slots[&1].replica.node().leader_raft_id()
+    }
+
+    fn is_asleep(&self, node: RaftId) -> bool {
+        self.nodes[&node].slots[&1].sleep.since.is_some()
     }
 
     fn seen(&self, node: RaftId, group: GroupId) -> MutexGuard<'_, Seen> {
@@ -154,7 +177,8 @@ impl Cluster {
     fn settle(&mut self) {
         let has_work = |c: &Self| c.nodes.values().any(|node| node.deadline() <= c.uptime);
         while has_work(self) || !self.network.is_empty() || !self.unsynced.is_empty() {
-            NODES.into_iter().for_each(|node| self.sync(node));
+            Vec::from_iter(self.nodes.keys().copied()).into_iter().for_each(|node| self.sync(node));
+            self.network.retain(|bundle| self.nodes.contains_key(&bundle.to()));
         }
     }
 
@@ -318,9 +342,49 @@ fn r45_the_order_of_acknowledgements_does_not_choose_the_successor() {
         [first, 1, second, 1].into_iter().for_each(|node| c.sync(node));
         c.node(1).hand_over();
         c.settle();
-        c.node(1).slots[&1].replica.node().leader_raft_id()
+        c.leader_on(1)
     });
     assert!(successors[0] > 1 && successors[0] == successors[1], "{successors:?}");
+}
+
+#[test]
+fn r45_leadership_returns_after_a_term_that_was_not_seen_to_begin_with_a_transfer() {
+    for (sees_first, leader) in [(true, 3), (false, 1)] {
+        let mut c = Cluster::new(&Config::default());
+        for (from, to) in [(1, 2), (2, 3)] {
+            let (reply, _waiter) = reply(None);
+            c.seen(from, 1).inbox.requests.push(Event::Transfer { to: Some(to), reply });
+            c.node(from).notify(1);
+            if to == 2 && !sees_first {
+                [1, 2, 2, 1, 1, 2].into_iter().for_each(|node| c.sync(node));
+                c.network.retain(|bundle| bundle.to() != 3);
+            }
+            (0..3).for_each(|_| c.tick());
+            assert_eq!(c.leader_on(3), to);
+        }
+        (0..100).for_each(|_| c.tick());
+        assert_eq!(c.leader_on(3), leader, "node 3 sees the first transfer: {sees_first}");
+    }
+}
+
+#[test]
+fn r45_a_failed_transfer_hides_no_election() {
+    let mut c = Cluster::new(&Config::default());
+    let mut order = Message::new(Default::default());
+    order.inner.set_msg_type(MessageType::MsgTimeoutNow);
+    let term = c.nodes[&1].slots[&1].replica.node().position().term;
+    for node in [2, 3] {
+        (order.inner.to, order.inner.term) = (node, term);
+        c.node(node).slots.get_mut(&1).unwrap().back.on_message(&order);
+    }
+    // The node of the preferred leader stays steady, and only its replica fails.
+    c.node(1).remove(1);
+    (0..10).for_each(|_| c.tick());
+    let leader = c.leader_on(2);
+    let slots = [2, 3].map(|node| &c.nodes[&node].slots[&1]);
+    let new = slots.iter().find(|slot| slot.id.raft_id == leader).unwrap().replica.node();
+    assert_eq!(new.position().term, term + 1);
+    assert_eq!(slots.map(|slot| slot.back.awaits(new, 1)), [true; 2]);
 }
 
 #[test]
@@ -338,12 +402,11 @@ fn a_handover_queues_no_replica_twice() {
 fn a_replica_that_sleeps_without_a_quorum_reports_the_silent_members() {
     for (node, lost) in [(1, [2, 3]), (3, [1, 2])] {
         let mut c = Cluster::new(&Config::default());
-        let is_asleep = |c: &Cluster| c.nodes[&node].slots[&1].sleep.since.is_some();
-        (0..20).for_each(|_| c.tick());
-        assert!(is_asleep(&c), "node {node}");
+        (0..40).for_each(|_| c.tick());
+        assert!(c.is_asleep(node), "node {node}");
         lost.into_iter().for_each(|other| c.node(node).on_exited(other));
         (0..2).for_each(|_| c.sync(node));
-        assert!(is_asleep(&c), "node {node}");
+        assert!(c.is_asleep(node), "node {node}");
         assert_eq!(c.seen(node, 1).silent, lost);
 
         // Node 2 is heard again, but no answer of it arrives.
@@ -352,8 +415,35 @@ fn a_replica_that_sleeps_without_a_quorum_reports_the_silent_members() {
         [2, node].into_iter().for_each(|node| c.turn(node));
         c.uptime += Config::default().heartbeat;
         c.turn(node);
-        assert!(!is_asleep(&c) && !c.seen(node, 1).silent.contains(&2), "node {node}");
+        assert!(!c.is_asleep(node) && !c.seen(node, 1).silent.contains(&2), "node {node}");
     }
+}
+
+#[test]
+fn a_sleeping_replica_reports_each_further_member_that_goes_silent() {
+    // The second loss ends the quorum of the leader. At the third, it sleeps without a leader.
+    let mut c = Cluster::of(&Config::default(), &[1, 2, 3, 4]).with_leaders();
+    for lost in 2..=4 {
+        (0..40).for_each(|_| c.tick());
+        assert!(c.is_asleep(1), "before node {lost}");
+        c.kill(lost);
+        c.turn(1);
+        c.settle();
+        if lost > 2 {
+            assert_eq!(c.seen(1, 1).silent, Vec::from_iter(2..=lost));
+        }
+    }
+}
+
+#[test]
+fn a_node_that_starts_alone_reports_the_silent_members_after_a_grace_period() {
+    let mut c = Cluster::of(&Config::default(), &NODES);
+    [2, 3].into_iter().for_each(|node| c.kill(node));
+    (0..25).for_each(|_| c.tick());
+    assert!(c.is_asleep(1) && c.seen(1, 1).silent.is_empty());
+    (0..10).for_each(|_| c.tick());
+    assert!(c.is_asleep(1));
+    assert_eq!(c.seen(1, 1).silent, [2, 3]);
 }
 
 #[test]

@@ -2,11 +2,12 @@
 //!
 //! | event | what wakes |
 //! | --- | --- |
-//! | a node goes silent, or has restarted | the followers of its leaders, which then campaign in order; leaders that have lost their quorum, which step down; for their health, replicas without a leader, and other leaders, a few hundred on each tick |
+//! | a node goes silent, or has restarted | the followers of its leaders, which then campaign in order; leaders that have lost their quorum, which step down; replicas without a leader, for their health; the other leaders, a few hundred on each tick |
 //! | a node comes back | replicas without a leader at once; leaders a few hundred on each tick |
 //! | a node has become steady | the leaders that are to return their leadership to it, a few hundred on each tick |
 //! | a leader stops or steps down, and its node keeps running | its followers, which are told until each has answered |
 //! | a timer of a state is due, or this node's clock has jumped | the leader |
+//! | the grace period after this node's start ends | replicas without a leader, which then report the silent members |
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -34,7 +35,7 @@ const JUMP: Duration = Duration::from_secs(1);
 pub(super) struct Wakes {
     /// The sleeping leaders that wake on one of the next ticks.
     leaders: BTreeSet<GroupId>,
-    /// The sleeping leaders with a timer, by the time on this node's clock at which it is due.
+    /// The sleeping replicas that must wake, by the time on this node's clock.
     alarms: BTreeSet<(u64, GroupId)>,
     /// The two clocks when the alarms were last known to fit the wall clock.
     clocks: Option<(Uptime, u64)>,
@@ -84,7 +85,7 @@ impl Wakes {
         self.absences.remove(&group);
     }
 
-    /// Takes the leaders whose timers are due, or may be: after a jump of the clock, all of them.
+    /// Takes the replicas whose alarms are due, or may be: after a jump of the clock, all of them.
     fn take_alarms(&mut self, now: Now) -> Vec<GroupId> {
         let (uptime, wall) = *self.clocks.get_or_insert((now.uptime, now.wall_millis));
         let expected = Duration::from_millis(wall) + now.uptime.saturating_sub(uptime);

@@ -260,10 +260,9 @@ impl Node {
 
     /// Frees what a sleeping replica does not need. The next poll publishes the status. Returns the
     /// time on this node's clock at which it must wake: for a timer of the state, or to look at a
-    /// problem again. `hears` tells whether the node of a member is heard.
-    pub(crate) fn fall_asleep(&mut self, hears: impl Fn(RaftId) -> bool) -> Option<u64> {
+    /// problem again.
+    pub(crate) fn fall_asleep(&mut self) -> Option<u64> {
         self.unload();
-        self.core.hosting.silent = self.others().filter(|id| !hears(*id)).collect();
         let core = &mut self.core;
         core.raw.raft.raft_log.unstable.entries.shrink_to_fit();
         core.raw.mut_store().shrink();
@@ -282,11 +281,11 @@ impl Node {
         delays.min().map(|millis| core.clock.saturating_add(millis))
     }
 
-    /// This replica is awake, so its own messages show which members are reachable.
-    pub(crate) fn stay_awake(&mut self) {
-        if !self.core.hosting.silent.is_empty() {
-            (self.core.hosting.silent, self.core.status_changed) = (Vec::new(), true);
-        }
+    /// Sets the members that the status calls unreachable. A replica that sleeps without a leader
+    /// sends no message that would show it.
+    pub(crate) fn set_silent(&mut self, members: Vec<RaftId>) {
+        self.core.status_changed |= self.core.hosting.silent != members;
+        self.core.hosting.silent = members;
     }
 
     /// Frees the buffers that it has filled outside of a step, which were not lent to it.

@@ -12,7 +12,7 @@ pub(super) struct Hosting {
     pub(super) disk_stalled: bool,
     /// The part of `Config::max_apply_lag` that all replicas use together, in bytes.
     pub(super) lag_of_all: u64,
-    /// The members whose nodes were silent when this replica fell asleep. Empty while it is awake.
+    /// The members whose nodes are silent, while this replica sleeps without a leader.
     pub(super) silent: Vec<RaftId>,
     /// This step is a tick of an overloaded node.
     pub(super) saves_heartbeats: bool,

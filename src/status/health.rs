@@ -14,7 +14,7 @@ use serde::Serialize;
 use super::alarm::Kind;
 use super::remedy::Action;
 use super::{Audience, MemberStatus, Replication, Role, Status, VotingRole};
-use crate::types::NodeId;
+use crate::types::{NodeId, node_name};
 use members::{member_problem, refusals, refuses, silence};
 
 /// What to do if a node has joined and no snapshot arrives.
@@ -298,7 +298,7 @@ fn following(s: &Status) -> Health {
         let problem = Problem::new(leader.id, silence(s, leader), remedy);
         return summary_only(Level::Degraded, "the leader is silent").with([problem]);
     }
-    let (id, node) = (s.leader_id, members::name(s.leader_id, &s.leader_addr));
+    let (id, node) = (s.leader_id, node_name(s.leader_id, &s.leader_addr));
     if leader.is_some_and(|m| refuses(s, m)) {
         let summary = format!("the leader, node {id}, rejects connections from this node");
         return summary_only(Level::Unavailable, summary).with(refusals(s));

@@ -3,13 +3,7 @@
 use super::{Problem, time};
 use crate::status::remedy::Action;
 use crate::status::{Audience, MemberStatus, Replication, Role, Status, VotingRole};
-use crate::types::NodeId;
-
-/// Names a node with its address. A member of one of many groups has a placeholder without a port,
-/// which is left out.
-pub(super) fn name(id: NodeId, addr: &str) -> String {
-    if addr.contains(':') { format!("node {id} at {addr}") } else { format!("node {id}") }
-}
+use crate::types::node_name;
 
 /// The problem that the leader sees with a member, if any.
 pub(super) fn member_problem(
@@ -18,7 +12,7 @@ pub(super) fn member_problem(
     m: &MemberStatus,
     spare: i64,
 ) -> Option<Problem> {
-    let (id, node) = (m.id, name(m.id, &m.addr));
+    let (id, node) = (m.id, node_name(m.id, &m.addr));
     if m.incarnation.is_empty() {
         let what = format!("{node} was added, and its data directory has not joined yet");
         return Some(Problem::new(
@@ -76,7 +70,7 @@ fn remedy_for_silence(to: Audience, m: &MemberStatus, spare: i64) -> String {
 /// Why a member does not acknowledge what the leader sends, as far as that is known, and the
 /// remedy.
 fn unacknowledged(m: &MemberStatus) -> (String, &'static str) {
-    let (node, unreachable) = (name(m.id, &m.addr), &m.unreachable);
+    let (node, unreachable) = (node_name(m.id, &m.addr), &m.unreachable);
     if !unreachable.is_empty() {
         let what = format!("the connection to {node} broke: {unreachable}");
         (what, "wait a moment: it either reconnects or is reported as unreachable")
@@ -101,7 +95,7 @@ fn is_superseded(s: &Status, m: &MemberStatus) -> bool {
 
 /// Describes a member that is silent, or that rejects this node.
 pub(super) fn silence(s: &Status, m: &MemberStatus) -> String {
-    let (id, node, refusal) = (m.id, name(m.id, &m.addr), &m.refusal);
+    let (id, node, refusal) = (m.id, node_name(m.id, &m.addr), &m.refusal);
     if refuses(s, m) {
         return format!("this node is rejected at the address of node {id}: {refusal}");
     }
