@@ -277,22 +277,20 @@ async fn a_cancelled_resync_ends_its_pause_and_removes_its_backup() {
     for caller in [0, 1] {
         let (nodes, stores, disk) = pair(Shared::clone).await;
         let closed = stores[0].1.open.write().await;
-        let until_backup = async |exists: bool| {
-            while has_backup(&disk) != exists {
+        tokio::select! {
+            ended = nodes[caller].resync_from(2, 1) => panic!("{ended:?}"),
+            () = within_limit(stores[0].1.reached.notified()) => {
+                let statuses = nodes.each_ref().map(|node| node.watch().borrow().clone());
+                assert!(has_backup(&disk), "through node {}: {statuses:#?}", caller + 1);
+            }
+        }
+        // The target would notice the missing polls only after more than two request timeouts.
+        let removed = async {
+            while has_backup(&disk) {
                 tokio::task::yield_now().await;
             }
         };
-        let is_held = async {
-            stores[0].1.reached.notified().await;
-            // The gate also holds a snapshot that the resync has not requested.
-            until_backup(true).await;
-        };
-        tokio::select! {
-            ended = nodes[caller].resync_from(2, 1) => panic!("{ended:?}"),
-            () = within_limit(is_held) => {}
-        }
-        // The target would notice the missing polls only after more than two request timeouts.
-        tokio::time::timeout(config().request_timeout, until_backup(false)).await.unwrap();
+        tokio::time::timeout(config().request_timeout, removed).await.unwrap();
         drop(closed);
         assert!(is_spoilt(&state_of(&nodes[1]).await));
         crash_all(nodes).await;
