@@ -312,6 +312,18 @@ impl Message {
         self.inner.get_msg_type() == MessageType::MsgAppendResponse && !self.inner.reject
     }
 
+    /// The target of a leadership transfer that is to end `term`, if the message belongs to one.
+    #[cfg(feature = "groups")]
+    pub(crate) fn transferee_after(&self, term: Term) -> Option<RaftId> {
+        match self.inner.get_msg_type() {
+            MessageType::MsgTimeoutNow => (self.term() == term).then_some(self.to()),
+            MessageType::MsgRequestVote if self.inner.context == raft_rs::CAMPAIGN_TRANSFER => {
+                (self.term() == term + 1).then_some(self.from())
+            }
+            _ => None,
+        }
+    }
+
     pub(crate) fn new(inner: eraftpb::Message) -> Self {
         Self {
             inner,

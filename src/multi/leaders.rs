@@ -9,12 +9,10 @@
 //! counts as an election, unless the replica has seen the transfer that began it. A learner sees
 //! none. Such a replica may revert a requested transfer, once.
 
-use raft_rs::CAMPAIGN_TRANSFER;
-
 use super::node_of;
 use super::pulses::Pulses;
 use crate::node::Node;
-use crate::types::{Message, MessageType, RaftId, Term};
+use crate::types::{Message, RaftId, Term};
 use crate::zoo::{self, Bug};
 
 /// The pause after an attempt that has failed, in election timeouts, and how often it doubles.
@@ -47,17 +45,8 @@ impl Return {
     }
 
     pub(super) fn on_message(&mut self, message: &Message) {
-        match message.inner.get_msg_type() {
-            MessageType::MsgTimeoutNow if message.term() == self.term => {
-                self.transferee = message.to();
-            }
-            MessageType::MsgRequestVote
-                if message.inner.context == CAMPAIGN_TRANSFER
-                    && message.term() == self.term + 1 =>
-            {
-                self.transferee = message.from();
-            }
-            _ => {}
+        if let Some(transferee) = message.transferee_after(self.term) {
+            self.transferee = transferee;
         }
     }
 
