@@ -44,7 +44,7 @@ mod histogram;
 mod instructions;
 mod jobs;
 mod load;
-#[path = "../../examples/kv/metrics.rs"]
+#[path = "../../examples/common/metrics.rs"]
 #[expect(dead_code, reason = "nobody scrapes a benchmark")]
 mod metrics;
 mod node;

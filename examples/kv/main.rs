@@ -13,17 +13,26 @@
 //! replaced, it shrinks, and loses quorum.
 #![expect(clippy::print_stdout, clippy::print_stderr, reason = "a command-line program")]
 
+#[path = "../common/answers.rs"]
 mod answers;
+#[path = "../common/backup.rs"]
 mod backup;
+#[path = "../common/client.rs"]
 mod client;
 mod cluster;
+#[path = "../common/failure.rs"]
 mod failure;
 mod http;
+#[path = "../common/key.rs"]
 mod key;
 mod load;
+#[path = "../common/members.rs"]
 mod members;
+#[path = "../common/metrics.rs"]
 mod metrics;
+#[path = "../common/node.rs"]
 mod node;
+#[path = "../common/process.rs"]
 mod process;
 mod store;
 mod text;

@@ -13,28 +13,28 @@
 //! those of the kv and jobs examples.
 #![expect(clippy::print_stdout, clippy::print_stderr, reason = "a command-line program")]
 
-#[path = "../kv/answers.rs"]
+#[path = "../common/answers.rs"]
 mod answers;
-#[path = "../jobs/caller.rs"]
+#[path = "../common/caller.rs"]
 mod caller;
-#[path = "../kv/client.rs"]
+#[path = "../common/client.rs"]
 #[expect(dead_code, reason = "the kv example uses the rest")]
 mod client;
 mod cluster;
-#[path = "../kv/failure.rs"]
+#[path = "../common/failure.rs"]
 mod failure;
 mod http;
-#[path = "../kv/key.rs"]
+#[path = "../common/key.rs"]
 #[expect(dead_code, reason = "the kv example uses the rest")]
 mod key;
-#[path = "../kv/members.rs"]
+#[path = "../common/members.rs"]
 mod members;
-#[path = "../kv/metrics.rs"]
+#[path = "../common/metrics.rs"]
 mod metrics;
-#[path = "../kv/node.rs"]
+#[path = "../common/node.rs"]
 #[expect(dead_code, reason = "the kv example uses the rest")]
 mod node;
-#[path = "../kv/process.rs"]
+#[path = "../common/process.rs"]
 mod process;
 mod usage;
 

@@ -26,13 +26,13 @@
 #[cfg(target_os = "linux")]
 #[path = "."]
 mod linux {
-    #[path = "../../examples/kv/answers.rs"]
+    #[path = "../../examples/common/answers.rs"]
     #[expect(dead_code, reason = "the kv example uses the rest")]
     pub(crate) mod answers;
-    #[path = "../../examples/kv/backup.rs"]
+    #[path = "../../examples/common/backup.rs"]
     pub(crate) mod backup;
     pub(crate) mod bootstrap;
-    #[path = "../../examples/kv/client.rs"]
+    #[path = "../../examples/common/client.rs"]
     #[expect(dead_code, reason = "the kv example uses the rest")]
     pub(crate) mod client;
     pub(crate) mod clients;

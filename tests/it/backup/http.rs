@@ -1,9 +1,9 @@
 //! Tests the backup routes of the examples over HTTP/1.0, which some proxies use.
 
 #[expect(dead_code, reason = "other routes use the rest")]
-#[path = "../../../examples/kv/answers.rs"]
+#[path = "../../../examples/common/answers.rs"]
 mod answers;
-#[path = "../../../examples/kv/backup.rs"]
+#[path = "../../../examples/common/backup.rs"]
 mod backup;
 #[expect(dead_code, reason = "other routes use the rest")]
 #[path = "../../../examples/kv/store.rs"]
