@@ -109,16 +109,19 @@ impl Codec for MessagePack {
         let call = CALL.get();
         let shape = Shape::of(value, call.subject.max_depth())?;
         let mut bytes = Vec::new();
+        let write = |bytes: &mut Vec<u8>, is_readable| {
+            let named = &mut Serializer::new(bytes).with_struct_map();
+            value.serialize(Narrow { wrapped: named, is_readable })
+        };
         let written = with_stack(shape.depth, || {
             if call.formats != Formats::Readable {
-                value.serialize(Narrow(&mut Serializer::new(&mut bytes).with_struct_map()))?;
+                write(&mut bytes, false)?;
             }
             if call.formats == Formats::Readable
                 || (call.formats == Formats::Both && shape.has_two_forms)
             {
                 bytes.extend([LATER_FORMAT, READABLE]);
-                let named = Serializer::new(&mut bytes).with_struct_map();
-                value.serialize(Narrow(&mut named.with_human_readable()))?;
+                write(&mut bytes, true)?;
             }
             Ok::<_, rmp_serde::encode::Error>(())
         });
@@ -128,34 +131,34 @@ impl Codec for MessagePack {
 
     fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
         let Call { subject, notes_dropped, .. } = CALL.get();
-        let limit = subject.max_depth();
-        let (depth, rest) = match bytes {
-            [LATER_FORMAT, format, ..] if *format != READABLE => {
-                return Err(format!(
-                    "the data is encoded in format {format}, but this release of raftline reads \
-                     only formats 1 and {READABLE}"
-                ));
-            }
-            [LATER_FORMAT, ..] => (0, bytes),
-            _ => depth::of_bytes(bytes, limit)?,
-        };
-        let value = match rest {
-            [LATER_FORMAT, READABLE, readable @ ..]
-                if subject == Subject::Own || rest.len() == bytes.len() =>
-            {
-                let mut reader = Deserializer::from_read_ref(readable).with_human_readable();
-                reader.set_max_depth(MAX_STORED_DEPTH);
-                with_stack(depth::of_bytes(readable, limit)?.0, || {
-                    dropped::deserialize(&mut reader, notes_dropped)
-                })
-            }
-            _ => {
-                let mut reader = Deserializer::from_read_ref(bytes);
-                reader.set_max_depth(MAX_STORED_DEPTH);
-                with_stack(depth, || dropped::deserialize(&mut reader, notes_dropped))
-            }
-        };
-        value.map_err(|e| e.to_string())
+        let (value, depth, is_readable) = locate(bytes, subject)?;
+        let mut reader = Deserializer::from_read_ref(value);
+        reader.set_max_depth(MAX_STORED_DEPTH);
+        with_stack(depth, || dropped::deserialize(&mut reader, notes_dropped, is_readable))
+            .map_err(|e| e.to_string())
+    }
+}
+
+/// Returns the encoding in `bytes` that is to be decoded, its depth, and whether it has format 2.
+fn locate(bytes: &[u8], subject: Subject) -> Result<(&[u8], usize, bool), String> {
+    let limit = subject.max_depth();
+    let (depth, rest) = match bytes {
+        [LATER_FORMAT, format, ..] if *format != READABLE => {
+            return Err(format!(
+                "the data is encoded in format {format}, but this release of raftline reads only \
+                 formats 1 and {READABLE}"
+            ));
+        }
+        [LATER_FORMAT, ..] => (0, bytes),
+        _ => depth::of_bytes(bytes, limit)?,
+    };
+    match rest {
+        [LATER_FORMAT, READABLE, readable @ ..]
+            if subject == Subject::Own || rest.len() == bytes.len() =>
+        {
+            Ok((readable, depth::of_bytes(readable, limit)?.0, true))
+        }
+        _ => Ok((bytes, depth, false)),
     }
 }
 

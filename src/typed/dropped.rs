@@ -70,15 +70,26 @@ impl fmt::Display for Fields {
     }
 }
 
-/// Decodes a value. If `notes_dropped`, [`Fields::collect`] gets the fields that it skips.
+/// Decodes a value. If `notes_dropped`, [`Fields::collect`] gets the fields that it skips. If
+/// `is_readable`, a type with two forms expects the readable one.
+///
+/// Both are flags and not types, because a program compiles the `Deserialize` of each of its types
+/// once for each type of deserializer.
 pub(super) fn deserialize<'de, T: Deserialize<'de>, D: Deserializer<'de>>(
     deserializer: D,
     notes_dropped: bool,
+    is_readable: bool,
 ) -> Result<T, D::Error> {
-    if !notes_dropped {
-        return T::deserialize(deserializer);
-    }
-    T::deserialize(Noting(deserializer, Place { text: &Cell::new(""), owner: None }))
+    let decoding = &Decoding { notes_dropped, is_readable, text: Cell::new("") };
+    T::deserialize(Noting(deserializer, Place { decoding, owner: None }))
+}
+
+/// One call of [`deserialize`].
+struct Decoding<'de> {
+    notes_dropped: bool,
+    is_readable: bool,
+    /// The last string that was read. At the start of a field or variant, that is its name.
+    text: Cell<&'de str>,
 }
 
 /// A struct or a struct variant that is being decoded.
@@ -89,8 +100,7 @@ struct Owner<'a> {
 
 #[derive(Clone, Copy)]
 struct Place<'a, 'de> {
-    /// The last string that was read. At the start of a field or variant, that is its name.
-    text: &'a Cell<&'de str>,
+    decoding: &'a Decoding<'de>,
     /// The struct that directly contains the current value.
     owner: Option<&'a Owner<'a>>,
 }
@@ -104,7 +114,17 @@ impl<'a, 'de> Place<'a, 'de> {
     where
         'a: 'b,
     {
-        Place { text: self.text, owner }
+        Place { decoding: self.decoding, owner }
+    }
+
+    /// Notes that the current value is skipped, if it is a field that its struct does not know.
+    fn note_skipped(self) {
+        let field = self.decoding.text.get();
+        // A field that is declared as `IgnoredAny` is dropped on purpose.
+        let owner = self.owner.filter(|owner| !owner.fields.contains(&field));
+        if let Some(owner) = owner.filter(|_| self.decoding.notes_dropped) {
+            NOTED.with_borrow_mut(|noted| noted.note(owner.name, field));
+        }
     }
 }
 
@@ -144,16 +164,12 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Noting<'_, 'de, D> {
     }
 
     fn deserialize_ignored_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
-        let field = self.1.text.get();
-        // A field that is declared as `IgnoredAny` is dropped on purpose.
-        if let Some(owner) = self.1.owner.filter(|owner| !owner.fields.contains(&field)) {
-            NOTED.with_borrow_mut(|noted| noted.note(owner.name, field));
-        }
+        self.1.note_skipped();
         self.0.deserialize_ignored_any(visitor)
     }
 
     fn is_human_readable(&self) -> bool {
-        self.0.is_human_readable()
+        self.1.decoding.is_readable || self.0.is_human_readable()
     }
 }
 
@@ -192,7 +208,7 @@ impl<'de, V: Visitor<'de>> Visitor<'de> for Noting<'_, 'de, V> {
     }
 
     fn visit_borrowed_str<E: de::Error>(self, text: &'de str) -> Result<V::Value, E> {
-        self.1.text.set(text);
+        self.1.decoding.text.set(text);
         self.0.visit_borrowed_str(text)
     }
 
@@ -232,7 +248,7 @@ impl<'de, A: de::MapAccess<'de>> de::MapAccess<'de> for Noting<'_, 'de, A> {
         seed: S,
     ) -> Result<Option<S::Value>, A::Error> {
         // If the key is not a string, the previous value must not be taken for it.
-        self.1.text.set("?");
+        self.1.decoding.text.set("?");
         self.0.next_key_seed(self.1.within(None).wrap(seed))
     }
 
@@ -253,7 +269,7 @@ impl<'a, 'de, A: de::EnumAccess<'de>> de::EnumAccess<'de> for Noting<'a, 'de, A>
         self,
         seed: S,
     ) -> Result<(S::Value, Self::Variant), A::Error> {
-        self.1.text.set("?");
+        self.1.decoding.text.set("?");
         let (value, variant) = self.0.variant_seed(self.1.wrap(seed))?;
         Ok((value, self.1.wrap(variant)))
     }
@@ -279,7 +295,7 @@ impl<'de, A: de::VariantAccess<'de>> de::VariantAccess<'de> for Noting<'_, 'de, 
         fields: Names,
         visitor: V,
     ) -> Result<V::Value, A::Error> {
-        let owner = Owner { name: self.1.text.get(), fields };
+        let owner = Owner { name: self.1.decoding.text.get(), fields };
         self.0.struct_variant(fields, self.1.within(Some(&owner)).wrap(visitor))
     }
 }

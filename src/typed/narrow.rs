@@ -7,11 +7,16 @@ use serde::ser::{self, Serialize, Serializer};
 
 /// Wraps a value, a serializer or a compound serializer, so that 128-bit integers at any depth are
 /// written as 64-bit ones where they fit.
-pub(super) struct Narrow<T>(pub(super) T);
+pub(super) struct Narrow<T> {
+    pub(super) wrapped: T,
+    /// Whether a type with two forms writes the readable one. rmp-serde has another type of
+    /// serializer for that, for which a program would compile each `Serialize` again.
+    pub(super) is_readable: bool,
+}
 
 impl<T: Serialize + ?Sized> Serialize for Narrow<&T> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        self.0.serialize(Narrow(serializer))
+        self.wrapped.serialize(Narrow { wrapped: serializer, is_readable: self.is_readable })
     }
 }
 
@@ -20,7 +25,7 @@ type Name = &'static str;
 /// Forwards the serializer methods for scalars.
 macro_rules! plain {
     ($($name:ident($($arg:ident: $type:ty),*))*) => {$(
-        fn $name(self, $($arg: $type),*) -> Result<S::Ok, S::Error> { self.0.$name($($arg),*) }
+        fn $name(self, $($arg: $type),*) -> Result<S::Ok, S::Error> { self.wrapped.$name($($arg),*) }
     )*};
 }
 
@@ -28,7 +33,7 @@ macro_rules! plain {
 macro_rules! around {
     ($($name:ident($($arg:ident: $type:ty),*))*) => {$(
         fn $name<T: Serialize + ?Sized>(self, $($arg: $type,)* value: &T) -> Result<S::Ok, S::Error> {
-            self.0.$name($($arg,)* &Narrow(value))
+            self.wrapped.$name($($arg,)* &Narrow { wrapped: value, is_readable: self.is_readable })
         }
     )*};
 }
@@ -37,7 +42,9 @@ macro_rules! around {
 macro_rules! begin {
     ($($kind:ident $name:ident($($arg:ident: $type:ty),*))*) => {$(
         type $kind = Narrow<S::$kind>;
-        fn $name(self, $($arg: $type),*) -> Result<Self::$kind, S::Error> { self.0.$name($($arg),*).map(Narrow) }
+        fn $name(self, $($arg: $type),*) -> Result<Self::$kind, S::Error> {
+            Ok(Narrow { wrapped: self.wrapped.$name($($arg),*)?, is_readable: self.is_readable })
+        }
     )*};
 }
 
@@ -48,9 +55,9 @@ macro_rules! parts {
             type Ok = S::Ok;
             type Error = S::Error;
             $(fn $name<T: Serialize + ?Sized>(&mut self, $($field: Name,)? part: &T) -> Result<(), S::Error> {
-                self.0.$name($($field,)? &Narrow(part))
+                self.wrapped.$name($($field,)? &Narrow { wrapped: part, is_readable: self.is_readable })
             })*
-            fn end(self) -> Result<S::Ok, S::Error> { self.0.end() }
+            fn end(self) -> Result<S::Ok, S::Error> { self.wrapped.end() }
         }
     )*};
 }
@@ -85,20 +92,20 @@ impl<S: Serializer> Serializer for Narrow<S> {
 
     fn serialize_i128(self, value: i128) -> Result<S::Ok, S::Error> {
         match i64::try_from(value) {
-            Ok(value) => self.0.serialize_i64(value),
-            Err(_) => self.0.serialize_i128(value),
+            Ok(value) => self.wrapped.serialize_i64(value),
+            Err(_) => self.wrapped.serialize_i128(value),
         }
     }
 
     fn serialize_u128(self, value: u128) -> Result<S::Ok, S::Error> {
         match u64::try_from(value) {
-            Ok(value) => self.0.serialize_u64(value),
-            Err(_) => self.0.serialize_u128(value),
+            Ok(value) => self.wrapped.serialize_u64(value),
+            Err(_) => self.wrapped.serialize_u128(value),
         }
     }
 
     fn is_human_readable(&self) -> bool {
-        self.0.is_human_readable()
+        self.is_readable || self.wrapped.is_human_readable()
     }
 }
 

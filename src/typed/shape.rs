@@ -127,16 +127,23 @@ impl<'a> Walk<'a> {
         if let Some(state) = self.found.state {
             state.enter(type_name::<T>()).map_err(Error::custom)?;
         }
-        match walk.calls {
-            ..=SHALLOW => part.serialize(walk),
-            calls if calls > CALLS_PER_LEVEL * self.found.limit => {
-                Err(Error::custom(too_deep(self.found.limit)))
-            }
-            _ => stacker::maybe_grow(RED_ZONE, NEW_STACK, || match self.found.state {
-                Some(state) => state.mark_stack(|| part.serialize(walk)),
-                None => part.serialize(walk),
-            }),
+        if walk.calls <= SHALLOW {
+            part.serialize(walk)
+        } else {
+            walk.deep(&|| part.serialize(walk))
         }
+    }
+
+    /// Runs `serialize` with enough stack. It is not generic, because a program compiles
+    /// [`Walk::part`] for each of its types.
+    fn deep(self, serialize: &dyn Fn() -> Result<u64, Error>) -> Result<u64, Error> {
+        if self.calls > CALLS_PER_LEVEL * self.found.limit {
+            return Err(Error::custom(too_deep(self.found.limit)));
+        }
+        stacker::maybe_grow(RED_ZONE, NEW_STACK, || match self.found.state {
+            Some(state) => state.mark_stack(serialize),
+            None => serialize(),
+        })
     }
 
     /// Walks a field of a struct, a tuple or a variant.
