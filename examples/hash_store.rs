@@ -22,26 +22,27 @@ use axum::http::StatusCode;
 use axum::routing::get;
 use axum::{Json, Router};
 use bincode::{deserialize, serialize};
+use clap::Parser;
 use raftline::{Config, Mailbox, Raft, Result as RaftResult, Status, Store};
 use serde::{Deserialize, Serialize};
 use slog::{Drain, info, o};
-use structopt::StructOpt;
 use tokio::task::JoinHandle;
 
 /// The flags.
-#[derive(Debug, StructOpt)]
+#[derive(Debug, Parser)]
+#[command(version)]
 pub(crate) struct Options {
     /// This node's id, not 0.
-    #[structopt(long)]
+    #[arg(long)]
     pub(crate) id: u64,
     /// The address that the other nodes reach this one at.
-    #[structopt(name = "raft-laddr", long, default_value = "127.0.0.1:5003")]
+    #[arg(long, default_value = "127.0.0.1:5003")]
     pub(crate) raft_laddr: String,
     /// The addresses of the other nodes.
-    #[structopt(name = "peer-addr", long)]
+    #[arg(long = "peer-addr", num_args = 1..)]
     pub(crate) peer_addrs: Vec<String>,
     /// The address of the web server.
-    #[structopt(name = "web-server", long)]
+    #[arg(long)]
     pub(crate) web_server: Option<String>,
 }
 
@@ -169,7 +170,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
     let drain = slog_async::Async::new(drain).build().fuse();
     let logger = slog::Logger::root(drain, o!());
 
-    let options = Options::from_args();
+    let options = Options::parse();
     let store = HashStore::default();
     let (raft, mailbox) = start(&options, store.clone(), logger.clone(), config()).await?;
 

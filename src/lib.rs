@@ -70,6 +70,7 @@ mod replica;
 mod reply;
 mod retry;
 mod rng;
+mod sort;
 mod status;
 mod store;
 mod system;

@@ -16,7 +16,7 @@ use scan::{Source, sources};
 
 /// A unit imports only from units of lower rows; units of one row never import each other.
 const LAYERS: &[&[&str]] = &[
-    &["pb", "lock", "logger", "protocol", "rng", "system", "vfs", "zoo"],
+    &["pb", "lock", "logger", "protocol", "rng", "sort", "system", "vfs", "zoo"],
     &["tasks", "types"],
     &["error"],
     &["config", "status", "reply"],
@@ -175,7 +175,7 @@ fn assert_clean(faults: Vec<String>) {
 }
 
 fn sources_in(dir: &str) -> Vec<Source> {
-    sources(&Path::new(env!("CARGO_MANIFEST_DIR")).join(dir))
+    sources(&support::root().join(dir))
 }
 
 fn library() -> &'static [Source] {
@@ -193,7 +193,7 @@ fn every_file_imports_from_lower_rows_only() {
 
 #[test]
 fn the_table_is_the_one_that_people_read() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("ARCHITECTURE.md");
+    let path = support::root().join("ARCHITECTURE.md");
     let text = std::fs::read_to_string(path).expect("ARCHITECTURE.md");
     let written: Vec<_> = text.lines().map(|line| line.split_whitespace().collect()).collect();
     for (n, row) in LAYERS.iter().enumerate() {
@@ -210,7 +210,7 @@ fn every_unit_of_the_table_exists() {
         let exists = sources.iter().any(|s| s.module.join("::") == *unit);
         // A program has no module of its own.
         let is_program =
-            *unit == "bin" && Path::new(env!("CARGO_MANIFEST_DIR")).join("src/bin").is_dir();
+            *unit == "bin" && support::root().join("src/bin").is_dir();
         assert!(is_program || exists, "the table names {unit}, which is not there");
     }
 }

@@ -8,9 +8,6 @@ use std::error::Error;
 use std::path::{Path, PathBuf};
 use std::{env, fs};
 
-use protobuf::Message;
-use protobuf::descriptor::FileDescriptorSet;
-
 type Result<T> = std::result::Result<T, Box<dyn Error>>;
 
 /// Collects `.proto` files and generates a Rust module for each.
@@ -38,9 +35,8 @@ impl Builder {
         self
     }
 
-    /// Makes `rustproto.proto` available to imports. protox has the files of Google built in.
+    /// Does nothing: the parser has the files of Google and `rustproto.proto` built in.
     pub fn include_google_protos(&mut self) -> &mut Self {
-        self.includes.push(Path::new(env!("CARGO_MANIFEST_DIR")).join("include"));
         self
     }
 
@@ -56,15 +52,16 @@ impl Builder {
     }
 
     fn try_generate(&self) -> Result<()> {
-        let names = self.file_names()?;
-        let mut compiler = protox::Compiler::new(&self.includes)?;
-        compiler.include_imports(true).include_source_info(true).open_files(&names)?;
-        let set = FileDescriptorSet::parse_from_bytes(&compiler.encode_file_descriptor_set())?;
+        let files = self.files()?;
+        let files: Vec<&Path> = files.iter().map(PathBuf::as_path).collect();
+        let includes: Vec<&Path> = self.includes.iter().map(PathBuf::as_path).collect();
+        let parsed = protobuf_codegen_pure::parse_and_typecheck(&includes, &files)?;
+        let (descriptors, names) = (parsed.file_descriptors, parsed.relative_paths);
 
         let out = PathBuf::from(env::var_os("OUT_DIR").ok_or("OUT_DIR is not set")?).join("protos");
         fs::create_dir_all(&out)?;
         let mut modules = String::new();
-        for file in protobuf_codegen::r#gen(set.get_file(), &names, &Default::default()) {
+        for file in protobuf_codegen::r#gen(&descriptors, &names, &Default::default()) {
             let code = reject_unknown_enum_values(str::from_utf8(&file.content)?)?;
             fs::write(out.join(&file.name), code)?;
             modules += &format!("pub mod {};\n", file.name.trim_end_matches(".rs"));
@@ -72,14 +69,14 @@ impl Builder {
         Ok(fs::write(out.join("mod.rs"), modules)?)
     }
 
-    fn file_names(&self) -> Result<Vec<String>> {
-        let mut names = Vec::new();
+    fn files(&self) -> Result<Vec<PathBuf>> {
+        let mut files = Vec::new();
         for entry in fs::read_dir(&self.source_dir)? {
-            names.push(entry?.file_name().to_string_lossy().into_owned());
+            files.push(entry?.path());
         }
-        names.retain(|name| name.ends_with(".proto"));
-        names.sort();
-        Ok(names)
+        files.retain(|file| file.extension().is_some_and(|extension| extension == "proto"));
+        files.sort();
+        Ok(files)
     }
 }
 

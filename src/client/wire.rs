@@ -8,4 +8,4 @@
     clippy::all
 )]
 
-tonic::include_proto!("raftline.client.v1");
+include!("../../proto/raftline.client.v1.rs");

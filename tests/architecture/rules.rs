@@ -22,7 +22,7 @@ const SCRIPTS: &str = "src/node/testscripts";
 type Texts = BTreeMap<String, String>;
 
 fn texts() -> Texts {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let root = support::root();
     let mut found = Texts::new();
     collect(root, "", false, &mut found);
     PLACES.iter().for_each(|place| collect(root, &format!("{place}/"), true, &mut found));

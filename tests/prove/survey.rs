@@ -78,7 +78,7 @@ fn line_of(place: &str) -> &str {
 fn places() -> Vec<String> {
     let dir = "src/testing/sim";
     let mut places = Vec::new();
-    let files = std::fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join(dir)).unwrap();
+    let files = std::fs::read_dir(support::root().join(dir)).unwrap();
     for path in files.map(|f| f.unwrap().path()) {
         let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
         if !name.ends_with(".rs") || name == "tests.rs" {

@@ -56,7 +56,8 @@ Exit codes: 0 success; 1 refused or failed, as for a damaged backup; 2 the comma
 4 the outcome is unknown, so check `members` or `status`; for `compare`: not every member was compared.";
 
 #[derive(Debug, Parser)]
-#[command(name = "raftctl", version, about = "Administers a raftline cluster", after_help = GUIDE)]
+#[command(name = "raftctl", bin_name = "raftctl", version)]
+#[command(about = "Administers a raftline cluster", after_help = GUIDE)]
 struct Cli {
     #[command(flatten)]
     target: connection::Target,

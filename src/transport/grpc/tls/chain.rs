@@ -14,10 +14,8 @@ use tokio_rustls::rustls::pki_types::{CertificateDer, UnixTime};
 use tokio_rustls::rustls::server::danger::ClientCertVerifier;
 use tokio_rustls::rustls::server::{ParsedCertificate, WebPkiClientVerifier};
 use tokio_rustls::rustls::{Error, RootCertStore};
-use x509_parser::prelude::{FromDer, X509Certificate, X509Version};
 
-/// Seconds since 1970.
-pub(super) type Time = i64;
+use super::x509::{Certificate, Time};
 
 /// The clock of this machine.
 pub(super) fn now() -> Time {
@@ -36,36 +34,6 @@ pub(super) fn provider() -> Arc<CryptoProvider> {
 pub(super) enum Role {
     Server,
     Client,
-}
-
-/// A certificate, with the fields that rustls does not expose.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Certificate {
-    pub(super) der: CertificateDer<'static>,
-    pub(super) subject: String,
-    pub(super) issuer: String,
-    pub(super) public_key: Vec<u8>,
-    pub(super) not_before: Time,
-    pub(super) not_after: Time,
-    pub(super) is_ca: bool,
-    pub(super) has_extensions: bool,
-}
-
-impl Certificate {
-    /// None if the bytes are no X.509 certificate.
-    pub(super) fn parse(der: &CertificateDer<'_>) -> Option<Self> {
-        let (_, parsed) = X509Certificate::from_der(der).ok()?;
-        Some(Self {
-            der: der.clone().into_owned(),
-            subject: parsed.subject().to_string(),
-            issuer: parsed.issuer().to_string(),
-            public_key: parsed.public_key().raw.to_vec(),
-            not_before: parsed.validity().not_before.timestamp(),
-            not_after: parsed.validity().not_after.timestamp(),
-            is_ca: parsed.is_ca(),
-            has_extensions: parsed.version() == X509Version::V3,
-        })
-    }
 }
 
 /// The CAs that a node trusts.

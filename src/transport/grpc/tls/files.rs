@@ -19,12 +19,14 @@ use tokio_rustls::rustls::server::NoServerSessionStorage;
 use tokio_rustls::rustls::sign::{CertifiedKey, SingleCertAndKey};
 use tokio_rustls::rustls::{ClientConfig, Error, ServerConfig};
 
-use super::chain::{Certificate, Role, Time, Trust, provider};
+use super::chain::{Role, Trust, provider};
 use super::messages::ALGORITHMS;
-use super::names::{self, Names};
+use super::names;
 use super::own::{self, Validity};
 use super::pem::Pem;
+use super::x509::{Certificate, Names, Time};
 use crate::config::Tls;
+use crate::sort::Sort;
 use crate::types::NodeId;
 use crate::vfs::is_out_of_files;
 
@@ -104,7 +106,7 @@ impl Files {
         // TLS wants the certificate of the key first, and takes the others in any order.
         let public = private.public_key();
         let is_own = |c: &Certificate| public.as_deref() == Some(c.public_key.as_slice());
-        chain.sort_by_key(|certificate| (!is_own(certificate), certificate.is_ca));
+        chain.order_by_key(|certificate| (!is_own(certificate), certificate.is_ca));
         let Some(leaf) = chain.first().filter(|leaf| is_own(leaf)) else {
             return Err(format!(
                 "the certificate {cert} and the key {key} cannot be used together: the certificate \
@@ -117,7 +119,7 @@ impl Files {
                  again with that extension (`openssl x509 -req -extfile`)"
             ));
         }
-        let names = Names::of(&leaf.der);
+        let names = leaf.names.clone();
         let ders = chain.iter().map(|certificate| certificate.der.clone()).collect();
         Ok(Arc::new(Identity { chain, names, key: Arc::new(CertifiedKey::new(ders, private)) }))
     }

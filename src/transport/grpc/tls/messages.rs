@@ -5,7 +5,7 @@ use std::io;
 
 use tokio_rustls::rustls::{AlertDescription, CertificateError, Error};
 
-use super::names::Names;
+use super::x509::Names;
 use crate::transport::grpc::socket::{CertificateRefused, causes, is_closed_by_peer};
 
 /// The algorithms of the crypto provider.

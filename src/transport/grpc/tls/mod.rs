@@ -16,6 +16,7 @@ mod names;
 mod open;
 mod own;
 mod pem;
+mod x509;
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -38,13 +39,14 @@ use crate::logger::Throttle;
 use crate::tasks;
 use crate::transport::Refusal;
 use crate::types::NodeId;
-use chain::{Role, Time};
+use chain::Role;
 use files::{Files, Loaded, Requirements};
 
 pub(super) use io::{Io, time_left};
 pub(super) use messages::ended;
-use names::{AnyOf, Names, check_member};
+use names::{AnyOf, check_member};
 use open::{Grant, Grants};
+use x509::{Names, Time};
 
 /// How often the files are read again, and how often open connections are checked.
 const RECHECK: Duration = Duration::from_secs(1);

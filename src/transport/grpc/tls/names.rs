@@ -9,40 +9,15 @@ use tokio_rustls::rustls::client::danger::{
 };
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use tokio_rustls::rustls::{CertificateError, DigitallySignedStruct, Error, SignatureScheme};
-use x509_parser::prelude::{FromDer, GeneralName, X509Certificate};
 
+use super::x509::{Certificate, Names};
 use crate::config::Tls;
 use crate::transport::grpc::names::host;
 use crate::types::NodeId;
 
-/// The names that a certificate was issued for.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Names {
-    /// The DNS names among its alternative names.
-    pub(super) dns: Vec<String>,
-    /// The IP addresses among the certificate's alternative names.
-    pub(super) ips: Vec<IpAddr>,
-    /// The common name of the subject.
-    common: Vec<String>,
-}
-
 impl Names {
     pub(super) fn of(certificate: &CertificateDer<'_>) -> Self {
-        let Ok((_, parsed)) = X509Certificate::from_der(certificate) else {
-            return Self::default();
-        };
-        let common = parsed.subject().iter_common_name().filter_map(|name| name.as_str().ok());
-        let mut names = Self { common: common.map(str::to_owned).collect(), ..Self::default() };
-        let Ok(Some(others)) = parsed.subject_alternative_name() else { return names };
-        for name in &others.value.general_names {
-            match name {
-                GeneralName::DNSName(name) => names.dns.push((*name).to_owned()),
-                GeneralName::IPAddress(bytes) => names.ips.extend(ip(bytes)),
-                // Mail addresses, URIs and the like do not identify a node.
-                _ => {}
-            }
-        }
-        names
+        Certificate::parse(certificate).map(|parsed| parsed.names).unwrap_or_default()
     }
 
     /// Whether the certificate is valid for any host at all.
@@ -87,11 +62,6 @@ impl Names {
         let is_listed = |own: &str, name: &str| undotted(own).eq_ignore_ascii_case(undotted(name));
         all.any(|own| tls.operators.iter().any(|name| is_listed(&own, name)))
     }
-}
-
-fn ip(bytes: &[u8]) -> Option<IpAddr> {
-    let four = <[u8; 4]>::try_from(bytes).map(IpAddr::from);
-    four.or_else(|_| <[u8; 16]>::try_from(bytes).map(IpAddr::from)).ok()
 }
 
 /// Checks that a certificate with these names is valid for the member with this id and address.

@@ -16,9 +16,10 @@ use std::time::Duration;
 use futures::task::AtomicWaker;
 use tokio_rustls::rustls::pki_types::CertificateDer;
 
-use super::chain::{Certificate, Role, Time, Trust};
+use super::chain::{Role, Trust};
 use super::files::Loaded;
 use super::messages;
+use super::x509::{Certificate, Time};
 use crate::lock::lock;
 
 /// The certificates on which one connection depends.

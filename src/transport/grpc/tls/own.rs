@@ -1,11 +1,10 @@
 //! Checks the certificate of this node as its peers will, and warns before it expires.
 
 use tokio_rustls::rustls::{CertificateError, Error};
-use x509_parser::time::ASN1Time;
 
-use super::chain::{Certificate, Role, Time, Trust};
+use super::chain::{Role, Trust};
 use super::messages;
-use super::names::Names;
+use super::x509::{Certificate, Time, date};
 use crate::config::Tls;
 
 const HOUR: Time = 3600;
@@ -55,7 +54,7 @@ pub(super) fn verify(
         }
     };
     if roles.contains(&Role::Server) {
-        Names::of(&leaf.der).check().map_err(refused)?;
+        leaf.names.check().map_err(refused)?;
     }
     Ok(Validity { chain: trust.needed(chain, time), root: trust.root_of(chain, time) })
 }
@@ -134,8 +133,4 @@ impl Validity {
             _ => (format!("the intermediate certificate {:?} in {file}", c.subject), c),
         })
     }
-}
-
-fn date(time: Time) -> String {
-    ASN1Time::from_timestamp(time).map_or_else(|_| time.to_string(), |date| date.to_string())
 }

@@ -1,0 +1,48 @@
+//! What the tests and the benchmarks share, including the code of the examples that they use.
+#![allow(missing_docs, missing_debug_implementations, reason = "the code of the examples")]
+
+#[path = "../../examples/common/answers.rs"]
+pub mod answers;
+#[path = "../../examples/common/backup.rs"]
+pub mod backup;
+pub mod certificates;
+#[path = "../../examples/common/client.rs"]
+pub mod client;
+#[path = "../../examples/common/deadline.rs"]
+pub mod deadline;
+/// The Store of `examples/jobs`.
+#[path = "../../examples/jobs"]
+pub mod jobs {
+    pub mod first;
+    pub mod queue;
+    pub mod store;
+}
+#[path = "../../examples/common/metrics.rs"]
+pub mod metrics;
+#[path = "../../examples/common/ports.rs"]
+pub mod ports;
+pub mod process;
+pub mod programs;
+
+use std::path::Path;
+
+/// Any error of a check.
+pub type Failure = raftline::BoxError;
+
+/// The root of the repository. Cargo runs the tests of this package in `tests`.
+pub fn root() -> &'static Path {
+    Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("invariant: this package is in `tests`")
+}
+
+/// Changes to [`root`], so that relative paths on a command line mean what the caller has typed.
+pub fn enter_root() {
+    std::env::set_current_dir(root()).expect("the repository is where it was built");
+}
+
+/// The path of `raftctl`. A macro, because Cargo passes the path only to tests and benchmarks.
+#[macro_export]
+macro_rules! raftctl {
+    () => {
+        env!("CARGO_BIN_EXE_raftctl-tested")
+    };
+}
