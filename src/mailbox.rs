@@ -14,6 +14,7 @@ mod members;
 mod share;
 mod time;
 
+use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -38,6 +39,10 @@ use crate::reply::{Admission, Reply, Waiter};
 use crate::status::alarm::Kind;
 use crate::status::{LeaderChange, Role, Status};
 use crate::types::{Index, NodeId};
+
+/// A call that is not on a hot path. A program compiles every `async fn` that it awaits, with all
+/// that this awaits in turn; a boxed future is compiled once, with the library.
+pub(crate) type Call<'a, T> = Pin<Box<dyn Future<Output = Result<T>> + Send + Sync + 'a>>;
 
 /// How fresh the answer of a query must be.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -195,29 +200,34 @@ impl Mailbox {
     /// Returns what is left of the deadline.
     pub(crate) async fn await_versions(&self, protocol: u32, program: u32) -> Result<Duration> {
         self.check_caller()?;
-        let knows = |s: &Status| s.protocol >= protocol && s.program_version >= program;
-        if knows(&self.group.status.borrow()) {
+        if has_versions(&self.group.status.borrow(), protocol, program) {
             return Ok(self.timeout);
         }
-        let begin = Time::now();
-        let known = self.explain(self.wait_for(knows).await);
-        let status = self.group.status.borrow();
-        let waited = Time::now().saturating_duration_since(begin);
-        let reason = match known {
-            Ok(_) => return Ok(self.timeout.saturating_sub(waited)),
-            Err(Error::Timeout) if status.protocol < protocol => format!(
-                "a member of the cluster runs release 0.{}, or Config::max_protocol holds the \
+        self.wait_for_versions(protocol, program).await
+    }
+
+    fn wait_for_versions(&self, protocol: u32, program: u32) -> Call<'_, Duration> {
+        Box::pin(async move {
+            let begin = Time::now();
+            let known = self.explain(self.wait_for(|s| has_versions(s, protocol, program)).await);
+            let status = self.group.status.borrow();
+            let waited = Time::now().saturating_duration_since(begin);
+            let reason = match known {
+                Ok(_) => return Ok(self.timeout.saturating_sub(waited)),
+                Err(Error::Timeout) if status.protocol < protocol => format!(
+                    "a member of the cluster runs release 0.{}, or Config::max_protocol holds the \
                  cluster back: this call needs release 0.{protocol} on every node",
-                status.protocol
-            ),
-            Err(Error::Timeout) => format!(
-                "the command needs version {program} of the program (Config::program_version) on \
+                    status.protocol
+                ),
+                Err(Error::Timeout) => format!(
+                    "the command needs version {program} of the program (Config::program_version) on \
                  every member, and some run version {}",
-                status.program_version
-            ),
-            Err(e) => return Err(e),
-        };
-        Err(Error::NotReady { reason })
+                    status.program_version
+                ),
+                Err(e) => return Err(e),
+            };
+            Err(Error::NotReady { reason })
+        })
     }
 
     /// [`Mailbox::propose`] under its older name.
@@ -466,6 +476,10 @@ impl Mailbox {
         let share = self.admit_to_share(0)?;
         self.group.ask(self.timeout, |reply| event(reply.holding(share))).await
     }
+}
+
+fn has_versions(status: &Status, protocol: u32, program: u32) -> bool {
+    status.protocol >= protocol && status.program_version >= program
 }
 
 fn change_of(status: &Status) -> LeaderChange {

@@ -14,6 +14,7 @@
 
 mod gate;
 
+use std::any::Any;
 use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::future::poll_fn;
@@ -26,7 +27,7 @@ use std::time::Duration;
 use std::{fmt, io, mem};
 
 use futures::FutureExt;
-use futures::future::{AbortHandle, BoxFuture, abortable};
+use futures::future::{AbortHandle, BoxFuture, abortable, maybe_done};
 use futures::task::AtomicWaker;
 use slab::Slab;
 use tokio::sync::oneshot;
@@ -123,6 +124,19 @@ pub(crate) fn spawn_blocking(set: &mut JoinSet<()>, work: impl FnOnce() + Send +
 pub(crate) fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> impl Future<Output = Result<T, String>> {
+    let result = erased_blocking(Box::new(move || Box::new(work())));
+    async move {
+        let result = result.await?.downcast();
+        Ok(*result.expect("invariant: the result has the type that the work returns"))
+    }
+}
+
+type Erased = Box<dyn Any + Send>;
+
+/// [`blocking`], compiled once for all of its callers.
+fn erased_blocking(
+    work: Box<dyn FnOnce() -> Erased + Send>,
+) -> impl Future<Output = Result<Erased, String>> {
     let result = Arc::new(Mutex::new(None));
     let place = result.clone();
     let work = boxed(move || *lock(&place) = Some(work()));
@@ -134,6 +148,26 @@ pub(crate) fn blocking<T: Send + 'static>(
         ended.await.map_err(|error| error.to_string())?;
         lock(&result).take().ok_or_else(|| "the blocking task returned no result".to_owned())
     }
+}
+
+/// Runs a few futures concurrently, and returns their results in the same order.
+///
+/// Each wake-up polls all that are pending. The function of this name in `futures` does the same
+/// for up to 30, but also compiles a scheduler for each type of future.
+pub(crate) fn join_all<F: Future>(
+    futures: impl IntoIterator<Item = F>,
+) -> impl Future<Output = Vec<F::Output>> {
+    let mut all: Vec<_> = futures.into_iter().map(|future| Box::pin(maybe_done(future))).collect();
+    poll_fn(move |context| {
+        let mut is_done = true;
+        for future in &mut all {
+            is_done &= future.as_mut().poll(context).is_ready();
+        }
+        if !is_done {
+            return Poll::Pending;
+        }
+        Poll::Ready(all.iter_mut().filter_map(|future| future.as_mut().take_output()).collect())
+    })
 }
 
 /// Yields from the main future to the tasks that it has woken. Unlike tokio's `yield_now`, it makes

@@ -7,7 +7,7 @@ use std::sync::{Arc, Weak};
 use super::chunks::on_thread;
 use crate::config::LONGEST_TIMEOUT;
 use crate::error::{Error, Result};
-use crate::mailbox::Mailbox;
+use crate::mailbox::{Call, Mailbox};
 use crate::node::event::Event;
 use crate::offline::Backup;
 use crate::snapshot::SnapshotReader;
@@ -81,12 +81,14 @@ impl Mailbox {
 
     /// A verified snapshot that holds every acknowledged write. If the newest one is damaged or
     /// gone, the node takes another one.
-    pub(crate) async fn open_backup(&self) -> Result<SnapshotReader> {
-        if self.group.host.has_groups.load(Ordering::Relaxed) {
-            return Err(Error::Invalid(MANY_GROUPS.to_owned()));
-        }
-        self.read_index().await?;
-        self.open_newest_snapshot().await
+    pub(crate) fn open_backup(&self) -> Call<'_, SnapshotReader> {
+        Box::pin(async move {
+            if self.group.host.has_groups.load(Ordering::Relaxed) {
+                return Err(Error::Invalid(MANY_GROUPS.to_owned()));
+            }
+            self.read_index().await?;
+            self.open_newest_snapshot().await
+        })
     }
 
     /// As [`Mailbox::open_backup`], for everything that the Store has been given so far.

@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::driver::requests::handler::COMPARE;
 use crate::error::{Error, Result};
 use crate::lock::lock;
-use crate::mailbox::Mailbox;
+use crate::mailbox::{Call, Mailbox};
 use crate::node::comparison::wire;
 use crate::node::event::Event;
 use crate::pb::{self, refused::Code, response::Kind as Answer};
@@ -43,31 +43,33 @@ impl Mailbox {
         }
     }
 
-    async fn compare_on_leader(&self, timeout: Duration) -> Result<Comparison> {
-        let leader = self.group.leader().filter(|_| !self.group.leads());
-        let Some(leader) = leader else {
-            return self.group.ask(timeout, |reply| Event::Compare { reply }).await;
-        };
-        let order = format!("{COMPARE}{}", timeout.as_millis()).into();
-        let request = pb::Request { order, ..pb::Request::default() };
-        let answer = match self.group.send(&leader, request, timeout).await {
-            // A comparison changes nothing, so a lost request is repeated.
-            Err(Error::Unknown { .. }) => return Err(Error::NotLeader { leader: None }),
-            answer => answer?,
-        };
-        let outcome = match answer {
-            Answer::Refused(refused) if refused.code == i32::from(Code::Invalid) => None,
-            Answer::Refused(refused) => return Err(outcomes::error(&refused, 0, 0)),
-            Answer::Proposed(mut proposed) => proposed.outcomes.pop(),
-            _ => None,
-        };
-        let report = outcome.and_then(|outcome| outcomes::applied(outcome, 0, 0).ok());
-        report.and_then(|report| wire::decode(&report.data)).ok_or_else(|| Error::NotReady {
+    fn compare_on_leader(&self, timeout: Duration) -> Call<'_, Comparison> {
+        Box::pin(async move {
+            let leader = self.group.leader().filter(|_| !self.group.leads());
+            let Some(leader) = leader else {
+                return self.group.ask(timeout, |reply| Event::Compare { reply }).await;
+            };
+            let order = format!("{COMPARE}{}", timeout.as_millis()).into();
+            let request = pb::Request { order, ..pb::Request::default() };
+            let answer = match self.group.send(&leader, request, timeout).await {
+                // A comparison changes nothing, so a lost request is repeated.
+                Err(Error::Unknown { .. }) => return Err(Error::NotLeader { leader: None }),
+                answer => answer?,
+            };
+            let outcome = match answer {
+                Answer::Refused(refused) if refused.code == i32::from(Code::Invalid) => None,
+                Answer::Refused(refused) => return Err(outcomes::error(&refused, 0, 0)),
+                Answer::Proposed(mut proposed) => proposed.outcomes.pop(),
+                _ => None,
+            };
+            let report = outcome.and_then(|outcome| outcomes::applied(outcome, 0, 0).ok());
+            report.and_then(|report| wire::decode(&report.data)).ok_or_else(|| Error::NotReady {
             reason: format!(
                 "the leader, node {}, runs a release that cannot compare replicas: upgrade it, or \
                  transfer leadership",
                 leader.id
             ),
+        })
         })
     }
 

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use futures::future::join_all;
+use futures::future::BoxFuture;
 use serde::Serialize;
 
 use crate::error::Leader;
@@ -13,6 +13,7 @@ use crate::mailbox::Mailbox;
 use crate::pb::{self, outcome, response};
 use crate::status::comparison::Difference;
 use crate::status::{Audience, Status};
+use crate::tasks::join_all;
 use crate::types::Index;
 
 const NULL: &str = "null";
@@ -75,30 +76,33 @@ impl Mailbox {
     /// The JSON for the status page: the status of this node, of the leader (null if none answers),
     /// of each other member that has a problem, and of many groups. `words` are (text, replacement) pairs that the
     /// page applies to what it displays.
-    pub(crate) async fn overview(&self, words: &[(String, String)]) -> String {
-        let (view, leader) = (self.group.host.view(), self.group.leader());
-        let own = view.identity.map_or(0, |identity| identity.node_id);
-        // Ask the other followers only if there is a leader. Without one, every member would report
-        // the same problem.
-        let is_other = |id| id != own && leader.as_ref().is_some_and(|leader| leader.id != id);
-        let members = view.membership.iter().flat_map(|m| &m.members);
-        let others = members.filter(|m| m.has_joined() && is_other(m.node_id));
-        let others = others.map(|m| view.reach(Leader { id: m.node_id, addr: m.addr.clone() }));
-        let others =
-            join_all(others.map(|other| self.view_of(other, "trouble")).collect::<Vec<_>>());
-        let leader = async { self.view_of(leader.clone().filter(|l| l.id != own)?, "view").await };
-        let groups = async {
-            let summary = self.group.operations()?.execute(b"1 summary", false).await.ok()?;
-            String::from_utf8(summary.into()).ok()
-        };
-        let (leader, others, groups) = tokio::join!(leader, others, groups);
-        let groups = groups.map(|groups| format!(r#","groups":{groups}"#)).unwrap_or_default();
-        let leader = leader.unwrap_or_else(|| self.view_as_leader());
-        let others = others.into_iter().flatten().collect::<Vec<_>>().join(",");
-        let (node, words) = (self.own_view(true), json(&words));
-        format!(
-            r#"{{"leader":{leader},"others":[{others}],"node":{node},"words":{words}{groups}}}"#
-        )
+    pub(crate) fn overview<'a>(&'a self, words: &'a [(String, String)]) -> BoxFuture<'a, String> {
+        Box::pin(async move {
+            let (view, leader) = (self.group.host.view(), self.group.leader());
+            let own = view.identity.map_or(0, |identity| identity.node_id);
+            // Ask the other followers only if there is a leader. Without one, every member would report
+            // the same problem.
+            let is_other = |id| id != own && leader.as_ref().is_some_and(|leader| leader.id != id);
+            let members = view.membership.iter().flat_map(|m| &m.members);
+            let others = members.filter(|m| m.has_joined() && is_other(m.node_id));
+            let others = others.map(|m| view.reach(Leader { id: m.node_id, addr: m.addr.clone() }));
+            let others =
+                join_all(others.map(|other| self.view_of(other, "trouble")).collect::<Vec<_>>());
+            let leader =
+                async { self.view_of(leader.clone().filter(|l| l.id != own)?, "view").await };
+            let groups = async {
+                let summary = self.group.operations()?.execute(b"1 summary", false).await.ok()?;
+                String::from_utf8(summary.into()).ok()
+            };
+            let (leader, others, groups) = tokio::join!(leader, others, groups);
+            let groups = groups.map(|groups| format!(r#","groups":{groups}"#)).unwrap_or_default();
+            let leader = leader.unwrap_or_else(|| self.view_as_leader());
+            let others = others.into_iter().flatten().collect::<Vec<_>>().join(",");
+            let (node, words) = (self.own_view(true), json(&words));
+            format!(
+                r#"{{"leader":{leader},"others":[{others}],"node":{node},"words":{words}{groups}}}"#
+            )
+        })
     }
 
     async fn view_of(&self, peer: Leader, order: &'static str) -> Option<String> {

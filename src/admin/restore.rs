@@ -10,12 +10,12 @@ use std::sync::Arc;
 use super::chunks::{Chunks, on_thread};
 use crate::config::LONGEST_TIMEOUT;
 use crate::error::{Error, Result, StorageError};
-use crate::mailbox::Mailbox;
+use crate::mailbox::{Call, Mailbox};
 use crate::node::envelope::V2;
 use crate::node::event::Freshness;
 use crate::offline::STREAM;
 use crate::snapshot::sequential::BackupReader;
-use crate::types::Index;
+use crate::types::{Index, SnapshotMeta};
 use coordinator::Restore;
 
 impl Mailbox {
@@ -79,7 +79,7 @@ impl Mailbox {
 
     async fn restore_file(&self, path: &Path, foreign: bool) -> Result<Index> {
         let path = path.to_owned();
-        self.replace_state(move || BackupReader::open(&path), foreign).await
+        self.read_and_restore(move || BackupReader::open(&path), foreign).await
     }
 
     pub(super) async fn restore_stream(
@@ -87,10 +87,10 @@ impl Mailbox {
         backup: impl Read + Send + 'static,
         foreign: bool,
     ) -> Result<Index> {
-        self.replace_state(move || BackupReader::new(backup, Path::new(STREAM)), foreign).await
+        self.read_and_restore(move || BackupReader::new(backup, Path::new(STREAM)), foreign).await
     }
 
-    async fn replace_state<R: Read + Send + 'static>(
+    async fn read_and_restore<R: Read + Send + 'static>(
         &self,
         open: impl FnOnce() -> Result<BackupReader<R>, StorageError> + Send + 'static,
         foreign: bool,
@@ -100,35 +100,42 @@ impl Mailbox {
         let reader = on_thread("read", open).await?.map_err(unreadable)?;
         let meta = reader.meta().clone();
         let body = Chunks::read_ahead(reader.chunks().map(move |chunk| chunk.map_err(unreadable)))?;
-        // Wait until every member supports the backup's protocol version. A member on an older
-        // release would accept the file, and then stop when it has to restore it.
-        self.await_versions(V2.max(meta.membership.protocol), 0).await?;
-        let caller = self.group.host.caller().ok_or(Error::ShuttingDown)?;
-        let theirs = meta.membership.cluster_id;
-        let ours = self.group.host.view().cluster().ok_or(Error::NoLeader)?.0;
-        if theirs != ours && !foreign {
-            return Err(Error::Invalid(format!(
-                "the backup is of cluster {theirs}, and this is cluster {ours}: if both run the \
+        self.replace_state(meta, body, foreign).await
+    }
+
+    fn replace_state(&self, meta: SnapshotMeta, body: Chunks, foreign: bool) -> Call<'_, Index> {
+        Box::pin(async move {
+            // Wait until every member supports the backup's protocol version. A member on an older
+            // release would accept the file, and then stop when it has to restore it.
+            self.await_versions(V2.max(meta.membership.protocol), 0).await?;
+            let caller = self.group.host.caller().ok_or(Error::ShuttingDown)?;
+            let theirs = meta.membership.cluster_id;
+            let ours = self.group.host.view().cluster().ok_or(Error::NoLeader)?.0;
+            if theirs != ours && !foreign {
+                return Err(Error::Invalid(format!(
+                    "the backup is of cluster {theirs}, and this is cluster {ours}: if both run the \
                  same program, use Mailbox::restore_foreign, or raftctl restore --foreign"
-            )));
-        }
-        // Read linearizably first, so that this node knows the current members.
-        self.read_index().await?;
-        let waits = Arc::new(());
-        let watched = Arc::downgrade(&waits);
-        let restore = Restore::new(self.group.clone())?;
-        let ended = caller.run(restore.run(meta, body, move || watched.strong_count() == 0)).await;
-        let index = ended.ok_or_else(|| Error::unknown("this node has stopped"))??;
-        let restored = async {
-            self.wait_for(|status| status.commit >= index).await?;
-            self.with_timeout(LONGEST_TIMEOUT).read(None, Freshness::AtLeast(index)).await
-        };
-        match restored.await {
-            Ok(_) => Ok(index),
-            Err(error) => Err(Error::unknown(format!(
-                "entry {index} replaces the state, but the Store of this node has not restored \
+                )));
+            }
+            // Read linearizably first, so that this node knows the current members.
+            self.read_index().await?;
+            let waits = Arc::new(());
+            let watched = Arc::downgrade(&waits);
+            let restore = Restore::new(self.group.clone())?;
+            let ended =
+                caller.run(restore.run(meta, body, move || watched.strong_count() == 0)).await;
+            let index = ended.ok_or_else(|| Error::unknown("this node has stopped"))??;
+            let restored = async {
+                self.wait_for(|status| status.commit >= index).await?;
+                self.with_timeout(LONGEST_TIMEOUT).read(None, Freshness::AtLeast(index)).await
+            };
+            match restored.await {
+                Ok(_) => Ok(index),
+                Err(error) => Err(Error::unknown(format!(
+                    "entry {index} replaces the state, but the Store of this node has not restored \
                  the backup ({error})"
-            ))),
-        }
+                ))),
+            }
+        })
     }
 }

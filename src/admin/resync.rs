@@ -13,6 +13,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Mutex;
 
+use futures::future::BoxFuture;
 use serde::Serialize;
 use tokio::sync::oneshot;
 
@@ -76,29 +77,35 @@ impl Mailbox {
         self.resync_member(node, Some(source)).await
     }
 
-    async fn resync_member(&self, node: NodeId, source: Option<NodeId>) -> Result<Resynced> {
-        let mailbox = self.with_timeout(self.await_versions(VITALS, 0).await?);
-        if source == Some(node) {
-            return Err(Error::Membership(format!("node {node} cannot be its own source")));
-        }
-        for id in source.into_iter().chain([node]) {
-            wire::member(&self.group, id)?;
-        }
-        let caller = self.group.host.caller().ok_or(Error::ShuttingDown)?;
-        let (number, (_waits, dropped)) = (random_number()?, oneshot::channel::<()>());
-        let work = async move {
-            tokio::select! {
-                biased;
-                ended = coordinate(&mailbox, node, number, source) => return ended,
-                _ = dropped => {}
+    fn resync_member(
+        &self,
+        node: NodeId,
+        source: Option<NodeId>,
+    ) -> BoxFuture<'_, Result<Resynced>> {
+        Box::pin(async move {
+            let mailbox = self.with_timeout(self.await_versions(VITALS, 0).await?);
+            if source == Some(node) {
+                return Err(Error::Membership(format!("node {node} cannot be its own source")));
             }
-            // If this does not arrive, the target ends the resync when it misses the polls.
-            if mailbox.watch().borrow().id != node {
-                wire::send(&mailbox.group, node, number, Step::Cancel(true)).await?;
+            for id in source.into_iter().chain([node]) {
+                wire::member(&self.group, id)?;
             }
-            Err(Error::Timeout)
-        };
-        caller.run(work).await.ok_or_else(|| Error::unknown("this node has stopped"))?
+            let caller = self.group.host.caller().ok_or(Error::ShuttingDown)?;
+            let (number, (_waits, dropped)) = (random_number()?, oneshot::channel::<()>());
+            let work = async move {
+                tokio::select! {
+                    biased;
+                    ended = coordinate(&mailbox, node, number, source) => return ended,
+                    _ = dropped => {}
+                }
+                // If this does not arrive, the target ends the resync when it misses the polls.
+                if mailbox.watch().borrow().id != node {
+                    wire::send(&mailbox.group, node, number, Step::Cancel(true)).await?;
+                }
+                Err(Error::Timeout)
+            };
+            caller.run(work).await.ok_or_else(|| Error::unknown("this node has stopped"))?
+        })
     }
 }
 

@@ -10,7 +10,6 @@ use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use futures::StreamExt;
-use futures::future::join_all;
 use futures::stream::FuturesUnordered;
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
@@ -21,7 +20,9 @@ use super::failure::Failure;
 use super::wire::{self, cluster_client::ClusterClient};
 use crate::error::{Error, Result};
 use crate::lock::lock;
+use crate::sort::Sort;
 use crate::system;
+use crate::tasks::join_all;
 use crate::transport::grpc::outside::{self, Dialer, Link};
 use crate::types::Index;
 
@@ -213,7 +214,7 @@ impl Nodes {
             }
         }
         let known = lock(&self.known);
-        all.sort_by_key(|addr| known.failed.iter().position(|failed| failed == addr));
+        all.order_by_key(|addr| known.failed.iter().position(|failed| failed == addr));
         all
     }
 

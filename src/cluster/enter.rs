@@ -120,7 +120,7 @@ fn check_seed(caller: &Caller, seed: &str) -> std::result::Result<(), String> {
 /// do the same.
 async fn check_alone(cx: &Context) -> Result<()> {
     let addr = cx.addr();
-    let places = cx.caller.places([addr.clone()]).await;
+    let places = cx.caller.places(vec![addr.clone()]).await;
     if cx.others(&places).is_empty() {
         return Ok(());
     }
@@ -294,7 +294,7 @@ async fn watch_own_name(cx: Context) {
         if membership.members.len() > 1 {
             return;
         }
-        let others = cx.others(&cx.caller.places([cx.addr()]).await);
+        let others = cx.others(&cx.caller.places(vec![cx.addr()]).await);
         warn_of_other_cluster(cx.clone(), others, membership.cluster_id).await;
     }
 }

@@ -96,7 +96,7 @@ pub(crate) async fn find_leader(
         |info: &pb::InfoAnswer| member(info) && info.leader_id != 0 && !info.leader_addr.is_empty();
     let enough = |info: &pb::InfoAnswer| names_leader(info) || resumes && member(info);
     loop {
-        let answers = caller.infos_until(addrs, timeout.min(INFO_TIMEOUT), enough).await;
+        let answers = caller.infos_until(addrs, timeout.min(INFO_TIMEOUT), &enough).await;
         if let Some((_, info)) = answers.iter().find(|(_, info)| names_leader(info)) {
             return Some((info.leader_id, info.leader_addr.clone()));
         }
@@ -123,7 +123,7 @@ pub(super) async fn find_membership(
             membership.filter(|m| m.cluster_id == cluster)
         };
         let answers =
-            caller.infos_until(addrs, INFO_TIMEOUT, |info| membership_in(info).is_some()).await;
+            caller.infos_until(addrs, INFO_TIMEOUT, &|info| membership_in(info).is_some()).await;
         if let Some(membership) = answers.iter().find_map(|(_, info)| membership_in(info)) {
             group.set_waiting("");
             return membership;
@@ -179,7 +179,7 @@ pub(super) async fn join(cx: &Context, identity: &Identity, known: &[String]) ->
     let mut retry = Retry::with_backoff();
     let mut asked = FuturesUnordered::new();
     loop {
-        let places = cx.caller.places(known.iter().cloned()).await;
+        let places = cx.caller.places(known.to_vec()).await;
         attempts.reasons.retain(|first, _| places.contains(first));
         for first in places {
             if !attempts.open.insert(first.clone()) {

@@ -12,6 +12,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use slog::info;
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -27,30 +28,32 @@ use crate::types::{Identity, Member, Membership, NodeId, RaftId};
 use crate::zoo::{self, Bug};
 
 /// Leaves the cluster and ends the node.
-pub(crate) async fn leave(group: &Arc<Group>, timeout: Duration) -> Result<()> {
-    let deadline = Instant::now() + timeout;
-    group.host.begin_leaving();
-    if let Err(e) = remove_self(group, deadline).await {
-        // If the outcome is unknown, stay in the leaving state: the removal may still take effect,
-        // and must then not be reported as a failure.
-        if !e.outcome_unknown() {
-            group.host.end_leaving();
+pub(crate) fn leave(group: &Arc<Group>, timeout: Duration) -> BoxFuture<'_, Result<()>> {
+    Box::pin(async move {
+        let deadline = Instant::now() + timeout;
+        group.host.begin_leaving();
+        if let Err(e) = remove_self(group, deadline).await {
+            // If the outcome is unknown, stay in the leaving state: the removal may still take effect,
+            // and must then not be reported as a failure.
+            if !e.outcome_unknown() {
+                group.host.end_leaving();
+            }
+            return Err(e);
         }
-        return Err(e);
-    }
-    let until = deadline.max(Instant::now() + group.host.config.election_timeout() * 4);
-    if timeout_at(until, linger(&group.host)).await.is_err() {
-        return Err(Error::unknown(
-            "this node was removed, but no quorum of the voters knows that yet; it keeps running \
+        let until = deadline.max(Instant::now() + group.host.config.election_timeout() * 4);
+        if timeout_at(until, linger(&group.host)).await.is_err() {
+            return Err(Error::unknown(
+                "this node was removed, but no quorum of the voters knows that yet; it keeps running \
              until one does",
-        ));
-    }
-    group.host.enter(Phase::Stopping);
-    // The node ends only after its Store has, so a call from the Store must not wait for the end.
-    if !reentry::is_store(&group.inbox) {
-        group.host.reached(Phase::Ended).await;
-    }
-    Ok(())
+            ));
+        }
+        group.host.enter(Phase::Stopping);
+        // The node ends only after its Store has, so a call from the Store must not wait for the end.
+        if !reentry::is_store(&group.inbox) {
+            group.host.reached(Phase::Ended).await;
+        }
+        Ok(())
+    })
 }
 
 /// Waits until this node learns of its own removal, and ends it once the others know too: a voter

@@ -12,8 +12,6 @@
 use std::path::Path;
 use std::time::Duration;
 
-use futures::future::join_all;
-
 use super::catalogue::propose;
 use super::drafts::{Backup, Founding, unreadable};
 use super::group::{Group, Target};
@@ -30,6 +28,7 @@ use crate::multi::node_of;
 use crate::node::event::Freshness;
 use crate::reply::clock::{self, Time};
 use crate::snapshot::sequential::BackupReader;
+use crate::tasks::join_all;
 use crate::types::{Index, RaftId, SnapshotMeta};
 
 /// The call gives up if the state reaches the other nodes more slowly than this, in bytes a second,

@@ -6,7 +6,6 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::future::join_all;
 use prost::Message as _;
 
 use super::life::About;
@@ -18,6 +17,7 @@ use crate::lock::lock;
 use crate::log::shared::{GroupId, ReplicaId};
 use crate::reply::clock;
 use crate::status::Level;
+use crate::tasks::join_all;
 use crate::transport::wire::Frame;
 use crate::types::{Index, RaftId};
 

@@ -7,12 +7,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::future::join_all;
 use futures::stream::{FuturesUnordered, StreamExt};
 use tokio::sync::oneshot;
 
 use crate::pb;
 use crate::pb::response::Kind as Answer;
+use crate::tasks::join_all;
 use crate::tasks::{self, Spawner};
 use crate::transport::{Peers, Transport, TransportError};
 use crate::types::ClusterId;
@@ -68,7 +68,7 @@ impl Caller {
     }
 
     /// Resolves these addresses concurrently, to one address for each machine.
-    pub(crate) async fn places(&self, addrs: impl IntoIterator<Item = String>) -> Vec<String> {
+    pub(crate) async fn places(&self, addrs: Vec<String>) -> Vec<String> {
         let look_up = |addr: String| {
             let transport = self.transport.clone();
             let found = self.spawn({
@@ -148,7 +148,7 @@ impl Caller {
         addrs: &[String],
         timeout: Duration,
     ) -> Vec<(String, pb::InfoAnswer)> {
-        self.infos_until(addrs, timeout, |_| false).await
+        self.infos_until(addrs, timeout, &|_| false).await
     }
 
     /// As [`Caller::infos`], but returns after the first answer that satisfies `enough`.
@@ -156,9 +156,9 @@ impl Caller {
         &self,
         addrs: &[String],
         timeout: Duration,
-        enough: impl Fn(&pb::InfoAnswer) -> bool,
+        enough: &(dyn Fn(&pb::InfoAnswer) -> bool + Sync),
     ) -> Vec<(String, pb::InfoAnswer)> {
-        let places = self.places(addrs.iter().cloned()).await;
+        let places = self.places(addrs.to_vec()).await;
         let mut asked: FuturesUnordered<_> = places
             .iter()
             .map(|addr| async move {

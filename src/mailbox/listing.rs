@@ -6,7 +6,7 @@ use std::task::{Context, Poll};
 
 use futures::FutureExt;
 
-use super::Mailbox;
+use super::{Call, Mailbox};
 use crate::error::Result;
 use crate::types::Member;
 
@@ -40,7 +40,7 @@ impl Mailbox {
 #[must_use = "it does nothing unless it is awaited"]
 pub struct Members<'a> {
     mailbox: &'a Mailbox,
-    list: Pin<Box<dyn Future<Output = Result<Vec<Member>>> + Send + Sync + 'a>>,
+    list: Call<'a, Vec<Member>>,
 }
 
 /// The protocol versions of a member. `docs/upgrading.md` explains them.

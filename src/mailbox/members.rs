@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::Mailbox;
+use super::{Call, Mailbox};
 use crate::cluster::leave;
 use crate::error::{Error, Result};
 use crate::host::Phase;
@@ -52,7 +52,7 @@ impl Mailbox {
     /// promoted when it has; or when another caller removed or demoted it meanwhile. `Membership`
     /// when it may not be added, as for [`Mailbox::add_learner`].
     pub async fn add_voter(&self, node_id: NodeId, addr: impl Into<String>) -> Result<()> {
-        self.add_voter_with(node_id, addr, |_| {}).await
+        self.change(Change::AddVoter { node_id, addr: addr.into(), added: false }).await
     }
 
     /// As [`Mailbox::add_voter`], and calls `on_progress` whenever the progress changes, also
@@ -208,8 +208,8 @@ impl Mailbox {
         Ok(self.with_timeout(self.timeout.saturating_sub(began.elapsed())))
     }
 
-    async fn change(&self, change: Change) -> Result<()> {
-        self.change_with(change, |_| {}).await
+    fn change(&self, change: Change) -> Call<'_, ()> {
+        Box::pin(self.change_with(change, |_| {}))
     }
 
     /// Carries out a change. [`ChangeCall`] decides whether it is sent again.

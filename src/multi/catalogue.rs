@@ -21,6 +21,7 @@ use bytes::Bytes;
 
 use super::node_of;
 use crate::log::shared::GroupId;
+use crate::sort::Sort;
 use crate::types::{Incarnation, Member, NodeId, RaftId};
 use crate::zoo::{self, Bug};
 use loads::Loads;
@@ -193,7 +194,7 @@ impl Catalogue {
             })
         };
         let mut members: Vec<Member> = replicas.iter().filter_map(member).collect();
-        members.sort_by_key(|member| (member.node_id, member.raft_id));
+        members.order_by_key(|member| (member.node_id, member.raft_id));
         members
     }
 
@@ -280,7 +281,7 @@ impl Catalogue {
             return Err(Refusal::Full);
         }
         let leaders = |node| [Some(&*kind), None].map(|kind| self.loads.of(kind, node).leaders);
-        founders.sort_by_key(|node| (silent.contains(node), leaders(*node)));
+        founders.order_by_key(|node| (silent.contains(node), leaders(*node)));
         if shards > 0 {
             self.shards.insert(kind.clone(), shards);
         }

@@ -11,6 +11,7 @@ use super::membership::placement;
 use super::successor::is_good_choice;
 use super::{messages, snapshots};
 use crate::log::LogBatch;
+use crate::sort::Sort;
 use crate::status::{Level, Role};
 use crate::types::digest::mix;
 use crate::types::{Index, Member, MemberRole, Position, RaftId};
@@ -73,7 +74,7 @@ impl Node {
         let mut voters = core.incoming_voters().to_vec();
         voters.retain(|id| may_lead(*id));
         // Of equal voters the last one is chosen. Each group has another, so the leaders spread.
-        voters.sort_by_key(|id| mix(seed, *id));
+        voters.order_by_key(|id| mix(seed, *id));
         self.leadership.force_transfer(core, &voters).is_ok()
     }
 

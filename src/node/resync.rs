@@ -26,6 +26,7 @@ use super::snapshots::Snapshots;
 use crate::error::{Error, Result};
 use crate::log::{LogBatch, SnapshotRecord};
 use crate::reply::Reply;
+use crate::sort::Sort;
 use crate::status::comparison::Difference;
 use crate::types::sessions::Sessions;
 use crate::types::{Index, NodeId, SnapshotMeta};
@@ -179,7 +180,7 @@ pub(crate) fn sources(
     };
     sources.retain(|source| *source != node && *source != 0);
     // The leader is known to be up.
-    sources.sort_by_key(|source| *source != leader);
+    sources.order_by_key(|source| *source != leader);
     Ok(sources)
 }
 

@@ -7,7 +7,6 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::join_all;
 use slog::warn;
 use tokio::net::lookup_host;
 use tokio::time::timeout;
@@ -24,6 +23,7 @@ use crate::log::memory::MemoryLog;
 use crate::log::wal::{WalOptions, rejoin};
 use crate::offline;
 use crate::snapshot::dir::SnapshotDir;
+use crate::tasks::join_all;
 use crate::transport::Transport;
 use crate::transport::grpc::{GrpcOptions, GrpcTransport};
 use crate::types::{Identity, Index, NodeId};

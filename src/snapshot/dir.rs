@@ -29,6 +29,7 @@ use super::file::OpenFile;
 use super::reader::Input;
 use super::{REMEDY, SnapshotReader, encode_head, head_len, page_cache};
 use crate::error::StorageError;
+use crate::sort::Sort;
 use crate::types::{Membership, Position, SnapshotMeta};
 use crate::vfs::{OpenMode, Vfs, VfsFile};
 use crate::zoo::{self, Bug};
@@ -245,7 +246,7 @@ impl SnapshotDir {
     /// `Io` if the directory cannot be read.
     pub(crate) fn positions(&self) -> Result<Vec<Position>, StorageError> {
         let mut positions: Vec<_> = self.names()?.iter().filter_map(|n| parse_name(n)).collect();
-        positions.sort_by_key(|p| std::cmp::Reverse((p.index, p.term)));
+        positions.order_by_key(|p| std::cmp::Reverse((p.index, p.term)));
         Ok(positions)
     }
 

@@ -9,7 +9,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use futures::future::join_all;
 use slog::{info, warn};
 
 use super::member;
@@ -21,7 +20,11 @@ use crate::pb::restore::Step;
 use crate::pb::{self, refused::Code, response::Kind as Answer};
 use crate::replica::outcomes;
 use crate::retry::Retry;
+use crate::tasks::join_all;
 use crate::types::{Index, Member, Membership, SnapshotMeta};
+
+/// Returns true once the caller no longer waits.
+type GivenUp<'a> = &'a (dyn Fn() -> bool + Sync);
 
 /// How many election timeouts the leader gets, beyond `Config::request_timeout`, to commit a
 /// restore. For a backup of another cluster it first raises the term, which takes an election.
@@ -60,7 +63,7 @@ impl Restore {
         self,
         meta: SnapshotMeta,
         body: Chunks,
-        given_up: impl Fn() -> bool,
+        given_up: impl Fn() -> bool + Sync,
     ) -> Result<Index> {
         info!(self.group.host.logger, "sending a backup to all members"; "bytes" => meta.size);
         let mut finishes = false;
@@ -87,7 +90,7 @@ impl Restore {
     /// Makes the members delete their backup files, by appending a restore entry that names no
     /// file. A membership change makes them delete the files too.
     async fn drop_files(&self) {
-        match self.ask_leader(0, || false).await {
+        match self.ask_leader(0, &|| false).await {
             Ok(_) | Err(Error::Membership(_)) => {}
             Err(error) => {
                 warn!(self.group.host.logger, "could not make the members delete the backup file: \
@@ -96,7 +99,7 @@ impl Restore {
         }
     }
 
-    async fn send(&self, mut body: Chunks, given_up: impl Fn() -> bool) -> Result<()> {
+    async fn send(&self, mut body: Chunks, given_up: GivenUp<'_>) -> Result<()> {
         let mut offset = 0;
         while !given_up() {
             let data = body.next().await?;
@@ -104,7 +107,7 @@ impl Restore {
                 return Ok(());
             }
             let end = offset + data.len() as u64;
-            self.ask_all(Step::Piece(pb::Piece { offset, data }), &given_up).await?;
+            self.ask_all(Step::Piece(pb::Piece { offset, data }), given_up).await?;
             offset = end;
         }
         Err(Error::Timeout)
@@ -112,7 +115,7 @@ impl Restore {
 
     /// Runs one step on every member. Steps are idempotent, so they are retried after a lost
     /// answer.
-    async fn ask_all(&self, step: Step, given_up: &impl Fn() -> bool) -> Result<()> {
+    async fn ask_all(&self, step: Step, given_up: GivenUp<'_>) -> Result<()> {
         let (config, step) = (&self.group.host.config, &step);
         let insist = |member| async move {
             let (timeout, mut retry) = (config.request_timeout, Retry::every(config.heartbeat));
@@ -142,7 +145,7 @@ impl Restore {
         join_all(self.membership.members.iter().map(insist)).await.into_iter().collect()
     }
 
-    async fn ask_leader(&self, number: u64, given_up: impl Fn() -> bool) -> Result<Index> {
+    async fn ask_leader(&self, number: u64, given_up: GivenUp<'_>) -> Result<Index> {
         let config = &self.group.host.config;
         let limit = config.request_timeout + config.election_timeout() * ELECTIONS;
         let mut retry = Retry::every(config.heartbeat).within(limit);

@@ -6,7 +6,6 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::sync::Mutex;
 
-use futures::future::join_all;
 use tokio::time::sleep;
 
 use crate::client::wire;
@@ -14,6 +13,8 @@ use crate::driver::requests::handler::CLIENT_ADDR;
 use crate::host::Host;
 use crate::lock::lock;
 use crate::pb::{self, response::Kind as Answer};
+use crate::sort::Sort;
+use crate::tasks::join_all;
 use crate::transport::Peer;
 use crate::types::RaftId;
 
@@ -36,7 +37,7 @@ impl Addresses {
         });
         let own = wire::Member { id: peers.identity.node_id, addr: host.client_addr() };
         let mut all: Vec<_> = others.chain([own]).collect();
-        all.sort_by_key(|member| member.id);
+        all.order_by_key(|member| member.id);
         all
     }
 

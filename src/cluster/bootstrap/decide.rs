@@ -19,6 +19,7 @@ use super::peer::{Answer, Answers, BootstrapPeer, peers, proposer};
 use crate::driver::data_dir::BOOTSTRAP;
 use crate::error::Error;
 use crate::protocol;
+use crate::sort::Sort;
 use crate::types::{ClusterId, ConfState, Incarnation, Member, Membership, NodeId, RaftId};
 use crate::zoo::{self, Bug};
 
@@ -97,7 +98,7 @@ pub(crate) fn record<'a>(
             learner_only: false,
         })
         .collect();
-    members.sort_by_key(|m| m.node_id);
+    members.order_by_key(|m| m.node_id);
     for (member, raft_id) in members.iter_mut().zip(1..) {
         member.raft_id = raft_id;
     }
@@ -346,7 +347,7 @@ fn group<'a>(
         let absent = required.iter().filter(|addr| at(addr).is_none());
         return Err(messages::missing(required.len(), group.len(), absent, answers));
     }
-    group.sort_by_key(|c| c.node_id);
+    group.order_by_key(|c| c.node_id);
     for pair in group.windows(2) {
         if let [a, b] = pair
             && a.node_id == b.node_id
@@ -381,7 +382,7 @@ fn choose(me: &BootstrapPeer, answers: &Answers) -> Result<BTreeSet<String>, Str
     let fitting = free.filter(|c| me.config.fit(&me.addr, &c.config, &c.addr));
     let mut all: Vec<&BootstrapPeer> = fitting.chain([me]).collect();
     let seeds = all_seeds(me, answers);
-    all.sort_by_key(|c| (!seeds.contains(c.addr.as_str()), c.node_id));
+    all.order_by_key(|c| (!seeds.contains(c.addr.as_str()), c.node_id));
     all.truncate(count);
     let chosen: BTreeSet<&str> = all.iter().map(|c| c.addr.as_str()).collect();
     let alike = all.iter().filter(|c| c.config == me.config);

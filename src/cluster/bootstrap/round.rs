@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::future::join_all;
 use futures::stream::{FuturesUnordered, StreamExt};
 use litemap::LiteMap;
 
@@ -16,6 +15,7 @@ use crate::host::caller::Caller;
 use crate::pb::{self, request::Kind, response::Kind as Reply};
 use crate::protocol;
 use crate::replica::changes::check_addr;
+use crate::tasks::join_all;
 use crate::types::{ClusterId, Incarnation, Membership};
 
 /// The result of a round.
@@ -46,7 +46,7 @@ pub(super) async fn ask(
         };
         (place, answer)
     };
-    let places = join_all(addrs.iter().cloned().map(|addr| caller.places([addr]))).await;
+    let places = join_all(addrs.iter().cloned().map(|addr| caller.places(vec![addr]))).await;
     let mut silent: BTreeSet<String> = places.concat().into_iter().collect();
     let places: LiteMap<String, Vec<String>> = addrs.iter().cloned().zip(places).collect();
     let common = me.config.common_name(&me.addr);

@@ -7,7 +7,6 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::future::join_all;
 use prost::Message as _;
 use slog::warn;
 use tokio::time::{Instant, sleep};
@@ -21,6 +20,7 @@ use crate::pb::{self, outcome, response};
 use crate::replica::outcomes;
 use crate::replica::skip::{ALL, Poll, Positions, Skips, Standing, Verdict};
 use crate::store::Store;
+use crate::tasks::join_all;
 use crate::types::{Index, Member, MemberRole};
 
 /// A question is this order, the index of the entry and the raft id of the receiver, as u64 LE.

@@ -12,6 +12,7 @@ use tokio::time::Instant;
 
 use crate::lock::lock;
 use crate::log::shared::GroupId;
+use crate::sort::Sort;
 use crate::status::alarm::Kind;
 use crate::status::{Health, Level, Status};
 
@@ -186,7 +187,7 @@ fn describe(
     mut causes: Vec<(String, Vec<GroupId>)>,
     name_of: impl Fn(GroupId) -> String,
 ) -> Option<String> {
-    causes.sort_by_key(|(_, groups)| std::cmp::Reverse(groups.len()));
+    causes.order_by_key(|(_, groups)| std::cmp::Reverse(groups.len()));
     let line = |(cause, groups): &(String, Vec<GroupId>)| {
         let names: Vec<String> = groups.iter().take(NAMED).map(|id| name_of(*id)).collect();
         match groups.len() {

@@ -14,6 +14,7 @@ use bytes::Bytes;
 use crate::lock::lock;
 use crate::log::shared::{MAX_SMALL_SNAPSHOT, ReplicaId};
 use crate::snapshot::dir::is_snapshot_name;
+use crate::sort::Sort;
 use crate::vfs::{self, OpenMode, Vfs, VfsFile, VfsLock};
 
 /// The directory inside a data directory that holds the directories of the replicas.
@@ -142,7 +143,7 @@ impl Vfs for Files {
         names.extend(
             small.iter().filter_map(|(path, _)| Some(path.file_name()?.to_str()?.to_owned())),
         );
-        names.sort_unstable();
+        names.order();
         names.dedup();
         Ok(names)
     }

@@ -15,6 +15,7 @@ use crate::multi::catalogue::Catalogue;
 use crate::multi::catalogue::records::{Entry, NodeRecord};
 use crate::multi::node_of;
 use crate::multi::planner::{self, Condition, Obstacle, Reason, Situation};
+use crate::sort::Sort;
 use crate::status::Level;
 use crate::types::RaftId;
 
@@ -79,7 +80,7 @@ impl Cluster {
             }
         };
         let mut nodes: Vec<NodeStatus> = catalogue.nodes().map(status).collect();
-        nodes.sort_by_key(|node| node.id);
+        nodes.order_by_key(|node| node.id);
         nodes
     }
 
@@ -114,7 +115,7 @@ impl Cluster {
                 let rates: BTreeMap<_, _> = reports.values().flat_map(|r| &r.busiest).collect();
                 let mut busiest: Vec<_> =
                     rates.keys().filter_map(|id| catalogue.group(**id)).collect();
-                busiest.sort_by_key(|entry| Reverse(rates.get(&entry.id)));
+                busiest.order_by_key(|entry| Reverse(rates.get(&entry.id)));
                 let last = busiest.iter().position(|e| (&*e.kind, &*e.name) == after);
                 busiest.into_iter().skip(last.map_or(0, |at| at + 1)).map(id).collect()
             }
@@ -163,7 +164,7 @@ fn status(
         ReplicaStatus { node: catalogue.node_id_of(*id), state, applied, last_index }
     };
     let mut replicas: Vec<ReplicaStatus> = entry.replicas.iter().map(replica).collect();
-    replicas.sort_by_key(|replica| replica.node);
+    replicas.order_by_key(|replica| replica.node);
     let rows = || entry.replicas.iter().filter_map(|id| Some((*id, row_of(reports, entry, *id)?)));
     let leader = rows().filter(|(_, row)| row.led_term > 0).max_by_key(|(_, row)| row.led_term);
     let reported = rows().map(|(id, row)| {

@@ -21,6 +21,7 @@ use super::segment::{SegmentHeader, Start, slot_of};
 use super::{StorageError, corrupt, explain, frame, io_error};
 use crate::log::{Recovered, SnapshotRecord};
 use crate::protocol::NEWEST;
+use crate::sort::Sort;
 use crate::types::{Entry, HardState, Identity, Index};
 use crate::vfs::{OpenMode, Vfs, VfsLock};
 
@@ -272,7 +273,7 @@ pub(crate) fn files(vfs: &dyn Vfs, dir: &Path) -> Result<Salvaged, StorageError>
     for name in names.iter().filter(|name| slot_of(name).is_some()) {
         scanned.push(scan_file(vfs, dir.join(name))?);
     }
-    scanned.sort_by(|(a, _), (b, _)| (a.generation, &a.path).cmp(&(b.generation, &b.path)));
+    scanned.order_by(|(a, _), (b, _)| (a.generation, &a.path).cmp(&(b.generation, &b.path)));
     let mut salvaged = Salvaged::default();
     for (file, scan) in scanned {
         for frame in scan.into_iter().flat_map(|scan| scan.frames) {

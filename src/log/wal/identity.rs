@@ -16,6 +16,7 @@ use super::segment::slot_of;
 use super::{corrupt, explain, io_error, is_full, sync_dir};
 use crate::error::StorageError;
 use crate::protocol::{self, Release};
+use crate::sort::Sort;
 use crate::types::{ClusterId, Identity, Incarnation};
 use crate::vfs::{OpenMode, Vfs, VfsFile, read_full};
 use crate::zoo::{self, Bug};
@@ -219,7 +220,7 @@ pub(super) fn survey(
             return Err(StorageError::Foreign { path, reason: reason.to_owned() });
         }
     }
-    segments.sort();
+    segments.order();
     Ok(segments)
 }
 

@@ -19,6 +19,7 @@ use std::time::Duration;
 
 use super::pace::{MAX_STEP, PAUSE, Pace};
 use super::{StorageError, WalOptions, io_error, is_full, sync_dir};
+use crate::sort::Sort;
 use crate::vfs::{self, OpenMode, Vfs, VfsFile};
 use crate::zoo::{self, Bug};
 use crate::{system, tasks};
@@ -148,7 +149,7 @@ impl Pool {
         if !self.is_preparing() {
             self.finish_preparing();
         }
-        self.spares.sort_by_key(|(_, length)| *length);
+        self.spares.order_by_key(|(_, length)| *length);
         let kept = usize::from(self.spares.first().is_some_and(|s| s.1 <= self.least_unused()));
         while self.spares.len() > kept
             && self.store_needs_space()

@@ -10,6 +10,7 @@ use super::verdict::{self, Groups, Sample};
 use crate::node::core::Core;
 use crate::node::effect::{Effect, Job};
 use crate::reply::Reply;
+use crate::sort::Sort;
 use crate::status::comparison::{Comparison, LeftOut};
 use crate::types::digest::RoundId;
 use crate::types::{Index, RaftId};
@@ -108,11 +109,11 @@ impl Round {
                 Err(reason) => left_out.push((member.node_id, reason)),
             }
         }
-        samples.sort_by_key(|sample| core.node_of(sample.id));
+        samples.order_by_key(|sample| core.node_of(sample.id));
         let groups = verdict::group(&samples);
         let omitted = samples.iter().filter(|s| !groups.iter().any(|group| group.contains(&s.id)));
         left_out.extend(omitted.map(|s| (core.node_of(s.id), LeftOut::OtherProgram)));
-        left_out.sort_by_key(|(node, _)| *node);
+        left_out.order_by_key(|(node, _)| *node);
         let nodes = |group: &Vec<RaftId>| group.iter().map(|id| core.node_of(*id)).collect();
         let named = groups.iter().map(nodes).collect();
         Some((groups, Comparison { index: self.id.index, groups: named, left_out }))

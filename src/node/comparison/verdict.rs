@@ -9,6 +9,7 @@
 
 use crate::node::core::Core;
 use crate::node::peers::MAX_LISTED;
+use crate::sort::Sort;
 use crate::status::comparison::Difference;
 use crate::types::{Index, NodeId, RaftId, Term};
 use crate::zoo::{self, Bug};
@@ -78,7 +79,7 @@ pub(super) fn group(samples: &[Sample]) -> Groups {
             None => groups.push(vec![*sample]),
         }
     }
-    groups.sort_by_key(|group| std::cmp::Reverse(group.len()));
+    groups.order_by_key(|group| std::cmp::Reverse(group.len()));
     let runs = |group: &[Sample], program| {
         group.iter().any(|s| s.program == program) || zoo::has(Bug::ProgramsCompared)
     };
@@ -214,7 +215,7 @@ impl Verdict {
     pub(super) fn prune(&mut self, is_member: impl Fn(RaftId) -> bool) {
         let mut left = MAX_LISTED;
         // The smallest classes come first, so that the limit never hides a difference.
-        self.classes.sort_by_key(|class| class.members.len());
+        self.classes.order_by_key(|class| class.members.len());
         for class in &mut self.classes {
             class.members.retain(|member| is_member(member.id));
             class.members.truncate(left);
@@ -243,7 +244,7 @@ impl Verdict {
         let majority = self.majority(core).map(nodes).unwrap_or_default();
         let mut others: Vec<_> = self.classes.iter().map(nodes).collect();
         others.retain(|group| !group.is_empty() && *group != majority);
-        others.sort();
+        others.order();
         let Self { since, in_replies, equal_at, .. } = *self;
         let equal_at = if equal_at < since { equal_at } else { 0 };
         (others.len() + usize::from(!majority.is_empty()) > 1).then_some(Difference {

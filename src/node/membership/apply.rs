@@ -7,6 +7,7 @@ use bytes::Bytes;
 use crate::node::conf_change::{decode, decode_context};
 use crate::node::core::Core;
 use crate::pb;
+use crate::sort::Sort;
 use crate::types::{Entry, Index, Member, NodeId, RaftId};
 use crate::zoo::{self, Bug};
 
@@ -75,7 +76,7 @@ fn update_address_book(core: &mut Core, change: pb::MembershipChange, index: Ind
         m.members.push(member);
     }
     m.members.retain(|member| m.conf_state.contains(member.raft_id));
-    m.members.sort_by_key(|member| (member.node_id, member.raft_id));
+    m.members.order_by_key(|member| (member.node_id, member.raft_id));
 }
 
 /// Logs the members by node id, because operators do not know raft ids.

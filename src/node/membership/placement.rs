@@ -13,6 +13,7 @@ use super::target::Target;
 use crate::node::core::Core;
 use crate::node::hosting::Placement;
 use crate::node::leadership::Leadership;
+use crate::sort::Sort;
 use crate::types::{Member, Membership, RaftId};
 use crate::zoo::{self, Bug};
 
@@ -35,7 +36,7 @@ pub(super) fn follow(core: &mut Core, leadership: &mut Leadership) -> bool {
         Ok(Verdict::Append(plan)) => propose(core, plan).map(|()| true),
         Ok(Verdict::TransferFirst(mut to)) => {
             // Of equal voters the last one is chosen.
-            to.sort_by_key(|id| *id == core.hosting.placement.leader);
+            to.order_by_key(|id| *id == core.hosting.placement.leader);
             leadership.force_transfer(core, &to).map(|()| false)
         }
         Ok(Verdict::Unchanged(_) | Verdict::Wait(_) | Verdict::Blocked(_)) | Err(_) => Ok(false),

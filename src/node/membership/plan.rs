@@ -22,6 +22,7 @@ use crate::node::core::Core;
 use crate::node::event::Change;
 use crate::node::snapshots::pins;
 use crate::pb;
+use crate::sort::Sort;
 use crate::types::{
     Incarnation, Member, MemberRole, Membership, NodeId, Progress, RaftId, eraftpb,
 };
@@ -267,7 +268,7 @@ impl<'a> Planner<'a> {
             }
             target.set_voter(known);
         }
-        target.upsert.sort_by_key(|known| known.raft_id);
+        target.upsert.order_by_key(|known| known.raft_id);
         target.upsert.dedup();
         self.plan_target(target)
     }

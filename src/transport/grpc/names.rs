@@ -7,10 +7,11 @@
 use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
 use std::time::Duration;
 
-use futures::future::join_all;
 use tokio::time::timeout;
 
 use super::{socket, srv};
+use crate::sort::Sort;
+use crate::tasks::join_all;
 use crate::types::srv_name;
 use crate::vfs::is_out_of_files;
 
@@ -83,7 +84,7 @@ pub(super) async fn places(addr: &str, listen: Option<SocketAddr>) -> Vec<String
         return if others.is_empty() { alone() } else { others };
     }
     let Ok(mut all) = resolve(addr).await else { return alone() };
-    all.sort_unstable();
+    all.order();
     all.dedup();
     let many = |v4: bool| all.iter().filter(|at| at.is_ipv4() == v4).count() > 1;
     if !many(true) && !many(false) {

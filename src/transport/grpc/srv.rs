@@ -18,6 +18,7 @@ use tokio::net::{TcpStream, UdpSocket};
 use tokio::time::timeout;
 
 use super::socket::explain;
+use crate::sort::Sort;
 
 const PORT: u16 = 53;
 /// Delay before the next server is queried in parallel. The first response is used.
@@ -164,7 +165,7 @@ impl Resolver {
             }
             match timeout(STAGGER, asked.next()).await {
                 Ok(Some((server, Ok(Some(targets))))) => {
-                    self.servers.sort_by_key(|other| *other != server);
+                    self.servers.order_by_key(|other| *other != server);
                     return Ok(targets);
                 }
                 Ok(Some((server, Err(error)))) => {

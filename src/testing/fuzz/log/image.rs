@@ -9,6 +9,7 @@ use crc32fast::Hasher;
 
 use super::{files, load, write};
 use crate::log::{LogBatch, LogStorage};
+use crate::sort::Sort;
 use crate::testing::crash_states::script::{at, identity, vote};
 use crate::testing::fuzz::input::Input;
 use crate::testing::log_suite::record;
@@ -111,7 +112,7 @@ impl Image {
         let salt = salt.finalize();
         let generation = |bytes: &[u8]| u64_at(bytes, 32).unwrap_or(0);
         let mut order: Vec<_> = self.files.iter_mut().filter(|(n, _)| *n != "identity").collect();
-        order.sort_by_key(|(_, bytes)| generation(bytes));
+        order.order_by_key(|(_, bytes)| generation(bytes));
         // The checksum at each place where a segment may end.
         let mut ends = BTreeMap::new();
         for (_, bytes) in order {
