@@ -1,16 +1,19 @@
-# Runs the tests on the three operating systems. `.ci/run` has all other checks.
+# Runs the lanes of `.ci/run` in parallel, and the tests on the other two operating systems.
 name: test
 
 on:
   push:
     branches: [main]
   pull_request:
+  # Every night with fresh seeds.
+  schedule:
+    - cron: '17 3 * * *'
 
 permissions:
   contents: read
 
 concurrency:
-  group: ${{ github.workflow }}-${{ github.ref }}
+  group: ${{ github.workflow }}-${{ github.event_name }}-${{ github.ref }}
   cancel-in-progress: true
 
 env:
@@ -18,11 +21,37 @@ env:
   CARGO_PROFILE_DEV_DEBUG: false
 
 jobs:
-  test:
+  lane:
     strategy:
       fail-fast: false
       matrix:
-        os: [ubuntu-latest, macos-latest, windows-latest]
+        lane: [quick, faults, matrix]
+    runs-on: ubuntu-latest
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          # The releases are built from the history.
+          fetch-depth: 0
+          persist-credentials: false
+      - run: rustup toolchain install stable --profile default --no-self-update
+      - uses: Swatinem/rust-cache@v2
+        with:
+          key: ${{ matrix.lane }}
+      - uses: mamba-org/setup-micromamba@v2
+        if: matrix.lane == 'matrix'
+      # The steps install packages, and create network namespaces.
+      - run: >-
+          sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" RAFTLINE_FETCH_ADVISORIES=1
+          .ci/run ${{ github.event_name == 'schedule' && '--full' || '' }} ${{ matrix.lane }}
+      - name: Let the cache read the build
+        run: sudo chown -R "$USER" target ~/.cargo
+
+  other-systems:
+    strategy:
+      fail-fast: false
+      matrix:
+        os: [macos-latest, windows-latest]
     runs-on: ${{ matrix.os }}
     timeout-minutes: 60
     steps:
@@ -30,6 +59,7 @@ jobs:
         with:
           persist-credentials: false
       - run: rustup toolchain install stable --profile minimal --no-self-update
+      - uses: Swatinem/rust-cache@v2
       - run: cargo +stable test --locked --no-fail-fast
-      - run: cargo +stable run --locked --example kv -- cluster --lines 3000
+      - run: cargo +stable run --locked --example kv -- cluster
       - run: cargo +stable run --locked --example jobs -- cluster --jobs 300

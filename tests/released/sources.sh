@@ -1,13 +1,20 @@
 # shellcheck shell=bash
 # Puts the sources of a released commit into the target folder. The scripts beside this file source it.
 
+# The commits of releases 0.1.0, 0.2.0 and 0.3.0.
+releases=(
+  d4fb9b8b72524dc2f096ef4ac6947dddb8c292eb
+  41bd29eab9866710cd12550c57563f9f809c7c2c
+  806c929ffaad26c6cb86928ec76f85aeade956c2
+)
+
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
 target=${CARGO_TARGET_DIR:-$root/target}
 mkdir -p "$target"
 target=$(cd "$target" && pwd)
 
 # Prints the directory with the sources of a commit.
-sources() {
+unpack() {
   local git=(git -C "$root" -c 'safe.directory=*') commit dir
   # A clone without the whole history may still be able to ask for one commit.
   "${git[@]}" cat-file -e "$1^{commit}" 2>/dev/null \
@@ -21,29 +28,37 @@ sources() {
     rm -rf "$dir.part"
     mkdir -p "$dir.part"
     "${git[@]}" archive "$commit" | tar -xm -C "$dir.part" || return 1
+    mv "$dir.part/Cargo.toml" "$dir.part/released.toml"
+    mv "$dir.part/Cargo.lock" "$dir.part/released.lock"
     mv "$dir.part" "$dir"
   fi
-  manifest "$commit" "$dir"
   echo "$dir"
 }
 
-# Writes today's manifest into a directory, so that the dependencies need no second build. The version carries a
-# label: without it, Cargo would take the results of one directory for those of the other.
-manifest() {
-  awk -v label="+$1" -v root="$root" '
+# Prints the directory with the sources of a commit, and writes a manifest without targets there. It is that of
+# release 0.3.0 for all releases up to that one, so that they share one build of their dependencies. The version
+# carries a label: without it, Cargo would take the results of one directory for those of the other.
+sources() {
+  local dir from
+  dir=$(unpack "$1") || return 1
+  from=$dir
+  [ ! -e "$dir/build.rs" ] || from=$(unpack "${releases[2]}") || return 1
+  awk -v label="+$(basename "$dir")" -v root="$root" '
     /^protobuf-build = / { $0 = "protobuf-build = { path = \"" root "/protobuf-build\" }" }
-    /^\[/ { package = $0 == "[package]"; target = /^\[\[/ }
+    /^\[/ { package = $0 ~ /package]$/; skipped = /^\[\[/ || $0 == "[workspace]" }
     package && /^version = / { sub(/"$/, label "\"") }
-    !target' "$root/Cargo.toml" >"$2/Cargo.toml"
-  awk -v label="+$1" '
-    own && /^version = / { sub(/"$/, label "\"") }
-    { own = $0 == "name = \"raftline\""; print }' "$root/Cargo.lock" >"$2/Cargo.lock"
+    /^debug = / { $0 = "debug = false" }
+    !skipped && !/^raftline = /
+    $0 == "[package]" { print "autoexamples = false" }
+    END { print "[workspace]" }' "$from/released.toml" >"$dir/Cargo.toml"
+  [ -e "$dir/Cargo.lock" ] || cp "$from/released.lock" "$dir/Cargo.lock"
+  echo "$dir"
 }
 
 # Describes the interface of the package in a directory. rustdoc does that for its own nightly builds only, unless
 # it is told to. Cargo does not hear of it, and so builds no dependency again.
 describe() {
-  RUSTDOC=$root/tests/released/rustdoc-json cargo rustdoc --locked --lib --all-features \
+  RUSTDOC=$root/tests/released/rustdoc-json cargo rustdoc --package raftline --lib --all-features \
     --manifest-path "$1/Cargo.toml" --target-dir "$target" >&2
   mv "$target/doc/raftline.json" "$2"
 }

@@ -11,9 +11,10 @@ pub(super) const MAX_BYTES: usize = 4 << 10;
 /// Raft ids from 4 up to this one belonged to members that were removed.
 pub(super) const NEXT_RAFT_ID: RaftId = 8;
 
-/// `RAFTLINE_SEED` repeats a run.
+/// `RAFTLINE_SEED` repeats a run. CI sets `RAFTLINE_FIRST_SEED`.
 pub(super) fn seed() -> u64 {
-    let given = std::env::var("RAFTLINE_SEED").ok().and_then(|s| s.parse().ok());
+    let number = |name| std::env::var(name).ok().and_then(|s| s.parse().ok());
+    let given = number("RAFTLINE_SEED").or_else(|| number("RAFTLINE_FIRST_SEED"));
     given.unwrap_or_else(|| getrandom::u64().unwrap())
 }
 

@@ -1,0 +1,248 @@
+# shellcheck shell=bash
+# The steps of .ci/run. Each builds and installs what it needs, so that it also runs alone.
+
+# shellcheck disable=SC2034 # .ci/run reads it.
+declare -A lanes=(
+  [quick]='format scripts main-job build tests clients short-simulations short-chaos lints released-programs'
+  [faults]='optimised clusters found operations statefulset gate growth released-builds upgrades simulations guard'
+  [matrix]='dependencies alerts workflows generated features docs lowest dependent platforms'
+  [long]='shared-runtime fuzzers wine'
+)
+
+# The order of the steps if whole lanes share a machine: builds run beside the steps that mostly wait.
+schedule_quick() {
+  run format scripts main-job build
+  beside lints released-programs
+  run tests clients short-simulations short-chaos
+  await
+}
+
+schedule_full() {
+  beside optimised
+  run dependencies alerts workflows
+  schedule_quick
+  beside released-builds generated features docs dependent
+  beside platforms lowest simulations
+  run clusters found operations statefulset gate growth upgrades
+  await
+  # It needs idle cores.
+  run guard
+}
+
+target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
+unoptimised=$target/debug/examples optimised=$target/release/examples
+
+# install PROGRAM PACKAGE
+install() {
+  command -v "$1" >/dev/null && return
+  apt-get update -qq
+  apt-get install -qy -o DPkg::Lock::Timeout=300 --no-install-recommends "$2"
+}
+
+# The lane `quick`: nothing is optimised.
+
+step_format() {
+  cargo fmt --all --check
+  rustfmt --check --edition 2024 protobuf-build/src/lib.rs benches/build_time/{plain,typed}.rs
+}
+
+step_scripts() {
+  local git=(git -c safe.directory='*') shell python
+  install shellcheck shellcheck
+  # Scripts that source examples/kv/cluster.sh use its variables, and so it is checked with them.
+  mapfile -t shell < <("${git[@]}" grep -lE '^#!.*\b(ba)?sh$|^# shellcheck shell' -- ':!examples/kv/cluster.sh')
+  shellcheck --external-sources "${shell[@]}"
+  # The step `clients` checks examples/python. The other three have no type annotations.
+  mapfile -t python < <("${git[@]}" ls-files '*.py' ':!examples/python' \
+    ':!tests/released/'{interface,spelling,surface}.py)
+  ((${#python[@]})) || return 0
+  # shellcheck source=.ci/python.sh
+  . .ci/python.sh
+  ruff check --no-cache "${python[@]}"
+  mypy --strict --cache-dir="$venv/mypy" "${python[@]}"
+}
+
+# The first command of the README.
+step_main_job() {
+  local crates
+  crates=$(cargo tree --locked -p raftline --edges all --prefix none --format '{p} {f}')
+  if grep -E '^(rusqlite|redb|raftline-tests) |^raftline .*(internal|testing)' <<<"$crates"; then
+    echo 'the first command must not build these' && return 1
+  fi
+  cargo run --locked -p raftline --example kv -- cluster
+}
+
+step_build() {
+  cargo test --locked --no-run
+  cargo test --locked --no-run --test={prove,chaos}
+}
+
+step_tests() { cargo test --locked --no-fail-fast; }
+
+step_clients() {
+  cargo build --locked --example={appends,locks,lockctl}
+  "$unoptimised/appends" --seconds 20
+  .ci/python-client "$unoptimised/locks"
+  .ci/locks "$unoptimised/locks" "$unoptimised/lockctl"
+}
+
+step_short_simulations() {
+  local prove=(cargo test --locked --test prove --) first=$RAFTLINE_FIRST_SEED
+  "${prove[@]}" sim --first "$first" --seeds 40
+  "${prove[@]}" lifecycle --first "$first" --seeds 10
+  "${prove[@]}" groups --first "$first" --seeds 4
+  "${prove[@]}" planner --first "$first" --seeds 20
+}
+
+step_short_chaos() {
+  cargo build --locked --example kv
+  cargo test --locked --test chaos -- --kv "$unoptimised/kv" --seed "$RAFTLINE_FIRST_SEED" short
+}
+
+step_lints() {
+  # --all-targets leaves out tests with `test = false`.
+  cargo clippy --locked --all-targets -- -D warnings
+  cargo clippy --locked --test={prove,chaos} -- -D warnings
+}
+
+step_released_programs() { tests/released/programs; }
+
+# The lane `faults`: one optimised build serves all steps.
+
+step_optimised() {
+  .ci/optimised build --release --example={kv,jobs,tenants,locks,lockctl,admin} --test={prove,chaos} --bench=cluster
+}
+
+chaos() {
+  .ci/optimised build --release --example kv
+  .ci/optimised test --release --test chaos -- --kv "$optimised/kv" --seed "$RAFTLINE_FIRST_SEED" "$@"
+}
+
+step_clusters() {
+  local example
+  for example in kv jobs tenants; do .ci/optimised run --release --example "$example" -- cluster; done
+}
+
+step_found() { chaos found --times 5; }
+
+step_operations() {
+  install curl curl
+  .ci/optimised build --release --example={kv,admin}
+  examples/kv/operations.sh "$optimised/kv" "$optimised/admin"
+}
+
+step_statefulset() {
+  local kind in_namespaces=(unshare --net --mount --pid --fork --kill-child --mount-proc)
+  "${in_namespaces[@]}" true || { echo 'SKIPPED: it takes root, and network namespaces' && return; }
+  install curl curl
+  install dnsmasq dnsmasq-base
+  install ip iproute2
+  install openssl openssl
+  for kind in bridge veth; do
+    "${in_namespaces[@]}" ip link add type "$kind" ||
+      { echo "SKIPPED: the kernel makes no network interface of type $kind" && return; }
+  done
+  .ci/optimised build --release --example kv
+  examples/kv/statefulset.sh --short "$optimised/kv"
+}
+
+step_gate() { chaos gate; }
+
+step_growth() { chaos growth --groups 200; }
+
+step_released_builds() {
+  # shellcheck source=tests/released/sources.sh
+  . tests/released/sources.sh
+  local release
+  for release in "${releases[@]}"; do tests/released/example "$release" kv; done
+}
+
+step_upgrades() {
+  # shellcheck source=tests/released/sources.sh
+  . tests/released/sources.sh
+  local release example old
+  for release in "${releases[@]}"; do
+    old=$(tests/released/example "$release" kv)
+    chaos upgrade --old "$old"
+  done
+  .ci/optimised build --release --example={tenants,locks,lockctl}
+  # The first two releases have neither example.
+  for release in "${releases[@]:2}"; do
+    for example in tenants locks; do
+      old=$(tests/released/example "$release" "$example")
+      chaos upgrade --example "$example" --old "$old"
+    done
+  done
+}
+
+step_simulations() {
+  local prove=(.ci/optimised test --release --test prove --) first=$RAFTLINE_FIRST_SEED
+  "${prove[@]}" sim --first "$first" --seeds 2000 --all-marks
+  "${prove[@]}" sim --first "$first" --seeds 50 --twice
+  "${prove[@]}" lifecycle --first "$first" --seeds 200 --twice
+  "${prove[@]}" groups --first "$first" --seeds 100 --twice
+  "${prove[@]}" planner --first "$first" --seeds 500
+  "${prove[@]}" planner --groups 5000
+  "${prove[@]}" crash-states --states 500000 --jobs 2
+  "${prove[@]}" flips
+  "${prove[@]}" io-faults
+  "${prove[@]}" shared-log --seed "$first" --cases 200
+  "${prove[@]}" zoo --rotate 8 --seed "$((first / 1000))"
+}
+
+step_guard() {
+  install valgrind valgrind
+  .ci/optimised bench --bench cluster -- guard
+}
+
+# The lane `matrix`: other features, versions and platforms.
+
+# With RAFTLINE_FETCH_ADVISORIES=1, it downloads the advisory database.
+step_dependencies() { .ci/dependencies ${RAFTLINE_FETCH_ADVISORIES:+--fetch}; }
+
+step_alerts() { .ci/alerts; }
+
+step_workflows() { .ci/workflows; }
+
+step_generated() {
+  local file
+  rm -rf "$target/generated"
+  mkdir -p "$target/generated"
+  cargo run --locked -p raftline-generator "$target/generated"
+  for file in "$target"/generated/*.rs; do
+    diff "proto/${file##*/}" "$file" || { echo 'run: cargo run -p raftline-generator' && return 1; }
+  done
+  cargo clippy --locked -p raftline-generator -- -D warnings
+}
+
+step_features() {
+  local clippy=(cargo clippy --locked -p raftline) feature
+  "${clippy[@]}" --no-default-features -- -D warnings
+  "${clippy[@]}" --features testing -- -D warnings
+  for feature in sqlite redb client groups; do
+    "${clippy[@]}" --no-default-features --features "$feature" -- -D warnings
+  done
+  # As in the packaged crate: an example that needs more than the default features must require them.
+  "${clippy[@]}" --all-targets -- -D warnings
+}
+
+step_docs() { RUSTDOCFLAGS='-D warnings' cargo doc --locked --no-deps -p raftline --features client,groups,redb,sqlite; }
+
+# Without the patch, as in a dependent program.
+step_lowest() { env -u PROTOC cargo check --locked --manifest-path .ci/lowest/Cargo.toml --target-dir "$target/lowest"; }
+
+step_dependent() { .ci/dependent; }
+
+step_platforms() { .ci/platforms --check; }
+
+# The lane `long`: before a release.
+
+step_shared_runtime() { RAFTLINE_SHARED_RUNTIME=1 cargo test --locked --test it; }
+
+step_fuzzers() {
+  # libFuzzer is C++. The fuzzers run for less time than a full optimisation would take.
+  install c++ g++
+  CARGO_PROFILE_RELEASE_OPT_LEVEL=1 CARGO_PROFILE_RELEASE_LTO=off fuzz/run 20
+}
+
+step_wine() { .ci/platforms; }
