@@ -7,6 +7,10 @@
 //! ```
 #![expect(clippy::print_stdout, reason = "a command-line program")]
 
+#[path = "common/deadline.rs"]
+#[expect(unreachable_pub, reason = "the tests of the repository import it, too")]
+mod deadline;
+
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
@@ -26,8 +30,10 @@ use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 use tokio::process::{Child, Command};
 use tokio::task::JoinHandle;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 use tonic::codegen::http;
+
+use deadline::{Deadline, MAX_STRETCH};
 
 type Result<T> = std::result::Result<T, BoxError>;
 
@@ -38,6 +44,8 @@ const PAUSE: Duration = Duration::from_secs(3);
 const BAD_PAUSE: Duration = Duration::from_millis(100);
 /// How long a node may take to start, and the cluster to become whole again.
 const LIMIT: Duration = Duration::from_secs(60);
+/// How long an append may take: the default timeout of a `Client`.
+const CALL: Duration = Duration::from_secs(30);
 
 #[derive(Debug, Parser)]
 struct Cli {
@@ -99,7 +107,7 @@ async fn run_node(id: u64, dir: PathBuf, peers: &[String], idle: Option<usize>) 
     }
     let clients = list.serve_clients("127.0.0.1:0", options)?;
     let addrs = format!("{} {clients}", raft.listen_addr().ok_or("the node has no address")?);
-    let mailbox = raft.mailbox().with_timeout(LIMIT);
+    let mailbox = raft.mailbox().with_timeout(LIMIT * MAX_STRETCH);
     let program = async {
         mailbox.wait_for(|s| s.members.iter().any(|m| m.id == id && m.voter)).await?;
         while mailbox.members().await?.iter().any(|member| member.node_id + 3 == id) {
@@ -132,7 +140,8 @@ impl Node {
             .kill_on_drop(true)
             .spawn()?;
         let mut lines = BufReader::new(process.stdout.take().ok_or("no output")?).lines();
-        let line = timeout(LIMIT, lines.next_line()).await??.ok_or("the node has ended")?;
+        let line = Deadline::new(LIMIT).wait(lines.next_line()).await??;
+        let line = line.ok_or("the node has ended")?;
         let (for_members, for_clients) = line.split_once(' ').ok_or("no addresses")?;
         Ok(Self { id, process, for_members: for_members.into(), for_clients: for_clients.parse()? })
     }
@@ -197,7 +206,7 @@ impl Connection {
         let length = u32::try_from(message.len())?.to_be_bytes();
         body.send_data([&[0], &length[..], message].concat().into(), true)?;
         // Only a failed call has its status in the headers.
-        Ok(timeout(LIMIT, response).await??.headers().contains_key("grpc-status"))
+        Ok(Deadline::new(LIMIT).wait(response).await??.headers().contains_key("grpc-status"))
     }
 }
 
@@ -236,6 +245,8 @@ async fn run(cli: &Cli) -> Result<()> {
         nodes.push(Node::start(id, root.path(), &nodes).await?);
     }
     let client = Client::<List>::new([nodes[0].for_clients.to_string()], None)?;
+    // The timeout of the client does not allow for a busy machine.
+    let client = client.with_timeout(CALL * MAX_STRETCH);
     let (_, index) = client.query_with((), Consistency::Linearizable).await?;
     let (next, is_over) = (AtomicU64::new(1), AtomicBool::new(false));
     let first_term = client.propose(0).await?;
@@ -252,7 +263,7 @@ async fn run(cli: &Cli) -> Result<()> {
         let mut slowest = Duration::ZERO;
         while !is_over.load(Relaxed) {
             let began = Instant::now();
-            client.propose(next.fetch_add(1, Relaxed)).await?;
+            Deadline::new(CALL).wait(client.propose(next.fetch_add(1, Relaxed))).await??;
             slowest = slowest.max(began.elapsed());
         }
         Result::Ok(slowest)

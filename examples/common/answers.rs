@@ -9,7 +9,7 @@ use serde_json::json;
 use super::client::OUTCOME;
 
 /// The error of a handler.
-pub(crate) enum Failed {
+pub enum Failed {
     /// An error of the library.
     Raft(Error),
     /// An invalid request. The text explains how to correct it.
@@ -57,4 +57,4 @@ fn status_of(e: &Error) -> StatusCode {
 }
 
 /// The result of a handler.
-pub(crate) type Answer<T> = Result<T, Failed>;
+pub type Answer<T> = Result<T, Failed>;

@@ -28,7 +28,7 @@ use super::answers::Answer;
 /// How many chunks are buffered between the client and the node.
 const WAITING: usize = 16;
 
-pub(crate) fn routes() -> Router<Mailbox> {
+pub fn routes() -> Router<Mailbox> {
     Router::new().route("/backup", get(backup).put(restore))
 }
 

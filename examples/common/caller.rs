@@ -1,10 +1,11 @@
 //! An HTTP client that fails over to the next node.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use crate::Failure;
-use crate::client::{Client, Response};
-use crate::process::Place;
+use super::Failure;
+use super::client::{Client, Response};
+use super::deadline::Deadline;
+use super::process::Place;
 
 /// The delay between retries.
 const PAUSE: Duration = Duration::from_millis(20);
@@ -39,7 +40,7 @@ impl Caller {
         path: &str,
         body: &str,
     ) -> Result<Response, Failure> {
-        let started = Instant::now();
+        let deadline = Deadline::new(TIMEOUT);
         loop {
             self.client.key.clone_from(&self.key);
             let problem = match self.client.request(method, path, body.as_bytes()).await {
@@ -47,7 +48,7 @@ impl Caller {
                 Ok(answer) => answer.text(),
                 Err(e) => e.to_string(),
             };
-            if started.elapsed() > TIMEOUT {
+            if deadline.is_over() {
                 return Err(format!("{method} {path}: {problem}").into());
             }
             self.at += 1;

@@ -4,14 +4,14 @@ use std::time::Duration;
 
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
-use tokio::time::timeout;
 
-use crate::Failure;
+use super::Failure;
+use super::deadline::Deadline;
 
 /// The header that reports whether a write took effect.
-pub(crate) const OUTCOME: &str = "x-raft-outcome";
+pub const OUTCOME: &str = "x-raft-outcome";
 /// The header with the log index of a write, or the applied index that a read has seen.
-pub(crate) const INDEX: &str = "x-raft-index";
+pub const INDEX: &str = "x-raft-index";
 
 /// Longer than the library's own deadline, so that the client gets the library's error.
 const DEADLINE: Duration = Duration::from_secs(10);
@@ -22,33 +22,33 @@ const MAX_HEADERS: usize = 100;
 
 /// A connection to one node; it is opened when first needed, and again after an error.
 #[derive(Debug)]
-pub(crate) struct Client {
+pub struct Client {
     addr: String,
     stream: Option<BufReader<TcpStream>>,
     /// Sent with each request. Writes with the same idempotency key are applied once.
-    pub(crate) key: Option<String>,
+    pub key: Option<String>,
 }
 
 /// An HTTP response.
 #[derive(Debug)]
-pub(crate) struct Response {
-    pub(crate) status: u16,
+pub struct Response {
+    pub status: u16,
     /// `applied`, `not-applied`, `unknown`; empty if the header is missing.
-    pub(crate) outcome: String,
+    pub outcome: String,
     /// The log index; 0 if the header is missing.
-    pub(crate) index: u64,
-    pub(crate) body: Vec<u8>,
+    pub index: u64,
+    pub body: Vec<u8>,
 }
 
 impl Response {
     /// The response as text, for error messages.
-    pub(crate) fn text(&self) -> String {
+    pub fn text(&self) -> String {
         format!("HTTP {}: {}", self.status, String::from_utf8_lossy(&self.body).trim())
     }
 }
 
 impl Client {
-    pub(crate) fn new(addr: impl Into<String>) -> Self {
+    pub fn new(addr: impl Into<String>) -> Self {
         Self { addr: addr.into(), stream: None, key: None }
     }
 
@@ -57,7 +57,7 @@ impl Client {
     ///
     /// # Errors
     /// If the connection fails.
-    pub(crate) async fn open(&mut self) -> Result<(), Failure> {
+    pub async fn open(&mut self) -> Result<(), Failure> {
         if self.stream.is_none() {
             self.stream = Some(connect(&self.addr).await?);
         }
@@ -68,7 +68,7 @@ impl Client {
     ///
     /// # Errors
     /// When the connection failed; whether the request took effect is not known then.
-    pub(crate) async fn request(
+    pub async fn request(
         &mut self,
         method: &str,
         path: &str,
@@ -89,7 +89,7 @@ impl Client {
             let response = read_response(&mut stream).await?;
             Ok::<_, Failure>((stream, response))
         };
-        let answered = timeout(DEADLINE, exchange).await;
+        let answered = Deadline::new(DEADLINE).wait(exchange).await;
         let (stream, response) =
             answered.map_err(|_| format!("{} did not answer within {DEADLINE:?}", self.addr))??;
         self.stream = Some(stream);
@@ -100,7 +100,7 @@ impl Client {
     ///
     /// # Errors
     /// If the request fails, or the response is not a status.
-    pub(crate) async fn status(&mut self) -> Result<serde_json::Value, Failure> {
+    pub async fn status(&mut self) -> Result<serde_json::Value, Failure> {
         let response = self.request("GET", "/status", b"").await?;
         if response.status != 200 {
             return Err(response.text().into());
@@ -114,10 +114,10 @@ impl Client {
 ///
 /// # Errors
 /// If none does.
-pub(crate) async fn any_reachable(nodes: &[String]) -> Result<(), Failure> {
+pub async fn any_reachable(nodes: &[String]) -> Result<(), Failure> {
     let mut problems = Vec::new();
     for node in nodes {
-        match timeout(DEADLINE, connect(node)).await {
+        match Deadline::new(DEADLINE).wait(connect(node)).await {
             Ok(Ok(_)) => return Ok(()),
             Ok(Err(e)) => problems.push(e.to_string()),
             Err(_) => problems.push(format!("{node} did not answer within {DEADLINE:?}")),

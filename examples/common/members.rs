@@ -31,7 +31,7 @@ use raftline::{Level, Mailbox, MemberStatus, NodeId, Status};
 use serde::Serialize;
 use serde_json::json;
 
-use crate::answers::{Answer, Failed};
+use super::answers::{Answer, Failed};
 
 /// A comparison reads the whole state, which may take longer than `Config::request_timeout`.
 const COMPARE_TIMEOUT: Duration = Duration::from_secs(3600);

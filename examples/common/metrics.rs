@@ -12,7 +12,7 @@ const BUCKETS: [f64; 13] =
 static EXPORTER: OnceLock<PrometheusHandle> = OnceLock::new();
 
 /// Must be called in the runtime, before the node starts.
-pub(crate) fn install() -> Result<(), BuildError> {
+pub fn install() -> Result<(), BuildError> {
     let exporter = PrometheusBuilder::new().set_buckets(&BUCKETS)?.install_recorder()?;
     let exporter = EXPORTER.get_or_init(|| exporter);
     // Without this, durations pile up in memory while nothing scrapes them.
@@ -26,6 +26,6 @@ pub(crate) fn install() -> Result<(), BuildError> {
 }
 
 /// `GET /metrics`.
-pub(crate) async fn render() -> String {
+pub async fn render() -> String {
     EXPORTER.get().map(PrometheusHandle::render).unwrap_or_default()
 }

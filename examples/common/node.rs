@@ -4,7 +4,7 @@
 //! joins the cluster of a peer; if there is none, all peers bootstrap one together, and wait for
 //! any that is missing. `{id}` in a flag stands for the node's id, so that the whole command line
 //! can be the same on every node, except for `--id`. With `--id-from-host-name` it is identical, as
-//! a Kubernetes StatefulSet requires; `kubernetes/kv.yaml` beside this file has one.
+//! a Kubernetes StatefulSet requires; `examples/kv/kubernetes/kv.yaml` has one.
 
 use std::io::Read;
 use std::path::{Path, PathBuf};
@@ -17,7 +17,8 @@ use slog::{Drain, Logger, info, o};
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 
-use crate::{Failure, Misconfigured, metrics};
+use super::failure::Misconfigured;
+use super::{Failure, metrics};
 
 /// How long open HTTP connections may delay shutdown.
 const HTTP_GRACE: Duration = Duration::from_secs(1);

@@ -1,22 +1,20 @@
 //! Nodes as child processes of this program.
 
 use std::fs::{File, OpenOptions};
-use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::Failure;
-use crate::client::Client;
+use super::Failure;
+use super::client::Client;
+use super::deadline::Deadline;
+use super::ports::{free_addr, free_addrs};
 
 /// How long a node may take to reach an expected state.
 const TIMEOUT: Duration = Duration::from_secs(60);
 const PAUSE: Duration = Duration::from_millis(20);
-/// Below the ephemeral ports, so that nothing takes the port
-/// of a node while it is down.
-const PORTS: std::ops::Range<u16> = 10_000..30_000;
 
 /// The addresses and the data directory of a node.
 #[derive(Clone, Debug)]
@@ -33,28 +31,29 @@ pub(crate) struct Place {
 /// # Errors
 /// When there are not enough free ports.
 pub(crate) fn places(n: u64, dir: &Path) -> Result<Vec<Place>, Failure> {
-    let mut ports = free_ports().map(|port| format!("127.0.0.1:{port}"));
-    let mut pair = || Some((ports.next()?, ports.next()?));
-    let mut places = Vec::new();
-    for id in 1..=n {
-        let (raft, http) = pair().ok_or("no free ports on 127.0.0.1")?;
+    let peers = free_addrs(n.try_into()?)?;
+    let place = |(id, raft): (u64, &String)| {
         let dir = dir.join(format!("node-{id}"));
-        places.push(Place { id, raft, http, peers: Vec::new(), dir });
-    }
-    let all: Vec<_> = places.iter().map(|p| p.raft.clone()).collect();
-    for place in &mut places {
-        place.peers.clone_from(&all);
-    }
-    Ok(places)
+        Ok(Place { id, raft: raft.clone(), http: free_addr()?, peers: peers.clone(), dir })
+    };
+    (1..).zip(&peers).map(place).collect()
 }
 
-fn free_ports() -> impl Iterator<Item = u16> {
-    let span = u32::from(PORTS.end - PORTS.start);
-    let first = std::process::id().wrapping_mul(97) % span;
-    (0..span)
-        .filter_map(move |n| u16::try_from((first + n) % span).ok())
-        .map(|n| PORTS.start + n)
-        .filter(|port| TcpListener::bind(("127.0.0.1", *port)).is_ok())
+/// Starts these nodes, and waits until each knows a leader and counts all nodes as voters.
+///
+/// # Errors
+/// If a node exits, or on a timeout.
+pub(crate) async fn start_all(places: &[Place]) -> Result<Vec<Process>, Failure> {
+    let mut nodes = places.iter().map(Process::start).collect::<Result<Vec<_>, _>>()?;
+    for node in &mut nodes {
+        let all = node.place.peers.len();
+        let is_ready = |status: &Value| {
+            let members = status["members"].as_array().into_iter().flatten();
+            status["leader_id"] != 0 && members.filter(|m| m["voter"] == true).count() == all
+        };
+        node.wait_until(&format!("in a cluster of {all} voters"), is_ready).await?;
+    }
+    Ok(nodes)
 }
 
 /// A running node; killed when dropped.
@@ -103,7 +102,7 @@ impl Process {
         what: &str,
         condition: impl Fn(&Value) -> bool,
     ) -> Result<Value, Failure> {
-        let started = Instant::now();
+        let deadline = Deadline::new(TIMEOUT);
         let mut client = Client::new(self.place.http.as_str());
         loop {
             if let Some(status) = self.child.try_wait()? {
@@ -114,7 +113,7 @@ impl Process {
             let status = client.status().await;
             match status {
                 Ok(status) if condition(&status) => return Ok(status),
-                last if started.elapsed() > TIMEOUT => {
+                last if deadline.is_over() => {
                     let id = self.place.id;
                     return Err(format!("node {id} is not {what} in time: {last:?}").into());
                 }

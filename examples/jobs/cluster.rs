@@ -6,12 +6,11 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use clap::Args;
-use serde_json::Value;
 use tokio::task::JoinSet;
 
-use crate::Failure;
-use crate::caller::Caller;
-use crate::process::{Place, Process, places};
+use crate::common::Failure;
+use crate::common::caller::Caller;
+use crate::common::process::{Place, Process, places, start_all};
 use crate::queue::Job;
 
 const NODES: usize = 3;
@@ -51,14 +50,7 @@ fn read<T>(book: &Shared, access: impl FnOnce(&mut Book) -> T) -> T {
 pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
     let dir = tempfile::tempdir()?;
     let places = places(NODES as u64, dir.path())?;
-    let mut nodes = places.iter().map(Process::start).collect::<Result<Vec<_>, _>>()?;
-    let voters = |s: &Value| {
-        let members = s["members"].as_array();
-        members.is_some_and(|all| all.iter().filter(|m| m["voter"] == true).count() == NODES)
-    };
-    for node in &mut nodes {
-        node.wait_until("in a cluster of three voters", voters).await?;
-    }
+    let mut nodes = start_all(&places).await?;
     let book = Shared::default();
     let mut tasks = JoinSet::new();
     for n in 0..WORKERS {

@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 use super::queue::{Counters, JOBS, Job, NEXT, UNIQUE};
 
 /// Commands and their answers, by the day of the answer and by key.
-pub(crate) const ANSWERS: TableDefinition<(u64, &[u8]), &[u8]> = TableDefinition::new("answers");
+pub const ANSWERS: TableDefinition<(u64, &[u8]), &[u8]> = TableDefinition::new("answers");
 
 const DAY: u64 = 24 * 3600;
 /// How many expired answers one command removes.
@@ -31,7 +31,7 @@ type Answer = Result<Vec<u8>, String>;
 type Row = ((u64, Vec<u8>), Vec<u8>);
 
 /// The encoding of commands and replies.
-pub(crate) struct Json;
+pub struct Json;
 
 impl Codec for Json {
     fn encode<T: Serialize>(value: &T) -> Result<Vec<u8>, String> {
@@ -43,7 +43,7 @@ impl Codec for Json {
     }
 }
 
-pub(crate) struct First;
+pub struct First;
 
 impl Predecessor for First {
     fn file_name(&self) -> &str {

@@ -19,11 +19,12 @@ use raftline::Mailbox;
 use serde::Deserialize;
 use tokio::net::TcpListener;
 
-use crate::answers::{Answer, Failed};
-use crate::client::OUTCOME;
-use crate::key::{Key, propose};
+use crate::common::answers::{Answer, Failed};
+use crate::common::client::OUTCOME;
+use crate::common::key::{Key, propose};
+use crate::common::{backup, members, metrics};
 use crate::queue::Command;
-use crate::{backup, members, metrics, upgrade};
+use crate::upgrade;
 
 /// Serves until `stop` resolves.
 pub(crate) async fn serve(

@@ -12,33 +12,15 @@
 //!
 //! `queue.rs` executes the commands, `store.rs` makes them a state machine in redb, and `http.rs`
 //! serves the requests. `first.rs` and `upgrade.rs` keep the program compatible with its earlier
-//! versions. The other modules are those of the kv example.
+//! versions. The node and its flags are in `examples/common`.
 #![expect(clippy::print_stdout, clippy::print_stderr, reason = "a command-line program")]
+#![expect(unreachable_pub, reason = "the tests of the repository import the Store")]
 
-#[path = "../common/answers.rs"]
-mod answers;
-#[path = "../common/backup.rs"]
-mod backup;
-#[path = "../common/caller.rs"]
-mod caller;
-#[path = "../common/client.rs"]
-#[expect(dead_code, reason = "the kv example uses the rest")]
-mod client;
 mod cluster;
-#[path = "../common/failure.rs"]
-mod failure;
+#[path = "../common/mod.rs"]
+mod common;
 mod first;
 mod http;
-#[path = "../common/key.rs"]
-mod key;
-#[path = "../common/members.rs"]
-mod members;
-#[path = "../common/metrics.rs"]
-mod metrics;
-#[path = "../common/node.rs"]
-mod node;
-#[path = "../common/process.rs"]
-mod process;
 mod queue;
 mod store;
 mod upgrade;
@@ -47,7 +29,7 @@ use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 
-use failure::{Failure, Misconfigured, code};
+use common::{exit_code, node};
 use store::Jobs;
 
 #[derive(Debug, Parser)]
@@ -67,18 +49,11 @@ enum Command {
 
 #[tokio::main]
 async fn main() -> ExitCode {
-    let done = match Cli::parse().command {
+    exit_code(match Cli::parse().command {
         // The database is inside the data directory, so that both are lost or kept together.
         Command::Node(flags) => {
             node::run(*flags, |dir| Jobs::open(&dir.join("jobs")), http::serve).await
         }
         Command::Cluster(flags) => cluster::run(flags).await,
-    };
-    match done {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(e) => {
-            eprintln!("error: {e}");
-            ExitCode::from(code(&e))
-        }
-    }
+    })
 }

@@ -8,15 +8,15 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 /// Jobs as JSON, by their ids.
-pub(crate) const JOBS: TableDefinition<u64, &[u8]> = TableDefinition::new("jobs");
+pub const JOBS: TableDefinition<u64, &[u8]> = TableDefinition::new("jobs");
 /// [`Counters::next`], unless it is 1.
-pub(crate) const NEXT: TableDefinition<(), u64> = TableDefinition::new("next");
+pub const NEXT: TableDefinition<(), u64> = TableDefinition::new("next");
 /// [`Counters::unique`] as JSON, unless it is None.
-pub(crate) const UNIQUE: TableDefinition<(), &[u8]> = TableDefinition::new("unique");
+pub const UNIQUE: TableDefinition<(), &[u8]> = TableDefinition::new("unique");
 
 /// From this log index on, ids and leases are at least the index. A cluster that is bootstrapped
 /// from a backup starts above it.
-pub(crate) const RAISED_INDEX: u64 = 1 << 40;
+pub const RAISED_INDEX: u64 = 1 << 40;
 
 /// From this term on, ids and leases are derived from the term, which then counts seconds since
 /// 1970. A recovery raises only the term.
@@ -25,7 +25,7 @@ const RAISED_TERM: u64 = 1 << 20;
 /// A replicated command. An unknown field is an error, because a newer program would act on it.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) enum Command {
+pub enum Command {
     Enqueue {
         text: String,
     },
@@ -43,17 +43,17 @@ pub(crate) enum Command {
 
 /// The counters of job ids and leases.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub(crate) struct Counters {
+pub struct Counters {
     /// The id of the next job.
-    pub(crate) next: u64,
+    pub next: u64,
     /// None before [`Command::Upgrade`]: each job counts its own leases, and a restore sets `next`
     /// back.
-    pub(crate) unique: Option<Unique>,
+    pub unique: Option<Unique>,
 }
 
 /// The state that keeps ids and leases unique across restores.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub(crate) struct Unique {
+pub struct Unique {
     /// The last lease of any job.
     lease: u64,
     /// The agreed time of the upgrade, in microseconds since 1970. It distinguishes clusters, and
@@ -62,11 +62,11 @@ pub(crate) struct Unique {
 }
 
 impl Counters {
-    pub(crate) fn load(tx: &Transaction) -> Result<Self> {
+    pub fn load(tx: &Transaction) -> Result<Self> {
         Self::read(&*tx.open_table(NEXT)?, &*tx.open_table(UNIQUE)?)
     }
 
-    pub(crate) fn of_view(tx: &ReadTransaction) -> Result<Self> {
+    pub fn of_view(tx: &ReadTransaction) -> Result<Self> {
         Self::read(&tx.open_table(NEXT)?, &tx.open_table(UNIQUE)?)
     }
 
@@ -78,7 +78,7 @@ impl Counters {
         Ok(Self { next: next.get(())?.map_or(1, |next| next.value()), unique })
     }
 
-    pub(crate) fn save(self, tx: &Transaction) -> Result<()> {
+    pub fn save(self, tx: &Transaction) -> Result<()> {
         let (mut next, mut unique) = (tx.open_table(NEXT)?, tx.open_table(UNIQUE)?);
         match self.next {
             1 => next.remove(())?,
@@ -93,7 +93,7 @@ impl Counters {
 
     /// The counters after a state with these has been replaced by a backup. They never go back,
     /// because workers may still hold numbers from before.
-    pub(crate) fn replaced_by(self, snapshot: Self) -> Self {
+    pub fn replaced_by(self, snapshot: Self) -> Self {
         let Some(Unique { lease, origin }) = self.unique else { return snapshot };
         // Another cluster may have handed out any number since its backup was taken.
         let is_own = snapshot.unique.is_some_and(|theirs| theirs.origin == origin);
@@ -128,9 +128,9 @@ impl Counters {
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Job {
-    pub(crate) id: u64,
-    pub(crate) text: String,
+pub struct Job {
+    pub id: u64,
+    pub text: String,
     /// When its lease expires, in seconds since 1970.
     until: u64,
     /// When it was taken. If the agreed time is reset to before that, the lease ends.
@@ -138,11 +138,11 @@ pub(crate) struct Job {
     taken: Option<u64>,
     /// Grows each time it is taken, so it can serve as a fencing token. Only the last lease
     /// finishes the job.
-    pub(crate) lease: u64,
+    pub lease: u64,
 }
 
 /// Decodes a row. A failure is fatal, because it means that this database is damaged.
-pub(crate) fn parse<T: DeserializeOwned>(json: &[u8]) -> Result<T> {
+pub fn parse<T: DeserializeOwned>(json: &[u8]) -> Result<T> {
     serde_json::from_slice(json).map_err(Error::fatal)
 }
 
@@ -151,7 +151,7 @@ fn to_json(row: &impl Serialize) -> Result<Vec<u8>> {
 }
 
 /// Executes a command, and returns the job that it has added, taken or finished.
-pub(crate) fn run(tx: &Transaction, command: Command, at: &Context) -> Result<Option<Job>> {
+pub fn run(tx: &Transaction, command: Command, at: &Context) -> Result<Option<Job>> {
     let (mut jobs, mut counters) = (tx.open_table(JOBS)?, Counters::load(tx)?);
     // The time that all nodes agree on. Their clocks differ.
     let time = at.time.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();

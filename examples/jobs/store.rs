@@ -18,11 +18,11 @@ use super::queue::{Command, JOBS, Job, NEXT, UNIQUE, parse, run};
 /// A query returns at most this many jobs.
 const PAGE: usize = 100;
 
-pub(crate) struct Jobs;
+pub struct Jobs;
 
 impl Jobs {
     /// Opens the database in a directory, or creates it.
-    pub(crate) fn open(dir: &Path) -> Result<Store<Self, Json>, BoxError> {
+    pub fn open(dir: &Path) -> Result<Store<Self, Json>, BoxError> {
         Ok(raftline::redb::open_with_codec(dir, Self)?.answering_queries())
     }
 }

@@ -10,14 +10,17 @@ use clap::Args;
 use serde_json::Value;
 use tokio::task::JoinHandle;
 
-use crate::Failure;
-use crate::client::Client;
+use crate::common::Failure;
+use crate::common::client::Client;
+use crate::common::deadline::Deadline;
+use crate::common::process::{Place, Process, places, start_all};
 use crate::load::{self, Progress};
-use crate::process::{Place, Process, places};
 use crate::text::Text;
 use crate::verify::{Found, read_back};
 
 const NODES: u64 = 3;
+/// An unoptimised build is many times slower.
+const LINES: usize = if cfg!(debug_assertions) { 3_000 } else { 60_000 };
 /// The polling interval.
 const PAUSE: Duration = Duration::from_millis(5);
 /// A cluster that accepts no write for this long after losing its leader has failed.
@@ -28,8 +31,9 @@ pub(crate) struct Flags {
     /// A text to load instead of a generated one.
     #[arg(long)]
     file: Option<PathBuf>,
-    /// Lines of the generated text.
-    #[arg(long, default_value_t = 60_000)]
+    /// Lines of the generated text. The default is 60,000 in an optimised build (--release), and
+    /// 3,000 otherwise.
+    #[arg(long, default_value_t = LINES)]
     lines: usize,
     /// Where the nodes keep their data and logs; must be empty. Default: a temporary directory.
     #[arg(long)]
@@ -65,7 +69,9 @@ async fn drill(flags: &Flags, dir: &std::path::Path) -> Result<(), Failure> {
     };
     println!("a text of {} lines, three nodes on 127.0.0.1, data in {}", text.len(), dir.display());
     let places = places(NODES, dir)?;
-    let nodes = bootstrap(&places).await?;
+    let started = Instant::now();
+    let nodes = start_all(&places).await?;
+    println!("the cluster is ready after {}", seconds(started.elapsed()));
 
     let (nodes, progress) = load_and_kill(&text, &places, nodes, flags.clients).await?;
 
@@ -83,25 +89,6 @@ fn generated(lines: usize, dir: &std::path::Path) -> Result<Text, Failure> {
     Text::read(&path)
 }
 
-/// Starts empty nodes, which bootstrap one cluster together.
-async fn bootstrap(places: &[Place]) -> Result<Vec<Process>, Failure> {
-    let started = Instant::now();
-    let mut nodes = Vec::new();
-    for place in places {
-        nodes.push(Process::start(place)?);
-    }
-    for node in &mut nodes {
-        node.wait_until("in a cluster of three voters", |s| voters(s) == NODES as usize).await?;
-    }
-    println!("the cluster is ready after {}", seconds(started.elapsed()));
-    Ok(nodes)
-}
-
-fn voters(status: &Value) -> usize {
-    let members = status["members"].as_array();
-    members.map_or(0, |all| all.iter().filter(|m| m["voter"] == true).count())
-}
-
 /// Loads the text; in the middle of it the leader is killed, and started again.
 async fn load_and_kill(
     text: &Text,
@@ -110,6 +97,8 @@ async fn load_and_kill(
     clients: u16,
 ) -> Result<(Vec<Process>, Arc<Progress>), Failure> {
     let progress = Arc::new(Progress::default());
+    // A short load could otherwise end while the leader is looked up.
+    progress.held_back.store(text.len().div_ceil(4), Ordering::Relaxed);
     let load = {
         let (text, progress) = (text.clone(), progress.clone());
         let addrs: Vec<_> = places.iter().map(|p| p.http.clone()).collect();
@@ -121,6 +110,7 @@ async fn load_and_kill(
     let before = progress.acknowledged.load(Ordering::Relaxed);
     let place = nodes.remove(victim).kill()?;
     let killed = Instant::now();
+    progress.held_back.store(0, Ordering::Relaxed);
     println!("killed the leader, node {}, after {before} acknowledged lines", place.id);
     first_write(&nodes).await?;
     println!("the others accepted the first write {} after the kill", seconds(killed.elapsed()));
@@ -158,9 +148,9 @@ async fn leader(nodes: &mut [Process]) -> Result<usize, Failure> {
 
 /// Writes through the nodes in turn until one of them acknowledges.
 async fn first_write(nodes: &[Process]) -> Result<(), Failure> {
-    let started = Instant::now();
+    let deadline = Deadline::new(TIMEOUT);
     let mut clients: Vec<_> = nodes.iter().map(|n| Client::new(n.place.http.as_str())).collect();
-    while started.elapsed() < TIMEOUT {
+    while !deadline.is_over() {
         for client in &mut clients {
             if client.request("PUT", "/kv/probe", b"p").await.is_ok_and(|r| r.status == 200) {
                 return Ok(());

@@ -13,7 +13,7 @@
 //! GET    /status                 the status of the node, as JSON
 //! ```
 //!
-//! `members.rs` has the membership routes, `backup.rs` the backup.
+//! In `examples/common`, `members.rs` has the membership routes, and `backup.rs` the backup.
 
 use std::collections::HashMap;
 
@@ -26,11 +26,11 @@ use raftline::{Consistency, Mailbox};
 use serde_json::json;
 use tokio::net::TcpListener;
 
-use crate::answers::Answer;
-use crate::client::{INDEX, OUTCOME};
-use crate::key::{Key, propose};
+use crate::common::answers::Answer;
+use crate::common::client::{INDEX, OUTCOME};
+use crate::common::key::{Key, propose};
+use crate::common::{backup, members, metrics};
 use crate::store::{Command, Written, decode_value};
-use crate::{backup, members, metrics};
 
 /// Above the library's own limit, so that its error is the one that a client sees.
 const MAX_BODY: usize = 64 << 20;

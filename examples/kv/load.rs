@@ -12,8 +12,9 @@ use clap::Args;
 use indicatif::{ProgressBar, ProgressStyle};
 use tokio::task::JoinSet;
 
-use crate::Failure;
-use crate::client::{self, Client};
+use crate::common::Failure;
+use crate::common::client::{self, Client};
+use crate::common::deadline::Deadline;
 use crate::text::Text;
 
 /// A line that cannot be written for this long fails the load.
@@ -37,6 +38,8 @@ pub(crate) struct Flags {
 #[derive(Debug, Default)]
 pub(crate) struct Progress {
     next: AtomicUsize,
+    /// This many lines at the end of the text are not written until it is lowered.
+    pub(crate) held_back: AtomicUsize,
     pub(crate) acknowledged: AtomicUsize,
     pub(crate) not_applied: AtomicU64,
     pub(crate) unknown: AtomicU64,
@@ -120,6 +123,9 @@ impl Writer {
         loop {
             let n = progress.next.fetch_add(1, Ordering::Relaxed);
             let Some((path, line)) = text.line(n) else { return Ok(()) };
+            while n + progress.held_back.load(Ordering::Relaxed) >= text.len() {
+                tokio::time::sleep(PAUSE).await;
+            }
             self.put(&path, line, &progress).await?;
             progress.acknowledged.fetch_add(1, Ordering::Relaxed);
             bar.inc(1);
@@ -128,7 +134,7 @@ impl Writer {
 
     /// Writes one line, and retries until a node acknowledges it.
     async fn put(&mut self, path: &str, line: &str, progress: &Progress) -> Result<(), Failure> {
-        let started = Instant::now();
+        let deadline = Deadline::new(TIMEOUT);
         loop {
             let (client, reached) = self.client();
             let problem = match client.request("PUT", path, line.as_bytes()).await {
@@ -152,7 +158,7 @@ impl Writer {
                     e.to_string()
                 }
             };
-            if started.elapsed() > TIMEOUT {
+            if deadline.is_over() {
                 return Err(format!("{path} through {reached}: {problem}").into());
             }
             self.client = None;
@@ -170,7 +176,7 @@ impl Writer {
 #[cfg(test)]
 #[expect(clippy::unwrap_used, reason = "tests")]
 mod tests {
-    use crate::client::any_reachable;
+    use crate::common::client::any_reachable;
 
     #[tokio::test]
     async fn the_error_for_an_unreachable_node_names_the_flag() {

@@ -10,30 +10,14 @@
 //! ```
 //!
 //! `operations.sh` beside this file walks through the life of a cluster: it grows, machines are
-//! replaced, it shrinks, and loses quorum.
+//! replaced, it shrinks, and loses quorum. The node and its flags are in `examples/common`.
 #![expect(clippy::print_stdout, clippy::print_stderr, reason = "a command-line program")]
 
-#[path = "../common/answers.rs"]
-mod answers;
-#[path = "../common/backup.rs"]
-mod backup;
-#[path = "../common/client.rs"]
-mod client;
 mod cluster;
-#[path = "../common/failure.rs"]
-mod failure;
+#[path = "../common/mod.rs"]
+mod common;
 mod http;
-#[path = "../common/key.rs"]
-mod key;
 mod load;
-#[path = "../common/members.rs"]
-mod members;
-#[path = "../common/metrics.rs"]
-mod metrics;
-#[path = "../common/node.rs"]
-mod node;
-#[path = "../common/process.rs"]
-mod process;
 mod store;
 mod text;
 mod verify;
@@ -42,10 +26,10 @@ use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 
-use failure::{Failure, Misconfigured, code};
+use common::{exit_code, node};
 use store::Kv;
 
-/// A summary of the routes; `http.rs` and `members.rs` have the details.
+/// A summary of the routes; `http.rs` and `common/members.rs` have the details.
 const ROUTES: &str = "\
 Over HTTP, on any node:
   GET, PUT, POST (append), DELETE /kv/KEY   GET ?stale, PUT ?if=OLD, PUT ?if-absent
@@ -94,7 +78,7 @@ enum Command {
 #[tokio::main]
 async fn main() -> ExitCode {
     let cli = Cli::parse();
-    let done = match (cli.command, cli.node.map(Box::new)) {
+    exit_code(match (cli.command, cli.node.map(Box::new)) {
         (Some(Command::Node(flags)), _) | (None, Some(flags)) => {
             node::run(*flags, |_| Ok(Kv::default()), http::serve).await
         }
@@ -102,12 +86,5 @@ async fn main() -> ExitCode {
         (Some(Command::Verify(flags)), _) => verify::run(flags).await,
         (Some(Command::Cluster(flags)), _) => cluster::run(flags).await,
         (None, None) => Err("a command is missing; see `kv --help`".into()),
-    };
-    match done {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(e) => {
-            eprintln!("error: {e}");
-            ExitCode::from(code(&e))
-        }
-    }
+    })
 }

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::Failure;
+use crate::common::Failure;
 
 const WORDS: &[&str] = &[
     "amber", "anchor", "basin", "beacon", "birch", "canal", "cedar", "cliff", "copper", "delta",

@@ -9,8 +9,9 @@ use clap::Args;
 use indicatif::ProgressBar;
 use tokio::task::JoinSet;
 
-use crate::Failure;
-use crate::client::{self, Client};
+use crate::common::Failure;
+use crate::common::client::{self, Client};
+use crate::common::deadline::Deadline;
 use crate::load::bar;
 use crate::text::Text;
 
@@ -114,7 +115,7 @@ async fn read_some(
 
 /// A read changes nothing, so it is retried after any failure.
 async fn read_one(client: &mut Client, path: &str) -> Result<Option<Vec<u8>>, Failure> {
-    let started = Instant::now();
+    let deadline = Deadline::new(TIMEOUT);
     loop {
         let problem = match client.request("GET", path, b"").await {
             Ok(r) if r.status == 200 => return Ok(Some(r.body)),
@@ -122,7 +123,7 @@ async fn read_one(client: &mut Client, path: &str) -> Result<Option<Vec<u8>>, Fa
             Ok(r) => r.text(),
             Err(e) => e.to_string(),
         };
-        if started.elapsed() > TIMEOUT {
+        if deadline.is_over() {
             return Err(format!("{path}: {problem}").into());
         }
         tokio::time::sleep(PAUSE).await;

@@ -9,9 +9,10 @@ use futures::future::try_join_all;
 use serde_json::{Value, json};
 use tokio::sync::Notify;
 
-use crate::Failure;
-use crate::caller::Caller;
-use crate::process::{Place, Process, places};
+use crate::common::Failure;
+use crate::common::caller::Caller;
+use crate::common::deadline::Deadline;
+use crate::common::process::{Place, places, start_all};
 
 const NODES: usize = 3;
 const CLIENTS: usize = 32;
@@ -43,7 +44,7 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
 async fn test(places: &[Place], tenants: usize) -> Result<(), Failure> {
     let started = Instant::now();
     let report = |what: String| println!("{:6.1} s  {what}", started.elapsed().as_secs_f64());
-    let mut nodes = start(places).await?;
+    let mut nodes = start_all(places).await?;
     write(places, tenants, 1, &Notify::new()).await?;
     report(format!("created {tenants} tenants"));
 
@@ -55,7 +56,7 @@ async fn test(places: &[Place], tenants: usize) -> Result<(), Failure> {
         };
         let ((), place) = tokio::try_join!(write(places, tenants, round, &halfway), kill)?;
         report(format!("wrote to every tenant, and killed node {} halfway", place.id));
-        nodes.extend(start(&[place]).await?);
+        nodes.extend(start_all(&[place]).await?);
     }
 
     // The retry of a deletion may find the tenant gone.
@@ -65,7 +66,7 @@ async fn test(places: &[Place], tenants: usize) -> Result<(), Failure> {
     nodes.into_iter().try_for_each(|node| node.kill().map(drop))?;
     report(format!("deleted {} tenants, and killed all nodes", tenants.div_ceil(DELETED)));
 
-    let _nodes = start(places).await?;
+    let _nodes = start_all(places).await?;
     let kept: Vec<String> = (0..tenants).filter(|n| n % DELETED != 0).map(name).collect();
     for place in places.chunks(1) {
         read_back(place, tenants, &kept).await?;
@@ -87,18 +88,6 @@ fn path(tenant: usize) -> String {
 /// What each write adds. It differs between tenants, so a write to the wrong group is noticed.
 fn amount(tenant: usize) -> usize {
     tenant + 1
-}
-
-async fn start(places: &[Place]) -> Result<Vec<Process>, Failure> {
-    let mut nodes = places.iter().map(Process::start).collect::<Result<Vec<_>, _>>()?;
-    let is_ready = |status: &Value| {
-        let members = status["members"].as_array().into_iter().flatten();
-        status["leader_id"] != 0 && members.filter(|m| m["voter"] == true).count() == NODES
-    };
-    for node in &mut nodes {
-        node.wait_until("in a cluster of three voters", is_ready).await?;
-    }
-    Ok(nodes)
 }
 
 /// Calls `call` once for each of these tenants, with [`CLIENTS`] clients at a time.
@@ -162,13 +151,13 @@ async fn expect(
 
 /// Waits until a node runs exactly this many replicas, and all of them sleep.
 async fn wait_for_sleep(place: &[Place], replicas: usize) -> Result<(), Failure> {
-    let (started, mut caller) = (Instant::now(), Caller::new(place, 0, &[200]));
+    let (deadline, mut caller) = (Deadline::new(TIMEOUT), Caller::new(place, 0, &[200]));
     loop {
         let stats: Value = serde_json::from_slice(&caller.retry("GET", "/stats", "").await?.body)?;
         if stats["replicas"] == replicas && stats["awake"] == 0 {
             return Ok(());
         }
-        if started.elapsed() > TIMEOUT {
+        if deadline.is_over() {
             let id = place[0].id;
             return Err(
                 format!("node {id} should have {replicas} sleeping replicas: {stats}").into()

@@ -21,11 +21,11 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
 
-use crate::answers::{Answer, Failed};
-use crate::client::OUTCOME;
-use crate::key::Key;
+use crate::common::answers::{Answer, Failed};
+use crate::common::client::OUTCOME;
+use crate::common::key::Key;
+use crate::common::{members, metrics};
 use crate::usage::{Add, Usage};
-use crate::{members, metrics};
 
 type Tenants = Kind<Usage>;
 

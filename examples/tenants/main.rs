@@ -9,33 +9,14 @@
 //! curl 127.0.0.1:8002/tenants/shop-17
 //! ```
 //!
-//! `usage.rs` is the state of one tenant, and `http.rs` serves the requests. The other modules are
-//! those of the kv and jobs examples.
+//! `usage.rs` is the state of one tenant, and `http.rs` serves the requests. The node and its
+//! flags are in `examples/common`.
 #![expect(clippy::print_stdout, clippy::print_stderr, reason = "a command-line program")]
 
-#[path = "../common/answers.rs"]
-mod answers;
-#[path = "../common/caller.rs"]
-mod caller;
-#[path = "../common/client.rs"]
-#[expect(dead_code, reason = "the kv example uses the rest")]
-mod client;
 mod cluster;
-#[path = "../common/failure.rs"]
-mod failure;
+#[path = "../common/mod.rs"]
+mod common;
 mod http;
-#[path = "../common/key.rs"]
-#[expect(dead_code, reason = "the kv example uses the rest")]
-mod key;
-#[path = "../common/members.rs"]
-mod members;
-#[path = "../common/metrics.rs"]
-mod metrics;
-#[path = "../common/node.rs"]
-#[expect(dead_code, reason = "the kv example uses the rest")]
-mod node;
-#[path = "../common/process.rs"]
-mod process;
 mod usage;
 
 use std::process::ExitCode;
@@ -43,7 +24,7 @@ use std::process::ExitCode;
 use clap::{Parser, Subcommand};
 use raftline::Groups;
 
-use failure::{Failure, Misconfigured, code};
+use common::{Failure, exit_code, node};
 use usage::Usage;
 
 #[derive(Debug, Parser)]
@@ -69,17 +50,10 @@ enum Command {
 
 #[tokio::main]
 async fn main() -> ExitCode {
-    let done = match Cli::parse().command {
+    exit_code(match Cli::parse().command {
         Command::Node { flags, zone } => run_node(*flags, &zone).await,
         Command::Cluster(flags) => cluster::run(flags).await,
-    };
-    match done {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(e) => {
-            eprintln!("error: {e}");
-            ExitCode::from(code(&e))
-        }
-    }
+    })
 }
 
 async fn run_node(flags: node::Flags, zone: &str) -> Result<(), Failure> {
