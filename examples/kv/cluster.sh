@@ -3,6 +3,9 @@
 # write, and read back what was acknowledged. To be sourced, with `set -euo pipefail`; the script
 # then sets kv (the program) and peers (the flags that name them), and calls choose_ports.
 
+# shellcheck source=examples/common/checks.sh
+source "$(dirname "${BASH_SOURCE[0]}")/../common/checks.sh"
+
 PATIENCE=60 # the timeout of every step, in seconds
 PAUSE=0.05  # the polling interval
 BATCH=20    # keys written at each step
@@ -57,10 +60,10 @@ check() {
 
 # soon WHAT COMMAND..: it must hold before the timeout.
 soon() {
-  local what=$1 deadline=$((SECONDS + PATIENCE))
+  local what=$1 deadline=$(($(clock) + PATIENCE))
   shift
   until "$@"; do
-    ((SECONDS < deadline)) ||
+    before "$deadline" ||
       fail "$what, not within $PATIENCE s: $*; the last answer: $(cat "$dir/answer")"
     sleep "$PAUSE"
   done
@@ -77,19 +80,11 @@ exits() {
 
 # -- nodes ----------------------------------------------------------------------------------------
 
-is_free() { ! (exec 3<>"/dev/tcp/127.0.0.1/$1") 2>/dev/null; }
-
 # Sets raft, moved and http: addresses without the last digit of the port, which is the node's id.
-# They are below the ephemeral ports.
 choose_ports() {
-  local at tries n
-  for ((tries = 0; tries < 100; tries++)); do
-    at=$((1000 + RANDOM % 1990))
-    for ((n = at * 10; n < at * 10 + 30; n++)); do is_free "$n" || continue 2; done
-    raft=127.0.0.1:$at moved=127.0.0.1:$((at + 1)) http=127.0.0.1:$((at + 2))
-    return
-  done
-  fail 'no free ports on 127.0.0.1'
+  reserve_ports || fail 'no free ports on 127.0.0.1'
+  local at=$((first_port / 10))
+  raft=127.0.0.1:$at moved=127.0.0.1:$((at + 1)) http=127.0.0.1:$((at + 2))
 }
 
 # start ID: the same command line for every node and at every start, apart from the id.
@@ -123,9 +118,9 @@ shut_down() {
 
 # ends ID: waits for the process, which ends by itself; its exit code is in $ended.
 ends() {
-  local deadline=$((SECONDS + PATIENCE))
+  local deadline=$(($(clock) + PATIENCE))
   while kill -0 "${pid[$1]}" 2>/dev/null; do
-    ((SECONDS < deadline)) || fail "node $1 still runs after $PATIENCE s"
+    before "$deadline" || fail "node $1 still runs after $PATIENCE s"
     sleep "$PAUSE"
   done
   ended=0
@@ -146,9 +141,15 @@ post() {
     2>/dev/null) || code=000
 }
 
+# is_excused DEADLINE: the call with the status in $code may be repeated, because a shortage of
+# processors explains that it has timed out or found no leader.
+is_excused() { [[ $code == @(000|503|504) ]] && is_starved && before "$1" && sleep "$PAUSE"; }
+
 # answers CODE ID PATH [TEXT]: a POST gets this status, and an answer with this text.
 answers() {
+  local deadline=$(($(clock) + PATIENCE))
   post "$2" "$3"
+  while [[ $code != "$1" ]] && is_excused "$deadline"; do post "$2" "$3"; done
   [[ $code == "$1" ]] && grep -qF -- "${4:-}" "$dir/answer"
 }
 
@@ -189,9 +190,9 @@ all_see() {
 
 # leader_at ID: the leader's id as this node knows it; waits for one.
 leader_at() {
-  local deadline=$((SECONDS + PATIENCE)) line
+  local deadline=$(($(clock) + PATIENCE)) line
   until line=$(members "$1" role=leader) && [[ -n $line ]]; do
-    ((SECONDS < deadline)) || fail "node $1 knows no leader after $PATIENCE s"
+    before "$deadline" || fail "node $1 knows no leader after $PATIENCE s"
     sleep "$PAUSE"
   done
   line=${line#id=}
@@ -264,9 +265,10 @@ writes_through() {
 
 # write_batch NODE NAME: writes a batch of keys; each must be acknowledged.
 write_batch() {
-  local n code
+  local n code deadline=$(($(clock) + PATIENCE))
   for ((n = 1; n <= BATCH; n++)); do
     code=$(put "$1" "$2-$n" "$2$n")
+    while is_excused "$deadline"; do code=$(put "$1" "$2-$n" "$2$n"); done
     [[ $code == 200 ]] || fail "node $1 answered $code to the write of $2-$n"
     printf '%s-%d %s%d\n' "$2" "$n" "$2" "$n" >>"$dir/written"
   done
@@ -275,7 +277,7 @@ write_batch() {
 # holds_all NODE FILE: each key in the file, read linearizably through this node, has its value. A
 # read that failed is tried again; a wrong or missing value is final.
 holds_all() {
-  local deadline=$((SECONDS + PATIENCE)) part readers
+  local deadline=$(($(clock) + PATIENCE)) part readers
   rm -f "$dir"/{urls,found,values}.*
   sed "s|^\([^ ]*\) .*|url = $(at "$1")/kv/\1|" "$2" | split -n r/$READERS - "$dir/urls."
   sed 's/^[^ ]* \(.*\)/\1 200/' "$2" | split -n r/$READERS - "$dir/values."
@@ -294,7 +296,7 @@ holds_all() {
       diff "$dir/wanted" "$dir/found" | head -5 >&2
       return 1
     fi
-    ((SECONDS < deadline)) || return 1
+    before "$deadline" || return 1
     sleep "$PAUSE"
   done
 }
