@@ -5,11 +5,12 @@
 #![expect(clippy::print_stdout, clippy::unwrap_used, reason = "a benchmark talks and gives up")]
 
 use std::alloc::System;
-use std::net::TcpListener;
 
 use bytes::Bytes;
 use raftline::{Config, Mailbox, Raft, Result, Store, async_trait};
 use stats_alloc::{INSTRUMENTED_SYSTEM, Region, StatsAlloc};
+use support::process::Process;
+use support::{ports, programs};
 use tokio::task::JoinSet;
 
 #[global_allocator]
@@ -98,15 +99,12 @@ async fn main() -> Result<()> {
         let id = id.parse().unwrap();
         return node("follower", id, dir, &addrs[id as usize - 1]).start(id, addrs).await;
     }
+    support::enter_root();
     let dir = tempfile::tempdir().unwrap();
     let dir = dir.path().to_str().unwrap();
-    let addrs = [(); 3]
-        .map(|()| TcpListener::bind("127.0.0.1:0").unwrap())
-        .map(|free| free.local_addr().unwrap().to_string());
-    let _followers = ["2", "3"].map(|id| {
-        let mut process = tokio::process::Command::new(std::env::current_exe().unwrap());
-        process.args([id, dir]).args(&addrs).kill_on_drop(true).spawn().unwrap()
-    });
+    let addrs = ports::free_addrs(3).unwrap();
+    let follower = |id| Process::start(programs::this().args([id, dir]).args(&addrs)).unwrap();
+    let _followers = ["2", "3"].map(follower);
     let raft = node("leader", 1, dir, &addrs[0]);
     let rows = write_rows(raft.mailbox());
     raft.start_with(1, &addrs, rows).await

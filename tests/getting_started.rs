@@ -4,6 +4,8 @@
 #[path = "../examples/hash_store.rs"]
 mod hash_store;
 
+use std::time::Duration;
+
 use bincode::{deserialize, serialize};
 use hash_store::{HashStore, Message, Options, config, start};
 use raftline::{Config, Mailbox, Role};
@@ -15,18 +17,14 @@ struct Program {
     store: HashStore,
 }
 
-fn free_addrs(n: usize) -> Vec<String> {
-    let listeners: Vec<_> =
-        (0..n).map(|_| std::net::TcpListener::bind("127.0.0.1:0").unwrap()).collect();
-    listeners.iter().map(|l| l.local_addr().unwrap().to_string()).collect()
-}
-
 async fn run(id: u64, addrs: &[String], dir: &std::path::Path) -> Program {
     let own = addrs[id as usize - 1].clone();
     let peer_addrs = addrs.iter().filter(|a| **a != own).cloned().collect();
     let options = Options { id, raft_laddr: own, peer_addrs, web_server: None };
     let store = HashStore::default();
-    let cfg = Config { data_dir: Some(dir.join(id.to_string())), ..config() };
+    // Only a hang reaches this deadline, even on a machine that is starved of processor time.
+    let request_timeout = Duration::from_secs(120);
+    let cfg = Config { data_dir: Some(dir.join(id.to_string())), request_timeout, ..config() };
     let logger = Logger::root(slog::Discard, slog::o!());
     let (running, mailbox) = start(&options, store.clone(), logger, cfg).await.unwrap();
     Program { running, mailbox, store }
@@ -46,7 +44,7 @@ async fn read(mailbox: &Mailbox, key: &str) -> Option<String> {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_getting_started_program_replicates_leaves_and_resumes() {
     let dir = tempfile::tempdir().unwrap();
-    let addrs = free_addrs(3);
+    let addrs = support::ports::free_addrs(3).unwrap();
     let mut nodes = Vec::new();
     for id in 1..=3 {
         nodes.push(run(id, &addrs, dir.path()).await);

@@ -3,16 +3,16 @@
 
 use std::fs::File;
 use std::io::{Seek, Write};
-use std::process::Command;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use futures::StreamExt;
+use support::process::Process;
 use tokio::sync::{mpsc, oneshot};
 use tonic::Request;
 use tonic::codegen::http;
 
-use crate::control::{Killed, data_root, free_addr};
+use crate::control::{data_root, free_addr};
 use crate::echo::{Blob, Codec, Echo, PATH};
 use crate::load::quantile;
 
@@ -68,10 +68,9 @@ pub(crate) fn serve_echo(addr: &str, single_thread: bool) {
 /// real service, a separate task reads the stream and wakes the waiting caller.
 pub(crate) fn stream_rtt_us(single_thread: bool) -> u32 {
     let addr = free_addr();
-    let exe = std::env::current_exe().unwrap();
-    let mut server = Command::new(exe);
+    let mut server = support::programs::this();
     server.args(["echo", &addr]).args(single_thread.then_some("--single-thread"));
-    let _server = Killed(server.spawn().unwrap());
+    let _server = Process::start(&mut server).unwrap();
     let runtime = runtime(single_thread);
     runtime.block_on(async { tokio::spawn(echo_rounds(addr)).await.unwrap() })
 }

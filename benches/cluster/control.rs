@@ -1,16 +1,14 @@
 //! Starts, commands, kills and measures node processes.
 
-use std::io::{BufRead, BufReader, Write};
-use std::net::TcpListener;
 use std::path::PathBuf;
-use std::process::{Child, ChildStdin, ChildStdout, Command as Process, Stdio};
 use std::time::{Duration, Instant};
 
 use raftline::NodeId;
 use serde::Serialize;
 use serde_json::Value;
+use support::process::Process;
+use support::{certificates, ports, programs};
 
-use crate::certificates;
 use crate::node::Command;
 
 /// The flag that enables TLS between the nodes.
@@ -19,9 +17,7 @@ pub(crate) const TLS: &str = "--tls";
 pub(crate) struct Proc {
     pub(crate) id: NodeId,
     pub(crate) addr: String,
-    child: Killed,
-    stdin: ChildStdin,
-    stdout: BufReader<ChildStdout>,
+    pub(crate) process: Process,
 }
 
 pub(crate) struct Cluster {
@@ -31,26 +27,22 @@ pub(crate) struct Cluster {
 }
 
 pub(crate) fn free_addr() -> String {
-    TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string()
+    ports::free_addr().unwrap()
 }
 
 impl Proc {
-    pub(crate) fn spawn(id: NodeId, addr: String, mut process: Process) -> Self {
-        let mut child = process.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
-        let stdin = child.stdin.take().unwrap();
-        let stdout = BufReader::new(child.stdout.take().unwrap());
-        Self { id, addr, child: Killed(child), stdin, stdout }
+    pub(crate) fn spawn(id: NodeId, addr: String, mut command: std::process::Command) -> Self {
+        Self { id, addr, process: Process::piped(&mut command).unwrap() }
     }
 
     /// Sends a command. [`Proc::answer`] reads the response.
     pub(crate) fn send(&mut self, command: &impl Serialize) {
-        writeln!(self.stdin, "{}", serde_json::to_string(command).unwrap()).unwrap();
-        self.stdin.flush().unwrap();
+        self.process.send(&serde_json::to_string(command).unwrap()).unwrap();
     }
 
     pub(crate) fn answer(&mut self) -> Value {
-        let mut line = String::new();
-        self.stdout.read_line(&mut line).unwrap();
+        let line = self.process.receive(Duration::MAX);
+        let line = line.unwrap_or_else(|e| panic!("node {} has ended: {e}", self.id));
         serde_json::from_str(&line)
             .unwrap_or_else(|e| panic!("node {} answered {line:?}: {e}", self.id))
     }
@@ -74,7 +66,7 @@ impl Proc {
 
     /// CPU time used so far, in seconds.
     pub(crate) fn cpu(&self) -> f64 {
-        let stat = std::fs::read_to_string(format!("/proc/{}/stat", self.child.0.id())).unwrap();
+        let stat = std::fs::read_to_string(format!("/proc/{}/stat", self.process.pid())).unwrap();
         let fields: Vec<&str> = stat[stat.rfind(')').unwrap() + 2..].split(' ').collect();
         let ticks = |i: usize| fields[i].parse::<f64>().unwrap();
         (ticks(11) + ticks(12)) / 100.0
@@ -82,7 +74,7 @@ impl Proc {
 
     /// The numbers of voluntary context switches and of write system calls so far.
     pub(crate) fn counters(&self) -> [u64; 2] {
-        let dir = format!("/proc/{}", self.child.0.id());
+        let dir = format!("/proc/{}", self.process.pid());
         let threads = std::fs::read_dir(format!("{dir}/task")).unwrap();
         // Skip threads that exit during the scan.
         let status =
@@ -99,7 +91,7 @@ impl Proc {
 
     /// Lowers [`Proc::peak_mib`] to the current resident memory.
     pub(crate) fn reset_peak(&self) {
-        std::fs::write(format!("/proc/{}/clear_refs", self.child.0.id()), "5").unwrap();
+        std::fs::write(format!("/proc/{}/clear_refs", self.process.pid()), "5").unwrap();
     }
 
     /// Current resident memory in MiB.
@@ -109,44 +101,16 @@ impl Proc {
 
     fn mib(&self, field: &str) -> f64 {
         let status =
-            std::fs::read_to_string(format!("/proc/{}/status", self.child.0.id())).unwrap();
+            std::fs::read_to_string(format!("/proc/{}/status", self.process.pid())).unwrap();
         proc_field(&status, field) as f64 / 1024.0
     }
 
     pub(crate) fn threads(&self) -> usize {
-        std::fs::read_dir(format!("/proc/{}/task", self.child.0.id())).unwrap().count()
+        std::fs::read_dir(format!("/proc/{}/task", self.process.pid())).unwrap().count()
     }
 
     pub(crate) fn descriptors(&self) -> usize {
-        std::fs::read_dir(format!("/proc/{}/fd", self.child.0.id())).unwrap().count()
-    }
-
-    /// Stops the process with SIGSTOP, or lets it go on.
-    #[cfg(unix)]
-    pub(crate) fn freeze(&self, is_frozen: bool) {
-        use rustix::process::{Pid, Signal, kill_process};
-        let signal = if is_frozen { Signal::STOP } else { Signal::CONT };
-        kill_process(Pid::from_child(&self.child.0), signal).unwrap();
-    }
-
-    #[cfg(not(unix))]
-    pub(crate) fn freeze(&self, _: bool) {
-        unreachable!("the benchmark runs only on Linux");
-    }
-
-    pub(crate) fn kill(&mut self) {
-        self.child.0.kill().unwrap();
-        self.child.0.wait().unwrap();
-    }
-}
-
-/// A process that is killed when this is dropped.
-pub(crate) struct Killed(pub(crate) Child);
-
-impl Drop for Killed {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
+        std::fs::read_dir(format!("/proc/{}/fd", self.process.pid())).unwrap().count()
     }
 }
 
@@ -204,7 +168,7 @@ impl Cluster {
         flags: &[&str],
     ) -> Proc {
         let dir: PathBuf = self.dir.path().join(id.to_string());
-        let mut process = Process::new(std::env::current_exe().unwrap());
+        let mut process = programs::this();
         process.args(["node", "--id", &id.to_string(), "--addr", &addr]);
         process.arg("--dir").arg(dir).args(self.flags.iter().filter(|flag| **flag != TLS));
         process.args(flags);

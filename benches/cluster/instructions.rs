@@ -7,7 +7,6 @@
 
 use std::hint::black_box;
 use std::io::ErrorKind;
-use std::net::TcpListener;
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
@@ -121,9 +120,7 @@ async fn repeat<F: Future<Output = Result<Vec<u8>>>>(calls: usize, call: impl Fn
 /// Starts three nodes. Returns the leader just after a tick, once the cluster is healthy and uses
 /// the newest protocol version.
 async fn start(dir: &Path) -> Mailbox {
-    let addrs = [(); 3]
-        .map(|()| TcpListener::bind("127.0.0.1:0").unwrap())
-        .map(|free| free.local_addr().unwrap().to_string());
+    let addrs = support::ports::free_addrs(3).unwrap();
     let nodes = [1, 2, 3].map(|id| {
         let config = Config {
             data_dir: Some(dir.join(id.to_string())),

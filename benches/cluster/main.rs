@@ -32,8 +32,6 @@
 #![expect(clippy::print_stdout, clippy::unwrap_used, reason = "a benchmark talks and gives up")]
 
 mod ceilings;
-#[path = "../../tests/it/certificates.rs"]
-mod certificates;
 mod control;
 mod database;
 mod digests;
@@ -42,11 +40,7 @@ mod groups;
 mod guard;
 mod histogram;
 mod instructions;
-mod jobs;
 mod load;
-#[path = "../../examples/common/metrics.rs"]
-#[expect(dead_code, reason = "nobody scrapes a benchmark")]
-mod metrics;
 mod node;
 mod open;
 mod relay;
@@ -150,7 +144,12 @@ fn main() {
         println!("this benchmark runs only on Linux: it reads CPU time and memory from /proc");
         std::process::exit(1);
     }
-    match Args::parse().what {
+    let what = Args::parse().what;
+    let is_node = matches!(what, What::Node(_) | What::GroupsNode(_) | What::Echo { .. });
+    if !is_node && !matches!(what, What::DigestLoad(_) | What::LoneCalls) {
+        support::enter_root();
+    }
+    match what {
         What::Load(args) => scenarios::load(&args),
         What::Failover { kills } => scenarios::failover(kills),
         What::Idle { seconds, tls, shared_runtime } => {

@@ -11,10 +11,10 @@ use raftline::transport::grpc::{GrpcOptions, GrpcTransport};
 use raftline::{Config, Durability, Mailbox, Raft, Result, Store, Tls, async_trait};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use support::jobs::{queue, store::Jobs};
 use tokio::io::{AsyncBufReadExt, BufReader};
 
 use crate::database::{self, SLOWEST_APPLY_US};
-use crate::jobs::{self, Jobs};
 use crate::load;
 use crate::writers::Writers;
 
@@ -142,7 +142,7 @@ impl Store for Kv {
 pub(crate) fn run(args: NodeArgs) {
     let runtime = crate::ceilings::runtime(args.single_thread);
     if args.metrics {
-        runtime.block_on(async { crate::metrics::install() }).unwrap();
+        runtime.block_on(async { support::metrics::install() }).unwrap();
     }
     let folder = Path::new(&args.dir).join("database");
     let no_schema = async |_: &Mailbox| ();
@@ -156,7 +156,7 @@ pub(crate) fn run(args: NodeArgs) {
     }
     if args.jobs {
         let store = Jobs::open(&folder).unwrap();
-        return runtime.block_on(serve(args, store, jobs::enqueue, no_schema));
+        return runtime.block_on(serve(args, store, enqueue, no_schema));
     }
     let kv = Kv { keeps_nothing: args.no_store, ..Kv::default() };
     runtime.block_on(serve(args, kv, load::command, no_schema));
@@ -279,4 +279,9 @@ async fn fill(mailbox: &Mailbox, count: u64, size: usize, batch: usize, writing:
         (next, slowest) = (end, slowest.max(called.elapsed()));
     }
     json!({ "seconds": begin.elapsed().as_secs_f64(), "slowest_ms": slowest.as_secs_f64() * 1e3 })
+}
+
+/// A command of `examples/jobs` that enqueues a text of `size` bytes.
+fn enqueue(_key: u64, size: usize) -> Vec<u8> {
+    serde_json::to_vec(&queue::Command::Enqueue { text: "x".repeat(size) }).unwrap()
 }

@@ -165,7 +165,7 @@ pub(crate) fn failover(kills: usize) {
         let survivor = (leader + 1) % 3;
         let via = cluster.nodes[survivor].addr.clone();
         let begin = Instant::now();
-        cluster.nodes[leader].kill();
+        cluster.nodes[leader].process.kill().unwrap();
         cluster.nodes[survivor].ask(&Command::Probe);
         let ms = begin.elapsed().as_secs_f64() * 1e3;
         println!(

@@ -130,7 +130,7 @@ pub(crate) fn restart() {
     cluster.nodes[leader].ask(&Command::Fill { count, size: 16, batch: 1000 });
     let last = number(&mut cluster.nodes[leader], "last_index");
     for node in &mut cluster.nodes {
-        node.kill();
+        node.process.kill().unwrap();
     }
     let begin = Instant::now();
     for place in 0..3 {

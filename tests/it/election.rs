@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use ::support::ports::free_addrs;
 use futures::StreamExt;
 use raftline::transport::memory::MemoryNetwork;
 use raftline::{Config, Error, Outcome, Raft, Role};
@@ -20,15 +21,8 @@ fn node(network: &MemoryNetwork, id: u64, min_members: usize) -> Raft<()> {
     in_memory(network, id, (), Config { min_members, ..volatile() })
 }
 
-/// Addresses with ports that are currently free. A bootstrap over gRPC needs them in advance.
-fn ports(n: usize) -> Vec<String> {
-    let held: Vec<_> =
-        (0..n).map(|_| std::net::TcpListener::bind("127.0.0.1:0").unwrap()).collect();
-    held.iter().map(|l| l.local_addr().unwrap().to_string()).collect()
-}
-
 fn over_grpc(root: &Path) -> Vec<Running> {
-    let addrs = ports(3);
+    let addrs = free_addrs(3).unwrap();
     let node = |id: u64| {
         // Use the default timeouts, so that a slow sync on a busy machine causes no election.
         let heartbeat = Config::default().heartbeat;

@@ -1,23 +1,16 @@
 //! The Store of `examples/jobs`.
 
-#[path = "../../examples/jobs/first.rs"]
-mod first;
-#[path = "../../examples/jobs/queue.rs"]
-mod queue;
-#[path = "../../examples/jobs/store.rs"]
-pub(crate) mod store;
 mod upgrade;
 
 use std::io::Cursor;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
+use ::support::jobs::queue::{self, Command};
+use ::support::jobs::{first, store::Jobs};
 use raftline::testing::rng::Rng;
 use raftline::testing::store_suite;
 use raftline::{Context, Incarnation, Index, Snapshot, Store};
-
-use queue::Command;
-use store::Jobs;
 
 type Queue = raftline::redb::Store<Jobs, first::Json>;
 

@@ -5,7 +5,6 @@ mod backup;
 mod basics;
 mod bootstrap;
 mod calls;
-mod certificates;
 mod changing;
 mod client;
 mod common_name;

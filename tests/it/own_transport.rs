@@ -3,14 +3,12 @@
 mod tcp;
 
 use std::path::Path;
-use std::process::Stdio;
 use std::time::Duration;
 
+use ::support::process::Process;
 use raftline::testing::transport_suite;
 use raftline::{Config, Mailbox, Raft};
-use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};
-use tokio::process::{Child, ChildStdout, Command};
-use tokio::time::timeout;
+use tokio::io::{AsyncBufReadExt, BufReader};
 
 use crate::support::{Calls, Journal, logger, number, on_disk};
 use tcp::Tcp;
@@ -26,82 +24,76 @@ async fn the_tcp_transport_passes_the_suite() {
     transport_suite::run(Tcp::bind).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn three_processes_replicate_over_the_tcp_transport() {
+#[test]
+fn three_processes_replicate_over_the_tcp_transport() {
     if let Some(dir) = std::env::var_os(NODE_DIR) {
-        return run_node(Path::new(&dir)).await;
+        return run_node(Path::new(&dir));
     }
     let root = tempfile::tempdir().unwrap();
     let dir = |id: usize| root.path().join(id.to_string());
     let mut nodes = Vec::new();
     for id in 1..=3 {
-        nodes.push(Process::spawn(&dir(id)).await);
+        nodes.push(Node::spawn(&dir(id)));
     }
     for id in 1..=3 {
-        start(&mut nodes, id).await;
+        start(&mut nodes, id);
     }
-    let leader: usize = nodes[0].ask("voters").await.parse().unwrap();
+    let leader: usize = nodes[0].ask("voters").parse().unwrap();
     let (follower, other) = (leader % 3 + 1, (leader + 1) % 3 + 1);
-    assert_eq!(nodes[follower - 1].ask("write a").await, "1");
-    assert_eq!(nodes[other - 1].ask("read").await, "a");
+    assert_eq!(nodes[follower - 1].ask("write a"), "1");
+    assert_eq!(nodes[other - 1].ask("read"), "a");
 
-    nodes[leader - 1].child.kill().await.unwrap();
-    assert_eq!(nodes[follower - 1].ask("write b").await, "2");
-    nodes[leader - 1] = Process::spawn(&dir(leader)).await;
-    start(&mut nodes, leader).await;
-    assert_eq!(nodes[leader - 1].ask("read").await, "a b");
+    nodes[leader - 1].child.kill().unwrap();
+    assert_eq!(nodes[follower - 1].ask("write b"), "2");
+    nodes[leader - 1] = Node::spawn(&dir(leader));
+    start(&mut nodes, leader);
+    assert_eq!(nodes[leader - 1].ask("read"), "a b");
 
     // No log holds these commands any more, so an empty node can get them only from a snapshot.
     for node in &mut nodes {
-        node.ask("compact").await;
+        node.ask("compact");
     }
-    nodes[other - 1].child.kill().await.unwrap();
-    nodes[other - 1] = Process::spawn(&root.path().join("empty")).await;
-    start(&mut nodes, other).await;
-    assert_eq!(nodes[other - 1].ask("read").await, "a b");
-    assert_eq!(nodes[other - 1].ask("write c").await, "3");
-    nodes[other - 1].ask("voters").await;
-    assert_ne!(nodes[other - 1].ask("snapshot").await, "0");
+    nodes[other - 1].child.kill().unwrap();
+    nodes[other - 1] = Node::spawn(&root.path().join("empty"));
+    start(&mut nodes, other);
+    assert_eq!(nodes[other - 1].ask("read"), "a b");
+    assert_eq!(nodes[other - 1].ask("write c"), "3");
+    nodes[other - 1].ask("voters");
+    assert_ne!(nodes[other - 1].ask("snapshot"), "0");
     for node in &mut nodes {
-        assert_eq!(node.ask("read").await, "a b c");
+        assert_eq!(node.ask("read"), "a b c");
     }
     for node in &mut nodes {
-        node.child.kill().await.unwrap();
+        node.child.kill().unwrap();
     }
 }
 
-async fn start(nodes: &mut [Process], id: usize) {
+fn start(nodes: &mut [Node], id: usize) {
     let addrs: Vec<&str> = nodes.iter().map(|node| node.addr.as_str()).collect();
     let line = format!("{id} {}", addrs.join(" "));
-    nodes[id - 1].ask(&line).await;
+    nodes[id - 1].ask(&line);
 }
 
 /// This test binary, running as a node.
-struct Process {
-    child: Child,
-    output: Lines<BufReader<ChildStdout>>,
+struct Node {
+    child: Process,
     addr: String,
 }
 
-impl Process {
-    async fn spawn(dir: &Path) -> Self {
+impl Node {
+    fn spawn(dir: &Path) -> Self {
         let test = "own_transport::three_processes_replicate_over_the_tcp_transport";
-        let mut command = Command::new(std::env::current_exe().unwrap());
-        command.args(["--exact", test, "--nocapture"]).env(NODE_DIR, dir).kill_on_drop(true);
-        let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
-        let output = BufReader::new(child.stdout.take().unwrap()).lines();
-        let mut process = Self { child, output, addr: String::new() };
-        process.addr = process.ask("addr").await;
-        process
+        let mut command = ::support::programs::this();
+        command.args(["--exact", test, "--nocapture"]).env(NODE_DIR, dir);
+        let mut node = Self { child: Process::piped(&mut command).unwrap(), addr: String::new() };
+        node.addr = node.ask("addr");
+        node
     }
 
-    async fn ask(&mut self, line: &str) -> String {
-        let input = self.child.stdin.as_mut().unwrap();
-        input.write_all(format!("{line}\n").as_bytes()).await.unwrap();
-        input.flush().await.unwrap();
+    fn ask(&mut self, line: &str) -> String {
+        self.child.send(line).unwrap();
         loop {
-            let output = timeout(LONG, self.output.next_line()).await.expect(line).unwrap();
-            if let Some((_, answer)) = output.expect("the node has exited").split_once(ANSWER) {
+            if let Some((_, answer)) = self.child.receive(LONG).expect(line).split_once(ANSWER) {
                 return answer.to_owned();
             }
         }
@@ -110,6 +102,7 @@ impl Process {
 
 /// Executes the lines of its standard input, until the parent closes it.
 #[expect(clippy::print_stdout, reason = "the parent process reads the answers")]
+#[tokio::main]
 async fn run_node(dir: &Path) {
     let (transport, addr) = Tcp::bind();
     let heartbeat = Duration::from_millis(50);

@@ -4,12 +4,11 @@ mod backups;
 pub(crate) mod replicas;
 
 use std::path::Path;
-use std::process::Stdio;
 
+use ::support::certificates::certificates;
 use raftline::{Config, StatusPage, offline};
 use serde_json::Value;
 
-use crate::certificates::certificates;
 use crate::support::{
     Calls, Journal, Running, Spawn, alone, assert_contains, config, listen, on_disk,
 };
@@ -29,13 +28,8 @@ fn program(dir: &Path, at: &str, line: &str) -> tokio::process::Command {
 }
 
 fn for_people(dir: &Path, at: &str, line: &str) -> tokio::process::Command {
-    let mut program = tokio::process::Command::new(env!("CARGO_BIN_EXE_raftctl"));
-    // Not `env_clear`: Windows opens no socket without `SystemRoot`.
-    for name in ["RAFTCTL_AT", "RAFTCTL_CERT", "RAFTCTL_KEY", "RAFTCTL_CA"] {
-        program.env_remove(name);
-    }
-    program.current_dir(dir).stdin(Stdio::null()).args(["--at", at]);
-    program.args(line.split(' '));
+    let mut program = ::support::programs::raftctl(::support::raftctl!(), at, line);
+    program.current_dir(dir);
     program
 }
 

@@ -2,9 +2,9 @@
 
 use std::path::Path;
 
+use ::support::certificates::certificates;
 use raftline::{Config, Error, Level, MemberStatus, Raft, Status, Tls};
 
-use crate::certificates::certificates;
 use crate::grpc::config_of;
 use crate::support::{
     ANY_PORT, Calls, Journal, Running, Spawn, assert_contains, assert_err, config, listen,

@@ -91,6 +91,7 @@ enum Check {
 }
 
 fn main() -> ExitCode {
+    support::enter_root();
     match Args::parse().check {
         Check::Sim(args) => sim::run(&args),
         Check::Lifecycle(args) => lifecycle::run(&args, "lifecycle", nodes::check, nodes::trace),

@@ -3,17 +3,17 @@
 use std::fs::{File, OpenOptions};
 use std::io::{Read, Seek, SeekFrom, Write};
 use std::path::PathBuf;
-use std::process::Command as Process;
 use std::time::{Duration, Instant};
 
 use raftline::NodeId;
 use serde::de::DeserializeOwned;
+use support::programs;
 
 use super::node::{Command, State};
 use super::{NODES, PATIENCE};
 use crate::control::{Proc, data_root, free_addr};
 
-const SYNCS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/benches/cluster/groups/syncs.c");
+const SYNCS: &str = "benches/cluster/groups/syncs.c";
 const PAUSE: Duration = Duration::from_millis(100);
 
 pub(super) struct Cluster {
@@ -29,9 +29,7 @@ impl Cluster {
     /// Starts the nodes, and creates the groups with a first write to each.
     pub(super) fn start(groups: u64, flags: Vec<&'static str>) -> Self {
         let dir = tempfile::tempdir_in(data_root()).unwrap();
-        let mut cc = Process::new("cc");
-        let built = cc.args(["-shared", "-fPIC", SYNCS, "-o"]).arg(dir.path().join("syncs.so"));
-        assert!(built.status().expect("install a C compiler").success(), "cc cannot build {SYNCS}");
+        programs::build_preloaded(SYNCS, &dir.path().join("syncs.so")).unwrap();
         let addrs = (0..NODES).map(|_| free_addr()).collect();
         let mut cluster = Self { nodes: Vec::new(), groups, addrs, flags, dir };
         (1..=NODES).for_each(|id| cluster.spawn(id));
@@ -42,7 +40,7 @@ impl Cluster {
 
     pub(super) fn spawn(&mut self, id: NodeId) {
         std::fs::write(self.syncs_path(id), [0; 16]).unwrap();
-        let mut process = Process::new(std::env::current_exe().unwrap());
+        let mut process = programs::this();
         process.args(["groups-node", "--id", &id.to_string(), "--addrs", &self.addrs.join(",")]);
         process.args(["--groups", &self.groups.to_string()]).args(&self.flags);
         process.arg("--dir").arg(self.dir.path().join(id.to_string()));

@@ -131,8 +131,8 @@ fn fail(cluster: &mut Cluster, fault: Fault) -> (NodeId, Failover) {
     cluster.send(&Command::AwaitLeaders { without: id });
     let begin = Instant::now();
     match fault {
-        Fault::Kill => victim.kill(),
-        Fault::Freeze => victim.freeze(true),
+        Fault::Kill => victim.process.kill().unwrap(),
+        Fault::Freeze => victim.process.set_paused(true).unwrap(),
         // A disk without work cannot stall, so one group gets a write. The others get no call.
         Fault::Stall => {
             cluster.stall(id, true);
@@ -144,7 +144,7 @@ fn fail(cluster: &mut Cluster, fault: Fault) -> (NodeId, Failover) {
     let failover = Failover { fault, led, missing, seconds };
     match fault {
         Fault::Kill => return (id, failover),
-        Fault::Freeze => victim.freeze(false),
+        Fault::Freeze => victim.process.set_paused(false).unwrap(),
         Fault::Stall => cluster.stall(id, false),
     }
     // Until it has noticed, its groups look as if they slept under their old leader.

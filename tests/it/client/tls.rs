@@ -2,13 +2,13 @@
 
 use std::path::Path;
 
+use ::support::certificates::certificates;
 use raftline::Tls;
 use raftline::transport::Transport;
 use raftline::transport::grpc::{GrpcOptions, GrpcTransport};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 
 use super::*;
-use crate::certificates::certificates;
 
 fn node_with(tls: Tls) -> raftline::Result<(Raft<Machine<List>>, Handle<List>)> {
     Raft::typed(ANY_PORT, List::default(), logger(), Config { tls: Some(tls), ..volatile() })

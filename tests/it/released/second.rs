@@ -3,6 +3,7 @@
 
 use std::path::PathBuf;
 
+use ::support::jobs::store::Jobs;
 use raftline::transport::PROTOCOL;
 use raftline::typed::{Handle, Machine};
 use raftline::{Config, Context, StateMachine, offline};
@@ -10,7 +11,6 @@ use serde_json::Value;
 
 use super::generator::{COMMANDS, addr};
 use super::{Released, assert_lines, lines, numbers};
-use crate::jobs::store::Jobs;
 use crate::support::{Calls, Running, config, crash_all};
 use stores::{BACKED_UP, Host, PROGRAM, Registry, Synced, key};
 
