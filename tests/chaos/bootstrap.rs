@@ -5,13 +5,13 @@ use std::path::Path;
 use std::time::Duration;
 
 use raftline::testing::rng::Rng;
+use support::client::Client;
+use support::deadline::Deadline;
 use tokio::time::{Instant, sleep_until};
 
 use crate::Failure;
-use crate::client::Client;
 use crate::clients::put;
 use crate::cluster::Cluster;
-use crate::deadline::Deadline;
 use crate::places::{self, Program};
 use crate::replicas;
 
@@ -29,13 +29,13 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Statistics over all bootstrap runs.
 #[derive(Debug, Default)]
-pub(crate) struct Stats {
-    pub(crate) clusters: usize,
-    pub(crate) kills: usize,
+struct Stats {
+    clusters: usize,
+    kills: usize,
     /// Kills of nodes that did not belong to a cluster yet.
-    pub(crate) before: usize,
+    before: usize,
     /// The longest time from the last start until all nodes were voters.
-    pub(crate) longest: Duration,
+    longest: Duration,
 }
 
 /// A scheduled start or kill of the node with this id.
@@ -67,11 +67,38 @@ fn deal(rng: &mut Rng, nodes: u64) -> Vec<(u64, Happening)> {
     all
 }
 
+/// Bootstraps clusters of three and five nodes, `times` times each. Removes the directories of
+/// successful runs.
+pub(crate) async fn run(
+    times: usize,
+    program: &Program,
+    dir: &Path,
+    seed: u64,
+) -> Result<String, Failure> {
+    let (mut rng, mut stats) = (Rng::new(seed), Stats::default());
+    for round in 0..times {
+        for nodes in [3, 5] {
+            let dir = dir.join(format!("{round}-{nodes}"));
+            let done = run_one(nodes, program, &dir, &mut rng, &mut stats).await;
+            done.map_err(|e| format!("round {round} of {nodes} nodes: {e}; {}", dir.display()))?;
+            std::fs::remove_dir_all(&dir)?;
+        }
+    }
+    Ok(format!(
+        "{} times one cluster; {} kills, {} of them before the node belonged to it; all together \
+         {:.1} s after the last start at most",
+        stats.clusters,
+        stats.kills,
+        stats.before,
+        stats.longest.as_secs_f64(),
+    ))
+}
+
 /// Bootstraps one cluster of `nodes` nodes.
 ///
 /// # Errors
 /// If no cluster forms, more than one forms, or a write is lost.
-pub(crate) async fn run(
+async fn run_one(
     nodes: u64,
     program: &Program,
     dir: &Path,
@@ -123,7 +150,7 @@ async fn write_and_read(cluster: &Cluster) -> Result<(), Failure> {
         put(&mut Client::new(http), &path, value.as_bytes()).await?;
         for (reader, http) in cluster.http_addrs() {
             let mut client = Client::new(http);
-            let mut deadline = Deadline::new(TIMEOUT);
+            let deadline = Deadline::new(TIMEOUT);
             loop {
                 match client.request("GET", &path, b"").await {
                     Ok(read) if read.status == 200 && read.body == value.as_bytes() => break,

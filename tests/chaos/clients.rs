@@ -6,12 +6,12 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use raftline::testing::rng::Rng;
+use support::client::{Client, Response};
+use support::deadline::Deadline;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use crate::Failure;
-use crate::client::{Client, Response};
-use crate::deadline::Deadline;
 use crate::history::{History, Op, Outcome, Record};
 
 /// Number of keys in use at a time.
@@ -229,7 +229,7 @@ pub(crate) async fn read(
     node: u64,
     key: &str,
 ) -> Result<Option<String>, Failure> {
-    let mut deadline = Deadline::new(RETRY_LIMIT);
+    let deadline = Deadline::new(RETRY_LIMIT);
     loop {
         *number -= 1;
         let last = match client.open().await {
@@ -249,7 +249,7 @@ pub(crate) async fn read(
 /// # Errors
 /// If the node accepts no write in time.
 pub(crate) async fn put(client: &mut Client, path: &str, value: &[u8]) -> Result<(), Failure> {
-    let mut deadline = Deadline::new(RETRY_LIMIT);
+    let deadline = Deadline::new(RETRY_LIMIT);
     while !client.request("PUT", path, value).await.is_ok_and(|r| r.status == 200) {
         deadline.check(format_args!("no write of {path} succeeds"))?;
     }
@@ -265,7 +265,7 @@ pub(crate) async fn read_own(
     node: u64,
     key: &str,
 ) -> Result<Option<String>, Failure> {
-    let mut deadline = Deadline::new(RETRY_LIMIT);
+    let deadline = Deadline::new(RETRY_LIMIT);
     loop {
         let last = match client.request("GET", &format!("/kv/{key}?stale"), b"").await {
             Ok(response) if response.status == 200 => {
@@ -307,7 +307,7 @@ pub(crate) async fn perform(
     };
     let path = format!("/kv/{key}{query}");
     let invoked = history.now();
-    let mut deadline = Deadline::new(RETRY_LIMIT);
+    let deadline = Deadline::new(RETRY_LIMIT);
     let outcome = loop {
         let answer = timeout(REQUEST_TIMEOUT, client.request(method, &path, body.as_bytes())).await;
         let outcome = match answer {

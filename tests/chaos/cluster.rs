@@ -6,14 +6,15 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use serde_json::Value;
+use support::client::Client;
+use support::deadline::Deadline;
+use support::process::Process;
 use tokio::time::{sleep, timeout};
 
 use crate::Failure;
-use crate::client::Client;
-use crate::deadline::Deadline;
 use crate::network::{self, Network};
 use crate::places::Program;
-use crate::process::{Process, Recipe};
+use crate::process::Recipe;
 use crate::proxy::Pids;
 use crate::replicas;
 
@@ -73,6 +74,8 @@ pub(crate) struct Cluster {
     pub(crate) program: Program,
     pub(crate) network: Network,
     pub(crate) pids: Pids,
+    /// The HTTP path of the status, and the JSON pointer to it in the response.
+    status_at: (&'static str, &'static str),
 }
 
 impl Cluster {
@@ -110,7 +113,6 @@ impl Cluster {
             }
             args.extend(program.has_groups.then(|| "--groups".to_owned()));
             let recipe = Recipe {
-                id: place.id,
                 prefix: place.prefix.clone(),
                 program: program.path.clone(),
                 args,
@@ -120,7 +122,7 @@ impl Cluster {
             Node { place, recipe, process: None }
         };
         let nodes = places.into_iter().map(node).collect();
-        Ok(Self { nodes, program: program.clone(), network, pids })
+        Ok(Self { nodes, program: program.clone(), network, pids, status_at: ("/status", "") })
     }
 
     /// Makes every second node use the shared runtime, or all if `RAFTLINE_SHARED_RUNTIME` is set.
@@ -144,6 +146,12 @@ impl Cluster {
             }
         }
         self
+    }
+
+    /// Adapts to the example `locks`, which has a file in place of flags, and only a status page.
+    pub(crate) fn of_locks(mut self) -> Self {
+        self.nodes.iter_mut().for_each(|node| node.recipe.args.clear());
+        Self { status_at: ("/raft?json", "/node/status"), ..self }
     }
 
     /// Starts all nodes, which bootstrap a cluster together. Returns when all are voters.
@@ -210,7 +218,7 @@ impl Cluster {
     pub(crate) fn start(&mut self, id: u64) -> Result<(), Failure> {
         let node = self.node(id)?;
         if node.process.is_none() {
-            let process = Process::start(&node.recipe)?;
+            let process = node.recipe.start()?;
             let pid = process.pid();
             node.process = Some(process);
             self.pids.lock().unwrap_or_else(PoisonError::into_inner).insert(id, pid);
@@ -229,7 +237,7 @@ impl Cluster {
     /// If it had already exited.
     pub(crate) fn kill(&mut self, id: u64) -> Result<(), Failure> {
         let process = self.take(id)?;
-        let killed = process.map_or(Ok(()), Process::kill);
+        let killed = process.map_or(Ok(()), |mut process| process.kill());
         Ok(killed.map_err(|e| format!("node {id}: {e}"))?)
     }
 
@@ -243,8 +251,11 @@ impl Cluster {
             return Ok(());
         }
         self.wait_until(id, "answering", |_| true).await?;
-        let Some(process) = self.take(id)? else { return Ok(()) };
-        Ok(process.stop(TIMEOUT).await.map_err(|e| format!("node {id}: {e}"))?)
+        let Some(mut process) = self.take(id)? else { return Ok(()) };
+        match process.stop(TIMEOUT).await.map_err(|e| format!("node {id}: {e}"))? {
+            status if status.success() => Ok(()),
+            status => Err(format!("node {id}: asked to stop, it ended with {status}").into()),
+        }
     }
 
     /// Pauses a node with SIGSTOP.
@@ -252,7 +263,7 @@ impl Cluster {
     /// # Errors
     /// If the process no longer exists.
     pub(crate) fn pause(&mut self, id: u64) -> Result<(), Failure> {
-        self.node(id)?.process.as_mut().map_or(Ok(()), Process::pause)
+        self.node(id)?.process.as_ref().map_or(Ok(()), |process| process.set_paused(true))
     }
 
     /// Ends all faults: restores the links, resumes paused nodes and restarts dead ones.
@@ -262,9 +273,9 @@ impl Cluster {
     pub(crate) fn heal(&mut self) -> Result<(), Failure> {
         self.network.heal()?;
         for id in self.ids() {
-            self.start(id)?;
-            if let Some(process) = self.node(id)?.process.as_mut().filter(|p| p.paused) {
-                process.resume()?;
+            match &self.node(id)?.process {
+                Some(process) => process.set_paused(false)?,
+                None => self.start(id)?,
             }
         }
         Ok(())
@@ -305,7 +316,7 @@ impl Cluster {
     /// `limit` are ignored.
     pub(crate) async fn leader(&self, limit: Duration) -> Option<u64> {
         let nodes = self.http_addrs();
-        let all = join_all(nodes.iter().map(|(_, http)| status(http, limit))).await;
+        let all = join_all(nodes.iter().map(|(_, http)| self.status(http, limit))).await;
         let leads = |status: Value| (status["role"] == "leader").then(|| status["term"].as_u64());
         let terms = all.into_iter().zip(&nodes).filter_map(|(s, (id, _))| Some((leads(s?)??, *id)));
         terms.max().map(|(_, id)| id)
@@ -316,7 +327,7 @@ impl Cluster {
     /// # Errors
     /// When there is none in time.
     pub(crate) async fn wait_for_leader(&mut self, limit: Duration) -> Result<u64, Failure> {
-        let mut deadline = Deadline::new(limit);
+        let deadline = Deadline::new(limit);
         loop {
             self.alive()?;
             if let Some(id) = self.leader(STATUS).await {
@@ -337,11 +348,11 @@ impl Cluster {
         what: &str,
         condition: impl Fn(&Value) -> bool,
     ) -> Result<Value, Failure> {
-        let mut deadline = Deadline::new(TIMEOUT);
+        let deadline = Deadline::new(TIMEOUT);
         let http = self.node(id)?.place.http.clone();
         loop {
             self.alive()?;
-            let last = match status(&http, STATUS).await {
+            let last = match self.status(&http, STATUS).await {
                 Some(status) if condition(&status) => return Ok(status),
                 last => last.unwrap_or_default(),
             };
@@ -349,10 +360,20 @@ impl Cluster {
             sleep(PAUSE).await;
         }
     }
-}
 
-/// Fetches the status of the node at this HTTP address. None on an error or after `limit`.
-async fn status(http: &str, limit: Duration) -> Option<Value> {
-    let mut client = Client::new(http);
-    timeout(limit, client.status()).await.ok()?.ok()
+    /// Waits until a node has applied what the leader has applied by now.
+    pub(crate) async fn wait_for_catch_up(&mut self, id: u64) -> Result<(), Failure> {
+        let applied = |s: &Value| s["applied"].as_u64().unwrap_or(0);
+        let leader = self.wait_for_leader(TIMEOUT).await?;
+        let all = applied(&self.wait_until(leader, "answering", |_| true).await?);
+        self.wait_until(id, "where the others are", |s| applied(s) >= all).await.map(drop)
+    }
+
+    /// Fetches the status of the node at this HTTP address. None on an error or after `limit`.
+    async fn status(&self, http: &str, limit: Duration) -> Option<Value> {
+        let (path, pointer) = self.status_at;
+        let answer = timeout(limit, Client::new(http).request("GET", path, b"")).await.ok()?.ok();
+        let body = answer.filter(|answer| answer.status == 200)?.body;
+        serde_json::from_slice::<Value>(&body).ok()?.pointer_mut(pointer).map(Value::take)
+    }
 }

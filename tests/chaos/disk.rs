@@ -9,13 +9,13 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use serde_json::Value;
+use support::client::Client;
+use support::deadline::Deadline;
 use tokio::time::sleep;
 
 use crate::Failure;
-use crate::client::Client;
 use crate::clients::{perform, read};
 use crate::cluster::{Cluster, TIMEOUT};
-use crate::deadline::Deadline;
 use crate::history::{History, Op, Outcome, save};
 use crate::replicas;
 use crate::verdict::verify;
@@ -155,7 +155,7 @@ async fn write(
             if matches!(outcome, Outcome::Written { .. }) {
                 *written += 1;
                 done += 1;
-                deadline.renew();
+                deadline = Deadline::new(TIMEOUT);
             }
         }
         deadline.check("the nodes with space left do not take writes")?;

@@ -21,7 +21,7 @@ const BETWEEN: Duration = Duration::from_millis(350);
 const LONGEST: Duration = Duration::from_secs(30);
 
 /// The kinds of fault.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, clap::ValueEnum)]
 pub(crate) enum Kind {
     KillLeader,
     KillFollower,

@@ -4,10 +4,10 @@ use std::path::Path;
 use std::time::Duration;
 
 use raftline::testing::rng::Rng;
+use support::client::Client;
 use tokio::time::sleep;
 
 use crate::Failure;
-use crate::client::Client;
 use crate::clients::put;
 use crate::cluster::{Cluster, TIMEOUT};
 use crate::link::Mode;

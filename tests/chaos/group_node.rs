@@ -12,8 +12,8 @@ use raftline::groups::{Kind, Stats};
 use raftline::{Comparison, Context, Error, Groups, Index, NodeId, Queries, Role, StateMachine};
 use raftline::{Term, VotingRole};
 use serde::{Deserialize, Serialize};
+use support::answers::Answer;
 
-use crate::answers::Answer;
 use crate::clients::KEYS;
 use crate::machine::{Change, Written};
 use crate::node::{change_of, read_response, write_response};

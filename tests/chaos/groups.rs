@@ -4,6 +4,7 @@
 //! wake them during it. With more than three nodes, calls also go through nodes without a replica.
 //! Each group has its own log indices, so its history is checked by itself.
 
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
@@ -13,20 +14,23 @@ use futures::future::join_all;
 use raftline::testing::rng::Rng;
 use raftline::{NodeId, Term};
 use serde_json::Value;
+use support::client::Client;
+use support::deadline::Deadline;
 use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
 
 use crate::Failure;
-use crate::client::Client;
 use crate::clients::Workload;
 use crate::cluster::{Cluster, TIMEOUT};
-use crate::deadline::Deadline;
 use crate::faults::{Kind, Timeline, deal};
 use crate::group_node::{Replicas, group_of, names};
 use crate::history::{Outcome, Record, save};
 use crate::replicas::check_log;
 use crate::resources::watch;
-use crate::run::{again, ended, finish, recover, within_limits, write_timeline};
+use crate::run::{
+    RECOUNT, again, ended, finish, half_answered, planned_time, recover, within_limits,
+    write_timeline,
+};
 use crate::verdict::verify;
 
 /// The replicas of each group.
@@ -79,12 +83,12 @@ pub(crate) async fn run(
     let (program, pids) = (cluster.program.path.clone(), cluster.pids.clone());
     let watching = tokio::spawn(watch(places, program, pids, Arc::default(), stopped));
 
-    let (mut timeline, mut seen, nodes) =
-        (Timeline::default(), Seen::default(), Sampler::new(cluster));
+    let (mut timeline, seen, nodes) =
+        (Timeline::default(), RefCell::default(), Sampler::new(cluster));
     let done = async {
         tokio::select! {
-            done = inject_faults(faults, cluster, &work, &mut timeline, Rng::new(seed)) => done?,
-            () = seen.follow(nodes) => {}
+            done = inject_faults(faults, cluster, &work, &mut timeline, &seen, seed) => done?,
+            () = Seen::follow(&seen, nodes) => {}
         }
         elect_without_calls(cluster, &work, &mut timeline).await?;
         recover(cluster, &work).await?;
@@ -98,8 +102,9 @@ pub(crate) async fn run(
     let verdicts = verify_each(&records).map_err(|found| with_cause(found, done.as_ref().err()))?;
     done?;
     within_limits(&used, cluster)?;
+    let seen = seen.into_inner();
     let changes = seen.leader_changes()?;
-    let ok = worth_it(&records, &seen, changes)?;
+    let ok = worth_it(&records, &seen)?;
     let counts: Vec<_> = timeline.counts.iter().map(|(kind, n)| format!("{kind} {n}")).collect();
     Ok(format!(
         "{} operations checked, {ok} ok; faults: {}, wipe {}; {changes} leader changes; {} % of the \
@@ -117,8 +122,10 @@ async fn inject_faults(
     cluster: &mut Cluster,
     work: &Arc<Workload>,
     timeline: &mut Timeline,
-    mut rng: Rng,
+    seen: &RefCell<Seen>,
+    seed: u64,
 ) -> Result<(), Failure> {
+    let (mut rng, planned) = (Rng::new(seed), planned_time(faults));
     let mut clients = work.spawn(&cluster.http_addrs(), &mut rng);
     let decks = FAMILIES.map(|kinds| deal(kinds, faults.div_ceil(FAMILIES.len()), &mut rng));
     for n in 0..faults {
@@ -134,6 +141,11 @@ async fn inject_faults(
             let id = 1 + rng.below(cluster.nodes.len() as u64);
             wipe(cluster, id, work, timeline).await?;
         }
+    }
+    let is_enough = |seen: &Seen| worth_it(&work.history.records(), seen).is_ok();
+    while !planned.is_over() && !is_enough(&seen.borrow()) {
+        cluster.alive()?;
+        sleep(RECOUNT).await;
     }
     work.stop();
     finish(clients).await
@@ -191,7 +203,7 @@ async fn wait_for(
     what: &str,
     wanted: impl Fn(&Sample) -> bool,
 ) -> Result<Sample, Failure> {
-    let (mut deadline, mut nodes) = (Deadline::new(TIMEOUT), Sampler::new(cluster));
+    let (deadline, mut nodes) = (Deadline::new(TIMEOUT), Sampler::new(cluster));
     loop {
         cluster.alive()?;
         let last = nodes.sample().await;
@@ -223,13 +235,14 @@ impl Sampler {
 
 impl Seen {
     /// Samples the nodes until it is dropped.
-    async fn follow(&mut self, mut nodes: Sampler) {
+    async fn follow(seen: &RefCell<Self>, mut nodes: Sampler) {
         loop {
             for node in nodes.sample().await.into_values() {
-                self.replicas += node.running;
-                self.asleep += node.running.saturating_sub(node.awake);
+                let mut seen = seen.borrow_mut();
+                seen.replicas += node.running;
+                seen.asleep += node.running.saturating_sub(node.awake);
                 for (name, replica) in node.groups.into_iter().filter(|(_, r)| r.leader != 0) {
-                    let terms = self.leaders.entry(name).or_default();
+                    let terms = seen.leaders.entry(name).or_default();
                     terms.entry(replica.term).or_default().insert(replica.leader);
                 }
             }
@@ -254,7 +267,7 @@ impl Seen {
 /// reported a difference.
 async fn compare(cluster: &mut Cluster) -> Result<(), Failure> {
     for name in names() {
-        let mut deadline = Deadline::new(TIMEOUT);
+        let deadline = Deadline::new(TIMEOUT);
         // Nodes without a replica refuse.
         for (_, addr) in cluster.http_addrs().iter().cycle() {
             cluster.alive()?;
@@ -298,21 +311,18 @@ pub(crate) fn verify_each(records: &[Record]) -> Result<String, Failure> {
 }
 
 /// Fails a run that tested too little. Returns the number of operations that were answered.
-fn worth_it(records: &[Record], seen: &Seen, leader_changes: usize) -> Result<usize, Failure> {
+fn worth_it(records: &[Record], seen: &Seen) -> Result<usize, Failure> {
     let is_written = |r: &&Record| matches!(r.outcome, Outcome::Written { .. });
     let written: BTreeSet<_> =
         records.iter().filter(is_written).map(|r| group_of(&r.key)).collect();
     let idle: Vec<_> = names().filter(|name| !written.contains(name.as_str())).collect();
-    let failed = |r: &&Record| matches!(r.outcome, Outcome::NotApplied | Outcome::Unknown);
-    let ok = records.len() - records.iter().filter(failed).count();
     let vain = [
         (!idle.is_empty(), format!("no write to the groups {idle:?}")),
-        (ok < records.len() / 2, format!("only {ok} of {} operations ok", records.len())),
-        (leader_changes == 0, "no group has changed its leader".to_owned()),
+        (seen.leader_changes()? == 0, "no group has changed its leader".to_owned()),
         (10 * seen.asleep <= seen.replicas, "hardly a group has slept between calls".to_owned()),
     ];
     match vain.into_iter().find(|(vain, _)| *vain) {
         Some((_, why)) => Err(format!("the run proves nothing: {why}").into()),
-        None => Ok(ok),
+        None => half_answered(records),
     }
 }

@@ -11,13 +11,14 @@ use futures::future::try_join_all;
 use raftline::NodeId;
 use raftline::testing::rng::Rng;
 use serde_json::Value;
+use support::client::Client;
+use support::deadline::Deadline;
+use support::programs::raftctl;
 use tokio::time::sleep;
 
 use crate::Failure;
-use crate::client::Client;
 use crate::clients::{Workload, put, read};
 use crate::cluster::Cluster;
-use crate::deadline::Deadline;
 use crate::groups::{verify_each, with_cause};
 use crate::history::{Outcome, save};
 use crate::link::Mode;
@@ -128,9 +129,8 @@ impl Life {
 
     /// Runs raftctl against this node, and returns its exit code and its output.
     async fn raftctl(&self, id: NodeId, line: &str) -> Result<(Option<i32>, Value), Failure> {
-        let mut program = tokio::process::Command::new(env!("CARGO_BIN_EXE_raftctl"));
         let at = &self.cluster.nodes[id as usize - 1].place.listen;
-        let output = program.args(["--json", "--at", at]).args(line.split(' ')).output().await?;
+        let output = raftctl(support::raftctl!(), at, &format!("--json {line}")).output().await?;
         Ok((output.status.code(), serde_json::from_slice(&output.stdout)?))
     }
 
@@ -171,7 +171,7 @@ impl Life {
 
     /// Waits until this many nodes are healthy, nothing is left to move, and the preferred leaders lead.
     async fn settle(&mut self, step: &str, nodes: NodeId) -> Result<(), Failure> {
-        let mut deadline = Deadline::new(LIMIT);
+        let deadline = Deadline::new(LIMIT);
         while let Some(unrest) = self.unrest(nodes).await? {
             self.cluster.alive()?;
             deadline.check(format_args!("{step}: no rest in time: {unrest:.2000}"))?;
@@ -216,7 +216,7 @@ impl Life {
                 self.cluster.network.set(from, to, Mode::Hold)?;
             }
         }
-        let (outside, mut deadline) = (1 + zone % ZONES, Deadline::new(LIMIT));
+        let (outside, deadline) = (1 + zone % ZONES, Deadline::new(LIMIT));
         let is_in_zone =
             |replica: &Value| replica["node"].as_u64().is_some_and(|id| id % ZONES == zone);
         let needs_it = |group: &&Value| list(&group["replicas"]).iter().any(is_in_zone);
@@ -264,7 +264,7 @@ impl Life {
 
     /// No node runs a replica that it does not have, or keeps its directory.
     async fn check_disks(&mut self) -> Result<(), Failure> {
-        let (groups, mut deadline) =
+        let (groups, deadline) =
             (self.all_groups(1).await?, Deadline::new(Duration::from_secs(30)));
         for (id, http) in self.cluster.http_addrs() {
             let own = groups.iter().filter(|group| holders(group).any(|holder| holder == id));

@@ -4,7 +4,8 @@
 //! are this program itself, and keep their state in that database. So they are in `groups`.
 //!
 //! ```sh
-//! cargo test --release --test chaos -- gate                    # the main scenarios, six minutes
+//! cargo test --test chaos -- short                             # for every commit, under a minute
+//! cargo test --release --test chaos -- gate                    # the main scenarios, two at a time
 //! cargo test --release --test chaos -- run --nodes 3 --ops 50000 --faults 40 --seed 7
 //! cargo test --release --test chaos -- found --times 10        # kills during bootstrap
 //! cargo test --release --test chaos -- namespaces              # as root: network namespaces
@@ -15,7 +16,8 @@
 //! cargo test --release --test chaos -- storage --state sqlite  # wipes, restores, unsynced commits
 //! cargo test --release --test chaos -- groups --nodes 5        # many groups that sleep and wake
 //! cargo test --release --test chaos -- growth                  # 1,000 groups while the nodes change
-//! cargo test --release --test chaos -- upgrade --old "$(tests/released/kv COMMIT)"    # rolling upgrade
+//! cargo test --release --test chaos -- upgrade --old OLD_KV    # from an earlier release
+//! cargo test --test chaos -- upgrade --example locks --old OLD_LOCKS    # or tenants
 //! ```
 //!
 //! The seed determines the order, parameters and targets of the faults, but not the scheduling of
@@ -26,18 +28,9 @@
 #[cfg(target_os = "linux")]
 #[path = "."]
 mod linux {
-    #[path = "../../examples/common/answers.rs"]
-    #[expect(dead_code, reason = "the kv example uses the rest")]
-    pub(crate) mod answers;
-    #[path = "../../examples/common/backup.rs"]
-    pub(crate) mod backup;
     pub(crate) mod bootstrap;
-    #[path = "../../examples/common/client.rs"]
-    #[expect(dead_code, reason = "the kv example uses the rest")]
-    pub(crate) mod client;
     pub(crate) mod clients;
     pub(crate) mod cluster;
-    pub(crate) mod deadline;
     pub(crate) mod disk;
     pub(crate) mod faults;
     pub(crate) mod flaps;
@@ -46,6 +39,7 @@ mod linux {
     pub(crate) mod growth;
     pub(crate) mod history;
     pub(crate) mod link;
+    pub(crate) mod locks;
     pub(crate) mod machine;
     pub(crate) mod namespaces;
     pub(crate) mod network;
@@ -56,19 +50,22 @@ mod linux {
     pub(crate) mod proxy;
     pub(crate) mod replicas;
     pub(crate) mod resources;
+    pub(crate) mod rolling;
     pub(crate) mod run;
     pub(crate) mod scenarios;
     pub(crate) mod slow;
     pub(crate) mod storage;
+    pub(crate) mod suite;
+    pub(crate) mod tenants;
     pub(crate) mod unsynced;
     pub(crate) mod upgrade;
     pub(crate) mod verdict;
 }
 
 #[cfg(target_os = "linux")]
-use linux::{
-    scenarios::{Failure, main},
-    *,
+use {
+    linux::{scenarios::main, *},
+    support::Failure,
 };
 
 #[cfg(not(target_os = "linux"))]

@@ -16,13 +16,14 @@ use raftline::typed::{Handle, Replicated};
 use raftline::{Checks, Config, Groups, Index, Mailbox, Raft, Result, Store};
 use serde_json::json;
 use slog::{Drain, Logger, o};
+use support::answers::Answer;
+use support::backup;
+use support::client::{INDEX, OUTCOME};
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::answers::Answer;
-use crate::client::{INDEX, OUTCOME};
 use crate::cluster::TIMEOUT;
 use crate::machine::{Change, Database, Kv, Written, get_redb, get_sqlite};
-use crate::{Failure, backup, group_node};
+use crate::{Failure, group_node};
 
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct Flags {

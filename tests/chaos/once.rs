@@ -12,13 +12,13 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use raftline::testing::rng::Rng;
+use support::client::Client;
+use support::deadline::Deadline;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 use crate::Failure;
-use crate::client::Client;
 use crate::cluster::{Cluster, TIMEOUT};
-use crate::deadline::Deadline;
 use crate::places::{self, Program};
 use crate::replicas;
 
@@ -61,7 +61,7 @@ impl Appended {
 
 /// Reads a client's value, with retries because a restarted node may not be ready yet.
 async fn read(node: &mut Client, client: u64) -> Result<String, Failure> {
-    let mut deadline = Deadline::new(TIMEOUT);
+    let deadline = Deadline::new(TIMEOUT);
     loop {
         let answer = node.request("GET", &format!("/kv/{client}"), b"").await?;
         match answer.status {

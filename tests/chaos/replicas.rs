@@ -5,12 +5,12 @@ use std::path::Path;
 use std::time::Duration;
 
 use serde_json::{Value, json};
+use support::client::Client;
+use support::deadline::Deadline;
 use tokio::time::sleep;
 
 use crate::Failure;
-use crate::client::Client;
 use crate::cluster::{Cluster, TIMEOUT};
-use crate::deadline::Deadline;
 
 /// The flags that make a node compare states during every fault. Earlier releases reject them.
 pub(crate) const FLAGS: [&str; 2] = ["--compare-every", "500ms"];
@@ -52,7 +52,7 @@ pub(crate) async fn agree_except(cluster: &mut Cluster, old: &[u64]) -> Result<(
     let left_out: Value = old.iter().map(|id| json!([id, "older-release"])).collect();
     let first = *new.first().ok_or("no node compares")?;
     let mut client = Client::new(&cluster.node(first)?.place.http);
-    let mut deadline = Deadline::new(TIMEOUT);
+    let deadline = Deadline::new(TIMEOUT);
     loop {
         cluster.alive()?;
         if !old.is_empty() {

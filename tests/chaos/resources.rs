@@ -14,9 +14,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
+use support::client::Client;
 use tokio::time::{sleep, timeout};
 
-use crate::client::Client;
 use crate::clients::PER_NODE;
 use crate::cluster::Place;
 use crate::machine::Database;

@@ -8,15 +8,15 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use raftline::testing::rng::Rng;
+use support::client::Client;
+use support::deadline::Deadline;
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 use crate::Failure;
-use crate::client::Client;
 use crate::clients::{PER_NODE, Workload, perform, read, read_own};
 use crate::cluster::Cluster;
-use crate::deadline::Deadline;
 use crate::faults::{Kind, Timeline, deal};
 use crate::history::{Op, Outcome, Record, longest_gap, save};
 use crate::replicas;
@@ -36,6 +36,8 @@ const WRITE: Duration = Duration::from_secs(60);
 /// Maximum number of extra leader kills, used if the planned faults caused no leader change.
 const MORE: usize = 10;
 const PAUSE: Duration = Duration::from_millis(20);
+/// The time between two checks of whether a run has tested enough.
+pub(crate) const RECOUNT: Duration = Duration::from_secs(1);
 
 /// The parameters of a run.
 #[derive(Clone, Debug)]
@@ -120,7 +122,7 @@ async fn inject_faults(
     rng: &mut Rng,
     (leader_changes, mut clients): (&AtomicUsize, JoinSet<Result<(), Failure>>),
 ) -> Result<Duration, Failure> {
-    let mut longest = Duration::ZERO;
+    let (mut longest, planned) = (Duration::ZERO, planned_time(plan.faults));
     let mut faults = deal(&plan.kinds, plan.faults, rng);
     faults.reverse();
     let mut more = 0;
@@ -144,14 +146,24 @@ async fn inject_faults(
         ended(&mut clients)?;
         sleep(PAUSE).await;
     }
+    while !planned.is_over() && enough_answers(cluster, &work.history.records()).is_err() {
+        cluster.alive()?;
+        sleep(RECOUNT).await;
+    }
     work.stop();
     finish(clients).await?;
     Ok(longest)
 }
 
+/// Expires before this many faults have ended, unless the machine is short of processors. Then the
+/// clients may use the rest to get the answers that the run needs.
+pub(crate) fn planned_time(faults: usize) -> Deadline {
+    Deadline::new(FAULT / 2 * u32::try_from(faults).unwrap_or(u32::MAX))
+}
+
 /// Waits for the next acknowledged write, and returns how long that took.
 pub(crate) async fn again(cluster: &mut Cluster, work: &Workload) -> Result<Duration, Failure> {
-    let mut deadline = Deadline::new(AGAIN);
+    let deadline = Deadline::new(AGAIN);
     let (healed, before) = (Instant::now(), work.acknowledged.load(Ordering::Relaxed));
     while work.acknowledged.load(Ordering::Relaxed) == before {
         cluster.alive()?;
@@ -182,7 +194,7 @@ pub(crate) async fn recover(cluster: &mut Cluster, work: &Workload) -> Result<Du
     for id in cluster.up() {
         cluster.kill(id)?;
     }
-    let (started, mut deadline) = (Instant::now(), Deadline::new(WRITE));
+    let (started, deadline) = (Instant::now(), Deadline::new(WRITE));
     cluster.heal()?;
     cluster.wait_for_leader(LEADER).await?;
     let nodes = cluster.http_addrs();
@@ -250,6 +262,27 @@ async fn converged(
     Ok(())
 }
 
+/// Fails unless half of the operations were answered, with a write through each node.
+fn enough_answers(cluster: &Cluster, records: &[Record]) -> Result<(), Failure> {
+    let is_written = |r: &&Record| matches!(r.outcome, Outcome::Written { .. });
+    let mut idle = cluster.ids();
+    idle.retain(|id| !records.iter().filter(is_written).any(|r| r.node == *id));
+    if !idle.is_empty() {
+        return Err(format!("the run proves nothing: no write through nodes {idle:?}").into());
+    }
+    half_answered(records).map(drop)
+}
+
+/// Returns the number of operations that were answered, and fails if that is less than half.
+pub(crate) fn half_answered(records: &[Record]) -> Result<usize, Failure> {
+    let is_ok = |r: &&Record| !matches!(r.outcome, Outcome::NotApplied | Outcome::Unknown);
+    let (ok, all) = (records.iter().filter(is_ok).count(), records.len());
+    if ok < all / 2 {
+        return Err(format!("the run proves nothing: only {ok} of {all} operations ok").into());
+    }
+    Ok(ok)
+}
+
 /// Fails a run that tested too little: too few faults or operations, or faults without effect.
 fn worth_it(
     plan: &Plan,
@@ -257,18 +290,12 @@ fn worth_it(
     records: &[Record],
     summary: &Summary,
 ) -> Result<(), Failure> {
-    let answered = |id: &u64| {
-        let mut ok = records.iter().filter(|r| r.node == *id);
-        ok.any(|r| matches!(r.outcome, Outcome::Written { .. }))
-    };
-    let idle: Vec<_> = cluster.ids().into_iter().filter(|id| !answered(id)).collect();
+    enough_answers(cluster, records)?;
     let faults: usize = summary.faults.values().sum();
     let unused = cluster.network.unused();
     let vain = [
         (faults < plan.faults, format!("only {faults} faults")),
         (summary.operations < plan.ops, format!("only {} operations", summary.operations)),
-        (summary.ok < summary.operations / 2, format!("only {} of them ok", summary.ok)),
-        (!idle.is_empty(), format!("no write through nodes {idle:?}")),
         (!unused.is_empty(), format!("no connection on the links {unused:?}")),
         (faults >= 5 && summary.leader_changes == 0, "one leader all the time".to_owned()),
         (
@@ -327,4 +354,28 @@ fn summary(
 pub(crate) fn write_timeline(timeline: &Timeline, path: &Path) -> Result<(), Failure> {
     let line = |(at, text): &(Duration, String)| format!("{:9.3} s  {text}\n", at.as_secs_f64());
     Ok(std::fs::write(path, timeline.entries.iter().map(line).collect::<String>())?)
+}
+
+/// Formats the summary of a run as one line.
+pub(crate) fn describe(s: &Summary) -> String {
+    let faults: Vec<_> = s.faults.iter().map(|(kind, n)| format!("{kind} {n}")).collect();
+    format!(
+        "{} nodes, {} operations checked: {} ok, {} not applied, {} unknown; {} faults ({}); {} \
+         leader changes, {} chunks reordered; longest time without an acknowledged write {:.1} s, \
+         {:.1} s after healing; whole again {:.1} s after a restart of all; peak {}; {}",
+        s.nodes,
+        s.operations,
+        s.ok,
+        s.not_applied,
+        s.unknown,
+        s.faults.values().sum::<usize>(),
+        faults.join(", "),
+        s.leader_changes,
+        s.late,
+        s.unavailable.as_secs_f64(),
+        s.again.as_secs_f64(),
+        s.recovery.as_secs_f64(),
+        s.peak,
+        s.verdict,
+    )
 }

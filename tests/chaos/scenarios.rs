@@ -4,33 +4,24 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
-use clap::{Parser, Subcommand};
+use clap::{Parser, Subcommand, ValueEnum};
+use support::programs::build_example;
 use tokio::signal::unix::{SignalKind, signal};
-
-use raftline::testing::rng::Rng;
 
 use crate::faults::Kind;
 use crate::machine::Database;
 use crate::places::Program;
-use crate::run::{Plan, Summary};
+use crate::run::{Plan, describe};
+use crate::suite::{GATE, SHORT, Suite};
 use crate::{
-    bootstrap, disk, flaps, groups, growth, namespaces, node, once, places, process, run, slow,
-    storage, upgrade,
+    Failure, bootstrap, disk, flaps, groups, growth, locks, namespaces, node, once, places,
+    process, run, slow, storage, tenants, upgrade,
 };
-
-/// The error type of this program.
-pub(crate) type Failure = Box<dyn std::error::Error + Send + Sync>;
-
-/// The (nodes, operations, faults) of the proxy runs in `gate`: at least 40 faults and 50,000
-/// operations over two clusters.
-const GATE: &[(u64, usize, usize)] = &[(3, 40_000, 22), (5, 40_000, 22)];
-/// The (nodes, faults) of the runs with many groups in `gate`. Together they take a minute.
-const GATE_GROUPS: &[(u64, usize)] = &[(3, 8), (5, 8)];
 
 #[derive(Parser)]
 #[command(about = "Mistreats clusters of the kv example and checks what they answer")]
 struct Args {
-    /// Path of the kv example. Built if not given.
+    /// Path of the kv example, with the other examples beside it. They are built if it is not given.
     #[arg(long, global = true)]
     kv: Option<PathBuf>,
     /// The nodes keep their state in this database, instead of running the kv example.
@@ -43,8 +34,18 @@ struct Args {
     /// only on failure.
     #[arg(long, global = true)]
     dir: Option<PathBuf>,
+    /// How many scenarios of `gate` and `short` run at the same time.
+    #[arg(long, global = true, default_value_t = 2, value_parser = clap::value_parser!(u8).range(1..))]
+    jobs: u8,
     #[command(subcommand)]
     what: Option<What>,
+}
+
+#[derive(Clone, Copy, Debug, ValueEnum)]
+enum Example {
+    Kv,
+    Tenants,
+    Locks,
 }
 
 #[derive(Clone, Debug, Subcommand)]
@@ -57,6 +58,9 @@ enum What {
         ops: usize,
         #[arg(long, default_value_t = 22)]
         faults: usize,
+        /// The kinds of fault. Default: all.
+        #[arg(long, value_delimiter = ',')]
+        only: Vec<Kind>,
     },
     /// Cuts links between nodes in separate network namespaces. SKIPPED unless root.
     Namespaces {
@@ -81,7 +85,10 @@ enum What {
     Flaps,
     /// Does a rolling upgrade from an earlier release under load, with a rollback of one node.
     Upgrade {
-        /// The kv example of that release; `tests/released/kv` builds it.
+        #[arg(long, default_value = "kv")]
+        example: Example,
+        /// That example of the earlier release, which `tests/released/example` builds. `lockctl`
+        /// must lie beside `locks`.
         #[arg(long)]
         old: PathBuf,
     },
@@ -118,6 +125,9 @@ enum What {
     /// Runs all scenarios except `found`, `growth` and `upgrade`. Without `--state`, `storage` runs on both
     /// databases, and the others on the kv example. With it, `groups` is left out.
     Gate,
+    /// Kills, pauses and partitions a small kv cluster and one with groups. Takes under a minute,
+    /// also in an unoptimised build.
+    Short,
     #[command(hide = true)]
     Node(node::Flags),
 }
@@ -132,7 +142,7 @@ pub(crate) async fn main() -> ExitCode {
     let done = match (&what, args.state) {
         (What::Node(flags), database) => node::run(flags, database).await,
         (What::Storage { .. }, None) => Err("give --state sqlite or --state redb".into()),
-        (What::Upgrade { .. }, Some(_)) => Err("upgrade runs the kv example: omit --state".into()),
+        (What::Upgrade { .. }, Some(_)) => Err("upgrade runs an example: omit --state".into()),
         (What::Groups { .. } | What::Growth { .. }, Some(_)) => {
             Err("groups keeps its state in memory: omit --state".into())
         }
@@ -148,15 +158,33 @@ pub(crate) async fn main() -> ExitCode {
 }
 
 async fn until_interrupted(args: &Args, what: &What) -> Result<(), Failure> {
+    support::enter_root();
     let seed = args.seed.unwrap_or_else(|| {
         SystemTime::now().duration_since(UNIX_EPOCH).map_or(1, |t| t.subsec_nanos().into())
     });
     println!("seed {seed}");
+    let mut suite = Suite::default();
+    let work = async {
+        match what {
+            What::Gate => suite.run(parts(args, GATE, seed)?, args.jobs.into()).await,
+            What::Short => suite.run(parts(args, SHORT, seed)?, args.jobs.into()).await,
+            _ => one(args, what, seed).await,
+        }
+    };
     // On a signal, drop the scenario so that its destructors clean up.
-    tokio::select! {
-        done = everything(args, what, seed) => done,
+    let done = tokio::select! {
+        biased;
         stopped = interrupted() => stopped,
+        done = work => done,
+    };
+    suite.stop().await?;
+    let left = process::children()?;
+    if left.is_empty() {
+        println!("--- seed {seed}, no process left behind");
+        return done;
     }
+    let cause = done.err().map(|e| format!("{e}; ")).unwrap_or_default();
+    Err(format!("{cause}processes are left behind: {}", left.join(", ")).into())
 }
 
 /// Returns an error on Ctrl-C or SIGTERM.
@@ -170,95 +198,83 @@ async fn interrupted() -> Result<(), Failure> {
     Err("interrupted".into())
 }
 
-/// The scenarios of a command, each with the program of its nodes.
-fn scenarios(args: &Args, what: &What) -> Result<Vec<(What, Program)>, Failure> {
-    let own = std::env::current_exe()?;
-    let in_database =
-        |database| Program { path: own.clone(), database: Some(database), has_groups: false };
-    let with_groups = Program { path: own.clone(), database: None, has_groups: true };
-    if matches!(what, What::Groups { .. } | What::Growth { .. }) {
-        return Ok(vec![(what.clone(), with_groups)]);
-    }
-    let program = match args.state {
-        Some(database) => in_database(database),
-        None => Program::kv(&places::program(args.kv.as_deref())?),
+/// The arguments for each scenario of a suite.
+fn parts(args: &Args, lines: &[&str], seed: u64) -> Result<Vec<Vec<String>>, Failure> {
+    let nodes = match args.state {
+        Some(database) => format!("--state={}", database.name()),
+        None => format!("--kv={}", example(args, "kv")?.display()),
     };
-    if !matches!(what, What::Gate) {
-        return Ok(vec![(what.clone(), program)]);
-    }
-    let mut all: Vec<_> =
-        GATE.iter().map(|&(nodes, ops, faults)| What::Run { nodes, ops, faults }).collect();
-    all.extend([What::Namespaces { nodes: 3, ops: 2_500, faults: 7 }, What::DiskFull]);
-    all.extend([What::SlowLink, What::Flaps, What::Once { clients: 64, seconds: 30 }]);
-    let databases = args.state.map_or(vec![Database::Sqlite, Database::Redb], |one| vec![one]);
-    let storage = databases.into_iter().map(|one| (What::Storage { rounds: 1 }, in_database(one)));
-    let groups = GATE_GROUPS.iter().filter(|_| args.state.is_none());
-    let groups =
-        groups.map(|&(nodes, faults)| (What::Groups { nodes, faults }, with_groups.clone()));
-    Ok(all.into_iter().map(|what| (what, program.clone())).chain(storage).chain(groups).collect())
+    let is_wanted = |line: &&&str| match args.state {
+        Some(database) if line.contains("--state") => line.ends_with(database.name()),
+        Some(_) => !line.starts_with("groups"),
+        None => true,
+    };
+    let part = |line: &&str| {
+        let mut words: Vec<String> = line.split(' ').map(str::to_owned).collect();
+        words.extend((!line.contains("--state")).then(|| nodes.clone()));
+        words.extend(args.dir.iter().map(|dir| format!("--dir={}", dir.display())));
+        words.push(format!("--seed={seed}"));
+        words
+    };
+    Ok(lines.iter().filter(is_wanted).map(part).collect())
 }
 
-async fn everything(args: &Args, what: &What, seed: u64) -> Result<(), Failure> {
-    let temporary = tempfile::tempdir()?;
-    let dir = args.dir.clone().unwrap_or_else(|| temporary.path().to_owned());
-    let (mut closing, mut failed) = (Vec::new(), 0);
-    for (scenario, program) in scenarios(args, what)? {
-        let name = name(&scenario, program.database);
-        let dir = dir.join(format!("{name}-{}", closing.len()));
-        std::fs::create_dir_all(&dir)?;
-        let started = Instant::now();
-        let done = perform(&scenario, &program, &dir, seed).await;
-        let took = started.elapsed().as_secs_f64();
-        let line = match done {
-            Ok(summary) => format!("{name}: {summary}; {took:.0} s"),
-            Err(e) => {
-                failed += 1;
-                let again = again(&scenario, program.database, seed);
-                let left = files(&dir).join("\n  ");
-                format!("{name}: FAILED after {took:.0} s: {e}\n  again: {again}\n  {left}")
-            }
-        };
-        println!("{name} took {took:.0} s");
-        closing.push(line);
-    }
-    let left = process::children()?;
-    if !left.is_empty() {
-        return Err(format!("processes are left behind: {}", left.join(", ")).into());
-    }
-    println!("--- seed {seed}, no process left behind");
-    for line in closing {
-        println!("{line}");
-    }
-    if failed > 0 {
-        let kept = temporary.keep();
-        let kept = args.dir.clone().unwrap_or(kept);
-        return Err(format!("{failed} of the scenarios; all is kept in {}", kept.display()).into());
-    }
-    Ok(())
+fn existing(path: &Path) -> Result<PathBuf, Failure> {
+    Ok(path.canonicalize().map_err(|e| format!("{}: {e}", path.display()))?)
 }
 
-/// The command that reruns a scenario.
-fn again(scenario: &What, database: Option<Database>, seed: u64) -> String {
-    let what = match scenario {
-        What::Run { nodes, ops, faults } => {
-            format!("run --nodes {nodes} --ops {ops} --faults {faults}")
+/// The path of an example of the current build.
+fn example(args: &Args, name: &str) -> Result<PathBuf, Failure> {
+    match &args.kv {
+        Some(kv) if name == "kv" => existing(kv),
+        Some(kv) => existing(&kv.with_file_name(name)),
+        None => Ok(build_example(name).map_err(|e| format!("{e}; give --kv"))?),
+    }
+}
+
+/// What the nodes of a scenario run.
+fn program(args: &Args, what: &What) -> Result<Program, Failure> {
+    let has_groups = matches!(what, What::Groups { .. } | What::Growth { .. });
+    if has_groups || args.state.is_some() {
+        return Ok(Program { path: std::env::current_exe()?, database: args.state, has_groups });
+    }
+    Ok(Program::example(&match what {
+        What::Upgrade { example: Example::Tenants, .. } => example(args, "tenants")?,
+        What::Upgrade { example: Example::Locks, .. } => {
+            example(args, "lockctl").and_then(|_| example(args, "locks"))?
         }
-        What::Namespaces { nodes, ops, faults } => {
-            format!("namespaces --nodes {nodes} --ops {ops} --faults {faults}")
+        _ => example(args, "kv")?,
+    }))
+}
+
+/// Runs one scenario, and prints its summary.
+async fn one(args: &Args, what: &What, seed: u64) -> Result<(), Failure> {
+    let (program, temporary) = (program(args, what)?, tempfile::tempdir()?);
+    let name = name(what, program.database);
+    let dir = args.dir.as_deref().unwrap_or(temporary.path()).join(&name);
+    std::fs::create_dir_all(&dir)?;
+    let started = Instant::now();
+    let done = perform(what, &program, &dir, seed).await;
+    let took = started.elapsed().as_secs_f64();
+    done.map(|summary| println!("{name}: {summary}; {took:.0} s")).map_err(|e| {
+        if args.dir.is_none() {
+            drop(temporary.keep());
         }
-        What::Found { times } => format!("found --times {times}"),
-        What::DiskFull => "disk-full".to_owned(),
-        What::SlowLink => "slow-link".to_owned(),
-        What::Flaps => "flaps".to_owned(),
-        What::Once { clients, seconds } => format!("once --clients {clients} --seconds {seconds}"),
-        What::Upgrade { old } => format!("upgrade --old {}", old.display()),
-        What::Storage { rounds } => format!("storage --rounds {rounds}"),
-        What::Groups { nodes, faults } => format!("groups --nodes {nodes} --faults {faults}"),
-        What::Growth { groups, rest } => format!("growth --groups {groups} --rest {rest}"),
-        What::Gate | What::Node(_) => name(scenario, None),
-    };
-    let state = database.map(|one| format!(" --state {}", one.name())).unwrap_or_default();
-    format!("cargo test --release --test chaos -- {what}{state} --seed {seed}")
+        let (again, left) = (again(args, seed), files(&dir).join("\n  "));
+        let kept = format!("all is kept in {}", dir.display());
+        format!("{name} after {took:.0} s: {e}\n  again: {again}\n  {kept}\n  {left}").into()
+    })
+}
+
+/// The command that reruns this scenario, in a new directory.
+fn again(args: &Args, seed: u64) -> String {
+    let mut words: Vec<String> = std::env::args().skip(1).collect();
+    if let Some(at) = words.iter().position(|word| word.starts_with("--dir")) {
+        words.drain(at..=at + usize::from(words[at] == "--dir"));
+    }
+    words.extend(args.seed.is_none().then(|| format!("--seed={seed}")));
+    let profile = if cfg!(debug_assertions) { "" } else { " --release" };
+    format!("cargo test{profile} --test chaos -- {}", words.join(" "))
 }
 
 /// The files for diagnosing a failure: the history, the timeline and the nodes' logs.
@@ -279,11 +295,12 @@ fn name(scenario: &What, database: Option<Database>) -> String {
         What::SlowLink => "slow link".to_owned(),
         What::Flaps => "flapping links".to_owned(),
         What::Once { .. } => "exactly once".to_owned(),
-        What::Upgrade { .. } => "upgrade".to_owned(),
+        What::Upgrade { example, .. } => format!("upgrade of {example:?}").to_lowercase(),
         What::Storage { .. } => "storage".to_owned(),
         What::Groups { nodes, .. } => format!("{nodes} nodes with groups"),
         What::Growth { .. } => "growth".to_owned(),
         What::Gate => "gate".to_owned(),
+        What::Short => "short".to_owned(),
         What::Node(_) => "node".to_owned(),
     };
     let state = database.map(|one| format!(" on {}", one.name())).unwrap_or_default();
@@ -298,13 +315,15 @@ async fn perform(
 ) -> Result<String, Failure> {
     let plan = |ops, faults, kinds| Plan { ops, faults, kinds, seed, dir: dir.to_owned() };
     match *scenario {
-        What::Upgrade { ref old } => {
-            let old = places::program(Some(old))?;
-            upgrade::run(&old, &program.path, dir, seed).await
-        }
-        What::Run { nodes, ops, faults } => {
+        What::Upgrade { example, ref old } => match (example, &existing(old)?, &program.path) {
+            (Example::Kv, old, new) => upgrade::run(old, new, dir, seed).await,
+            (Example::Tenants, old, new) => tenants::run(old, new, dir, seed).await,
+            (Example::Locks, old, new) => locks::run(old, new, dir, seed).await,
+        },
+        What::Run { nodes, ops, faults, ref only } => {
+            let kinds = if only.is_empty() { Kind::all() } else { only.clone() };
             let mut cluster = places::on_loopback(nodes, program, dir, seed).await?;
-            Ok(describe(&run::run(&plan(ops, faults, Kind::all()), &mut cluster).await?))
+            Ok(describe(&run::run(&plan(ops, faults, kinds), &mut cluster).await?))
         }
         What::Namespaces { nodes, ops, faults } => {
             if let Some(why) = namespaces::Namespaces::missing() {
@@ -313,7 +332,7 @@ async fn perform(
             let mut cluster = places::in_namespaces(nodes, program, dir)?;
             Ok(describe(&run::run(&plan(ops, faults, Kind::CUTS.to_vec()), &mut cluster).await?))
         }
-        What::Found { times } => bootstrap_often(times, program, dir, seed).await,
+        What::Found { times } => bootstrap::run(times, program, dir, seed).await,
         What::DiskFull => {
             let small = match disk::Small::mount(&dir.join("small")) {
                 Ok(small) => small,
@@ -332,57 +351,6 @@ async fn perform(
             groups::run(faults, &mut cluster, dir, seed).await
         }
         What::Growth { groups, rest } => growth::run((groups, rest), program, dir, seed).await,
-        What::Gate | What::Node(_) => Err("this is not a scenario".into()),
+        What::Gate | What::Short | What::Node(_) => Err("this is not a scenario".into()),
     }
-}
-
-/// Bootstraps clusters of three and five nodes, `times` times each. Removes the directories of
-/// successful runs.
-async fn bootstrap_often(
-    times: usize,
-    program: &Program,
-    dir: &Path,
-    seed: u64,
-) -> Result<String, Failure> {
-    let (mut rng, mut stats) = (Rng::new(seed), bootstrap::Stats::default());
-    for round in 0..times {
-        for nodes in [3, 5] {
-            let dir = dir.join(format!("{round}-{nodes}"));
-            let done = bootstrap::run(nodes, program, &dir, &mut rng, &mut stats).await;
-            done.map_err(|e| format!("round {round} of {nodes} nodes: {e}; {}", dir.display()))?;
-            std::fs::remove_dir_all(&dir)?;
-        }
-    }
-    Ok(format!(
-        "{} times one cluster; {} kills, {} of them before the node belonged to it; all together \
-         {:.1} s after the last start at most",
-        stats.clusters,
-        stats.kills,
-        stats.before,
-        stats.longest.as_secs_f64(),
-    ))
-}
-
-/// Formats the summary of a run as one line.
-fn describe(s: &Summary) -> String {
-    let faults: Vec<_> = s.faults.iter().map(|(kind, n)| format!("{kind} {n}")).collect();
-    format!(
-        "{} nodes, {} operations checked: {} ok, {} not applied, {} unknown; {} faults ({}); {} \
-         leader changes, {} chunks reordered; longest time without an acknowledged write {:.1} s, \
-         {:.1} s after healing; whole again {:.1} s after a restart of all; peak {}; {}",
-        s.nodes,
-        s.operations,
-        s.ok,
-        s.not_applied,
-        s.unknown,
-        s.faults.values().sum::<usize>(),
-        faults.join(", "),
-        s.leader_changes,
-        s.late,
-        s.unavailable.as_secs_f64(),
-        s.again.as_secs_f64(),
-        s.recovery.as_secs_f64(),
-        s.peak,
-        s.verdict,
-    )
 }

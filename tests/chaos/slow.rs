@@ -4,10 +4,10 @@ use std::path::Path;
 use std::time::Duration;
 
 use serde_json::Value;
+use support::client::Client;
 use tokio::time::Instant;
 
 use crate::Failure;
-use crate::client::Client;
 use crate::clients::put;
 use crate::cluster::TIMEOUT;
 use crate::link::Mode;

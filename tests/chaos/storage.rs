@@ -11,12 +11,12 @@ use std::time::Duration;
 
 use raftline::testing::rng::Rng;
 use serde_json::Value;
+use support::client::{Client, Response};
+use support::deadline::Deadline;
 use tokio::time::sleep;
 
-use crate::client::{Client, Response};
 use crate::clients::{Workload, perform, read};
 use crate::cluster::{Cluster, TIMEOUT};
-use crate::deadline::Deadline;
 use crate::faults::{Kind, Timeline, deal};
 use crate::history::{History, Op, Outcome, Record, save};
 use crate::places::{self, Program};
@@ -221,7 +221,7 @@ impl Run {
 
     /// Sends a request to `/backup` on random nodes, until one succeeds.
     async fn request(&mut self, method: &str, body: &[u8]) -> Result<Response, Failure> {
-        let mut deadline = Deadline::new(TIMEOUT);
+        let deadline = Deadline::new(TIMEOUT);
         loop {
             self.cluster.alive()?;
             let node = self.cluster.node(1 + self.rng.below(NODES))?;

@@ -6,13 +6,10 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use crate::Failure;
 use crate::cluster::Cluster;
 use crate::machine::Database;
-
-const SOURCE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/chaos/unsynced.c");
 
 /// The synced copies of the databases of a cluster.
 #[derive(Debug)]
@@ -34,11 +31,7 @@ impl Synced {
     ) -> Result<Self, Failure> {
         let synced = Self { database, dir: dir.canonicalize()? };
         let library = synced.dir.join("unsynced.so");
-        let built =
-            Command::new("cc").args(["-shared", "-fPIC", SOURCE, "-o"]).arg(&library).status();
-        if !built.map_err(|e| format!("cannot run cc: {e}; install a C compiler"))?.success() {
-            return Err(format!("cc cannot build {SOURCE}").into());
-        }
+        support::programs::build_preloaded("tests/chaos/unsynced.c", &library)?;
         for id in cluster.ids() {
             let (folder, copies) = (synced.folder(id), synced.copies(id));
             fs::create_dir(&copies)?;

@@ -1,6 +1,7 @@
 //! A rolling upgrade under load, from an earlier release to the current build. One node is rolled
 //! back, must be left out of comparisons without an alarm, and is upgraded again. Then the cluster
-//! raises its protocol version, after which the earlier release must refuse to start.
+//! raises its protocol version, after which the earlier release must refuse to start. A release with
+//! the current protocol version must instead take part in the comparison.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -11,16 +12,16 @@ use std::time::Duration;
 use raftline::testing::rng::Rng;
 use raftline::transport::PROTOCOL;
 use serde_json::Value;
+use support::deadline::Deadline;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 use crate::Failure;
 use crate::clients::Workload;
 use crate::cluster::{Cluster, SETTINGS, TIMEOUT};
-use crate::deadline::Deadline;
 use crate::history::{longest_gap, save};
 use crate::places::{self, Program};
-use crate::process::{Process, Recipe};
+use crate::process::Recipe;
 use crate::replicas;
 use crate::run::{ended, finish, recover};
 use crate::verdict::verify;
@@ -42,7 +43,7 @@ const REMEDIES: [&str; 2] = ["start the release that wrote it", "start this node
 /// # Errors
 /// If writes stall, a write is lost, or the earlier release starts on data that it cannot read.
 pub(crate) async fn run(old: &Path, new: &Path, dir: &Path, seed: u64) -> Result<String, Failure> {
-    let mut cluster = places::with_settings(NODES, &Program::kv(old), dir, SETTINGS)?;
+    let mut cluster = places::with_settings(NODES, &Program::example(old), dir, SETTINGS)?;
     for id in cluster.ids() {
         cluster.equip(id, old, &[])?;
     }
@@ -56,21 +57,24 @@ pub(crate) async fn run(old: &Path, new: &Path, dir: &Path, seed: u64) -> Result
     };
     work.stop();
     let finished = match replaced {
-        Ok(()) => finish(clients).await,
+        Ok(has_risen) => finish(clients).await.map(|()| has_risen),
         Err(e) => Err(e),
     };
     let unavailable = longest_gap(&work.history.records());
     let recovered = match finished {
-        Ok(()) => recover(&mut cluster, &work).await,
+        Ok(has_risen) => recover(&mut cluster, &work).await.map(|_| has_risen),
         Err(e) => Err(e),
     };
     let records = work.history.records();
     save(&records, &dir.join("history.jsonl"))?;
-    recovered?;
+    let has_risen = recovered?;
     let verdict = verify(&records)?;
-    go_back(&mut cluster, old, dir).await?;
+    let end = match has_risen {
+        true => go_back(&mut cluster, old, dir).await.map(|()| "does not start on newer data")?,
+        false => "has the current protocol version",
+    };
     Ok(format!(
-        "{} operations, {} writes acknowledged, none for {:.1} s at most; {verdict}; {} does not start on newer data",
+        "{} operations, {} writes acknowledged, none for {:.1} s at most; {verdict}; {} {end}",
         records.len(),
         work.acknowledged.load(Ordering::Relaxed),
         unavailable.as_secs_f64(),
@@ -87,7 +91,7 @@ async fn never_stops(work: &Workload, clients: &mut JoinSet<Result<(), Failure>>
         }
         let now = work.acknowledged.load(Ordering::Relaxed);
         if now != before {
-            deadline.renew();
+            deadline = Deadline::new(ELECTION);
             before = now;
         } else if deadline.is_over() {
             return format!("no write was acknowledged for {ELECTION:?}, after {now}").into();
@@ -96,12 +100,13 @@ async fn never_stops(work: &Workload, clients: &mut JoinSet<Result<(), Failure>>
     }
 }
 
+/// Returns whether the protocol version has risen.
 async fn replace_all(
     cluster: &mut Cluster,
     work: &Workload,
     (old, new): (&Path, &Path),
     rng: &mut Rng,
-) -> Result<(), Failure> {
+) -> Result<bool, Failure> {
     let mut ids = cluster.ids();
     let first = usize::try_from(rng.below(NODES))?;
     ids.rotate_left(first);
@@ -109,8 +114,9 @@ async fn replace_all(
     // The protocol version of the earlier release. Release 0.1 does not report it.
     let status = cluster.wait_until(ids[0], "answering", |_| true).await?;
     let version = status["protocol"].as_u64().unwrap_or(1);
-    if version >= PROTOCOL.into() {
-        return Err(format!("{} uses protocol version {version} already", old.display()).into());
+    let is_older = version < PROTOCOL.into();
+    if !is_older && std::fs::read(old)? == std::fs::read(new)? {
+        return Err(format!("{} is the current build", old.display()).into());
     }
     let limit = version.to_string();
     let held: &[&str] = &[["--max-protocol", &limit], replicas::FLAGS].concat();
@@ -119,7 +125,7 @@ async fn replace_all(
     }
     let back = 1 + rng.below(NODES);
     replace(cluster, work, rng, back, (old, &[])).await?;
-    replicas::agree_except(cluster, &[back]).await?;
+    replicas::agree_except(cluster, is_older.then_some(back).as_slice()).await?;
     replace(cluster, work, rng, back, (new, held)).await?;
     for id in &ids {
         // The version must not rise while any member still has `--max-protocol`.
@@ -134,7 +140,7 @@ async fn replace_all(
         cluster.wait_until(id, "at the newest protocol version", newest).await?;
     }
     write(work).await;
-    Ok(())
+    Ok(is_older)
 }
 
 /// Waits for [`WRITES`] more acknowledged writes. [`never_stops`] provides the timeout.
@@ -160,10 +166,7 @@ async fn replace(
     }
     cluster.equip(id, program, flags)?;
     cluster.start(id)?;
-    let applied = |s: &Value| s["applied"].as_u64().unwrap_or(0);
-    let leader = cluster.wait_for_leader(TIMEOUT).await?;
-    let all = applied(&cluster.wait_until(leader, "answering", |_| true).await?);
-    cluster.wait_until(id, "where the others are", |s| applied(s) >= all).await?;
+    cluster.wait_for_catch_up(id).await?;
     write(work).await;
     Ok(())
 }
@@ -223,8 +226,7 @@ async fn start_in_vain(old: &Path, id: u64, data: &Path, dir: &Path) -> Result<S
     args.extend(["--data-dir".to_owned(), data.display().to_string()]);
     let log = dir.join(format!("in-vain-{id}.log"));
     let (prefix, flags, program) = (Vec::new(), Vec::new(), old.to_owned());
-    let mut process =
-        Process::start(&Recipe { id, prefix, program, args, flags, log: log.clone() })?;
+    let mut process = Recipe { prefix, program, args, flags, log: log.clone() }.start()?;
     let status = process.wait(TIMEOUT).await?;
     if status.ok_or_else(|| format!("{} runs on {}", old.display(), data.display()))?.success() {
         return Err(format!("{} ended as if nothing were wrong", old.display()).into());
