@@ -16,8 +16,11 @@ MODULES = {
     "prost::encoding": "prost::encoding",
     "raft": "raft_rs",
     "raft_proto": "raft_rs::eraftpb",
+    "rusqlite::types": "rusqlite::types",
     "serde_core": "serde",
     "serde_core::de": "serde::de",
+    "tokio::io": "tokio::io",
+    "tokio::sync::mpsc": "tokio::sync::mpsc",
     "tokio::sync::watch": "tokio::sync::watch",
     "tonic::body": "tonic::body",
     "tonic::client": "tonic::client",
@@ -72,11 +75,14 @@ class Spelling:
         inside = self.but(elided=None)
         return f"({', '.join(map(inside.type, inputs))})" + (f" -> {inside.type(output)}" if output else "")
 
+    def argument(self, arg):
+        return self.lifetime(arg["lifetime"]) if "lifetime" in arg else self.type(arg["type"])
+
     def path(self, path, more=()):
         kind, args = tagged(path["args"] or {"angle_bracketed": {"args": [], "constraints": []}})
         if kind == "parenthesized":
             return self.name(path["id"]) + self.call(args["inputs"], args["output"])
-        parts = [self.lifetime(a["lifetime"]) if "lifetime" in a else self.type(a["type"]) for a in args["args"]]
+        parts = list(map(self.argument, args["args"]))
         for constraint in args["constraints"]:
             kind, value = tagged(constraint["binding"])
             value = f" = {self.type(value['type'])}" if kind == "equality" else f": {self.bounds(value)}"
@@ -125,7 +131,8 @@ class Spelling:
             # For `T::Name`, rustdoc omits the arguments of the trait. The bounds of `T` have them.
             trait = value["trait"] if value["trait"]["path"] else self.bounded.get((of, value["trait"]["id"]))
             of = f"<{of} as {self.path(trait)}>" if trait else of
-            return f"{of}::{value['name']}"
+            args = value["args"]["angle_bracketed"]["args"] if value["args"] else []
+            return f"{of}::{value['name']}{angled(list(map(self.argument, args)))}"
         raise Uncovered(f"a type of the kind {kind}")
 
     def generics(self, *levels):

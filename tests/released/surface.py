@@ -11,14 +11,21 @@ import sys
 from collections import Counter, defaultdict
 from pathlib import Path
 
+from sealed import Sealed
 from spelling import Spelling, Uncovered, angled, tagged
 
 # Traits of the compiler, which a program cannot name.
 UNSTABLE = {"Freeze", "StructuralPartialEq", "TrivialClone", "UnsafeUnpin"}
 # rustdoc lists the types of these files, although only a `#[doc(hidden)]` module exports them.
 HIDDEN = {"src/zoo.rs"}
+# It also lists these items and their members, which are hidden or have no public path.
+UNNAMED = {"Internals", "Journal", "Kind", "ReplyDigests", "advance_wall_clock"}
 # Futures that were not Send, and traits that rustdoc lists wrongly: the release itself fails these checks.
 NEVER_HELD = {"Raft::find_leader_info: Send", "Mailbox: UnwindSafe", "Mailbox: RefUnwindSafe"}
+# Traits that no program can implement: one has a private supertrait, the other requires a hidden method.
+CLOSED = {"raftline::redb::AnyTable", "raftline::typed::Queryable"}
+# A future that holds a command is Send only if that is.
+HAS_COMMAND = r": raftline::(StateMachine|typed::Replicated|typed::Queryable)\b"
 NO_GENERICS: dict[str, list] = {"params": [], "where_predicates": []}
 # tests/architecture.rs allows 500 lines in a file, and 70 in a function.
 MAX_LINES, MAX_VARIANTS = 490, 50
@@ -77,7 +84,7 @@ class Program:
 
     def __init__(self, crate, exceptions):
         self.crate, self.exceptions, self.spell = crate, exceptions, Spelling(crate)
-        self.is_strict = not exceptions
+        self.is_strict, self.sealed = not exceptions, Sealed(crate.public)
         self.checks, self.names, self.covered = defaultdict(list), Counter(), set()
         for number, paths in sorted(crate.public.items(), key=lambda pair: pair[1]):
             self.path = paths[0]
@@ -94,6 +101,10 @@ class Program:
     def audit(self):
         """Everything that rustdoc lists has a check, and every exception was needed."""
         left = []
+        for item in self.crate.index.values():
+            if item["name"] in UNNAMED and item["id"] not in self.crate.public:
+                inner = tagged(item["inner"])[1]
+                self.covered.update([item["id"], *inner.get("items", []), *inner.get("variants", [])])
         for item in self.crate.index.values():
             kind, inner = tagged(item["inner"])
             is_path = kind == "use" or kind == "module" and inner["is_stripped"]
@@ -165,27 +176,33 @@ class Program:
             # rustdoc does not tell whether it is Send. The check with the release does.
             (params, clauses), args = head(spell.but(also=["Send"]))
             clauses += [f"{c.split(':')[0]}::Future: Send" for c in clauses if ": tonic::client::GrpcService" in c]
-            clauses += [f"{c.split(':')[0]}::Command: Send" for c in clauses if ": raftline::StateMachine" in c]
+            clauses += [f"{c.split(':')[0]}::Command: Send" for c in clauses if re.search(HAS_COMMAND, c)]
             self.check(what + "_is_send", (params, clauses), args, "", f"send({call})")
 
     def declared(self, item, inner):
         """A type and its generics. Checks that its other paths, and its defaults, mean the same type."""
         generics = params, _ = self.spell.generics(inner["generics"])
-        own = self.path + angled(params)
+        args = [self.spell.type(inner["arguments"][p]) if p in inner.get("arguments", ()) else p for p in params]
+        own = self.path + angled(args)
         for path in self.crate.public[item["id"]][1:]:
-            self.check("path", generics, f"it: Is<{path}{angled(params)}>", f"Is<{own}>", "it")
+            self.check("path", generics, f"it: Is<{path}{angled(args)}>", f"Is<{own}>", "it")
         defaults = [param["kind"].get("type", {}).get("default") for param in inner["generics"]["params"]]
         if any(defaults):
-            needed = params[: defaults.count(None)]
+            needed = args[: defaults.count(None)]
             full = self.path + angled(needed + [self.spell.type(default) for default in defaults if default])
-            self.check("defaults", (needed, []), f"it: Is<{self.path}{angled(needed)}>", f"Is<{full}>", "it")
+            bounds = params[: len(needed)], self.sealed.bounds_in(" ".join([full, *self.aliased(inner)]))
+            self.check("defaults", bounds, f"it: Is<{self.path}{angled(needed)}>", f"Is<{full}>", "it")
         return own, generics
+
+    def aliased(self, inner):
+        return [self.spell.type(inner["type"])] if "type" in inner else []
 
     def on_type_alias(self, item, inner):
         own, (params, clauses) = self.declared(item, inner)
         meant = self.spell.type(inner["type"])
         # An alias need not state the bounds that it relies on.
         clauses += sorted({f"{of}: {trait}" for of, trait in re.findall(r"<(\w+) as ([\w:]+)>", meant)})
+        clauses += self.sealed.bounds_in(meant)
         self.check("alias", (params, clauses), f"it: Is<Box<{own}>>", f"Is<Box<{meant}>>", "it")
 
     def fields(self, shape, own):
@@ -203,6 +220,10 @@ class Program:
         return path if form == "unit" else f"{path} {{ {''.join(f'{name}: any(),' for name in fields)} {rest} }}"
 
     def on_struct(self, item, inner):
+        for instance in self.sealed.instances(inner):
+            self.struct(item, instance)
+
+    def struct(self, item, inner):
         own, generics = self.declared(item, inner)
         form, fields, is_whole = self.fields(inner["kind"], own)
         traits = self.impls(inner["impls"], generics[1])
@@ -243,8 +264,10 @@ class Program:
     def impls(self, numbers, declared=()):
         """Checks methods and implemented traits. Returns the names of the traits."""
         traits, alike = set(), defaultdict(list)
-        for _, _, impl in [self.take(number) for number in numbers if number not in self.covered]:
-            members = list(map(self.take, impl["items"]))
+        taken = [self.take(number)[2] for number in numbers if number not in self.covered]
+        whole = [{**impl, "items": list(map(self.take, impl["items"]))} for impl in taken]
+        for impl in (instance for impl in whole for instance in self.sealed.instances(impl)):
+            members = impl["items"]
             trait = impl["trait"] and impl["trait"]["path"].split("::")[-1]
             # A blanket implementation follows from the others.
             if impl["blanket_impl"] or impl["is_negative"] or trait in UNSTABLE or not self.held(f": {trait}"):
@@ -255,7 +278,8 @@ class Program:
                 types = [f"{m['name']} = {spell.type(of['type'])}" for m, kind, of in members if kind == "assoc_type"]
                 params, clauses = spell.generics(impl["generics"])
                 # For Send and its like, rustdoc omits the bounds that the type declares.
-                generics = tuple(params), (*clauses, *(declared if impl["is_synthetic"] else ()))
+                implied = self.sealed.bounds_in(spell.own) or declared
+                generics = tuple(params), (*clauses, *(implied if impl["is_synthetic"] else ()))
                 bound = spell.but(elided="'any").path(impl["trait"], types)
                 bound = "for<'any> " * ("'any" in bound) + bound
                 # Traits with arguments stand alone: two of them could be ambiguous.
@@ -277,6 +301,7 @@ class Program:
         bound = {"trait": {"id": item["id"], "args": None}, "generic_params": [], "modifier": "none"}
         outer = {**NO_GENERICS, "params": [{"name": "This", "kind": {"type": {"bounds": [{"trait_bound": bound}]}}}]}
         spell, generics = self.spell.but(own="This"), self.spell.generics(outer)
+        inner = {**inner, "bounds": [bound for bound in inner["bounds"] if not self.sealed.is_private(bound)]}
         implied = spell.bounds(inner["bounds"], self.crate.public[item["id"]])
         self.check("implies", generics, "it: This", f"impl {implied}", "it")
         if inner["is_dyn_compatible"]:
@@ -292,13 +317,18 @@ class Program:
                 params.append(name)
                 clauses.append(f"{name}: {bounds}")
                 required.append(f"type {name} = {name};")
+            elif kind == "assoc_const":
+                self.constant(name, f"<This as {self.path}>::{name}", spell, value["type"], outer)
+                of = self.spell.but(elided="'static").type(value["type"])
+                (provided if value["value"] else required).append(f"const {name}: {of} = loop {{}};")
             else:
                 self.call(name, f"<This as {self.path}>::{name}", value, spell, outer)
                 (provided if value["has_body"] else required).append(self.method(name, value))
-        if "serde::" in clauses[0]:
+        if "raftline::" in clauses[0] or "'static" in clauses[0] and len(params) > 1:
             # The implementing type does not derive these from its parameters.
             clauses.append(f"Self: {spell.bounds(inner['bounds'])}")
-        for what, members in [("required", required)] + [("whole", required + provided)] * bool(provided):
+        versions = [("required", required)] + [("whole", required + provided)] * bool(provided)
+        for what, members in [] if self.path in CLOSED else versions:
             own = self.name(what) + angled(params)
             held = ", ".join(["This"] + [f"fn() -> {param}" for param in params[1:]])
             self.checks[self.module].append(
