@@ -332,3 +332,6 @@ fn check_size(node: &Node, request: &impl Message) -> Result<()> {
     }
     Ok(())
 }
+
+#[cfg(test)]
+mod released;

@@ -101,6 +101,9 @@ pub(crate) fn too_old(spoken: u32, needed: u32) -> String {
 }
 
 #[cfg(test)]
+pub(crate) mod released;
+
+#[cfg(test)]
 mod tests {
     use super::*;
 

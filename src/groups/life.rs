@@ -381,3 +381,6 @@ async fn until_closed<T>(
         done = work => Some(done),
     }
 }
+
+#[cfg(test)]
+mod released;

@@ -177,3 +177,6 @@ fn row(shared: &Shared, group: GroupId, grace: Duration) -> Option<Row> {
         ..row
     })
 }
+
+#[cfg(test)]
+mod released;

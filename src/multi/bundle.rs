@@ -225,6 +225,9 @@ fn close((from, boot): (RaftId, u64), (to, is_bulk): (RaftId, bool), open: Open)
 }
 
 #[cfg(test)]
+mod released;
+
+#[cfg(test)]
 mod tests {
     use proptest::prelude::*;
 

@@ -384,3 +384,6 @@ impl Catalogue {
         catalogue
     }
 }
+
+#[cfg(test)]
+mod released;

@@ -157,3 +157,6 @@ pub(super) fn reset_time(core: &Core) -> Result<Option<Bytes>, Error> {
     }
     Ok(Some(envelope::set_time(time)))
 }
+
+#[cfg(test)]
+mod released;

@@ -351,6 +351,9 @@ pub(crate) fn keyed_commands(body: &[u8]) -> impl Iterator<Item = (Option<&[u8]>
 }
 
 #[cfg(test)]
+mod released;
+
+#[cfg(test)]
 #[expect(clippy::unwrap_used, reason = "tests")]
 mod tests {
     use super::*;

@@ -221,3 +221,6 @@ impl Vitals {
         }
     }
 }
+
+#[cfg(test)]
+mod released;

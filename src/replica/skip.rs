@@ -389,3 +389,6 @@ fn refusal(index: Index, why: &str) -> Error {
 #[cfg(test)]
 #[expect(clippy::unwrap_used, reason = "tests")]
 mod tests;
+
+#[cfg(test)]
+mod released;

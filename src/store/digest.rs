@@ -249,6 +249,9 @@ impl ReplyDigests {
 }
 
 #[cfg(test)]
+mod released;
+
+#[cfg(test)]
 #[expect(clippy::unwrap_used, reason = "tests")]
 mod tests {
     use super::*;

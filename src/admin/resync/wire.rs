@@ -295,3 +295,6 @@ impl Polls {
         }
     }
 }
+
+#[cfg(test)]
+mod released;

@@ -240,3 +240,6 @@ impl Hosted {
 pub(super) fn no_replica() -> Refusal {
     Refusal::Busy("no replica of the group runs on this node".to_owned())
 }
+
+#[cfg(test)]
+mod released;

@@ -268,6 +268,9 @@ impl Verdict {
 }
 
 #[cfg(test)]
+mod released;
+
+#[cfg(test)]
 mod tests {
     use super::*;
 

@@ -147,3 +147,6 @@ pub(crate) fn decode(bytes: &[u8]) -> Option<Comparison> {
     let left_out = left_out.into_iter().zip(reasons.into_iter().map(decode_reason)).collect();
     Some(Comparison { index, groups: groups.into_iter().map(|g| g.ids).collect(), left_out })
 }
+
+#[cfg(test)]
+mod released;

@@ -296,3 +296,6 @@ fn broken(error: io::Error) -> Status {
 #[cfg(test)]
 #[expect(clippy::unwrap_used, reason = "tests")]
 mod tests;
+
+#[cfg(test)]
+mod released;
