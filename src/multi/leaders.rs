@@ -78,21 +78,30 @@ impl Return {
 
     /// Called after each step of the replica. Before it, a leader that has exited may still be known.
     pub(super) fn observe(&mut self, node: &Node, pulses: &Pulses) {
-        let (leader, term) = (node.leader_raft_id(), node.position().term);
-        if node.has_missed_its_leader() {
-            self.transferee = 0;
-        }
-        if leader != 0 && term != self.term {
-            let is_next = term == std::mem::replace(&mut self.term, term) + 1;
-            if std::mem::take(&mut self.transferee) != leader || !is_next {
-                self.renew();
-            }
-        }
-        if node.is_leader() && std::mem::take(&mut self.may_get_it) {
+        self.detect_election(node);
+        let leader = node.leader_raft_id();
+        if node.is_leader() && self.may_get_it {
+            self.may_get_it = false;
             self.renew();
         } else if !self.is_done && leader == node.preferred() && pulses.may_lead(leader) {
             self.renew();
             self.is_done = true;
+        }
+    }
+
+    /// Renews the return in each new term with a leader, unless a known transfer has begun it.
+    fn detect_election(&mut self, node: &Node) {
+        if node.has_missed_its_leader() {
+            self.transferee = 0;
+        }
+        let (leader, term) = (node.leader_raft_id(), node.position().term);
+        if leader == 0 || term == self.term {
+            return;
+        }
+        let was_transferred = term == self.term + 1 && leader == self.transferee;
+        (self.term, self.transferee) = (term, 0);
+        if !was_transferred {
+            self.renew();
         }
     }
 

@@ -16,6 +16,7 @@
 use std::collections::BTreeMap;
 
 use super::node_of;
+use crate::node::failure_detector::UNREACHABLE_TIMEOUTS;
 use crate::types::RaftId;
 use crate::zoo::{self, Bug};
 
@@ -29,10 +30,6 @@ const STARTUP_FACTOR: u64 = 4;
 const STARTUP_TIMEOUTS: u64 = 20;
 /// The least value of `Pulses::recent_starts` that counts as many: about seven starts on each tick.
 const MANY_STARTS: u64 = 50;
-
-/// For this many election timeouts after a node's start, its replicas that sleep without a leader
-/// report no member as silent. The other nodes may still be starting, or connecting.
-const GRACE_TIMEOUTS: u64 = 3;
 
 /// A node is *steady* once it has been heard and ready for this many election timeouts.
 pub(crate) const STEADY_TIMEOUTS: u32 = 5;
@@ -202,9 +199,11 @@ impl Pulses {
         }
     }
 
-    /// The ticks that are left of [`GRACE_TIMEOUTS`].
+    /// The ticks that are left of the grace period after this node's start. The other nodes may
+    /// still be starting, so a replica that sleeps without a leader reports no member as silent
+    /// earlier than one that is awake would.
     pub(super) fn grace_ticks(&self) -> u64 {
-        (GRACE_TIMEOUTS * self.timeout).saturating_sub(self.tick)
+        (UNREACHABLE_TIMEOUTS * self.timeout).saturating_sub(self.tick)
     }
 
     /// Whether the node of this replica is heard.

@@ -92,8 +92,9 @@ impl Cluster {
     fn of(config: &Config, ids: &[RaftId]) -> Self {
         let (nodes, ports, unsynced, network, uptime) = Default::default();
         let mut cluster = Self { nodes, ports, unsynced, network, uptime };
-        let (members, logger) =
-            (membership(1, voters(ids), 9), slog::Logger::root(slog::Discard, slog::o!()));
+        let next_raft_id = ids.iter().max().unwrap() + 1;
+        let members = membership(1, voters(ids), next_raft_id);
+        let logger = slog::Logger::root(slog::Discard, slog::o!());
         for &raft_id in ids {
             let mut multi = MultiRaft::new(config, raft_id, 1, 1);
             multi.set_nodes(ids.iter().copied().filter(|other| *other != raft_id).collect());
@@ -118,7 +119,7 @@ impl Cluster {
         self
     }
 
-    /// Ends the process of a node. The others notice that at once.
+    /// Ends the process of a node. The others react in their next turn, without a timeout.
     fn kill(&mut self, node: RaftId) {
         self.nodes.remove(&node);
         self.nodes.values_mut().for_each(|other| other.on_exited(node));

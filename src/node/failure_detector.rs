@@ -8,6 +8,9 @@ use crate::zoo::{self, Bug};
 
 /// For how many election timeouts a peer's report of its clock and connectivity stays valid.
 const REPORT_TIMEOUTS: u64 = 3;
+/// A voter without a leader reports a member as unreachable after this many election timeouts of
+/// silence. It has campaigned by then, and a running member would have answered.
+pub(crate) const UNREACHABLE_TIMEOUTS: u64 = 3;
 
 /// Drops old reports, and the records of removed peers. Called on each tick.
 pub(super) fn expire(core: &mut Core) {
@@ -96,7 +99,7 @@ impl Core {
         if self.hosting.silent.contains(&id) {
             return Some(false);
         }
-        let campaigns = 3 * timeout;
+        let campaigns = UNREACHABLE_TIMEOUTS * timeout;
         if self.silent_ticks(id).is_some_and(|ticks| ticks <= campaigns) {
             return Some(true);
         }

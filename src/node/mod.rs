@@ -29,7 +29,7 @@ mod election;
 pub(crate) mod envelope;
 pub(crate) mod event;
 mod failover;
-mod failure_detector;
+pub(crate) mod failure_detector;
 #[cfg(feature = "groups")]
 mod hosted;
 mod hosting;
