@@ -305,8 +305,8 @@ async fn an_unfinished_group_is_invisible_and_open_waits_for_it() {
         assert!(node.journals.list().await.unwrap().is_empty());
         assert_err!(node.journals.delete("a").await, Error::NoSuchGroup { .. });
     }
-    let impatient = nodes[1].journals.with_timeout(Duration::from_secs(2));
-    assert_fails(impatient.open("a").await, "is being created from a backup");
+    let open = async |timeout| nodes[1].journals.with_timeout(timeout).open("a").await;
+    assert_times_out(Duration::from_secs(2), open, "is being created from a backup").await;
     nodes[0].until_healthy().await;
     let release = async { nodes[0].restores.send_replace(Restores::Pass) };
     let (opened, _) = tokio::join!(nodes[1].journals.open("a"), release);
@@ -360,8 +360,9 @@ async fn no_group_appears_while_only_its_founder_has_the_state() {
     let (site, nodes) = Site::start(3).await;
     let backup = site.journal_backup(10).await;
     nodes[1..].iter().for_each(|node| _ = node.restores.send_replace(Restores::Fail));
-    let impatient = nodes[0].journals.with_timeout(Duration::from_secs(3));
-    assert_fails(impatient.create_from("a", &backup).await, "nodes [2, 3] have not restored");
+    let journals = &nodes[0].journals;
+    let create = async |timeout| journals.with_timeout(timeout).create_from("a", &backup).await;
+    assert_times_out(Duration::from_secs(3), create, "nodes [2, 3] have not restored").await;
     assert!(nodes[1].journals.get("a").await.unwrap().is_none());
 }
 

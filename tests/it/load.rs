@@ -9,7 +9,8 @@ use tokio::task::JoinSet;
 use tonic::transport::server::TcpIncoming;
 
 use crate::support::{
-    Calls, Journal, Spawn, config, journals, listen, logger, number, on_disk, trio,
+    Calls, DEADLINE, Journal, Spawn, config, journals, listen, logger, number, on_disk,
+    start_voters, trio,
 };
 
 const CLIENTS: u64 = 60;
@@ -46,7 +47,7 @@ async fn outcomes_stay_true_on_a_network_that_loses_and_reorders() {
     let config = Config { request_timeout: Duration::from_secs(2), ..config() };
     // Every assertion names the seed.
     let mut cluster = Cluster::new(seed, config, |_| Journal::default()).with_logger(logger());
-    cluster.start(3).await.unwrap();
+    start_voters(&mut cluster, 3).await;
     cluster.network().set_faults(Faults {
         max_delay: Duration::from_millis(5),
         drop_percent: 5,
@@ -73,7 +74,7 @@ async fn outcomes_stay_true_on_a_network_that_loses_and_reorders() {
     let sure: u64 = outcomes.iter().map(|o| o.0).sum();
     let maybe: u64 = outcomes.iter().map(|o| o.1).sum();
     cluster.heal();
-    let unhurried = cluster.mailbox(1).unwrap().with_timeout(Duration::from_secs(20));
+    let unhurried = cluster.mailbox(1).unwrap().with_timeout(DEADLINE);
     let count =
         number(&unhurried.query(Vec::new()).await.unwrap_or_else(|e| panic!("seed {seed}: {e}")));
     assert!((sure..=sure + maybe).contains(&count), "seed {seed}: {sure} {count} {maybe}");
@@ -105,7 +106,7 @@ async fn without_a_majority_a_proposal_times_out_and_a_stale_read_still_answers(
     let error = hurried.propose("y").await.unwrap_err();
     assert!(!error.outcome_unknown(), "nothing was appended: {error}");
     assert!(hurried.query(Vec::new()).await.is_err());
-    let stale = hurried.query_with(Vec::new(), Consistency::Stale).await.unwrap();
+    let stale = follower.query_with(Vec::new(), Consistency::Stale).await.unwrap();
     assert_eq!(number(&stale.data), 1);
     cluster.restart(leader).unwrap();
     assert_eq!(follower.count().await, 1, "it was not applied later");

@@ -1,12 +1,14 @@
 //! Join, leave, removal and leadership transfer, with crashes and partitions in memory.
 
+use std::time::Duration;
+
 use futures::StreamExt;
 use raftline::testing::cluster::{Cluster, addr};
 use raftline::{Error, Mailbox, Member, Progress, Raft, Role};
 
 use crate::support::{
-    Calls, Journal, assert_contains, assert_err, assert_fails, config, insist, journals, logger,
-    number, trio, volatile,
+    Calls, Journal, assert_contains, assert_err, assert_fails, assert_times_out, config, insist,
+    journals, logger, number, steady, trio, volatile, within_limit,
 };
 
 #[tokio::test(flavor = "multi_thread")]
@@ -23,7 +25,7 @@ async fn a_follower_leaves_and_the_rest_goes_on() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_leader_hands_over_before_it_leaves() {
-    let mut cluster = journals(3, config()).await;
+    let mut cluster = journals(3, steady(config())).await;
     let leader = cluster.leader().await.unwrap();
     cluster.mailbox(leader).unwrap().leave().await.unwrap();
     cluster.ended(leader).await.unwrap();
@@ -89,7 +91,7 @@ async fn a_cut_off_leader_steps_down_and_the_majority_goes_on() {
     assert_eq!(number(&majority.put("beyond").await), 2);
     let old = cluster.mailbox(leader).unwrap();
     old.until(|s| s.role != Role::Leader).await;
-    let timeout = std::time::Duration::from_millis(100);
+    let timeout = Duration::from_millis(100);
     assert_err!(old.with_timeout(timeout).query(Vec::new()).await, Error::NoLeader);
     assert_err!(old.with_timeout(timeout).propose("nobody leads").await, Error::NoLeader);
     cluster.heal();
@@ -157,9 +159,9 @@ async fn a_learner_for_good_is_promoted_and_demoted_by_calls_alone() {
     let mailbox = cluster.mailbox(1).unwrap();
     mailbox.add_learner(2, addr(2)).await.unwrap();
     assert_contains(refusal(mailbox.promote(2).await), &["its data directory has not joined"]);
-    let timeout = std::time::Duration::from_millis(200);
-    let error = mailbox.with_timeout(timeout).replace(1, 2).await.unwrap_err();
-    assert!(error.outcome_unknown() && error.to_string().contains("not joined yet"), "{error}");
+    let replace = async |timeout| mailbox.with_timeout(timeout).replace(1, 2).await;
+    let error = assert_times_out(Duration::from_millis(200), replace, "not joined yet").await;
+    assert!(error.outcome_unknown(), "{error}");
     let learner = cluster.add(2).unwrap();
     learner.until(|s| s.role == Role::Learner && s.applied > 1).await;
     while let Err(e) = learner.promote(2).await {
@@ -174,7 +176,7 @@ async fn a_learner_for_good_is_promoted_and_demoted_by_calls_alone() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn many_members_change_at_once_the_leader_among_them() {
-    let mut cluster = journals(3, config()).await;
+    let mut cluster = journals(3, steady(config())).await;
     for id in [4, 5] {
         let mailbox = cluster.mailbox(1).unwrap();
         mailbox.add_learner(id, addr(id)).await.unwrap();
@@ -228,11 +230,11 @@ async fn a_node_that_lost_its_disk_is_let_in_again() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_second_node_under_the_id_of_a_healthy_one_is_refused() {
-    let mut cluster = journals(2, config()).await;
+    let mut cluster = journals(2, steady(config())).await;
     let endpoint = std::sync::Arc::new(cluster.network().endpoint("elsewhere:1"));
     let place = "elsewhere:1".to_owned();
     let raft = Raft::with_transport(endpoint, &place, Journal::default(), logger(), volatile());
-    let message = refusal(raft.unwrap().join(2, place, Some(1), addr(1)).await);
+    let message = refusal(within_limit(raft.unwrap().join(2, place, Some(1), addr(1))).await);
     assert_contains(&message, &["with another data directory that is still active"]);
     assert_contains(&message, &["If the id is a mistake, choose another"]);
     cluster.mailbox(2).unwrap().put("still here").await;

@@ -10,7 +10,7 @@ use raftline::{Config, Mailbox};
 use tracing::span;
 
 use crate::raftctl::replicas::Counter;
-use crate::support::{Calls, Journal, cluster_of, config, insist, within_limit};
+use crate::support::{Calls, Journal, cluster_of, config, insist, steady, within_limit};
 
 /// The sum of the series of a metric whose labels hold this text.
 fn sum(exporter: &PrometheusHandle, name: &str, labels: &str) -> f64 {
@@ -93,7 +93,7 @@ async fn metrics_name_the_replica_that_differs_and_follow_the_leader() {
     let (odd, config) = (Counter::default(), Config { program_version: 4, ..config() });
     let shared = odd.clone();
     let store = move |id| if id == 3 { shared.clone() } else { Counter::default() };
-    let cluster = cluster_of(3, config, store).await;
+    let cluster = cluster_of(3, steady(config), store).await;
     let [first, third] = [1, 3].map(|id| cluster.mailbox(id).unwrap());
     let release = format!(r#"release="{}""#, env!("CARGO_PKG_VERSION"));
     until(&first, || sum("member_release", &release) == 3.0).await;

@@ -236,8 +236,9 @@ async fn a_node_that_the_leader_cannot_reach_has_the_remedy() {
     let raft = Raft::with_transport(transport, addr(2), (), lines.logger(), config).unwrap();
     let two = raft.spawn(2, |raft| raft.join(2, addr(9), None, addr(1)));
     two.reports("check that the leader can connect to the address of this node").await;
-    assert!(matches!(two.wait_for(Status::has_leader).await, Err(Error::Timeout)));
-    assert!(lines.has(slog::Level::Warning, "no snapshot has arrived"));
+    lines.until(slog::Level::Warning, "no snapshot has arrived").await;
+    let impatient = two.with_timeout(10 * volatile().election_timeout());
+    assert!(matches!(impatient.wait_for(Status::has_leader).await, Err(Error::Timeout)));
 }
 
 /// To raftline, an rmqtt-raft node is a gRPC server without its service.

@@ -20,7 +20,7 @@ async fn a_crashed_leader_is_replaced_and_comes_back_with_everything() {
     for i in 0..50 {
         nodes[i % 3].put(format!("{i}")).await;
     }
-    let leader = nodes[0].status().await.unwrap().leader_id;
+    let leader = nodes[0].voters(3).await.leader_id;
     let at = nodes.iter().position(|n| n.id == leader).unwrap();
     let peers: Vec<String> =
         nodes.iter().filter(|n| n.id != leader).map(|n| n.addr.clone()).collect();

@@ -15,7 +15,8 @@ use tempfile::NamedTempFile;
 
 use crate::durable::{ByHand, Disk};
 use crate::support::{
-    Calls, Journal, alone, assert_contains, assert_fails, cluster_of, config, number, power_cycle,
+    Calls, DEADLINE, Journal, alone, assert_contains, assert_fails, cluster_of, config, number,
+    power_cycle,
 };
 use crate::synced::files_are;
 
@@ -26,7 +27,7 @@ async fn running<S: Store>(
     // A restore retries an unreachable member for this long.
     let config = Config { request_timeout: Duration::from_secs(10), ..config() };
     let cluster = cluster_of(nodes, config, store).await;
-    let last = cluster.mailbox(nodes).unwrap();
+    let last = cluster.mailbox(nodes).unwrap().with_timeout(DEADLINE);
     (cluster, last)
 }
 

@@ -7,14 +7,14 @@ use raftline::testing::cluster::Cluster;
 use raftline::{Config, Level, StoreState};
 use tokio::sync::Semaphore;
 
-use crate::support::{Calls, Faulty, Lines, cluster_of, config};
+use crate::support::{Calls, Faulty, Lines, cluster_of, config, steady};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_leader_whose_store_hangs_leads_no_more_and_is_not_healthy() {
     let gates: Vec<_> = (0..3).map(|_| Arc::new(Semaphore::new(1))).collect();
     let stores = gates.clone();
     let store = move |id| Faulty(stores[id as usize - 1].clone());
-    let cluster = cluster_of(3, config(), store).await;
+    let cluster = cluster_of(3, steady(config()), store).await;
     let hung = cluster.leader().await.unwrap();
     let mailbox = cluster.mailbox(hung).unwrap();
     mailbox.put("works").await;

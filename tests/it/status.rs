@@ -53,7 +53,7 @@ async fn a_crashed_member_is_named_until_it_is_back() {
     assert!(problems[0].what.contains(&format!("not heard from node {down}")), "{problems:?}");
     assert!(problems[0].remedy.contains(&format!("Mailbox::remove({down})")), "{problems:?}");
     let m = about(&status, down);
-    assert!(m.reachable == Some(false) && m.last_contact_ms >= Some(100), "{m:?}");
+    assert!(m.reachable == Some(false) && m.last_contact_ms >= Some(1000), "{m:?}");
     cluster.restart(down).unwrap();
     mailbox.until(|s| s.health().level == Level::Healthy).await;
     // Following the suggested remedy must resolve the problem.

@@ -89,9 +89,31 @@ impl Store for Faulty {
     }
 }
 
-/// Panics if `future` takes too long even for a busy machine.
+/// The deadline of a call that is expected to succeed. Only a hang reaches it, even on a machine
+/// that is starved of processor time.
+pub(crate) const DEADLINE: Duration = Duration::from_secs(120);
+
+/// Panics if `future` hangs. The limit is above [`DEADLINE`], so that a call reports its own error.
 pub(crate) async fn within_limit<T>(future: impl Future<Output = T>) -> T {
-    tokio::time::timeout(Duration::from_secs(120), future).await.expect("no result in time")
+    tokio::time::timeout(2 * DEADLINE, future).await.expect("no result in time")
+}
+
+/// Asserts that a call runs into its deadline, with an error whose message contains `part`, and
+/// returns that error. A starved node may not get that far in time, so after any other error the
+/// call is repeated with twice the timeout.
+pub(crate) async fn assert_times_out<T: Debug>(
+    mut timeout: Duration,
+    call: impl AsyncFn(Duration) -> Result<T>,
+    part: &str,
+) -> Error {
+    loop {
+        let error = call(timeout).await.unwrap_err();
+        if error.to_string().contains(part) {
+            return error;
+        }
+        timeout *= 2;
+        assert!(timeout <= DEADLINE, "{part:?} is not in: {error}");
+    }
 }
 
 /// Asserts that a text, such as an error message, contains all of these parts.
@@ -132,7 +154,7 @@ pub(crate) async fn insist<F: Future<Output = Result<()>>>(ask: impl Fn() -> F) 
             }
         }
     };
-    tokio::time::timeout(Duration::from_secs(20), asked).await.expect("refused").unwrap();
+    within_limit(asked).await.unwrap();
 }
 
 /// A configuration with short ticks and a long request timeout. If `RAFTLINE_SHARED_RUNTIME` is
@@ -145,9 +167,16 @@ pub(crate) fn config() -> Config {
     Config {
         own_thread: std::env::var_os("RAFTLINE_SHARED_RUNTIME").is_none(),
         heartbeat,
-        request_timeout: Duration::from_secs(20),
+        request_timeout: DEADLINE,
         ..Config::default()
     }
+}
+
+/// Raises the election timeout to at least a second, for a test that relies on which node leads or
+/// which members are heard. On a busy machine, a thread can miss the ten ticks of [`config`].
+pub(crate) fn steady(config: Config) -> Config {
+    let ticks = Duration::from_secs(1).div_duration_f64(config.heartbeat).ceil() as usize;
+    Config { election_tick: config.election_tick.max(ticks), ..config }
 }
 
 pub(crate) fn on_disk(dir: impl AsRef<Path>) -> Config {

@@ -15,7 +15,7 @@ use raftline::{Config, Context, Mailbox, StateMachine, Store, Token};
 use serde::{Deserialize, Serialize};
 
 use crate::support::{
-    Calls, Running, Spawn, assert_contains, cluster_of, config, insist, isolated, on_disk,
+    Calls, Running, Spawn, assert_contains, cluster_of, config, insist, isolated, on_disk, steady,
     volatile, within_limit,
 };
 
@@ -79,7 +79,7 @@ fn single<const FIXED: bool>(config: Config) -> (Running, Handle<Leases<FIXED>>)
 async fn three() -> (Cluster<Machine<Leases>>, Vec<Handle<Leases>>) {
     let machines: Vec<Machine<Leases>> = (0..3).map(|_| Machine::new(Leases::default())).collect();
     let stores = machines.clone();
-    let cluster = cluster_of(3, config(), move |id| stores[id as usize - 1].clone()).await;
+    let cluster = cluster_of(3, steady(config()), move |id| stores[id as usize - 1].clone()).await;
     let handle =
         |(machine, id): (&Machine<Leases>, _)| machine.handle(cluster.mailbox(id).unwrap());
     let handles: Vec<_> = machines.iter().zip(1..).map(handle).collect();

@@ -11,8 +11,8 @@ use raftline::{Config, Context, Error, Outcome, Raft, Result, StateMachine, Stat
 use serde::{Deserialize, Serialize};
 
 use crate::support::{
-    ANY_PORT, Calls, Running, Spawn, assert_contains, assert_err, assert_fails, isolated, logger,
-    on_disk, volatile,
+    ANY_PORT, Calls, DEADLINE, Running, Spawn, assert_contains, assert_err, assert_fails, isolated,
+    logger, on_disk, volatile,
 };
 
 #[derive(Default, Serialize, Deserialize)]
@@ -85,7 +85,7 @@ fn start_with<M: StateMachine + Default>(config: Config) -> (Handle<M>, Running)
 async fn with_short_timeout<M: StateMachine + Default>(config: Config) -> (Handle<M>, Running) {
     let (handle, node) =
         start_with(Config { request_timeout: Duration::from_millis(50), ..config });
-    node.with_timeout(Duration::from_secs(20)).until(|s| s.leader_id == 1).await;
+    node.with_timeout(DEADLINE).until(|s| s.leader_id == 1).await;
     (handle, node)
 }
 

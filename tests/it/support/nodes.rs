@@ -9,8 +9,9 @@ use raftline::transport::Transport;
 use raftline::transport::memory::MemoryNetwork;
 use raftline::{Config, Error, Mailbox, Raft, Result, Status, Store};
 use tokio::task::JoinHandle;
+use tokio::time::Instant;
 
-use super::{Journal, logger, number, within_limit};
+use super::{DEADLINE, Journal, logger, number, steady, within_limit};
 
 /// A free port of the loopback interface.
 pub(crate) const ANY_PORT: &str = "127.0.0.1:0";
@@ -63,17 +64,29 @@ pub(crate) async fn cluster_of<S: Store>(
     store: impl Fn(u64) -> S + Send + Sync + 'static,
 ) -> Cluster<S> {
     let mut cluster = Cluster::new(7, config, store).with_logger(logger());
-    cluster.start(count).await.unwrap();
+    start_voters(&mut cluster, count).await;
     cluster
+}
+
+/// As [`Cluster::start`], but a short `Config::request_timeout` does not limit it.
+pub(crate) async fn start_voters<S: Store>(cluster: &mut Cluster<S>, count: u64) {
+    cluster.add(1).unwrap().with_timeout(DEADLINE).voters(1).await;
+    for id in 2..=count {
+        cluster.add(id).unwrap();
+    }
+    for id in 1..=count {
+        cluster.mailbox(id).unwrap().with_timeout(DEADLINE).voters(count as usize).await;
+    }
 }
 
 pub(crate) async fn journals(count: u64, config: Config) -> Cluster<Journal> {
     cluster_of(count, config, |_| Journal::default()).await
 }
 
-/// A cluster in memory of three voters, and their ids: the leader first, then in ascending order.
+/// A [`steady`] cluster in memory of three voters, and their ids: the leader first, then in
+/// ascending order.
 pub(crate) async fn trio(config: Config) -> (Cluster<Journal>, [u64; 3]) {
-    let cluster = journals(3, config).await;
+    let cluster = journals(3, steady(config)).await;
     let (leader, mut ids) = (cluster.leader().await.unwrap(), [1, 2, 3]);
     ids.sort_by_key(|id| *id != leader);
     (cluster, ids)
@@ -198,7 +211,8 @@ pub(crate) async fn one_cluster(
 /// Calls that a test expects to succeed.
 pub(crate) trait Calls {
     /// Proposes a command and returns the Store's answer. Retries errors that guarantee that it was
-    /// not applied, because on a busy machine the leader may change at any time.
+    /// not applied, because on a busy machine the leader may change at any time. The retries end
+    /// at [`DEADLINE`].
     async fn put(&self, command: impl Into<Vec<u8>>) -> Vec<u8>;
 
     /// Proposes a command in a task.
@@ -225,9 +239,10 @@ pub(crate) trait Calls {
 impl Calls for Mailbox {
     async fn put(&self, command: impl Into<Vec<u8>>) -> Vec<u8> {
         let command: Vec<u8> = command.into();
+        let began = Instant::now();
         loop {
             match self.propose(command.clone()).await {
-                Err(e) if e.is_retryable() => {}
+                Err(e) if e.is_retryable() && began.elapsed() < DEADLINE => {}
                 answer => return answer.unwrap(),
             }
         }
