@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use ::support::certificates::certificates;
 use raftline::log::wal::{Wal, WalOptions};
 use raftline::testing::cluster::addr;
 use raftline::testing::vfs::FaultyVfs;
@@ -19,10 +20,9 @@ use raftline::{
 };
 use tokio::sync::{Notify, RwLock};
 
-use crate::certificates::certificates;
 use crate::support::{
     Calls, Journal, Running, Spawn, addrs, assert_contains, assert_err, assert_fails, cluster_of,
-    config, crash_all, in_memory, listen, on_disk, one_cluster, volatile, within_limit,
+    config, crash_all, in_memory, listen, on_disk, one_cluster, steady, volatile, within_limit,
 };
 
 #[derive(Debug, Default)]
@@ -230,12 +230,15 @@ async fn pair<S: Store>(open: fn(&Shared) -> S) -> ([Running; 2], [Shared; 2], F
         let (vfs, store) = (Arc::new(disks[id - 1].clone()), open(&stores[id - 1]));
         let options = WalOptions { segment_size: 128 << 10, prepare_ahead: false };
         let log = Wal::open(vfs.clone(), Path::new("/data"), options).unwrap();
-        let config = Config { disk_reserve: 0, ..on_disk("/data") };
+        let config = Config { disk_reserve: 0, ..steady(on_disk("/data")) };
         let node = in_memory(&network, id as u64, store, config).with_log(Box::new(log), vfs);
         node.spawn_start(id as u64, &addrs(2))
     });
     nodes[0].put([7; 10_000]).await;
-    nodes[1].read_index().await.unwrap();
+    // A follower may apply its own write after the reply, and the tests change both states.
+    for node in &nodes {
+        node.read_index().await.unwrap();
+    }
     stores[1].spoil(b"wrong");
     (nodes, stores, disks[1].clone())
 }
@@ -277,13 +280,14 @@ async fn a_cancelled_resync_ends_its_pause_and_removes_its_backup() {
     for caller in [0, 1] {
         let (nodes, stores, disk) = pair(Shared::clone).await;
         let closed = stores[0].1.open.write().await;
+        // `select!` drops its futures before it runs a branch, which would cancel the resync early.
+        let mut resync = Box::pin(nodes[caller].resync_from(2, 1));
         tokio::select! {
-            ended = nodes[caller].resync_from(2, 1) => panic!("{ended:?}"),
-            () = within_limit(stores[0].1.reached.notified()) => {
-                let statuses = nodes.each_ref().map(|node| node.watch().borrow().clone());
-                assert!(has_backup(&disk), "through node {}: {statuses:#?}", caller + 1);
-            }
+            ended = &mut resync => panic!("{ended:?}"),
+            () = within_limit(stores[0].1.reached.notified()) => {}
         }
+        assert!(has_backup(&disk), "through node {}", caller + 1);
+        drop(resync);
         // The target would notice the missing polls only after more than two request timeouts.
         let removed = async {
             while has_backup(&disk) {
