@@ -1,7 +1,9 @@
 //! Compatibility with data directories written by earlier releases (tests/released). The current
 //! code must find every acknowledged write in them, and keep running on them.
 
+mod pinned;
 mod second;
+mod third;
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -20,11 +22,30 @@ use crate::support::{
 use generator::{Lines, addr, moved};
 use parts::{Files, Log, Sum, Wire};
 
+#[path = "../released/books.rs"]
+mod books;
 #[expect(dead_code, reason = "it writes the directories; this module only reads them")]
 #[path = "../released/generator.rs"]
 mod generator;
 #[path = "../released/parts.rs"]
 mod parts;
+#[path = "../released/pins/mod.rs"]
+mod pins;
+#[path = "../released/shelves.rs"]
+mod shelves;
+
+/// The directories of the releases, without the `earlier` ones.
+fn releases(earlier: &[&str]) -> Vec<PathBuf> {
+    let root = ::support::root().join("tests/released");
+    let paths = fs::read_dir(root).unwrap().map(|entry| entry.unwrap().path());
+    let is_release = |path: &PathBuf| {
+        let name = path.file_name().unwrap().to_str().unwrap();
+        name.starts_with(|c: char| c.is_ascii_digit()) && !earlier.contains(&name)
+    };
+    let all: Vec<_> = paths.filter(is_release).collect();
+    assert!(!all.is_empty(), "no release has left anything");
+    all
+}
 
 /// Copies of the directories that one release wrote in one state.
 struct Released {
@@ -43,16 +64,7 @@ impl Released {
 
     /// Like [`Self::all`], without the `earlier` releases, which cannot produce this state.
     fn without(earlier: &[&str], state: &str) -> Vec<Self> {
-        let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released");
-        let releases = fs::read_dir(root).unwrap().map(|entry| entry.unwrap().path());
-        let is_release = |path: &PathBuf| {
-            let name = path.file_name().unwrap().to_str().unwrap();
-            name.starts_with(|c: char| c.is_ascii_digit()) && !earlier.contains(&name)
-        };
-        let all: Vec<_> =
-            releases.filter(is_release).map(|path| Self::copy(&path, state)).collect();
-        assert!(!all.is_empty(), "no release has left anything");
-        all
+        releases(earlier).iter().map(|path| Self::copy(path, state)).collect()
     }
 
     fn copy(release: &Path, state: &str) -> Self {
@@ -203,8 +215,9 @@ async fn nodes_that_agreed_to_bootstrap_under_a_release_wait_for_the_last_one() 
             assert!(node.status().await.unwrap().cluster_id.is_empty());
         }
         nodes.push(released.start(3, addr));
-        // They bootstrap afresh, because all of them support a newer protocol version.
-        assert_ne!(one_cluster(&nodes, 3).await, agreed.cluster_id.to_string());
+        // They bootstrap afresh if all of them support a newer protocol version.
+        let is_kept = one_cluster(&nodes, 3).await == agreed.cluster_id.to_string();
+        assert_eq!(is_kept, agreed.protocol == PROTOCOL);
         released.goes_on(nodes, addr).await;
     }
 }

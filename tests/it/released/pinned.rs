@@ -1,0 +1,69 @@
+//! Compares what today's crate computes with what each release since 0.3.0 has computed.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use super::pins::{self, Pins, raftctl};
+use crate::support::within_limit;
+
+fn releases() -> Vec<PathBuf> {
+    super::releases(&["0.1.0", "0.2.0"])
+}
+
+fn name(line: &str) -> &str {
+    line.split_once(" = ").map_or(line, |(name, _)| name)
+}
+
+/// Asserts that today's lines include those of a release. Further lines are no break.
+fn assert_kept_from(release: &Path, file: &str, today: &Pins) {
+    let path = release.join("pins").join(file);
+    let pinned = fs::read_to_string(&path).unwrap();
+    assert!(!pinned.is_empty(), "{path:?}");
+    let mut broken = String::new();
+    for line in pinned.lines() {
+        let found: Vec<_> = today.0.iter().filter(|own| name(own) == name(line)).collect();
+        if !found.iter().any(|own| *own == line || name(line) == line) {
+            broken += &format!("\n  released: {line}\n  today:    {found:?}");
+        }
+    }
+    assert!(broken.is_empty(), "{path:?}:{broken}");
+}
+
+fn assert_kept(file: &str, today: &Pins) {
+    releases().iter().for_each(|release| assert_kept_from(release, file, today));
+}
+
+#[tokio::test]
+async fn typed_values_have_the_bytes_and_the_digests_of_a_release() {
+    assert_kept("typed", &pins::typed::pins().await);
+}
+
+#[tokio::test]
+async fn tokens_seeds_and_databases_are_those_of_a_release() {
+    assert_kept("stores", &pins::stores::pins(tempfile::tempdir().unwrap().path()).await);
+}
+
+#[test]
+fn messages_have_the_bytes_of_a_release() {
+    assert_kept("wire", &pins::wire::pins());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn raftctl_prints_what_that_of_a_release_did() {
+    let (program, dir) = (PathBuf::from(::support::raftctl!()), tempfile::tempdir().unwrap());
+    assert_kept("raftctl", &within_limit(raftctl::one_group(&program, dir.path())).await);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn raftctl_prints_the_same_about_groups_and_restores_the_archive_of_a_release() {
+    for release in releases() {
+        let (program, dir) = (PathBuf::from(::support::raftctl!()), tempfile::tempdir().unwrap());
+        let earlier = dir.path().join("earlier");
+        fs::create_dir(&earlier).unwrap();
+        for file in fs::read_dir(release.join("archive")).unwrap().map(Result::unwrap) {
+            fs::copy(file.path(), earlier.join(file.file_name())).unwrap();
+        }
+        let today = within_limit(raftctl::many_groups(&program, dir.path())).await;
+        assert_kept_from(&release, "raftctl-groups", &today);
+    }
+}
