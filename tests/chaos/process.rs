@@ -3,7 +3,9 @@
 use std::fs::OpenOptions;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use std::time::Duration;
 
+use support::deadline::Deadline;
 use support::process::Process;
 
 use crate::Failure;
@@ -34,11 +36,21 @@ impl Recipe {
     }
 }
 
-/// Lists the running and zombie children of this process. None may be left after a run.
+/// Lists the children that are left after a run. The runtime reaps the commands of a dropped future
+/// in the background, so this waits a moment for them.
+pub(crate) async fn left_behind() -> Result<Vec<String>, Failure> {
+    let deadline = Deadline::new(Duration::from_millis(500));
+    while !children()?.is_empty() && !deadline.is_over() {
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+    children()
+}
+
+/// Lists the running and zombie children of this process.
 ///
 /// # Errors
 /// When `/proc` cannot be read.
-pub(crate) fn children() -> Result<Vec<String>, Failure> {
+fn children() -> Result<Vec<String>, Failure> {
     let own = std::process::id().to_string();
     let mut found = Vec::new();
     for entry in Path::new("/proc").read_dir()?.flatten() {

@@ -178,7 +178,7 @@ async fn until_interrupted(args: &Args, what: &What) -> Result<(), Failure> {
         done = work => done,
     };
     suite.stop().await?;
-    let left = process::children()?;
+    let left = process::left_behind().await?;
     if left.is_empty() {
         println!("--- seed {seed}, no process left behind");
         return done;
