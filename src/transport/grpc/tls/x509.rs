@@ -153,13 +153,28 @@ fn text(encoded: &[u8]) -> Option<&str> {
     str::from_utf8(value.value()).ok().filter(|_| types.contains(&value.tag()))
 }
 
+/// As [`text`], and also the obsolete types that the names of some CAs have.
+fn shown(encoded: &[u8]) -> Option<String> {
+    let value = first(encoded)?;
+    match value.tag() {
+        Tag::BmpString => {
+            let units = value.value().as_chunks().0.iter().copied().map(u16::from_be_bytes);
+            char::decode_utf16(units).map(Result::ok).collect()
+        }
+        Tag::TeletexString | Tag::VisibleString => {
+            str::from_utf8(value.value()).ok().map(str::to_owned)
+        }
+        _ => text(encoded).map(str::to_owned),
+    }
+}
+
 /// Formats a name, as in `O=Example, CN=node-1`. Names that differ get different texts.
 fn describe(attributes: &[(&[u8], &[u8])]) -> String {
     let escaped = |bytes: &[u8]| bytes.escape_ascii().to_string();
     let part = |(id, value): &(&[u8], &[u8])| {
         let known = ATTRIBUTES.iter().find(|(known, _)| known == id);
         let key = known.map_or_else(|| escaped(id), |(_, key)| (*key).to_owned());
-        format!("{key}={}", text(value).map_or_else(|| escaped(value), str::to_owned))
+        format!("{key}={}", shown(value).unwrap_or_else(|| escaped(value)))
     };
     attributes.iter().map(part).collect::<Vec<_>>().join(", ")
 }
@@ -227,10 +242,13 @@ mod tests {
             params.serial_number = Some(vec![0xff; 32].into());
             let wide = DnValue::UniversalString("ca".try_into().unwrap());
             params.distinguished_name.push(DnType::CommonName, wide);
+            let old = DnValue::BmpString("Société".try_into().unwrap());
+            params.distinguished_name.push(DnType::OrganizationName, old);
         });
         let read = Certificate::parse(&der).unwrap();
         assert_eq!((read.is_ca, read.not_before), (true, 0));
         assert!(read.names.common.is_empty());
+        assert!(read.subject.starts_with("O=Société, CN="), "{}", read.subject);
     }
 
     #[test]
