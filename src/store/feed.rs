@@ -14,7 +14,6 @@ use super::wake::Journal;
 use super::{Command, Context};
 use crate::error::{Error, Result};
 use crate::lock::lock;
-use crate::sort::Sort;
 use crate::types::Index;
 
 /// Size limit of the buffer; above it, the oldest changes are evicted. Documented in
@@ -115,7 +114,7 @@ impl Feed {
         });
         let commands = applied.map_while(|(command, answer)| Record::of(command, answer));
         let mut records: Vec<Record> = wakes.chain(commands).collect();
-        records.order_by_key(|record| record.position);
+        records.sort_by_key(|record| record.position);
         let mut records = records.into_iter().peekable();
         while let Some(mut record) = records.next() {
             if records.peek().is_none_or(|next| next.position.index() > record.position.index()) {

@@ -13,7 +13,6 @@ use bytes::Bytes;
 use super::item::{Change, Run};
 use super::span::{Slot, Spans};
 use crate::log::SnapshotRecord;
-use crate::sort::Sort;
 use crate::types::{HardState, Index, Position};
 use crate::zoo::{self, Bug};
 
@@ -222,7 +221,7 @@ impl Replica {
     pub(super) fn settle(&mut self) -> Result<(), Index> {
         let mut strays = mem::take(&mut self.strays);
         strays.retain(|(index, _)| *index > self.compacted.index);
-        strays.order_by_key(|(index, _)| *index);
+        strays.sort_by_key(|(index, _)| *index);
         self.entries.reserve_exact(strays.len());
         for (index, slot) in strays.into_iter().rev() {
             if index == self.floor {
