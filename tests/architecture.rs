@@ -209,8 +209,7 @@ fn every_unit_of_the_table_exists() {
     for unit in LAYERS.iter().copied().flatten() {
         let exists = sources.iter().any(|s| s.module.join("::") == *unit);
         // A program has no module of its own.
-        let is_program =
-            *unit == "bin" && support::root().join("src/bin").is_dir();
+        let is_program = *unit == "bin" && support::root().join("src/bin").is_dir();
         assert!(is_program || exists, "the table names {unit}, which is not there");
     }
 }

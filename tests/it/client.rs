@@ -33,7 +33,7 @@ use proxy::{Mode, Proxy};
     clippy::all
 )]
 pub(crate) mod wire {
-    tonic::include_proto!("raftline.client.v1");
+    include!("../../proto/raftline.client.v1.rs");
 }
 
 /// A list of numbers. A command appends one, and the reply is the new length.

@@ -246,7 +246,7 @@ async fn raftctl_shows_the_entry() {
     let site = Site::new(1, false);
     let (index, _) = poison(site.bootstrap().await).await;
     let raftctl = |from: Index, flags: &[&str]| {
-        let mut program = std::process::Command::new(env!("CARGO_BIN_EXE_raftctl"));
+        let mut program = std::process::Command::new(::support::raftctl!());
         program.arg("entries").arg(site.root.path().join("1"));
         let output = program.args(["--from", &from.to_string()]).args(flags).output().unwrap();
         String::from_utf8([output.stdout, output.stderr].concat()).unwrap()

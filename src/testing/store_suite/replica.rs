@@ -5,8 +5,6 @@ use std::io::Cursor;
 use std::rc::Rc;
 use std::time::Duration;
 
-use futures::future::join_all;
-
 use super::super::canonical::Canonical;
 use super::super::contain::{contained_future, last_place};
 use super::super::text::{Answer, shown, shown_all};
@@ -16,6 +14,7 @@ use super::script::Entry;
 use crate::store::digest::DigestView;
 use crate::store::stream::{Capture, Snapshot};
 use crate::store::{Command, Store};
+use crate::tasks::join_all;
 use crate::types::{Incarnation, Index};
 
 /// A broken law, before the seed and the step are added.
