@@ -11,7 +11,8 @@ declare -A lanes=(
 
 # The order of the steps if whole lanes share a machine: builds run beside the steps that mostly wait.
 schedule_quick() {
-  run format scripts main-job build
+  beside format scripts
+  run main-job build
   beside lints released-programs
   run tests clients short-simulations short-chaos
   await

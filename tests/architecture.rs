@@ -9,7 +9,6 @@ mod rules;
 mod scan;
 
 use std::collections::BTreeSet;
-use std::path::Path;
 use std::sync::LazyLock;
 
 use scan::{Source, sources};

@@ -2,7 +2,6 @@
 //! triggers either needs a test that forges its violation, or cannot detect anything.
 
 use std::collections::BTreeMap;
-use std::path::Path;
 use std::process::ExitCode;
 use std::sync::Mutex;
 
