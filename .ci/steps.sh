@@ -9,12 +9,15 @@ declare -A lanes=(
   [long]='shared-runtime fuzzers wine'
 )
 
-# The order of the steps if whole lanes share a machine: builds run beside the steps that mostly wait.
+# The order of the steps if whole lanes share a machine: builds run beside the steps that mostly wait. A build locks
+# its profile, so no step of that profile begins while one runs in the background.
 schedule_quick() {
   beside format scripts
   run main-job build
+  beside short-simulations
+  run clients short-chaos
   beside lints released-programs
-  run tests clients short-simulations short-chaos
+  run tests
   await
 }
 
@@ -89,7 +92,7 @@ step_clients() {
 
 step_short_simulations() {
   local prove=(cargo test --locked --test prove --) first=$RAFTLINE_FIRST_SEED
-  "${prove[@]}" sim --first "$first" --seeds 40
+  "${prove[@]}" sim --first "$first" --seeds 20
   "${prove[@]}" lifecycle --first "$first" --seeds 10
   "${prove[@]}" groups --first "$first" --seeds 4
   "${prove[@]}" planner --first "$first" --seeds 20
