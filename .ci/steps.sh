@@ -70,7 +70,7 @@ step_scripts() {
 step_main_job() {
   local crates
   crates=$(cargo tree --locked -p raftline --edges all --prefix none --format '{p} {f}')
-  if grep -E '^(rusqlite|redb|raftline-tests) |^raftline .*(internal|testing)' <<<"$crates"; then
+  if grep -E '^(rusqlite|redb|test-suite) |^raftline .*(internal|testing)' <<<"$crates"; then
     echo 'the first command must not build these' && return 1
   fi
   cargo run --locked -p raftline --example kv -- cluster
