@@ -1,6 +1,6 @@
 //! A replicated counter: three nodes in one process, durable, in temporary directories.
 //!
-//! `cargo run --example counter`
+//! `cargo run -p raftline --example counter`
 #![expect(clippy::print_stdout, reason = "an example prints what happens")]
 
 use std::net::TcpListener;

@@ -1,7 +1,7 @@
 //! Leader election without a state machine, over a custom transport: tokio channels between
 //! nodes that are known by name. The leader uses its term as a fencing token for external actions.
 //!
-//! `cargo run --example election`
+//! `cargo run -p raftline --example election`
 #![expect(clippy::print_stdout, reason = "an example prints its progress")]
 
 use std::collections::BTreeMap;

@@ -18,7 +18,6 @@ concurrency:
 
 env:
   CARGO_INCREMENTAL: 0
-  CARGO_PROFILE_DEV_DEBUG: false
 
 jobs:
   lane:

@@ -225,7 +225,7 @@ refuse_returned() {
 
 case $# in
 0)
-  cargo build --locked --example kv --example admin
+  cargo build --locked -p raftline --example kv --example admin
   kv=${CARGO_TARGET_DIR:-target}/debug/examples/kv
   admin=${CARGO_TARGET_DIR:-target}/debug/examples/admin
   ;;

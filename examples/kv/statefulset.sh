@@ -18,7 +18,7 @@ if [[ ${1-} == --short ]]; then
 fi
 case $# in
 0)
-  cargo build --locked --example kv
+  cargo build --locked -p raftline --example kv
   kv=${CARGO_TARGET_DIR:-target}/debug/examples/kv
   ;;
 *) kv=$1 ;;
