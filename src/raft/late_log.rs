@@ -262,6 +262,7 @@ fn lost_identity(dir: &Path, node_id: NodeId) -> StorageError {
 }
 
 #[cfg(test)]
+#[cfg(feature = "groups")]
 #[expect(clippy::unwrap_used, reason = "tests")]
 mod tests {
     use super::*;

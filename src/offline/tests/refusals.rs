@@ -125,6 +125,7 @@ fn a_new_address_must_be_one() {
 }
 
 #[test]
+#[cfg(feature = "groups")]
 fn the_directory_of_many_groups_is_inspected_and_otherwise_refused() {
     use crate::log::shared::{Record, ReplicaId, SharedLog};
 

@@ -135,6 +135,7 @@ fn every_verdict_is_given() {
 }
 
 #[test]
+#[cfg(feature = "groups")]
 fn a_shared_log_survives_restarts_crashes_damage_and_failing_calls() {
     let report = shared_log(&Options::default(), 10);
     require_clean(&report);
