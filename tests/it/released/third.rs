@@ -1,10 +1,10 @@
 //! Compatibility with data stored since 0.3.0: format 2, SQLite, redb, and many groups.
 
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use raftline::groups::cluster::Selection;
-use raftline::{Config, offline};
+use raftline::{Config, Mailbox, offline};
 
 use super::Released;
 use super::books::{Book, WAKE, lead, sets_timer};
@@ -78,6 +78,14 @@ async fn a_typed_state_of_a_release_replays_the_same_tokens_seeds_timers_and_key
     }
 }
 
+/// The node has a new port. The entry that announces it changes the membership, which ends a
+/// restore that began before it.
+async fn restore(node: &Mailbox, backup: &Path) {
+    while let Err(error) = node.restore(backup).await {
+        assert!(error.to_string().contains("restore it again"), "{error}");
+    }
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_typed_backup_of_a_release_is_restored_online_and_offline() {
     for state in ["format-2", "sqlite", "redb"] {
@@ -86,7 +94,7 @@ async fn a_typed_backup_of_a_release_is_restored_online_and_offline() {
             let start = || lead(state, released.copy.path(), small_segments()).unwrap();
             let (node, book) = start();
             book.rows().await.unwrap();
-            node.0.restore(&backup).await.unwrap();
+            within_limit(restore(&node.0, &backup)).await;
             assert_eq!(book.rows().await.unwrap(), released.rows_in_backup(state), "{state}");
             node.crash().await.unwrap();
 
