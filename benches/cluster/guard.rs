@@ -22,15 +22,16 @@ struct Bound {
 }
 
 /// Each bound is a factor of three from the typical value, and far from the value without batching.
+/// docs/performance.md has the typical rates.
 const BOUNDS: [Bound; 3] = [
-    Bound { what: "durable writes", reads: 0, flags: &[], switches: 0.4, writes: 0.3, gain: 25.0 },
+    Bound { what: "durable writes", reads: 0, flags: &[], switches: 0.4, writes: 0.3, gain: 18.0 },
     Bound {
         what: "writes in memory",
         reads: 0,
         flags: &["--memory"],
         switches: 0.2,
         writes: 0.2,
-        gain: 25.0,
+        gain: 11.0,
     },
     Bound {
         what: "linearizable reads",
@@ -38,7 +39,7 @@ const BOUNDS: [Bound; 3] = [
         flags: &[],
         switches: 0.15,
         writes: 0.2,
-        gain: 30.0,
+        gain: 11.0,
     },
 ];
 
