@@ -22,11 +22,11 @@ schedule_quick() {
 }
 
 schedule_full() {
-  beside optimised
-  run dependencies alerts workflows
-  schedule_quick
-  beside released-builds generated features docs dependent
-  beside platforms lowest simulations
+  beside optimised platforms
+  run format scripts dependencies alerts workflows main-job build clients short-chaos tests
+  run short-simulations lints released-programs generated features docs lowest dependent released-builds
+  await
+  beside simulations
   run clusters found operations statefulset gate growth upgrades
   await
   # It needs idle cores.
