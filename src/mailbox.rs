@@ -216,12 +216,12 @@ impl Mailbox {
                 Ok(_) => return Ok(self.timeout.saturating_sub(waited)),
                 Err(Error::Timeout) if status.protocol < protocol => format!(
                     "a member of the cluster runs release 0.{}, or Config::max_protocol holds the \
-                 cluster back: this call needs release 0.{protocol} on every node",
+                     cluster back: this call needs release 0.{protocol} on every node",
                     status.protocol
                 ),
                 Err(Error::Timeout) => format!(
-                    "the command needs version {program} of the program (Config::program_version) on \
-                 every member, and some run version {}",
+                    "the command needs version {program} of the program (Config::program_version) \
+                     on every member, and some run version {}",
                     status.program_version
                 ),
                 Err(e) => return Err(e),

@@ -64,12 +64,12 @@ impl Mailbox {
             };
             let report = outcome.and_then(|outcome| outcomes::applied(outcome, 0, 0).ok());
             report.and_then(|report| wire::decode(&report.data)).ok_or_else(|| Error::NotReady {
-            reason: format!(
-                "the leader, node {}, runs a release that cannot compare replicas: upgrade it, or \
-                 transfer leadership",
-                leader.id
-            ),
-        })
+                reason: format!(
+                    "the leader, node {}, runs a release that cannot compare replicas: upgrade \
+                     it, or transfer leadership",
+                    leader.id
+                ),
+            })
         })
     }
 

@@ -80,8 +80,8 @@ impl Mailbox {
         Box::pin(async move {
             let (view, leader) = (self.group.host.view(), self.group.leader());
             let own = view.identity.map_or(0, |identity| identity.node_id);
-            // Ask the other followers only if there is a leader. Without one, every member would report
-            // the same problem.
+            // Ask the other followers only if there is a leader. Without one, every member would
+            // report the same problem.
             let is_other = |id| id != own && leader.as_ref().is_some_and(|leader| leader.id != id);
             let members = view.membership.iter().flat_map(|m| &m.members);
             let others = members.filter(|m| m.has_joined() && is_other(m.node_id));

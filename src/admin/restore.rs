@@ -113,8 +113,8 @@ impl Mailbox {
             let ours = self.group.host.view().cluster().ok_or(Error::NoLeader)?.0;
             if theirs != ours && !foreign {
                 return Err(Error::Invalid(format!(
-                    "the backup is of cluster {theirs}, and this is cluster {ours}: if both run the \
-                 same program, use Mailbox::restore_foreign, or raftctl restore --foreign"
+                    "the backup is of cluster {theirs}, and this is cluster {ours}: if both run \
+                     the same program, use Mailbox::restore_foreign, or raftctl restore --foreign"
                 )));
             }
             // Read linearizably first, so that this node knows the current members.
@@ -133,7 +133,7 @@ impl Mailbox {
                 Ok(_) => Ok(index),
                 Err(error) => Err(Error::unknown(format!(
                     "entry {index} replaces the state, but the Store of this node has not restored \
-                 the backup ({error})"
+                     the backup ({error})"
                 ))),
             }
         })

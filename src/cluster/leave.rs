@@ -33,8 +33,8 @@ pub(crate) fn leave(group: &Arc<Group>, timeout: Duration) -> BoxFuture<'_, Resu
         let deadline = Instant::now() + timeout;
         group.host.begin_leaving();
         if let Err(e) = remove_self(group, deadline).await {
-            // If the outcome is unknown, stay in the leaving state: the removal may still take effect,
-            // and must then not be reported as a failure.
+            // If the outcome is unknown, stay in the leaving state: the removal may still take
+            // effect, and must then not be reported as a failure.
             if !e.outcome_unknown() {
                 group.host.end_leaving();
             }
@@ -43,12 +43,12 @@ pub(crate) fn leave(group: &Arc<Group>, timeout: Duration) -> BoxFuture<'_, Resu
         let until = deadline.max(Instant::now() + group.host.config.election_timeout() * 4);
         if timeout_at(until, linger(&group.host)).await.is_err() {
             return Err(Error::unknown(
-                "this node was removed, but no quorum of the voters knows that yet; it keeps running \
-             until one does",
+                "this node was removed, but no quorum of the voters knows that yet; it keeps \
+                 running until one does",
             ));
         }
         group.host.enter(Phase::Stopping);
-        // The node ends only after its Store has, so a call from the Store must not wait for the end.
+        // The node ends only after its Store has, so a call from the Store must not wait for it.
         if !reentry::is_store(&group.inbox) {
             group.host.reached(Phase::Ended).await;
         }
