@@ -3,13 +3,15 @@
 //!
 //! The work runs on its own thread, because a call that blocks its thread cannot be stopped. A hung
 //! thread is leaked. The result does not depend on the speed of the machine: the limit is far above
-//! the duration of any call, and restarts whenever a call ends.
+//! the duration of any call, and restarts whenever a call ends. On Linux, the time in which the
+//! thread waits for a processor does not count.
 
 use crate::lock::lock;
 use std::panic::resume_unwind;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{RecvTimeoutError, channel};
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::Duration;
 
 use super::text::{shown_all_as, uses_message_pack};
@@ -31,6 +33,8 @@ struct Shared {
     /// How many times a call has begun or ended. The number is odd while a call is running.
     turns: AtomicU64,
     call: Mutex<Call>,
+    /// The file with the scheduler's statistics of the worker thread, if the system has one.
+    schedstat: OnceLock<PathBuf>,
 }
 
 #[derive(Debug, Default)]
@@ -113,6 +117,33 @@ impl Calls {
     }
 }
 
+/// Measures how long the current call has had to return.
+#[derive(Debug, Default)]
+struct Stall {
+    turns: u64,
+    polled: Duration,
+    starved_before: Duration,
+}
+
+impl Stall {
+    /// Counts one poll, and returns the time of the current call. `starved` is the total time that
+    /// the worker thread has waited for a processor.
+    fn observe(&mut self, turns: u64, poll: Duration, starved: Duration) -> Duration {
+        if turns == self.turns && turns % 2 == 1 {
+            self.polled += poll;
+        } else {
+            *self = Self { turns, polled: Duration::ZERO, starved_before: starved };
+        }
+        self.polled.saturating_sub(starved.saturating_sub(self.starved_before))
+    }
+}
+
+/// How long a thread has been ready to run without getting a processor.
+fn starved(schedstat: &Path) -> Option<Duration> {
+    let text = std::fs::read_to_string(schedstat).ok()?;
+    text.split(' ').nth(1)?.parse().ok().map(Duration::from_nanos)
+}
+
 /// How long calls may take: `RAFTLINE_PATIENCE` seconds. Set it to step through a Store in a
 /// debugger, or to wait less for a Store that is known to hang.
 #[expect(clippy::panic, reason = "a test that is told nonsense must say so")]
@@ -140,13 +171,14 @@ pub(super) fn watched<T: Send + 'static>(
     let thread = std::thread::Builder::new()
         .name(name)
         .spawn(move || {
+            if let Ok(path) = std::fs::canonicalize("/proc/thread-self/schedstat") {
+                theirs.0.schedstat.get_or_init(|| path);
+            }
             // The send fails if the watchdog has already timed out.
             _ = done.send(work(&theirs));
         })
         .expect("a test process can have one thread more");
-    let poll = POLL.min(limit);
-    let polls = (limit.as_nanos() / poll.as_nanos().max(1)).max(1);
-    let (mut seen, mut idle) = (0, 0);
+    let (poll, mut stall) = (POLL.min(limit), Stall::default());
     loop {
         match ended.recv_timeout(poll) {
             Ok(output) => {
@@ -163,9 +195,8 @@ pub(super) fn watched<T: Send + 'static>(
             Err(RecvTimeoutError::Timeout) => {}
         }
         let turns = calls.0.turns.load(Ordering::Acquire);
-        idle = if turns == seen && turns % 2 == 1 { idle + 1 } else { 0 };
-        seen = turns;
-        if idle >= polls {
+        let starved = calls.0.schedstat.get().and_then(|path| starved(path));
+        if stall.observe(turns, poll, starved.unwrap_or_default()) >= limit {
             return Err(calls.hang(limit));
         }
     }
@@ -189,6 +220,16 @@ mod tests {
         assert_eq!(hang.place, (7, 3));
         let begin = "apply_batch of \"a\", \"b\" does not come back";
         assert!(hang.text.starts_with(begin), "{}", hang.text);
+    }
+
+    #[test]
+    fn time_without_a_processor_does_not_count() {
+        let (mut stall, seconds) = (Stall::default(), Duration::from_secs);
+        // The turns, and the total time without a processor, at polls that are 10 s apart.
+        let polls =
+            [(1, 100), (1, 109), (1, 109), (1, 125), (2, 125), (2, 125), (3, 130), (3, 132)];
+        let counted = polls.map(|(turns, lost)| stall.observe(turns, seconds(10), seconds(lost)));
+        assert_eq!(counted, [0, 1, 11, 5, 0, 0, 0, 8].map(seconds));
     }
 
     #[test]

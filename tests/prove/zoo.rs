@@ -5,12 +5,13 @@
 use std::collections::BTreeSet;
 use std::process::{Command, ExitCode, Stdio};
 use std::sync::Mutex;
-
+use std::sync::mpsc::RecvTimeoutError;
 use std::time::{Duration, Instant};
 
 use raftline::testing::crash_states::{self, Options, Report};
 use raftline::testing::sim::{self, Plan};
 use raftline::testing::zoo::{BUILT, ENTRIES, Entry, Layer};
+use support::deadline::Deadline;
 
 use crate::outcome::{default_jobs, in_parallel};
 use crate::survey;
@@ -171,7 +172,7 @@ fn print(entry: &Entry, verdict: &Verdict) -> bool {
 /// Runs an entry in a process of its own, because a defect is chosen once per process.
 fn spawn(entry: &Entry, first: u64) -> Verdict {
     let begin = Instant::now();
-    let ended = try_spawn(entry, first, begin);
+    let ended = try_spawn(entry, first);
     let seconds = begin.elapsed().as_secs_f64();
     let text = ended.unwrap_or_else(|e| format!("0\tNOT RUN: {e}"));
     let line = text.lines().last().unwrap_or_default();
@@ -197,12 +198,18 @@ pub(crate) fn child_command(entry: &Entry, first: u64) -> std::io::Result<Comman
     Ok(command)
 }
 
-fn try_spawn(entry: &Entry, first: u64, begin: Instant) -> std::io::Result<String> {
+fn try_spawn(entry: &Entry, first: u64) -> std::io::Result<String> {
     let mut process = child_command(entry, first)?.spawn()?;
     let stdout = process.stdout.take().ok_or(std::io::ErrorKind::BrokenPipe)?;
     let (sender, output) = std::sync::mpsc::channel();
     std::thread::spawn(move || sender.send(std::io::read_to_string(stdout)));
-    let output = output.recv_timeout(TIMEOUT.saturating_sub(begin.elapsed()));
+    let deadline = Deadline::new(TIMEOUT);
+    let output = loop {
+        match output.recv_timeout(Duration::from_secs(1)) {
+            Err(RecvTimeoutError::Timeout) if !deadline.is_over() => {}
+            output => break output,
+        }
+    };
     if output.is_err() {
         process.kill()?;
     }
