@@ -1,4 +1,4 @@
-//! The getting-started program works: its own code, three nodes in this process.
+//! The example `hash_store` works: its own code, three nodes in this process.
 #![expect(clippy::unwrap_used, reason = "tests")]
 
 #[path = "../examples/hash_store.rs"]

@@ -1,4 +1,5 @@
-//! Short versions of the checks. `cargo test --release --test prove` runs the long ones.
+//! Short versions of the checks. `cargo test --release --test prove -- crash-states` and its other
+//! commands run the long ones.
 
 #![expect(clippy::unwrap_used, reason = "tests")]
 
