@@ -94,13 +94,16 @@ step_short_simulations() {
   local prove=(cargo test --locked --test prove --) first=$RAFTLINE_FIRST_SEED
   "${prove[@]}" sim --first "$first" --seeds 20
   "${prove[@]}" lifecycle --first "$first" --seeds 10
+  "${prove[@]}" plain --first "$first" --seeds 10
   "${prove[@]}" groups --first "$first" --seeds 4
   "${prove[@]}" planner --first "$first" --seeds 20
 }
 
 step_short_chaos() {
-  cargo build --locked --example kv
-  cargo test --locked --test chaos -- --kv "$unoptimised/kv" --seed "$RAFTLINE_FIRST_SEED" short
+  local chaos=(cargo test --locked --test chaos -- --kv "$unoptimised/kv" --seed "$RAFTLINE_FIRST_SEED")
+  cargo build --locked --example={kv,hash_store}
+  "${chaos[@]}" short
+  "${chaos[@]}" plain --times 3
 }
 
 step_lints() {
@@ -184,6 +187,7 @@ step_simulations() {
   "${prove[@]}" sim --first "$first" --seeds 2000 --all-marks
   "${prove[@]}" sim --first "$first" --seeds 50 --twice
   "${prove[@]}" lifecycle --first "$first" --seeds 200 --twice
+  "${prove[@]}" plain --first "$first" --seeds 200 --twice
   "${prove[@]}" groups --first "$first" --seeds 100 --twice
   "${prove[@]}" planner --first "$first" --seeds 500
   "${prove[@]}" planner --groups 5000

@@ -9,9 +9,8 @@
 //! curl http://127.0.0.1:8001/get/name
 //! ```
 //!
-//! A node that finds no leader creates a cluster. So start the first node alone, and the others
-//! once it runs: two empty nodes that start at the same moment would each create their own. New
-//! programs avoid this by calling `Raft::start`, as the counter and kv examples do.
+//! Start the nodes in any order, or all at once: one of them creates the cluster, and the others
+//! join it.
 
 use std::collections::HashMap;
 use std::sync::{Arc, PoisonError, RwLock};

@@ -8,6 +8,8 @@ pub(crate) mod context;
 pub(crate) mod discovery;
 pub(crate) mod enter;
 pub(crate) mod join;
+mod lead;
 pub(crate) mod leave;
+mod other_clusters;
 pub(crate) mod rejoin;
 mod restored;

@@ -41,7 +41,7 @@ pub enum Durability {
     Fsync,
     /// Nothing is written to disk. A restarted node is empty. While a quorum of the others is
     /// running, it takes its old place automatically and gets the state from them. If a quorum is
-    /// down at the same time, the state is lost: stop all nodes, then start them again. For caches,
+    /// down at the same time, the state is lost: restart the remaining nodes too. For caches,
     /// for state that describes live connections, and for tests.
     Volatile,
 }
@@ -57,8 +57,8 @@ pub struct Config {
     /// required when that is a wildcard such as `0.0.0.0`, except with `join`, which takes it as an
     /// argument.
     pub advertise_addr: Option<String>,
-    /// Additional addresses that `lead` and `start` check for an existing cluster before they
-    /// bootstrap one on an empty directory. Default: none.
+    /// Additional addresses at which a node looks for its cluster, and which `lead` and `start` ask
+    /// before they bootstrap one. Default: none.
     #[doc(alias = "seeds")]
     pub peers: Vec<String>,
     /// How many nodes bootstrap the cluster together in [`Raft::start`](crate::Raft::start).

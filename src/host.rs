@@ -10,6 +10,7 @@ pub(crate) mod boot_counters;
 pub(crate) mod bootstrap_inbox;
 pub(crate) mod caller;
 pub(crate) mod fatal;
+pub(crate) mod introduction;
 pub(crate) mod peer_reports;
 mod view;
 
@@ -33,7 +34,7 @@ use boot_counters::BootCounters;
 use bootstrap_inbox::BootstrapInbox;
 use caller::Caller;
 use fatal::FatalSink;
-use peer_reports::{Foreign, PeerReports};
+use peer_reports::PeerReports;
 pub(crate) use view::View;
 
 /// In a request to bootstrap or join a cluster: the sender runs many groups. Every release refuses
@@ -73,8 +74,6 @@ pub(crate) struct Host {
     caller: RwLock<Option<Caller>>,
     reports: Mutex<PeerReports>,
     boot_counters: Mutex<BootCounters>,
-    /// Describes a configured address that belongs to another cluster ([`Status::elsewhere`]).
-    elsewhere: Mutex<String>,
     /// The problem with this node's certificate ([`Status::certificate`]), and whether plaintext is
     /// still accepted needlessly ([`Status::plain_unneeded`]).
     tls: Mutex<(String, bool)>,
@@ -100,7 +99,6 @@ impl Host {
             caller: RwLock::default(),
             reports: Mutex::default(),
             boot_counters: Mutex::default(),
-            elsewhere: Mutex::default(),
             tls: Mutex::default(),
             leaving: AtomicUsize::new(0),
             removed: AtomicBool::new(false),
@@ -249,18 +247,10 @@ impl Host {
         }
     }
 
-    /// Records that a configured address belongs to a different cluster than the data directory. An
-    /// empty description clears it.
-    pub(crate) fn set_foreign_cluster(&self, what: String) {
-        *lock(&self.elsewhere) = what;
-    }
-
+    /// The value of [`Status::elsewhere`].
     fn other_cluster(&self) -> String {
-        let given = lock(&self.elsewhere).clone();
-        if !given.is_empty() {
-            return given;
-        }
-        self.reports().callers(&self.view()).map_or(given, Foreign::to_string)
+        let view = self.view();
+        self.reports().elsewhere(&view)
     }
 
     /// Whether `status` is out of date about TLS, a foreign cluster or the removal of this node.

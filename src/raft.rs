@@ -172,9 +172,12 @@ impl<S: Store> Raft<S> {
     }
 
     /// Asks these addresses concurrently for the leader, and returns its id and address. None if
-    /// none of them belongs to a cluster; `lead` asks them again before it bootstraps one. If
-    /// `Config::data_dir` has data, it does not wait for a leader, because the others may need this
-    /// node to elect one.
+    /// none of them belongs to a cluster. Call [`Raft::join`] after the former, and [`Raft::lead`]
+    /// after the latter: both use these addresses, too, so nodes that reach each other end in one
+    /// cluster, in whichever order they start.
+    ///
+    /// If the data directory has data, it does not wait for a leader, because the others may need
+    /// this node to elect one. Empty nodes then wait until this one has called `lead` or `join`.
     ///
     /// # Errors
     /// Normally none. If the cluster has no leader within `Config::request_timeout`, one of its
@@ -244,36 +247,38 @@ impl<S: Store> Raft<S> {
         beside(self.mailbox(), self.start(id, peers), program).await
     }
 
-    /// Runs this node until it is shut down or fails. An empty directory becomes the only
+    /// Runs this node until it is shut down, leaves or fails. An empty directory becomes the only
     /// member of a new cluster; one with data resumes, whatever cluster it belongs to.
     ///
-    /// On an empty directory, this call asserts that there is no cluster yet, and that the other
-    /// nodes will join this one. Only an operator can know that. It is refused if any address in
-    /// `Config::peers`, or one given to `find_leader_info`, belongs to a cluster. An address that
-    /// does not answer may belong to a cluster that is down or partitioned, and then there are two
-    /// clusters; the log warns about such addresses. If a program makes the decision, use
-    /// [`Raft::start`], which never bootstraps while one of the other nodes is unreachable.
+    /// An empty node first asks the addresses of [`Raft::find_leader_info`] and `Config::peers`. If
+    /// several nodes call `lead` together, the first one creates the cluster, and the others join
+    /// it. If `find_leader_info` has returned None, this node also joins a cluster that has appeared
+    /// since. An address that does not answer may belong to a cluster that is down or partitioned.
+    /// Then there are two clusters, and the health of both reports that once one reaches the other.
+    /// [`Raft::start`] waits for such an address instead.
     ///
     /// # Errors
-    /// `ClusterExists` when the directory is empty and a known address belongs to a cluster;
-    /// `DataDir` when it has agreed to bootstrap one with others; otherwise the error that stopped
+    /// `ClusterExists` when the directory is empty, a cluster exists, and `find_leader_info` has not
+    /// returned None; `Config` for a malformed address; `DataDir` when the directory has agreed to
+    /// bootstrap a cluster with others; those of [`Raft::join`]; otherwise the error that stopped
     /// the node.
     ///
     /// # Cancel safety
     /// Dropping the future stops the node as a crash would: nothing acknowledged is lost.
     #[doc(alias = "bootstrap")]
     pub fn lead(self, id: NodeId) -> impl Future<Output = Result<()>> + Send + 'static {
-        self.node.run(id, None, StartMode::Lead)
+        let mode = self.node.lead_mode();
+        self.node.run(id, None, mode)
     }
 
     /// Runs this node until it is shut down, leaves or fails. An empty directory joins the
-    /// cluster through any of its members, as a learner that is promoted once it has caught up;
-    /// one with data resumes. `addr` is where peers reach this node.
+    /// cluster through any of its members, as a learner that is promoted once its Store has
+    /// caught up; one with data resumes. `addr` is where peers reach this node.
     ///
     /// # Errors
-    /// `Membership` when the cluster refuses it permanently; `Config` when an empty node is given
-    /// no address but its own; otherwise the error that stopped the node. While no node answers, it
-    /// retries.
+    /// `Membership` when the cluster refuses it permanently, as when a running member has its id or
+    /// its address; `Config` when an empty node is given a malformed address, or none but its own;
+    /// otherwise the error that stopped the node. While no node answers, it retries.
     ///
     /// # Cancel safety
     /// As for [`Raft::lead`].

@@ -30,7 +30,7 @@ macro_rules! bugs {
 
 #[cfg(any(test, feature = "internal"))]
 use Layer::{
-    CrashStates, Flips, Groups, IoFaults, Lean, Lifecycle, Planner, SharedLog, Sim, Skips,
+    CrashStates, Flips, Groups, IoFaults, Lean, Lifecycle, Plain, Planner, SharedLog, Sim, Skips,
 };
 
 /// The knobs with which a run begins by killing its leader.
@@ -79,6 +79,14 @@ bugs! {
 
     // The life of a cluster.
     BootstrapWithoutAll "bootstrap-without-all" "L1" Lifecycle(300), "nodes bootstrap a cluster without those that do not answer";
+    FoundersDiffer "founders-differ" "R48" Lifecycle(100), "initial members whose Stores differ all vote from the beginning";
+    ClaimIgnored "claim-ignored" "R47" Plain(100), "nodes that call lead together each bootstrap a cluster";
+    LeadRefusesLate "lead-refuses-late" "L2" Plain(100), "lead fails if a cluster has appeared since find_leader_info";
+    UnopenedIsEmpty "unopened-is-empty" "R47" Plain(500), "a peer that has not opened its directory counts as empty";
+    AskedForgotten "asked-forgotten" "L3" Plain(100), "members are not looked for at the addresses of find_leader_info";
+    SplitUnreported "split-unreported" "L7" Plain(100), "two clusters do not report each other";
+    JoinForEver "join-for-ever" "L3" Plain(200), "empty nodes keep trying to join a cluster that is gone";
+    PromoteUnrestored "promote-unrestored" "R17" Plain(100), "a learner is promoted before its Store has restored";
     EndsAtRemoval "ends-at-removal" "R17" Lifecycle(3000), "a removed node ends before the others know of its removal";
     ResyncCoversLater "resync-covers-later" "R34" Lean(200, "nodes=3 resync=2000"), "the snapshot of a resync also replaces the entries above it";
     ResyncDropsJobs "resync-drops-jobs" "R34" Lean(200, "nodes=3 resync=2000"), "an abandoned resync never gives the Store the entries that it has held back";
@@ -250,6 +258,8 @@ pub enum Layer {
     Lean(u64, &'static str),
     /// The simulation of whole nodes, within so many seeds.
     Lifecycle(u64),
+    /// Likewise, with the program that calls `find_leader_info`, and then `join` or `lead`.
+    Plain(u64),
     /// The simulation of nodes with many groups, within so many seeds.
     Groups(u64),
     /// The model of the planner, within so many seeds.

@@ -31,13 +31,17 @@
 //! - a wiped initial member has another nonce than the one in the record, so it cannot adopt the
 //!   record, and joins like any new node.
 //!
+//! If the Stores of the initial members begin with different states, the one with the largest state
+//! proposes, and the record lists the others as learners. They receive its state as any new member
+//! does, and are then promoted (R48).
+//!
 //! A proposer that crashes before the commit continues with the record that it agreed to. If it
 //! crashes after the commit, the others wait until it is back and returns the record. Waiting is
 //! always safe, because a waiting node holds no data.
 
 mod config;
 pub(crate) mod decide;
-mod messages;
+pub(super) mod messages;
 mod peer;
 mod round;
 #[cfg(test)]
@@ -52,18 +56,18 @@ use slog::{debug, info, warn};
 use tokio::time::{Instant, sleep};
 
 use super::context::Context;
-use super::join::{INFO_TIMEOUT, RECONNECT_INTERVAL};
+use super::join::{INFO_TIMEOUT, RECONNECT_INTERVAL, Sighting};
 use crate::driver::data_dir::{Opened, blocking, random_failed};
 use crate::error::{Error, Result};
 use crate::host::bootstrap_inbox::{BootstrapRequest, BootstrapRequests};
-use crate::pb;
 use crate::replica::changes::check_addr;
 use crate::retry::Retry;
 use crate::types::{ClusterId, Incarnation, Membership};
 use config::BootstrapConfig;
 use decide::{Step, check, decide, may_agree};
+pub(crate) use peer::InitialState;
 use peer::{Answer, Answers, BootstrapPeer};
-use round::{Round, peer_from_pb, to_pb};
+use round::{Round, peer_from_pb, to_answer};
 
 /// The maximum number of addresses that are learned from peers.
 const MAX_LEARNED: usize = 64;
@@ -79,10 +83,11 @@ const NEW_PEER_PAUSE: Duration = Duration::from_millis(25);
 /// The result of a bootstrap.
 #[derive(Debug)]
 pub(crate) enum End {
-    /// The directory belongs to the cluster that it has bootstrapped with the others.
-    Bootstrapped(Opened),
-    /// A cluster exists. Join it through one of these addresses.
-    Join(Opened, Vec<String>),
+    /// The directory belongs to the cluster that it has bootstrapped with the others, from this
+    /// record.
+    Bootstrapped(Opened, Membership),
+    /// A cluster exists, which this node must join.
+    Join(Opened, Sighting),
 }
 
 struct Bootstrap<'a> {
@@ -98,6 +103,9 @@ struct Bootstrap<'a> {
     /// Whether the DNS name that all nodes share as their seed has ever resolved to a bootstrapping
     /// node.
     name_resolves: bool,
+    /// This node was joining a cluster that has disappeared. Its list may be good only for joining,
+    /// so a conflict makes it wait for the next cluster.
+    was_joining: bool,
     began: Instant,
     reported: Option<(String, Instant)>,
 }
@@ -110,6 +118,8 @@ pub(crate) async fn run(
     cx: &Context,
     opened: Opened,
     given: &[String],
+    state: Option<InitialState>,
+    was_joining: bool,
     requests: &mut BootstrapRequests,
 ) -> Result<End> {
     let (addr, expect) = (cx.addr(), cx.host().config.bootstrap_expect);
@@ -125,6 +135,7 @@ pub(crate) async fn run(
         protocol: cx.host().config.newest_protocol(),
         agreed: opened.agreed()?,
         heard: Vec::new(),
+        state,
     };
     let bootstrap = Bootstrap {
         cx,
@@ -134,6 +145,7 @@ pub(crate) async fn run(
         present: BTreeSet::new(),
         conflict: None,
         name_resolves: false,
+        was_joining,
         began: Instant::now(),
         reported: None,
     };
@@ -148,7 +160,7 @@ impl Bootstrap<'_> {
             self.agreed_since = false;
             let mut round =
                 round::ask(self.cx.caller.clone(), self.me.clone(), self.asked(), timeout).boxed();
-            let Round { answers, failures, name_resolves } = loop {
+            let Round { answers, failures, name_resolves, claimant } = loop {
                 tokio::select! {
                     biased;
                     round = &mut round => break round,
@@ -156,7 +168,7 @@ impl Bootstrap<'_> {
                 }
             };
             self.name_resolves |= name_resolves;
-            if let Some(conflict) = self.conflict.take() {
+            if let Some(conflict) = self.conflict.take().filter(|_| !self.was_joining) {
                 return Err(conflict);
             }
             // Answers from before this node agreed to a record may be out of date.
@@ -165,6 +177,14 @@ impl Bootstrap<'_> {
             }
             self.record_answers(&answers);
             let step = decide(&self.me, &answers, ClusterId::random().map_err(random_failed)?);
+            let step = match (step, claimant) {
+                // That node gives up its claim when it sees the agreement, unless it has not asked.
+                (Step::Commit(_), Some(addr)) => {
+                    Step::Wait(format!("waiting for {addr}, which bootstraps a cluster with lead"))
+                }
+                (Step::Refuse(e), _) if self.was_joining => Step::Wait(e.to_string()),
+                (step, _) => step,
+            };
             match self.defer_if_unsafe(self.require_min_members(step)) {
                 Step::Adopt(record) => return self.commit(record, "adopted").await,
                 Step::Commit(record) => return self.commit(record, "bootstrapped").await,
@@ -319,11 +339,8 @@ impl Bootstrap<'_> {
                 }
             }
         }
-        let node_id = self.me.node_id;
-        let founder = Some(to_pb(&self.me));
         // NB: a failed send is harmless. A peer that has stopped waiting for the answer asks again.
-        let _ =
-            reply.send(pb::InfoAnswer { node_id, founder, reason, ..pb::InfoAnswer::default() });
+        let _ = reply.send(to_answer(&self.me, reason));
         Ok(self)
     }
 
@@ -358,17 +375,23 @@ impl Bootstrap<'_> {
         cx.group.set_waiting("");
         info!(cx.host().logger, "{} a cluster together with others", how;
             "cluster" => %record.cluster_id, "members" => members.join(" "));
-        Ok(End::Bootstrapped(blocking(move || opened.bootstrap(&record).map(|()| opened)).await?))
+        if let Some(source) = peer::proposer(&record).filter(|_| decide::has_source(&record)) {
+            warn!(cx.host().logger, "the Stores of the initial members begin with different states; \
+                all take that of one node, and vote once they have it"; "source" => source.node_id);
+        }
+        blocking(move || opened.bootstrap(&record).map(|()| End::Bootstrapped(opened, record)))
+            .await
     }
 
     fn join(self, through: String, answers: &Answers) -> End {
-        let members = answers.iter().filter(|(_, a)| matches!(a, Answer::Member { .. }));
-        let others = members.map(|(addr, _)| addr.clone()).filter(|addr| *addr != through);
-        let known = [through.clone()].into_iter().chain(others).collect();
-        let text = format!("joins the cluster through {through}");
-        self.cx.group.set_waiting(&text);
-        info!(self.cx.host().logger, "discovered a cluster, and asks to join"; "through" => through);
-        End::Join(self.opened, known)
+        let mut sighting = Sighting { through: vec![through], membership: None };
+        for (addr, answer) in answers {
+            let Answer::Member { membership, .. } = answer else { continue };
+            sighting.through.push(addr.clone());
+            let known = sighting.membership.into_iter().chain(membership.clone());
+            sighting.membership = known.max_by_key(|m| m.index);
+        }
+        End::Join(self.opened, sighting)
     }
 
     /// Reports what this node is waiting for, if that has changed or was logged long ago. Returns

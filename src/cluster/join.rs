@@ -5,6 +5,7 @@
 //! order. A join is idempotent by node id and incarnation, so a lost answer is harmless.
 
 mod advice;
+mod gone;
 
 use std::collections::BTreeSet;
 use std::pin::pin;
@@ -46,35 +47,10 @@ pub(super) const RECONNECT_INTERVAL: Duration =
 const FINAL_REFUSAL: u32 = 4;
 
 /// The cluster's answer to a successful join: the raft id of this node, and the membership.
-type Joined = (RaftId, Membership);
-
-/// The result of probing addresses for a cluster.
-#[derive(Debug, Default)]
-pub(crate) struct Probe {
-    /// The first address that belongs to a cluster, and that cluster.
-    pub(crate) cluster: Option<(String, ClusterId)>,
-    /// The addresses that answered, and belong to no cluster yet.
-    pub(crate) empty: Vec<String>,
-    /// The addresses that did not answer.
-    pub(crate) silent: Vec<String>,
-}
-
-/// Whether a cluster exists behind any of these addresses.
-pub(super) async fn find_cluster(cx: &Context, addrs: &[String]) -> Probe {
-    let answers = cx.caller.infos(addrs, cx.host().config.request_timeout.min(INFO_TIMEOUT)).await;
-    let silent = addrs.iter().filter(|addr| !answers.iter().any(|(a, _)| is_behind(a, addr)));
-    let mut probe = Probe { silent: silent.cloned().collect(), ..Probe::default() };
-    for (addr, info) in answers {
-        match ClusterId::from_slice(&info.cluster_id) {
-            Some(cluster) => probe.cluster = probe.cluster.or(Some((addr, cluster))),
-            None => probe.empty.push(addr),
-        }
-    }
-    probe
-}
+pub(super) type Joined = (RaftId, Membership);
 
 /// Whether `place` is `addr` itself, or one of the machines that `addr` resolves to.
-fn is_behind(place: &str, addr: &str) -> bool {
+pub(super) fn is_behind(place: &str, addr: &str) -> bool {
     let host = |addr: &str| addr.rsplit_once(':').map(|(host, _)| host.to_owned());
     place == addr || place.split_once('@').map(|(name, _)| name.to_owned()) == host(addr)
 }
@@ -82,13 +58,11 @@ fn is_behind(place: &str, addr: &str) -> bool {
 /// The leader of the cluster at these addresses, or any member if there is no leader by the
 /// deadline. None if there is no cluster.
 ///
-/// If this node `resumes` an existing directory, the first member's answer is enough: the others
-/// may need this node for a quorum.
-pub(crate) async fn find_leader(
-    cx: &Context,
-    addrs: &[String],
-    resumes: bool,
-) -> Option<(u64, String)> {
+/// If the directory of this node may hold data, the first member's answer is enough, because the
+/// others may need this node for a quorum. So is that of a node that claims the bootstrap, because
+/// it waits until the directory is open.
+pub(crate) async fn find_leader(cx: &Context, addrs: &[String]) -> Option<(u64, String)> {
+    let resumes = cx.host().view().entering.may_hold_data;
     let (caller, timeout) = (&cx.caller, cx.host().config.request_timeout);
     let mut retry = Retry::every(cx.host().config.heartbeat).within(timeout);
     let member = |info: &pb::InfoAnswer| !info.cluster_id.is_empty();
@@ -102,7 +76,8 @@ pub(crate) async fn find_leader(
         }
         // Any member is enough: it may need this node to elect a leader, and it redirects a new
         // node later.
-        let (addr, info) = answers.iter().find(|(_, info)| member(info))?;
+        let claimant = || answers.iter().find(|(_, info)| resumes && info.leader_id != 0);
+        let (addr, info) = answers.iter().find(|(_, info)| member(info)).or_else(claimant)?;
         if resumes || !retry.wait().await {
             return Some((info.node_id, addr.clone()));
         }
@@ -201,6 +176,36 @@ pub(super) async fn join(cx: &Context, identity: &Identity, known: &[String]) ->
                 },
                 _ = &mut pause => break,
             }
+        }
+    }
+}
+
+/// A cluster that a node has found while it was about to bootstrap one.
+#[derive(Debug)]
+pub(crate) struct Sighting {
+    /// The addresses that have reported it.
+    pub(super) through: Vec<String>,
+    pub(super) membership: Option<Membership>,
+}
+
+/// As [`join`], through the addresses of a sighting, and then the `known` ones. None if that cluster
+/// disappears, so that the node must bootstrap after all.
+pub(super) async fn join_unless_gone(
+    cx: &Context,
+    identity: &Identity,
+    Sighting { through, membership }: Sighting,
+    known: &[String],
+) -> Result<Option<Joined>> {
+    let (logger, first) = (&cx.host().logger, through.first().map_or("", String::as_str));
+    info!(logger, "discovered a cluster, and asks to join"; "through" => first);
+    cx.group.set_waiting(&format!("joins the cluster through {first}"));
+    let known = cx.others(through.iter().chain(known));
+    tokio::select! {
+        biased;
+        joined = join(cx, identity, &known) => joined.map(Some),
+        () = gone::until_gone(cx, &known, membership) => {
+            info!(logger, "no member of the cluster has data any more: bootstrapping again");
+            Ok(None)
         }
     }
 }

@@ -7,6 +7,7 @@
 
 use slog::info;
 
+use super::bootstrap::InitialState;
 use super::context::Context;
 use super::enter::{StartMode, enter};
 use super::join;
@@ -25,12 +26,13 @@ pub(crate) async fn enter_again(
     opened: Opened,
     mode: StartMode,
     known: Vec<String>,
+    state: Option<InitialState>,
     reopen: impl FnOnce(Opened, Identity) -> Result<Opened> + Send + 'static,
 ) -> Result<Opened> {
     let Some(through) = members_if_removed(cx, cx.others(mode.given().iter().chain(&known))).await
     else {
         cx.host().update_view(|view| view.may_rejoin = false);
-        return enter(cx, opened, mode, known).await;
+        return enter(cx, opened, mode, known, state).await;
     };
     let reason = "this node was removed from its cluster, and asks to join again (Config::rejoin)";
     info!(cx.host().logger, "{}", reason);

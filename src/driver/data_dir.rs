@@ -187,7 +187,8 @@ impl Opened {
         Ok(())
     }
 
-    /// Makes this directory an initial member of the cluster that this record describes.
+    /// Makes this directory an initial member of the cluster that this record describes. The log of
+    /// a learner stays empty, so that it begins with a snapshot of the leader (R48).
     ///
     /// # Errors
     /// Those of the log; `DataDir` when the record does not name this directory.
@@ -200,7 +201,8 @@ impl Opened {
                  it); empty it",
             ));
         };
-        if self.membership()?.as_ref() != Some(record) {
+        let votes = record.conf_state.voters.contains(&raft_id);
+        if votes && self.membership()?.as_ref() != Some(record) {
             self.storage.log.use_protocol(record.protocol);
             self.storage.log.append(&[bootstrap_batch(record)])?;
             self.recovered.compacted = BOOTSTRAP;

@@ -158,13 +158,24 @@ impl Caller {
         timeout: Duration,
         enough: &(dyn Fn(&pb::InfoAnswer) -> bool + Sync),
     ) -> Vec<(String, pb::InfoAnswer)> {
-        let places = self.places(addrs.to_vec()).await;
+        let kind = Some(pb::request::Kind::Info(pb::Info {}));
+        self.ask_all(addrs, pb::Request { kind, ..pb::Request::default() }, timeout, enough).await
+    }
+
+    /// As [`Caller::infos_until`], with this `Info` request.
+    pub(crate) async fn ask_all(
+        &self,
+        addrs: &[String],
+        request: pb::Request,
+        timeout: Duration,
+        enough: &(dyn Fn(&pb::InfoAnswer) -> bool + Sync),
+    ) -> Vec<(String, pb::InfoAnswer)> {
+        let (places, request) = (self.places(addrs.to_vec()).await, &request);
         let mut asked: FuturesUnordered<_> = places
             .iter()
-            .map(|addr| async move {
-                let kind = pb::request::Kind::Info(pb::Info {});
-                (addr, self.call(addr, None, kind, timeout).await)
-            })
+            .map(
+                |addr| async move { (addr, self.send(addr, None, request.clone(), timeout).await) },
+            )
             .collect();
         let mut answers = Vec::new();
         while let Some((addr, answer)) = asked.next().await {

@@ -1,5 +1,5 @@
 //! Records why peers are unreachable, for the log and the status: their handshake refusals, and
-//! connection errors.
+//! connection errors. Also records the peers that belong to another cluster.
 
 use std::fmt;
 use std::time::Duration;
@@ -15,6 +15,8 @@ use crate::types::{self, ClusterId, Member, NodeId, RaftId};
 
 /// How long a refusal is reported. Transports reconnect sooner, which renews it.
 const REFUSAL_TTL: Duration = Duration::from_secs(5);
+/// The most nodes of other clusters that are recorded at a time. The status names only one.
+const MAX_OTHERS: usize = 16;
 
 /// The latest refusal and connection error of each peer.
 #[derive(Debug, Default)]
@@ -24,6 +26,9 @@ pub(crate) struct PeerReports {
     failures: LiteMap<RaftId, String>,
     /// The last member of another cluster that connected, and when.
     foreign: Option<(Instant, Foreign)>,
+    /// The nodes of other clusters that this node lists, or that list it: when they were last seen,
+    /// and a description. The key is whether this node lists them, and their address.
+    others: LiteMap<(bool, String), (Instant, String)>,
 }
 
 /// A member of another cluster that treats this node as its peer.
@@ -121,6 +126,23 @@ impl PeerReports {
         let ours = view.cluster().map(|(cluster, _)| cluster);
         let (at, who) = self.foreign.as_ref()?;
         (at.elapsed() < REFUSAL_TTL && Some(who.cluster) != ours).then_some(who)
+    }
+
+    /// Records a node of another cluster, which `is_listed` by this node or lists it. Returns
+    /// whether that is new.
+    pub(crate) fn other_cluster(&mut self, addr: &str, is_listed: bool, text: String) -> bool {
+        self.others.retain(|_, (at, _)| at.elapsed() < REFUSAL_TTL);
+        let key = (is_listed, addr.to_owned());
+        (self.others.len() < MAX_OTHERS || self.others.contains_key(&key))
+            && self.others.insert(key, (Instant::now(), text)).is_none()
+    }
+
+    /// Describes a node of another cluster that was seen recently, preferably a listed one. Empty if
+    /// there is none.
+    pub(crate) fn elsewhere(&self, view: &View) -> String {
+        let recent = self.others.values().rfind(|(at, _)| at.elapsed() < REFUSAL_TTL);
+        let text = recent.map(|(_, text)| text.clone());
+        text.or_else(|| self.callers(view).map(Foreign::to_string)).unwrap_or_default()
     }
 
     /// Adds refusals and connection errors to the status. Returns false if there are none.

@@ -1,10 +1,11 @@
 //! The identity of this node, the applied membership, and the current addresses of the peers.
 
 use super::addresses::KnownAddresses;
+use super::introduction::Entering;
 use crate::error::Leader;
 use crate::protocol;
 use crate::transport::Peers;
-use crate::types::{ClusterId, Identity, Membership, RaftId};
+use crate::types::{ClusterId, Identity, Membership, NodeId, RaftId};
 
 /// This node's identity and its cluster, as of the last applied membership.
 #[derive(Clone, Debug, Default)]
@@ -23,6 +24,8 @@ pub(crate) struct View {
     pub(crate) may_rejoin: bool,
     /// Configured addresses at which to look for members.
     pub(crate) seeds: Vec<String>,
+    /// Matters only until this node has a cluster.
+    pub(crate) entering: Entering,
     /// Incremented when the membership changes or a peer's hello has new information.
     pub(crate) generation: u64,
 }
@@ -48,6 +51,14 @@ impl View {
         let member = self.membership.as_ref()?.by_node(reached.id)?;
         let is_hint = self.addresses.addr(member) == reached.addr && member.addr != reached.addr;
         is_hint.then_some(&member.addr)
+    }
+
+    /// The member that has this address in the membership, and is known to run at another.
+    pub(crate) fn moved_from(&self, addr: &str) -> Option<NodeId> {
+        let member = self.membership.as_ref()?.members.iter().find(|m| m.addr == addr)?;
+        let is_own = self.cluster().is_some_and(|(_, me)| me == member.raft_id);
+        let current = if is_own { &self.addr } else { self.addresses.addr(member) };
+        (current != addr).then_some(member.node_id)
     }
 
     /// The argument for `Transport::set_peers`. None until the node belongs to a cluster.

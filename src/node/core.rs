@@ -288,9 +288,10 @@ impl Core {
     /// was an election, even after a restart or after members have left.
     pub(super) fn awaits_members(&self) -> Option<usize> {
         let min = self.config.min_members;
-        let voters = self.membership.as_ref()?.conf_state.voters.len();
+        // Initial learners count, because only a leader can promote them (R48).
+        let members = self.membership.as_ref()?.members.len();
         let elected = self.raw.raft.raft_log.last_term() > BOOTSTRAP_TERM;
-        (voters < min && !elected).then_some(min)
+        (members < min && !elected).then_some(min)
     }
 
     /// Whether the engine may count this tick. A leader always ticks, so that check-quorum can

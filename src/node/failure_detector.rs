@@ -114,6 +114,19 @@ impl Core {
             || zoo::has(Bug::PromoteUncaught)
     }
 
+    /// Whether the Store of a member works: it has restored every snapshot that it was sent, and has
+    /// finished a round of applying within the last election timeout.
+    pub(super) fn has_applied(&self, id: RaftId) -> bool {
+        let peer = &self.peers[id];
+        // Release 0.1 answers heartbeats without an applied index.
+        let Some(applied) = peer.applied else { return peer.versions.is_some() };
+        let reached = peer.apply_round.and_then(|round| round.reached);
+        // A Store in memory begins again after a restart.
+        reached.is_some_and(|(index, at)| {
+            applied >= index && self.tick - at <= self.limits.election_tick
+        })
+    }
+
     /// Whether a member is active and keeps up with the log. A member whose disk or Store hangs
     /// still answers heartbeats, but does not help to commit.
     pub(super) fn acknowledges(&self, id: RaftId) -> bool {

@@ -10,6 +10,7 @@
 //! | `admitted` | the term, the role or the leader changes |
 //! | `versions` | the same, or the peer is silent for an election timeout |
 //! | `round` | the same, or the peer stops replicating, or it is promoted |
+//! | `apply_round` | the term, the role or the leader changes, or a snapshot is sent to the peer |
 //! | `preferred_since` | the peer is no longer a fit successor, or a transfer by weight begins |
 //! | `probe` | never; it is ignored in another term or at another index |
 //! | `transfer` | the driver reports the end of the transfer (H7) |
@@ -44,6 +45,8 @@ pub(super) struct Peer {
     pub(super) admitted: Option<u64>,
     /// The peer's current catch-up round.
     pub(super) round: Option<Round>,
+    /// How the peer's Store keeps up.
+    pub(super) apply_round: Option<ApplyRound>,
     /// The tick since which the peer has been able to take over leadership and has had a higher
     /// leadership weight than this leader.
     pub(super) preferred_since: Option<u64>,
@@ -87,6 +90,15 @@ pub(super) struct Round {
     pub(super) started: u64,
     /// The tick at which the previous round ended. None if it took an election timeout or longer.
     pub(super) caught_up: Option<u64>,
+}
+
+/// A round in which the Store of a member applies what was committed at its beginning. It may take
+/// any time, so that a Store that lags under load is still promoted.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct ApplyRound {
+    pub(super) target: Index,
+    /// The target of the previous round, and the tick at which the Store had reached it.
+    pub(super) reached: Option<(Index, u64)>,
 }
 
 /// An append with entries that was sent to a peer in the Probe state: see `probe_throttle`.
@@ -220,7 +232,7 @@ impl Peers {
     /// Resets the peer fields that a change of the term, the role or the leader invalidates.
     pub(super) fn on_role_change(&mut self, leader_changed: bool) {
         for (_, peer) in self.iter_mut() {
-            (peer.admitted, peer.versions, peer.round) = (None, None, None);
+            (peer.admitted, peer.versions, peer.round, peer.apply_round) = (None, None, None, None);
             if leader_changed {
                 (peer.applied, peer.disk_low, peer.acknowledged) = (None, false, None);
             }

@@ -2,6 +2,9 @@
 //!
 //! A program that was started on the wrong data directory fails on the commands there. It must not
 //! append or forward a command before that, because the right program would then fail on that one.
+//!
+//! If a cluster begins with learners, they are also held until a majority of its members votes, so
+//! that no write is acknowledged from a single disk (R48).
 
 use super::core::Core;
 use super::event::Proposal;
@@ -14,6 +17,8 @@ pub(super) struct Replay {
     /// because until then the commit index may lag behind the log.
     target: Option<Index>,
     done: bool,
+    /// The cluster has begun with learners, and most of its members do not vote yet.
+    awaits_voters: bool,
     /// A member has started, so a leader broadcasts the first commit of its term.
     broadcasts_commit: bool,
     /// The proposals that wait until the Store has replayed the log. Each holds a permit of the
@@ -55,7 +60,12 @@ impl Replay {
         if raft.leader_id != 0 && (raft.commit_to_current_term() || core.disk.space.is_low()) {
             self.target.get_or_insert(core.commit());
         }
-        self.done = self.target.is_some_and(|target| core.store.applied >= target);
+        if let Some(m) = core.membership.as_ref().filter(|m| self.awaits_voters || m.index == 1) {
+            let members = m.members.iter().filter(|member| !member.learner_only).count();
+            self.awaits_voters = 2 * m.conf_state.voters.len() <= members;
+        }
+        let has_replayed = self.target.is_some_and(|target| core.store.applied >= target);
+        self.done = has_replayed && !self.awaits_voters;
         if self.done { std::mem::take(&mut self.held) } else { Vec::new() }
     }
 }

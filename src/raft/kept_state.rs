@@ -9,14 +9,15 @@
 //! The log does not refer to that file. The first compaction deletes it, because a regular snapshot
 //! exists by then.
 
-use std::hash::{DefaultHasher, Hasher};
 use std::io::{self, Write};
 use std::panic::AssertUnwindSafe;
 use std::path::{Path, PathBuf};
 
 use futures::FutureExt;
+use sha2::{Digest as _, Sha256};
 use slog::{Logger, debug, warn};
 
+use crate::cluster::bootstrap::InitialState;
 use crate::driver::applier::capture::write_snapshot;
 use crate::driver::data_dir::{BOOTSTRAP, blocking};
 use crate::error::{Error, Result};
@@ -25,8 +26,8 @@ use crate::replica::batch::{panicked, reason_of};
 use crate::replica::whole_state::check_restore;
 use crate::snapshot::SnapshotReader;
 use crate::snapshot::dir::SnapshotDir;
-use crate::store::Store;
 use crate::store::stream::{Capture, Missing, Snapshot};
+use crate::store::{Store, digest};
 use crate::types::{Incarnation, Membership};
 
 const REMEDY: &str = "Before it replays the log, the node resets the Store with a snapshot that it \
@@ -120,7 +121,7 @@ async fn reset_to_initial_state<S: Store>(store: &mut S, start: Start) -> Result
         let mut hashing = Hashing::default();
         // Reading to the end verifies the checksum.
         io::copy(&mut snapshots.open_snapshot(BOOTSTRAP)?.into_body(), &mut hashing)?;
-        Ok(Some((snapshots.open_snapshot(BOOTSTRAP)?, hashing.0.finish())))
+        Ok(Some((snapshots.open_snapshot(BOOTSTRAP)?, hashing.finish())))
     };
     let Some(now) = fingerprint_of(store).await? else { return Ok(()) };
     let read = blocking(read).await.inspect_err(|error| {
@@ -147,9 +148,10 @@ async fn reset_to_initial_state<S: Store>(store: &mut S, start: Start) -> Result
     if fingerprint_of(store).await? == Some(first) {
         warn!(
             logger,
-            "the Store holds a state of an earlier run, but Store::applied returned None, so the \
-             Store was reset and the whole log is replayed. To avoid that at every start, \
-             implement Store::applied"
+            "the Store does not begin with the state of its first start, and Store::applied returned \
+             None, so it was reset to that state before the log is replayed. If the program has \
+             changed its initial contents, make that change with a command instead. If the Store \
+             keeps its state on disk, implement Store::applied"
         );
     }
     Ok(())
@@ -169,13 +171,32 @@ async fn capture<S: Store>(store: &S) -> Result<Option<Capture>> {
     }
 }
 
-/// A hash of the Store's snapshot, to compare states without holding them in memory.
-async fn fingerprint_of<S: Store>(store: &S) -> Result<Option<u64>> {
+/// The state of a Store that has applied nothing, for the other initial members. None if it cannot
+/// be captured; the failure is reported later.
+pub(crate) async fn initial_state<S: Store>(store: &S, version: u32) -> Option<InitialState> {
+    let Fingerprint { size, mut hash } = fingerprint_of(store).await.ok()??;
+    // Equal states have equal digests, even if their snapshots differ in order.
+    let view = AssertUnwindSafe(async { store.digest().await }).catch_unwind().await;
+    if let Ok(Ok(Some(view))) = view {
+        hash = blocking(move || view.compute().map_err(Error::fatal)).await.unwrap_or(hash);
+    }
+    let program = digest::program(version, store).id;
+    Some(InitialState { size, hash: hash as u32, program: program as u32 })
+}
+
+/// The size and a hash of a snapshot, to compare states without holding them in memory.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Fingerprint {
+    size: u64,
+    hash: u64,
+}
+
+async fn fingerprint_of<S: Store>(store: &S) -> Result<Option<Fingerprint>> {
     let Some(capture) = capture(store).await? else { return Ok(None) };
     let hashed = blocking(move || {
         let mut hashing = Hashing::default();
         capture.write_to(&mut hashing)?;
-        Ok(hashing.0.finish())
+        Ok(hashing.finish())
     });
     Ok(hashed.await.ok())
 }
@@ -183,11 +204,21 @@ async fn fingerprint_of<S: Store>(store: &S) -> Result<Option<u64>> {
 /// Hashes a snapshot. NB: CRC-32 would not work. If a Store ends its snapshots with their own
 /// CRC-32, all of them have the same CRC-32.
 #[derive(Default)]
-struct Hashing(DefaultHasher);
+struct Hashing {
+    hasher: Sha256,
+    size: u64,
+}
+
+impl Hashing {
+    fn finish(self) -> Fingerprint {
+        Fingerprint { size: self.size, hash: digest::first_word(self.hasher) }
+    }
+}
 
 impl Write for Hashing {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.0.write(bytes);
+        self.hasher.update(bytes);
+        self.size += bytes.len() as u64;
         Ok(bytes.len())
     }
 

@@ -3,7 +3,7 @@
 use std::io;
 use std::net::SocketAddr;
 use std::panic::catch_unwind;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -32,9 +32,18 @@ use crate::vfs::{MemVfs, RealVfs, Vfs};
 /// How long a name may take to be looked up.
 const LOOKUP: Duration = Duration::from_secs(2);
 
+/// The default data directory, without the node id at its end.
+const DEFAULT_DIR: &str = "raftline-";
+
 /// The canonical form of the address; unchanged if it is invalid.
 pub(super) fn canonical(transport: &dyn Transport, addr: String) -> String {
     transport.check_addr(&addr).unwrap_or(addr)
+}
+
+/// The canonical forms of a list of peers. A blank entry comes from splitting an empty list.
+pub(super) fn listed(transport: &dyn Transport, peers: Vec<String>) -> Vec<String> {
+    let peers = peers.into_iter().filter(|addr| !addr.trim().is_empty());
+    peers.map(|addr| canonical(transport, addr)).collect()
 }
 
 /// The address at which peers reach this node. In order of preference: `advertise_addr`, the
@@ -77,11 +86,24 @@ async fn own_name(listen: &str, given: &[String]) -> Option<String> {
     join_all(names.map(leads_here)).await.into_iter().flatten().next()
 }
 
-/// Whether the configured directory holds anything. False if that is unknown: the node's id
-/// is part of the default directory, and not known before it starts.
-pub(super) fn has_data(config: &Config, vfs: &dyn Vfs) -> bool {
-    let dir = config.data_dir.as_ref().filter(|_| config.durability == Durability::Fsync);
-    dir.is_some_and(|dir| vfs.list(dir).is_ok_and(|names| !names.is_empty()))
+/// Whether the data directory may hold anything. The name of the default directory ends in the node
+/// id, which is not known before the start, so that of any node counts.
+pub(super) fn may_hold_data(config: &Config, vfs: &dyn Vfs) -> bool {
+    let holds_files = |dir: &Path| match vfs.list(dir) {
+        Ok(names) => !names.is_empty(),
+        Err(e) => e.kind() != io::ErrorKind::NotFound,
+    };
+    let is_default =
+        |name: &str| name.strip_prefix(DEFAULT_DIR).is_some_and(|id| id.parse::<NodeId>().is_ok());
+    match (config.durability, &config.data_dir) {
+        (Durability::Volatile, _) => false,
+        (Durability::Fsync, Some(dir)) => holds_files(dir),
+        // `Vfs::list` omits directories.
+        (Durability::Fsync, None) => std::fs::read_dir(".").map_or(true, |entries| {
+            let mut names = entries.flatten().map(|entry| entry.file_name());
+            names.any(|name| name.to_str().is_some_and(is_default) && holds_files(name.as_ref()))
+        }),
+    }
 }
 
 /// The inputs of a start that are known before the data directory is read.
@@ -104,7 +126,8 @@ pub(super) fn open(
     lifetime: Option<&Arc<Lifetime>>,
 ) -> Result<Opened> {
     let (config, id) = (&host.config, given.id);
-    let dir = config.data_dir.clone().unwrap_or_else(|| PathBuf::from(format!("raftline-{id}")));
+    let dir =
+        config.data_dir.clone().unwrap_or_else(|| PathBuf::from(format!("{DEFAULT_DIR}{id}")));
     if config.rejoin && log.is_some() {
         let reason = "rejoining works only with the default log: turn off Config::rejoin, or do \
             not call Raft::with_log";
@@ -149,7 +172,12 @@ pub(super) fn open(
     if opened.identity.cluster.is_none() {
         Notes::new(vfs.clone(), dir.clone()).clear()?;
     }
-    opened.count()?;
+    // All initial members have agreed to such a record, so it takes effect regardless of this node.
+    // It is completed before any peer is answered.
+    match opened.interrupted_bootstrap()?.filter(|record| record.members.len() > 1) {
+        Some(record) => opened.bootstrap(&record)?,
+        None => opened.count()?,
+    }
     let moved = offline::live_addresses(&*vfs, &dir, membership.as_ref())?;
     host.override_addresses(membership.as_ref(), moved);
     Ok(opened)

@@ -11,9 +11,12 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use slog::{Logger, error, info, warn};
 
-use super::kept_state::{Start, prepare};
-use super::opening::{self, Given, canonical, has_data, open, own_addr, require_runtime};
+use super::kept_state::{Start, initial_state, prepare};
+use super::opening::{
+    self, Given, canonical, listed, may_hold_data, open, own_addr, require_runtime,
+};
 use crate::admin::remote::Remote;
+use crate::cluster::bootstrap::InitialState;
 use crate::cluster::context::Context;
 use crate::cluster::enter::{StartMode, enter};
 use crate::cluster::{discovery, join, leave, rejoin};
@@ -39,6 +42,7 @@ use crate::transport::Transport;
 use crate::transport::grpc::{GrpcOptions, GrpcTransport, RaftService};
 use crate::types::{Identity, Index, NodeId};
 use crate::vfs::Vfs;
+use crate::zoo::{self, Bug};
 
 /// The parts of a node that the user's program supplies, whichever transport it uses.
 pub(super) struct Program {
@@ -77,9 +81,17 @@ pub(super) struct Unstarted {
     pub(super) log: Option<SyncLog>,
     /// The file layer of the data directory.
     pub(super) vfs: Arc<dyn Vfs>,
-    /// The addresses that were passed to `find_leader_info`; `lead` asks them again before it
-    /// bootstraps a cluster.
-    asked: Mutex<Vec<String>>,
+    asked: Mutex<Asked>,
+}
+
+/// What the calls of `find_leader_info` were given, and have found.
+#[derive(Default)]
+struct Asked {
+    /// `lead` and `join` use these addresses, too.
+    peers: Vec<String>,
+    /// The last call has found no cluster. So a `lead` is the program's conclusion from that, and
+    /// joins a cluster that has appeared since.
+    found_none: bool,
 }
 
 impl fmt::Debug for Unstarted {
@@ -152,13 +164,31 @@ impl Unstarted {
         &self,
         peers: Vec<String>,
     ) -> BoxFuture<'_, Result<Option<(u64, String)>>> {
-        let Self { driver, asked, vfs, .. } = self;
+        let Self { driver, asked, vfs, log, .. } = self;
         Box::pin(async move {
+            let host = &driver.group.host;
+            let peers = listed(&*driver.transport, peers);
+            let may_hold_data = log.is_some() || may_hold_data(&host.config, &**vfs);
+            host.update_view(|view| {
+                let known = &mut lock(asked).peers;
+                for addr in &peers {
+                    if !known.contains(addr) {
+                        known.push(addr.clone());
+                    }
+                }
+                (view.seeds, view.entering.may_hold_data) = (known.clone(), may_hold_data);
+            });
             let cx = Context { caller: driver.serve("raftline")?, group: driver.group.clone() };
-            lock(asked).extend(peers.iter().cloned());
-            let resumes = has_data(&driver.group.host.config, &**vfs);
-            Ok(clock::with_timers(join::find_leader(&cx, &peers, resumes)).await)
+            let found = clock::with_timers(join::find_leader(&cx, &peers)).await;
+            lock(asked).found_none = found.is_none();
+            Ok(found)
         })
+    }
+
+    /// How `lead` starts this node.
+    pub(super) fn lead_mode(&self) -> StartMode {
+        let has_searched = lock(&self.asked).found_none && !zoo::has(Bug::LeadRefusesLate);
+        StartMode::Lead { has_searched }
     }
 
     /// Runs the node and logs how it ended, because the future is often spawned and its result read
@@ -199,10 +229,10 @@ impl Unstarted {
         let transport = driver.transport.clone();
         let mode = mode.map(|addr| canonical(&*transport, addr));
         let addr = own_addr(&*transport, &group.host.config, (addr, listen), mode.given()).await?;
-        let spell = |addr: &String| canonical(&*transport, addr.clone());
-        let peers: Vec<String> = group.host.config.peers.iter().map(spell).collect();
-        let known: Vec<String> = lock(&asked).iter().map(spell).chain(peers.clone()).collect();
-        let others = mode.given().iter().chain(&known).any(|other| *other != addr);
+        let peers = listed(&*transport, group.host.config.peers.clone());
+        let known = [lock(&asked).peers.clone(), peers].concat();
+        let seeds = [mode.given(), &known].concat();
+        let others = seeds.iter().any(|other| *other != addr);
         let store_applied = store.applied();
         let given = Given { id, store_applied, others };
         let log = log.map(|log| log.into_inner().unwrap_or_else(PoisonError::into_inner));
@@ -213,17 +243,20 @@ impl Unstarted {
             view.addr.clone_from(&addr);
             view.is_known = is_known;
             view.may_rejoin = group.host.config.rejoin;
-            view.seeds = [mode.given(), &peers].concat();
+            view.seeds = if zoo::has(Bug::AskedForgotten) { mode.given().to_vec() } else { seeds };
         });
         group.host.set_identity(opened.identity, opened.membership()?);
         let cx = Context { caller: driver.serve(&format!("raftline-{id}"))?, group: group.clone() };
         let entering = async {
+            let may_bootstrap = opened.identity.cluster.is_none()
+                && matches!(&mode, StartMode::Start { given } if !given.is_empty());
+            let (store, state) = state_to_compare(&driver, store, may_bootstrap).await?;
             let opened = match group.host.config.rejoin {
                 true => {
                     let reopen = opening::reopen(group.clone(), vfs.clone(), given);
-                    rejoin::enter_again(&cx, opened, mode, known, reopen).await?
+                    rejoin::enter_again(&cx, opened, mode, known, state, reopen).await?
                 }
-                false => enter(&cx, opened, mode, known).await?,
+                false => enter(&cx, opened, mode, known, state).await?,
             };
             make_ready(&driver, opened, vfs, store, store_applied).await
         };
@@ -241,6 +274,22 @@ impl Unstarted {
             "cluster" => cluster.map(|(c, _)| c.to_string()), "boot" => boot);
         tokio::join!(biased; driver.run(start), discovery::run(&group, &addr)).0
     }
+}
+
+/// The state with which the Store begins, if this node may become one of several initial members
+/// (R48). That of a durable Store may be the only copy of real data, and so is never replaced.
+async fn state_to_compare(
+    driver: &Driver,
+    store: IdempotentStore<dyn Store>,
+    may_bootstrap: bool,
+) -> Result<(IdempotentStore<dyn Store>, Option<InitialState>)> {
+    if !may_bootstrap || store.applied().is_some() {
+        return Ok((store, None));
+    }
+    let (inbox, lifetime) = (driver.group.inbox.clone(), driver.lifetime.clone());
+    let version = driver.group.host.config.program_version;
+    lend(store, lifetime, move |store| reentry::scope(inbox, initial_state(store, version)).boxed())
+        .await
 }
 
 /// Prepares the directory and the Store of a node that belongs to a cluster.

@@ -110,6 +110,12 @@ impl ChangeCall {
                 "node {node} is a member, and its data directory has not joined yet; start it, \
                  then retry"
             )),
+            Some((node, Progress::CatchingUp { matched, last })) if matched >= last => {
+                Error::unknown(format!(
+                    "node {node} is a learner and has not caught up yet: it holds the whole log, but \
+                     its Store may still restore or apply it; check its health, and retry later"
+                ))
+            }
             Some((node, Progress::CatchingUp { matched, last })) => Error::unknown(format!(
                 "node {node} is a learner and has not caught up yet: it holds the log up to index \
                  {matched} of {last}; retry later"

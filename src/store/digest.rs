@@ -156,7 +156,7 @@ impl fmt::Debug for StateHasher<'_> {
     }
 }
 
-fn first_word(hasher: Sha256) -> u64 {
+pub(crate) fn first_word(hasher: Sha256) -> u64 {
     u64::from_le_bytes(hasher.finalize().first_chunk().copied().unwrap_or_default())
 }
 

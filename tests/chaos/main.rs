@@ -8,6 +8,7 @@
 //! cargo test --release --test chaos -- gate                    # the main scenarios, two at a time
 //! cargo test --release --test chaos -- run --nodes 3 --ops 50000 --faults 40 --seed 7
 //! cargo test --release --test chaos -- found --times 10        # kills during bootstrap
+//! cargo test --release --test chaos -- plain --times 200       # hash_store, started with gaps
 //! cargo test --release --test chaos -- namespaces              # as root: network namespaces
 //! cargo test --release --test chaos -- disk-full               # as root: a small tmpfs
 //! cargo test --release --test chaos -- slow-link               # a snapshot over 2 Mbit/s
@@ -46,6 +47,7 @@ mod linux {
     pub(crate) mod node;
     pub(crate) mod once;
     pub(crate) mod places;
+    pub(crate) mod plain;
     pub(crate) mod process;
     pub(crate) mod proxy;
     pub(crate) mod replicas;

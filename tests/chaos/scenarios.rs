@@ -14,7 +14,7 @@ use crate::places::Program;
 use crate::run::{Plan, describe};
 use crate::suite::{GATE, SHORT, Suite};
 use crate::{
-    Failure, bootstrap, disk, flaps, groups, growth, locks, namespaces, node, once, places,
+    Failure, bootstrap, disk, flaps, groups, growth, locks, namespaces, node, once, places, plain,
     process, run, slow, storage, tenants, upgrade,
 };
 
@@ -77,6 +77,12 @@ enum What {
         #[arg(long, default_value_t = 10)]
         times: usize,
     },
+    /// Starts the example hash_store as three and as five processes, with random gaps.
+    Plain {
+        /// Number of runs per cluster size.
+        #[arg(long, default_value_t = 10)]
+        times: usize,
+    },
     /// Fills the disk of one node. SKIPPED unless root.
     DiskFull,
     /// Transfers a snapshot over a link of 2 Mbit/s.
@@ -122,7 +128,7 @@ enum What {
         #[arg(long, default_value_t = 5)]
         rest: u64,
     },
-    /// Runs all scenarios except `found`, `growth` and `upgrade`. Without `--state`, `storage` runs on both
+    /// Runs all scenarios except `found`, `plain`, `growth` and `upgrade`. Without `--state`, `storage` runs on both
     /// databases, and the others on the kv example. With it, `groups` is left out.
     Gate,
     /// Kills, pauses and partitions a small kv cluster and one with groups. Takes under a minute,
@@ -142,7 +148,9 @@ pub(crate) async fn main() -> ExitCode {
     let done = match (&what, args.state) {
         (What::Node(flags), database) => node::run(flags, database).await,
         (What::Storage { .. }, None) => Err("give --state sqlite or --state redb".into()),
-        (What::Upgrade { .. }, Some(_)) => Err("upgrade runs an example: omit --state".into()),
+        (What::Upgrade { .. } | What::Plain { .. }, Some(_)) => {
+            Err("this scenario runs an example: omit --state".into())
+        }
         (What::Groups { .. } | What::Growth { .. }, Some(_)) => {
             Err("groups keeps its state in memory: omit --state".into())
         }
@@ -243,6 +251,7 @@ fn program(args: &Args, what: &What) -> Result<Program, Failure> {
         What::Upgrade { example: Example::Locks, .. } => {
             example(args, "lockctl").and_then(|_| example(args, "locks"))?
         }
+        What::Plain { .. } => example(args, "hash_store")?,
         _ => example(args, "kv")?,
     }))
 }
@@ -291,6 +300,7 @@ fn name(scenario: &What, database: Option<Database>) -> String {
         What::Run { nodes, .. } => format!("{nodes} nodes behind proxies"),
         What::Namespaces { nodes, .. } => format!("{nodes} nodes in namespaces"),
         What::Found { .. } => "bootstrap".to_owned(),
+        What::Plain { .. } => "plain program".to_owned(),
         What::DiskFull => "full disk".to_owned(),
         What::SlowLink => "slow link".to_owned(),
         What::Flaps => "flapping links".to_owned(),
@@ -333,6 +343,7 @@ async fn perform(
             Ok(describe(&run::run(&plan(ops, faults, Kind::CUTS.to_vec()), &mut cluster).await?))
         }
         What::Found { times } => bootstrap::run(times, program, dir, seed).await,
+        What::Plain { times } => plain::run(times, &program.path, dir, seed).await,
         What::DiskFull => {
             let small = match disk::Small::mount(&dir.join("small")) {
                 Ok(small) => small,

@@ -29,6 +29,7 @@ mod monitoring;
 mod offline;
 mod own_transport;
 mod parts;
+mod plain;
 mod ported;
 mod raftctl;
 mod reach;

@@ -1,5 +1,5 @@
-//! `prove lifecycle` and `prove groups`: simulate whole nodes with many seeds, or print the trace of
-//! one.
+//! `prove lifecycle`, `plain` and `groups`: simulate whole nodes with many seeds, or print the trace
+//! of one.
 
 use std::ops::Range;
 use std::process::ExitCode;

@@ -27,7 +27,7 @@ use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 use raftline::testing::crash_states::{flips, io_faults};
-use raftline::testing::sim::lifecycle::{self as nodes, groups};
+use raftline::testing::sim::lifecycle::{self as nodes, groups, plain};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -74,6 +74,8 @@ enum Check {
     Sim(sim::Args),
     /// Simulates whole nodes from their bootstrap on, with many seeds.
     Lifecycle(lifecycle::Args),
+    /// Simulates whole nodes that call find_leader_info, and then join or lead.
+    Plain(lifecycle::Args),
     /// Simulates whole nodes with many groups, with many seeds.
     Groups(lifecycle::Args),
     /// Runs the planner of many groups on models of clusters.
@@ -95,6 +97,7 @@ fn main() -> ExitCode {
     match Args::parse().check {
         Check::Sim(args) => sim::run(&args),
         Check::Lifecycle(args) => lifecycle::run(&args, "lifecycle", nodes::check, nodes::trace),
+        Check::Plain(args) => lifecycle::run(&args, "plain", plain::check, plain::trace),
         Check::Groups(args) => lifecycle::run(&args, "groups", groups::check, groups::trace),
         Check::Planner(args) => planner::run(&args),
         Check::CrashStates(args) => crash_states::run(&args),

@@ -95,6 +95,7 @@ fn budget(layer: Layer) -> String {
         Layer::Sim(seeds) => format!("sim, {seeds} seeds"),
         Layer::Lean(seeds, _) => format!("sim leaning, {seeds} seeds"),
         Layer::Lifecycle(seeds) => format!("lifecycle, {seeds} seeds"),
+        Layer::Plain(seeds) => format!("plain, {seeds} seeds"),
         Layer::Groups(seeds) => format!("groups, {seeds} seeds"),
         Layer::Planner(seeds) => format!("planner, {seeds} seeds"),
         Layer::Skips(seeds) => format!("skips, {seeds} seeds"),
@@ -127,7 +128,7 @@ fn weight(layer: Layer) -> u64 {
     match layer {
         Layer::Sim(seeds) | Layer::Lean(seeds, _) | Layer::Lifecycle(seeds) => seeds * 100,
         Layer::CrashStates(cases) | Layer::Skips(cases) | Layer::Planner(cases) => cases,
-        Layer::SharedLog(cases) | Layer::Groups(cases) => cases * 100,
+        Layer::SharedLog(cases) | Layer::Groups(cases) | Layer::Plain(cases) => cases * 100,
         Layer::IoFaults | Layer::Flips => u64::MAX,
     }
 }
@@ -236,6 +237,10 @@ fn child(name: &str, first: u64) -> ExitCode {
         Layer::Lean(seeds, knobs) => simulate(first, seeds, knobs),
         Layer::Lifecycle(seeds) => {
             let report = sim::lifecycle::check(first..first + seeds, 1, false);
+            (report.cases, first_line(report))
+        }
+        Layer::Plain(seeds) => {
+            let report = sim::lifecycle::plain::check(first..first + seeds, 1, false);
             (report.cases, first_line(report))
         }
         Layer::Groups(seeds) => {

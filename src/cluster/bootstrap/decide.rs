@@ -5,10 +5,12 @@
 //! in `tests`). [`super`] describes the protocol and why it is safe. The rules:
 //! - a node that sees a cluster joins it, and does not bootstrap;
 //! - a bootstrap needs all initial members to be running, empty and configured alike;
-//! - the one with the lowest node id proposes, and commits once every other one has agreed;
+//! - the one with the lowest node id proposes, or the [`source`] of the state, and commits once
+//!   every other one has agreed;
 //! - a node agrees to one record at a time, and to records of other initial members only once
 //!   the earlier one can never take effect.
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
@@ -72,7 +74,8 @@ pub(crate) fn decide(me: &BootstrapPeer, answers: &Answers, fresh: ClusterId) ->
         Ok(group) => group,
         Err(text) => return Step::Wait(text),
     };
-    let Some(proposer) = group.first().filter(|first| first.incarnation != me.incarnation) else {
+    let proposer = source(&group).or(group.first().copied());
+    let Some(proposer) = proposer.filter(|first| first.incarnation != me.incarnation) else {
         return propose(me, &group, fresh);
     };
     Step::Wait(format!(
@@ -108,6 +111,31 @@ pub(crate) fn record<'a>(
     Membership { cluster_id, index: BOOTSTRAP.index, conf_state, members, next_raft_id, protocol }
 }
 
+/// The initial member whose state the others must take, because their Stores begin with different
+/// ones (R48). The largest state is chosen, so that an empty Store never replaces initial contents.
+fn source<'a>(group: &[&'a BootstrapPeer]) -> Option<&'a BootstrapPeer> {
+    let states: Vec<_> = group.iter().map(|c| c.state).collect::<Option<_>>()?;
+    let first = states.first()?;
+    let differ = states.iter().all(|state| state.program == first.program)
+        && states.iter().any(|state| state.hash != first.hash);
+    let largest = group.iter().min_by_key(|c| Reverse(c.state.map(|state| state.size)));
+    largest.copied().filter(|_| differ && !zoo::has(Bug::FoundersDiffer))
+}
+
+/// The record in which only this member votes, and the others are learners.
+fn with_source(mut record: Membership, source: Option<NodeId>) -> Membership {
+    if let Some(source) = source.and_then(|id| record.by_node(id)).map(|m| m.raft_id) {
+        let conf = &mut record.conf_state;
+        (conf.voters, conf.learners) = conf.voters.iter().partition(|id| **id == source);
+    }
+    record
+}
+
+/// Whether the other initial members take the state of the proposer of this record.
+pub(crate) fn has_source(record: &Membership) -> bool {
+    !record.conf_state.learners.is_empty()
+}
+
 /// Whether a node may agree to a record that another one proposes.
 ///
 /// # Errors
@@ -126,7 +154,7 @@ pub(crate) fn may_agree(
         return Err("the proposed initial membership is malformed".to_owned());
     }
     if proposer(proposed).is_none_or(|p| p.incarnation != from.incarnation) {
-        return Err("the sender is not the proposer (the member with the lowest id)".to_owned());
+        return Err("the sender is not the proposer (the voter with the lowest id)".to_owned());
     }
     if names(proposed, me).is_none_or(|m| m.addr != me.addr) {
         return Err("the proposal names another data directory or address for this node".to_owned());
@@ -147,7 +175,9 @@ pub(crate) fn may_agree(
 fn is_record(m: &Membership) -> bool {
     let members = m.members.iter().map(|m| (m.node_id, m.incarnation, m.addr.as_str()));
     let ids: BTreeSet<NodeId> = m.members.iter().map(|m| m.node_id).collect();
-    *m == record(m.cluster_id, m.protocol, members) && ids.len() == m.members.len()
+    let source = proposer(m).filter(|_| has_source(m)).map(|source| source.node_id);
+    *m == with_source(record(m.cluster_id, m.protocol, members), source)
+        && ids.len() == m.members.len()
 }
 
 /// The member with this node's id and incarnation.
@@ -408,12 +438,12 @@ fn all_seeds<'a>(me: &'a BootstrapPeer, answers: &'a Answers) -> BTreeSet<&'a st
     theirs.chain([me]).flat_map(|c| c.config.addrs.iter().map(String::as_str)).collect()
 }
 
-/// The step of the proposer, the initial member with the lowest id: it collects the agreement of
-/// the others, then commits.
+/// The step of the proposer: it collects the agreement of the others, then commits.
 fn propose(me: &BootstrapPeer, group: &[&BootstrapPeer], fresh: ClusterId) -> Step {
     let protocol = group.iter().map(|c| c.protocol).min().unwrap_or(protocol::OLDEST);
     let members = |cluster| {
-        record(cluster, protocol, group.iter().map(|c| (c.node_id, c.incarnation, c.addr.as_str())))
+        let members = group.iter().map(|c| (c.node_id, c.incarnation, c.addr.as_str()));
+        with_source(record(cluster, protocol, members), source(group).map(|c| c.node_id))
     };
     let Some(own) = me.agreed.as_ref().filter(|r| **r == members(r.cluster_id)) else {
         return Step::Propose(members(fresh));

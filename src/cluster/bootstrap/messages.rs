@@ -71,11 +71,15 @@ pub(super) fn config_mismatch(me: &BootstrapPeer, other: &BootstrapPeer) -> Stri
     )
 }
 
-pub(super) fn same_id(id: NodeId, here: &str, there: &str) -> String {
+pub(in crate::cluster) fn same_id(id: NodeId, here: &str, there: &str) -> String {
     format!(
         "node id {id} is used by the node at {here} and by the one at {there}; give every node an \
          id of its own"
     )
+}
+
+pub(in crate::cluster) fn same_addr(addr: &str, one: NodeId, other: NodeId) -> String {
+    format!("nodes {one} and {other} both advertise {addr}; give every node an address of its own")
 }
 
 pub(super) fn itself(me: &BootstrapPeer, addr: &str) -> Error {
@@ -142,8 +146,7 @@ pub(super) fn missing<'a>(
             Some(Answer::Other) => {
                 format!(
                     "{addr} (answers, but takes no part in a bootstrap: it was started with lead \
-                     or join, or is joining a cluster. If all data directories are lost, stop \
-                     every node before the first starts again)"
+                     or join, or tries to join a cluster; its health has the details)"
                 )
             }
             Some(Answer::Empty(c)) if c.addr != *addr => {

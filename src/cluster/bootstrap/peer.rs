@@ -19,6 +19,18 @@ pub(crate) struct BootstrapPeer {
     pub(crate) agreed: Option<Membership>,
     /// Addresses of further peers that the node has learned of.
     pub(crate) heard: Vec<String>,
+    /// None if the Store is durable, or the node runs an earlier release.
+    pub(crate) state: Option<InitialState>,
+}
+
+/// A fingerprint of the state with which a Store begins.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct InitialState {
+    /// The bytes of its snapshot.
+    pub(crate) size: u64,
+    pub(crate) hash: u32,
+    /// Identifies the program. Only the hashes of one program are comparable (R33).
+    pub(crate) program: u32,
 }
 
 /// What one address answered.
@@ -35,9 +47,10 @@ pub(crate) enum Answer {
 /// The answers of one round, by address. An address that did not answer is missing.
 pub(crate) type Answers = LiteMap<String, Answer>;
 
-/// The proposer of a record: the initial member with the lowest node id.
+/// The proposer of a record: the voter with the lowest node id.
 pub(crate) fn proposer(record: &Membership) -> Option<&Member> {
-    record.members.iter().min_by_key(|m| m.node_id)
+    let voters = record.members.iter().filter(|m| record.conf_state.voters.contains(&m.raft_id));
+    voters.min_by_key(|m| m.node_id)
 }
 
 /// The peers that answered and take part in a bootstrap.

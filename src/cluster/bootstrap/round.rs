@@ -10,7 +10,7 @@ use litemap::LiteMap;
 use super::config::BootstrapConfig;
 use super::decide::is_conclusive;
 use super::messages::{self, Failures};
-use super::peer::{Answer, Answers, BootstrapPeer, proposer};
+use super::peer::{Answer, Answers, BootstrapPeer, InitialState, proposer};
 use crate::host::caller::Caller;
 use crate::pb::{self, request::Kind, response::Kind as Reply};
 use crate::protocol;
@@ -25,6 +25,8 @@ pub(super) struct Round {
     pub(super) failures: Failures,
     /// Whether the DNS name that all nodes share as their seed resolved to a bootstrapping node.
     pub(super) name_resolves: bool,
+    /// The address of a node that is about to bootstrap a cluster of one (R47).
+    pub(super) claimant: Option<String>,
 }
 
 /// Asks these addresses for their state. If this node is the proposer of a bootstrap record, the
@@ -40,7 +42,7 @@ pub(super) async fn ask(
     let question = Kind::Found(Box::new(pb::Found { from: Some(to_pb(&me)), propose }));
     let ask = |place: String| async {
         let answer = match caller.call(&place, None, question.clone(), timeout).await {
-            Ok(Some(Reply::Info(info))) => Ok(from_pb(info)),
+            Ok(Some(Reply::Info(info))) => Ok(info),
             Ok(_) => Err(None),
             Err(error) => Err(messages::cause(error)),
         };
@@ -57,6 +59,10 @@ pub(super) async fn ask(
     let mut asked: FuturesUnordered<_> = silent.iter().cloned().map(ask).collect();
     while let Some((place, answer)) = asked.next().await {
         silent.remove(&place);
+        if answer.as_ref().is_ok_and(|info| info.cluster_id.is_empty() && info.leader_id != 0) {
+            round.claimant = Some(place.clone());
+        }
+        let answer = answer.map(from_pb);
         let is_behind = |addr: &str| places.get(addr).is_some_and(|all| all.contains(&place));
         let by_common = common.is_some_and(is_behind);
         round.name_resolves |= by_common && matches!(answer, Ok(Answer::Empty(_)));
@@ -80,7 +86,17 @@ pub(super) async fn ask(
     round
 }
 
-pub(super) fn to_pb(c: &BootstrapPeer) -> pb::Founder {
+/// The answer of this node to a peer, with the `reason` why it has not agreed to a proposal.
+pub(super) fn to_answer(me: &BootstrapPeer, reason: String) -> pb::InfoAnswer {
+    // `Founder` can get no field, and these two have no other use before there is a cluster.
+    let (boot, raft_id) = me.state.map_or((0, 0), |InitialState { size, hash, program }| {
+        (size + 1, u64::from(program) << 32 | u64::from(hash))
+    });
+    let (node_id, founder) = (me.node_id, Some(to_pb(me)));
+    pb::InfoAnswer { node_id, founder, reason, boot, raft_id, ..pb::InfoAnswer::default() }
+}
+
+fn to_pb(c: &BootstrapPeer) -> pb::Founder {
     pb::Founder {
         node_id: c.node_id,
         incarnation: Bytes::copy_from_slice(&c.incarnation.to_bytes()),
@@ -105,6 +121,7 @@ pub(super) fn peer_from_pb(p: pb::Founder) -> Option<BootstrapPeer> {
         protocol: protocol::or_oldest(p.protocol),
         agreed: p.agreed.map(Membership::from_pb).transpose().ok()?,
         heard: p.heard,
+        state: None,
     })
 }
 
@@ -114,5 +131,8 @@ fn from_pb(info: pb::InfoAnswer) -> Answer {
         let membership = membership.filter(|m| m.cluster_id == cluster);
         return Answer::Member { node_id: info.node_id, cluster, membership };
     }
-    info.founder.and_then(peer_from_pb).map_or(Answer::Other, Answer::Empty)
+    let (hash, program) = (info.raft_id as u32, (info.raft_id >> 32) as u32);
+    let state = info.boot.checked_sub(1).map(|size| InitialState { size, hash, program });
+    let peer = info.founder.and_then(peer_from_pb);
+    peer.map_or(Answer::Other, |peer| Answer::Empty(BootstrapPeer { state, ..peer }))
 }

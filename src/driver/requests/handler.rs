@@ -10,6 +10,7 @@
 //! - a node that is not the leader refuses a request with a leader hint and never forwards it, so
 //!   nodes with stale leaders cannot forward in a loop.
 
+mod info;
 mod propose;
 
 use std::sync::{Arc, OnceLock};
@@ -97,25 +98,6 @@ impl PeerHandler {
         }
     }
 
-    fn info(&self) -> pb::InfoAnswer {
-        let view = self.group.host.view();
-        let cluster_id = view.cluster().map(|(id, _)| Bytes::copy_from_slice(&id.to_bytes()));
-        let leader = self.group.leader();
-        let (leader_id, leader_addr) = leader.map_or((0, String::new()), |l| (l.id, l.addr));
-        pb::InfoAnswer {
-            node_id: view.identity.map_or(0, |i| i.node_id),
-            cluster_id: cluster_id.unwrap_or_default(),
-            leader_id,
-            leader_addr,
-            membership: view.membership.as_ref().map(Membership::to_pb),
-            places: view.addresses.beside().map(str::to_owned).collect(),
-            raft_id: view.cluster().map_or(0, |(_, me)| me),
-            boot: view.identity.map_or(0, |i| i.boot),
-            addr: view.addr.clone(),
-            ..pb::InfoAnswer::default()
-        }
-    }
-
     /// Posts a request of a peer and waits for its answer.
     async fn ask<T>(&self, event: impl FnOnce(Reply<T>) -> Event) -> Result<T> {
         self.group.ask(self.group.host.config.request_timeout, event).await
@@ -132,10 +114,18 @@ impl PeerHandler {
             return Err(Error::Membership(versions::too_old(join.program, program).to_string()));
         }
         let change = self.group.host.normalize_addr(changes::from_join(join)?)?;
-        let Change::Join { node_id, incarnation, .. } = change else {
+        let Change::Join { node_id, incarnation, addr, .. } = change.clone() else {
             return Err(Error::Membership("a request to join of an unknown kind".to_owned()));
         };
-        let Changed { membership, .. } = self.ask(|reply| Event::Change { change, reply }).await?;
+        let joined = self.ask(|reply| Event::Change { change, reply }).await;
+        // A refusal would be final, but the address is free once that member has recorded its move.
+        if let (Err(Error::Membership(_)), Some(moved)) =
+            (&joined, self.group.host.view().moved_from(&addr).filter(|id| *id != node_id))
+        {
+            let reason = format!("node {moved} has left {addr}, and has not recorded that yet");
+            return Err(Error::NotReady { reason });
+        }
+        let Changed { membership, .. } = joined?;
         let member = membership.by_incarnation(node_id, incarnation);
         let Some(raft_id) = member.map(|m| m.raft_id) else {
             return Err(Error::unknown("the node that joined is not in the membership"));
@@ -240,13 +230,8 @@ impl PeerHandler {
             };
         };
         match kind {
-            Kind::Info(_) => Ok(Answer::Info(self.info())),
-            // `Found` is a peer's request to bootstrap a cluster. If no bootstrap is in progress
-            // here, answer it like `Info`.
-            Kind::Found(found) => {
-                let info = self.group.host.bootstrap.ask(*found).await;
-                Ok(Answer::Info(info.unwrap_or_else(|| self.info())))
-            }
+            Kind::Info(_) => Ok(Answer::Info(self.info(&request.order).await)),
+            Kind::Found(found) => Ok(Answer::Info(self.found(*found).await)),
             _ if !self.group.leads() => Err(Error::NotLeader { leader: self.group.leader() }),
             Kind::Join(join) => self.join(join).await,
             Kind::Propose(propose) => Ok(self.propose(propose).await),

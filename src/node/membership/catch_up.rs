@@ -7,13 +7,14 @@ use super::plan::{Plan, Planner, Verdict, may_promote};
 use super::propose;
 use super::target::Target;
 use crate::node::core::Core;
-use crate::node::peers::Round;
+use crate::node::peers::{ApplyRound, Round};
 use crate::types::Member;
 
 /// Starts a new catch-up round for every member that has reached the target index of its last one.
 pub(super) fn advance_rounds(core: &mut Core) {
     let Some(membership) = &core.membership else { return };
     let (own, last, tick) = (core.raft_id(), core.last_index(), core.tick);
+    let commit = core.commit();
     for id in membership.members.iter().map(|m| m.raft_id).filter(|id| *id != own) {
         let Some(progress) = core.raw.raft.prs().get(id) else { continue };
         // A voter gets a longer limit than a learner, so that one late heartbeat does not make it
@@ -35,6 +36,10 @@ pub(super) fn advance_rounds(core: &mut Core) {
         if progress.matched >= round.target {
             let fast = tick - round.started < core.limits.election_tick;
             *round = Round { caught_up: fast.then_some(tick), ..fresh };
+        }
+        let round = peer.apply_round.get_or_insert(ApplyRound { target: commit, reached: None });
+        if peer.applied >= Some(round.target) {
+            *round = ApplyRound { target: commit, reached: Some((round.target, tick)) };
         }
     }
 }

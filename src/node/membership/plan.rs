@@ -8,7 +8,7 @@
 //!   section 4.3).
 //! - A lost data directory is replaced in one change: its raft id is removed, and a new one is
 //!   added as a learner. A directory that is still active is never replaced, so that a mistyped
-//!   node id cannot remove a healthy member.
+//!   node id cannot remove a healthy member. Nor does a node join at the address of an active one.
 
 use std::collections::BTreeSet;
 
@@ -20,7 +20,6 @@ use crate::error::Error;
 use crate::node::conf_change;
 use crate::node::core::Core;
 use crate::node::event::Change;
-use crate::node::snapshots::pins;
 use crate::pb;
 use crate::sort::Sort;
 use crate::types::{
@@ -104,11 +103,22 @@ impl<'a> Planner<'a> {
 
     /// A data directory asks to join. `joiner` has no raft id yet.
     fn plan_join(&self, joiner: Member, since: u64) -> Result<Verdict, Error> {
-        let Self { core, membership: m } = *self;
+        let m = self.membership;
         if let Some(known) = m.by_incarnation(joiner.node_id, joiner.incarnation) {
             return Ok(record(known, Member { addr: joiner.addr, ..known.clone() }));
         }
         check_new(&joiner)?;
+        let others = m.members.iter().filter(|m| m.has_joined() && m.node_id != joiner.node_id);
+        for holder in others.filter(|holder| holder.addr == joiner.addr) {
+            let taken = Error::Membership(format!(
+                "node {} is a member at {}, and is still active. Give node {} an address of its \
+                 own; with Config::reuseport, two processes can listen on one port",
+                holder.node_id, holder.addr, joiner.node_id
+            ));
+            if let Some(verdict) = self.while_active(holder.raft_id, since, taken) {
+                return verdict;
+            }
+        }
         let Some(known) = m.by_node(joiner.node_id) else {
             return self.plan_with(|t| t.admit(Member { raft_id: next_raft_id(m), ..joiner }));
         };
@@ -123,15 +133,9 @@ impl<'a> Planner<'a> {
              been silent for an election timeout",
             known.node_id, known.addr
         ));
-        let (old, peer, timeout) =
-            (known.raft_id, &core.peers[known.raft_id], core.limits.election_tick);
-        // Messages of the old process that were in flight may arrive shortly after the request.
-        if old == core.raft_id() || peer.heard >= Some(since + 2 * core.limits.heartbeat_tick) {
-            return Err(alive);
-        }
-        let starts = |at| peer.heard < Some(at) && core.tick - at <= STARTUP_TIMEOUTS * timeout;
-        if core.silent_ticks_as_leader(old) <= timeout || peer.admitted.is_some_and(starts) {
-            return Ok(Verdict::Wait(alive));
+        let old = known.raft_id;
+        if let Some(verdict) = self.while_active(old, since, alive) {
+            return verdict;
         }
         let learner_only = known.learner_only || joiner.learner_only;
         let new =
@@ -147,6 +151,21 @@ impl<'a> Planner<'a> {
             Some(reason) if !target.voters.is_empty() => Ok(Verdict::Blocked(reason)),
             _ => self.plan_target(target),
         }
+    }
+
+    /// The verdict on a join that needs the id or the address of a member, which may still run. None
+    /// once that member has been silent for an election timeout.
+    fn while_active(&self, id: RaftId, since: u64, error: Error) -> Option<Result<Verdict, Error>> {
+        let (core, peer, timeout) =
+            (self.core, &self.core.peers[id], self.core.limits.election_tick);
+        // Messages of the old process that were in flight may arrive shortly after the request.
+        if id == core.raft_id() || peer.heard >= Some(since + 2 * core.limits.heartbeat_tick) {
+            return Some(Err(error));
+        }
+        let starts = |at| peer.heard < Some(at) && core.tick - at <= STARTUP_TIMEOUTS * timeout;
+        let may_run =
+            core.silent_ticks_as_leader(id) <= timeout || peer.admitted.is_some_and(starts);
+        may_run.then_some(Ok(Verdict::Wait(error)))
     }
 
     fn plan_remove(&self, known: Option<&Member>) -> Result<Verdict, Error> {
@@ -206,9 +225,7 @@ impl<'a> Planner<'a> {
             return Ok(DONE);
         }
         match self.plan_vote(known)? {
-            Verdict::Unchanged(progress) => {
-                self.refuse_or_wait(not_caught_up(known.node_id, progress))
-            }
+            Verdict::Unchanged(_) => self.refuse_vote(known),
             other => Ok(other),
         }
     }
@@ -264,7 +281,7 @@ impl<'a> Planner<'a> {
         for node_id in voters {
             let known = member(self.membership, *node_id)?;
             if !self.votes(known) && !may_promote(self.core, known) {
-                return self.refuse_or_wait(not_caught_up(*node_id, self.progress(known)));
+                return self.refuse_vote(known);
             }
             target.set_voter(known);
         }
@@ -354,6 +371,21 @@ impl<'a> Planner<'a> {
         if self.core.is_new_leader() { Ok(Verdict::Wait(error)) } else { Err(error) }
     }
 
+    /// Refuses the vote to a learner that has not caught up. If only its Store is behind, the change
+    /// waits first, because the leader learns of that Store's progress a heartbeat late.
+    fn refuse_vote(&self, learner: &Member) -> Result<Verdict, Error> {
+        if !self.core.has_caught_up(learner.raft_id) {
+            return self.refuse_or_wait(not_caught_up(learner.node_id, self.progress(learner)));
+        }
+        Ok(Verdict::Wait(Error::Membership(format!(
+            "node {} has not caught up: its Store has applied the log up to index {} of {}. Check \
+             its health and retry, or use add_voter, which waits",
+            learner.node_id,
+            self.core.applied_by(learner.raft_id).unwrap_or(0),
+            self.core.commit()
+        ))))
+    }
+
     fn votes(&self, member: &Member) -> bool {
         self.membership.role(member.raft_id) == Some(MemberRole::Voter)
     }
@@ -425,5 +457,7 @@ fn next_raft_id(m: &Membership) -> RaftId {
 /// Whether a learner may become a voter now.
 pub(super) fn may_promote(core: &Core, learner: &Member) -> bool {
     let id = learner.raft_id;
-    learner.has_joined() && core.has_caught_up(id) && !pins::is_restoring(core, id)
+    let has_applied = core.has_applied(id) || zoo::has(Bug::PromoteUnrestored);
+    learner.has_joined()
+        && (core.has_caught_up(id) && has_applied || zoo::has(Bug::PromoteUncaught))
 }

@@ -94,8 +94,8 @@ pub(in crate::node) fn withholds_entries(core: &Core, to: RaftId) -> bool {
 }
 
 /// Whether a peer is still restoring its pinned snapshot while this leader keeps the log for it on
-/// disk. Such a learner is not promoted yet, because a voter is sent all entries.
-pub(in crate::node) fn is_restoring(core: &Core, to: RaftId) -> bool {
+/// disk.
+fn is_restoring(core: &Core, to: RaftId) -> bool {
     let Some(pin) = core.peers[to].pin else { return false };
     !pin.restored
         && core.eviction_window().is_some()

@@ -33,6 +33,7 @@ impl Snapshots {
             return core.raw.report_snapshot(to, SnapshotStatus::Failure);
         }
         peer.transfer = Some(Transfer { index, generation: self.generation, percent: None });
+        peer.apply_round = None;
         self.checkpoint.keep_file(core);
         slog::info!(core.logger, "sending snapshot"; "to" => core.node_of(to), "index" => index);
         message.snapshot = Some(Box::new(meta));

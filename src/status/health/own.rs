@@ -3,7 +3,7 @@
 
 use super::{Health, Level, Problem, time};
 use crate::status::remedy::Action;
-use crate::status::{Audience, Role, Status, StoreState};
+use crate::status::{Audience, MemberStatus, Role, Status, StoreState};
 
 pub(super) fn add(s: &Status, to: Audience, health: &mut Health) {
     let runs = !matches!(s.role, Role::Stopped | Role::Starting);
@@ -24,6 +24,7 @@ pub(super) fn add(s: &Status, to: Audience, health: &mut Health) {
         health.problems.insert(0, Problem::new(s.id, &s.elsewhere, remedy));
         health.worsen(Level::Degraded, "this node has found a second cluster");
     }
+    shared_addr(s, health);
     disk(s, to, health);
     if !s.snapshot_failure.is_empty() {
         let what = format!("no snapshot could be taken: {}", s.snapshot_failure);
@@ -38,6 +39,22 @@ pub(super) fn add(s: &Status, to: Audience, health: &mut Health) {
         health.problems.push(Problem::new(s.id, &s.certificate, remedy));
         health.worsen(Level::Degraded, "the certificate of this node has to be renewed");
     }
+}
+
+/// A member with data may restart at the address of another one. No leader can refuse that, because
+/// members may exchange their addresses.
+fn shared_addr(s: &Status, health: &mut Health) {
+    // A new leader counts every member as reachable, also one that another node has replaced.
+    let runs = |m: &&MemberStatus| {
+        m.reachable == Some(true) && (m.id == s.id || m.last_contact_ms.is_some_and(|ms| ms < 1000))
+    };
+    let running = || s.members.iter().filter(runs).filter(|m| !m.addr.is_empty());
+    let twin = |a: &MemberStatus| running().find(|b| b.id > a.id && b.addr == a.addr);
+    let Some((a, b)) = running().find_map(|a| Some((a, twin(a)?))) else { return };
+    let what = format!("nodes {} and {} both run at {}", a.id, b.id, a.addr);
+    let remedy = "restart one of them at an address of its own";
+    health.problems.push(Problem::new(b.id, what, remedy));
+    health.worsen(Level::Degraded, "two members have the same address");
 }
 
 fn store(s: &Status, health: &mut Health) {

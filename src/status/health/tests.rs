@@ -199,6 +199,22 @@ fn an_unfinished_change_to_tls_is_a_hint() {
 }
 
 #[test]
+fn two_running_members_at_one_address_are_reported() {
+    let mut status = leads(voters(3));
+    status.members[2].addr = status.members[1].addr.clone();
+    status.members[1].last_contact_ms = Some(0);
+    status.members[2].last_contact_ms = Some(60_000);
+    assert_eq!(status.health().level, Healthy, "node 3 is gone");
+    status.members[2].last_contact_ms = Some(0);
+    check(
+        status,
+        Degraded,
+        Some(1),
+        "two members have the same address; nodes 2 and 3 both run at",
+    );
+}
+
+#[test]
 fn another_cluster_at_a_given_address_is_reported() {
     let found = Status { elsewhere: "n9:1 belongs to cluster 7".to_owned(), ..leads(voters(3)) };
     assert_eq!(Status { role: Role::Stopped, ..found.clone() }.health().summary, "stopped");

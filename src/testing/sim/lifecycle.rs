@@ -16,6 +16,8 @@
 //! | L4 | every member holds each acknowledged write once and no refused one, in the same order |
 //! | L5 | a mistake of the operator is refused, and leaves the cluster as it was |
 //! | L6 | a resync keeps the old state as a backup, and that state never comes back |
+//! | L7 | two clusters both report each other, as soon as one can reach the other |
+//! | R17 | a node whose Store has not restored gets no vote, and the cluster takes writes without it |
 //! | R36 | a node replaces a damaged file while it runs, and reports no intact one |
 
 #[cfg(feature = "groups")]
@@ -24,6 +26,7 @@ mod machine;
 mod mistakes;
 mod network;
 mod operations;
+pub mod plain;
 mod resync;
 mod rot;
 mod world;

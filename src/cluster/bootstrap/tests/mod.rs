@@ -6,7 +6,7 @@ mod orders;
 
 use super::config::BootstrapConfig;
 use super::decide::*;
-use super::peer::{Answer, Answers, BootstrapPeer};
+use super::peer::{Answer, Answers, BootstrapPeer, InitialState};
 use crate::types::{ClusterId, Incarnation, Membership, NodeId};
 
 const FRESH: ClusterId = ClusterId::from_u128(77);
@@ -33,6 +33,7 @@ fn with(n: NodeId, given: &[String], expect: Option<usize>) -> BootstrapPeer {
         protocol: 2,
         agreed: None,
         heard: Vec::new(),
+        state: None,
     }
 }
 
@@ -299,4 +300,31 @@ fn a_record_is_given_up_if_an_initial_member_comes_back_at_another_address() {
         assert!(matches!(next, Step::Withdraw), "{next:?}");
     }
     waits(step(&bound(2), &answers([moved(bound(1)), bound(3)])));
+}
+
+/// Node `n`, whose Store begins with a state of this size. Equal sizes stand for equal states.
+fn holding(n: NodeId, size: u64) -> BootstrapPeer {
+    BootstrapPeer { state: Some(InitialState { size, hash: size as u32, program: 1 }), ..node(n) }
+}
+
+#[test]
+fn r48_of_different_initial_states_the_largest_is_the_only_voter() {
+    let [one, two, three] = [holding(1, 0), holding(2, 9), holding(3, 9)];
+    let waiting = waits(step(&one, &answers([two.clone(), three.clone()])));
+    assert!(waiting.contains("waiting for node 2"), "{waiting}");
+    let proposed = proposal(step(&two, &answers([one.clone(), three.clone()])));
+    let conf = &proposed.conf_state;
+    assert_eq!((&conf.voters[..], &conf.learners[..]), (&[2][..], &[1, 3][..]));
+    assert_eq!(may_agree(&three, &two, &proposed), Ok(()));
+    assert!(may_agree(&three, &one, &proposed).is_err(), "node 1 is a learner");
+}
+
+#[test]
+fn r48_all_vote_if_their_states_are_equal_or_not_comparable() {
+    let upgraded = holding(3, 20).state.map(|state| InitialState { program: 2, ..state });
+    let upgraded = BootstrapPeer { state: upgraded, ..node(3) };
+    for (size, third) in [(9, holding(3, 9)), (20, node(3)), (9, upgraded)] {
+        let proposed = proposal(step(&holding(1, 9), &answers([holding(2, size), third])));
+        assert_eq!(proposed.conf_state.voters, [1, 2, 3]);
+    }
 }

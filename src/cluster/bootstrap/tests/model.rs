@@ -226,6 +226,7 @@ impl World {
             protocol: 2,
             agreed: agreed.clone(),
             heard: Vec::new(),
+            state: None,
         })
     }
 

@@ -166,7 +166,7 @@ async fn a_refusal_names_the_leader_where_it_is_reached() {
         |addr: &str| status.send_modify(|s| (s.leader_id, s.leader_addr) = (2, addr.into()));
     let named = async || {
         let refused = refusal(call(&handler, id(9), remove(3)).await);
-        assert_eq!(handler.info().leader_addr, refused.leader_addr);
+        assert_eq!(handler.info(&[]).await.leader_addr, refused.leader_addr);
         refused.leader_addr
     };
     leads("n2:1");

@@ -2,16 +2,18 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use async_trait::async_trait;
 use futures::FutureExt;
 use futures::future::AbortHandle;
 use slog::Logger;
 use tokio::sync::oneshot;
+use tokio::time::{Instant, sleep};
 
 use super::network::Network;
 use crate::config::{Checks, Config};
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::mailbox::Mailbox;
 use crate::raft::Raft;
 use crate::status::{Role, Status};
@@ -27,6 +29,18 @@ pub(super) enum Call {
     Lead,
     /// `find_leader_info`, then `join`.
     Join(Vec<String>),
+    /// `find_leader_info`, this pause, then `join` or `lead`.
+    Plain(Vec<String>, Duration),
+}
+
+/// What the Store does when it is to restore a snapshot.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Restore {
+    Works,
+    /// It takes this long, and then succeeds.
+    Takes(Duration),
+    /// It takes this long, and then fails.
+    Fails(Duration),
 }
 
 pub(super) struct Machine {
@@ -45,6 +59,13 @@ pub(super) struct Machine {
     pub(super) earlier_fault: Option<Fault>,
     /// If set, the Store adds its [`stray`] write to its state with the next command, and clears this.
     pub(super) strays: Arc<AtomicBool>,
+    /// The writes with which the Store begins.
+    pub(super) contents: Vec<u64>,
+    pub(super) restore: Restore,
+    /// Whether the Store has restored a snapshot since the last start.
+    pub(super) has_restored: Arc<AtomicBool>,
+    /// The node is not started before this time.
+    pub(super) starts_at: Instant,
 }
 
 pub(super) struct Process {
@@ -70,13 +91,24 @@ impl Machine {
             disk_fault: None,
             earlier_fault: None,
             strays: Arc::default(),
+            contents: Vec::new(),
+            restore: Restore::Works,
+            has_restored: Arc::default(),
+            starts_at: Instant::now(),
         }
     }
 
     pub(super) fn start(&mut self, network: &Network, logger: Logger) {
         let (id, addr, call) = (self.id, self.addr.clone(), self.call.clone());
         let (transport, config) = (network.endpoint(&addr), self.config.clone());
-        let store = Writes { id, state: Vec::new(), strays: self.strays.clone() };
+        self.has_restored = Arc::default();
+        let store = Writes {
+            id,
+            state: self.contents.iter().copied().flat_map(u64::to_be_bytes).collect(),
+            strays: self.strays.clone(),
+            restore: self.restore,
+            has_restored: self.has_restored.clone(),
+        };
         let raft = Raft::with_transport(transport, &addr, store, logger, config);
         let raft = raft.expect("a valid configuration").on_disk(Arc::new(self.disk.clone()));
         let raft = raft.with_checks(self.checks);
@@ -89,6 +121,14 @@ impl Machine {
                     let leader = raft.find_leader_info(list.clone()).await?;
                     let through = leader.map_or_else(|| list[0].clone(), |(_, addr)| addr);
                     raft.join(id, addr, None, through).await
+                }
+                Call::Plain(list, pause) => {
+                    let leader = raft.find_leader_info(list).await?;
+                    sleep(pause).await;
+                    match leader {
+                        Some((leader, at)) => raft.join(id, addr, Some(leader), at).await,
+                        None => raft.lead(id).await,
+                    }
                 }
             }
         });
@@ -139,6 +179,8 @@ struct Writes {
     state: Vec<u8>,
     /// See [`Machine::strays`].
     strays: Arc<AtomicBool>,
+    restore: Restore,
+    has_restored: Arc<AtomicBool>,
 }
 
 #[async_trait]
@@ -162,6 +204,15 @@ impl Store for Writes {
     /// Leaves out the stray writes of other nodes. A leader that differs passes its state on with
     /// any snapshot, and then no member might be left as the source of a resync.
     async fn restore(&mut self, snapshot: &[u8]) -> Result<()> {
+        match self.restore {
+            Restore::Works => {}
+            Restore::Takes(time) => sleep(time).await,
+            Restore::Fails(time) => {
+                sleep(time).await;
+                return Err(Error::fatal("unknown format"));
+            }
+        }
+        self.has_restored.store(true, Ordering::Relaxed);
         let writes = snapshot.as_chunks().0.iter().copied().map(u64::from_be_bytes);
         let kept = writes.filter(|write| !is_stray(*write) || *write == stray(self.id));
         self.state = kept.flat_map(u64::to_be_bytes).collect();

@@ -15,6 +15,8 @@ use crate::vfs::Vfs;
 
 /// The number of operations after the bootstrap.
 const OPERATIONS: usize = 4;
+/// A write with which a Store begins. No client makes it.
+const CONTENTS: u64 = 1 << 40;
 /// The longest time with faults in one operation.
 pub(super) const FAULT_SECONDS: u64 = 6;
 
@@ -57,7 +59,7 @@ impl World {
     }
 
     /// Adds a machine with an empty disk, under a node id that was never used.
-    fn add_machine(&mut self) -> NodeId {
+    pub(super) fn add_machine(&mut self) -> NodeId {
         let (addr, id) = (self.new_addr(), self.counts.of("machines") + 1);
         self.counts.add("machines", 1);
         self.machines.insert(id, Machine::new(id, addr, self.config.clone(), Call::Lead));
@@ -94,8 +96,17 @@ impl World {
             };
         }
         self.begin("bootstraps", 1, 2 * FAULT_SECONDS);
+        // R48: the contents with which one Store begins reach all.
+        let has_contents = self.rng.one_in(4);
+        if has_contents {
+            let id = if kind == 2 || expect < size { 1 } else { self.any() };
+            self.note("initial contents", id);
+            self.at(id).contents = vec![CONTENTS];
+            // With seeds, that node may start too late to be an initial member.
+            self.history = if kind == 0 && expect < size { Vec::new() } else { vec![CONTENTS] };
+        }
         // A lost disk is survived only if the cluster begins with three voters.
-        let mut may_lose_disk = size > 2 && kind != 2;
+        let mut may_lose_disk = size > 2 && kind != 2 && !has_contents;
         while self.has_faults() && may_lose_disk {
             self.tick().await;
             if self.rng.one_in(60) {
@@ -208,7 +219,7 @@ impl World {
         self.converge().await;
         // An earlier write with an unknown outcome may have been applied just before the backup.
         let is_backup = self.history.starts_with(&before) && overwritten.starts_with(&self.history);
-        let is_old = self.history.iter().all(|write| *write < first_new);
+        let is_old = self.history.iter().all(|write| *write < first_new || *write == CONTENTS);
         assert!(is_backup && is_old, "L4: {:?} is restored for {before:?}", self.history);
         self.writes = true;
     }

@@ -6,10 +6,10 @@ use std::time::Duration;
 use tokio::sync::oneshot::{self, error::TryRecvError};
 use tokio::time::{Instant, sleep};
 
-use super::machine::Machine;
+use super::machine::{Machine, Restore};
 use super::network::Network;
 use super::rot::SCRUB_EVERY;
-use crate::config::{Checks, Config};
+use crate::config::{Checks, Config, Durability};
 use crate::error::{Error, Result, StorageError};
 use crate::lock::lock;
 use crate::mailbox::Mailbox;
@@ -21,7 +21,7 @@ use crate::tasks;
 use crate::testing::contain::last_place;
 use crate::testing::crash_states::Counts;
 use crate::testing::sim::trace::Trace;
-use crate::testing::vfs::{CrashStyle, Fault};
+use crate::testing::vfs::{CrashStyle, Fault, FaultyVfs};
 use crate::transport::memory::Faults;
 use crate::types::NodeId;
 
@@ -51,8 +51,8 @@ pub(super) struct World {
     pub(super) rotten: Option<NodeId>,
     operation: &'static str,
     faults_until: Instant,
-    /// One in this many ticks has a fault.
-    calm: u64,
+    /// One in this many ticks has a fault. None: no tick has one, and no node stays down.
+    calm: Option<u64>,
     /// The writes that were reported as not applied.
     refused: BTreeSet<u64>,
     /// The writes since the last operation, which are numbered in order.
@@ -88,7 +88,7 @@ impl World {
             rotten: None,
             operation: "",
             faults_until: Instant::now(),
-            calm: 1,
+            calm: None,
             refused: BTreeSet::new(),
             proposed: Vec::new(),
         }
@@ -105,7 +105,15 @@ impl World {
         self.note(operation, id);
         self.operation = operation;
         let faults = Duration::from_millis(self.rng.below(1000 * seconds + 1));
-        (self.faults_until, self.calm) = (Instant::now() + faults, self.rng.pick(&[3, 10, 30]));
+        (self.faults_until, self.calm) =
+            (Instant::now() + faults, Some(self.rng.pick(&[3, 10, 30])));
+    }
+
+    /// Begins an operation in which clients write for this many seconds, and nothing fails but what
+    /// the caller arranges.
+    pub(super) fn begin_calm(&mut self, operation: &'static str, id: NodeId, seconds: u64) {
+        self.begin(operation, id, 0);
+        (self.faults_until, self.calm) = (Instant::now() + Duration::from_secs(seconds), None);
     }
 
     pub(super) fn has_faults(&self) -> bool {
@@ -126,7 +134,8 @@ impl World {
 
     /// Lets a moment pass, in which nodes may end, start, fail and get a write.
     pub(super) async fn tick(&mut self) {
-        let longest = if self.has_faults() { self.rng.pick(&[10, 150]) } else { 300 };
+        let is_busy = self.has_faults() && self.calm.is_some();
+        let longest = if is_busy { self.rng.pick(&[10, 150]) } else { 300 };
         sleep(Duration::from_millis(1 + self.rng.below(longest))).await;
         assert_eq!(last_place(), None, "L2: a task has panicked");
         assert!(Instant::now() < self.faults_until + LIMIT, "L3: {}", self.describe());
@@ -138,7 +147,7 @@ impl World {
         if !self.has_faults() {
             return self.heal();
         }
-        if self.rng.one_in(self.calm) {
+        if self.calm.is_some_and(|calm| self.rng.one_in(calm)) {
             self.inject_fault().await;
         }
         let id = self.any();
@@ -191,13 +200,13 @@ impl World {
 
     /// Checks why a node has ended. Restarts it, unless it has left for good.
     async fn supervise(&mut self, id: NodeId) {
-        let starts = !self.has_faults() || self.rng.one_in(10);
+        let starts = !self.has_faults() || self.calm.is_none() || self.rng.one_in(10);
         let (network, logger) = (self.network.clone(), self.trace.logger(id));
         let checks = self.checks;
         let machine = self.at(id);
         let failed_disk = machine.failed_disk();
         let Some(process) = &mut machine.process else {
-            if starts {
+            if starts && machine.starts_at <= Instant::now() {
                 machine.checks = checks;
                 machine.start(&network, logger);
                 self.note("starts", id);
@@ -210,6 +219,9 @@ impl World {
             Ok(Ok(())) if process.is_stopping => false,
             Ok(Ok(()) | Err(Error::Removed { .. })) if machine.is_leaving => !machine.config.rejoin,
             Ok(Err(e)) if failed_disk.is_some() && is_disk_error(&e) => false,
+            Ok(Err(Error::StoreFailed { .. })) if matches!(machine.restore, Restore::Fails(_)) => {
+                false
+            }
             ended => panic!("L2: node {id} ends with {ended:?}"),
         };
         self.power_off(id).await;
@@ -225,7 +237,9 @@ impl World {
         let machine = self.at(id);
         let disk = machine.disk.clone();
         machine.kill().await;
-        if let Some(style) = power {
+        if machine.config.durability == Durability::Volatile {
+            machine.disk = FaultyVfs::new();
+        } else if let Some(style) = power {
             machine.disk = disk.crash(style);
         }
     }

@@ -1,0 +1,94 @@
+//! Reports a configured address that belongs to another cluster than this node (split brain).
+//!
+//! The request introduces this node, so both sides report it, even if only one reaches the other.
+//! An address is asked until it turns out to be a member's. From then on, the handshake of the
+//! transport reports another cluster there. Nothing here changes the cluster of a node.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use slog::warn;
+use tokio::time::{Instant, sleep_until};
+
+use super::context::Context;
+use super::join::INFO_TIMEOUT;
+use crate::host::Phase;
+use crate::host::introduction::Introduction;
+use crate::tasks::{self, join_all};
+use crate::types::ClusterId;
+use crate::zoo::{self, Bug};
+
+/// How often an address is asked. That is more often than a new node looks for a cluster, so one
+/// that starts there without a list learns of this cluster in time.
+const INTERVAL: Duration = Duration::from_secs(1);
+/// How often a name is resolved again that leads only to this cluster. DNS may list more later.
+const RESOLVE_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Watches these addresses in the background, until the node stops.
+pub(super) fn watch(cx: &Context, mut addrs: Vec<String>) {
+    // If DNS was late at the first start, several nodes may have bootstrapped under one name.
+    if addrs.is_empty() && cx.caller.has_common_names() {
+        addrs.push(cx.addr());
+    }
+    if zoo::has(Bug::SplitUnreported) {
+        return;
+    }
+    let cx = cx.clone();
+    tasks::spawn(async move {
+        tokio::select! {
+            biased;
+            () = cx.host().reached(Phase::Stopping) => {}
+            _ = join_all(addrs.into_iter().map(|addr| watch_one(&cx, addr))) => {}
+        }
+    });
+}
+
+async fn watch_one(cx: &Context, addr: String) {
+    // The machines behind the address that belong to this cluster.
+    let mut own = BTreeSet::new();
+    loop {
+        let began = Instant::now();
+        let mut places = cx.others(&cx.caller.places(vec![addr.clone()]).await);
+        own.retain(|place| places.contains(place));
+        places.retain(|place| !own.contains(place));
+        if !probe(cx, &places, &mut own).await && is_members(cx, &addr) {
+            return;
+        }
+        sleep_until(began + if places.is_empty() { RESOLVE_INTERVAL } else { INTERVAL }).await;
+    }
+}
+
+/// Whether this is the address of a member, in a cluster of more than one.
+fn is_members(cx: &Context, addr: &str) -> bool {
+    let view = cx.host().view();
+    let members = view.membership.as_ref().map_or(&[][..], |m| &m.members);
+    members.len() > 1 && members.iter().any(|member| member.addr == addr)
+}
+
+/// Asks these machines for their cluster, and adds those of this node's to `same`. Returns whether
+/// any belongs to another.
+async fn probe(cx: &Context, places: &[String], same: &mut BTreeSet<String>) -> bool {
+    let (host, view) = (cx.host(), cx.host().view());
+    let Some((own, _)) = view.cluster() else { return false };
+    let (request, mut found) = (Introduction::request(&view), false);
+    for (addr, info) in cx.caller.ask_all(places, request, INFO_TIMEOUT, &|_| false).await {
+        let Some(theirs) = ClusterId::from_slice(&info.cluster_id) else { continue };
+        if theirs == own {
+            same.insert(addr);
+            continue;
+        }
+        let text = format!(
+            "the data directory belongs to cluster {own}, and {addr}, from the list of peers, to \
+             cluster {theirs}"
+        );
+        if host.reports().other_cluster(&addr, true, text) {
+            warn!(host.logger, "a configured peer belongs to another cluster than the data \
+                directory; this node stays in its own. To join the other, start with an empty data \
+                directory";
+                "addr" => &addr, "own" => %own, "other" => %theirs);
+        }
+        cx.group.refresh_status();
+        found = true;
+    }
+    found
+}
