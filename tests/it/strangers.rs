@@ -51,8 +51,9 @@ async fn strangers_take_only_places_and_not_for_long() {
         held.extend([silent, halfway]);
     }
     // Closed or reset: either way the node has ended the connection.
-    let held = held.into_iter().map(async |mut io| drop(io.read_to_end(&mut Vec::new()).await));
-    let refused = (0..STRANGERS).map(async |_| {
+    let held =
+        held.into_iter().map(|mut io| async move { drop(io.read_to_end(&mut Vec::new()).await) });
+    let refused = (0..STRANGERS).map(|_| async {
         let io = TcpStream::connect(&one.addr).await.unwrap();
         if let Ok(mut io) = TlsConnector::from(config.clone()).connect(name.clone(), io).await {
             io.read_to_end(&mut Vec::new()).await.expect_err("it is let in without a certificate");
