@@ -8,12 +8,13 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use slog::warn;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until};
 
 use super::context::Context;
-use super::join::INFO_TIMEOUT;
+use super::join::{INFO_TIMEOUT, is_behind};
 use crate::host::Phase;
 use crate::host::introduction::Introduction;
+use crate::status::alarm::Kind;
 use crate::tasks::{self, join_all};
 use crate::types::ClusterId;
 use crate::zoo::{self, Bug};
@@ -25,22 +26,41 @@ const INTERVAL: Duration = Duration::from_secs(1);
 const RESOLVE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Watches these addresses in the background, until the node stops.
-pub(super) fn watch(cx: &Context, mut addrs: Vec<String>) {
+pub(super) fn watch(cx: &Context, listed: Vec<String>) {
+    if zoo::has(Bug::SplitUnreported) {
+        return;
+    }
+    let (cx, mut addrs) = (cx.clone(), listed.clone());
     // If DNS was late at the first start, several nodes may have bootstrapped under one name.
     if addrs.is_empty() && cx.caller.has_common_names() {
         addrs.push(cx.addr());
     }
-    if zoo::has(Bug::SplitUnreported) {
-        return;
-    }
-    let cx = cx.clone();
     tasks::spawn(async move {
+        let clusters = join_all(addrs.into_iter().map(|addr| watch_one(&cx, addr)));
         tokio::select! {
             biased;
             () = cx.host().reached(Phase::Stopping) => {}
-            _ = join_all(addrs.into_iter().map(|addr| watch_one(&cx, addr))) => {}
+            _ = futures::future::join(clusters, report_silence(&cx, &listed)) => {}
         }
     });
+}
+
+/// While this node is the only member, names the listed addresses that do not answer. One may be
+/// mistyped, and hide a cluster.
+async fn report_silence(cx: &Context, listed: &[String]) {
+    let is_alone = || cx.host().view().membership.as_ref().is_some_and(|m| m.members.len() == 1);
+    while !listed.is_empty() && is_alone() {
+        let answers = cx.caller.infos(listed, INFO_TIMEOUT).await;
+        let is_silent = |addr: &&String| !answers.iter().any(|(at, _)| is_behind(at, addr));
+        let silent: Vec<&str> = listed.iter().filter(is_silent).map(String::as_str).collect();
+        if silent.is_empty() || !is_alone() {
+            break;
+        }
+        let detail = format!("this node is the only member; no answer from {}", silent.join(", "));
+        cx.group.set_alarm(Kind::PeersSilent, Some(detail));
+        sleep(INTERVAL).await;
+    }
+    cx.group.set_alarm(Kind::PeersSilent, None);
 }
 
 async fn watch_one(cx: &Context, addr: String) {

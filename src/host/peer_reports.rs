@@ -142,7 +142,9 @@ impl PeerReports {
     pub(crate) fn elsewhere(&self, view: &View) -> String {
         let recent = self.others.values().rfind(|(at, _)| at.elapsed() < REFUSAL_TTL);
         let text = recent.map(|(_, text)| text.clone());
-        text.or_else(|| self.callers(view).map(Foreign::to_string)).unwrap_or_default()
+        // A node without a cluster may have lost its disk, and then its old cluster calls it.
+        let caller = || self.callers(view).filter(|_| view.cluster().is_some());
+        text.or_else(|| caller().map(Foreign::to_string)).unwrap_or_default()
     }
 
     /// Adds refusals and connection errors to the status. Returns false if there are none.

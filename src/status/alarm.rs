@@ -36,6 +36,8 @@ pub(crate) enum Kind {
     /// This node was restored from a backup, is the only member of its cluster, and has found
     /// another cluster.
     RestoredAlone,
+    /// This node is the only member of its cluster, and a listed peer does not answer.
+    PeersSilent,
     /// The Store has no free disk space.
     StoreDiskFull,
     /// A node with `Durability::Volatile` lacks a quorum.

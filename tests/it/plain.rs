@@ -4,7 +4,7 @@
 use ::support::ports::free_addrs;
 use raftline::testing::cluster::addr;
 use raftline::transport::memory::MemoryNetwork;
-use raftline::{Config, Error, Raft, Result, Store, async_trait};
+use raftline::{Config, Error, Level, Raft, Result, Store, async_trait};
 
 use crate::support::{
     Calls, Journal, Running, Spawn, addrs, assert_contains, assert_err, crash_all, in_memory,
@@ -99,7 +99,10 @@ async fn two_clusters_both_report_the_other_although_only_one_lists_it() {
     for node in &nodes {
         assert_eq!(node.voters(1).await.elsewhere, "");
     }
+    let hint = "this node is the only member; no answer from n1:1";
+    nodes[1].until(|s| s.health.contains(hint) && s.health().level == Level::Healthy).await;
     network.heal();
+    nodes[1].until(|s| !s.health.contains("peers-silent")).await;
     nodes[0].reports("node 2 at n2:1, which lists this node as a peer").await;
     nodes[1].reports("n1:1, from the list of peers").await;
 }

@@ -72,6 +72,15 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
         command: None,
     },
     Wording {
+        kind: Kind::PeersSilent,
+        code: "peers-silent",
+        level: Level::Healthy,
+        summary: "this node is the only member, and listed peers do not answer",
+        remedy: "start them, or correct the list. If an address is mistyped, this may be a second \
+            cluster: docs/bootstrap.md",
+        command: None,
+    },
+    Wording {
         kind: Kind::StoreDiskFull,
         code: "store-disk-full",
         level: Level::Unavailable,

@@ -21,8 +21,14 @@ pub(super) fn add(s: &Status, to: Audience, health: &mut Health) {
     if !s.elsewhere.is_empty() {
         let remedy = "if this node is in the wrong cluster, back it up and start it on the right \
             directory, or on an empty one; otherwise correct the addresses";
-        health.problems.insert(0, Problem::new(s.id, &s.elsewhere, remedy));
-        health.worsen(Level::Degraded, "this node has found a second cluster");
+        let summary = "this node has found a second cluster";
+        health.worsen(Level::Degraded, summary);
+        // Operators search for these words, so a worse problem must not hide them.
+        let what = match health.summary == summary {
+            true => s.elsewhere.clone(),
+            false => format!("{summary}: {}", s.elsewhere),
+        };
+        health.problems.insert(0, Problem::new(s.id, what, remedy));
     }
     shared_addr(s, health);
     disk(s, to, health);

@@ -177,7 +177,10 @@ fn a_node_without_a_leader_names_the_missing_voters() {
     assert!(text.contains("not heard from node 3 at n3:1 for 60 s"), "{text}");
     down(knows_none([member(1), member(2), silent(3, 60_000)]), "an election is under way");
     let lost = Status { elsewhere: "elsewhere".to_owned(), ..knows_none(voters(1)) };
-    let text = down(lost, "; elsewhere (if this node is in the wrong cluster");
+    let text = down(
+        lost,
+        "; this node has found a second cluster: elsewhere (if this node is in the wrong cluster",
+    );
     assert_eq!(text.matches("elsewhere").count(), 1);
     let too_few = Status { awaits_members: 3, ..knows_none(voters(1)) };
     down(too_few, "waits for 3 members (Config::min_members)");
