@@ -157,10 +157,11 @@ mod tests {
             let alarms = vec![Alarm { kind, node: 3, detail: "a (b); c".to_owned() }];
             let mut status = follower();
             status.set_alarms(&alarms);
+            assert_eq!(status.health().level, level);
             status.snapshot_failure = "no space".to_owned();
             status.update_health();
             assert_eq!(status.alarms(), alarms);
-            assert_eq!(status.health().level, level);
+            assert_eq!(status.health().level, level.max(Level::Degraded));
             assert_eq!(status.health().to_string(), status.health);
             status.set_alarms(&[]);
             assert_eq!(status.alarms(), []);
