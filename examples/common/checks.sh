@@ -21,12 +21,14 @@ is_free() { ! (: <"/dev/tcp/127.0.0.1/$1") 2>/dev/null; }
 # Sets first_port, a multiple of ten, and reserves 30 ports from there until the script ends. They
 # are above those of ports.rs, and below those of outgoing connections.
 reserve_ports() {
-  local tries port lock
+  local tries port lock locks
+  # Ports belong to the whole machine, so the locks must not depend on the caller's TMPDIR.
+  locks=$(dirname "$(env -u TMPDIR mktemp -u)")/raftline-ports
   for ((tries = 0; tries < 100; tries++)); do
     first_port=$((30000 + RANDOM % 90 * 30))
-    mkdir -p "/tmp/raftline-ports-$first_port"
+    mkdir -p "$locks-$first_port"
     [[ -z ${lock:-} ]] || exec {lock}<&-
-    exec {lock}<"/tmp/raftline-ports-$first_port"
+    exec {lock}<"$locks-$first_port"
     flock --nonblock "$lock" || continue
     for ((port = first_port; port < first_port + 30; port++)); do is_free "$port" || continue 2; done
     return 0

@@ -71,7 +71,7 @@ async fn watch_one(cx: &Context, addr: String) {
         let mut places = cx.others(&cx.caller.places(vec![addr.clone()]).await);
         own.retain(|place| places.contains(place));
         places.retain(|place| !own.contains(place));
-        if !probe(cx, &places, &mut own).await && is_members(cx, &addr) {
+        if !probe(cx, &places, &mut own).await && is_member_addr(cx, &addr) {
             return;
         }
         sleep_until(began + if places.is_empty() { RESOLVE_INTERVAL } else { INTERVAL }).await;
@@ -79,7 +79,7 @@ async fn watch_one(cx: &Context, addr: String) {
 }
 
 /// Whether this is the address of a member, in a cluster of more than one.
-fn is_members(cx: &Context, addr: &str) -> bool {
+fn is_member_addr(cx: &Context, addr: &str) -> bool {
     let view = cx.host().view();
     let members = view.membership.as_ref().map_or(&[][..], |m| &m.members);
     members.len() > 1 && members.iter().any(|member| member.addr == addr)

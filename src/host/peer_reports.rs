@@ -138,7 +138,7 @@ impl PeerReports {
     }
 
     /// Describes a node of another cluster that was seen recently, preferably a listed one. Empty if
-    /// there is none.
+    /// no such node was seen.
     pub(crate) fn elsewhere(&self, view: &View) -> String {
         let recent = self.others.values().rfind(|(at, _)| at.elapsed() < REFUSAL_TTL);
         let text = recent.map(|(_, text)| text.clone());
