@@ -327,7 +327,7 @@ pub struct Request {
     /// In place of a kind. Programs match on the kinds, so these get no more.
     #[prost(message, optional, boxed, tag = "9")]
     pub restore: ::core::option::Option<::prost::alloc::boxed::Box<Restore>>,
-    /// A text command of raftctl (src/admin/remote.rs). Answered by Proposed with one reply, or by Refused.
+    /// A text command of raftctl (src/admin/remote/mod.rs). Answered by Proposed with one reply, or by Refused.
     #[prost(bytes = "bytes", tag = "10")]
     pub order: ::prost::bytes::Bytes,
     #[prost(oneof = "request::Kind", tags = "2, 3, 4, 5, 6, 7")]

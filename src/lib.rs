@@ -60,54 +60,45 @@
 //!
 //! The repository has a manual: `README.md` lists its pages.
 
-mod config;
-mod error;
-mod lock;
-mod logger;
-pub mod pb;
-mod protocol;
-mod replica;
-mod reply;
-mod retry;
-mod rng;
-mod sort;
-mod status;
-mod store;
-mod system;
-mod tasks;
-mod types;
+#![warn(clippy::self_named_module_files)]
 
 mod admin;
+mod base;
+mod call;
 #[cfg(feature = "client")]
 mod client;
-mod cluster;
-mod driver;
+mod config;
+mod consensus;
+mod error;
 #[cfg(feature = "groups")]
 pub mod groups;
-mod host;
-pub mod log;
 mod mailbox;
-#[cfg(feature = "groups")]
-mod multi;
-mod node;
 pub mod offline;
 mod raft;
-#[cfg(feature = "redb")]
-pub mod redb;
-mod snapshot;
-#[cfg(feature = "sqlite")]
-pub mod sqlite;
-mod status_page;
+mod runtime;
+#[cfg(feature = "typed")]
+mod state;
+mod status;
+mod storage;
+mod store;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 pub mod transport;
+mod types;
+
+pub use base::pb;
+#[cfg(feature = "redb")]
+pub use state::redb;
+#[cfg(feature = "sqlite")]
+pub use state::sqlite;
 #[cfg(feature = "typed")]
-pub mod typed;
-pub mod vfs;
-mod zoo;
+pub use state::typed;
+pub use storage::{log, vfs};
 
 pub use admin::resync::Resynced;
+pub use admin::status_page::StatusPage;
 pub use async_trait::async_trait;
+pub use base::logger::to_tracing::tracing_logger;
 #[cfg(all(feature = "client", feature = "groups"))]
 pub use client::groups::{ClientGroup, ClientKind, ClientShards};
 #[cfg(feature = "client")]
@@ -116,16 +107,16 @@ pub use config::{Checks, Config, Durability, Tls};
 pub use error::{Error, Leader, Outcome, Result, StorageError};
 #[cfg(feature = "groups")]
 pub use groups::Groups;
-pub use logger::to_tracing::tracing_logger;
 pub use mailbox::listing::{Members, Versions};
 pub use mailbox::{Answer, Consistency, Mailbox};
 pub use raft::Raft;
+#[cfg(feature = "typed")]
+pub use state::typed::{Queries, StateMachine};
 pub use status::comparison::{Comparison, Difference, LeftOut};
 pub use status::{
     Health, LeaderChange, Level, MemberStatus, Problem, Replication, Role, Status, StoreState,
     VotingRole,
 };
-pub use status_page::StatusPage;
 pub use store::cursor::Cursor;
 pub use store::digest::{DigestView, StateHasher};
 pub use store::durable::{Durable, DurableStore, Mark};
@@ -133,8 +124,6 @@ pub use store::feed::{Change, Missed};
 pub use store::stream::{BoxError, Capture, Snapshot};
 pub use store::token::Token;
 pub use store::{Command, Committed, Context, Store};
-#[cfg(feature = "typed")]
-pub use typed::{Queries, StateMachine};
 pub use types::{
     ClusterId, ConfState, Entry, EntryKind, HardState, Identity, Incarnation, Index, Member,
     MemberRole, Membership, Message, NodeId, Position, Progress, RaftId, SnapshotMeta, Term,

@@ -15,23 +15,23 @@ use scan::{Source, sources};
 
 /// A unit imports only from units of lower rows; units of one row never import each other.
 const LAYERS: &[&[&str]] = &[
-    &["pb", "lock", "logger", "protocol", "rng", "sort", "system", "vfs", "zoo"],
-    &["tasks", "types"],
+    &["base"],
+    &["types", "storage::vfs"],
     &["error"],
-    &["config", "status", "reply"],
-    &["store", "log", "snapshot", "retry"],
+    &["config", "status", "call::reply"],
+    &["store", "storage::log", "storage::snapshot", "call::retry"],
     &["transport"],
-    &["log::memory", "log::wal", "snapshot::dir", "transport::memory"],
-    &["node"],
-    &["replica", "offline"],
-    &["host", "multi"],
-    &["driver", "transport::grpc"],
-    &["cluster"],
+    &["storage::log::memory", "storage::log::wal", "storage::snapshot::dir", "transport::memory"],
+    &["consensus::node"],
+    &["consensus::replica", "offline"],
+    &["runtime::host", "consensus::multi_raft"],
+    &["runtime::driver", "transport::grpc"],
+    &["runtime::cluster"],
     &["mailbox"],
     &["admin"],
-    &["raft", "status_page"],
-    &["typed"],
-    &["redb", "sqlite"],
+    &["raft"],
+    &["state::typed"],
+    &["state::redb", "state::sqlite"],
     &["groups"],
     &["client"],
     &["testing", "bin"],
@@ -39,20 +39,52 @@ const LAYERS: &[&[&str]] = &[
 
 /// `(unit, what it never knows although the table would let it)`.
 const NEVER_KNOWS: &[(&str, &[&str])] = &[
-    ("node", &["store", "vfs", "snapshot", "snapshot::dir", "log::memory", "log::wal"]),
-    ("node", &["transport", "transport::memory"]),
-    ("offline", &["store", "transport", "transport::memory", "log::memory"]),
-    ("host", &["store", "log", "log::memory", "log::wal", "snapshot::dir", "transport::memory"]),
-    ("driver", &["log::memory", "log::wal", "transport::memory"]),
-    ("cluster", &["log::memory", "log::wal", "transport::memory", "transport::grpc"]),
-    ("mailbox", &["log::memory", "log::wal", "transport::memory", "transport::grpc"]),
-    ("admin", &["log::memory", "log::wal", "transport::memory", "transport::grpc"]),
-    ("transport::grpc", &["store", "log", "log::memory", "log::wal", "node"]),
-    ("transport::memory", &["store", "log", "vfs"]),
+    (
+        "consensus::node",
+        &[
+            "store",
+            "storage::vfs",
+            "storage::snapshot",
+            "storage::snapshot::dir",
+            "storage::log::memory",
+            "storage::log::wal",
+        ],
+    ),
+    ("consensus::node", &["transport", "transport::memory"]),
+    ("offline", &["store", "transport", "transport::memory", "storage::log::memory"]),
+    (
+        "runtime::host",
+        &[
+            "store",
+            "storage::log",
+            "storage::log::memory",
+            "storage::log::wal",
+            "storage::snapshot::dir",
+            "transport::memory",
+        ],
+    ),
+    ("runtime::driver", &["storage::log::memory", "storage::log::wal", "transport::memory"]),
+    (
+        "runtime::cluster",
+        &["storage::log::memory", "storage::log::wal", "transport::memory", "transport::grpc"],
+    ),
+    (
+        "mailbox",
+        &["storage::log::memory", "storage::log::wal", "transport::memory", "transport::grpc"],
+    ),
+    (
+        "admin",
+        &["storage::log::memory", "storage::log::wal", "transport::memory", "transport::grpc"],
+    ),
+    (
+        "transport::grpc",
+        &["store", "storage::log", "storage::log::memory", "storage::log::wal", "consensus::node"],
+    ),
+    ("transport::memory", &["store", "storage::log", "storage::vfs"]),
 ];
 
 /// Where the engine may be named: an upgrade of it touches these places.
-const ENGINE: &[&str] = &["node", "log", "logger", "types"];
+const ENGINE: &[&str] = &["consensus::node", "storage::log", "base::logger", "types"];
 /// Where its messages may be named beside those.
 const ENGINE_MESSAGES: &[&str] = &["transport::convert"];
 
@@ -93,7 +125,11 @@ fn unit_of(path: &[String]) -> Option<String> {
 
 /// What is wrong with the imports of one file.
 fn layer_faults(source: &Source, modules: &BTreeSet<Vec<String>>) -> Vec<String> {
-    if source.module.is_empty() {
+    // The root, and the folders that only declare their units.
+    let prefix = format!("{}::", source.module.join("::"));
+    let is_folder = unit_of(&source.module).is_none()
+        && LAYERS.iter().copied().flatten().any(|unit| unit.starts_with(&prefix));
+    if source.module.is_empty() || is_folder {
         return Vec::new();
     }
     let Some(unit) = unit_of(&source.module) else {
@@ -131,7 +167,7 @@ fn naming_faults(source: &Source, word: &str, homes: &[&str]) -> Vec<String> {
 }
 
 fn purity_faults(source: &Source) -> Vec<String> {
-    if source.module.first().is_none_or(|m| !["node", "replica", "multi"].contains(&m.as_str())) {
+    if source.module.first().is_none_or(|m| m != "consensus") {
         return Vec::new();
     }
     let impure = IMPURE.iter().filter(|word| source.product.names(word));
@@ -266,48 +302,55 @@ mod rules_can_fail {
     }
 
     fn layers(module: &str, text: &str) -> Vec<String> {
-        let modules = ["log", "log::wal", "log::memory", "node", "node::gate"]
-            .map(|m| m.split("::").map(str::to_owned).collect());
+        let modules =
+            ["storage::log", "storage::log::wal", "storage::log::memory", "consensus::node"]
+                .map(|m| m.split("::").map(str::to_owned).collect());
         layer_faults(&file(module, text), &BTreeSet::from(modules))
     }
 
     #[test]
     fn upward_imports_are_found_in_every_spelling() {
-        assert!(layers("node", "use crate::log::LogBatch; use crate::{error::Error};").is_empty());
+        assert!(
+            layers(
+                "consensus::node",
+                "use crate::storage::log::LogBatch; use crate::{error::Error};"
+            )
+            .is_empty()
+        );
         for text in [
-            "use crate::driver::inbox::Inbox;",
-            "use crate::{types::Index, driver};",
+            "use crate::runtime::driver::inbox::Inbox;",
+            "use crate::{types::Index, runtime::driver};",
             "use crate::{types::{Index, Term}, raft::{Raft}};",
             "fn f() { crate::mailbox::open() }",
-            "use super::raft::Raft;",
+            "use super::replica::Replica;",
             "use crate::store::Store;",
             "use crate::Error;",
-            "use crate::driver::*;",
-            "use crate::driver as d;",
-            "mod inline { use super::super::raft::Raft; }",
+            "use crate::runtime::driver::*;",
+            "use crate::runtime::driver as d;",
+            "mod inline { use super::super::replica::Replica; }",
             "fn f() { info!(logger, [crate::mailbox::open::<u8>()]) }",
-            "macro_rules! m { () => { use $crate::{types::Index, driver}; } }",
-            "#[derive(crate::driver::X)] struct S;",
+            "macro_rules! m { () => { use $crate::{types::Index, runtime::driver}; } }",
+            "#[derive(crate::runtime::driver::X)] struct S;",
         ] {
-            assert_eq!(layers("node", text).len().min(1), 1, "{text}");
+            assert_eq!(layers("consensus::node", text).len().min(1), 1, "{text}");
         }
     }
 
     #[test]
     fn siblings_and_children_seen_from_above_are_found() {
-        assert_eq!(layers("log::wal", "use super::memory::MemoryLog;").len(), 1);
-        assert_eq!(layers("log", "pub use wal::Wal;").len(), 1);
-        assert_eq!(layers("log", "pub use self::wal::Wal;").len(), 1);
-        assert!(layers("log::wal::record", "use super::super::LogBatch;").is_empty());
-        assert!(layers("node::gate", "use super::event::Event;").is_empty());
+        assert_eq!(layers("storage::log::wal", "use super::memory::MemoryLog;").len(), 1);
+        assert_eq!(layers("storage::log", "pub use wal::Wal;").len(), 1);
+        assert_eq!(layers("storage::log", "pub use self::wal::Wal;").len(), 1);
+        assert!(layers("storage::log::wal::record", "use super::super::LogBatch;").is_empty());
+        assert!(layers("consensus::node::gate", "use super::event::Event;").is_empty());
         assert_eq!(layers("surprise", "").len(), 1);
     }
 
     #[test]
     fn tests_and_comments_do_not_count() {
         let text = "// use crate::raft::Raft;\n#[cfg(test)]\nmod tests { use crate::raft::Raft; }";
-        assert!(layers("node", text).is_empty());
-        assert!(layers("node", "const A: &str = \"crate::raft\";").is_empty());
+        assert!(layers("consensus::node", text).is_empty());
+        assert!(layers("consensus::node", "const A: &str = \"crate::raft\";").is_empty());
     }
 
     #[test]
@@ -322,12 +365,12 @@ mod rules_can_fail {
     #[test]
     fn impurity_words_and_lengths_are_found() {
         let impure = |module, text| purity_faults(&file(module, text)).len();
-        assert_eq!(impure("node::reads", "fn f() { std::time::Instant::now(); }"), 1);
-        assert_eq!(impure("node", "use std::fs;"), 1);
-        assert_eq!(impure("node", "fn instant(brand: u8) {}"), 0);
+        assert_eq!(impure("consensus::node::reads", "fn f() { std::time::Instant::now(); }"), 1);
+        assert_eq!(impure("consensus::node", "use std::fs;"), 1);
+        assert_eq!(impure("consensus::node", "fn instant(brand: u8) {}"), 0);
         let engine = |module, text| naming_faults(&file(module, text), "raft_rs", ENGINE).len();
-        assert_eq!(engine("driver", "use raft_rs::RawNode;"), 1);
-        assert_eq!(engine("node::gate", "use raft_rs::X;"), 0);
+        assert_eq!(engine("runtime::driver", "use raft_rs::RawNode;"), 1);
+        assert_eq!(engine("consensus::node::gate", "use raft_rs::X;"), 0);
         let words = file("raft", "struct PeerManager; fn get_x() { panic!() }");
         assert_eq!(word_faults(&words).len(), 3);
         let body = "x;\n".repeat(MAX_FUNCTION_LINES);

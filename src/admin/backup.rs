@@ -6,11 +6,11 @@ use std::sync::{Arc, Weak};
 
 use super::chunks::on_thread;
 use crate::config::LONGEST_TIMEOUT;
+use crate::consensus::node::event::Event;
 use crate::error::{Error, Result};
 use crate::mailbox::{Call, Mailbox};
-use crate::node::event::Event;
 use crate::offline::Backup;
-use crate::snapshot::SnapshotReader;
+use crate::storage::snapshot::SnapshotReader;
 use crate::types::{Index, SnapshotMeta};
 
 /// How many times a backup tries to read a snapshot. A snapshot may be damaged, or be replaced by a

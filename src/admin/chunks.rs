@@ -13,9 +13,10 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use bytes::Bytes;
 use tokio::sync::{mpsc, oneshot};
 
+use crate::base::tasks;
 use crate::error::{Error, Result, StorageError};
+use crate::storage::snapshot;
 use crate::store::panic_text;
-use crate::{snapshot, tasks};
 
 /// The maximum number of chunks that a thread reads ahead before it waits.
 const READ_AHEAD: usize = 4;

@@ -2,15 +2,15 @@
 
 use std::time::Duration;
 
-use crate::driver::requests::handler::COMPARE;
+use crate::base::lock::lock;
+use crate::base::pb::{self, refused::Code, response::Kind as Answer};
+use crate::call::retry::Retry;
+use crate::consensus::node::comparison::wire;
+use crate::consensus::node::event::Event;
+use crate::consensus::replica::outcomes;
 use crate::error::{Error, Result};
-use crate::lock::lock;
 use crate::mailbox::{Call, Mailbox};
-use crate::node::comparison::wire;
-use crate::node::event::Event;
-use crate::pb::{self, refused::Code, response::Kind as Answer};
-use crate::replica::outcomes;
-use crate::retry::Retry;
+use crate::runtime::driver::requests::handler::COMPARE;
 use crate::status::comparison::{Comparison, Difference};
 
 impl Mailbox {

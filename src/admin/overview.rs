@@ -7,13 +7,13 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use serde::Serialize;
 
+use crate::base::lock::lock;
+use crate::base::pb::{self, outcome, response};
+use crate::base::tasks::join_all;
 use crate::error::Leader;
-use crate::lock::lock;
 use crate::mailbox::Mailbox;
-use crate::pb::{self, outcome, response};
 use crate::status::comparison::Difference;
 use crate::status::{Audience, Status};
-use crate::tasks::join_all;
 use crate::types::Index;
 
 const NULL: &str = "null";

@@ -16,12 +16,12 @@ use tokio::time::Instant;
 use super::retries::{Attempt, Effect};
 use super::wire::{self, find_group_request::Find};
 use super::{Calls, Client, check_size, random_key};
+use crate::base::lock::lock;
 use crate::error::{Error, Result};
 use crate::groups::{Groups, Raw, names};
-use crate::lock::lock;
 use crate::mailbox::Consistency;
-use crate::typed::remote::{self, Encoded};
-use crate::typed::{MessagePack, Queryable};
+use crate::state::typed::remote::{self, Encoded};
+use crate::state::typed::{MessagePack, Queryable};
 
 /// A command first asks for the index of its group, unless the handle has learned one within this
 /// time. With an older one, the group may have forgotten keys since, and would refuse a retry.

@@ -18,11 +18,11 @@ use tonic::transport::Channel;
 
 use super::failure::Failure;
 use super::wire::{self, cluster_client::ClusterClient};
+use crate::base::lock::lock;
+use crate::base::sort::Sort;
+use crate::base::system;
+use crate::base::tasks::join_all;
 use crate::error::{Error, Result};
-use crate::lock::lock;
-use crate::sort::Sort;
-use crate::system;
-use crate::tasks::join_all;
 use crate::transport::grpc::outside::{self, Dialer, Link};
 use crate::types::Index;
 

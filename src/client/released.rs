@@ -4,8 +4,8 @@ use tonic::Status;
 
 use super::failure;
 use super::wire::{find_group_request::Find, watch_request::After, *};
+use crate::base::protocol::released::{BIG, assert_bytes, assert_messages};
 use crate::error::Error;
-use crate::protocol::released::{BIG, assert_bytes, assert_messages};
 use crate::store::feed::Missed;
 
 fn group() -> Option<Group> {

@@ -14,8 +14,8 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 use super::Calls;
 use super::failure::Failure;
 use super::nodes::Node;
+use crate::base::system;
 use crate::error::{Error, Result};
-use crate::system;
 use crate::types::Index;
 
 /// The time for the first attempt, or a third of the call's timeout if that is less. It doubles

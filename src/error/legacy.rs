@@ -22,6 +22,6 @@ pub(crate) fn keyed_error(error: Error) -> Error {
 }
 
 /// Whether a member refused a backup for lack of space. Release 0.2 does not set `Refused::disk`.
-pub(crate) fn is_no_space(refused: &crate::pb::Refused) -> bool {
+pub(crate) fn is_no_space(refused: &crate::base::pb::Refused) -> bool {
     refused.disk.is_some() || refused.message.starts_with(NO_SPACE_FOR_BACKUP)
 }

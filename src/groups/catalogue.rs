@@ -6,12 +6,14 @@ use async_trait::async_trait;
 use prost::Message as _;
 use tokio::sync::watch;
 
+use crate::base::lock::lock;
+use crate::consensus::multi_raft::catalogue::Catalogue;
+use crate::consensus::multi_raft::catalogue::records::{
+    Command, NodeRecord, Nodes, Proposal, Refusal, State,
+};
 use crate::error::{Error, Result};
-use crate::lock::lock;
-use crate::log::shared::GroupId;
 use crate::mailbox::Mailbox;
-use crate::multi::catalogue::Catalogue;
-use crate::multi::catalogue::records::{Command, NodeRecord, Nodes, Proposal, Refusal, State};
+use crate::storage::log::shared::GroupId;
 use crate::store::Store;
 use crate::types::Member;
 

@@ -7,10 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 use std::time::Duration;
 
-use crate::lock::lock;
-use crate::log::shared::GroupId;
-use crate::multi::planner::Condition;
-use crate::multi::pulses::Readiness;
+use crate::base::lock::lock;
+use crate::consensus::multi_raft::planner::Condition;
+use crate::consensus::multi_raft::pulses::Readiness;
+use crate::storage::log::shared::GroupId;
 use crate::types::RaftId;
 
 /// How long a node must be heard to be steady, and silent to be lost. A node stays full for the

@@ -8,12 +8,12 @@ use std::sync::Mutex;
 use bytes::Bytes;
 use tokio::sync::mpsc;
 
-use crate::driver::data_dir::random_number;
+use crate::base::lock::lock;
+use crate::base::system::wall_clock;
 use crate::error::{Error, Result, StorageError};
-use crate::lock::lock;
 use crate::offline::numbering;
-use crate::snapshot::sequential::BackupReader;
-use crate::system::wall_clock;
+use crate::runtime::driver::data_dir::random_number;
+use crate::storage::snapshot::sequential::BackupReader;
 use crate::types::{Position, SnapshotMeta};
 
 /// A backup whose head has been read. Reading its chunks may block.

@@ -9,19 +9,19 @@ use futures::future::BoxFuture;
 use tokio::runtime;
 use tokio::task::JoinSet;
 
-use crate::driver::group::Check;
-use crate::driver::multi::hosted::Service;
+use crate::base::protocol::OLDEST;
+use crate::call::reply::clock;
+use crate::consensus::node::event::Applied;
 use crate::error::{Error, Result};
 use crate::mailbox::{Consistency, Mailbox};
-use crate::node::event::Applied;
-use crate::protocol::OLDEST;
-use crate::reply::clock;
+use crate::runtime::driver::multi_raft_io::hosted::Service;
+use crate::runtime::driver::replica_handle::Check;
+#[cfg(feature = "client")]
+use crate::state::typed::remote;
+use crate::state::typed::remote::{decode_value, encode_value};
+use crate::state::typed::{Handle, Machine, MessagePack, Queries, Queryable};
 use crate::store::idempotency::snapshot_check;
 use crate::store::{SnapshotCheck, Store};
-#[cfg(feature = "client")]
-use crate::typed::remote;
-use crate::typed::remote::{decode_value, encode_value};
-use crate::typed::{Handle, Machine, MessagePack, Queries, Queryable};
 use crate::types::Incarnation;
 
 /// One replica of a group on this node.

@@ -18,17 +18,17 @@ use super::group::{Group, Target};
 use super::kind::{Kind, Untyped, not_ready};
 use super::names;
 use crate::admin::chunks::on_thread;
+use crate::base::tasks::join_all;
+use crate::call::reply::clock::{self, Time};
 use crate::config::LONGEST_TIMEOUT;
+use crate::consensus::multi_raft::catalogue::records::{Command, Draft};
+use crate::consensus::multi_raft::node_of;
+use crate::consensus::node::event::Freshness;
 use crate::error::{Error, Result, StorageError};
-use crate::host::Phase;
-use crate::log::shared::GroupId;
 use crate::mailbox::Mailbox;
-use crate::multi::catalogue::records::{Command, Draft};
-use crate::multi::node_of;
-use crate::node::event::Freshness;
-use crate::reply::clock::{self, Time};
-use crate::snapshot::sequential::BackupReader;
-use crate::tasks::join_all;
+use crate::runtime::host::Phase;
+use crate::storage::log::shared::GroupId;
+use crate::storage::snapshot::sequential::BackupReader;
 use crate::types::{Index, RaftId, SnapshotMeta};
 
 /// The call gives up if the state reaches the other nodes more slowly than this, in bytes a second,

@@ -12,16 +12,18 @@ use super::catalogue::propose;
 use super::group::{Group, Target};
 use super::names;
 use super::shared::Shared;
+use crate::base::lock::lock;
+use crate::call::reply::clock;
+use crate::call::retry::Retry;
 use crate::config::LONGEST_TIMEOUT;
-use crate::driver::group::Check;
+use crate::consensus::multi_raft::catalogue::records::{
+    Command, Create, Draft, NodeRecord, Refusal,
+};
+use crate::consensus::node::event::Freshness;
 use crate::error::{Error, Result};
-use crate::lock::lock;
-use crate::log::shared::GroupId;
 use crate::mailbox::Mailbox;
-use crate::multi::catalogue::records::{Command, Create, Draft, NodeRecord, Refusal};
-use crate::node::event::Freshness;
-use crate::reply::clock;
-use crate::retry::Retry;
+use crate::runtime::driver::replica_handle::Check;
+use crate::storage::log::shared::GroupId;
 
 const BEING_DELETED: &str =
     "a group with this name is being deleted, and a majority of its replicas has not stopped yet";

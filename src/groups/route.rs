@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 
-use crate::driver::metrics::groups::Tally;
-use crate::reply::Admission;
+use crate::call::reply::Admission;
+use crate::runtime::driver::metrics::groups::Tally;
 use crate::types::RaftId;
 
 /// What this node knows about a group that it calls from outside.

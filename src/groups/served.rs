@@ -8,12 +8,12 @@ use bytes::Bytes;
 use super::factory::Opener;
 use super::group::Target;
 use super::{Group, Groups, Kind, Raw, invalid, names};
+use crate::base::lock::lock;
+use crate::call::reply::clock::Time;
 use crate::error::{Error, Result};
-use crate::lock::lock;
-use crate::log::shared::GroupId;
 use crate::mailbox::Answer;
-use crate::reply::clock::Time;
-use crate::typed::remote::Encoded;
+use crate::state::typed::remote::Encoded;
+use crate::storage::log::shared::GroupId;
 use crate::types::Index;
 
 /// A kind that clients may call, whatever the type of its state.

@@ -14,16 +14,16 @@ use super::factory::Opener;
 use super::names;
 use super::route::Route;
 use crate::admin::remote::transfer::Transfers;
+use crate::base::lock::lock;
 use crate::config::{Checks, Config};
-use crate::driver::metrics::groups::Tally;
-use crate::driver::multi::Hub;
+use crate::consensus::multi_raft::catalogue::records::Entry;
 use crate::error::{Error, Result};
-use crate::lock::lock;
-use crate::log::shared::GroupId;
 use crate::mailbox::Mailbox;
-use crate::multi::catalogue::records::Entry;
+use crate::runtime::driver::metrics::groups::Tally;
+use crate::runtime::driver::multi_raft_io::Hub;
+use crate::storage::log::shared::GroupId;
+use crate::storage::vfs::Vfs;
 use crate::types::{Index, RaftId};
-use crate::vfs::Vfs;
 
 /// The most backups that raftctl moves at a time.
 const MAX_TRANSFERS: usize = 64;

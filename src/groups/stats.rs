@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
-use crate::driver::multi::Hub;
+use crate::runtime::driver::multi_raft_io::Hub;
 
 /// The counts of a node's replicas and of its log. Cheap to clone. The counts of replicas are at
 /// most a tick old, and those of the log an election timeout. Reading them wakes no group.

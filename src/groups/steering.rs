@@ -10,12 +10,12 @@ use tokio::time::sleep;
 use super::catalogue::propose;
 use super::conditions::Patience;
 use super::shared::{Settings, Shared};
-use crate::driver::data_dir::blocking;
+use crate::consensus::multi_raft::catalogue::Catalogue;
+use crate::consensus::multi_raft::catalogue::records::{Command, Entry, Zone};
+use crate::consensus::multi_raft::planner::{self, MAX_MOVES, Situation};
+use crate::consensus::multi_raft::pulses::STEADY_TIMEOUTS;
 use crate::error::Result;
-use crate::multi::catalogue::Catalogue;
-use crate::multi::catalogue::records::{Command, Entry, Zone};
-use crate::multi::planner::{self, MAX_MOVES, Situation};
-use crate::multi::pulses::STEADY_TIMEOUTS;
+use crate::runtime::driver::data_dir::blocking;
 use crate::status::Level;
 use crate::types::RaftId;
 

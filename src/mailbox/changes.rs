@@ -5,10 +5,10 @@ use std::future::ready;
 use futures::stream::{self, Stream, StreamExt, TryStreamExt};
 
 use super::Mailbox;
+use crate::call::reply::Waiter;
+use crate::call::retry::Retry;
+use crate::consensus::node::event::{Applied, Event, Freshness};
 use crate::error::Result;
-use crate::node::event::{Applied, Event, Freshness};
-use crate::reply::Waiter;
-use crate::retry::Retry;
 use crate::store::cursor::Cursor;
 use crate::store::feed::{Change, Missed, Record};
 use crate::types::Index;

@@ -3,10 +3,10 @@
 use bytes::Bytes;
 
 use super::Mailbox;
+use crate::call::reply::Waiter;
+use crate::call::reply::clock::Time;
+use crate::consensus::node::event::{Again, Applied, Event, Proposal};
 use crate::error::{Error, Result};
-use crate::node::event::{Again, Applied, Event, Proposal};
-use crate::reply::Waiter;
-use crate::reply::clock::Time;
 
 impl Mailbox {
     /// Replicates many commands at once; each has an outcome of its own. Those that are applied are

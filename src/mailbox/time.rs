@@ -1,12 +1,12 @@
 //! Sets the agreed time back.
 
 use super::Mailbox;
-use crate::driver::requests::handler::RESET_TIME;
+use crate::base::pb::{self, response::Kind as Answer};
+use crate::base::protocol::VITALS;
+use crate::consensus::node::event::Event;
+use crate::consensus::replica::outcomes;
 use crate::error::{Error, Result};
-use crate::node::event::Event;
-use crate::pb::{self, response::Kind as Answer};
-use crate::protocol::VITALS;
-use crate::replica::outcomes;
+use crate::runtime::driver::requests::handler::RESET_TIME;
 
 impl Mailbox {
     /// Sets the [agreed time](crate::Context::time) back to the clocks of the quorum, if it is more

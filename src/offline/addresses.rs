@@ -16,9 +16,9 @@ use std::sync::Arc;
 
 use super::{member, refuse, replace_file};
 use crate::error::{Error, Result, StorageError};
-use crate::log::wal::{Wal, WalOptions, examine};
+use crate::storage::log::wal::{Wal, WalOptions, examine};
+use crate::storage::vfs::{OpenMode, Vfs, read_full};
 use crate::types::{self, MAX_ADDR, Membership, NodeId};
-use crate::vfs::{OpenMode, Vfs, read_full};
 
 const FILE: &str = "addresses";
 const TEMP: &str = "addresses.tmp";

@@ -22,16 +22,16 @@ use bytes::Bytes;
 use super::addresses::check_addr;
 use super::{WAL, numbering, random, refuse};
 use crate::error::{Result, StorageError};
-use crate::log::wal::Wal;
-use crate::log::{LogBatch, LogStorage, Recovered, SnapshotRecord};
-use crate::snapshot::dir::{SnapshotDir, SnapshotWriter};
+use crate::storage::log::wal::Wal;
+use crate::storage::log::{LogBatch, LogStorage, Recovered, SnapshotRecord};
+use crate::storage::snapshot::dir::{SnapshotDir, SnapshotWriter};
 
-use crate::snapshot::sequential::BackupReader;
+use crate::storage::snapshot::sequential::BackupReader;
+use crate::storage::vfs::Vfs;
 use crate::types::{
     ClusterId, ConfState, HardState, Identity, Incarnation, Index, Member, Membership, NodeId,
     Position, SnapshotMeta, Term,
 };
-use crate::vfs::Vfs;
 
 /// What a backup holds. `Display` describes it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -114,14 +114,14 @@ pub(super) fn restore<R: Read>(
     let backup = Backup::of(reader.meta());
     let cluster = written(&found, &identity).map_or_else(ClusterId::random, Ok).map_err(random)?;
     let known = backup.position.index.max(found.compacted.index);
-    let index = numbering::index_above(known, crate::system::wall_clock());
+    let index = numbering::index_above(known, crate::base::system::wall_clock());
     let position = Position { index, term: backup.position.term };
     let membership = alone(reader.meta(), &identity, addr, cluster, index);
     let snapshots = SnapshotDir::peek(vfs.clone(), dir.join(SnapshotDir::NAME));
     wal.identify(&identity)?;
     let term = numbering::term_above(
         position.term.max(found.hard_state.term),
-        crate::system::wall_clock(),
+        crate::base::system::wall_clock(),
     );
     write_log(&mut wal, position, term, &membership)?;
     copy(&snapshots, reader, position, membership)?.finish()?;

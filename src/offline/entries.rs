@@ -9,14 +9,14 @@ use std::time::{Duration, SystemTime};
 use bytes::Bytes;
 
 use super::{inspect, refuse};
+use crate::base::protocol::NEWEST;
+use crate::consensus::node::envelope::{self, Envelope};
 use crate::error::Result;
-use crate::log::wal::examine;
-use crate::log::wal::stream::Stream;
-use crate::node::envelope::{self, Envelope};
-use crate::protocol::NEWEST;
+use crate::storage::log::wal::examine;
+use crate::storage::log::wal::stream::Stream;
+use crate::storage::vfs::{Vfs, VfsLock};
 use crate::types::preview::{Form, Preview};
 use crate::types::{Entry, EntryKind, Index, Term};
-use crate::vfs::{Vfs, VfsLock};
 
 /// The requested entries of a log, in order. It reads one segment file at a time, and ends after
 /// an error. The directory stays locked until it is dropped.

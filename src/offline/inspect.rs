@@ -8,15 +8,15 @@ use std::sync::Arc;
 
 use super::report::{LogReport, Report, SnapshotFile, TermRange};
 use super::{addresses, refuse};
+use crate::base::protocol::NEWEST;
+use crate::consensus::node::envelope::{self, Envelope};
 use crate::error::{Result, StorageError};
-use crate::log::Recovered;
-use crate::log::wal::examine::{self, Examined, Salvaged};
-use crate::node::envelope::{self, Envelope};
-use crate::protocol::NEWEST;
-use crate::snapshot::SnapshotReader;
-use crate::snapshot::dir::{SnapshotDir, recovery_point};
+use crate::storage::log::Recovered;
+use crate::storage::log::wal::examine::{self, Examined, Salvaged};
+use crate::storage::snapshot::SnapshotReader;
+use crate::storage::snapshot::dir::{SnapshotDir, recovery_point};
+use crate::storage::vfs::Vfs;
 use crate::types::{Entry, EntryKind, Identity, Index, Membership, Position};
-use crate::vfs::Vfs;
 
 const SPARE_REMEDY: &str = "Nothing has to be done: at its next start the node uses the intact \
                             files, and takes a new snapshot";

@@ -8,10 +8,10 @@ use std::path::Path;
 
 use super::{ONLY_ONE_GROUP, listed, member, refuse, replace_file};
 use crate::error::{Result, StorageError};
-use crate::log::wal::examine;
-use crate::log::wal::identity::{FILE, TEMP, encode_with_log};
+use crate::storage::log::wal::examine;
+use crate::storage::log::wal::identity::{FILE, TEMP, encode_with_log};
+use crate::storage::vfs::Vfs;
 use crate::types::{Identity, Membership, NodeId};
-use crate::vfs::Vfs;
 
 /// The count of node starts in a rebuilt identity. It is higher than any that peers have seen.
 const BOOT: u64 = 1 << 32;

@@ -25,16 +25,16 @@ use super::addresses::check_addr;
 use super::report::{Report, unfinished};
 use super::survey::{Survey, nodes};
 use super::{WAL, described, inspect, numbering, random, refuse};
+use crate::base::{pb, protocol};
 use crate::error::Result;
-use crate::log::wal::{Wal, rejoin};
-use crate::log::{LogBatch, LogStorage, Recovered as Log};
+use crate::storage::log::wal::{Wal, rejoin};
+use crate::storage::log::{LogBatch, LogStorage, Recovered as Log};
+use crate::storage::vfs::Vfs;
 use crate::types::sessions;
 use crate::types::{
     ClusterId, ConfState, EntryKind, HardState, Identity, Member, Membership, NodeId, Position,
     RaftId,
 };
-use crate::vfs::Vfs;
-use crate::{pb, protocol};
 
 const REMOVED: &str =
     "its node is no member of the cluster any more; recover from the directory of a member";
@@ -234,8 +234,10 @@ fn write_new_cluster(
     let begin = log.compacted.index;
     let sessions = sessions::recorded(log.membership.clone().unwrap_or_default(), begin)
         .map_err(|reason| refuse(dir, reason))?;
-    let term =
-        numbering::term_above(log.hard_state.term.max(last.term), crate::system::wall_clock());
+    let term = numbering::term_above(
+        log.hard_state.term.max(last.term),
+        crate::base::system::wall_clock(),
+    );
     wal.append(&[LogBatch {
         hard_state: Some(HardState { term, vote: 0, commit: last.index }),
         membership: Some(sessions::record(&membership, [(begin, &sessions)])),

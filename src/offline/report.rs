@@ -6,8 +6,8 @@ use std::path::PathBuf;
 use super::addresses::Moved;
 use super::{described, listed};
 use crate::error::StorageError;
-use crate::log::SnapshotRecord;
-use crate::log::wal::SegmentFile;
+use crate::storage::log::SnapshotRecord;
+use crate::storage::log::wal::SegmentFile;
 use crate::types::{
     ClusterId, HardState, Identity, Index, Member, MemberRole, Membership, Position, RaftId,
     SnapshotMeta, Term,

@@ -15,16 +15,16 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use crate::base::protocol;
 use crate::error::StorageError;
 #[cfg(feature = "groups")]
-use crate::log::Shared;
-use crate::log::wal::{Wal, WalOptions, examine};
-use crate::log::{FileCheck, LogBatch, LogStorage, ReadBack, Recovered, Repair};
-use crate::protocol;
-use crate::snapshot::dir::SnapshotDir;
-use crate::snapshot::dir::recovery_point::{self, Remedy};
+use crate::storage::log::Shared;
+use crate::storage::log::wal::{Wal, WalOptions, examine};
+use crate::storage::log::{FileCheck, LogBatch, LogStorage, ReadBack, Recovered, Repair};
+use crate::storage::snapshot::dir::SnapshotDir;
+use crate::storage::snapshot::dir::recovery_point::{self, Remedy};
+use crate::storage::vfs::{Vfs, VfsLock};
 use crate::types::{Identity, Index, Membership, NodeId, Position};
-use crate::vfs::{Vfs, VfsLock};
 
 /// A write-ahead log that is opened for writing on first use.
 #[derive(Debug)]
@@ -266,7 +266,7 @@ fn lost_identity(dir: &Path, node_id: NodeId) -> StorageError {
 #[expect(clippy::unwrap_used, reason = "tests")]
 mod tests {
     use super::*;
-    use crate::log::shared::{Record, ReplicaId};
+    use crate::storage::log::shared::{Record, ReplicaId};
     use crate::testing::crash_states::script::{entries, identity};
     use crate::testing::log_suite;
     use crate::testing::vfs::FaultyVfs;

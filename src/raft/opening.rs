@@ -12,22 +12,22 @@ use tokio::net::lookup_host;
 use tokio::time::timeout;
 
 use super::late_log::LateLog;
+use crate::base::tasks::join_all;
 use crate::config::{Config, Durability};
-use crate::driver::applier::notes::Notes;
-use crate::driver::data_dir::{Opened, Storage};
-use crate::driver::group::{Group, Lifetime};
 use crate::error::{Error, Result};
-use crate::host::Host;
-use crate::log::LogStorage;
-use crate::log::memory::MemoryLog;
-use crate::log::wal::{WalOptions, rejoin};
 use crate::offline;
-use crate::snapshot::dir::SnapshotDir;
-use crate::tasks::join_all;
+use crate::runtime::driver::applier::notes::Notes;
+use crate::runtime::driver::data_dir::{Opened, Storage};
+use crate::runtime::driver::replica_handle::{Group, Lifetime};
+use crate::runtime::host::Host;
+use crate::storage::log::LogStorage;
+use crate::storage::log::memory::MemoryLog;
+use crate::storage::log::wal::{WalOptions, rejoin};
+use crate::storage::snapshot::dir::SnapshotDir;
+use crate::storage::vfs::{MemVfs, RealVfs, Vfs};
 use crate::transport::Transport;
 use crate::transport::grpc::{GrpcOptions, GrpcTransport};
 use crate::types::{Identity, Index, NodeId};
-use crate::vfs::{MemVfs, RealVfs, Vfs};
 
 /// How long a name may take to be looked up.
 const LOOKUP: Duration = Duration::from_secs(2);

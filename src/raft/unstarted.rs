@@ -16,33 +16,33 @@ use super::opening::{
     self, Given, canonical, listed, may_hold_data, open, own_addr, require_runtime,
 };
 use crate::admin::remote::Remote;
-use crate::cluster::bootstrap::InitialState;
-use crate::cluster::context::Context;
-use crate::cluster::enter::{StartMode, enter};
-use crate::cluster::{discovery, join, leave, rejoin};
+use crate::base::lock::lock;
+use crate::base::logger;
+use crate::base::pb::raft_server::RaftServer;
+use crate::base::zoo::{self, Bug};
+use crate::call::reply::clock;
 use crate::config::Config;
-use crate::driver::applier::notes::Notes;
-use crate::driver::applier::thread::lend;
-use crate::driver::applier::{Origin, reentry};
-use crate::driver::data_dir::{Opened, blocking};
-use crate::driver::group::{Group, KeyTracking};
-use crate::driver::requests::handler::PeerHandler;
-use crate::driver::{self, AbortOnDrop, Driver};
 use crate::error::{Error, Result};
-use crate::host::{Host, Phase};
-use crate::lock::lock;
-use crate::log::LogStorage;
-use crate::logger;
 use crate::mailbox::Mailbox;
-use crate::pb::raft_server::RaftServer;
-use crate::reply::clock;
+use crate::runtime::cluster::bootstrap::InitialState;
+use crate::runtime::cluster::context::Context;
+use crate::runtime::cluster::enter::{StartMode, enter};
+use crate::runtime::cluster::{discovery, join, leave, rejoin};
+use crate::runtime::driver::applier::notes::Notes;
+use crate::runtime::driver::applier::thread::lend;
+use crate::runtime::driver::applier::{Origin, reentry};
+use crate::runtime::driver::data_dir::{Opened, blocking};
+use crate::runtime::driver::replica_handle::{Group, KeyTracking};
+use crate::runtime::driver::requests::handler::PeerHandler;
+use crate::runtime::driver::{self, AbortOnDrop, Driver};
+use crate::runtime::host::{Host, Phase};
+use crate::storage::log::LogStorage;
+use crate::storage::vfs::Vfs;
 use crate::store::idempotency::{IdempotentStore, snapshot_check};
 use crate::store::{SnapshotCheck, Store};
 use crate::transport::Transport;
 use crate::transport::grpc::{GrpcOptions, GrpcTransport, RaftService};
 use crate::types::{Identity, Index, NodeId};
-use crate::vfs::Vfs;
-use crate::zoo::{self, Bug};
 
 /// The parts of a node that the user's program supplies, whichever transport it uses.
 pub(super) struct Program {

@@ -5,7 +5,7 @@ use std::fmt;
 use serde::Serialize;
 
 use super::MemberStatus;
-use crate::protocol::Release;
+use crate::base::protocol::Release;
 use crate::types::{Index, NodeId};
 
 /// The result of comparing the whole state of all members at one log index. See

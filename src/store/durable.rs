@@ -15,9 +15,9 @@ use super::digest::{DigestView, Internals};
 use super::skipping::Handling;
 use super::stream::{BoxError, Capture, Snapshot};
 use super::{Command, Store};
+use crate::base::zoo::{self, Bug};
 use crate::error::{Error, Result};
 use crate::types::{Incarnation, Index};
-use crate::zoo::{self, Bug};
 
 /// A flag in the index of a [`Mark`]: the state also holds the first commands of the next entry.
 /// Their number is XORed into the directory id, so a release without this flag refuses the state.

@@ -12,8 +12,8 @@ use tokio::sync::watch;
 use super::cursor::Cursor;
 use super::wake::Journal;
 use super::{Command, Context};
+use crate::base::lock::lock;
 use crate::error::{Error, Result};
-use crate::lock::lock;
 use crate::types::Index;
 
 /// Size limit of the buffer; above it, the oldest changes are evicted. Documented in

@@ -18,8 +18,8 @@ use futures::FutureExt;
 use sha2::{Digest as _, Sha256};
 
 use super::{Command, Panicked, Store};
+use crate::base::pb;
 use crate::error::{Error, Result};
-use crate::pb;
 use crate::types::Index;
 
 /// The rejection of a skipped command, and of each retry with its key.

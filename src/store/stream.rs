@@ -1,13 +1,13 @@
 //! Streams between a Store and its snapshot files: [`Capture`] writes one, [`Snapshot`] reads one.
 //!
-//! Neither needs the whole state in memory. The files themselves are managed in `crate::snapshot`.
+//! Neither needs the whole state in memory. The files themselves are managed in `crate::storage::snapshot`.
 
 use std::fmt;
 use std::io::{self, Read, Write};
 
+use crate::base::protocol::NEWEST;
+use crate::base::tasks;
 use crate::error::{Error, Result};
-use crate::protocol::NEWEST;
-use crate::tasks;
 use crate::types::Index;
 
 /// A boxed error. `?` converts any error into it.

@@ -11,8 +11,8 @@ use std::time::SystemTime;
 use async_trait::async_trait;
 
 use super::text::shown_pair;
+use crate::base::lock::lock;
 use crate::error::{Error, Result};
-use crate::lock::lock;
 use crate::store::digest::{DigestView, Internals, ReplyDigests};
 use crate::store::stream::{Capture, Snapshot};
 use crate::store::wake::Journal;
@@ -32,8 +32,8 @@ pub(super) fn is_typed(store: &dyn Store) -> bool {
 /// Encodes a command as `Handle::propose` does.
 #[cfg(feature = "typed")]
 #[expect(clippy::panic, reason = "a test suite reports failures by panicking")]
-pub(super) fn encoded<M: crate::typed::StateMachine>(command: &M::Command) -> Vec<u8> {
-    crate::typed::encode_command::<M, crate::typed::MessagePack>(command)
+pub(super) fn encoded<M: crate::state::typed::StateMachine>(command: &M::Command) -> Vec<u8> {
+    crate::state::typed::encode_command::<M, crate::state::typed::MessagePack>(command)
         .unwrap_or_else(|reason| panic!("a drawn command cannot be encoded: {reason}"))
 }
 

@@ -19,14 +19,14 @@ use tokio::task::JoinHandle;
 
 use crate::config::Config;
 use crate::error::{Error, Result};
-use crate::log::memory::MemoryLog;
 use crate::mailbox::Mailbox;
 use crate::raft::Raft;
 use crate::status::{Role, Status};
+use crate::storage::log::memory::MemoryLog;
+use crate::storage::vfs::MemVfs;
 use crate::store::Store;
 use crate::transport::memory::MemoryNetwork;
 use crate::types::NodeId;
-use crate::vfs::MemVfs;
 
 /// What remains of a crashed node.
 #[derive(Clone, Debug, Default)]

@@ -8,12 +8,12 @@ use std::sync::{Arc, Mutex};
 
 use serde::{Deserialize, Serialize};
 
-use crate::rng::Rng;
+use crate::base::rng::Rng;
+use crate::state::typed::StateMachine;
 use crate::store::digest::DigestView;
 use crate::store::durable::{Durable, DurableStore, Mark};
 use crate::store::stream::{BoxError, Capture, Snapshot};
 use crate::store::{Command, Context};
-use crate::typed::StateMachine;
 
 /// The flaw of a [`Journal`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -6,9 +6,9 @@
 
 use bytes::Bytes;
 
+use crate::base::rng::Rng;
 use crate::error::StorageError;
-use crate::log::{LogBatch, LogStorage, Recovered, SnapshotRecord};
-use crate::rng::Rng;
+use crate::storage::log::{LogBatch, LogStorage, Recovered, SnapshotRecord};
 use crate::types::{
     ClusterId, Entry, EntryKind, HardState, Identity, Incarnation, Index, Position, Term,
 };

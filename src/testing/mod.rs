@@ -82,17 +82,17 @@ pub mod vfs;
 mod watch;
 #[cfg(any(test, feature = "internal"))]
 #[doc(hidden)]
-pub use crate::system::advance_wall_clock;
+pub use crate::base::system::advance_wall_clock;
 pub use recording::{Recording, RecordingError};
 /// A small seeded generator: the same seed gives the same run everywhere.
 pub mod rng {
-    pub use crate::rng::Rng;
+    pub use crate::base::rng::Rng;
 }
 /// Deliberate defects that the checks must catch.
 #[cfg(any(test, feature = "internal"))]
 #[doc(hidden)]
 pub mod zoo {
-    pub use crate::zoo::{BUILT, ENTRIES, Entry, Layer};
+    pub use crate::base::zoo::{BUILT, ENTRIES, Entry, Layer};
 }
 
 /// How long a durable Store must remember an idempotency key, in agreed time, to pass the suite and

@@ -6,7 +6,7 @@
 //! the duration of any call, and restarts whenever a call ends. On Linux, the time in which the
 //! thread waits for a processor does not count.
 
-use crate::lock::lock;
+use crate::base::lock::lock;
 use std::panic::resume_unwind;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use crate::pb;
+use crate::base::pb;
 
 #[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct Frame {

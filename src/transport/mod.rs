@@ -17,8 +17,8 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures::stream::BoxStream;
 
+use crate::base::{pb, protocol};
 use crate::types::{ClusterId, Identity, Incarnation, Message, NodeId, RaftId};
-use crate::{pb, protocol};
 
 pub(crate) mod convert;
 mod encoded;

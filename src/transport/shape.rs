@@ -9,7 +9,7 @@ use bytes::Bytes;
 
 use super::convert::BatchExtension;
 use super::{Refusal, convert, encoded};
-use crate::pb;
+use crate::base::pb;
 
 /// The memory that any message may take, regardless of its encoded size.
 const BASE_COST: usize = 64 << 20;

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use super::{ClusterId, Incarnation, Index, NodeId, RaftId, eraftpb};
-use crate::{pb, protocol};
+use crate::base::{pb, protocol};
 
 /// Whether a member votes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

@@ -216,7 +216,7 @@ mod tests {
     #[cfg(feature = "typed")]
     #[test]
     fn both_formats_of_the_default_codec_are_shown_as_json() {
-        use crate::typed::{Codec as _, MessagePack};
+        use crate::state::typed::{Codec as _, MessagePack};
         let value = serde_json::json!({ "Put": {
             "a": [null, true, -1, -200, -70_000, i64::MIN, 200, u64::MAX, 1.5],
             "b": "é\u{1b}\"".repeat(100),

@@ -17,8 +17,8 @@ use litemap::{Entry, LiteMap};
 use prost::Message as _;
 
 use super::{Index, Membership, RaftId};
-use crate::pb;
-use crate::zoo::{self, Bug};
+use crate::base::pb;
+use crate::base::zoo::{self, Bug};
 
 /// The maximum number of gaps between the applied sequence numbers of a session. Only commands in
 /// flight leave gaps. Above the limit, the commands of the oldest gap are refused if they arrive.
@@ -341,7 +341,7 @@ mod tests {
     use super::*;
     use std::collections::BTreeSet;
 
-    use crate::rng::Rng;
+    use crate::base::rng::Rng;
 
     fn run(start: u64, settled: u64, first: u64, count: u32) -> pb::Run {
         pb::Run { origin: 3, start, token: start, settled, first, count }

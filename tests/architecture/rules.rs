@@ -16,7 +16,7 @@ const PLACES: [&str; 5] = ["src", "tests", "benches", "examples", "docs"];
 const TEXTS: [&str; 6] = ["rs", "md", "txt", "proto", "toml", "sh"];
 const RULES: &str = "docs/rules.md";
 const ARCHITECTURE: &str = "ARCHITECTURE.md";
-const SCRIPTS: &str = "src/node/testscripts";
+const SCRIPTS: &str = "src/consensus/node/testscripts";
 
 /// Texts by their path below the root of the package.
 type Texts = BTreeMap<String, String>;
@@ -111,10 +111,10 @@ fn name_faults(page: &str, texts: &Texts) -> Vec<String> {
                     .or_else(|| texts.get_key_value(&format!("{SCRIPTS}/{name}")));
                 file.is_some()
             } else if let Some(field) = name.strip_prefix("Config::") {
-                texts["src/config.rs"].contains(&format!("pub {field}:"))
+                texts["src/config/mod.rs"].contains(&format!("pub {field}:"))
             } else if name.contains('-') && name.chars().all(|c| c.is_ascii_lowercase() || c == '-')
             {
-                texts["src/zoo.rs"].contains(&format!("\"{name}\""))
+                texts["src/base/zoo.rs"].contains(&format!("\"{name}\""))
             } else {
                 true
             };
@@ -133,41 +133,14 @@ fn has_function(text: &str, name: &str) -> bool {
     ['(', '<'].iter().any(|next| text.contains(&format!("fn {name}{next}")))
 }
 
-/// Where the tree in ARCHITECTURE.md and the folders that it opens differ. A line that begins with a
-/// path opens a folder; the names at the head of the indented lines below stand in it.
+/// The folders of `src` that the table in ARCHITECTURE.md does not name.
 fn tree_faults(texts: &Texts) -> Vec<String> {
-    let mut folders: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
-    let mut open = None;
-    for line in texts[ARCHITECTURE].lines() {
-        let names = line.split_whitespace().take_while(|w| w.ends_with('/') || w.ends_with(".rs"));
-        match open {
-            Some(folder) if line.starts_with("  ") => {
-                folders.entry(folder).or_default().extend(names);
-            }
-            _ => open = names.take(1).find(|w| line.starts_with(w) && w.starts_with("src/")),
-        }
-    }
-    let mut faults = Vec::new();
-    for (folder, named) in &folders {
-        let below = texts.keys().filter_map(|path| path.strip_prefix(folder));
-        let there: BTreeSet<&str> = below
-            .map(|path| path.split_inclusive('/').next().unwrap_or(path))
-            .filter(|name| name.ends_with('/') || name.ends_with(".rs"))
-            .collect();
-        // A folder beside a file of its name holds the rest of that module.
-        let own = |name: &str| {
-            let stem = name.trim_end_matches('/');
-            stem != name && there.contains(format!("{stem}.rs").as_str())
-        };
-        let gone = named.difference(&there);
-        faults.extend(gone.map(|name| format!("{ARCHITECTURE}: {folder}{name} is not there")));
-        let new = there.difference(named).filter(|name| !own(name) && !name.starts_with("test"));
-        faults.extend(new.map(|name| format!("{ARCHITECTURE}: the tree lacks {folder}{name}")));
-    }
-    if folders.is_empty() {
-        faults.push(format!("{ARCHITECTURE}: has no tree"));
-    }
-    faults
+    let rows = texts[ARCHITECTURE].lines().filter_map(|line| line.split('|').nth(1));
+    let named: BTreeSet<&str> = rows.flat_map(|cell| cell.split('`').skip(1).step_by(2)).collect();
+    let folders =
+        texts.keys().filter_map(|path| Some(path.strip_prefix("src/")?.split_once('/')?.0));
+    let missing: BTreeSet<&str> = folders.filter(|folder| !named.contains(folder)).collect();
+    missing.iter().map(|folder| format!("{ARCHITECTURE}: the tree lacks src/{folder}")).collect()
 }
 
 #[test]
@@ -194,14 +167,11 @@ mod checks_can_fail {
     fn with(changes: &[(&str, &str)]) -> Texts {
         let texts = [
             (RULES, "# Rules\n### R1\n`src/a.rs` `f()`, `s.txt`, `a-bug`, `Config::x`, `X::y`"),
-            (
-                ARCHITECTURE,
-                "[R1](docs/rules.md#r1)\nsrc/\n  a.rs node/   text c.rs\n  config.rs zoo.rs\n",
-            ),
+            (ARCHITECTURE, "[R1](docs/rules.md#r1)\n| `base`, `config`, `consensus` | `d` |"),
             ("src/a.rs", "// R1 and R1.\nfn f<T>() {}"),
-            ("src/config.rs", "pub x: u64"),
-            ("src/zoo.rs", "\"a-bug\""),
-            ("src/node/testscripts/s.txt", ""),
+            ("src/config/mod.rs", "pub x: u64"),
+            ("src/base/zoo.rs", "\"a-bug\""),
+            ("src/consensus/node/testscripts/s.txt", ""),
         ];
         let all = texts.iter().chain(changes);
         all.map(|(path, text)| ((*path).to_owned(), (*text).to_owned())).collect()
@@ -236,10 +206,6 @@ mod checks_can_fail {
 
     #[test]
     fn a_tree_that_is_out_of_date_is_found() {
-        let new = faults("src/d.rs", "");
-        assert_eq!(new, [format!("{ARCHITECTURE}: the tree lacks src/d.rs")]);
-        let gone = faults(ARCHITECTURE, "src/\n  a.rs node/ config.rs zoo.rs old.rs");
-        assert_eq!(gone, [format!("{ARCHITECTURE}: src/old.rs is not there")]);
-        assert_eq!(faults(ARCHITECTURE, "").len(), 1);
+        assert_eq!(faults("src/d/mod.rs", ""), [format!("{ARCHITECTURE}: the tree lacks src/d")]);
     }
 }

@@ -27,7 +27,7 @@ const KERNEL: [(&str, &[&str]); 5] = [
 const USER: [(&str, &[&str]); 7] = [
     ("clients and map", &["peers::load", "peers::kv", "hashbrown", "Hasher"]),
     ("transport and codec", &["::transport", "::pb", "prost", "peers::wire", "postcard", "serde"]),
-    ("consensus", &["raftline::node", "raftline::log", "raft::", "raft_proto", "omnipaxos::"]),
+    ("consensus", &["raftline::consensus::node", "raftline::storage::log", "raft::", "raft_proto", "omnipaxos::"]),
     ("event loop and calls", &["raftline::", "peers::variants"]),
     ("tokio", &["tokio", "mio::", "futures"]),
     ("allocating and copying", &["alloc", "free", "memmove", "memset", "bytes::"]),
@@ -108,7 +108,7 @@ mod tests {
     fn the_kernel_counts_by_its_stack_and_other_code_by_its_function() {
         let stacks = "\n\tffffffff81 tcp_ack\n\tffffffff82 __sys_sendto\n\n\
                       \n\tffffffff83 try_to_wake_up\n\tffffffff82 __sys_sendto\n\n\
-                      \n\t  5612 malloc\n\t  5634 raftline::node::Node::poll\n\n";
+                      \n\t  5612 malloc\n\t  5634 raftline::consensus::node::Node::poll\n\n";
         let parts: Vec<_> = count(stacks).into_keys().collect();
         assert_eq!(parts, [USER[5].0, KERNEL[2].0, KERNEL[0].0]);
     }

@@ -16,11 +16,11 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 
 use crate::admin::chunks::Chunks;
-use crate::driver::data_dir::random_number;
+use crate::base::lock::lock;
 use crate::error::{Error, Result};
-use crate::lock::lock;
 use crate::mailbox::Mailbox;
-use crate::snapshot::SnapshotReader;
+use crate::runtime::driver::data_dir::random_number;
+use crate::storage::snapshot::SnapshotReader;
 
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 

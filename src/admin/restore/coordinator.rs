@@ -13,14 +13,14 @@ use slog::{info, warn};
 
 use super::member;
 use crate::admin::chunks::Chunks;
-use crate::driver::data_dir::random_number;
-use crate::driver::group::Group;
+use crate::base::pb::restore::Step;
+use crate::base::pb::{self, refused::Code, response::Kind as Answer};
+use crate::base::tasks::join_all;
+use crate::call::retry::Retry;
+use crate::consensus::replica::outcomes;
 use crate::error::{Error, Leader, Result, legacy};
-use crate::pb::restore::Step;
-use crate::pb::{self, refused::Code, response::Kind as Answer};
-use crate::replica::outcomes;
-use crate::retry::Retry;
-use crate::tasks::join_all;
+use crate::runtime::driver::data_dir::random_number;
+use crate::runtime::driver::replica_handle::Group;
 use crate::types::{Index, Member, Membership, SnapshotMeta};
 
 /// Returns true once the caller no longer waits.

@@ -9,13 +9,13 @@ use bytes::Bytes;
 use futures::{StreamExt, stream};
 use tokio::runtime::Handle;
 
-use crate::driver::data_dir::blocking;
-use crate::driver::group::Group;
+use crate::base::tasks;
 use crate::error::{Error, Result, StorageError};
-use crate::host::Phase;
-use crate::snapshot::SnapshotReader;
-use crate::snapshot::dir::{SnapshotDir, SnapshotWriter};
-use crate::tasks;
+use crate::runtime::driver::data_dir::blocking;
+use crate::runtime::driver::replica_handle::Group;
+use crate::runtime::host::Phase;
+use crate::storage::snapshot::SnapshotReader;
+use crate::storage::snapshot::dir::{SnapshotDir, SnapshotWriter};
 use crate::transport::SnapshotStream;
 use crate::types::SnapshotMeta;
 

@@ -8,12 +8,12 @@ use futures::StreamExt;
 
 use super::files;
 use super::wire::{Open, Polls, Response};
-use crate::driver::pace::Pace;
+use crate::base::lock::lock;
+use crate::consensus::node::event::{Event, ResyncStep};
 use crate::error::{Error, Result};
-use crate::lock::lock;
 use crate::mailbox::Mailbox;
-use crate::node::event::{Event, ResyncStep};
-use crate::snapshot::{CHUNK, SnapshotReader};
+use crate::runtime::driver::pace::Pace;
+use crate::storage::snapshot::{CHUNK, SnapshotReader};
 use crate::types::sessions;
 
 /// Serves one download, until the target stops polling.

@@ -8,13 +8,13 @@ use std::sync::Mutex;
 
 use tokio::time::sleep;
 
+use crate::base::lock::lock;
+use crate::base::pb::{self, response::Kind as Answer};
+use crate::base::sort::Sort;
+use crate::base::tasks::join_all;
 use crate::client::wire;
-use crate::driver::requests::handler::CLIENT_ADDR;
-use crate::host::Host;
-use crate::lock::lock;
-use crate::pb::{self, response::Kind as Answer};
-use crate::sort::Sort;
-use crate::tasks::join_all;
+use crate::runtime::driver::requests::handler::CLIENT_ADDR;
+use crate::runtime::host::Host;
 use crate::transport::Peer;
 use crate::types::RaftId;
 

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use crate::base::lock::lock;
 use crate::error::Result;
-use crate::lock::lock;
 use crate::mailbox::Mailbox;
 use crate::types::Index;
 

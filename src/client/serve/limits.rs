@@ -29,10 +29,10 @@ use tonic::{Code, Status};
 
 use super::ServeOptions;
 use super::metrics::{Limit, Metrics};
+use crate::base::lock::lock;
+use crate::base::logger::Throttle;
 use crate::client::failure::Failure;
 use crate::error::{Error, Result};
-use crate::lock::lock;
-use crate::logger::Throttle;
 use crate::mailbox::Mailbox;
 use crate::transport::grpc::outside::InUse;
 use crate::types::NodeId;

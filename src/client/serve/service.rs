@@ -27,13 +27,13 @@ use super::watch;
 use crate::client::failure::Failure;
 use crate::client::wire::find_group_request::Find;
 use crate::client::wire::{self, cluster_server::Cluster, watch_request::After};
+use crate::consensus::node::event::Freshness;
 use crate::error::{Error, Outcome, Result};
 use crate::mailbox::{Answer, Mailbox};
-use crate::node::event::Freshness;
+use crate::state::typed::remote::{self, Encoded};
+use crate::state::typed::{Codec, Handle, Queryable};
 use crate::store::idempotency::horizon::KEY_FORGOTTEN;
 use crate::store::panic_text;
-use crate::typed::remote::{self, Encoded};
-use crate::typed::{Codec, Handle, Queryable};
 use crate::types::Index;
 
 /// A longer timeout of a client is reduced to this, or to `Config::request_timeout` if that is more.

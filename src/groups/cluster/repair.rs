@@ -3,13 +3,13 @@
 
 use super::views::row_of;
 use super::{Cluster, Duty};
+use crate::base::zoo::{self, Bug};
+use crate::consensus::multi_raft::catalogue::Catalogue;
+use crate::consensus::multi_raft::catalogue::records::{Command, Entry, Recover, Recovery};
 use crate::error::{Error, Result};
 use crate::groups::kind::not_ready;
 use crate::groups::survey::{Question, Reports, Row};
-use crate::multi::catalogue::Catalogue;
-use crate::multi::catalogue::records::{Command, Entry, Recover, Recovery};
 use crate::types::{Index, NodeId, RaftId};
-use crate::zoo::{self, Bug};
 
 impl Cluster {
     /// Starts the replicas of a group again that have failed, and returns their nodes. It needs no
@@ -106,7 +106,7 @@ fn survivor(catalogue: &Catalogue, entry: &Entry, reports: &Reports) -> Result<O
     }
     for id in members() {
         let node = catalogue.node_id_of(id);
-        if !reports.contains_key(&crate::multi::node_of(id)) {
+        if !reports.contains_key(&crate::consensus::multi_raft::node_of(id)) {
             return Err(Error::Membership(format!(
                 "node {node} has a replica and does not answer. Start it, and nothing is lost. If it \
                  is lost for good, `raftctl remove {node} --force` first"

@@ -6,17 +6,17 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Cluster, GroupStatus, NodeStatus, Plan, ReplicaState, ReplicaStatus, Selection, Step};
 use crate::admin::chunks::on_thread;
+use crate::base::sort::Sort;
+use crate::consensus::multi_raft::catalogue::Catalogue;
+use crate::consensus::multi_raft::catalogue::records::{Entry, NodeRecord};
+use crate::consensus::multi_raft::node_of;
+use crate::consensus::multi_raft::planner::{self, Condition, Obstacle, Reason, Situation};
 use crate::error::Result;
 use crate::groups::names;
 use crate::groups::steering::unreported;
 use crate::groups::survey::{self, Question, Reports, Row};
-use crate::log::shared::GroupId;
-use crate::multi::catalogue::Catalogue;
-use crate::multi::catalogue::records::{Entry, NodeRecord};
-use crate::multi::node_of;
-use crate::multi::planner::{self, Condition, Obstacle, Reason, Situation};
-use crate::sort::Sort;
 use crate::status::Level;
+use crate::storage::log::shared::GroupId;
 use crate::types::RaftId;
 
 /// A node that has not answered within this many election timeouts counts as silent.

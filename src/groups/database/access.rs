@@ -14,10 +14,10 @@ use tokio::time::timeout;
 use super::guard::{Called, Guard};
 use super::writer::{self, Job, Write};
 use super::{Replies, SharedDatabase};
+use crate::base::lock::lock;
+use crate::base::tasks;
 use crate::error::{Error, Result};
-use crate::lock::lock;
 use crate::store::stream::BoxError;
-use crate::tasks;
 
 /// How many reads of one database run at once. Further ones wait.
 const MAX_READS: usize = 8;

@@ -9,8 +9,8 @@ use std::sync::OnceLock;
 use tokio::sync::watch;
 
 use super::SharedDatabase;
+use crate::consensus::replica::batch::{Panic, panicked, reason_of};
 use crate::error::Result;
-use crate::replica::batch::{Panic, panicked, reason_of};
 use crate::store::durable::failure;
 use crate::store::stream::BoxError;
 

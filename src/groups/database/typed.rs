@@ -8,18 +8,18 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 
-use crate::driver::group::Check;
+use crate::base::tasks;
 use crate::error::{Error, Result};
 use crate::groups::factory::{Opened, Opener, Replica};
 use crate::groups::{Groups, Kind};
+use crate::runtime::driver::replica_handle::Check;
 #[cfg(feature = "redb")]
-use crate::redb::{self, Redb};
+use crate::state::redb::{self, Redb};
 #[cfg(feature = "sqlite")]
-use crate::sqlite::{self, Sqlite};
+use crate::state::sqlite::{self, Sqlite};
+use crate::state::typed::database::{Answering, Database};
 use crate::store::Store;
 use crate::store::durable::Durable;
-use crate::tasks;
-use crate::typed::database::{Answering, Database};
 
 impl Groups {
     /// Registers a kind of groups whose state is a [`sqlite::StateMachine`]. `machine` gets the name
@@ -75,8 +75,8 @@ impl<T: Answering> Opener for OwnFile<T> {
     }
 
     #[cfg(feature = "client")]
-    fn transcode(&self, command: &[u8]) -> Result<crate::typed::remote::Encoded> {
-        crate::typed::remote::transcode::<T, crate::typed::MessagePack>(command)
+    fn transcode(&self, command: &[u8]) -> Result<crate::state::typed::remote::Encoded> {
+        crate::state::typed::remote::transcode::<T, crate::state::typed::MessagePack>(command)
     }
 
     fn may_keep_state(&self) -> bool {

@@ -15,9 +15,9 @@ use tokio::sync::oneshot;
 use super::guard::{Called, Guard};
 use super::plan::{Plan, Request, Size, Step};
 use super::{Batch, Replies};
+use crate::base::tasks;
 use crate::store::Command;
 use crate::store::durable::Mark;
-use crate::tasks;
 
 const NOT_ROLLED_BACK: &str = "a transaction of the shared database has failed, and the mark of \
     this group does not show that it was rolled back: check the database, and restart this node";

@@ -10,18 +10,18 @@ use tokio::sync::mpsc;
 
 use super::Life;
 use crate::admin::chunks::on_thread;
-use crate::driver::multi::files::Files;
+use crate::base::system::wall_clock;
+use crate::consensus::replica::batch::reason_of;
 use crate::error::{Error, Result};
 use crate::groups::drafts::{Backup, unreadable};
 use crate::groups::shared::Shared;
-use crate::log::shared::{GroupId, Loaded, Record};
-use crate::log::{LogBatch, SnapshotRecord};
 use crate::offline::numbering;
-use crate::replica::batch::reason_of;
-use crate::snapshot::dir::{SnapshotDir, SnapshotWriter};
+use crate::runtime::driver::multi_raft_io::files::Files;
+use crate::storage::log::shared::{GroupId, Loaded, Record};
+use crate::storage::log::{LogBatch, SnapshotRecord};
+use crate::storage::snapshot::dir::{SnapshotDir, SnapshotWriter};
 use crate::store::SnapshotCheck;
 use crate::store::stream::Snapshot;
-use crate::system::wall_clock;
 use crate::types::{ConfState, HardState, Membership, Position};
 
 /// If a call waits for this replica, writes its backup as the first snapshot, and returns the state

@@ -7,12 +7,12 @@
 use slog::warn;
 
 use super::{Life, Wanted};
-use crate::driver::group::Group;
+use crate::base::system::wall_clock;
 use crate::error::{Error, Result};
-use crate::log::LogBatch;
-use crate::log::shared::{Loaded, Record};
 use crate::offline::numbering;
-use crate::system::wall_clock;
+use crate::runtime::driver::replica_handle::Group;
+use crate::storage::log::LogBatch;
+use crate::storage::log::shared::{Loaded, Record};
 use crate::types::{ConfState, HardState, Membership, RaftId, sessions};
 
 /// The next raft id of the recovery that this order asks for; 0: none.

@@ -1,7 +1,7 @@
 //! The description of a replica as release 0.3.0 stores it in the log.
 
 use super::About;
-use crate::protocol::released::{BIG, assert_messages};
+use crate::base::protocol::released::{BIG, assert_messages};
 
 #[test]
 fn the_description_of_a_replica_has_the_released_bytes() {

@@ -9,16 +9,16 @@ use tokio::sync::watch;
 use tokio::time::sleep;
 
 use super::{Life, Wanted, recovery};
-use crate::driver::group::Group;
-use crate::driver::multi::hosted::Running;
+use crate::call::retry::Retry;
+use crate::consensus::multi_raft::catalogue::records::{Choice, Command, Entry, Moved, Voting};
+use crate::consensus::node::Placement;
 use crate::error::Error;
 use crate::groups::catalogue::propose;
 use crate::groups::shared::Shared;
-use crate::log::shared::ReplicaId;
-use crate::multi::catalogue::records::{Choice, Command, Entry, Moved, Voting};
-use crate::node::Placement;
-use crate::retry::Retry;
+use crate::runtime::driver::multi_raft_io::hosted::Running;
+use crate::runtime::driver::replica_handle::Group;
 use crate::status::{Role, Status};
+use crate::storage::log::shared::ReplicaId;
 
 /// Why a replica no longer runs.
 pub(super) enum Stop {

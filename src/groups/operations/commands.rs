@@ -15,19 +15,19 @@ use slog::info;
 use crate::admin::overview::json;
 use crate::admin::remote::transfer::{download, upload};
 use crate::admin::remote::{number, read_only, replicas, unknown};
+use crate::base::logger::ALWAYS;
+use crate::consensus::multi_raft::catalogue::records::NodeRecord;
+use crate::consensus::node::event::Freshness;
 use crate::error::{Error, Result};
 use crate::groups::cluster::{Cluster, GroupStatus, NodeStatus, Selection};
 use crate::groups::drafts::Backup;
 use crate::groups::kind::{Untyped, not_ready};
 use crate::groups::names;
 use crate::groups::survey::{self, Question};
-use crate::log::shared::GroupId;
-use crate::logger::ALWAYS;
 use crate::mailbox::Mailbox;
-use crate::multi::catalogue::records::NodeRecord;
-use crate::node::event::Freshness;
 use crate::offline::STREAM;
-use crate::snapshot::sequential::BackupReader;
+use crate::storage::log::shared::GroupId;
+use crate::storage::snapshot::sequential::BackupReader;
 use crate::types::{Index, NodeId};
 
 /// The most groups in one answer, and in each list of the summary.

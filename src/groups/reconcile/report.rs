@@ -7,11 +7,11 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use tokio::time::sleep;
 
-use crate::driver::multi::census;
+use crate::consensus::multi_raft::catalogue::Catalogue;
 use crate::groups::shared::{Settings, Shared};
-use crate::log::shared::GroupId;
-use crate::multi::catalogue::Catalogue;
+use crate::runtime::driver::multi_raft_io::census;
 use crate::status::Level;
+use crate::storage::log::shared::GroupId;
 
 /// With this many unhealthy groups, as after a start, they are visited once per election timeout.
 const MANY_UNHEALTHY: usize = 1000;

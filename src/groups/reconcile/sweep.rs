@@ -9,10 +9,10 @@ use std::convert::Infallible;
 use slog::debug;
 use tokio::time::{Instant, sleep};
 
+use crate::consensus::multi_raft::catalogue::records::Command;
 use crate::groups::catalogue::propose;
 use crate::groups::shared::Shared;
-use crate::log::shared::GroupId;
-use crate::multi::catalogue::records::Command;
+use crate::storage::log::shared::GroupId;
 
 /// A draft is discarded when its founder has been silent for this many further election timeouts.
 const SILENT_ELECTIONS: u32 = 3;

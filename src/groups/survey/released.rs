@@ -1,7 +1,7 @@
 //! The questions about replicas, and their answers, as release 0.3.0 sends them.
 
 use super::*;
-use crate::protocol::released::{BIG, assert_messages};
+use crate::base::protocol::released::{BIG, assert_messages};
 
 #[test]
 fn a_question_has_the_released_bytes() {

@@ -6,10 +6,10 @@ use futures::FutureExt;
 
 use super::*;
 use crate::config::Config;
-use crate::driver::group::Group;
-use crate::driver::tests::{group, membership};
+use crate::consensus::node::event::{Applied, Changed};
 use crate::error::Outcome;
-use crate::node::event::{Applied, Changed};
+use crate::runtime::driver::replica_handle::Group;
+use crate::runtime::driver::tests::{group, membership};
 use crate::types::Membership;
 
 /// Nothing here takes so long.

@@ -3,9 +3,9 @@
 
 use super::*;
 use crate::config::Config;
-use crate::driver::data_dir::{Opened, Storage};
-use crate::node::Node;
-use crate::node::effect::Effect;
+use crate::consensus::node::Node;
+use crate::consensus::node::effect::Effect;
+use crate::runtime::driver::data_dir::{Opened, Storage};
 
 /// Opens a data directory as a start does.
 fn opened(disk: &FaultyVfs, id: NodeId) -> Result<Opened> {
@@ -15,7 +15,7 @@ fn opened(disk: &FaultyVfs, id: NodeId) -> Result<Opened> {
 }
 
 /// Starts a node up to a running engine. Returns its raft id, its membership and its log.
-fn start(disk: &FaultyVfs, id: NodeId) -> (u64, Membership, crate::log::Recovered) {
+fn start(disk: &FaultyVfs, id: NodeId) -> (u64, Membership, crate::storage::log::Recovered) {
     let opened = opened(disk, id).unwrap();
     let (cluster, raft_id) = opened.identity.cluster.unwrap();
     let membership = opened.membership().unwrap().unwrap();

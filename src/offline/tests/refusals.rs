@@ -127,7 +127,7 @@ fn a_new_address_must_be_one() {
 #[test]
 #[cfg(feature = "groups")]
 fn the_directory_of_many_groups_is_inspected_and_otherwise_refused() {
-    use crate::log::shared::{Record, ReplicaId, SharedLog};
+    use crate::storage::log::shared::{Record, ReplicaId, SharedLog};
 
     let tmp = tempfile::tempdir().unwrap();
     let dir = tmp.path();

@@ -160,7 +160,10 @@ fn in_the_middle_of_a_change_both_majorities_count() {
 fn the_plan_names_an_uncommitted_entry_that_restores_a_backup() {
     let disk = cluster();
     let entry = |index, number| {
-        let data = crate::node::envelope::replace(crate::types::BackupId { membership: 4, number });
+        let data = crate::consensus::node::envelope::replace(crate::types::BackupId {
+            membership: 4,
+            number,
+        });
         Entry { term: 2, index, data, ..Entry::default() }
     };
     // The first one only removes files.

@@ -1,7 +1,7 @@
 //! The digests that release 0.3.0 computes for a Store that works with bytes.
 
 use super::*;
-use crate::protocol::released::assert_bytes;
+use crate::base::protocol::released::assert_bytes;
 use crate::store::Context;
 
 #[test]

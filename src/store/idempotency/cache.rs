@@ -12,9 +12,9 @@ use sha2::{Digest as _, Sha256};
 
 use super::horizon::{Horizon, KEY_FORGOTTEN, key_index};
 use super::section;
+use crate::base::pb::{self, kept::Answer};
 use crate::error::legacy::ANSWER_DROPPED;
 use crate::error::{Error, Result};
-use crate::pb::{self, kept::Answer};
 use crate::store::Command;
 use crate::types::Index;
 

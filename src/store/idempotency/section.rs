@@ -9,9 +9,9 @@ use std::sync::Arc;
 
 use prost::Message as _;
 
-use crate::pb;
+use crate::base::pb;
+use crate::base::zoo::{self, Bug};
 use crate::store::stream::{Body, BoxError};
-use crate::zoo::{self, Bug};
 
 /// Marks the start of the snapshot section that holds the cached idempotency keys and replies. It
 /// is random, so that no Store's state begins with it by chance.

@@ -3,7 +3,7 @@ use std::io::Cursor;
 use super::cache::*;
 use super::section::MAGIC;
 use super::*;
-use crate::rng::Rng;
+use crate::base::rng::Rng;
 use crate::store::Context;
 
 /// Appends each command to its state, and replies with the new length.

@@ -1,7 +1,7 @@
 //! Selects which crash states of a disk are tried: all of them if there are few, otherwise a sample
 //! that contains every unsynced part with every outcome.
 
-use crate::rng::Rng;
+use crate::base::rng::Rng;
 use crate::testing::vfs::disk::{Choice, Disk, Fate};
 
 const PLAIN: [Fate; 4] = [Fate::Kept, Fate::Lost, Fate::Zero, Fate::Garbage];

@@ -9,7 +9,7 @@ use super::choices::choices;
 use super::life::{Allowed, Life};
 use super::report::{Counts, catching};
 use super::script::{Step, random_step};
-use crate::rng::Rng;
+use crate::base::rng::Rng;
 use crate::testing::vfs::FaultyVfs;
 use crate::testing::vfs::disk::{Choice, Disk, Op};
 

@@ -11,8 +11,8 @@ use super::report::{Counts, Outcome, run_cases};
 use super::script::{Step, scripts};
 use super::{Options, Report, SEGMENTS};
 use crate::error::StorageError;
-use crate::log::wal::newer::with_unknown_record;
-use crate::snapshot::dir::SnapshotDir;
+use crate::storage::log::wal::newer::with_unknown_record;
+use crate::storage::snapshot::dir::SnapshotDir;
 use crate::testing::vfs::FaultyVfs;
 use crate::testing::vfs::disk::{Disk, Op};
 

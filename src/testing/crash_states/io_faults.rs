@@ -8,7 +8,7 @@ use super::report::{Counts, Outcome, run_cases};
 use super::script::{Step, identity, scripts, vote};
 use super::{Options, Report, SEGMENTS, split_case};
 use crate::error::StorageError;
-use crate::log::LogStorage;
+use crate::storage::log::LogStorage;
 use crate::testing::vfs::{CrashStyle, Fault, FaultyVfs};
 use crate::types::Position;
 

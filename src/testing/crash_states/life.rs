@@ -6,14 +6,14 @@ use std::sync::Arc;
 
 use super::script::{Step, identity};
 use crate::error::StorageError;
-use crate::log::wal::{Wal, WalOptions};
-use crate::log::{LogBatch, LogStorage, Recovered};
-use crate::snapshot::SnapshotReader;
-use crate::snapshot::dir::SnapshotDir;
+use crate::storage::log::wal::{Wal, WalOptions};
+use crate::storage::log::{LogBatch, LogStorage, Recovered};
+use crate::storage::snapshot::SnapshotReader;
+use crate::storage::snapshot::dir::SnapshotDir;
+use crate::storage::vfs::{self, Vfs};
 use crate::testing::log_suite::{apply, apply_compaction, record};
 use crate::testing::vfs::FaultyVfs;
 use crate::types::{BackupId, ConfState, Index, Membership, Position, SnapshotMeta};
-use crate::vfs::{self, Vfs};
 
 pub(super) const LOG_DIR: &str = "/data/log";
 pub(super) const SNAPSHOT_DIR: &str = "/data/snapshots";

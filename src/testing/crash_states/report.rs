@@ -6,7 +6,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 
-use crate::lock::lock;
+use crate::base::lock::lock;
 use crate::store::panic_text;
 
 /// Counters by name.

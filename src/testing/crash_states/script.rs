@@ -6,9 +6,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::life::Allowed;
-use crate::log::wal::{Wal, WalOptions};
-use crate::log::{LogBatch, LogStorage};
-use crate::rng::Rng;
+use crate::base::rng::Rng;
+use crate::storage::log::wal::{Wal, WalOptions};
+use crate::storage::log::{LogBatch, LogStorage};
 use crate::testing::log_suite::{random_batches, record};
 use crate::testing::vfs::FaultyVfs;
 use crate::types::{

@@ -4,7 +4,7 @@
 #![expect(clippy::unwrap_used, reason = "tests")]
 
 use super::*;
-use crate::log::Recovered;
+use crate::storage::log::Recovered;
 use crate::types::{Entry, HardState, Position};
 
 fn require_clean(report: &Report) {

@@ -7,11 +7,11 @@
 use bytes::Bytes;
 use prost::Message as _;
 
-use crate::node::conf_change;
-use crate::node::context::ReadContext;
-use crate::node::envelope::{self, Envelope, Packer};
-use crate::pb;
-use crate::protocol;
+use crate::base::pb;
+use crate::base::protocol;
+use crate::consensus::node::conf_change;
+use crate::consensus::node::context::ReadContext;
+use crate::consensus::node::envelope::{self, Envelope, Packer};
 use crate::types::{Membership, SnapshotMeta};
 
 /// Fuzzes the decoders of nested records. The first byte selects the kind of record.
@@ -25,7 +25,7 @@ pub fn records(data: &[u8]) {
         3 => address_change(&record),
         4 => snapshot_header(record),
         #[cfg(feature = "groups")]
-        6 => crate::log::wal::groups::fuzz::replay_and_carry(&record),
+        6 => crate::storage::log::wal::groups::fuzz::replay_and_carry(&record),
         _ => read_context(&record),
     }
 }

@@ -15,12 +15,12 @@ use tonic::Status;
 
 use super::input::Input;
 use super::{bare_membership, runtime};
-use crate::pb;
-use crate::snapshot::dir::SnapshotDir;
+use crate::base::pb;
+use crate::storage::snapshot::dir::SnapshotDir;
+use crate::storage::vfs::{MemVfs, OpenMode, Vfs};
 use crate::transport::grpc::snapshot::body;
 use crate::transport::shape::decode;
 use crate::types::{Position, SnapshotMeta};
-use crate::vfs::{MemVfs, OpenMode, Vfs};
 use pb::chunk::Part;
 
 const DIR: &str = "/snapshots";
@@ -177,7 +177,7 @@ fn contents(vfs: &MemVfs) -> Vec<u8> {
     let file = vfs.open(&Path::new(DIR).join(name), OpenMode::Read);
     let file = file.unwrap_or_else(|e| panic!("{e}"));
     let mut bytes = vec![0; file.len().unwrap_or(0) as usize];
-    let n = crate::vfs::read_full(&*file, &mut bytes, 0).unwrap_or(0);
+    let n = crate::storage::vfs::read_full(&*file, &mut bytes, 0).unwrap_or(0);
     assert_eq!(n, bytes.len());
     bytes
 }
@@ -193,7 +193,8 @@ fn read_file(bytes: &[u8]) -> Option<Vec<u8>> {
     let mut file = vfs.open(&path, OpenMode::Write).unwrap_or_else(|e| panic!("{e}"));
     file.set_len(0).and_then(|()| file.write_all_at(bytes, 0)).unwrap_or_else(|e| panic!("{e}"));
     let meta = dir.meta(POSITION).ok();
-    let whole = dir.open_snapshot(POSITION).and_then(crate::snapshot::SnapshotReader::read_all);
+    let whole =
+        dir.open_snapshot(POSITION).and_then(crate::storage::snapshot::SnapshotReader::read_all);
     let pieces = read_pieces(&dir);
     assert_eq!(whole.as_ref().ok(), pieces.as_ref(), "whole and in pieces differ");
     if let (Some(meta), Ok(body)) = (&meta, &whole) {

@@ -12,11 +12,11 @@ use prost::Message as _;
 use tonic::Status;
 
 use super::{membership_of, runtime};
+use crate::base::pb;
 use crate::config::Config;
-use crate::driver::group::Group;
-use crate::driver::requests::handler::PeerHandler;
-use crate::pb;
-use crate::replica::outcomes as answers;
+use crate::consensus::replica::outcomes as answers;
+use crate::runtime::driver::replica_handle::Group;
+use crate::runtime::driver::requests::handler::PeerHandler;
 use crate::status::Role;
 use crate::testing::transport_suite::recorder::recorder;
 use crate::transport::grpc::status;

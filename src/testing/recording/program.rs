@@ -9,12 +9,12 @@ use std::sync::Arc;
 use super::file::{Checkpoint, Data, Entry, Reply};
 use super::value::Value;
 use crate::error::Error;
+#[cfg(feature = "typed")]
+use crate::state::typed::{Codec, StateMachine};
 use crate::store::stream::Snapshot;
 use crate::store::{Command, Context, Store};
 use crate::testing::contain::{contained, contained_future, last_place};
 use crate::testing::watch::{Calls, patience, watched};
-#[cfg(feature = "typed")]
-use crate::typed::{Codec, StateMachine};
 use crate::types::{Incarnation, Index};
 
 /// One version of the user's program.

@@ -9,8 +9,8 @@ use super::marks::Mark;
 use super::plan::Knob;
 use super::schedule::{MS, SECOND};
 use super::world::{What, World};
-use crate::node::event::Change;
-use crate::replica::member_call::ChangeCall;
+use crate::consensus::node::event::Change;
+use crate::consensus::replica::member_call::ChangeCall;
 use crate::types::{Member, MemberRole, Membership, NodeId, RaftId};
 
 /// How long the administrator pursues a goal.

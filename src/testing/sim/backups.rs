@@ -8,9 +8,9 @@ use super::marks::Mark;
 use super::schedule::SECOND;
 use super::stopping::Cause;
 use super::world::{What, World};
-use crate::node::event::Event;
-use crate::replica::whole_state::{check_backup_index, check_restore};
-use crate::reply::reply;
+use crate::call::reply::reply;
+use crate::consensus::node::event::Event;
+use crate::consensus::replica::whole_state::{check_backup_index, check_restore};
 use crate::store::stream::Snapshot;
 use crate::types::{BackupId, Index, Membership, NodeId, Position};
 

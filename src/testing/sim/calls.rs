@@ -8,13 +8,13 @@ use super::plan::Knob;
 use super::refusals::Refusals;
 use super::schedule::Time;
 use super::world::{What, World};
+use crate::base::pb::{self, refused::Code, request::Kind, response::Kind as Answer};
+use crate::call::reply::{Waiter, reply};
+use crate::consensus::node::effect::Forward;
+use crate::consensus::node::event::{Applied, Change, Changed, Event};
+use crate::consensus::replica::forward::{self, Forwarding, Next, commands};
+use crate::consensus::replica::{changes, outcomes};
 use crate::error::{Error, Leader, Result};
-use crate::node::effect::Forward;
-use crate::node::event::{Applied, Change, Changed, Event};
-use crate::pb::{self, refused::Code, request::Kind, response::Kind as Answer};
-use crate::replica::forward::{self, Forwarding, Next, commands};
-use crate::replica::{changes, outcomes};
-use crate::reply::{Waiter, reply};
 use crate::types::{Membership, NodeId};
 
 /// How far a call has come.

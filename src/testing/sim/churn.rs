@@ -7,10 +7,10 @@ use super::machine::{Life, addr};
 use super::marks::Mark;
 use super::schedule::{SECOND, Time};
 use super::world::{What, World};
+use crate::call::reply::{Waiter, reply};
+use crate::consensus::node::event::{Change, Changed, Event};
+use crate::consensus::replica::member_call::ChangeCall;
 use crate::error::{Error, Result};
-use crate::node::event::{Change, Changed, Event};
-use crate::replica::member_call::ChangeCall;
-use crate::reply::{Waiter, reply};
 use crate::types::{Membership, NodeId, Progress, RaftId};
 
 const DEADLINE: u64 = 5 * SECOND;

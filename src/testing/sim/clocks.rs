@@ -5,7 +5,7 @@ use super::marks::Mark;
 use super::plan::Knob;
 use super::schedule::Time;
 use super::world::World;
-use crate::replica::Uptime;
+use crate::consensus::replica::Uptime;
 use crate::types::NodeId;
 
 /// How far the wrong clock is ahead or behind, in milliseconds. Keys last longer than this.

@@ -7,9 +7,9 @@ use super::marks::Mark;
 use super::plan::Knob;
 use super::stopping::Cause;
 use super::world::{What, World};
+use crate::consensus::node::event::Event;
 use crate::error::StorageError;
-use crate::log::{LogBatch, LogStorage};
-use crate::node::event::Event;
+use crate::storage::log::{LogBatch, LogStorage};
 use crate::types::{Index, NodeId};
 
 impl World {

@@ -9,7 +9,7 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 
 use super::subject::{DIGEST, mix};
-use crate::log::{LogBatch, Recovered, SnapshotRecord};
+use crate::storage::log::{LogBatch, Recovered, SnapshotRecord};
 use crate::types::{Entry, HardState, Index, Position, Term};
 
 /// The contents of a log, as far as its contract defines them.

@@ -2,8 +2,8 @@
 
 use super::schedule::{SECOND, Time};
 use super::world::{What, World};
-use crate::log::FreeSpace;
-use crate::node::event::Event;
+use crate::consensus::node::event::Event;
+use crate::storage::log::FreeSpace;
 use crate::types::NodeId;
 
 const RESERVE: u64 = 1 << 20;

@@ -5,7 +5,7 @@ use super::marks::Mark;
 use super::plan::Knob;
 use super::schedule::Time;
 use super::world::{What, World};
-use crate::node::event::Event;
+use crate::consensus::node::event::Event;
 use crate::types::{NodeId, RaftId};
 
 /// The longest mean latency and sync at which an election fits into half a heartbeat interval.

@@ -9,7 +9,7 @@ use std::time::SystemTime;
 use super::applier::state_of;
 use super::plan::Knob;
 use super::world::World;
-use crate::rng::Rng;
+use crate::base::rng::Rng;
 use crate::store::stream::Snapshot;
 use crate::store::{Command, Context, Store};
 use crate::testing::MIN_KEY_LIFETIME;

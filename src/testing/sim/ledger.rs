@@ -9,8 +9,8 @@ use super::marks::{Mark, Marks};
 use super::oracle::Oracle;
 use super::plan::Knob;
 use super::world::World;
-use crate::node::Node;
-use crate::pb;
+use crate::base::pb;
+use crate::consensus::node::Node;
 use crate::types::{
     ConfState, Entry, EntryKind, Incarnation, Index, Member, MemberRole, Membership, NodeId,
     RaftId, Term,

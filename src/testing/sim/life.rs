@@ -10,25 +10,25 @@ use super::schedule::{MS, SECOND, Time};
 use super::slow_snapshots::SlowSnapshot;
 use super::stopping::Refusal;
 use super::world::{What, World};
-use crate::cluster::discovery::Search;
-use crate::driver::data_dir::Opened;
+use crate::base::protocol::OLDEST;
+use crate::consensus::node::effect::Job;
+use crate::consensus::node::{Boot, Node};
+use crate::consensus::replica::Replica;
+use crate::consensus::replica::input::Input;
+use crate::consensus::replica::job_queue::JobQueue;
+use crate::consensus::replica::suspects::Suspects;
 use crate::error::{Error, Result, StorageError};
-use crate::host::addresses::KnownAddresses;
-use crate::host::boot_counters::BootCounters;
-use crate::log::LogBatch;
-use crate::node::effect::Job;
-use crate::node::{Boot, Node};
-use crate::protocol::OLDEST;
-use crate::replica::Replica;
-use crate::replica::input::Input;
-use crate::replica::job_queue::JobQueue;
-use crate::replica::suspects::Suspects;
+use crate::runtime::cluster::discovery::Search;
+use crate::runtime::driver::data_dir::Opened;
+use crate::runtime::host::addresses::KnownAddresses;
+use crate::runtime::host::boot_counters::BootCounters;
+use crate::storage::log::LogBatch;
+use crate::storage::vfs::is_full;
 use crate::store::Store;
 use crate::testing::vfs::{CrashStyle, FaultyVfs};
 use crate::types::{
     ClusterId, ConfState, HardState, Identity, Incarnation, Member, Membership, NodeId, Position,
 };
-use crate::vfs::is_full;
 
 pub(super) const CLUSTER: ClusterId = ClusterId::from_u128(0xc105);
 const BOOTSTRAP: Position = Position { index: 1, term: 1 };

@@ -8,23 +8,23 @@ use super::clocks::Clock;
 use super::plan::{Knob, Plan};
 use super::schedule::Time;
 use super::slow_snapshots::SlowSnapshot;
-use crate::cluster::discovery::Search;
 use crate::config::Config;
-use crate::driver::data_dir::{Opened, Storage};
+use crate::consensus::node::Node;
+use crate::consensus::node::effect::Job;
+use crate::consensus::replica::Replica;
+use crate::consensus::replica::input::Input;
+use crate::consensus::replica::job_queue::JobQueue;
+use crate::consensus::replica::suspects::{Cause, Note, Suspects};
 use crate::error::Error;
-use crate::host::addresses::KnownAddresses;
-use crate::host::boot_counters::BootCounters;
-use crate::log::LogStorage;
-use crate::log::wal::{Wal, WalOptions};
-use crate::node::Node;
-use crate::node::effect::Job;
-use crate::replica::Replica;
-use crate::replica::input::Input;
-use crate::replica::job_queue::JobQueue;
-use crate::replica::suspects::{Cause, Note, Suspects};
-use crate::snapshot::dir::SnapshotDir;
+use crate::runtime::cluster::discovery::Search;
+use crate::runtime::driver::data_dir::{Opened, Storage};
+use crate::runtime::host::addresses::KnownAddresses;
+use crate::runtime::host::boot_counters::BootCounters;
 use crate::status::Status;
 use crate::status::comparison::Replicas;
+use crate::storage::log::LogStorage;
+use crate::storage::log::wal::{Wal, WalOptions};
+use crate::storage::snapshot::dir::SnapshotDir;
 use crate::store::Store;
 use crate::testing::vfs::FaultyVfs;
 use crate::types::{Incarnation, Index, Membership, NodeId, Position, RaftId};
@@ -35,7 +35,7 @@ const SNAPSHOTS: &str = "/data/snapshots";
 /// A job for the log thread.
 #[derive(Debug)]
 pub(super) enum LogJob {
-    Append { number: u64, batch: crate::log::LogBatch },
+    Append { number: u64, batch: crate::storage::log::LogBatch },
     Compact(Position),
 }
 

@@ -9,8 +9,8 @@ use super::plan::Knob;
 use super::schedule::{MS, Time};
 use super::subject::{DIGEST, mix};
 use super::world::{What, World};
-use crate::driver::requests::handler::check_sender;
-use crate::node::event::Event;
+use crate::consensus::node::event::Event;
+use crate::runtime::driver::requests::handler::check_sender;
 use crate::transport::{Peer, Refusal};
 use crate::types::{Member, Message, MessageType, NodeId, RaftId};
 
@@ -112,7 +112,7 @@ impl World {
     /// A node sends a raft message.
     pub(super) fn send(&mut self, id: NodeId, message: Message) {
         // In a later term, the node's log may no longer be the one that the message is about.
-        let speaks = |n: &&crate::node::Node| n.inspect().term == message.inner.term;
+        let speaks = |n: &&crate::consensus::node::Node| n.inspect().term == message.inner.term;
         let node = self.machines.get(&id).and_then(Machine::node).filter(speaks);
         let term = node.and_then(|n| n.term_at(message.inner.index));
         self.oracle.leaves(id, &message, self.is_stalled(id), term);

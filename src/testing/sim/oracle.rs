@@ -13,10 +13,10 @@ use super::marks::{Mark, Marks};
 use super::schedule::Time;
 use super::states::SeenState;
 use super::subject::{DIGEST, mix};
+use crate::consensus::node::inspect::NodeState;
+use crate::consensus::node::{Node, envelope};
+use crate::consensus::replica::batch::{Answers, Batch};
 use crate::error::Error;
-use crate::node::inspect::NodeState;
-use crate::node::{Node, envelope};
-use crate::replica::batch::{Answers, Batch};
 use crate::store::Context;
 use crate::testing::text::{Answer, shown_command};
 use crate::types::{

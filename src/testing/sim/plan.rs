@@ -4,7 +4,7 @@
 use std::fmt;
 use std::str::FromStr;
 
-use crate::rng::Rng;
+use crate::base::rng::Rng;
 
 macro_rules! knobs {
     ($($knob:ident $name:literal $calm:literal $doc:literal;)*) => {

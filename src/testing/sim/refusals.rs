@@ -62,7 +62,7 @@ impl World {
         if r.status.role == Role::Leader {
             return Ok(());
         }
-        let named = crate::driver::group::leader_of(&r.status);
+        let named = crate::runtime::driver::replica_handle::leader_of(&r.status);
         let leader = named.map(|leader| r.hints.reach(r.view.as_ref(), leader));
         let newest = self.oracle.newest_leader().map(|(id, _)| id);
         let deposed = leader.as_ref().is_some_and(|leader| Some(leader.id) != newest);

@@ -13,8 +13,8 @@ use super::marks::Mark;
 use super::nemesis::is_in_cluster;
 use super::plan::Knob;
 use super::world::World;
+use crate::base::protocol::{self, NEWEST, OLDEST};
 use crate::error::{Error, StorageError};
-use crate::protocol::{self, NEWEST, OLDEST};
 use crate::types::{Membership, NodeId};
 
 impl World {

@@ -7,7 +7,7 @@ use super::marks::{Mark, Marks};
 use super::plan::{FAULTS, Knob, Plan};
 use super::schedule::{SECOND, Time};
 use super::subject::mix;
-use crate::node::inspect::NodeState;
+use crate::consensus::node::inspect::NodeState;
 use crate::testing::again;
 use crate::types::NodeId;
 

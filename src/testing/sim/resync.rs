@@ -5,9 +5,9 @@ use super::machine::Machine;
 use super::marks::Mark;
 use super::schedule::{MS, SECOND, Time};
 use super::world::{What, World};
-use crate::node::event::{Event, ResyncStep};
-use crate::protocol::VITALS;
-use crate::reply::{Reply, Waiter, reply};
+use crate::base::protocol::VITALS;
+use crate::call::reply::{Reply, Waiter, reply};
+use crate::consensus::node::event::{Event, ResyncStep};
 use crate::types::sessions::Sessions;
 use crate::types::{Index, NodeId, SnapshotMeta};
 

@@ -7,9 +7,9 @@
 
 use std::ops::Range;
 
-use crate::replica::skip::{BY_COMMAND, Held, Poll, Positions, Skips, Verdict};
-use crate::replica::suspects::{Cause, Culprit, Failure, Note, Suspects};
-use crate::rng::Rng;
+use crate::base::rng::Rng;
+use crate::consensus::replica::skip::{BY_COMMAND, Held, Poll, Positions, Skips, Verdict};
+use crate::consensus::replica::suspects::{Cause, Culprit, Failure, Note, Suspects};
 use crate::types::{Index, NodeId};
 
 /// The entry with the failing commands.

@@ -5,7 +5,7 @@ use super::marks::Mark;
 use super::plan::Knob;
 use super::schedule::{MS, Time};
 use super::world::World;
-use crate::node::snapshots::slow::WAIT_TIMEOUTS;
+use crate::consensus::node::snapshots::slow::WAIT_TIMEOUTS;
 use crate::types::NodeId;
 
 /// With a slower disk, a leadership transfer can fail without any fault.

@@ -7,15 +7,15 @@ use super::marks::Mark;
 use super::plan::Knob;
 use super::schedule::{MS, Time};
 use super::world::{What, World};
-use crate::cluster::leave::Inquiry;
+use crate::call::reply::reply;
+use crate::consensus::node::event::Event;
+use crate::consensus::replica::input::Stop;
 use crate::error::{Error, StorageError};
-use crate::node::event::Event;
-use crate::replica::input::Stop;
-use crate::reply::reply;
+use crate::runtime::cluster::leave::Inquiry;
+use crate::storage::vfs::is_full;
 use crate::testing::vfs::Fault;
 use crate::testing::vfs::state::os_error;
 use crate::types::NodeId;
-use crate::vfs::is_full;
 
 /// Why a node stops.
 pub(super) enum Cause {

@@ -13,9 +13,11 @@ use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 
 use super::plan::{Knob, Plan};
+use crate::base::lock::lock;
+use crate::base::rng::Rng;
 use crate::error::{Error, Result};
-use crate::lock::lock;
-use crate::rng::Rng;
+#[cfg(feature = "typed")]
+use crate::state::typed::{Machine, StateMachine};
 use crate::store::digest::DigestView;
 use crate::store::durable::{Durable, DurableStore, Mark};
 use crate::store::idempotency::IdempotentStore;
@@ -23,8 +25,6 @@ use crate::store::stream::{BoxError, Capture, Snapshot};
 use crate::store::{Command, Store};
 use crate::testing::canonical::{Canonical, CanonicalMachine, is_typed};
 use crate::testing::text::{note_command, note_state_machine};
-#[cfg(feature = "typed")]
-use crate::typed::{Machine, StateMachine};
 use crate::types::NodeId;
 
 /// Creates the Store of a machine at its start. `wiped` means that the disk is new, so a durable

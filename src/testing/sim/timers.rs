@@ -7,8 +7,8 @@ use super::plan::Plan;
 use super::schedule::{MS, SECOND, Time};
 use super::subject::{self, Subject};
 use super::world::World;
-use crate::node::event::Event;
-use crate::protocol::WAKES;
+use crate::base::protocol::WAKES;
+use crate::consensus::node::event::Event;
 use crate::store::{Command, wake};
 use crate::types::{Index, NodeId};
 
@@ -113,9 +113,9 @@ mod leases {
 
     use serde::{Deserialize, Serialize};
 
+    use crate::state::typed::StateMachine;
     use crate::store::Context;
     use crate::store::token::Token;
-    use crate::typed::StateMachine;
     use crate::types::digest::mix;
 
     /// Leases that expire by themselves. Replies depend on every earlier command and wake, so a

@@ -8,7 +8,7 @@ use slog::{Drain, Logger};
 use tokio::time::Instant;
 
 use super::schedule::Time;
-use crate::lock::lock;
+use crate::base::lock::lock;
 use crate::types::NodeId;
 
 /// The most bytes of a trace. The end of a run is the part that a failure is about.

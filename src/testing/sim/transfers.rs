@@ -9,11 +9,11 @@ use super::marks::Mark;
 use super::plan::Knob;
 use super::schedule::Time;
 use super::world::{What, World};
+use crate::consensus::node::event::{Event, Transferred};
+use crate::consensus::replica::transfer::{self, Receiver, Receiving};
 use crate::error::StorageError;
-use crate::node::event::{Event, Transferred};
-use crate::replica::transfer::{self, Receiver, Receiving};
-use crate::snapshot::SnapshotReader;
-use crate::snapshot::dir::SnapshotWriter;
+use crate::storage::snapshot::SnapshotReader;
+use crate::storage::snapshot::dir::SnapshotWriter;
 use crate::types::{Index, Message, NodeId, RaftId};
 
 /// The size of a chunk in bytes. It is small, so that transfers take several steps.

@@ -3,7 +3,7 @@
 
 use super::clients::{ClientRequest, Ending, Record};
 use super::subject::{Act, Op};
-use crate::node::event::Freshness;
+use crate::consensus::node::event::Freshness;
 use crate::testing::linearizability::{
     Call, HistoryOf, Limits, Model, Operation, Outcome, Verdict, check_values,
 };

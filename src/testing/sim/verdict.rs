@@ -17,7 +17,7 @@ use super::keys::FirstAnswers;
 use super::marks::Mark;
 use super::plan::Knob;
 use super::world::World;
-use crate::node::event::Freshness;
+use crate::consensus::node::event::Freshness;
 use crate::store::stream::Snapshot;
 use crate::store::{Command, Context, Store};
 use crate::testing::text::{Answer, shown, shown_all};

@@ -25,11 +25,11 @@ use super::subject::Subject;
 use super::timers::Timers;
 use super::trace::Trace;
 use super::transfers::Transfers;
+use crate::base::rng::Rng;
 use crate::config::Config;
-use crate::node::effect::{Effect, Job};
-use crate::node::event::Event;
-use crate::replica::Now;
-use crate::rng::Rng;
+use crate::consensus::node::effect::{Effect, Job};
+use crate::consensus::node::event::Event;
+use crate::consensus::replica::Now;
 
 use crate::testing::watch;
 use crate::types::{BackupId, Index, Membership, NodeId, RaftId};
@@ -335,7 +335,7 @@ impl World {
         match effect {
             Effect::Send(messages) => messages.into_iter().for_each(|m| self.send(id, m)),
             Effect::Persist { number, batch } => {
-                let batch = crate::log::LogBatch::from(batch);
+                let batch = crate::storage::log::LogBatch::from(batch);
                 self.log_job(id, LogJob::Append { number, batch });
             }
             Effect::ReadLog { from } => {

@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
 
-use crate::log::{LogBatch, SnapshotRecord};
-use crate::node::Boot;
-use crate::node::effect::Obsolete;
+use crate::consensus::node::Boot;
+use crate::consensus::node::effect::Obsolete;
+use crate::storage::log::{LogBatch, SnapshotRecord};
 use crate::types::{
     ClusterId, ConfState, Entry, HardState, Identity, Incarnation, Index, Member, Membership,
     NodeId, Position, RaftId, SnapshotMeta, Term, sessions,
@@ -39,7 +39,7 @@ pub(crate) fn membership(index: Index, conf_state: ConfState, next_raft_id: Raft
         learner_only: false,
     };
     let members = (1..next_raft_id).filter(|id| conf_state.contains(*id)).map(member).collect();
-    let protocol = crate::protocol::NEWEST;
+    let protocol = crate::base::protocol::NEWEST;
     Membership { cluster_id: CLUSTER, index, conf_state, members, next_raft_id, protocol }
 }
 
@@ -136,7 +136,7 @@ impl Disk {
             store_applied,
             dropped_tail: None,
             sessions: sessions.unwrap_or_else(|e| panic!("R23: its own record: {e}")),
-            speaks: crate::protocol::NEWEST,
+            speaks: crate::base::protocol::NEWEST,
             token: seed + self.identity.boot,
         }
     }

@@ -10,16 +10,16 @@ pub(crate) mod store;
 
 use std::time::Duration;
 
+use crate::base::pb::response::Kind as Answer;
 use crate::config::Config;
+use crate::consensus::node::Node;
+use crate::consensus::node::effect::Effect;
+use crate::consensus::node::event::Event;
+use crate::consensus::replica::forward::{Forwarding, Next};
+use crate::consensus::replica::input::{Input, Stop};
+use crate::consensus::replica::job_queue::JobQueue;
+use crate::consensus::replica::{Now, Replica};
 use crate::error::{Error, Result};
-use crate::node::Node;
-use crate::node::effect::Effect;
-use crate::node::event::Event;
-use crate::pb::response::Kind as Answer;
-use crate::replica::forward::{Forwarding, Next};
-use crate::replica::input::{Input, Stop};
-use crate::replica::job_queue::JobQueue;
-use crate::replica::{Now, Replica};
 use crate::transport::convert;
 use crate::types::{Index, Membership, Message};
 use disk::{Disk, Write};
@@ -186,7 +186,7 @@ impl Machine {
             }
             Effect::Forward { .. } | Effect::SetPeers(_) => return Some(effect),
             Effect::Persist { number, batch } => {
-                let batch = crate::log::LogBatch::from(batch);
+                let batch = crate::storage::log::LogBatch::from(batch);
                 if let Some(first) = batch.entries.first().filter(|_| batch.reset.is_none()) {
                     assert!(first.index > commit, "{} written again, commit {commit}", first.index);
                 }

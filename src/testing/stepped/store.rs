@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use super::Machine;
 use super::disk::File;
-use crate::node::effect::{Committed, Job};
-use crate::node::envelope::{self, Envelope};
-use crate::node::event::{Applied, Digested, Event, Freshness, Read};
-use crate::replica::batch::{self, Batch};
+use crate::consensus::node::effect::{Committed, Job};
+use crate::consensus::node::envelope::{self, Envelope};
+use crate::consensus::node::event::{Applied, Digested, Event, Freshness, Read};
+use crate::consensus::replica::batch::{self, Batch};
 use crate::types::digest::mix_bytes;
 use crate::types::{EntryKind, Index, Membership, Position, SnapshotMeta};
 

@@ -11,10 +11,10 @@ use super::super::text::{Answer, shown, shown_all};
 use super::super::watch::Calls;
 use super::Law;
 use super::script::Entry;
+use crate::base::tasks::join_all;
 use crate::store::digest::DigestView;
 use crate::store::stream::{Capture, Snapshot};
 use crate::store::{Command, Store};
-use crate::tasks::join_all;
 use crate::types::{Incarnation, Index};
 
 /// A broken law, before the seed and the step are added.

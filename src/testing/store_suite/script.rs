@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::super::text::{note_command, shown};
 use super::{Broken, Law};
-use crate::rng::Rng;
+use crate::base::rng::Rng;
 use crate::store::{Command, Context, Store};
 use crate::types::Index;
 

@@ -5,7 +5,7 @@
 
 use std::cell::Cell;
 
-use crate::sort::Sort;
+use crate::base::sort::Sort;
 use crate::types::preview::{Form, Preview};
 
 /// How many differing parts of two values are shown.

@@ -10,8 +10,8 @@ use bytes::Bytes;
 use futures::StreamExt;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
-use crate::lock::lock;
-use crate::pb;
+use crate::base::lock::lock;
+use crate::base::pb;
 use crate::transport::{Handler, Held, PROTOCOL, Peer, Peers, Refusal, SnapshotStream, convert};
 use crate::types::{
     ClusterId, ConfState, Identity, Incarnation, Member, Membership, Message, Position, RaftId,

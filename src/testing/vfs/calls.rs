@@ -10,7 +10,7 @@ use bytes::Bytes;
 use super::disk::Op;
 use super::state::{Effect, Failing, State, denied, os_error};
 use super::{Fault, FaultyVfs};
-use crate::vfs::{OpenMode, Vfs, VfsFile, VfsLock};
+use crate::storage::vfs::{OpenMode, Vfs, VfsFile, VfsLock};
 
 /// An open file, or a lock.
 #[derive(Debug)]

@@ -15,7 +15,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::rng::Rng;
+use crate::base::rng::Rng;
 
 /// The unit that a disk normally writes completely or not at all, in bytes.
 const SECTOR: usize = 512;

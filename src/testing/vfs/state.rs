@@ -79,7 +79,7 @@ impl State {
         run: impl FnOnce(&mut Self, Effect) -> io::Result<T>,
     ) -> io::Result<T> {
         match self.failing.filter(|kind| kinds.contains(kind)) {
-            Some(Failing::Descriptor) => return Err(crate::vfs::out_of_files()),
+            Some(Failing::Descriptor) => return Err(crate::storage::vfs::out_of_files()),
             Some(kind) => {
                 return Err(io::Error::other(format!("the test's disk fails at {kind:?}")));
             }

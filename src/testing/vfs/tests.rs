@@ -7,7 +7,7 @@ use std::io;
 use std::path::PathBuf;
 
 use super::*;
-use crate::vfs::{OpenMode, Vfs};
+use crate::storage::vfs::{OpenMode, Vfs};
 
 const DIR: &str = "/d";
 
@@ -22,7 +22,9 @@ fn with_file(bytes: &[u8]) -> (FaultyVfs, PathBuf) {
 
 #[test]
 fn behaves_as_every_vfs() {
-    let run = |empty: fn() -> FaultyVfs| crate::vfs::conformance::run(&empty(), Path::new("/a/b"));
+    let run = |empty: fn() -> FaultyVfs| {
+        crate::storage::vfs::conformance::run(&empty(), Path::new("/a/b"))
+    };
     assert_eq!(FaultyVfs::SYSTEMS.map(run), [[false; 3], [true; 3]]);
 }
 

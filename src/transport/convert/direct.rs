@@ -180,7 +180,7 @@ mod tests {
     use super::super::tests::{any_message, full};
     use super::super::{from_wire, to_wire};
     use super::*;
-    use crate::pb;
+    use crate::base::pb;
     use crate::transport::recorder;
     use crate::transport::shape::{self, Shaped};
 

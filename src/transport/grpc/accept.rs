@@ -32,9 +32,9 @@ use super::GrpcOptions;
 use super::closing::Closing;
 use super::socket::{explain, is_closed_by_peer};
 use super::tls::{Io, PeerCertificate};
+use crate::base::logger::Throttle;
 use crate::config::LONGEST_TIMEOUT;
 use crate::error::Error;
-use crate::logger::Throttle;
 
 /// Connections that the kernel keeps waiting for `accept`.
 const BACKLOG: i32 = 1024;

@@ -11,8 +11,8 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 
 use super::GrpcOptions;
 use super::dial::{Dialled, Progress, Target, Traffic, connect_with, resolves_to};
-use crate::lock::lock;
-use crate::tasks;
+use crate::base::lock::lock;
+use crate::base::tasks;
 
 /// Size of the LRU cache of request channels.
 const MAX_CHANNELS: usize = 64;

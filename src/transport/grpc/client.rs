@@ -36,9 +36,9 @@ use super::outbox::{Outbox, Push, Session};
 use super::peer_status::{End, PeerStatus};
 use super::status::{describe, refusal, refuse};
 use super::{GrpcOptions, RaftService, dial, exit};
-use crate::lock::lock;
-use crate::pb;
-use crate::tasks::{self, seldom};
+use crate::base::lock::lock;
+use crate::base::pb;
+use crate::base::tasks::{self, seldom};
 use crate::transport::{Handler, Peer, Refusal, check_welcome, newest, shape};
 use crate::types::Message;
 

@@ -18,10 +18,10 @@ use tonic::transport::{Channel, Endpoint, Uri};
 use super::state::{Observed, State};
 use super::status::chain;
 use super::{GrpcOptions, names};
+use crate::base::lock::lock;
+use crate::base::pb::raft_client::RaftClient;
+use crate::base::tasks;
 use crate::config::LONGEST_TIMEOUT;
-use crate::lock::lock;
-use crate::pb::raft_client::RaftClient;
-use crate::tasks;
 use crate::transport::{Peer, TransportError};
 use crate::types::NodeId;
 

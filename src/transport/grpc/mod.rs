@@ -66,13 +66,13 @@ pub use options::GrpcOptions;
 pub use server::RaftService;
 use tls::Security;
 
+use crate::base::lock::lock;
+use crate::base::logger;
+use crate::base::pb;
+use crate::base::pb::raft_server::RaftServer;
+use crate::base::tasks;
 use crate::config::LONGEST_TIMEOUT;
 use crate::error::Error;
-use crate::lock::lock;
-use crate::logger;
-use crate::pb;
-use crate::pb::raft_server::RaftServer;
-use crate::tasks;
 use crate::transport::{Handler, Held, Peer, Peers, SnapshotStream, Transport, TransportError};
 use crate::types::{Message, RaftId, srv_name};
 

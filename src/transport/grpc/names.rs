@@ -10,10 +10,10 @@ use std::time::Duration;
 use tokio::time::timeout;
 
 use super::{socket, srv};
-use crate::sort::Sort;
-use crate::tasks::join_all;
+use crate::base::sort::Sort;
+use crate::base::tasks::join_all;
+use crate::storage::vfs::is_out_of_files;
 use crate::types::srv_name;
-use crate::vfs::is_out_of_files;
 
 /// An SRV target that takes longer to resolve is assumed not to be this node, so that it does not
 /// delay the others.

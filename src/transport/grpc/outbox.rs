@@ -18,8 +18,8 @@ use std::task::{Context, Poll, Waker};
 use tokio::sync::Notify;
 
 use super::GrpcOptions;
-use crate::lock::lock;
-use crate::pb;
+use crate::base::lock::lock;
+use crate::base::pb;
 use crate::transport::convert::{self, direct};
 use crate::types::Message;
 

@@ -23,10 +23,10 @@ use super::dial::{self, Target, Traffic};
 use super::state::State;
 use super::tls::Security;
 use super::{GrpcOptions, MAX_HEADERS, names, status};
+use crate::base::logger::Throttle;
+use crate::base::tasks;
 use crate::config::Tls;
 use crate::error::{Error, Result};
-use crate::logger::Throttle;
-use crate::tasks;
 use crate::transport::TransportError;
 use crate::types::srv_name;
 

@@ -12,8 +12,8 @@ use slog::{Logger, info, o, warn};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use crate::lock::lock;
-use crate::logger::Throttle;
+use crate::base::lock::lock;
+use crate::base::logger::Throttle;
 use crate::transport::{Handler, Peer, Refusal};
 use crate::types::RaftId;
 

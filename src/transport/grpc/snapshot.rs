@@ -14,7 +14,7 @@ use tokio::time::timeout;
 use tonic::Status;
 
 use super::{GrpcOptions, dial, snapshot_resume, status};
-use crate::pb;
+use crate::base::pb;
 use crate::transport::{Peer, SnapshotStream, TransportError, convert};
 use crate::types::Message;
 use pb::chunk::Part;

@@ -15,7 +15,7 @@ use tonic::metadata::MetadataMap;
 use tonic::{Request, Response};
 
 use super::{GrpcOptions, dial, status};
-use crate::pb;
+use crate::base::pb;
 use crate::transport::{Held, Peer, Refusal, TransportError};
 use crate::types::Resume;
 

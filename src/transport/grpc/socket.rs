@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 
 use tokio::net::TcpStream;
 
-use crate::vfs::is_out_of_files;
+use crate::storage::vfs::is_out_of_files;
 
 /// Limit of unsent bytes in the kernel's send buffer. A ping waits behind them, and on a slow link
 /// the default of several megabytes takes longer than the keep-alive timeout. No safe API sets this

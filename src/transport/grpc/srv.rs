@@ -18,7 +18,7 @@ use tokio::net::{TcpStream, UdpSocket};
 use tokio::time::timeout;
 
 use super::socket::explain;
-use crate::sort::Sort;
+use crate::base::sort::Sort;
 
 const PORT: u16 = 53;
 /// Delay before the next server is queried in parallel. The first response is used.
@@ -35,7 +35,7 @@ const MAX_TARGETS: usize = 256;
 /// # Errors
 /// The name has no SRV records, or no server responds.
 pub(super) async fn lookup(name: &str) -> Result<Vec<String>, String> {
-    let text = crate::tasks::blocking(system_settings).await??;
+    let text = crate::base::tasks::blocking(system_settings).await??;
     // The system's resolver skips unknown lines, too.
     let (settings, _) = resolv_conf::Config::parse_with_errors(&text);
     Resolver::new(&settings).await?.search(name, &full_names(name, &settings)).await

@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep_until};
 
 use super::socket::{CertificateRefused, is_closed_by_peer};
 use super::tls::{self, Io};
-use crate::lock::lock;
+use crate::base::lock::lock;
 use crate::transport::TransportError;
 
 /// A connection is replaced at least this long before a certificate of it expires.

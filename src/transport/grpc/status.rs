@@ -10,7 +10,7 @@ use tonic::{Code, Status};
 
 use super::socket::causes;
 use super::tls;
-use crate::pb;
+use crate::base::pb;
 use crate::transport::convert::{self, clip};
 use crate::transport::{Refusal, TransportError};
 

@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep_until};
 
 use super::hub::Listener;
 use super::{Route, lock};
-use crate::tasks::Task;
+use crate::base::tasks::Task;
 use crate::types::Message;
 
 /// The messages in transit to one peer. Dropping it ends the task that delivers them.

@@ -8,7 +8,7 @@ use std::time::Duration;
 use litemap::LiteMap;
 
 use super::lock;
-use crate::rng::Rng;
+use crate::base::rng::Rng;
 use crate::transport::Handler;
 
 /// The maximum extra delay of a reordered message.

@@ -20,7 +20,7 @@ use tokio::time::timeout;
 
 use super::Frame;
 use super::encoded::Opening;
-use crate::pb;
+use crate::base::pb;
 use crate::transport::convert::malformed;
 use crate::transport::{
     Handler, Held, Refusal, SnapshotStream, TransportError, check_welcome, shape,

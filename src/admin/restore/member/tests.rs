@@ -3,9 +3,9 @@
 use bytes::Bytes;
 
 use super::*;
-use crate::driver::tests::membership;
-use crate::replica::transfer::tests::meta_of;
-use crate::snapshot::fake_disk::FakeDisk;
+use crate::consensus::replica::transfer::tests::meta_of;
+use crate::runtime::driver::tests::membership;
+use crate::storage::snapshot::fake_disk::FakeDisk;
 use crate::store::stream::Snapshot;
 
 const BODY: &[u8] = b"abcdef";

@@ -1,7 +1,7 @@
 //! The requests of a resync as release 0.3.0 sends them.
 
 use super::*;
-use crate::protocol::released::{BIG, assert_messages};
+use crate::base::protocol::released::{BIG, assert_messages};
 
 #[test]
 fn steps_have_the_released_bytes() {

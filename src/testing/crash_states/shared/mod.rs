@@ -13,13 +13,13 @@ use self::model::{Call, Model};
 use self::run::{DIR, Run, require};
 use super::choices::choices;
 use super::{Options, Outcome, Report, SEGMENTS, run_cases, split_case};
+use crate::base::rng::Rng;
 use crate::error::StorageError;
-use crate::log::LogStorage;
-use crate::log::shared::SharedLog;
-use crate::rng::Rng;
+use crate::storage::log::LogStorage;
+use crate::storage::log::shared::SharedLog;
+use crate::storage::vfs::Vfs;
 use crate::testing::vfs::disk::Disk;
 use crate::testing::vfs::{CrashStyle, Fault, FaultyVfs};
-use crate::vfs::Vfs;
 
 type Check = fn(&mut Case, Run) -> Result<(), String>;
 
@@ -264,7 +264,8 @@ impl Case {
                         let calls = self.rng.pick(&[0, 1, 30]);
                         allowed = self.until_failure(&mut full, calls)?;
                     }
-                    Err(StorageError::Io { source, .. }) if crate::vfs::is_full(&source) => {}
+                    Err(StorageError::Io { source, .. })
+                        if crate::storage::vfs::is_full(&source) => {}
                     Err(error) => return Err(format!("refused: {error}")),
                 }
             }

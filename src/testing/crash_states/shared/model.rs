@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
-use crate::log::shared::{Listed, Loaded, Record, ReplicaId};
-use crate::log::{LogBatch, Recovered};
-use crate::rng::Rng;
+use crate::base::rng::Rng;
+use crate::storage::log::shared::{Listed, Loaded, Record, ReplicaId};
+use crate::storage::log::{LogBatch, Recovered};
 use crate::testing::log_suite::{apply, apply_compaction, random_batch};
 use crate::types::{Index, Position};
 

@@ -4,11 +4,11 @@ use std::path::Path;
 use std::sync::Arc;
 
 use super::model::{Call, Model};
+use crate::base::rng::Rng;
 use crate::error::StorageError;
-use crate::log::shared::{Loaded, SharedLog};
-use crate::log::wal::{Wal, WalOptions};
-use crate::log::{LogStorage, ReadBack, Recovered};
-use crate::rng::Rng;
+use crate::storage::log::shared::{Loaded, SharedLog};
+use crate::storage::log::wal::{Wal, WalOptions};
+use crate::storage::log::{LogStorage, ReadBack, Recovered};
 use crate::testing::crash_states::script::identity;
 use crate::testing::vfs::FaultyVfs;
 use crate::types::Index;

@@ -6,9 +6,9 @@ use prost::Message as _;
 
 use super::start::{OURS, membership};
 use super::world::World;
-use crate::node::context::ReadContext;
-use crate::node::event::Event;
-use crate::pb;
+use crate::base::pb;
+use crate::consensus::node::context::ReadContext;
+use crate::consensus::node::event::Event;
 use crate::status::Role;
 use crate::testing::fuzz::input::Input;
 use crate::testing::stepped::disk::voters;

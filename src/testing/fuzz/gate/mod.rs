@@ -11,7 +11,7 @@ mod start;
 mod world;
 
 use super::input::Input;
-use crate::node::event::{Again, Change, Event, Freshness, Proposal, Read, Transferred};
+use crate::consensus::node::event::{Again, Change, Event, Freshness, Proposal, Read, Transferred};
 use crate::testing::stepped::disk::addr;
 use crate::types::{Incarnation, Position};
 use world::World;

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use super::ticks;
 use super::world::World;
 use crate::config::Config;
-use crate::log::SnapshotRecord;
+use crate::storage::log::SnapshotRecord;
 use crate::testing::fuzz::input::Input;
 use crate::testing::stepped::Machine;
 use crate::testing::stepped::disk::{self, Disk, File, incarnation, voters};

@@ -8,13 +8,13 @@ use bytes::Bytes;
 use crc32fast::Hasher;
 
 use super::{files, load, write};
-use crate::log::{LogBatch, LogStorage};
-use crate::sort::Sort;
+use crate::base::sort::Sort;
+use crate::storage::log::{LogBatch, LogStorage};
+use crate::storage::vfs::MemVfs;
 use crate::testing::crash_states::script::{at, identity, vote};
 use crate::testing::fuzz::input::Input;
 use crate::testing::log_suite::record;
 use crate::types::{Entry, Index, Position, Term};
-use crate::vfs::MemVfs;
 
 const SEGMENT_HEADER: usize = 80;
 const FRAME_HEADER: usize = 48;

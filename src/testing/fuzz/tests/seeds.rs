@@ -6,8 +6,8 @@ use bytes::Bytes;
 use prost::Message as _;
 
 use super::random;
-use crate::node::envelope::{self, Packer};
-use crate::pb;
+use crate::base::pb;
+use crate::consensus::node::envelope::{self, Packer};
 use crate::testing::fuzz::membership_of;
 use crate::testing::fuzz::wire::ours;
 use crate::transport::recorder;

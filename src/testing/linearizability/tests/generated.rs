@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::super::{Operation, OperationOf, Outcome, check_log};
 use super::*;
-use crate::rng::Rng;
+use crate::base::rng::Rng;
 
 /// A run of the object. Every operation takes effect at one instant between its call and its
 /// return, or after its return if the client has given up.

@@ -2,7 +2,7 @@
 
 use super::super::check_log;
 use super::*;
-use crate::rng::Rng;
+use crate::base::rng::Rng;
 
 #[test]
 fn a_hundred_thousand_operations_over_a_thousand_keys() {

@@ -7,7 +7,7 @@ use serde::Serialize;
 use super::super::compare::{compare, compare_exactly};
 use super::super::serializer::to_value;
 use super::{Recording, RecordingError, Version, assert_says, compatible, fails, new_path};
-use crate::typed::{Codec, Machine};
+use crate::state::typed::{Codec, Machine};
 use crate::{Context, StateMachine};
 
 /// A program with hashed collections in its state, its commands and its replies.

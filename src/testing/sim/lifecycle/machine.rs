@@ -12,13 +12,13 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 
 use super::network::Network;
+use crate::base::tasks;
 use crate::config::{Checks, Config};
 use crate::error::{Error, Result};
 use crate::mailbox::Mailbox;
 use crate::raft::Raft;
 use crate::status::{Role, Status};
 use crate::store::Store;
-use crate::tasks;
 use crate::testing::vfs::{Fault, FaultyVfs};
 use crate::types::NodeId;
 

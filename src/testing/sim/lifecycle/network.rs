@@ -8,9 +8,9 @@ use std::time::Duration;
 use async_trait::async_trait;
 use prost::Message as _;
 
-use crate::lock::lock;
-use crate::pb;
-use crate::system;
+use crate::base::lock::lock;
+use crate::base::pb;
+use crate::base::system;
 use crate::transport::memory::{MemoryNetwork, MemoryTransport};
 use crate::transport::{Handler, Held, Peers, SnapshotStream, Transport, TransportError};
 use crate::types::{Message, RaftId};
@@ -77,7 +77,8 @@ impl Transport for Endpoint {
             self.network.record((m.from, m.to, m.term, m.index, m.commit, m.entries.len()));
         }
         #[cfg(feature = "groups")]
-        for bundle in messages.iter().filter(|m| crate::multi::bundle::is_bundle(m)) {
+        for bundle in messages.iter().filter(|m| crate::consensus::multi_raft::bundle::is_bundle(m))
+        {
             self.network.record(bundle.inner.context.len());
             *lock(&self.network.bundled) += bundle.inner.context.len();
         }

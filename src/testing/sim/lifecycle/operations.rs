@@ -7,11 +7,11 @@ use std::sync::{Arc, Mutex};
 use super::machine::{Call, Machine};
 use super::network::NAME;
 use super::world::World;
-use crate::lock::lock;
+use crate::base::lock::lock;
 use crate::offline::{self, RecoverOptions};
+use crate::storage::vfs::Vfs;
 use crate::testing::vfs::FaultyVfs;
 use crate::types::NodeId;
-use crate::vfs::Vfs;
 
 /// The number of operations after the bootstrap.
 const OPERATIONS: usize = 4;

@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering;
 use super::machine::is_stray;
 use super::operations::FAULT_SECONDS;
 use super::world::World;
-use crate::snapshot::sequential::BackupReader;
+use crate::storage::snapshot::sequential::BackupReader;
 use crate::types::NodeId;
 
 impl World {

@@ -7,9 +7,9 @@ use tokio::time::Instant;
 
 use super::world::World;
 use crate::status::alarm::Kind;
+use crate::storage::vfs::Vfs;
 use crate::testing::vfs::Fault;
 use crate::types::NodeId;
-use crate::vfs::Vfs;
 
 /// The pause between two passes over the files, in the runs that have them.
 pub(super) const SCRUB_EVERY: Duration = Duration::from_secs(1);

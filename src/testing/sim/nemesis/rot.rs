@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use super::super::life::Crash;
 use super::super::machine::DATA;
 use super::super::world::World;
-use crate::vfs::Vfs;
+use crate::storage::vfs::Vfs;
 
 impl World {
     /// A bit flips on the disk of a machine that is not running.

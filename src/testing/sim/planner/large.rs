@@ -5,7 +5,7 @@ use std::time::Instant;
 use prost::Message as _;
 
 use super::Model;
-use crate::multi::planner::{Condition, MAX_MOVES};
+use crate::consensus::multi_raft::planner::{Condition, MAX_MOVES};
 use crate::types::RaftId;
 
 const NODES: usize = 50;

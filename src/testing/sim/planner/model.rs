@@ -3,13 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use crate::log::shared::GroupId;
-use crate::multi::catalogue::Catalogue;
-use crate::multi::catalogue::records::{
+use crate::consensus::multi_raft::catalogue::Catalogue;
+use crate::consensus::multi_raft::catalogue::records::{
     Choice, Command, Create, Entry, Moved, NodeRecord, Nodes, Plan, Voting, Zone,
 };
-use crate::multi::node_of;
-use crate::multi::planner::{self, Condition, Reason, Situation, Step};
+use crate::consensus::multi_raft::node_of;
+use crate::consensus::multi_raft::planner::{self, Condition, Reason, Situation, Step};
+use crate::storage::log::shared::GroupId;
 use crate::testing::crash_states::Counts;
 use crate::types::{NodeId, RaftId};
 

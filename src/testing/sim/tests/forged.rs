@@ -5,11 +5,11 @@
 use bytes::Bytes;
 
 use crate::config::Config;
+use crate::consensus::node::inspect::NodeState;
+use crate::consensus::node::{Boot, Node};
+use crate::consensus::replica::batch::Batch;
 use crate::error::{Error, Result};
-use crate::log::{LogBatch, Recovered, SnapshotRecord};
-use crate::node::inspect::NodeState;
-use crate::node::{Boot, Node};
-use crate::replica::batch::Batch;
+use crate::storage::log::{LogBatch, Recovered, SnapshotRecord};
 use crate::store::{Command, Context};
 use crate::testing::contain::contained;
 use crate::testing::sim::disk_model::{Contents, DiskModel, Write};
@@ -47,7 +47,7 @@ pub(super) fn membership(index: Index, voters: &[RaftId]) -> Membership {
         conf_state: ConfState { voters: voters.to_vec(), ..ConfState::default() },
         members: voters.iter().map(member).collect(),
         next_raft_id: 9,
-        protocol: crate::protocol::NEWEST,
+        protocol: crate::base::protocol::NEWEST,
     }
 }
 
@@ -78,7 +78,7 @@ fn node(raft_id: RaftId, term: Term, entries: &[Entry], voters: &[RaftId]) -> No
         store_applied: None,
         dropped_tail: None,
         sessions: Default::default(),
-        speaks: crate::protocol::NEWEST,
+        speaks: crate::base::protocol::NEWEST,
         token: 1,
     };
     let logger = slog::Logger::root(slog::Discard, slog::o!());
@@ -416,8 +416,8 @@ fn memberships_agree_and_ids_are_never_used_again() {
 #[test]
 fn a_membership_is_what_its_entry_leads_to() {
     // A change that adds a fourth voter, in raft's own encoding.
-    let step = crate::pb::ConfChangeSingle { change_type: 0, node_id: 4 };
-    let change = crate::pb::ConfChangeV2 { changes: vec![step], ..Default::default() };
+    let step = crate::base::pb::ConfChangeSingle { change_type: 0, node_id: 4 };
+    let change = crate::base::pb::ConfChangeV2 { changes: vec![step], ..Default::default() };
     let data = prost::Message::encode_to_vec(&change).into();
     let entry = Entry { kind: EntryKind::ConfChangeV2, data, ..entry(2, 1, NOTHING) };
     let mut seen = Seen::three();

@@ -9,8 +9,8 @@ use bytes::Bytes;
 
 use super::forged::{assert_panics, membership};
 use super::{Flaw, Sum, command, flawed};
+use crate::consensus::node::event::{Applied, Freshness};
 use crate::error::{Error, StorageError};
-use crate::node::event::{Applied, Freshness};
 use crate::store::{Command, Context, SKIP_REMEDY, Store};
 use crate::testing::sim::clients::{ClientRequest, Ending, Record};
 use crate::testing::sim::machine::StoreFault;

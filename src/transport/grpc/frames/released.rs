@@ -3,8 +3,8 @@
 use tokio::io::{AsyncReadExt, duplex};
 
 use super::*;
-use crate::pb;
-use crate::protocol::released::assert_bytes;
+use crate::base::pb;
+use crate::base::protocol::released::assert_bytes;
 use crate::transport::recorder::heartbeat;
 
 #[tokio::test(start_paused = true)]

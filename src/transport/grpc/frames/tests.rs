@@ -3,7 +3,7 @@ use proptest::prelude::*;
 use tokio::io::{AsyncWriteExt, DuplexStream, duplex};
 
 use super::*;
-use crate::pb;
+use crate::base::pb;
 
 type Frames = super::Frames<DuplexStream>;
 

@@ -5,7 +5,7 @@ use tonic::{Code, Status, Streaming};
 
 use super::super::codec::Codec;
 use super::*;
-use crate::pb::raft_client::RaftClient;
+use crate::base::pb::raft_client::RaftClient;
 use crate::transport::shape::{Shape, Shaped};
 
 /// The start of a connection: preface, empty settings.

@@ -19,7 +19,7 @@ use tokio::sync::mpsc::UnboundedReceiver;
 
 use super::status::refusal;
 use super::{GrpcOptions, GrpcTransport};
-use crate::pb;
+use crate::base::pb;
 use crate::transport::recorder::{
     Event, Recorder, append, arrived, heartbeat, peers, recorder, snapshot, until,
 };

@@ -25,10 +25,10 @@ use super::names;
 use super::own::{self, Validity};
 use super::pem::Pem;
 use super::x509::{Certificate, Names, Time};
+use crate::base::sort::Sort;
 use crate::config::Tls;
-use crate::sort::Sort;
+use crate::storage::vfs::is_out_of_files;
 use crate::types::NodeId;
-use crate::vfs::is_out_of_files;
 
 /// The protocol that both ends agree on: HTTP/2.
 const ALPN: &[u8] = b"h2";

@@ -32,11 +32,11 @@ use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use super::names::host;
 use super::socket;
+use crate::base::lock::lock;
+use crate::base::logger::Throttle;
+use crate::base::tasks;
 use crate::config::Tls;
 use crate::error::{Error, Result};
-use crate::lock::lock;
-use crate::logger::Throttle;
-use crate::tasks;
 use crate::transport::Refusal;
 use crate::types::NodeId;
 use chain::Role;

@@ -20,7 +20,7 @@ use super::chain::{Role, Trust};
 use super::files::Loaded;
 use super::messages;
 use super::x509::{Certificate, Time};
-use crate::lock::lock;
+use crate::base::lock::lock;
 
 /// The certificates on which one connection depends.
 pub(in crate::transport::grpc) struct Grant {

@@ -4,12 +4,12 @@ use std::sync::{Arc, Mutex};
 
 use super::journal::{Journal, Write};
 use super::ledger::Ledger;
+use crate::base::lock::lock;
 use crate::error::{Error, Outcome, Result};
 use crate::groups::Kind;
-use crate::lock::lock;
 use crate::mailbox::Mailbox;
-use crate::typed::MessagePack;
-use crate::typed::remote::{decode_reply, encode_command};
+use crate::state::typed::MessagePack;
+use crate::state::typed::remote::{decode_reply, encode_command};
 
 /// A client of one node.
 #[derive(Clone)]

@@ -9,8 +9,8 @@ use super::machine::addr_of;
 use super::world::World;
 use crate::error::Result;
 use crate::groups::Cluster;
-use crate::log::shared::GroupId;
 use crate::status::Role;
+use crate::storage::log::shared::GroupId;
 use crate::types::NodeId;
 
 /// The timeout of an operator's call.

@@ -4,9 +4,9 @@ use std::time::{Duration, SystemTime};
 
 use serde::{Deserialize, Serialize};
 
-use crate::log::shared::MAX_SMALL_SNAPSHOT;
+use crate::state::typed::{Queries, StateMachine};
+use crate::storage::log::shared::MAX_SMALL_SNAPSHOT;
 use crate::store::Context;
-use crate::typed::{Queries, StateMachine};
 
 /// The group with this name has a state that is too large for a record of the log.
 pub(super) const LARGE: &str = "large";

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::log::shared::GroupId;
+use crate::storage::log::shared::GroupId;
 use crate::testing::contain::contained;
 use crate::types::{NodeId, Term};
 

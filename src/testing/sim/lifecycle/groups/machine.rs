@@ -9,14 +9,14 @@ use tokio::sync::oneshot;
 
 use super::super::network::Network;
 use super::journal::Journal;
+use crate::base::tasks;
 use crate::config::Config;
-use crate::driver::multi::Hub;
 use crate::error::Result;
 use crate::groups::{Cluster, Groups, Kind};
-use crate::log::shared::GroupId;
 use crate::mailbox::Mailbox;
+use crate::runtime::driver::multi_raft_io::Hub;
 use crate::status::{Role, Status};
-use crate::tasks;
+use crate::storage::log::shared::GroupId;
 use crate::testing::vfs::{CrashStyle, Fault, FaultyVfs};
 use crate::types::{Membership, NodeId, RaftId};
 

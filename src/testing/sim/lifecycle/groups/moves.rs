@@ -8,9 +8,9 @@ use tokio::time::Instant;
 use super::super::world::spawn;
 use super::machine::Machine;
 use super::world::{NAMES, World};
+use crate::consensus::multi_raft::catalogue::records::{Entry, Move};
 use crate::groups::Cluster;
-use crate::log::shared::GroupId;
-use crate::multi::catalogue::records::{Entry, Move};
+use crate::storage::log::shared::GroupId;
 use crate::types::{Membership, NodeId, RaftId};
 
 /// The most nodes of a run.

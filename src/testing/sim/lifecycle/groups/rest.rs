@@ -10,12 +10,12 @@ use tokio::time::Instant;
 use super::journal::Journal;
 use super::machine::Process;
 use super::world::{NAMES, World};
+use crate::base::lock::lock;
 use crate::groups::cluster::{GroupStatus, Selection};
-use crate::lock::lock;
-use crate::log::shared::GroupId;
 use crate::status::{Level, Status};
+use crate::storage::log::shared::GroupId;
+use crate::storage::vfs::Vfs;
 use crate::types::NodeId;
-use crate::vfs::Vfs;
 
 /// How long a cluster may take to come to rest. A call or a transfer may have to time out first.
 const LIMIT: Duration = Duration::from_secs(60);

@@ -9,10 +9,10 @@ use tokio::time::Instant;
 use super::journal::Write;
 use super::machine::{Machine, addr_of};
 use super::world::{NAMES, World};
+use crate::base::lock::lock;
 use crate::error::Error;
-use crate::lock::lock;
-use crate::log::shared::GroupId;
 use crate::status::{Level, Status};
+use crate::storage::log::shared::GroupId;
 use crate::transport::memory::Faults;
 use crate::types::NodeId;
 

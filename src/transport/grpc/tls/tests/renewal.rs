@@ -132,7 +132,7 @@ fn a_file_that_is_being_written_and_a_lack_of_descriptors_change_nothing() {
     let (own, whole) = (with(&tls), Files::read(&tls));
     trust(&tls, &[&ca]);
     own.reread(Files::read(&tls), Some(whole), year(2500));
-    let failed = Files::read_with(&tls, |_| Err(crate::vfs::out_of_files()));
+    let failed = Files::read_with(&tls, |_| Err(crate::storage::vfs::out_of_files()));
     own.reread(failed.clone(), Some(failed), year(2500));
     assert_eq!((own.loaded().unwrap().trust.roots.len(), own.notice()), (2, None));
     own.reread(Files::read(&tls), Some(Files::read(&tls)), year(2500));

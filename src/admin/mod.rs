@@ -1,0 +1,14 @@
+//! Operations for operators: backup, restore, resync, the requests of `raftctl`, and the cluster
+//! overview.
+//!
+//! They are built on the calls of the `Mailbox`, to which they add methods. No lower layer imports
+//! them.
+
+mod backup;
+pub(crate) mod chunks;
+mod compare;
+pub(crate) mod overview;
+pub(crate) mod remote;
+mod restore;
+pub(crate) mod resync;
+pub(crate) mod status_page;

@@ -1,0 +1,136 @@
+//! The part of a restore that runs on every member: serves the coordinator's steps (R27).
+//!
+//! Invariant: the leader appends no entry for a backup that has not passed its check.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::base::pb::{self, response::Kind as Answer, restore::Step};
+use crate::config::Config;
+use crate::consensus::node::event::Event;
+use crate::consensus::replica::outcomes;
+use crate::error::legacy::NO_SPACE_FOR_BACKUP;
+use crate::error::{Error, Result};
+use crate::runtime::driver::data_dir::blocking;
+use crate::runtime::driver::replica_handle::{Group, KeyTracking, wrong_receiver};
+use crate::runtime::driver::staging::Finished;
+use crate::runtime::host::Phase;
+use crate::storage::snapshot::dir::SnapshotDir;
+use crate::types::{BackupId, Index};
+
+/// How long the sender of a partly received backup must be silent before a member discards that
+/// part and accepts another backup.
+pub(crate) fn takeover(config: &Config) -> Duration {
+    config.election_timeout() * 2
+}
+
+/// Executes one step, and returns the response for the node that coordinates the restore.
+pub(crate) async fn respond(group: &Arc<Group>, request: pb::Restore) -> Answer {
+    let begins = matches!(request.step, Some(Step::Begin(_)));
+    match serve(group, request).await {
+        Ok(index) => Answer::Done(pb::Done { index, waits: None }),
+        // A coordinator on release 0.2 recognizes a full disk by the code and text of `no_space`,
+        // and ignores the field `disk`.
+        Err(Error::DiskFull { node, free, reserve }) if begins => {
+            let disk = Some(pb::DiskFull { node, free, reserve });
+            Answer::Refused(pb::Refused { disk, ..outcomes::refuse(&no_space(reserve), None) })
+        }
+        Err(error) => Answer::Refused(outcomes::refuse(&error, group.leader())),
+    }
+}
+
+/// The refusal of a backup that needs this many free bytes.
+pub(crate) fn no_space(needed: u64) -> Error {
+    Error::Membership(format!("{NO_SPACE_FOR_BACKUP}, {needed} bytes: free some space"))
+}
+
+/// Executes one step. Returns the index of the entry for `Step::Commit`, otherwise 0.
+///
+/// # Errors
+/// `Membership` or `DiskFull` if this node refuses the backup; `Invalid` if its Store cannot read
+/// it. `WrongCluster` if the step is meant for another member. `Overloaded`: repeat the step later.
+/// Any other is the leader's answer.
+pub(crate) async fn serve(group: &Arc<Group>, request: pb::Restore) -> Result<Index> {
+    let pb::Restore { membership, number, to, step } = request;
+    let refuse = |reason: &str| Err(Error::Membership(reason.to_owned()));
+    if group.host.view().cluster().is_none_or(|(_, me)| me != to) {
+        return Err(wrong_receiver());
+    }
+    let Some(step) = step else {
+        return refuse("that node does not support this step of a restore: upgrade it");
+    };
+    if let Step::Commit(number) = step {
+        return commit(group, BackupId { membership, number }).await;
+    }
+    // Check again whether the Store is durable: some durable Stores look like in-memory ones at
+    // startup, while they are still empty.
+    let has_turned = matches!(group.key_tracking, KeyTracking::Library(_))
+        && group.key_tracking.check().is_err();
+    if !group.staging.store_takes_it || has_turned {
+        return refuse(
+            "its Store does not support restoring a backup into a running cluster: see \
+             Store::restores_at_any_index",
+        );
+    }
+    let Some(dir) = group.snapshots.get().cloned() else {
+        return refuse("that node has not started yet");
+    };
+    let (backup, held) = (BackupId { membership, number }, group.clone());
+    let finishes = matches!(step, Step::Finish(_));
+    let finished = blocking(move || {
+        let mut state = held.staging.lock();
+        if held.host.phase() >= Phase::Stopping {
+            return Err(Error::Membership("that node is shutting down".to_owned()));
+        }
+        if let Step::Begin(header) = &step
+            && state.make_way(backup, takeover(&held.host.config))?
+        {
+            check_space(&held, &dir, header.size)?;
+        }
+        let taken = state.take(&held.host, held.check_snapshot, &dir, backup, step);
+        taken.map_err(|e| Error::Membership(e.to_string()))?;
+        Ok(state.finished.clone())
+    });
+    match finished.await?.filter(|_| finishes) {
+        // Wait for the Store's check of the backup for only half the request timeout, so that the
+        // response arrives before the coordinator gives up.
+        Some(Finished { trial, .. }) => {
+            trial.passed(group.host.config.request_timeout / 2).await.map(|()| 0)
+        }
+        None => Ok(0),
+    }
+}
+
+/// Checks that twice the backup's size is free. The backup file is kept until the restored state is
+/// on disk too: as a snapshot, or in the Store's database beside the old state.
+fn check_space(group: &Group, dir: &SnapshotDir, size: u64) -> Result<()> {
+    let (node, reserve) = (group.status.borrow().id, size.saturating_mul(2));
+    match dir.free_space() {
+        Some(free) if free < reserve => Err(Error::DiskFull { node, free, reserve }),
+        _ => Ok(()),
+    }
+}
+
+/// Appends the log entry that restores this backup, if this node is the leader.
+async fn commit(group: &Arc<Group>, backup: BackupId) -> Result<Index> {
+    let timeout = group.host.config.request_timeout;
+    if backup.names_a_file() {
+        let held = group.clone();
+        let finished = blocking(move || Ok(held.staging.lock().finished.clone())).await?;
+        let Some(Finished { trial, term, .. }) = finished.filter(|f| f.backup == backup) else {
+            let reason =
+                "the leader has not received this backup since it started: restore it again";
+            return Err(Error::Membership(reason.to_owned()));
+        };
+        trial.passed(timeout / 2).await?;
+        if group.status.borrow().term < term {
+            group.inbox.complete(Event::RaiseTerm { term });
+            return Err(Error::NotLeader { leader: None });
+        }
+    }
+    Ok(group.ask(timeout, |reply| Event::ReplaceState { backup, reply }).await?.index)
+}
+
+#[cfg(test)]
+#[expect(clippy::unwrap_used, reason = "tests")]
+mod tests;

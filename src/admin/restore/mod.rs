@@ -1,0 +1,141 @@
+//! Replaces the state of a running cluster by a backup.
+
+mod coordinator;
+pub(super) mod member;
+
+use std::io::Read;
+use std::path::Path;
+use std::sync::Arc;
+
+use super::chunks::{Chunks, on_thread};
+use crate::config::LONGEST_TIMEOUT;
+use crate::consensus::node::envelope::V2;
+use crate::consensus::node::event::Freshness;
+use crate::error::{Error, Result, StorageError};
+use crate::mailbox::{Call, Mailbox};
+use crate::offline::STREAM;
+use crate::storage::snapshot::sequential::BackupReader;
+use crate::types::{Index, SnapshotMeta};
+use coordinator::Restore;
+
+impl Mailbox {
+    /// Replaces the state of every member by a [backup](Mailbox::backup) of this cluster. **Every
+    /// write since the backup is undone.** The members stay. Returns the log index of the
+    /// replacement when the Store of this node has restored the backup.
+    ///
+    /// Every member must run, because each gets a copy of the file first. The cluster works
+    /// meanwhile. Then one log entry makes every Store restore its copy, and other calls wait for
+    /// that until their deadlines. The deadline of this call does not run while the file is sent
+    /// and restored.
+    ///
+    /// Before that, every member checks the backup with
+    /// [`Store::check_snapshot`](crate::Store::check_snapshot). If a Store passes that check and
+    /// then cannot restore the backup, its node stops; `docs/recovery.md` says how to get the old
+    /// state back.
+    ///
+    /// # Errors
+    /// `Invalid` if the file is damaged or is of another cluster, or the Store of a member cannot
+    /// read it; `NotReady` or `Membership` if a member does not take it, or the members changed
+    /// meanwhile. Only after `Unknown` may the state have been replaced.
+    ///
+    /// # Cancel safety
+    /// If the future is dropped before every member has the file, nothing is replaced. After that,
+    /// it may be.
+    pub async fn restore(&self, backup: impl AsRef<Path>) -> Result<Index> {
+        self.restore_file(backup.as_ref(), false).await
+    }
+
+    /// As [`Mailbox::restore`], for a backup of any cluster. A cluster that was recovered or
+    /// bootstrapped from a backup counts as another one.
+    ///
+    /// The cluster first raises its term above those of the other cluster, which takes an election.
+    /// Its log indices continue as before, and may be ones that the other cluster has used.
+    /// [`offline::restore_backup`](crate::offline::restore_backup) raises both.
+    ///
+    /// # Errors
+    /// As [`Mailbox::restore`].
+    pub async fn restore_foreign(&self, backup: impl AsRef<Path>) -> Result<Index> {
+        self.restore_file(backup.as_ref(), true).await
+    }
+
+    /// As [`Mailbox::restore`], for a backup that comes from a reader, such as an upload or a
+    /// decompressor. It is read on a thread of its own and passed on to the members, without a
+    /// temporary file. It must not pause for a minute.
+    ///
+    /// # Errors
+    /// As [`Mailbox::restore`].
+    pub async fn restore_from(&self, backup: impl Read + Send + 'static) -> Result<Index> {
+        self.restore_stream(backup, false).await
+    }
+
+    /// As [`Mailbox::restore_foreign`], for a backup that comes from a reader: see
+    /// [`Mailbox::restore_from`].
+    ///
+    /// # Errors
+    /// As [`Mailbox::restore`].
+    pub async fn restore_foreign_from(&self, backup: impl Read + Send + 'static) -> Result<Index> {
+        self.restore_stream(backup, true).await
+    }
+
+    async fn restore_file(&self, path: &Path, foreign: bool) -> Result<Index> {
+        let path = path.to_owned();
+        self.read_and_restore(move || BackupReader::open(&path), foreign).await
+    }
+
+    pub(super) async fn restore_stream(
+        &self,
+        backup: impl Read + Send + 'static,
+        foreign: bool,
+    ) -> Result<Index> {
+        self.read_and_restore(move || BackupReader::new(backup, Path::new(STREAM)), foreign).await
+    }
+
+    async fn read_and_restore<R: Read + Send + 'static>(
+        &self,
+        open: impl FnOnce() -> Result<BackupReader<R>, StorageError> + Send + 'static,
+        foreign: bool,
+    ) -> Result<Index> {
+        self.check_caller()?;
+        let unreadable = |error| Error::Invalid(format!("the backup cannot be read: {error}"));
+        let reader = on_thread("read", open).await?.map_err(unreadable)?;
+        let meta = reader.meta().clone();
+        let body = Chunks::read_ahead(reader.chunks().map(move |chunk| chunk.map_err(unreadable)))?;
+        self.replace_state(meta, body, foreign).await
+    }
+
+    fn replace_state(&self, meta: SnapshotMeta, body: Chunks, foreign: bool) -> Call<'_, Index> {
+        Box::pin(async move {
+            // Wait until every member supports the backup's protocol version. A member on an older
+            // release would accept the file, and then stop when it has to restore it.
+            self.await_versions(V2.max(meta.membership.protocol), 0).await?;
+            let caller = self.group.host.caller().ok_or(Error::ShuttingDown)?;
+            let theirs = meta.membership.cluster_id;
+            let ours = self.group.host.view().cluster().ok_or(Error::NoLeader)?.0;
+            if theirs != ours && !foreign {
+                return Err(Error::Invalid(format!(
+                    "the backup is of cluster {theirs}, and this is cluster {ours}: if both run \
+                     the same program, use Mailbox::restore_foreign, or raftctl restore --foreign"
+                )));
+            }
+            // Read linearizably first, so that this node knows the current members.
+            self.read_index().await?;
+            let waits = Arc::new(());
+            let watched = Arc::downgrade(&waits);
+            let restore = Restore::new(self.group.clone())?;
+            let ended =
+                caller.run(restore.run(meta, body, move || watched.strong_count() == 0)).await;
+            let index = ended.ok_or_else(|| Error::unknown("this node has stopped"))??;
+            let restored = async {
+                self.wait_for(|status| status.commit >= index).await?;
+                self.with_timeout(LONGEST_TIMEOUT).read(None, Freshness::AtLeast(index)).await
+            };
+            match restored.await {
+                Ok(_) => Ok(index),
+                Err(error) => Err(Error::unknown(format!(
+                    "entry {index} replaces the state, but the Store of this node has not restored \
+                     the backup ({error})"
+                ))),
+            }
+        })
+    }
+}

@@ -1,0 +1,300 @@
+//! The requests of a resync. They travel as orders, so the public messages need no new field.
+//!
+//! Invariants:
+//! - Every request is idempotent and is answered promptly. Long work runs in a [`Session`], which
+//!   the sender polls, and which ends when the polls do.
+//! - A request must name the cluster and its receiver, as those of a restore do.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use prost::Message as _;
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::timeout;
+
+use crate::base::pb::{self, outcome, refused::Code, response::Kind as Answer};
+use crate::call::retry::Retry;
+use crate::error::{Error, Leader, Result};
+use crate::mailbox::Mailbox;
+use crate::runtime::driver::replica_handle::{Group, wrong_receiver};
+use crate::types::{Index, Member, NodeId};
+
+/// The prefix of an order that holds a [`Request`].
+pub(in crate::admin) const ORDER: &[u8] = b"resync-step\n";
+
+/// A session ends if it is not polled for this long, plus two request timeouts.
+const IDLE: Duration = Duration::from_secs(10);
+/// A member that does not answer a probe or a cancellation within this time counts as down.
+const PROMPT: Duration = Duration::from_secs(3);
+
+#[derive(Clone, PartialEq, prost::Message)]
+pub(super) struct Request {
+    #[prost(bytes = "bytes", tag = "1")]
+    cluster: Bytes,
+    /// The raft id of the receiver.
+    #[prost(uint64, tag = "2")]
+    to: u64,
+    /// The random id of a resync, or the ticket of a download.
+    #[prost(uint64, tag = "3")]
+    pub(super) number: u64,
+    #[prost(oneof = "Step", tags = "4, 5, 6, 7, 8, 9, 10, 11")]
+    pub(super) step: Option<Step>,
+}
+
+#[derive(Clone, Copy, PartialEq, prost::Oneof)]
+pub(super) enum Step {
+    /// To the target: begin, with this source. 0: a member of the majority.
+    #[prost(uint64, tag = "4")]
+    Start(NodeId),
+    /// To the target: return the result, if there is one.
+    #[prost(bool, tag = "5")]
+    Poll(bool),
+    /// To the leader: return an index of its log above this one.
+    #[prost(uint64, tag = "6")]
+    Advance(Index),
+    /// To the source: take a snapshot, and return its header when it is ready.
+    #[prost(message, tag = "7")]
+    Open(Open),
+    /// To the target: confirm that the ticket is its own.
+    #[prost(bool, tag = "8")]
+    Confirm(bool),
+    /// To the source: return the chunk of the snapshot's body at this offset.
+    #[prost(uint64, tag = "9")]
+    Read(u64),
+    /// To the source: answer, to show that it is running.
+    #[prost(bool, tag = "10")]
+    Probe(bool),
+    /// To the target: end this resync, unless it has already received the snapshot.
+    #[prost(bool, tag = "11")]
+    Cancel(bool),
+}
+
+#[derive(Clone, Copy, PartialEq, prost::Message)]
+pub(super) struct Open {
+    /// The target.
+    #[prost(uint64, tag = "1")]
+    pub(super) node: NodeId,
+    /// The snapshot must cover this index.
+    #[prost(uint64, tag = "2")]
+    pub(super) index: Index,
+    /// Whether the operator has named the source, which then need not be in the majority.
+    #[prost(bool, tag = "3")]
+    pub(super) is_named: bool,
+}
+
+/// The response to any [`Step`]. Only the fields for that step are set.
+#[derive(Clone, PartialEq, prost::Message)]
+pub(super) struct Response {
+    /// Whether the resync has completed.
+    #[prost(bool, tag = "1")]
+    pub(super) is_done: bool,
+    #[prost(uint64, tag = "2")]
+    pub(super) index: Index,
+    #[prost(uint64, tag = "3")]
+    pub(super) source: NodeId,
+    #[prost(string, optional, tag = "4")]
+    pub(super) backup: Option<String>,
+    #[prost(message, optional, tag = "5")]
+    pub(super) header: Option<pb::SnapshotHeader>,
+    /// With a header, a membership record that holds the sessions at the snapshot (R23). Otherwise
+    /// a chunk, which is empty at the end of the body.
+    #[prost(bytes = "bytes", tag = "6")]
+    pub(super) data: Bytes,
+}
+
+/// The member with this node id.
+///
+/// # Errors
+/// `Membership` if this node id is not in the membership, or that member has not joined yet.
+pub(super) fn member(group: &Group, node: NodeId) -> Result<Member> {
+    let view = group.host.view();
+    let member = view.membership.as_ref().and_then(|m| m.by_node(node));
+    let unknown = || Error::Membership(format!("node {node} is not a member, or has not joined"));
+    member.filter(|member| member.has_joined()).cloned().ok_or_else(unknown)
+}
+
+/// Sends a step to a member. Retries until the deadline of `mailbox` while it does not answer.
+///
+/// # Errors
+/// The member's `Invalid`, `NotReady` or `Unknown`. If it does not answer: `Unreachable` if no
+/// request has arrived there, otherwise `Unknown`.
+pub(super) async fn ask(
+    mailbox: &Mailbox,
+    node: NodeId,
+    number: u64,
+    step: Step,
+) -> Result<Response> {
+    let mut retry = Retry::every(mailbox.group.host.config.heartbeat).within(mailbox.timeout());
+    let mut may_have_arrived = false;
+    loop {
+        let reason = match send(&mailbox.group, node, number, step).await {
+            Ok(answer) => return decode_result(answer),
+            Err(error @ Error::Unreachable { .. }) if !may_have_arrived => match retry.wait().await
+            {
+                true => continue,
+                false => return Err(error),
+            },
+            Err(Error::Unreachable { reason, .. } | Error::Unknown { reason }) => reason,
+            Err(error) => return Err(error),
+        };
+        // A lost response has used up the deadline, and is retried once in any case.
+        if std::mem::replace(&mut may_have_arrived, true) && !retry.wait().await {
+            return Err(Error::unknown(format!("node {node} does not answer ({reason})")));
+        }
+    }
+}
+
+/// Sends a step to a member once.
+pub(super) async fn send(group: &Group, node: NodeId, number: u64, step: Step) -> Result<Answer> {
+    let (Member { raft_id, addr, .. }, view) = (member(group, node)?, group.host.view());
+    let (cluster, _) = view.cluster().ok_or(Error::NoLeader)?;
+    let cluster = Bytes::copy_from_slice(&cluster.to_bytes());
+    let request = Request { cluster, to: raft_id, number, step: Some(step) };
+    let order = [ORDER, &request.encode_to_vec()].concat().into();
+    let request = pb::Request { order, ..pb::Request::default() };
+    let config = &group.host.config;
+    let timeout = match step {
+        Step::Probe(_) | Step::Cancel(_) => config.request_timeout.min(PROMPT),
+        _ => config.request_timeout,
+    };
+    group.send(&view.reach(Leader { id: node, addr }), request, timeout).await
+}
+
+/// Decodes an order, and checks that it is meant for this member.
+pub(super) fn decode_request(group: &Group, order: &[u8]) -> Result<Request> {
+    let request = Request::decode(order.strip_prefix(ORDER).unwrap_or_default())
+        .map_err(|error| Error::Invalid(format!("a step of a resync does not decode: {error}")))?;
+    let is_ours = |(cluster, me): (crate::types::ClusterId, u64)| {
+        request.cluster[..] == cluster.to_bytes() && request.to == me
+    };
+    if !group.host.view().cluster().is_some_and(is_ours) {
+        return Err(wrong_receiver());
+    }
+    Ok(request)
+}
+
+pub(super) fn encode_result(result: Result<Response>) -> Answer {
+    let (code, message) = match result {
+        Ok(response) => {
+            let kind = Some(outcome::Kind::Reply(response.encode_to_vec().into()));
+            let outcomes = vec![pb::Outcome { index: 0, kind }];
+            return Answer::Proposed(pb::Proposed { outcomes });
+        }
+        Err(error @ Error::Invalid(_)) => (Code::Invalid, reason(error)),
+        Err(error @ Error::Unknown { .. }) => (Code::UnknownOutcome, reason(error)),
+        Err(Error::WrongCluster(reason)) => (Code::WrongCluster, reason),
+        Err(error) => (Code::Dropped, reason(error)),
+    };
+    Answer::Refused(pb::Refused { code: code.into(), message, ..pb::Refused::default() })
+}
+
+pub(super) fn decode_result(answer: Answer) -> Result<Response> {
+    let unexpected = || Error::unknown("the member sent an unexpected response");
+    match answer {
+        Answer::Proposed(pb::Proposed { mut outcomes }) => {
+            match outcomes.pop().and_then(|o| o.kind) {
+                Some(outcome::Kind::Reply(bytes)) => {
+                    Response::decode(bytes).map_err(|_| unexpected())
+                }
+                _ => Err(unexpected()),
+            }
+        }
+        Answer::Refused(refused) => Err(match Code::try_from(refused.code) {
+            Ok(Code::Invalid) => Error::Invalid(refused.message),
+            Ok(Code::Dropped) => Error::NotReady { reason: refused.message },
+            // Also for a wrong receiver: an earlier request may have reached the right member.
+            _ => Error::unknown(refused.message),
+        }),
+        _ => Err(unexpected()),
+    }
+}
+
+/// The text of an error, without the name of its kind.
+pub(super) fn reason(error: Error) -> String {
+    match error {
+        Error::Invalid(reason)
+        | Error::Membership(reason)
+        | Error::NotReady { reason }
+        | Error::Unknown { reason } => reason,
+        other => other.to_string(),
+    }
+}
+
+/// A request for the state of a session, or for its chunk at an offset.
+type Poll = (Option<u64>, oneshot::Sender<Result<Response>>);
+
+/// The handle of a task that a peer polls. The task ends when the last handle is dropped.
+#[derive(Clone, Debug)]
+pub(super) struct Session {
+    pub(super) number: u64,
+    polls: mpsc::Sender<Poll>,
+}
+
+impl Session {
+    /// Starts the task in the node's runtime.
+    pub(super) fn start<F: Future<Output = ()> + Send + 'static>(
+        group: &Group,
+        number: u64,
+        serve: impl FnOnce(Polls) -> F,
+    ) -> Result<Self> {
+        let (polls, receiver) = mpsc::channel(1);
+        let idle = IDLE + 2 * group.host.config.request_timeout;
+        group.host.caller().ok_or(Error::ShuttingDown)?.detach(serve(Polls { receiver, idle }));
+        Ok(Self { number, polls })
+    }
+
+    pub(super) fn is_running(&self) -> bool {
+        !self.polls.is_closed()
+    }
+
+    /// Returns the response of the task. None if there is no such task any more.
+    pub(super) async fn poll(
+        session: Option<Self>,
+        offset: Option<u64>,
+    ) -> Option<Result<Response>> {
+        let (reply, replied) = oneshot::channel();
+        session?.polls.send((offset, reply)).await.ok()?;
+        replied.await.ok()
+    }
+}
+
+/// The task's end of a [`Session`]. Sending a response fails only if the peer has timed out, and
+/// then it polls again.
+#[derive(Debug)]
+pub(super) struct Polls {
+    receiver: mpsc::Receiver<Poll>,
+    idle: Duration,
+}
+
+impl Polls {
+    /// The next poll. None if the session has ended.
+    pub(super) async fn next(&mut self) -> Option<Poll> {
+        timeout(self.idle, self.receiver.recv()).await.ok()?
+    }
+
+    /// Runs `work`, and answers polls with an empty response meanwhile. None if the session ends
+    /// first.
+    pub(super) async fn during<T>(&mut self, work: impl Future<Output = T>) -> Option<T> {
+        let answer = async {
+            while let Some((_, reply)) = self.next().await {
+                drop(reply.send(Ok(Response::default())));
+            }
+        };
+        tokio::select! {
+            biased;
+            ended = work => Some(ended),
+            () = answer => None,
+        }
+    }
+
+    /// Answers all further polls with this result.
+    pub(super) async fn finish(mut self, result: Result<Response>) {
+        let answer = encode_result(result);
+        while let Some((_, reply)) = self.next().await {
+            drop(reply.send(decode_result(answer.clone())));
+        }
+    }
+}
+
+#[cfg(test)]
+mod released;

@@ -1,0 +1,11 @@
+//! Small tools that every part uses. They import nothing from the rest of the crate.
+
+pub(crate) mod lock;
+pub(crate) mod logger;
+pub mod pb;
+pub(crate) mod protocol;
+pub(crate) mod rng;
+pub(crate) mod sort;
+pub(crate) mod system;
+pub(crate) mod tasks;
+pub(crate) mod zoo;

@@ -1,0 +1,271 @@
+//! Timeouts for calls from any thread: outside tokio, or in a tokio runtime without timers, where
+//! tokio's own timers would panic.
+//!
+//! One thread per process handles all timeouts. The first call that has to wait starts it.
+//! Invariants:
+//! - A call does not wake the thread. The thread sleeps until the earliest deadline that was set,
+//!   even if that call has long been answered. So it wakes up once per timeout, not once per call.
+//! - Timeouts do not depend on a runtime of the caller or of a node.
+//! - If the system cannot start the thread, a wait ends at once, because every call must end.
+
+use crate::base::lock::lock;
+use crate::base::{system, tasks};
+use std::future::{Future, pending, poll_fn};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::pin::pin;
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
+use std::task::{Context, Poll, Waker};
+use std::time::{Duration, Instant};
+
+use slab::Slab;
+use tokio::runtime::{Builder, Handle};
+use tokio::sync::Notify;
+
+#[cfg(not(any(test, feature = "internal")))]
+pub(crate) use std::time::Instant as Time;
+/// tokio's `Instant`, because the unit tests and the simulator pause tokio's clock.
+#[cfg(any(test, feature = "internal"))]
+pub(crate) use tokio::time::Instant as Time;
+
+/// The longest wait. Longer ones are shortened to this.
+const LONGEST: Duration = Duration::from_secs(30 * 365 * 86_400);
+
+/// Whether a unit test or the simulator controls the time, through tokio's clock.
+fn is_paused() -> bool {
+    cfg!(test) && Handle::try_current().is_ok() || system::is_simulated()
+}
+
+/// The output of the future, or None if this time passes first.
+///
+/// # Cancel safety
+/// The same as for the future.
+pub(crate) async fn timeout<F: Future>(limit: Duration, future: F) -> Option<F::Output> {
+    #[cfg(any(test, feature = "internal"))]
+    if is_paused() {
+        return tokio::time::timeout(limit, future).await.ok();
+    }
+    within(limit, future).await
+}
+
+/// Waits for this time.
+pub(crate) async fn sleep(time: Duration) {
+    let _: Option<()> = timeout(time, pending()).await;
+}
+
+/// Awaits a future that uses tokio's timers, even if the caller's runtime has none.
+///
+/// # Cancel safety
+/// The same as for the future.
+pub(crate) async fn with_timers<F: Future>(future: F) -> F::Output {
+    if is_paused() {
+        return future.await;
+    }
+    let Some(clock) = clock() else { return future.await };
+    let mut future = pin!(future);
+    poll_fn(|cx| {
+        let _inside = clock.runtime.enter();
+        future.as_mut().poll(cx)
+    })
+    .await
+}
+
+async fn within<F: Future>(limit: Duration, future: F) -> Option<F::Output> {
+    let mut future = pin!(future);
+    let mut alarm = Alarm { at: Instant::now() + limit.min(LONGEST), set: None };
+    poll_fn(|cx| match future.as_mut().poll(cx) {
+        Poll::Ready(output) => Poll::Ready(Some(output)),
+        Poll::Pending if limit.is_zero() => Poll::Ready(None),
+        Poll::Pending => alarm.poll(cx).map(|()| None),
+    })
+    .await
+}
+
+struct Clock {
+    runtime: Handle,
+    alarms: Arc<Alarms>,
+}
+
+/// The clock of the process. None if its thread cannot be started.
+fn clock() -> Option<&'static Clock> {
+    static CLOCK: OnceLock<Clock> = OnceLock::new();
+    static STARTING: Mutex<()> = Mutex::new(());
+    if let Some(clock) = CLOCK.get() {
+        return Some(clock);
+    }
+    let _one_at_a_time = lock(&STARTING);
+    if CLOCK.get().is_none() {
+        // Cannot fail: it is not set yet, and the lock keeps other threads from setting it.
+        let _ = CLOCK.set(start().ok()?);
+    }
+    CLOCK.get()
+}
+
+fn start() -> std::io::Result<Clock> {
+    let runtime = Builder::new_current_thread().enable_time().build()?;
+    let clock = Clock { runtime: runtime.handle().clone(), alarms: Arc::default() };
+    let alarms = clock.alarms.clone();
+    tasks::thread("raftline-clock", move || runtime.block_on(alarms.ring()))?;
+    Ok(clock)
+}
+
+/// The pending deadlines. Nearly all calls finish in time, so they are kept unsorted: that makes a
+/// call cheap, and the thread scans them all when a deadline passes.
+#[derive(Default)]
+struct Alarms {
+    state: Mutex<State>,
+    /// Wakes the thread when a new deadline is earlier than the one it sleeps for.
+    earlier: Notify,
+}
+
+#[derive(Default)]
+struct State {
+    /// Each deadline, and its waker until it has fired.
+    waiting: Slab<(Instant, Option<Waker>)>,
+    /// The time until which the thread sleeps. None: until an alarm is set.
+    until: Option<Instant>,
+}
+
+impl Alarms {
+    /// The loop of the timer thread: wakes each waiter when its deadline passes. Never returns.
+    async fn ring(&self) {
+        loop {
+            let until = self.lock().until;
+            let earlier = self.earlier.notified();
+            let Some(until) = until else {
+                earlier.await;
+                continue;
+            };
+            if tokio::time::timeout_at(until.into(), earlier).await.is_err() {
+                self.wake(Instant::now());
+            }
+        }
+    }
+
+    fn wake(&self, now: Instant) {
+        let mut state = self.lock();
+        let (mut due, mut until) = (Vec::new(), None::<Instant>);
+        for (_, (at, waker)) in &mut state.waiting {
+            match *at <= now {
+                true => due.extend(waker.take()),
+                false => until = Some(until.map_or(*at, |until| until.min(*at))),
+            }
+        }
+        state.until = until;
+        drop(state);
+        for waker in due {
+            // The wakers belong to the callers' executors. If one panics, the other waits must
+            // still end.
+            let _ = catch_unwind(AssertUnwindSafe(|| waker.wake()));
+        }
+    }
+
+    fn set(&self, at: Instant, number: Option<usize>, waker: Waker) -> usize {
+        let mut state = self.lock();
+        let number = number.unwrap_or_else(|| state.waiting.insert((at, None)));
+        let before = state.waiting.get_mut(number).and_then(|(_, old)| old.replace(waker));
+        let earlier = state.until.is_none_or(|until| at < until);
+        if earlier {
+            state.until = Some(at);
+        }
+        drop(state);
+        // Drop the old waker outside the lock. It may be the last reference to a task, and dropping
+        // the task drops its other alarms, which take the same lock.
+        drop(before);
+        if earlier {
+            self.earlier.notify_one();
+        }
+        number
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State> {
+        lock(&self.state)
+    }
+}
+
+/// One wait. Dropping it removes its alarm.
+struct Alarm {
+    at: Instant,
+    set: Option<(&'static Clock, usize)>,
+}
+
+impl Alarm {
+    fn poll(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        // The first poll comes right after the deadline was computed, so it need not read the
+        // clock.
+        if self.set.is_some() && Instant::now() >= self.at {
+            return Poll::Ready(());
+        }
+        let Some(clock) = self.set.map(|(clock, _)| clock).or_else(clock) else {
+            return Poll::Ready(());
+        };
+        let number = self.set.map(|(_, number)| number);
+        self.set = Some((clock, clock.alarms.set(self.at, number, cx.waker().clone())));
+        Poll::Pending
+    }
+}
+
+impl Drop for Alarm {
+    fn drop(&mut self) {
+        if let Some((clock, number)) = self.set {
+            let waker = clock.alarms.lock().waiting.try_remove(number);
+            // Drop the waker outside the lock. It may be the last reference to a task, and dropping
+            // the task drops its other alarms, which take the same lock.
+            drop(waker);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::executor::block_on;
+
+    use super::*;
+
+    #[test]
+    fn a_deadline_needs_no_runtime() {
+        assert_eq!(block_on(timeout(Duration::from_millis(1), pending::<()>())), None);
+        assert_eq!(block_on(timeout(Duration::MAX, async { 7 })), Some(7));
+        let nested = timeout(Duration::from_millis(1), sleep(Duration::from_secs(3600)));
+        assert_eq!(block_on(nested), None);
+    }
+
+    #[test]
+    fn a_deadline_needs_no_timers_of_the_runtime() {
+        let bare = Builder::new_current_thread().build().expect("a runtime");
+        assert_eq!(bare.block_on(within(Duration::from_millis(1), pending::<()>())), None);
+    }
+
+    #[test]
+    fn timers_of_tokio_work_without_a_runtime() {
+        let slept = async {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+            7
+        };
+        assert_eq!(block_on(with_timers(slept)), 7);
+    }
+
+    /// A new deadline wakes the thread only if the thread would otherwise wake up too late for it.
+    /// After a call is answered, the thread keeps sleeping, and the next call does not wake it
+    /// either.
+    #[test]
+    fn calls_that_are_answered_do_not_wake_the_thread() {
+        let alarms = Alarms::default();
+        let is_woken = || futures::FutureExt::now_or_never(alarms.earlier.notified()).is_some();
+        let first = Instant::now() + Duration::from_secs(10);
+        let set = |at| {
+            let number = alarms.set(at, None, Waker::noop().clone());
+            alarms.lock().waiting.try_remove(number).expect("it waits");
+        };
+        set(first);
+        assert!(is_woken(), "the first wakes it");
+        for later in 0..1000 {
+            set(first + Duration::from_millis(later));
+        }
+        assert!(!is_woken());
+        set(first - Duration::from_secs(1));
+        assert!(is_woken(), "an earlier deadline does");
+        alarms.wake(first);
+        set(first + Duration::from_secs(1));
+        assert!(is_woken(), "it had nothing to wait for");
+    }
+}

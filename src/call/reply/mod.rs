@@ -1,0 +1,449 @@
+//! One-shot reply channels that always deliver exactly one result, and admission control.
+//!
+//! Invariants:
+//! - A [`Reply`] and its twins (copies for the same caller) together answer exactly once. If the
+//!   last one is dropped, it answers `ShuttingDown` if nothing was appended, `ReplyLost` if the
+//!   command is known to be applied, otherwise `Unknown`.
+//! - A caller may go away at any time.
+//! - Either the caller gives up first, or the command is appended first, never both. So `Timeout`
+//!   guarantees that a command was *not* applied.
+
+pub(crate) mod clock;
+
+use std::future::poll_fn;
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
+use std::task::{Poll, Waker};
+use std::time::Duration;
+
+use crate::base::lock::lock;
+use crate::base::zoo::{self, Bug};
+use crate::error::{Error, Result};
+
+const WAITING: u8 = 0;
+const APPENDED: u8 = 1;
+const ABANDONED: u8 = 2;
+/// The request was sent, and it is unknown whether it was appended.
+const IN_DOUBT: u8 = 3;
+/// The command was applied, and the Store's answer is not known here.
+const APPLIED: u8 = 4;
+
+/// The end that sends the answer.
+#[derive(Debug)]
+pub(crate) struct Reply<T> {
+    /// None if there is no caller, or after the answer was sent.
+    call: Option<Arc<Call<T>>>,
+    is_twin: bool,
+}
+
+/// The end that waits for the answer.
+#[derive(Debug)]
+pub(crate) struct Waiter<T> {
+    call: Arc<Call<T>>,
+}
+
+/// The state that a [`Reply`] and its [`Waiter`] share, in one allocation.
+#[derive(Debug)]
+struct Call<T> {
+    /// How far the request has come: `WAITING`, `APPENDED`, `ABANDONED`, `IN_DOUBT` or `APPLIED`.
+    fate: AtomicU8,
+    /// The caller has gone away or has its answer.
+    closed: AtomicBool,
+    slot: Mutex<Slot<T>>,
+}
+
+#[derive(Debug)]
+struct Slot<T> {
+    /// How many [`Reply`] handles can still send the answer; 0 once one of them has sent it.
+    replies: usize,
+    answer: Option<Result<T>>,
+    waker: Option<Waker>,
+    permit: Option<Permit>,
+}
+
+/// Creates a reply and its waiter. The permit, if any, is released when the answer is sent.
+pub(crate) fn reply<T>(permit: Option<Permit>) -> (Reply<T>, Waiter<T>) {
+    let slot = Mutex::new(Slot { replies: 1, answer: None, waker: None, permit });
+    let call = Arc::new(Call { fate: WAITING.into(), closed: false.into(), slot });
+    (Reply { call: Some(call.clone()), is_twin: false }, Waiter { call })
+}
+
+impl<T> Call<T> {
+    /// Ends one [`Reply`] handle, which either sent an answer (`Some`) or was dropped (`None`).
+    fn end(&self, answer: Option<Result<T>>) {
+        let mut slot = lock(&self.slot);
+        if slot.replies == 0 {
+            return;
+        }
+        slot.replies -= 1;
+        if slot.replies > 0 && answer.is_none() {
+            return;
+        }
+        (slot.replies, slot.permit) = (0, None);
+        slot.answer = answer.or_else(|| Some(Err(unanswered(self.fate.load(Ordering::Acquire)))));
+        self.closed.store(true, Ordering::Release);
+        let waker = slot.waker.take();
+        drop(slot);
+        if let Some(waker) = waker {
+            waker.wake();
+        }
+    }
+
+    /// Keeps a second permit for as long as the call has its own.
+    fn hold(&self, share: Option<Permit>) {
+        if let Some(share) = share
+            && let Some(own) = &mut lock(&self.slot).permit
+        {
+            own.share = Some(Box::new(share));
+        }
+    }
+
+    /// Sets `fate` to `to` if it is `from`. Returns its previous value.
+    fn change(&self, from: u8, to: u8) -> u8 {
+        self.fate
+            .compare_exchange(from, to, Ordering::AcqRel, Ordering::Acquire)
+            .unwrap_or_else(|found| found)
+    }
+}
+
+/// The error that the caller gets if every [`Reply`] handle was dropped without an answer.
+fn unanswered(fate: u8) -> Error {
+    match fate {
+        APPENDED => Error::unknown("the node stopped before the entry was decided"),
+        IN_DOUBT => Error::unknown("no node could determine whether the command was applied"),
+        APPLIED => Error::ReplyLost,
+        _ => Error::ShuttingDown,
+    }
+}
+
+impl<T> Reply<T> {
+    /// A reply that no caller waits for. Its answer is discarded.
+    pub(crate) fn to_nobody() -> Self {
+        Self { call: None, is_twin: true }
+    }
+
+    /// Releases `share` together with the permit of the request.
+    pub(crate) fn holding(self, share: Option<Permit>) -> Self {
+        if let Some(call) = &self.call {
+            call.hold(share);
+        }
+        self
+    }
+
+    /// Sends the answer, unless another handle for the same call ([`Reply::twin`]) already has.
+    pub(crate) fn send(mut self, answer: Result<T>) {
+        if let Some(call) = self.call.take() {
+            call.end(Some(answer));
+        }
+    }
+
+    /// Creates another handle that can answer the same caller. Only the first answer counts.
+    pub(crate) fn twin(&mut self) -> Self {
+        if let Some(call) = &self.call {
+            let mut slot = lock(&call.slot);
+            slot.replies += usize::from(slot.replies > 0);
+        }
+        self.is_twin = true;
+        Self { call: self.call.clone(), is_twin: true }
+    }
+
+    /// Whether another reply may answer the same caller.
+    pub(crate) fn is_twin(&self) -> bool {
+        self.is_twin
+    }
+
+    /// Must be called before the request is appended or forwarded. Returns false if the caller has
+    /// given up; the request must then be dropped.
+    pub(crate) fn begin(&self) -> bool {
+        self.change(WAITING, APPENDED) != ABANDONED
+    }
+
+    /// Undoes [`Reply::begin`]: the append was refused, and nothing happened.
+    pub(crate) fn retract(&self) {
+        self.change(APPENDED, WAITING);
+    }
+
+    /// Marks the outcome of a sent request as unknown. [`Reply::retract`] cannot undo this.
+    pub(crate) fn doubt(&self) {
+        self.change(APPENDED, IN_DOUBT);
+    }
+
+    /// Whether [`Reply::doubt`] was called.
+    pub(crate) fn is_in_doubt(&self) -> bool {
+        self.call
+            .as_ref()
+            .is_some_and(|call| matches!(call.fate.load(Ordering::Acquire), IN_DOUBT | APPLIED))
+    }
+
+    /// Drops this handle for a command that is known to be applied. Another handle for the same
+    /// call may still deliver the Store's reply; otherwise the caller gets `ReplyLost`.
+    pub(crate) fn leave_to_twin(self) {
+        if let Some(call) = &self.call {
+            call.fate.store(APPLIED, Ordering::Release);
+        }
+    }
+
+    /// Whether the caller has gone away or has its answer.
+    pub(crate) fn is_closed(&self) -> bool {
+        self.call.as_ref().is_none_or(|call| call.closed.load(Ordering::Acquire))
+    }
+
+    fn change(&self, from: u8, to: u8) -> u8 {
+        self.call.as_ref().map_or(ABANDONED, |call| call.change(from, to))
+    }
+}
+
+impl<T> Drop for Reply<T> {
+    fn drop(&mut self) {
+        if let Some(call) = &self.call {
+            call.end(None);
+        }
+    }
+}
+
+impl<T> Waiter<T> {
+    /// As [`Reply::holding`].
+    pub(crate) fn holding(self, share: Option<Permit>) -> Self {
+        self.call.hold(share);
+        self
+    }
+
+    /// Waits for the answer for at most this time, on any executor.
+    ///
+    /// # Errors
+    /// The error in the answer; `Timeout` if the time passed before anything was appended;
+    /// `Unknown` if it passed after that.
+    ///
+    /// # Cancel safety
+    /// Dropping the future drops the answer. The command may still be applied.
+    pub(crate) async fn wait(self, timeout: Duration) -> Result<T> {
+        let answer = poll_fn(|context| {
+            let mut slot = lock(&self.call.slot);
+            if let Some(answer) = slot.answer.take() {
+                return Poll::Ready(answer);
+            }
+            let before = slot.waker.replace(context.waker().clone());
+            drop((slot, before));
+            Poll::Pending
+        });
+        let Some(answer) = clock::timeout(timeout, answer).await else {
+            return self.give_up(timeout);
+        };
+        // Yield occasionally, so that a caller that retries on a stopped node does not monopolize
+        // its thread.
+        if matches!(answer, Err(Error::ShuttingDown)) {
+            clock::timeout(timeout, tokio::task::coop::consume_budget()).await;
+        }
+        answer
+    }
+
+    /// Takes the answer, if it has arrived.
+    pub(crate) fn answer(&mut self) -> Option<Result<T>> {
+        lock(&self.call.slot).answer.take()
+    }
+
+    /// The result after the time has passed: the answer if it has just arrived, otherwise an error.
+    pub(crate) fn give_up(mut self, timeout: Duration) -> Result<T> {
+        if self.call.change(WAITING, ABANDONED) == WAITING || zoo::has(Bug::TimeoutMeansNever) {
+            return Err(Error::Timeout);
+        }
+        match self.answer() {
+            Some(answer) => answer,
+            None if self.call.fate.load(Ordering::Acquire) == APPLIED => Err(Error::ReplyLost),
+            None => Err(Error::unknown(format!("no answer within {timeout:?}"))),
+        }
+    }
+}
+
+impl<T> Drop for Waiter<T> {
+    fn drop(&mut self) {
+        self.call.closed.store(true, Ordering::Release);
+    }
+}
+
+/// Extra slots for status and administrative requests, which remain available when proposals and
+/// reads have reached their limit.
+const RESERVED: u64 = 1024;
+
+/// Limits the number and the size of the requests in flight. Clones share the limits and are cheap.
+#[derive(Clone, Debug)]
+pub(crate) struct Admission {
+    shared: Arc<AdmissionState>,
+}
+
+#[derive(Debug, Default)]
+struct AdmissionState {
+    count: AtomicU64,
+    bytes: AtomicU64,
+    max_count: u64,
+    max_bytes: u64,
+    /// The limits of the node, if these are the limits of one of its many groups.
+    node: Option<Arc<AdmissionState>>,
+}
+
+impl AdmissionState {
+    /// Counts a request. Returns the count and the bytes before it.
+    fn add(&self, bytes: u64) -> (u64, u64) {
+        (self.count.fetch_add(1, Ordering::AcqRel), self.bytes.fetch_add(bytes, Ordering::AcqRel))
+    }
+
+    fn remove(&self, bytes: u64) {
+        self.count.fetch_sub(1, Ordering::AcqRel);
+        self.bytes.fetch_sub(bytes, Ordering::AcqRel);
+    }
+}
+
+/// A request that counts towards an [`Admission`] until this is dropped.
+#[derive(Debug)]
+pub(crate) struct Permit {
+    shared: Arc<AdmissionState>,
+    bytes: u64,
+    /// The permit of the same request in a narrower [`Admission`].
+    share: Option<Box<Permit>>,
+}
+
+impl Admission {
+    /// Allows at most this many requests and bytes at a time.
+    pub(crate) fn new(max_count: u64, max_bytes: u64) -> Self {
+        Self { shared: Arc::new(AdmissionState { max_count, max_bytes, ..Default::default() }) }
+    }
+
+    /// The limits of one of many groups. Its requests also count here, and it may hold no more than
+    /// is still free here: half at most.
+    #[cfg(feature = "groups")]
+    pub(crate) fn for_group(&self) -> Self {
+        let AdmissionState { max_count, max_bytes, .. } = *self.shared;
+        let node = Some(self.shared.clone());
+        Self {
+            shared: Arc::new(AdmissionState { max_count, max_bytes, node, ..Default::default() }),
+        }
+    }
+
+    /// Admits one proposal or read of this size.
+    ///
+    /// # Errors
+    /// `Overloaded` if a limit is reached. The size of a single request is not limited.
+    pub(crate) fn admit(&self, bytes: u64) -> Result<Permit> {
+        self.admit_within(bytes, self.shared.max_count, self.shared.max_bytes)
+    }
+
+    /// Admits a request that is neither a proposal nor a read. It may use the extra slots, so that
+    /// a node can still be inspected and managed under full load.
+    ///
+    /// # Errors
+    /// `Overloaded` if there are [`RESERVED`] requests more than the limit for proposals and reads.
+    pub(crate) fn reserve(&self) -> Result<Permit> {
+        self.admit_within(0, self.shared.max_count.saturating_add(RESERVED), 0)
+    }
+
+    /// As [`Admission::admit`], with these limits in place of its own.
+    pub(crate) fn admit_within(
+        &self,
+        bytes: u64,
+        max_count: u64,
+        max_bytes: u64,
+    ) -> Result<Permit> {
+        let (mut count, mut before) = self.shared.add(bytes);
+        if let Some(node) = &self.shared.node {
+            let (all, all_bytes) = node.add(bytes);
+            (count, before) = (count + all, before + all_bytes);
+        }
+        let permit = Permit { shared: self.shared.clone(), bytes, share: None };
+        if count >= max_count {
+            return Err(Error::Overloaded { what: "requests in flight", bound: max_count });
+        }
+        if bytes > 0 && before > 0 && before + bytes > max_bytes {
+            return Err(Error::Overloaded { what: "bytes in flight", bound: max_bytes });
+        }
+        Ok(permit)
+    }
+
+    /// How many requests and bytes are in flight.
+    pub(crate) fn in_flight(&self) -> (u64, u64) {
+        (self.shared.count.load(Ordering::Acquire), self.shared.bytes.load(Ordering::Acquire))
+    }
+}
+
+impl Drop for Permit {
+    fn drop(&mut self) {
+        self.shared.remove(self.bytes);
+        if let Some(node) = &self.shared.node {
+            node.remove(self.bytes);
+        }
+    }
+}
+
+#[cfg(test)]
+#[expect(clippy::unwrap_used, reason = "tests")]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn timeout_before_the_append_is_definite_and_bars_it() {
+        let (reply, waiter) = reply::<u8>(None);
+        let error = waiter.wait(Duration::from_secs(1)).await.unwrap_err();
+        assert!(matches!(error, Error::Timeout), "{error}");
+        assert!(!reply.begin(), "an abandoned request must not be appended");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn timeout_after_the_append_is_unknown() {
+        let (reply, waiter) = reply::<u8>(None);
+        assert!(reply.begin());
+        let error = waiter.wait(Duration::from_secs(1)).await.unwrap_err();
+        assert!(error.outcome_unknown(), "{error}");
+    }
+
+    #[test]
+    fn a_dropped_reply_answers_by_what_happened() {
+        let (_, mut waiter) = reply::<u8>(None);
+        assert!(matches!(waiter.answer(), Some(Err(Error::ShuttingDown))));
+        let (late, mut waiter) = reply::<u8>(None);
+        assert!(late.begin());
+        drop(late);
+        assert!(waiter.answer().unwrap().unwrap_err().outcome_unknown());
+    }
+
+    #[tokio::test]
+    async fn twins_answer_once_and_the_last_one_reports_what_is_known() {
+        let (mut one, waiter) = reply::<u8>(None);
+        let two = one.twin();
+        assert!(one.begin() && one.is_twin());
+        one.doubt();
+        two.retract();
+        drop(one);
+        two.send(Ok(7));
+        assert_eq!(waiter.wait(Duration::from_secs(1)).await.unwrap(), 7);
+
+        let (mut one, mut waiter) = reply::<u8>(None);
+        let two = one.twin();
+        assert!(one.begin() && !one.is_closed());
+        one.leave_to_twin();
+        drop(two);
+        assert!(matches!(waiter.answer(), Some(Err(Error::ReplyLost))));
+    }
+
+    #[test]
+    fn admission_refuses_at_its_bounds_and_recovers() {
+        let admission = Admission::new(2, 100);
+        let a = admission.admit(1000).unwrap();
+        assert!(matches!(admission.admit(1), Err(Error::Overloaded { .. })));
+        drop(a);
+        let b = admission.admit(10).unwrap();
+        let c = admission.admit(10).unwrap();
+        assert!(matches!(admission.admit(1), Err(Error::Overloaded { .. })));
+        drop((b, c));
+        assert_eq!(admission.in_flight(), (0, 0));
+    }
+
+    #[test]
+    fn load_leaves_room_for_requests_of_another_kind() {
+        let admission = Admission::new(2, 100);
+        let load = (admission.admit(60).unwrap(), admission.admit(40).unwrap());
+        assert!(matches!(admission.admit(1), Err(Error::Overloaded { .. })));
+        let others: Vec<Permit> = (0..RESERVED).map(|_| admission.reserve().unwrap()).collect();
+        assert!(matches!(admission.reserve(), Err(Error::Overloaded { .. })));
+        drop((load, others));
+        assert_eq!(admission.in_flight(), (0, 0));
+    }
+}

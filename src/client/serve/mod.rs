@@ -1,0 +1,225 @@
+//! Serves clients on a listener and a thread of their own, so that they never delay the event loop
+//! or take a connection from a member (R39).
+
+mod addresses;
+mod barrier;
+#[cfg(feature = "groups")]
+mod groups;
+mod limits;
+mod metrics;
+mod service;
+mod watch;
+
+use std::io;
+use std::net::{SocketAddr, ToSocketAddrs};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::{Arc, mpsc};
+use std::time::Duration;
+
+use slog::info;
+
+use super::wire::cluster_server::ClusterServer;
+use crate::base::tasks;
+use crate::error::{Error, Result};
+use crate::mailbox::Mailbox;
+use crate::runtime::host::Phase;
+use crate::state::typed::{Codec, Handle, Queryable};
+use crate::store::panic_text;
+use crate::transport::grpc::GrpcOptions;
+use crate::transport::grpc::outside::{self, Listener};
+use limits::{Limited, Limits};
+use service::{Service, State};
+
+/// The upper end of every count and size in [`ServeOptions`].
+const MAX_LIMIT: usize = 1 << 28;
+/// The lower end of [`ServeOptions::max_message_size`].
+const MIN_MESSAGE_SIZE: usize = 1 << 10;
+
+/// The limits of [`Handle::serve_clients`], for all clients of a node together. Begin with the
+/// default, and change its fields.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ServeOptions {
+    /// The `host:port` at which clients reach this node. Default: the address that it listens on.
+    /// If that is every interface, the host is that of the node's address for members.
+    pub advertise_addr: Option<String>,
+    /// Further connections are closed at once. At most half of the process's limit of open files.
+    /// Default 1024.
+    pub max_connections: usize,
+    /// Further calls fail with `Overloaded`. The clients of all members together also get at most
+    /// half of `Config::max_pending_requests`. Default 1024.
+    pub max_calls: usize,
+    /// Further streams of changes fail with `Overloaded`. Default 256.
+    pub max_watchers: usize,
+    /// A larger request is refused, in bytes. Default 1 MiB.
+    pub max_message_size: usize,
+    /// The size of all requests in progress, in bytes; further ones fail with `Overloaded`. The
+    /// clients of all members together also get at most half of `Config::max_uncommitted_size`. One
+    /// request always fits. Default 16 MiB.
+    pub max_request_bytes: usize,
+    /// While this many bytes wait for clients to read them, calls and streams fail with
+    /// `Overloaded`. Default 64 MiB.
+    pub max_response_bytes: usize,
+    /// The time from a new connection to its first request, and from the headers of a request to
+    /// its last byte. Default 5 s.
+    pub handshake_timeout: Duration,
+    /// A connection without calls is closed after one to two times this duration. So is one that
+    /// leaves a large response unread for this long. Default 60 s.
+    pub idle_timeout: Duration,
+}
+
+impl Default for ServeOptions {
+    fn default() -> Self {
+        Self {
+            advertise_addr: None,
+            max_connections: 1024,
+            max_calls: 1024,
+            max_watchers: 256,
+            max_message_size: 1 << 20,
+            max_request_bytes: 16 << 20,
+            max_response_bytes: 64 << 20,
+            handshake_timeout: Duration::from_secs(5),
+            idle_timeout: Duration::from_secs(60),
+        }
+    }
+}
+
+impl ServeOptions {
+    fn validate(&self) -> Result<()> {
+        let millis = |time: Duration| usize::try_from(time.as_millis()).unwrap_or(usize::MAX);
+        for (field, value, least, unit) in [
+            ("max_connections", self.max_connections, 1, ""),
+            ("max_calls", self.max_calls, 1, ""),
+            ("max_watchers", self.max_watchers, 0, ""),
+            ("max_message_size", self.max_message_size, MIN_MESSAGE_SIZE, " bytes"),
+            ("max_request_bytes", self.max_request_bytes, 1, " bytes"),
+            ("max_response_bytes", self.max_response_bytes, 1, " bytes"),
+            ("handshake_timeout", millis(self.handshake_timeout), 1, " ms"),
+            ("idle_timeout", millis(self.idle_timeout), 1, " ms"),
+        ] {
+            if !(least..=MAX_LIMIT).contains(&value) {
+                let reason =
+                    format!("in ServeOptions it must be from {least} to {MAX_LIMIT}{unit}");
+                return Err(Error::Config { field, reason });
+            }
+        }
+        Ok(())
+    }
+}
+
+impl<M: Queryable, C: Codec> Handle<M, C> {
+    /// Serves [`Client`](crate::Client)s, and other users of `proto/client.proto`, at this
+    /// `host:port` until the node shuts down. Returns the address that was bound. Call it once on
+    /// every node, before the start. Needs no runtime.
+    ///
+    /// Clients can propose every command and ask every query. With `Config::tls` they need a
+    /// certificate from [`Tls::client_ca`](crate::Tls::client_ca). See `docs/clients.md`.
+    ///
+    /// # Errors
+    /// `Listen` if the address cannot be bound. `Config` if an option is out of range, the node has
+    /// TLS without `client_ca`, or it serves clients already.
+    pub fn serve_clients(
+        &self,
+        listen: impl ToString,
+        options: ServeOptions,
+    ) -> Result<SocketAddr> {
+        let handle = self.for_clients();
+        start(handle.mailbox().clone(), State::One(Box::new(handle)), &listen.to_string(), options)
+    }
+}
+
+fn start(
+    mailbox: Mailbox,
+    state: State,
+    listen: &str,
+    options: ServeOptions,
+) -> Result<SocketAddr> {
+    options.validate()?;
+    let host = mailbox.group.host.clone();
+    let advertised = options.advertise_addr.as_deref().map(outside::normalize).transpose();
+    let advertised =
+        advertised.map_err(|reason| Error::Config { field: "advertise_addr", reason })?;
+    let mut grpc = GrpcOptions::from(&host.config);
+    grpc.logger = host.logger.clone();
+    (grpc.handshake_timeout, grpc.idle_timeout) = (options.handshake_timeout, options.idle_timeout);
+    let (listener, bound) = bind(listen, &grpc)?;
+    let name = listen.rsplit_once(':').filter(|_| !bound.ip().is_unspecified());
+    let default = || format!("{}:{}", name.map_or("", |(name, _)| name), bound.port());
+    if host.client_port.set(advertised.unwrap_or_else(default)).is_err() {
+        let reason = "this node serves clients already: call it once".to_owned();
+        return Err(Error::Config { field: "serve_clients", reason });
+    }
+    // A watcher that fails over to this node needs the changes from before it arrived.
+    if matches!(state, State::One(_)) {
+        mailbox.keep_changes();
+    }
+    let (failed, failure) = mpsc::channel();
+    let work = move || {
+        let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
+            Ok(runtime) => runtime,
+            Err(error) => return drop(failed.send(internal(error))),
+        };
+        drop(failed);
+        let serve = || runtime.block_on(run(mailbox, state, listener, options));
+        // A node that has silently stopped serving its clients would look healthy.
+        match catch_unwind(AssertUnwindSafe(serve)) {
+            Ok(Ok(())) => {}
+            Ok(Err(error)) => host.fatal.report(internal(error)),
+            Err(panic) => host.fatal.report(internal(panic_text(&*panic))),
+        }
+        runtime.shutdown_background();
+    };
+    tasks::service_thread("raftline-clients", work).map_err(internal)?;
+    failure.recv().map_or(Ok(bound), Err)
+}
+
+fn internal(reason: impl ToString) -> Error {
+    Error::Internal { part: "thread for clients", reason: reason.to_string() }
+}
+
+/// Binds the first address of `listen` that can be bound.
+fn bind(listen: &str, options: &GrpcOptions) -> Result<(Listener, SocketAddr)> {
+    let hint = "Give the address for clients as host:port";
+    let invalid = |source| Error::Listen { addr: listen.to_owned(), hint, source };
+    let mut listener = Err(invalid(io::ErrorKind::AddrNotAvailable.into()));
+    for addr in listen.to_socket_addrs().map_err(invalid)? {
+        listener = listener.or_else(|_| Listener::bind(addr, options.clone()));
+    }
+    let listener = listener?;
+    let bound = listener.local_addr().map_err(invalid)?;
+    Ok((listener, bound))
+}
+
+/// Serves from the start of the node until it begins to shut down.
+async fn run(
+    mailbox: Mailbox,
+    state: State,
+    listener: Listener,
+    options: ServeOptions,
+) -> io::Result<()> {
+    let host = mailbox.group.host.clone();
+    let serving = async {
+        let mut status = mailbox.watch();
+        let id = status.wait_for(|status| status.id != 0).await.map_err(io::Error::other)?.id;
+        let limits = Arc::new(Limits::new(options, mailbox.clone(), id));
+        info!(host.logger, "serving clients"; "addr" => host.client_addr(),
+            "max_connections" => limits.options.max_connections);
+        let service = Service::new(mailbox.clone(), state, limits.clone());
+        let addresses = service.addresses();
+        let server =
+            ClusterServer::new(service).max_decoding_message_size(limits.options.max_message_size);
+        let server = Limited::new(server, limits.clone());
+        let refused = || limits.refuse_connection();
+        tokio::select! {
+            biased;
+            never = addresses.follow(&host) => match never {},
+            never = limits.publish() => match never {},
+            ended = listener.serve(server, limits.connections.clone(), refused) => ended,
+        }
+    };
+    tokio::select! {
+        biased;
+        () = host.reached(Phase::Stopping) => Ok(()),
+        ended = serving => ended,
+    }
+}

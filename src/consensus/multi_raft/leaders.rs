@@ -1,0 +1,120 @@
+//! Returns the leadership of a group to its preferred leader, and hands it over when the node stops
+//! (R45).
+//!
+//! Leadership returns only after one of these events: the preferred leader has changed, its node
+//! has failed or declined to lead, or there was an election. A requested leadership transfer, or one
+//! away from an unhealthy leader, is not such an event.
+//!
+//! A replica may miss an election, and get the leadership by a later transfer. So every new term
+//! counts as an election, unless the replica has seen the transfer that began it. A learner sees
+//! none. Such a replica may revert a requested transfer, once.
+
+use super::node_of;
+use super::pulses::Pulses;
+use crate::base::zoo::{self, Bug};
+use crate::consensus::node::Node;
+use crate::types::{Message, RaftId, Term};
+
+/// The pause after an attempt that has failed, in election timeouts, and how often it doubles.
+const PAUSE_TIMEOUTS: u64 = 5;
+const MAX_DOUBLINGS: u32 = 6;
+
+/// One replica's part in the return to the preferred leader. Any of them may have to do it.
+#[derive(Debug, Default)]
+pub(super) struct Return {
+    /// The preferred leader has led since the last event.
+    is_done: bool,
+    /// This replica was preferred without leading, so a leader with an older catalogue may still
+    /// transfer to it.
+    may_get_it: bool,
+    /// The last term whose leader this replica has known.
+    term: Term,
+    /// The replica that a transfer is to make the leader of the term after that; 0: none.
+    transferee: RaftId,
+    attempts: u32,
+    /// The next attempt begins at this tick of the node.
+    not_before: u64,
+    /// While an attempt waits for the preferred leader to be fit: the tick at which it gives up.
+    until: Option<u64>,
+}
+
+impl Return {
+    /// The node of the preferred leader has failed, or declines to lead.
+    pub(super) fn renew(&mut self) {
+        (self.is_done, self.attempts, self.not_before, self.until) = (false, 0, 0, None);
+    }
+
+    pub(super) fn on_message(&mut self, message: &Message) {
+        if let Some(transferee) = message.transferee_after(self.term) {
+            self.transferee = transferee;
+        }
+    }
+
+    /// The preferred leader is another replica than before. `was_own`: it was this one.
+    pub(super) fn on_change(&mut self, node: &Node, was_own: bool) {
+        self.may_get_it |= was_own && !node.is_leader();
+        self.renew();
+    }
+
+    /// Whether this leader must wake, because that node has become steady.
+    pub(super) fn awaits(&self, node: &Node, steady: RaftId) -> bool {
+        !self.is_done && node.is_leader() && node_of(node.preferred()) == steady
+    }
+
+    /// Whether an attempt keeps the leader awake.
+    pub(super) fn is_running(&self) -> bool {
+        self.until.is_some()
+    }
+
+    /// In how many ticks a leader that falls asleep must wake for the next attempt.
+    pub(super) fn next_attempt(&self, node: &Node, pulses: &Pulses) -> Option<u64> {
+        self.is_due(node, pulses).then(|| self.not_before.saturating_sub(pulses.tick))
+    }
+
+    fn is_due(&self, node: &Node, pulses: &Pulses) -> bool {
+        let is_due = !self.is_done && node.is_leader() && pulses.is_steady(node.preferred());
+        is_due && !zoo::has(Bug::LeaderStays)
+    }
+
+    /// Called after each step of the replica. Before it, a leader that has exited may still be known.
+    pub(super) fn observe(&mut self, node: &Node, pulses: &Pulses) {
+        self.detect_election(node);
+        let leader = node.leader_raft_id();
+        if node.is_leader() && self.may_get_it {
+            self.may_get_it = false;
+            self.renew();
+        } else if !self.is_done && leader == node.preferred() && pulses.may_lead(leader) {
+            self.renew();
+            self.is_done = true;
+        }
+    }
+
+    /// Renews the return in each new term with a leader, unless a known transfer has begun it.
+    fn detect_election(&mut self, node: &Node) {
+        if node.has_missed_its_leader() {
+            self.transferee = 0;
+        }
+        let (leader, term) = (node.leader_raft_id(), node.position().term);
+        if leader == 0 || term == self.term {
+            return;
+        }
+        let was_transferred = term == self.term + 1 && leader == self.transferee;
+        (self.term, self.transferee) = (term, 0);
+        if !was_transferred {
+            self.renew();
+        }
+    }
+
+    /// Called before each step of the replica. `timeout` is the election timeout in ticks.
+    pub(super) fn step(&mut self, node: &mut Node, pulses: &Pulses, timeout: u64, ticks: bool) {
+        if !self.is_due(node, pulses) || pulses.tick < self.not_before {
+            self.until = None;
+            return;
+        }
+        let until = *self.until.get_or_insert(pulses.tick + timeout * pulses.common_pace());
+        if ticks && (node.offer_leadership(node.preferred()) || pulses.tick >= until) {
+            self.not_before = pulses.tick + (PAUSE_TIMEOUTS << self.attempts) * timeout;
+            (self.attempts, self.until) = (MAX_DOUBLINGS.min(self.attempts + 1), None);
+        }
+    }
+}

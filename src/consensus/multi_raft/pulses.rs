@@ -1,0 +1,286 @@
+//! Which other nodes are heard. Nodes watch each other, so that sleeping groups need not (R43).
+//!
+//! Each node sends a pulse to every other one on each tick, unless its disk is stalled. A node is
+//! *silent* until its first pulse, after an election timeout without one, and once its process has
+//! exited. The timeout is counted in own ticks, so a pause of this process silences no peer (H15).
+//! A pulse is never a heartbeat: it confirms no leader and no read.
+//!
+//! A pulse also carries the sender's *pace*: it ticks its replicas only on every so many ticks, or
+//! the heartbeats of thousands of them would leave no time for commands. All nodes keep the slowest
+//! pace, so that no follower's election timeout runs faster than its leader's heartbeats. A few
+//! replicas without a leader are exempt, so that a second round of an election does not wait.
+//!
+//! While a restarted node starts thousands of replicas, the pace is slower still. Their first
+//! commands need no tick, so the heartbeats that let them fall asleep can wait.
+
+use std::collections::BTreeMap;
+
+use super::node_of;
+use crate::base::zoo::{self, Bug};
+use crate::consensus::node::failure_detector::UNREACHABLE_TIMEOUTS;
+use crate::types::RaftId;
+
+/// The numbers of awake replicas at which the pace grows by one. It stays the same from 750 to
+/// 4,000, because a failover wakes thousands, and their elections run at this pace.
+const PACE_STEPS: [usize; 9] = [250, 500, 750, MANY_AWAKE, 5000, 6000, 7000, 8000, 9000];
+const MANY_AWAKE: usize = 4000;
+/// The pace is multiplied by this while many replicas are awake, and many have just started.
+const STARTUP_FACTOR: u64 = 4;
+/// That happens only in the first so many election timeouts of a node, so new groups cannot prolong it.
+const STARTUP_TIMEOUTS: u64 = 20;
+/// The least value of `Pulses::recent_starts` that counts as many: about seven starts on each tick.
+const MANY_STARTS: u64 = 50;
+
+/// A node is *steady* once it has been heard and ready for this many election timeouts.
+pub(crate) const STEADY_TIMEOUTS: u32 = 5;
+
+/// Which of the awake replicas get a tick of their node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum TickTargets {
+    All,
+    Leaderless,
+    Nobody,
+}
+
+/// Whether a node takes leaderships and replicas.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Readiness {
+    #[default]
+    Ready,
+    Stopping,
+    /// Its disk is nearly full.
+    Full,
+}
+
+/// What a pulse says.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Beat {
+    /// The sender's clock, in milliseconds since 1970.
+    pub(super) clock: u64,
+    pub(super) pace: u64,
+    pub(super) readiness: Readiness,
+}
+
+/// A change in what is known about another node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum News {
+    /// It has become silent, or a later start of it has shown that its process has ended.
+    Gone,
+    /// It was silent, and has sent a pulse.
+    Back,
+    /// It is heard, and is no longer ready.
+    Declines,
+    Steady,
+}
+
+#[derive(Debug, Default)]
+struct Peer {
+    /// The highest boot counter in its bundles.
+    boot: u64,
+    /// None while it is silent.
+    pulse: Option<Pulse>,
+    /// For how many ticks it has been heard and ready.
+    ready_ticks: u64,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Pulse {
+    beat: Beat,
+    /// This node's clock and tick at the arrival.
+    arrived: (u64, u64),
+}
+
+/// The other nodes, by their raft ids in group 0.
+#[derive(Debug)]
+pub(super) struct Pulses {
+    peers: BTreeMap<RaftId, Peer>,
+    /// The ticks of this node, and its clock in milliseconds since 1970.
+    pub(super) tick: u64,
+    pub(super) clock: u64,
+    /// The pace that this node's own load needs.
+    pace: u64,
+    /// Counts the replicas that start on this node, and loses an eighth on each tick.
+    pub(super) recent_starts: u64,
+    /// This node's own.
+    pub(super) readiness: Readiness,
+    /// The election timeout in ticks, and a tick in milliseconds.
+    timeout: u64,
+    pub(super) tick_millis: u64,
+    /// The changes that the replicas have not been told of yet, in order.
+    pub(super) news: Vec<(RaftId, News)>,
+}
+
+impl Pulses {
+    pub(super) fn new(timeout: u64, tick_millis: u64) -> Self {
+        Self {
+            peers: BTreeMap::new(),
+            tick: 0,
+            clock: 0,
+            pace: 1,
+            recent_starts: 0,
+            readiness: Readiness::Ready,
+            timeout,
+            tick_millis,
+            news: Vec::new(),
+        }
+    }
+
+    /// The pulse of this node.
+    pub(super) fn beat(&self) -> Beat {
+        Beat { clock: self.clock, pace: self.pace, readiness: self.readiness }
+    }
+
+    /// Records the header of a bundle. Returns false if an earlier start of the node has sent it.
+    pub(super) fn receive(&mut self, node: RaftId, (boot, beat): (u64, Option<Beat>)) -> bool {
+        let known = self.peers.entry(node).or_default().boot;
+        if boot < known {
+            return false;
+        }
+        if boot > known && !zoo::has(Bug::RestartUnnoticed) {
+            self.silence(node);
+        }
+        let peer = self.peers.entry(node).or_default();
+        peer.boot = boot;
+        let Some(beat) = beat else { return true };
+        let before = peer.pulse.replace(Pulse { beat, arrived: (self.clock, self.tick) });
+        if before.is_none_or(|before| before.beat.readiness != beat.readiness) {
+            peer.ready_ticks = 0;
+            let is_back = before.is_none() || beat.readiness == Readiness::Ready;
+            self.news.push((node, if is_back { News::Back } else { News::Declines }));
+        }
+        true
+    }
+
+    /// The node counts as silent until its next pulse.
+    pub(super) fn silence(&mut self, node: RaftId) {
+        if self.peers.get_mut(&node).and_then(|peer| peer.pulse.take()).is_some() {
+            self.news.push((node, News::Gone));
+        }
+    }
+
+    /// Counts a tick, at which this many replicas are awake.
+    pub(super) fn tick(&mut self, awake: usize) {
+        self.tick += 1;
+        self.pace = self.timeout.min(1 + PACE_STEPS.partition_point(|step| *step <= awake) as u64);
+        let is_early = self.tick <= STARTUP_TIMEOUTS * self.timeout;
+        if is_early && awake >= MANY_AWAKE && self.recent_starts >= MANY_STARTS {
+            self.pace *= STARTUP_FACTOR;
+        }
+        self.recent_starts = self.recent_starts * 7 / 8;
+        for (node, peer) in &mut self.peers {
+            if peer.pulse.take_if(|pulse| self.tick - pulse.arrived.1 > self.timeout).is_some() {
+                self.news.push((*node, News::Gone));
+            }
+            let is_ready = peer.pulse.is_some_and(|pulse| pulse.beat.readiness == Readiness::Ready);
+            peer.ready_ticks = if is_ready { peer.ready_ticks + 1 } else { 0 };
+            if peer.ready_ticks == u64::from(STEADY_TIMEOUTS) * self.timeout {
+                self.news.push((*node, News::Steady));
+            }
+        }
+    }
+
+    /// On every how many ticks the replicas tick: at least once in an election timeout, or in
+    /// [`STARTUP_FACTOR`] of them while a node starts its replicas.
+    pub(super) fn common_pace(&self) -> u64 {
+        let others = self.peers.values().filter_map(|peer| Some(peer.pulse?.beat.pace));
+        others.fold(self.pace, u64::max).min(self.timeout * STARTUP_FACTOR)
+    }
+
+    /// Decides on the current tick. `last` is the one that all replicas have last got, and
+    /// `leaderless` counts those that are awake and know no leader.
+    pub(super) fn tick_targets(&self, last: u64, leaderless: usize) -> TickTargets {
+        let pace = self.common_pace();
+        // During a startup, elections still get a tick in each election timeout.
+        let elections_are_due = pace > self.timeout && self.tick.is_multiple_of(self.timeout);
+        match self.tick >= last + pace {
+            true => TickTargets::All,
+            false if leaderless < PACE_STEPS[0] || elections_are_due => TickTargets::Leaderless,
+            false => TickTargets::Nobody,
+        }
+    }
+
+    /// The ticks that are left of the grace period after this node's start. The other nodes may
+    /// still be starting, so a replica that sleeps without a leader reports no member as silent
+    /// earlier than one that is awake would.
+    pub(super) fn grace_ticks(&self) -> u64 {
+        (UNREACHABLE_TIMEOUTS * self.timeout).saturating_sub(self.tick)
+    }
+
+    /// Whether the node of this replica is heard.
+    pub(super) fn hears(&self, replica: RaftId) -> bool {
+        self.clock_of(replica).is_some()
+    }
+
+    /// Whether the node of this replica is heard, and ready.
+    pub(super) fn may_lead(&self, replica: RaftId) -> bool {
+        let pulse = self.peers.get(&node_of(replica)).and_then(|peer| peer.pulse);
+        pulse.is_some_and(|pulse| pulse.beat.readiness == Readiness::Ready)
+    }
+
+    pub(super) fn is_steady(&self, replica: RaftId) -> bool {
+        let is_long = |peer: &Peer| peer.ready_ticks >= u64::from(STEADY_TIMEOUTS) * self.timeout;
+        self.may_lead(replica) && self.peers.get(&node_of(replica)).is_some_and(is_long)
+    }
+
+    /// The other nodes that are heard.
+    pub(super) fn heard(&self) -> Vec<(RaftId, Readiness)> {
+        let heard = |(node, peer): (&RaftId, &Peer)| Some((*node, peer.pulse?.beat.readiness));
+        self.peers.iter().filter_map(heard).collect()
+    }
+
+    /// An estimate of the clock on the node of this replica, which a jump of the own clock does not
+    /// affect (R29). None if that node is silent.
+    pub(super) fn clock_of(&self, replica: RaftId) -> Option<u64> {
+        let Pulse { beat: Beat { clock, .. }, arrived } =
+            self.peers.get(&node_of(replica))?.pulse?;
+        let by_ticks = (self.tick - arrived.1 + 1).saturating_mul(self.tick_millis);
+        Some(clock.saturating_add(self.clock.saturating_sub(arrived.0).min(by_ticks)))
+    }
+}
+
+#[test]
+fn replicas_tick_at_the_pace_of_the_busiest_node_that_is_heard() {
+    let mut pulses = Pulses::new(10, 100);
+    pulses.tick(PACE_STEPS[0] - 1);
+    assert_eq!(pulses.common_pace(), 1);
+    pulses.tick(PACE_STEPS[1]);
+    assert_eq!(pulses.common_pace(), 3);
+    for (pace, common) in [(2, 3), (7, 7), (u64::MAX, 40)] {
+        assert!(pulses.receive(2, (1, Some(Beat { clock: 5, pace, ..Beat::default() }))));
+        assert_eq!(pulses.common_pace(), common);
+    }
+    pulses.silence(2);
+    assert_eq!(pulses.common_pace(), 3);
+}
+
+#[test]
+fn a_few_replicas_without_a_leader_get_the_ticks_that_the_others_skip() {
+    use TickTargets::{All, Leaderless, Nobody};
+    let mut pulses = Pulses::new(10, 100);
+    let rounds = [(); 3].map(|()| {
+        pulses.tick(PACE_STEPS[1]);
+        [PACE_STEPS[0] - 1, PACE_STEPS[0]].map(|leaderless| pulses.tick_targets(0, leaderless))
+    });
+    assert_eq!(rounds, [[Leaderless, Nobody], [Leaderless, Nobody], [All, All]]);
+}
+
+#[test]
+fn a_startup_slows_the_ticks_while_replicas_start_and_for_a_bounded_time() {
+    let pace = |tick, awake, recent_starts| {
+        let mut pulses = Pulses { tick, recent_starts, ..Pulses::new(10, 100) };
+        [(); 2].map(|()| {
+            pulses.tick(awake);
+            pulses.common_pace()
+        })
+    };
+    assert_eq!(pace(0, MANY_AWAKE - 1, 1000), [4, 4]);
+    assert_eq!(pace(0, 10_000, MANY_STARTS), [40, 10]);
+    assert_eq!(pace(STARTUP_TIMEOUTS * 10 - 1, 10_000, 1000), [40, 10]);
+
+    let mut pulses = Pulses { tick: 8, recent_starts: 1000, ..Pulses::new(10, 100) };
+    let targets = [(); 2].map(|()| {
+        pulses.tick(10_000);
+        pulses.tick_targets(0, 10_000)
+    });
+    assert_eq!(targets, [TickTargets::Nobody, TickTargets::Leaderless]);
+}

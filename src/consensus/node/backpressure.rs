@@ -1,0 +1,70 @@
+//! Predicts free disk space, so that commands are refused before the disk is full (R19).
+
+use super::core::Core;
+use super::disk_space::{GROWTH, Resources};
+use crate::storage::log::FreeSpace;
+use crate::types::Index;
+
+/// For how many election timeouts a node remembers a command that did not fit on its disk.
+const REFUSAL_TIMEOUTS: u64 = 60;
+
+pub(super) fn on_log_measured(core: &mut Core, space: FreeSpace) {
+    core.disk.log = Some(space);
+    update(core);
+}
+
+pub(super) fn on_resources_measured(core: &mut Core, resources: Resources) {
+    let disk = &mut core.disk;
+    (disk.resources, disk.applied, disk.compacted) = (resources, core.store.applied, 0);
+    update(core);
+}
+
+/// Counts the bytes that a log compaction is about to drop, because the last measurement of the
+/// Store's disk may not include these entries. Call it before the compaction.
+pub(super) fn count_compaction(core: &mut Core, through: Index) {
+    core.disk.compacted += core.cache().bytes_between(core.disk.applied, through);
+}
+
+/// Records that commands of `size` bytes did not fit. Smaller ones may still fit.
+pub(super) fn record_refusal(core: &mut Core, size: u64) {
+    core.disk.refused_until = core.after_timeouts(REFUSAL_TIMEOUTS);
+    core.disk.refused_size = core.disk.refused_size.max(size);
+    core.status_changed = true;
+}
+
+/// The free space that remains once all entries accepted since the last measurement, and `more`
+/// bytes on top, have been written.
+pub(super) fn remaining_after(core: &Core, more: u64) -> FreeSpace {
+    let unstable = core.unstable_bytes() + more;
+    remaining(core, unstable + core.pipeline.taken(), unstable)
+}
+
+/// The free space that remains once the log has written `logged` bytes, and the Store has applied
+/// `more` bytes on top of the entries that its last measurement does not include.
+fn remaining(core: &Core, logged: u64, more: u64) -> FreeSpace {
+    let (disk, cache) = (&core.disk, core.cache());
+    let applied = cache.bytes_between(disk.applied, cache.last()) + disk.compacted + more;
+    let less =
+        |space: FreeSpace, bytes| FreeSpace { free: space.free.saturating_sub(bytes), ..space };
+    let log = disk.log.map(|space| less(space, logged));
+    let store = disk.resources.store.map(|space| less(space, applied.saturating_mul(GROWTH)));
+    log.into_iter().chain(store).min_by_key(|space| space.free).unwrap_or_default()
+}
+
+fn update(core: &mut Core) {
+    let known = core.disk.log.into_iter().chain(core.disk.resources.store);
+    let Some(space) = known.min_by_key(|space| space.free) else { return };
+    let was_low = core.disk.is_low();
+    let before = std::mem::replace(&mut core.disk.space, space);
+    if !remaining(core, core.disk.refused_size, core.disk.refused_size).is_low() {
+        core.disk.refused_size = 0;
+    }
+    core.status_changed |= was_low || core.disk.is_low();
+    let FreeSpace { free, reserve } = space;
+    if space.is_low() && !before.is_low() {
+        slog::warn!(core.logger, "the disk is nearly full: free some space. As the leader, this \
+            node refuses proposals until then"; "free" => free, "reserve" => reserve);
+    } else if was_low && !core.disk.is_low() {
+        slog::info!(core.logger, "the disk has enough free space again"; "free" => free);
+    }
+}

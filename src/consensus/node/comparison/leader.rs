@@ -1,0 +1,222 @@
+//! What a leader asks the members, and how their answers change the verdict.
+
+use litemap::LiteMap;
+
+use super::history::History;
+use super::replies::{Cursor, Poll};
+use super::rounds::Round;
+use super::verdict::Verdict;
+use super::wire::{Answer, Origin, Question};
+use crate::call::reply::Reply;
+use crate::consensus::node::core::Core;
+use crate::error::Error;
+use crate::status::comparison::Comparison;
+use crate::types::digest::{ReplyDigest, RoundId};
+use crate::types::{RaftId, Term};
+
+/// The origin of a member is forgotten after this many election timeouts without an answer.
+const SILENT_TIMEOUTS: u64 = 2;
+
+/// What the leader knows about one member, or about itself.
+#[derive(Debug, Default)]
+struct Member {
+    /// None if it has not answered lately. Older releases never do.
+    origin: Option<Origin>,
+    /// The tick of the last answer.
+    answered: u64,
+    cursor: Cursor,
+    /// The tick of the last question.
+    asked: Option<u64>,
+}
+
+/// The state of one term of leadership.
+#[derive(Debug, Default)]
+pub(super) struct Leader {
+    pub(super) term: Term,
+    members: LiteMap<RaftId, Member>,
+    poll: Option<Poll>,
+    round: Option<Round>,
+    rounds: u64,
+    /// The callers that came after the current round began.
+    pub(super) callers: Vec<Reply<Comparison>>,
+    /// Whether a comparison of states may change a known difference: a member is back, has
+    /// restarted or has replaced its state, or two classes were never compared.
+    pub(super) recheck: bool,
+}
+
+impl Leader {
+    pub(super) fn new(term: Term) -> Self {
+        Self { term, ..Self::default() }
+    }
+
+    pub(super) fn origin(&self, id: RaftId) -> Option<Origin> {
+        self.members.get(&id)?.origin
+    }
+
+    /// The question for an append: only the round, until the member has acknowledged it.
+    pub(super) fn announcement(&self, to: RaftId) -> Option<Question> {
+        let round = self.round.as_ref().filter(|round| !round.is_known_to(to))?;
+        Some(Question { round: Some(round.id), ..Question::default() })
+    }
+
+    /// The question for a heartbeat. Each member gets a whole one once per tick.
+    pub(super) fn question(
+        &mut self,
+        core: &Core,
+        to: RaftId,
+        history: Option<&History>,
+        verdict: &Verdict,
+    ) -> Option<Question> {
+        let Member { asked, cursor, origin, .. } = self.members.entry(to).or_default();
+        if asked.replace(core.tick) == Some(core.tick) {
+            return self.announcement(to);
+        }
+        // A member that is known to differ is compared only as far as that may lower `since`.
+        let classes = verdict.class_of(to).zip(verdict.class_of(core.raft_id()));
+        let is_known = classes.is_some_and(|(a, b)| a != b) && cursor.checked >= verdict.since;
+        let history = history.filter(|_| origin.is_some() && !is_known);
+        Some(Question {
+            round: self.round.as_ref().map(|round| round.id),
+            range: history.and_then(|history| cursor.question(history, verdict.cleared_at)),
+            entry: self.poll.as_ref().filter(|poll| poll.lacks(to)).map_or(0, |poll| poll.index),
+            verdict: verdict.is_newer_than(None).then(|| verdict.clone()),
+        })
+    }
+
+    /// The entry about which the members are being asked.
+    pub(super) fn polled(&self) -> u64 {
+        self.poll.as_ref().map_or(0, |poll| poll.index)
+    }
+
+    /// Records the answer of a member, or of the leader itself.
+    pub(super) fn on_answer(
+        &mut self,
+        core: &mut Core,
+        from: RaftId,
+        answer: &Answer,
+        history: Option<&History>,
+        verdict: &Verdict,
+    ) {
+        let (origin, own) = (answer.origin, self.origin(core.raft_id()));
+        let member = self.members.entry(from).or_default();
+        if member.origin.is_some_and(|o| o.run == origin.run && o.replaced_at > origin.replaced_at)
+        {
+            return;
+        }
+        member.answered = core.tick;
+        let is_new = member.origin.replace(origin) != Some(origin);
+        if is_new {
+            // A restarted member applies old entries again, perhaps with another program.
+            member.cursor = Cursor::default();
+            self.poll.iter_mut().for_each(|poll| poll.forget(from));
+            self.recheck |= verdict.has_difference();
+            core.status_changed = true;
+        }
+        // The range of a first answer continues the former cursor.
+        if let (Some(range), Some(history), Some(own)) = (&answer.range, history, own)
+            && !is_new
+            && let Some((index, digest)) =
+                member.cursor.on_answer(history, range, own.program == origin.program)
+            && !self.poll.as_ref().is_some_and(|poll| poll.precedes(core, index))
+        {
+            member.cursor.checked = index;
+            self.poll.take_if(|poll| poll.index != index);
+            let poll = self.poll.get_or_insert_with(|| Poll::new(core, index));
+            poll.add(from, origin.program, digest);
+        }
+        if let (Some(entry), Some(poll)) = (&answer.entry, &mut self.poll)
+            && let [digest] = entry.sums[..]
+            && entry.through == poll.index
+        {
+            poll.add(from, origin.program, ReplyDigest::from_bits(digest));
+        }
+        if let Some(round) = self.round.as_mut().filter(|round| Some(round.id) == answer.round) {
+            round.record(core, from, origin.program, answer.result.map(Into::into));
+        }
+    }
+
+    #[cfg(feature = "groups")]
+    pub(super) fn has_compared(&self, core: &Core, own: &History) -> bool {
+        let is_checked = |m: &Member| m.cursor.checked.max(own.after) >= own.through;
+        let others = core.members().iter().map(|m| m.raft_id).filter(|id| *id != core.raft_id());
+        let mut active = others.filter(|id| core.is_active(*id));
+        self.poll.is_none() && active.all(|id| self.members.get(&id).is_some_and(is_checked))
+    }
+
+    #[cfg(feature = "groups")]
+    pub(super) fn pass_time(&mut self, ticks: u64) {
+        self.members.iter_mut().for_each(|(_, member)| member.answered += ticks);
+    }
+
+    pub(super) fn has_round(&self) -> bool {
+        self.round.is_some()
+    }
+
+    /// Begins a round, unless one is in progress.
+    pub(super) fn begin_round(&mut self, core: &Core) -> Option<RoundId> {
+        if self.round.is_some() || !core.is_established_leader() {
+            return None;
+        }
+        (self.rounds, self.recheck) = (self.rounds + 1, false);
+        Some(self.round.insert(Round::new(core, self.rounds, std::mem::take(&mut self.callers))).id)
+    }
+
+    /// Updates the verdict from the answers so far. Returns a finished round with its result.
+    pub(super) fn judge(
+        &mut self,
+        core: &Core,
+        verdict: &mut Verdict,
+    ) -> Option<(Vec<Reply<Comparison>>, Comparison)> {
+        let is_member = |id: RaftId| core.members().iter().any(|member| member.raft_id == id);
+        let differed = verdict.has_difference();
+        self.members.retain(|id, _| is_member(*id));
+        // A member that no longer answers may have gone back to an older release.
+        let oldest = core.tick.saturating_sub(SILENT_TIMEOUTS * core.limits.election_tick);
+        for (_, member) in self.members.iter_mut().filter(|(_, member)| member.answered < oldest) {
+            member.origin = None;
+        }
+        self.callers.retain(|caller| !caller.is_closed());
+        // A member that was away when the difference was found may decide the majority.
+        if self.poll.is_none() && verdict.in_replies {
+            self.poll = Some(Poll::new(core, verdict.since));
+        }
+        self.poll.take_if(|poll| poll.index <= verdict.cleared_at);
+        if let Some(poll) = &mut self.poll
+            && let Some(groups) = poll.evaluate(core)
+        {
+            self.recheck |= verdict.lacks_evidence_for(&groups);
+            verdict.split(&groups, poll.index, true);
+        }
+        let compares = |id| self.origin(id).is_some();
+        let finished = self.round.as_ref().and_then(|round| round.finish(core, compares));
+        if let Some((groups, comparison)) = &finished {
+            verdict.replace(groups, comparison.index);
+            if groups.concat().len() > 1 {
+                (verdict.compared_at, verdict.compared_millis) = (comparison.index, core.clock);
+            }
+            if comparison.all_agree() {
+                verdict.equal_at = comparison.index;
+            }
+        }
+        for (id, origin) in self.members.iter().filter_map(|(id, m)| Some((*id, m.origin?))) {
+            let source = match origin.source {
+                0 => Some(core.raft_id()),
+                node => core.members().iter().find(|m| m.node_id == node).map(|m| m.raft_id),
+            };
+            verdict.follow(id, origin.replaced_at, source);
+        }
+        verdict.prune(is_member);
+        if differed && !verdict.has_difference() {
+            self.poll = None;
+        }
+        let (_, comparison) = finished?;
+        Some((self.round.take()?.callers, comparison))
+    }
+
+    /// Answers the callers of a node that no longer leads.
+    pub(super) fn resign(self, core: &Core) {
+        for caller in self.round.into_iter().flat_map(|round| round.callers).chain(self.callers) {
+            caller.send(Err(Error::NotLeader { leader: core.leader() }));
+        }
+    }
+}

@@ -1,0 +1,135 @@
+//! Comparisons of whole states: a [`Round`] on the leader, and a [`Task`] on each member.
+//!
+//! A round appends nothing. Its index is the leader's last one, and every later append and
+//! heartbeat names the round. So a member learns of it no later than of a commit above that index,
+//! and can stop its Store there.
+
+use litemap::LiteMap;
+
+use super::verdict::{self, Groups, Sample};
+use crate::base::sort::Sort;
+use crate::base::zoo::{self, Bug};
+use crate::call::reply::Reply;
+use crate::consensus::node::core::Core;
+use crate::consensus::node::effect::{Effect, Job};
+use crate::status::comparison::{Comparison, LeftOut};
+use crate::types::digest::RoundId;
+use crate::types::{Index, RaftId};
+
+/// After the first member has finished, the others get [`SLOWER`] times as long as it took, plus
+/// this many election timeouts.
+const GRACE_TIMEOUTS: u64 = 60;
+const SLOWER: u64 = 3;
+/// A round in which no member finishes ends after this many election timeouts: a day by default.
+const LONGEST_TIMEOUTS: u64 = 86_400;
+/// An active member that answers no question is left out after this many election timeouts.
+const ACKNOWLEDGE_TIMEOUTS: u64 = 2;
+
+/// This member's part in a round.
+#[derive(Debug)]
+pub(super) struct Task {
+    pub(super) round: RoundId,
+    /// Whether the Store has yet to be asked.
+    waits: bool,
+    /// None until the Store has answered.
+    pub(super) result: Option<Result<u64, LeftOut>>,
+}
+
+impl Task {
+    pub(super) fn new(round: RoundId) -> Self {
+        Self { round, waits: true, result: None }
+    }
+
+    /// Whether the Store must be asked once it has been given the entries up to `emitted`.
+    pub(super) fn is_due(&self, emitted: Index) -> bool {
+        self.waits && emitted >= self.round.index
+    }
+
+    /// Asks the Store for its digest, unless it is past the index of the round.
+    pub(super) fn start(&mut self, core: &mut Core, emitted: Index) {
+        self.waits = false;
+        if emitted.max(core.store.floor) == self.round.index || zoo::has(Bug::DigestLate) {
+            core.queue_for_store(Effect::Store(Job::Digest { round: self.round }));
+        } else {
+            self.result = Some(Err(LeftOut::Missed));
+        }
+    }
+}
+
+/// A round that this leader has begun.
+#[derive(Debug)]
+pub(super) struct Round {
+    pub(super) id: RoundId,
+    started: u64,
+    deadline: u64,
+    /// The program of each member that has acknowledged the round, and its result once known.
+    members: LiteMap<RaftId, (u64, Option<Result<u64, LeftOut>>)>,
+    pub(super) callers: Vec<Reply<Comparison>>,
+}
+
+impl Round {
+    pub(super) fn new(core: &Core, number: u64, callers: Vec<Reply<Comparison>>) -> Self {
+        let id = RoundId { term: core.term(), number, index: core.last_index() };
+        let deadline = core.after_timeouts(LONGEST_TIMEOUTS);
+        Self { id, started: core.tick, deadline, members: LiteMap::new(), callers }
+    }
+
+    pub(super) fn is_known_to(&self, id: RaftId) -> bool {
+        self.members.contains_key(&id)
+    }
+
+    /// Records a member's report. Its first result counts.
+    pub(super) fn record(
+        &mut self,
+        core: &Core,
+        id: RaftId,
+        program: u64,
+        result: Option<Result<u64, LeftOut>>,
+    ) {
+        if self.members.get(&id).is_none_or(|(_, known)| known.is_none()) {
+            self.members.insert(id, (program, result));
+        }
+        if matches!(result, Some(Ok(_) | Err(LeftOut::NoDigest))) {
+            let grace = core.after_timeouts(GRACE_TIMEOUTS) + SLOWER * (core.tick - self.started);
+            self.deadline = self.deadline.min(grace);
+        }
+    }
+
+    /// The groups of equal members and the result for callers, once every member has answered or
+    /// is left out. `compares` is whether a member's release is known to compare replicas.
+    pub(super) fn finish(
+        &self,
+        core: &Core,
+        compares: impl Fn(RaftId) -> bool,
+    ) -> Option<(Groups, Comparison)> {
+        let (mut samples, mut left_out) = (Vec::new(), Vec::new());
+        for member in core.members().iter().filter(|member| member.has_joined()) {
+            match self.outcome(core, member.raft_id, compares(member.raft_id))? {
+                Ok(sample) => samples.push(sample),
+                Err(reason) => left_out.push((member.node_id, reason)),
+            }
+        }
+        samples.order_by_key(|sample| core.node_of(sample.id));
+        let groups = verdict::group(&samples);
+        let omitted = samples.iter().filter(|s| !groups.iter().any(|group| group.contains(&s.id)));
+        left_out.extend(omitted.map(|s| (core.node_of(s.id), LeftOut::OtherProgram)));
+        left_out.order_by_key(|(node, _)| *node);
+        let nodes = |group: &Vec<RaftId>| group.iter().map(|id| core.node_of(*id)).collect();
+        let named = groups.iter().map(nodes).collect();
+        Some((groups, Comparison { index: self.id.index, groups: named, left_out }))
+    }
+
+    /// None while the round still waits for this member.
+    fn outcome(&self, core: &Core, id: RaftId, compares: bool) -> Option<Result<Sample, LeftOut>> {
+        let is_overdue =
+            core.tick >= self.started + ACKNOWLEDGE_TIMEOUTS * core.limits.election_tick;
+        let is_silent = id != core.raft_id() && !core.is_active(id) && !core.is_new_leader();
+        Some(match self.members.get(&id).copied() {
+            Some((program, Some(result))) => result.map(|digest| Sample { id, program, digest }),
+            _ if is_silent => Err(LeftOut::Unreachable),
+            _ if is_overdue && !compares => Err(LeftOut::OlderRelease),
+            _ if core.tick >= self.deadline => Err(LeftOut::TooSlow),
+            Some((_, None)) | None => return None,
+        })
+    }
+}

@@ -1,0 +1,355 @@
+//! What is known about which replicas are equal. The leader changes it, and every member keeps a
+//! copy, so that it survives a change of leader.
+//!
+//! Invariants:
+//! - A member gets a class of its own only if its digest has differed from another at one index.
+//!   It may still equal a class that took no part then; a comparison of states joins the two.
+//! - Equal replies never join two classes, because the states may still differ. Only equal states
+//!   and a replaced state do.
+
+use crate::base::sort::Sort;
+use crate::base::zoo::{self, Bug};
+use crate::consensus::node::core::Core;
+use crate::consensus::node::peers::MAX_LISTED;
+use crate::status::comparison::Difference;
+use crate::types::{Index, NodeId, RaftId, Term};
+
+/// The verdict, in wire format.
+#[derive(Clone, PartialEq, prost::Message)]
+pub(super) struct Verdict {
+    /// The term of the leader that last changed it, and a counter of its changes.
+    #[prost(uint64, tag = "1")]
+    pub(super) term: Term,
+    #[prost(uint64, tag = "2")]
+    pub(super) serial: u64,
+    /// The classes of equal replicas. Empty if no difference is known.
+    #[prost(message, repeated, tag = "3")]
+    classes: Vec<Class>,
+    /// As in [`Difference`].
+    #[prost(uint64, tag = "4")]
+    pub(super) since: Index,
+    #[prost(bool, tag = "5")]
+    pub(super) in_replies: bool,
+    #[prost(uint64, tag = "6")]
+    pub(super) equal_at: Index,
+    /// States that had differed were equal at this index, so earlier replies no longer matter.
+    #[prost(uint64, tag = "7")]
+    pub(super) cleared_at: Index,
+    /// The index of the last comparison of two or more states, and the leader's clock then.
+    #[prost(uint64, tag = "8")]
+    pub(super) compared_at: Index,
+    #[prost(uint64, tag = "9")]
+    pub(super) compared_millis: u64,
+}
+
+#[derive(Clone, PartialEq, prost::Message)]
+struct Class {
+    #[prost(message, repeated, tag = "1")]
+    members: Vec<Placed>,
+}
+
+#[derive(Clone, Copy, PartialEq, prost::Message)]
+struct Placed {
+    #[prost(uint64, tag = "1")]
+    id: RaftId,
+    /// The last index at which the member was seen to belong to its class.
+    #[prost(uint64, tag = "2")]
+    seen_at: Index,
+}
+
+/// Members, grouped by equal digests at one index.
+pub(super) type Groups = Vec<Vec<RaftId>>;
+
+/// The digest of a member, and the id of its program.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Sample {
+    pub(super) id: RaftId,
+    pub(super) program: u64,
+    pub(super) digest: u64,
+}
+
+/// Groups members by their digests, the largest group first. Equal digests agree whatever the
+/// program. Unequal ones count only within one program, so a group without a member that runs that
+/// program is omitted.
+pub(super) fn group(samples: &[Sample]) -> Groups {
+    let mut groups: Vec<Vec<Sample>> = Vec::new();
+    for sample in samples {
+        match groups.iter_mut().find(|group| group.iter().any(|s| s.digest == sample.digest)) {
+            Some(group) => group.push(*sample),
+            None => groups.push(vec![*sample]),
+        }
+    }
+    groups.order_by_key(|group| std::cmp::Reverse(group.len()));
+    let runs = |group: &[Sample], program| {
+        group.iter().any(|s| s.program == program) || zoo::has(Bug::ProgramsCompared)
+    };
+    let mut programs = samples.iter().map(|s| s.program);
+    match programs.find(|p| groups.iter().filter(|group| runs(group, *p)).count() > 1) {
+        Some(program) => groups.retain(|group| runs(group, program)),
+        None => groups.truncate(1),
+    }
+    groups.iter().map(|group| group.iter().map(|s| s.id).collect()).collect()
+}
+
+fn position(groups: &Groups, id: RaftId) -> Option<usize> {
+    groups.iter().position(|group| group.contains(&id))
+}
+
+impl Class {
+    fn has(&self, id: RaftId) -> bool {
+        self.members.iter().any(|member| member.id == id)
+    }
+
+    /// The positions of the groups that hold a member of this class.
+    fn spread(&self, groups: &Groups) -> Vec<usize> {
+        (0..groups.len()).filter(|g| groups[*g].iter().any(|id| self.has(*id))).collect()
+    }
+}
+
+impl Verdict {
+    pub(super) fn is_newer_than(&self, other: Option<&Self>) -> bool {
+        (self.term, self.serial) > other.map_or((0, 0), |other| (other.term, other.serial))
+    }
+
+    /// Whether it fits into a heartbeat.
+    pub(super) fn is_within_limit(&self) -> bool {
+        self.classes.iter().map(|class| class.members.len().max(1)).sum::<usize>() <= MAX_LISTED
+    }
+
+    pub(super) fn has_difference(&self) -> bool {
+        !self.classes.is_empty()
+    }
+
+    pub(super) fn class_of(&self, id: RaftId) -> Option<usize> {
+        self.classes.iter().position(|class| class.has(id))
+    }
+
+    /// Whether [`Self::split`] would add a class that may equal one that is not in these groups.
+    pub(super) fn lacks_evidence_for(&self, groups: &Groups) -> bool {
+        let is_new = |group: &Vec<RaftId>| group.iter().all(|id| self.class_of(*id).is_none());
+        groups.len() > 1
+            && groups.iter().any(is_new)
+            && self.classes.iter().any(|class| class.spread(groups).is_empty())
+    }
+
+    /// Records that these groups differ at `index`. It joins no classes.
+    pub(super) fn split(&mut self, groups: &Groups, index: Index, in_replies: bool) {
+        if groups.len() < 2 {
+            return;
+        }
+        self.note_difference(index, in_replies);
+        for class in std::mem::take(&mut self.classes) {
+            let spread = class.spread(groups);
+            if spread.len() < 2 {
+                self.classes.push(class);
+                continue;
+            }
+            // A member that took no part could be on either side, so it is dropped.
+            self.classes.extend(spread.into_iter().map(|g| {
+                let members = class.members.iter().filter(|m| position(groups, m.id) == Some(g));
+                let seen = |m: &Placed| Placed { seen_at: m.seen_at.max(index), ..*m };
+                Class { members: members.map(seen).collect() }
+            }));
+        }
+        for (group, id) in groups.iter().flat_map(|group| group.iter().map(move |id| (group, *id)))
+        {
+            if self.class_of(id).is_some() {
+                continue;
+            }
+            let placed = Placed { id, seen_at: index };
+            let mut alike = self.classes.iter_mut().filter(|c| group.iter().any(|id| c.has(*id)));
+            match (alike.next(), alike.next()) {
+                (Some(class), None) => class.members.push(placed),
+                (None, _) => self.classes.push(Class { members: vec![placed] }),
+                (Some(_), Some(_)) => {}
+            }
+        }
+    }
+
+    /// Records a comparison of whole states at `index`, which overrides what is known from lower
+    /// indices.
+    pub(super) fn replace(&mut self, groups: &Groups, index: Index) {
+        if self.classes.iter().flat_map(|class| &class.members).any(|m| m.seen_at > index) {
+            return self.split(groups, index, false);
+        }
+        if groups.len() > 1 {
+            self.note_difference(index, false);
+        }
+        let joins = |group: &Vec<RaftId>| {
+            self.classes.iter().filter(|class| group.iter().any(|id| class.has(*id))).count() > 1
+        };
+        if groups.iter().any(joins) {
+            self.cleared_at = index;
+        }
+        let class = |group: &Vec<RaftId>| Class {
+            members: group.iter().map(|id| Placed { id: *id, seen_at: index }).collect(),
+        };
+        let old = std::mem::replace(&mut self.classes, groups.iter().map(class).collect());
+        // A member that took no part follows the rest of its class, unless that has split.
+        for mut class in old {
+            let spread = class.spread(groups);
+            class.members.retain(|member| position(groups, member.id).is_none());
+            match spread[..] {
+                [] => self.classes.push(class),
+                [only] => self.classes[only].members.append(&mut class.members),
+                _ => {}
+            }
+        }
+    }
+
+    /// Records that a member has replaced its state by that of `source` at `index`.
+    pub(super) fn follow(&mut self, id: RaftId, index: Index, source: Option<RaftId>) {
+        let is_outdated = |member: &Placed| member.id == id && member.seen_at < index;
+        let (from, to) = (self.class_of(id), source.and_then(|source| self.class_of(source)));
+        let Some(class) = from.filter(|_| from != to).map(|from| &mut self.classes[from]) else {
+            return;
+        };
+        if class.members.extract_if(.., |member| is_outdated(member)).count() > 0
+            && let Some(to) = to
+        {
+            self.classes[to].members.push(Placed { id, seen_at: index });
+        }
+    }
+
+    /// Drops former members, and forgets the difference if one class is left.
+    pub(super) fn prune(&mut self, is_member: impl Fn(RaftId) -> bool) {
+        let mut left = MAX_LISTED;
+        // The smallest classes come first, so that the limit never hides a difference.
+        self.classes.order_by_key(|class| class.members.len());
+        for class in &mut self.classes {
+            class.members.retain(|member| is_member(member.id));
+            class.members.truncate(left);
+            left -= class.members.len();
+        }
+        self.classes.retain(|class| !class.members.is_empty());
+        if self.classes.len() < 2 {
+            (self.classes, self.since, self.in_replies) = (Vec::new(), 0, false);
+        }
+    }
+
+    /// The members that differ from a quorum.
+    pub(super) fn minority(&self, core: &Core) -> Vec<RaftId> {
+        let Some(majority) = self.majority(core) else { return Vec::new() };
+        let all = self.classes.iter().flat_map(|class| &class.members).map(|member| member.id);
+        all.filter(|id| !majority.has(*id)).collect()
+    }
+
+    pub(super) fn difference(&self, core: &Core) -> Option<Difference> {
+        let nodes = |class: &Class| {
+            let known = core.members().iter().filter(|member| class.has(member.raft_id));
+            let mut nodes: Vec<NodeId> = known.map(|member| member.node_id).collect();
+            nodes.sort_unstable();
+            nodes
+        };
+        let majority = self.majority(core).map(nodes).unwrap_or_default();
+        let mut others: Vec<_> = self.classes.iter().map(nodes).collect();
+        others.retain(|group| !group.is_empty() && *group != majority);
+        others.order();
+        let Self { since, in_replies, equal_at, .. } = *self;
+        let equal_at = if equal_at < since { equal_at } else { 0 };
+        (others.len() + usize::from(!majority.is_empty()) > 1).then_some(Difference {
+            since,
+            in_replies,
+            equal_at,
+            majority,
+            others,
+        })
+    }
+
+    fn majority(&self, core: &Core) -> Option<&Class> {
+        self.classes.iter().find(|class| core.is_quorum(|id| class.has(id)))
+    }
+
+    fn note_difference(&mut self, index: Index, in_replies: bool) {
+        if !self.has_difference() || index < self.since || (index == self.since && in_replies) {
+            (self.since, self.in_replies) = (index, in_replies);
+        }
+    }
+}
+
+#[cfg(test)]
+mod released;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Groups such as "12 3".
+    fn groups(text: &str) -> Groups {
+        text.split(' ').map(|group| group.bytes().map(|b| (b - b'0').into()).collect()).collect()
+    }
+
+    fn classes(verdict: &mut Verdict) -> String {
+        verdict.prune(|_| true);
+        let text =
+            |class: &Class| (1..10).filter(|id| class.has(*id)).map(|id| id.to_string()).collect();
+        let mut classes: Vec<String> = verdict.classes.iter().map(text).collect();
+        classes.sort();
+        classes.join(" ")
+    }
+
+    #[test]
+    fn unequal_digests_count_only_within_one_program() {
+        for (samples, expected) in [
+            ([(7, 1), (7, 1), (7, 2)], "12 3"),
+            ([(7, 1), (7, 1), (8, 2)], "12"),
+            ([(7, 1), (8, 1), (9, 1)], "123"),
+            ([(7, 1), (8, 1), (8, 2)], "12 3"),
+            ([(7, 1), (8, 2), (8, 3)], "2 3"),
+        ] {
+            let sample = |(id, (program, digest))| Sample { id, program, digest };
+            let samples: Vec<Sample> = (1..).zip(samples).map(sample).collect();
+            assert_eq!(group(&samples), groups(expected), "{samples:?}");
+        }
+    }
+
+    /// Each step is evidence from replies (`r`) or from states (`s`), at a rising index.
+    #[test]
+    fn replies_only_split_classes_and_states_also_join_them() {
+        for (steps, expected) in [
+            ("r12 3,r123", "12 3"),
+            ("r12 3,r13 2", "1 2 3"),
+            ("r1 3,r12 3", "12 3"),
+            ("r124 3,r1 2 3", "1 2 3"),
+            ("r1 2,r124 3", "1 2 3"),
+            ("r12 3,s123", ""),
+            ("r12 3,s13", ""),
+            ("r12 3,s12", "12 3"),
+            ("r12 3,s3", "12 3"),
+            ("r1 2 3,s12 3", "12 3"),
+            ("s124 3,s1 2", "1 2 3"),
+        ] {
+            let mut verdict = Verdict::default();
+            for (index, step) in (1..).zip(steps.split(',')) {
+                match step.split_at(1) {
+                    ("r", found) => verdict.split(&groups(found), index, true),
+                    (_, found) => verdict.replace(&groups(found), index),
+                }
+                classes(&mut verdict);
+            }
+            assert_eq!(classes(&mut verdict), expected, "{steps}");
+            assert_eq!(verdict.since, u64::from(!expected.is_empty()), "{steps}");
+        }
+    }
+
+    #[test]
+    fn a_new_class_lacks_evidence_if_another_class_took_no_part() {
+        let mut verdict = Verdict::default();
+        assert!(!verdict.lacks_evidence_for(&groups("1 3")));
+        verdict.split(&groups("1 3"), 1, true);
+        for (found, lacks) in [("1 2", true), ("12 3", false), ("1 2 3", false), ("12", false)] {
+            assert_eq!(verdict.lacks_evidence_for(&groups(found)), lacks, "{found}");
+        }
+    }
+
+    #[test]
+    fn nothing_from_before_a_difference_clears_it() {
+        let mut verdict = Verdict::default();
+        verdict.split(&groups("12 3"), 10, true);
+        verdict.replace(&groups("123"), 9);
+        verdict.follow(3, 10, Some(1));
+        assert_eq!(classes(&mut verdict), "12 3");
+        verdict.follow(3, 11, Some(1));
+        assert_eq!(classes(&mut verdict), "");
+    }
+}

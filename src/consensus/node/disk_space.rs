@@ -1,0 +1,80 @@
+//! The latest measurements of free disk space and file descriptors.
+//!
+//! The log can write into files that it has preallocated. A Store in a database cannot, so for such
+//! a Store the free space on its own disk counts too.
+
+use crate::storage::log::FreeSpace;
+use crate::types::Index;
+
+/// A database is assumed to grow by up to this multiple of the size of a command, because it copies
+/// pages, rounds sizes up, and may store the response.
+pub(crate) const GROWTH: u64 = 3;
+
+/// The driver's measurements of file descriptors, and of the snapshots' and the Store's disks.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Resources {
+    /// The free bytes on the disk of the snapshots. None if unknown.
+    pub(crate) disk_free: Option<u64>,
+    /// The free space on the disk of the Store. None if unknown, or if the Store is in memory.
+    pub(crate) store: Option<FreeSpace>,
+    /// Whether the process has no free file descriptors.
+    pub(crate) out_of_files: bool,
+}
+
+/// The latest measurements of free disk space and file descriptors.
+#[derive(Debug, Default)]
+pub(super) struct DiskSpace {
+    /// The free space of the log or of the Store, whichever is less.
+    pub(super) space: FreeSpace,
+    pub(super) log: Option<FreeSpace>,
+    pub(super) resources: Resources,
+    /// The index that the Store had applied when its disk was measured.
+    pub(super) applied: Index,
+    /// The size of the entries above `applied` that have been compacted since, in bytes.
+    pub(super) compacted: u64,
+    /// The size of the largest command that was recently refused for lack of space; 0 if none was.
+    pub(super) refused_size: u64,
+    /// The tick at which `refused_size` is reset.
+    pub(super) refused_until: u64,
+    /// The log must be compacted through this index to free a damaged segment; 0: none (R36).
+    pub(super) damaged_through: Index,
+}
+
+impl DiskSpace {
+    /// The free bytes. None before the first measurement.
+    pub(super) fn free(&self) -> Option<u64> {
+        (self.space != FreeSpace::default()).then_some(self.space.free)
+    }
+
+    /// Whether free space is below the reserve, or a command recently did not fit.
+    pub(super) fn is_low(&self) -> bool {
+        self.space.is_low() || self.refused_size > 0
+    }
+
+    pub(super) fn out_of_files(&self) -> bool {
+        self.resources.out_of_files
+    }
+
+    /// Whether a leader in this state refuses commands, for lack of space or file descriptors.
+    pub(super) fn refuses_commands(&self) -> bool {
+        self.is_low() || self.out_of_files()
+    }
+
+    /// Whether the Store's disk is so full that the Store must not be asked to write.
+    pub(super) fn is_store_full(&self) -> bool {
+        self.resources.store.is_some_and(FreeSpace::is_exhausted)
+    }
+
+    /// Whether the disk has room to keep an older snapshot of this size as a fallback: twice that
+    /// size must be free, on top of the reserve.
+    pub(super) fn can_spare(&self, size: u64) -> bool {
+        let needed = size.saturating_mul(2).saturating_add(self.space.reserve);
+        !self.is_low() && self.resources.disk_free.is_none_or(|free| free > needed)
+    }
+
+    pub(super) fn expire_refusal(&mut self, tick: u64) {
+        if tick >= self.refused_until {
+            self.refused_size = 0;
+        }
+    }
+}

@@ -1,0 +1,277 @@
+//! The events that a node takes.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use crate::call::reply::Reply;
+use crate::status::Status;
+use crate::status::comparison::Comparison;
+use crate::storage::log::FreeSpace;
+use crate::types::digest::{ReplyDigest, RoundId};
+use crate::types::sessions::{Sender, Sessions};
+use crate::types::{
+    BackupId, Entry, Incarnation, Index, MemberRole, Membership, NodeId, Position, Progress,
+    RaftId, SnapshotMeta, Term,
+};
+
+/// Something that happened, reported to a [`super::Node`]. Large and rare values are boxed, because
+/// every event is moved several times.
+#[derive(Debug)]
+pub(crate) enum Event {
+    /// One `Config::heartbeat` interval has passed. The driver sends at most one tick each time it
+    /// wakes up, even after a longer pause (H15).
+    Tick,
+    /// A peer sent a message. The handshake has verified who the peer is. Only tests need it as an
+    /// event: the replica calls `Node::receive`.
+    #[cfg(any(test, feature = "internal"))]
+    Message { from: RaftId, message: Box<crate::types::Message> },
+    /// Messages to this peer were lost.
+    Unreachable { peer: RaftId },
+    /// The process of this peer has exited, and its last message was handled. This may be false.
+    PeerExited { peer: RaftId },
+    /// A process of this peer has connected for the first time, before any of its messages.
+    PeerStarted { peer: RaftId },
+    /// A command to replicate.
+    Propose(Proposal),
+    /// Commands to replicate, which stay together and in this order wherever they are sent.
+    ProposeAll(Vec<Proposal>),
+    /// A read.
+    Read(Read),
+    /// A membership change.
+    Change { change: Change, reply: Reply<Changed> },
+    /// Hand leadership to the node `to`, or to the best voter if `to` is None.
+    Transfer { to: Option<NodeId>, reply: Reply<()> },
+    /// Hand leadership to the best voter. Does nothing on a node that does not lead.
+    Resign { reply: Reply<()> },
+    /// Like `Resign`, but before a shutdown: any reachable voter may take over, even one that lags,
+    /// because that is faster than waiting for an election timeout.
+    HandOver { reply: Reply<()> },
+    /// Set the replicated clock (the agreed time) back to the quorum's clocks, if it is ahead of
+    /// them. Only a leader does this.
+    ResetTime { reply: Reply<Applied> },
+    /// The connectivity problems of this node have changed.
+    Links(Links),
+    /// Every batch up to this number is durable.
+    Persisted { number: u64 },
+    /// The Store has applied everything up to this index.
+    Applied { index: Index },
+    /// The digest of the Store's replies to this entry. It comes before the `Applied` of the entry.
+    Replied { index: Index, digest: ReplyDigest },
+    /// The Store is next to be woken at this agreed time, in milliseconds since 1970. It comes
+    /// before the `Applied` or `Installed` of the state that has this deadline.
+    Deadline(Option<u64>),
+    /// Asks whether it is certain that no entry above `after` and up to `through` has a command.
+    HasNoCommands { after: Index, through: Index, reply: Reply<bool> },
+    /// The result of a `Job::Digest`.
+    Digested { round: RoundId, digested: Digested },
+    /// Asks the leader to compare the states of all members.
+    Compare { reply: Reply<Comparison> },
+    /// The Store has restored the snapshot at this index.
+    Installed { index: Index },
+    /// A snapshot of this node's Store is a durable file now.
+    SnapshotBuilt { meta: Box<SnapshotMeta> },
+    /// No snapshot of this node's Store could be taken. The node tries again later.
+    SnapshotFailed { reason: String },
+    /// The Store holds everything up to this position on its own disk.
+    Synced { position: Position },
+    /// The Store declined a `Job::Sync`: it cannot make its state durable on demand.
+    SyncDeclined,
+    /// Replace the state of all members by a backup that each of them holds.
+    ReplaceState { backup: BackupId, reply: Reply<Applied> },
+    /// A step of replacing one member's state by that of another.
+    Resync(ResyncStep),
+    /// Sent before a backup is restored. A leader whose term is lower steps down and adopts this
+    /// term, so that later terms exceed those of the cluster that the backup came from.
+    RaiseTerm { term: Term },
+    /// The entries that were read back from this index on, or why there are none.
+    LogRead(Index, Result<Vec<Entry>, String>),
+    /// The free space on the log's disk.
+    FreeSpace(FreeSpace),
+    /// The driver has measured the disks of the Store and of the snapshots, and the file
+    /// descriptors.
+    Resources(super::disk_space::Resources),
+    /// A transfer of a snapshot ended.
+    SnapshotSent { to: RaftId, how: Transferred },
+    /// This percentage of a snapshot has been sent to a peer.
+    SnapshotProgress { to: RaftId, percent: u8 },
+    /// This percentage of a snapshot has arrived from a peer. None: the transfer has ended.
+    SnapshotReceiving { from: RaftId, percent: Option<u8> },
+    /// A snapshot of this node's Store was not taken, because a newer one from a peer arrived
+    /// first.
+    CaptureReplaced,
+    /// A snapshot of this node's Store was not taken, because applies would wait long for it.
+    CaptureDeclined,
+    /// Asks for a snapshot that holds everything that the Store has been given until now.
+    Snapshot { reply: Reply<SnapshotMeta> },
+    /// The file of the snapshot at this position cannot be read.
+    SnapshotUnreadable { position: Position },
+    /// A result of the verification of files.
+    Scrub(super::scrub_io::Report),
+    /// Asks for the current status.
+    Status { reply: Reply<Status> },
+    /// The node will stop: it takes no new requests.
+    Stop,
+}
+
+/// How a `Job::Digest` ended.
+#[derive(Debug)]
+pub(crate) enum Digested {
+    Digest(u64),
+    /// The Store does not implement `digest`.
+    Unsupported,
+    /// A later snapshot or comparison came first.
+    Superseded,
+    Failed(String),
+}
+
+/// A step of a resync (R34). `ticket` is a random number that identifies one attempt.
+#[derive(Debug)]
+pub(crate) enum ResyncStep {
+    /// Give the Store no further job. `reply` gets the last index that it was given. `outcome` is
+    /// answered when the pause ends: Ok if the snapshot is being installed.
+    Pause { ticket: u64, outcome: Reply<()>, reply: Reply<Index> },
+    /// On a leader: return an index of the log above this committed one.
+    Advance { above: Index, reply: Reply<Index> },
+    /// Succeed only if this node is paused under this ticket.
+    Confirm { ticket: u64, reply: Reply<()> },
+    /// On the source: return the sessions that belong to its snapshot at this index.
+    Sessions { index: Index, reply: Reply<Sessions> },
+    /// The file of the source's snapshot is durable here.
+    Install { ticket: u64, source: NodeId, meta: Box<SnapshotMeta>, sessions: Box<Sessions> },
+}
+
+/// The connectivity problems of a node.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Links {
+    /// Requests to the leader have been failing for about one request timeout.
+    pub(crate) calls_fail: bool,
+    /// The members to which this node cannot connect.
+    pub(crate) unreached: Vec<RaftId>,
+}
+
+/// How the transfer of a snapshot to a peer ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Transferred {
+    /// The peer has the snapshot.
+    Arrived,
+    /// The transfer was interrupted. A retry may succeed.
+    Broken,
+    /// The local file of the snapshot at this position is damaged, missing or unreadable. Further
+    /// tries fail until there is a new file.
+    Unreadable(Position),
+}
+
+/// A command and its reply handle.
+#[derive(Debug)]
+pub(crate) struct Proposal {
+    pub(crate) data: Bytes,
+    /// Whether the data begins with a key: see [`super::envelope::with_key`].
+    pub(crate) keyed: bool,
+    pub(crate) reply: Reply<Applied>,
+    pub(crate) again: Again,
+}
+
+/// Whether a command may be retried when its outcome is unknown.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Again {
+    /// The command is sent once.
+    Never,
+    /// The command may be retried once the cluster's protocol version supports deduplication.
+    Allowed,
+    /// Replicas deduplicate the command by this sequence number in the session of this node.
+    Own(u64),
+    /// A forwarded command, which replicas deduplicate by its sender's session and this number.
+    Of(Arc<Sender>, u64),
+}
+
+/// The result of an applied proposal.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Applied {
+    /// The index of its log entry. Other commands may share the entry.
+    pub(crate) index: Index,
+    /// The Store's answer.
+    pub(crate) data: Vec<u8>,
+}
+
+/// How fresh a read must be.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Freshness {
+    /// Sees every write acknowledged before it began.
+    Linearizable,
+    /// Sees at least this index.
+    AtLeast(Index),
+    /// Answers from the current state of the local Store.
+    Stale,
+}
+
+/// A read and its reply handle.
+#[derive(Debug)]
+pub(crate) struct Read {
+    /// The query. None: the caller only wants to know that the Store has reached the required
+    /// index.
+    pub(crate) query: Option<Vec<u8>>,
+    pub(crate) freshness: Freshness,
+    pub(crate) reply: Reply<Applied>,
+}
+
+/// A change of the membership. Members are named by node id.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Change {
+    /// A data directory asks to join as a learner. If `voter` is set, it is promoted once it has
+    /// caught up.
+    Join { node_id: NodeId, incarnation: Incarnation, addr: String, voter: bool },
+    /// A member reports its new address.
+    Announce { node_id: NodeId, incarnation: Incarnation, addr: String },
+    /// Add this node as a learner, or make it one. It is not promoted automatically.
+    AddLearner { node_id: NodeId, addr: String },
+    /// Make this node a voter: first a learner, then a voter once it has caught up. The caller
+    /// repeats the request until the node votes. Repeats set `added`, so that a member that was
+    /// removed meanwhile is not added again.
+    AddVoter { node_id: NodeId, addr: String, added: bool },
+    /// Make a learner a voter if it has caught up.
+    Promote { node_id: NodeId },
+    /// Make a voter a learner. It is not promoted automatically.
+    Demote { node_id: NodeId },
+    /// Remove a member.
+    Remove { node_id: NodeId },
+    /// A data directory asks to be removed. A newer directory under the same node id stays.
+    Leave { node_id: NodeId, incarnation: Incarnation },
+    /// Remove `old` and give its role to `new`, in one change. The caller repeats the request until
+    /// `new` has caught up.
+    Replace { old: NodeId, new: NodeId },
+    /// Set the complete membership. Members that are not listed are removed.
+    SetMembers { voters: Vec<NodeId>, learners: Vec<NodeId> },
+    /// Change the recorded address or metadata of a member. None: leave it as it is.
+    UpdateMember { node_id: NodeId, addr: Option<String>, metadata: Option<Bytes> },
+}
+
+/// A membership change that is in force, or that still waits for its node to join or catch up.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Changed {
+    /// The membership that includes the change.
+    pub(crate) membership: Membership,
+    pub(crate) progress: Progress,
+}
+
+impl Changed {
+    /// A change that is in force.
+    pub(crate) fn done(membership: &Membership) -> Self {
+        Self { membership: membership.clone(), progress: Progress::Done }
+    }
+
+    /// A change that was applied. If `voter` is set, the change is done only when that node votes.
+    pub(crate) fn applied(membership: &Membership, voter: Option<NodeId>) -> Self {
+        let learner = voter
+            .and_then(|node| membership.by_node(node))
+            .filter(|m| membership.role(m.raft_id) == Some(MemberRole::Learner));
+        let progress = match learner {
+            Some(m) if m.has_joined() => {
+                Progress::CatchingUp { matched: 0, last: membership.index }
+            }
+            Some(_) => Progress::Expected,
+            None => Progress::Done,
+        };
+        Self { membership: membership.clone(), progress }
+    }
+}

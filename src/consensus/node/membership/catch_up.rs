@@ -1,0 +1,85 @@
+//! Measures how well members keep up with the log, in rounds (Raft thesis, section 4.2.1). On that
+//! basis a leader promotes learners that have caught up and, if configured, removes dead voters.
+
+use raft_rs::ProgressState;
+
+use super::plan::{Plan, Planner, Verdict, may_promote};
+use super::propose;
+use super::target::Target;
+use crate::consensus::node::core::Core;
+use crate::consensus::node::peers::{ApplyRound, Round};
+use crate::types::Member;
+
+/// Starts a new catch-up round for every member that has reached the target index of its last one.
+pub(super) fn advance_rounds(core: &mut Core) {
+    let Some(membership) = &core.membership else { return };
+    let (own, last, tick) = (core.raft_id(), core.last_index(), core.tick);
+    let commit = core.commit();
+    for id in membership.members.iter().map(|m| m.raft_id).filter(|id| *id != own) {
+        let Some(progress) = core.raw.raft.prs().get(id) else { continue };
+        // A voter gets a longer limit than a learner, so that one late heartbeat does not make it
+        // count as lagging.
+        let max_silence = match core.is_learner(id) {
+            true => core.limits.heartbeat_tick * 2,
+            false => core.limits.election_tick,
+        };
+        // A member that has the whole log stays in Probe until there is something to send.
+        let replicates = progress.state == ProgressState::Replicate || progress.matched >= last;
+        let is_live = replicates && core.silent_ticks(id).is_some_and(|t| t <= max_silence);
+        let peer = core.peers.entry(id);
+        if !is_live {
+            peer.round = None;
+            continue;
+        }
+        let fresh = Round { target: last, started: tick, caught_up: None };
+        let round = peer.round.get_or_insert(fresh);
+        if progress.matched >= round.target {
+            let fast = tick - round.started < core.limits.election_tick;
+            *round = Round { caught_up: fast.then_some(tick), ..fresh };
+        }
+        let round = peer.apply_round.get_or_insert(ApplyRound { target: commit, reached: None });
+        if peer.applied >= Some(round.target) {
+            *round = ApplyRound { target: commit, reached: Some((round.target, tick)) };
+        }
+    }
+}
+
+/// Promotes one learner that has caught up (R17). Returns whether a change was proposed.
+pub(super) fn promote_learner(core: &mut Core) -> bool {
+    let mut learners = core.members().iter().filter(|m| core.is_learner(m.raft_id));
+    let ready = learners.find(|m| !m.learner_only && may_promote(core, m));
+    let Some(id) = ready.map(|m| m.raft_id) else { return false };
+    let Some(plan) = plan_now(core, |target| target.make_voter(id)) else { return false };
+    core.peers.entry(id).round = None;
+    propose(core, plan)
+        .inspect_err(|e| slog::warn!(core.logger, "cannot promote a learner yet"; "reason" => %e))
+        .is_ok()
+}
+
+/// Removes one voter that has been silent for longer than `Config::remove_dead_after`. Returns
+/// whether a change was proposed.
+pub(super) fn remove_dead_voter(core: &mut Core) -> bool {
+    let Some(limit) = core.limits.remove_dead_after else { return false };
+    let is_dead = |m: &&Member| {
+        m.raft_id != core.raft_id()
+            && core.incoming_voters().contains(&m.raft_id)
+            && core.silent_ticks_as_leader(m.raft_id) > limit
+    };
+    let Some(dead) = core.members().iter().find(is_dead).cloned() else { return false };
+    let Some(plan) = plan_now(core, |target| target.remove(dead.raft_id)) else { return false };
+    let proposed = propose(core, plan);
+    match &proposed {
+        Ok(()) => slog::warn!(core.logger, "removing a voter that has been silent for too long";
+            "peer" => dead.node_id, "addr" => dead.addr,
+            "ticks" => core.silent_ticks_as_leader(dead.raft_id)),
+        Err(e) => slog::warn!(core.logger, "cannot remove a silent voter yet"; "reason" => %e),
+    }
+    proposed.is_ok()
+}
+
+/// The entry for this change of the members. None if it cannot be appended now, as when the new
+/// voters would have no live quorum.
+fn plan_now(core: &Core, change: impl FnOnce(&mut Target)) -> Option<Plan> {
+    let verdict = Planner::new(core).and_then(|planner| planner.plan_with(change));
+    if let Ok(Verdict::Append(plan)) = verdict { Some(plan) } else { None }
+}

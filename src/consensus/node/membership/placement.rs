@@ -1,0 +1,81 @@
+//! Brings the members of a hosted group in line with those that the catalogue lists (R42, R44).
+//!
+//! The catalogue gives each new replica of a group a higher raft id than all before. So a leader
+//! whose node has applied only an older catalogue undoes nothing. Invariants:
+//! - A raft id is admitted only if it is above every id that the group has ever had.
+//! - A member is removed only if the catalogue has unlisted it, or as the end of a move.
+//! - A move gives the vote of the old replica to the new one in one joint change, after that has
+//!   caught up. The group never has fewer voters in between, nor two in a zone that had one.
+
+use super::plan::{Planner, Verdict, may_promote};
+use super::propose;
+use super::target::Target;
+use crate::base::sort::Sort;
+use crate::base::zoo::{self, Bug};
+use crate::consensus::node::core::Core;
+use crate::consensus::node::hosting::Placement;
+use crate::consensus::node::leadership::Leadership;
+use crate::types::{Member, Membership, RaftId};
+
+/// Proposes the next change towards the placement, and returns whether it has.
+pub(super) fn follow(core: &mut Core, leadership: &mut Leadership) -> bool {
+    if is_reached(core) {
+        return false;
+    }
+    let change = |target: &mut Target| {
+        let (placement, new) = (&core.hosting.placement, missing(core));
+        if new.is_none() && unlisted(core).count() == 0 {
+            return end_move(core, target);
+        }
+        unlisted(core).for_each(|id| target.remove(id));
+        // The new replica of a move is promoted only together with the removal of the old one.
+        let admitted = |m: &Member| Member { learner_only: m.raft_id == placement.to, ..m.clone() };
+        new.into_iter().for_each(|member| target.admit(admitted(member)));
+    };
+    let proposed = match Planner::new(core).and_then(|planner| planner.plan_with(change)) {
+        Ok(Verdict::Append(plan)) => propose(core, plan).map(|()| true),
+        Ok(Verdict::TransferFirst(mut to)) => {
+            // Of equal voters the last one is chosen.
+            to.order_by_key(|id| *id == core.hosting.placement.leader);
+            leadership.force_transfer(core, &to).map(|()| false)
+        }
+        Ok(Verdict::Unchanged(_) | Verdict::Wait(_) | Verdict::Blocked(_)) | Err(_) => Ok(false),
+    };
+    proposed.unwrap_or_else(|error| {
+        slog::debug!(core.logger, "cannot replace a replica yet"; "reason" => %error);
+        false
+    })
+}
+
+fn end_move(core: &Core, target: &mut Target) {
+    let &Placement { from, to, is_cancelled, .. } = &core.hosting.placement;
+    match core.members().iter().find(|m| m.raft_id == to && core.is_learner(to)) {
+        Some(_) if is_cancelled => target.remove(to),
+        Some(new) if may_promote(core, new) => {
+            target.set_voter(new);
+            target.remove(from);
+        }
+        Some(_) if !zoo::has(Bug::RemoveBeforeAdd) => {}
+        Some(_) | None => target.remove(from),
+    }
+}
+
+/// Whether there is no member to admit, to promote or to remove.
+pub(in crate::consensus::node) fn is_reached(core: &Core) -> bool {
+    let placement = &core.hosting.placement;
+    // The group has had a replica that this catalogue does not know yet.
+    let is_current = |m: &&Membership| m.next_raft_id <= placement.next_raft_id;
+    core.membership.as_ref().filter(is_current).is_none_or(|m| {
+        placement.outcome(m).is_some() && missing(core).is_none() && unlisted(core).count() == 0
+    })
+}
+
+fn missing(core: &Core) -> Option<&Member> {
+    let next = core.membership.as_ref()?.next_raft_id;
+    core.hosting.placement.members.iter().filter(|m| m.raft_id >= next).min_by_key(|m| m.raft_id)
+}
+
+fn unlisted(core: &Core) -> impl Iterator<Item = RaftId> {
+    let is_unlisted = |id: &RaftId| core.hosting.placement.members.iter().all(|m| m.raft_id != *id);
+    core.members().iter().map(|m| m.raft_id).filter(is_unlisted)
+}

@@ -1,0 +1,42 @@
+//! The entry that replaces the state of every Store by a backup (R27).
+//!
+//! The entry only names a file, which every member has received beforehand. Invariants:
+//! - The leader appends the entry only if the membership is still the one that received the file. A
+//!   member that joins later starts from a snapshot above the entry (H13).
+//! - The entry counts as a membership change, so no second entry can name the same file.
+//! - A file is deleted only when no entry of the durable log names it, and no future entry can.
+
+use crate::base::zoo::{self, Bug};
+use crate::consensus::node::core::Core;
+use crate::consensus::node::effect::{Effect, Job};
+use crate::types::{BackupId, Index};
+
+/// Applies a committed entry that restores a backup. Returns whether the membership changed.
+pub(in crate::consensus::node) fn apply(core: &mut Core, index: Index, backup: BackupId) -> bool {
+    if backup.names_a_file() {
+        core.replacements.entries.insert(index, backup);
+        core.sessions.on_replacement(index);
+    }
+    let Some(m) = core.membership.as_mut().filter(|m| m.index < index) else { return false };
+    m.index = index;
+    true
+}
+
+/// Deletes the backup files that no Store can need any more.
+pub(in crate::consensus::node) fn delete_backups(core: &mut Core) {
+    let Some(current) = core.membership.as_ref().map(|m| m.index) else { return };
+    let start =
+        if zoo::has(Bug::BackupDroppedEarly) { core.store.emitted } else { core.compacted() };
+    if core.replacements.last(start) > 0 {
+        core.replacements.entries.retain(|index, _| *index > start);
+        // The files may be deleted only once the compaction is durable. The log does not report
+        // that, so wait for a batch that it writes after the compaction.
+        core.store.apply_barrier = core.persist_hard_state();
+    }
+    let known = &mut core.replacements;
+    let below = known.entries.values().next().map_or(current, |backup| backup.membership);
+    if below > known.deleted_below && core.store.emitted >= current {
+        known.deleted_below = below;
+        core.queue_for_store(Effect::Store(Job::DropBackups { below }));
+    }
+}

@@ -1,0 +1,107 @@
+//! Rolling upgrades: when the leader raises the protocol version of the cluster, and the version of
+//! the user's program (R22).
+//!
+//! Invariants:
+//! - A version is raised only if every member that has joined is active, and has reported in its
+//!   last heartbeat response that it supports the new version.
+//! - The protocol version is raised by an entry that older releases refuse to apply
+//!   ([`envelope::raise`]). So a member that is downgraded at that very moment stops, with an error
+//!   that names the release it needs.
+//! - A leader uses a version only after it has applied the entry that raised it. So every entry of
+//!   that version comes after that entry in the log.
+//! - The version of the program is raised in the same way, by an entry without commands.
+
+use crate::base::pb;
+use crate::base::zoo::{self, Bug};
+use crate::consensus::node::core::Core;
+use crate::consensus::node::envelope::{self, Packer, V2};
+use crate::consensus::node::peers::Versions;
+use crate::error::Error;
+use crate::types::{Index, Member, RaftId};
+
+/// On a leader, the versions of a member, if it has reported them.
+pub(in crate::consensus::node) fn of(core: &Core, id: RaftId) -> Option<Versions> {
+    let own = Versions { protocol: core.limits.protocol, program: core.limits.program };
+    let versions = if id == core.raft_id() { Some(own) } else { core.peers[id].versions };
+    versions.filter(|_| core.is_leader())
+}
+
+/// Forgets the versions of silent members, which may come back with a different program.
+pub(super) fn forget_silent(core: &mut Core) {
+    let oldest = core.tick.saturating_sub(core.limits.election_tick);
+    for (_, peer) in core.peers.iter_mut().filter(|(_, peer)| peer.heard < Some(oldest)) {
+        peer.versions = None;
+    }
+}
+
+/// Raises the protocol version if all members support a newer one. Returns whether that was
+/// proposed.
+pub(super) fn raise_protocol(core: &mut Core) -> bool {
+    // The entry makes every log start a new segment, which needs disk space.
+    let is_full = |m: &Member| core.peers[m.raft_id].disk_low;
+    let is_newest = core.limits.protocol <= core.protocol();
+    if is_newest || core.disk.refuses_commands() || core.members().iter().any(is_full) {
+        return false;
+    }
+    let mut common = lowest(core, |versions| versions.protocol);
+    if zoo::has(Bug::RaisedTooEarly) {
+        common = core.members().iter().filter_map(|m| Some(of(core, m.raft_id)?.protocol)).max();
+    }
+    let Some(version) = common.filter(|version| *version > core.protocol()) else { return false };
+    let proposed = core.propose_data(envelope::raise(version));
+    if let Err(error) = &proposed {
+        slog::warn!(core.logger, "cannot raise the protocol version yet";
+            "version" => version, "reason" => %error);
+    }
+    proposed.is_ok()
+}
+
+/// Raises the version of the user's program if all members run a newer one than `proposed`. No
+/// membership change may be pending, because a joining node may run an older program.
+pub(super) fn raise_program(core: &mut Core, proposed: &mut u32) {
+    let known = core.sessions.current.program().max(*proposed);
+    if core.limits.program <= known || core.protocol() < V2 || core.disk.refuses_commands() {
+        return;
+    }
+    let Some(program) = lowest(core, |v| v.program).filter(|v| *v > known) else { return };
+    let notes = pb::Notes { program, ..pb::Notes::default() };
+    if core.propose_data(Packer::new(core.protocol(), 0).finish(&notes)).is_ok() {
+        *proposed = program;
+    }
+}
+
+/// The lowest version among the members that have joined. None if one is unknown or silent.
+fn lowest(core: &Core, version: impl Fn(Versions) -> u32) -> Option<u32> {
+    let joined = core.members().iter().filter(|m| m.has_joined()).map(|m| m.raft_id);
+    // None sorts before every version.
+    joined.map(|id| of(core, id).filter(|_| core.is_active(id)).map(&version)).min()?
+}
+
+/// Applies an entry that raises the protocol version. Returns whether the membership changed.
+pub(in crate::consensus::node) fn apply_raise(core: &mut Core, version: u32, index: Index) -> bool {
+    let Some(m) = &mut core.membership else { return false };
+    slog::info!(core.logger, "the cluster uses a newer protocol version from now on: its members \
+        can no longer be downgraded to an earlier release";
+        "version" => version, "before" => m.protocol);
+    m.index = index;
+    m.protocol = m.protocol.max(version);
+    true
+}
+
+/// Fails if the cluster runs a newer program, whose commands this one may not understand.
+pub(in crate::consensus::node) fn check_program(core: &Core, version: u32) -> Result<(), Error> {
+    let own = core.limits.program;
+    if own < version { Err(too_old(own, version)) } else { Ok(()) }
+}
+
+/// The error of a program that is too old for its cluster.
+pub(crate) fn too_old(own: u32, version: u32) -> Error {
+    Error::Config {
+        field: "program_version",
+        reason: format!(
+            "every member of this cluster runs version {version} of the program or a newer one, \
+             and this node runs version {own}: start a newer version of the program. The data \
+             directory is unchanged"
+        ),
+    }
+}

@@ -1,0 +1,493 @@
+//! The consensus core: a state machine that takes events and returns effects, without any IO.
+//!
+//! [`Node`] is a plain value with no task, clock, file or socket. `Event::Tick` drives its time,
+//! and a seed is its only source of randomness, so the simulator and the driver run the same code.
+//! [`Node::handle`] takes one event. [`Node::poll`] does the work that has become due and returns
+//! the effects in the order in which the driver must carry them out.
+//!
+//! A node consists of a [`Core`] and one component per responsibility. A component owns its state
+//! and borrows the core, and any other component that it needs, for the length of a call.
+//!
+//! The node never blocks, reads a clock, or interprets a command or a query. Between `ready()` and
+//! `advance_append_async()` it does not call the engine, except for the engine's storage (H14, R9).
+
+mod apply_progress;
+mod backpressure;
+#[cfg(feature = "groups")]
+pub(crate) mod buffers;
+mod clocks;
+pub(crate) mod comparison;
+pub(crate) mod conf_change;
+pub(crate) mod context;
+mod core;
+mod deduplication;
+#[cfg(feature = "groups")]
+pub(crate) mod deferral;
+pub(crate) mod disk_space;
+pub(crate) mod effect;
+mod election;
+pub(crate) mod envelope;
+pub(crate) mod event;
+mod failover;
+pub(crate) mod failure_detector;
+#[cfg(feature = "groups")]
+mod hosted;
+mod hosting;
+#[cfg(any(test, feature = "testing"))]
+pub(crate) mod inspect;
+mod invariants;
+mod leadership;
+mod limits;
+mod log_eviction;
+mod membership;
+mod messages;
+mod peers;
+mod pipeline;
+mod preference;
+mod probe_throttle;
+mod proposals;
+mod reads;
+mod ready;
+mod replay;
+mod report;
+pub(crate) mod resync;
+mod scrub;
+pub(crate) mod scrub_io;
+pub(crate) mod sessions;
+pub(crate) mod snapshots;
+mod start;
+mod successor;
+#[cfg(test)]
+mod tests;
+mod timers;
+mod validate;
+mod vitals;
+
+use self::core::Core;
+use crate::base::zoo::{self, Bug};
+use crate::call::reply::Reply;
+use crate::error::Leader;
+use crate::types::{Index, Message, RaftId};
+use effect::{Effect, Forward, Job, Spares};
+use event::{Applied, Event, Read};
+#[cfg(feature = "groups")]
+pub(crate) use hosting::Placement;
+pub(crate) use membership::versions;
+pub(crate) use start::Boot;
+
+/// A leader sends a snapshot within this many heartbeats to a follower that needs one.
+const SNAPSHOT_WITHIN_HEARTBEATS: u64 = 5;
+
+/// One member of a Raft group.
+pub(crate) struct Node {
+    core: Core,
+    inbound: messages::Inbound,
+    proposals: proposals::Proposals,
+    reads: reads::Reads,
+    changes: membership::Changes,
+    leadership: leadership::Leadership,
+    failover: failover::Failover,
+    snapshots: snapshots::Snapshots,
+    eviction: log_eviction::LogEviction,
+    resync: resync::Resync,
+    scrub: scrub::Scrub,
+    apply_progress: apply_progress::ApplyProgress,
+    timers: timers::Timers,
+    vitals: vitals::Vitals,
+    comparer: comparison::Comparer,
+    published: report::Published,
+    /// The values at the last check of the invariants.
+    checked: invariants::Watermarks,
+}
+
+impl std::fmt::Debug for Node {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Node")
+            .field("identity", &self.core.identity)
+            .field("term", &self.core.term())
+            .field("role", &self.core.raw.raft.state)
+            .field("emitted", &self.core.store.emitted)
+            .finish_non_exhaustive()
+    }
+}
+
+impl Node {
+    /// Sets the wall clock, in milliseconds since 1970. The driver does so before each turn.
+    pub(crate) fn set_clock(&mut self, millis: u64) {
+        self.core.clock = millis;
+    }
+
+    /// Takes one event. [`Node::poll`] returns its effects.
+    pub(crate) fn handle(&mut self, event: Event) {
+        use Event as E;
+        // These events write the hard state. The entries up to its commit index must be written
+        // first, or a crash in between would leave a log that ends before the commit index (H8).
+        if let E::Installed { .. } | E::SnapshotBuilt { .. } | E::Synced { .. } | E::Stop = event {
+            self.drain();
+        }
+        let Self { core, proposals, leadership, snapshots, comparer, .. } = self;
+        match event {
+            _ if core.failed => return,
+            // The node is stopping, so requests are dropped. That sends their callers an error.
+            E::Read(_)
+            | E::Change { .. }
+            | E::Snapshot { .. }
+            | E::Compare { .. }
+            | E::ResetTime { .. }
+            | E::ReplaceState { .. }
+                if core.stopping => {}
+            E::Tick => self.on_tick(),
+            #[cfg(any(test, feature = "internal"))]
+            E::Message { from, message } => return self.receive(from, *message),
+            E::Unreachable { peer } => core.raw.report_unreachable(peer),
+            E::PeerExited { peer } => self.on_exited(peer),
+            E::PeerStarted { peer } => self.on_started(peer),
+            E::Links(links) => self.vitals.links = links,
+            E::Persisted { number } => self.on_persisted(number),
+            E::Applied { index } => self.on_applied(index),
+            E::Replied { index, digest } => comparer.on_replied(index, digest),
+            E::Deadline(deadline) => self.timers.on_deadline(deadline),
+            E::HasNoCommands { after, through, reply } => {
+                reply.send(Ok(core.sessions.has_no_commands(after, through)));
+            }
+            E::Digested { round, digested } => comparer.on_digested(core, round, digested),
+            E::Compare { reply } => comparer.request(core, reply),
+            E::LogRead(from, read) => self.eviction.on_log_read(core, from, read),
+            E::FreeSpace(space) => backpressure::on_log_measured(core, space),
+            E::Resources(resources) => self.on_resources(resources),
+            E::Installed { index } => self.on_installed(index),
+            E::SnapshotBuilt { meta } => snapshots.on_built(core, *meta),
+            E::SnapshotFailed { reason } => self.on_snapshot_failed(reason),
+            E::CaptureReplaced => snapshots.on_capture_replaced(),
+            E::CaptureDeclined => snapshots.on_capture_declined(core),
+            E::Synced { position } => snapshots.on_checkpoint(core, position),
+            E::SyncDeclined => snapshots.on_checkpoint_declined(core),
+            E::SnapshotSent { to, how } => snapshots.on_sent(core, to, how),
+            E::SnapshotProgress { to, percent } => snapshots::on_send_progress(core, to, percent),
+            E::SnapshotReceiving { from, percent } => snapshots.on_receiving(core, from, percent),
+            E::SnapshotUnreadable { position } => snapshots::on_unreadable(core, position),
+            E::Scrub(report) => self.scrub.on_report(core, snapshots, report),
+            E::Snapshot { reply } => snapshots.request(core, reply),
+            E::Propose(proposal) => proposals.propose(core, proposal),
+            E::ProposeAll(all) => all.into_iter().for_each(|p| proposals.propose(core, p)),
+            E::Read(read) => self.on_read(read),
+            E::Change { change, reply } => self.changes.push(change, reply, core.tick),
+            E::ReplaceState { backup, reply } => {
+                self.changes.replace_state(core, leadership, proposals, backup, reply);
+            }
+            E::Transfer { to, reply } => leadership.transfer(core, to, reply),
+            E::Resign { reply } => leadership.resign(core, reply),
+            E::HandOver { reply } => leadership.resign_now(core, reply),
+            E::Resync(step) => self.on_resync(step),
+            E::RaiseTerm { term } => core.raise_term(term),
+            E::ResetTime { reply } => self.reset_time(reply),
+            E::Status { reply } => reply.send(Ok(self.status())),
+            E::Stop => self.on_stop(),
+        }
+        self.observe_role();
+    }
+
+    /// Takes a message of a peer. The handshake has verified who the peer is.
+    #[inline]
+    pub(crate) fn receive(&mut self, from: RaftId, message: Message) {
+        if !self.core.failed {
+            self.on_message(from, message);
+            self.drain_if_batch_full();
+            self.observe_role();
+        }
+    }
+
+    /// Where the driver returns the emptied lists of effects.
+    pub(crate) fn spares(&mut self) -> &mut Spares {
+        &mut self.core.spares
+    }
+
+    /// Does all work that is due and appends the effects to `out`, in order.
+    pub(crate) fn poll(&mut self, out: &mut Vec<Effect>) {
+        if !self.core.failed {
+            if self.failover.poll(&mut self.core) {
+                self.observe_role();
+            }
+            self.proposals.release_after_replay(&self.core);
+            self.proposals.replay.end_broadcasts(&mut self.core);
+            self.forward_requests();
+            self.append_proposals();
+            self.changes.start_next(&mut self.core, &mut self.leadership);
+            self.changes.answers.confirm_leadership(&mut self.core, &mut self.reads);
+            self.reads.request_index(&mut self.core);
+            self.drain();
+            let core = &mut self.core;
+            self.snapshots.finish_checkpoint(core);
+            self.snapshots.compact_log(core);
+            self.eviction.read_back(core);
+            membership::replacement::delete_backups(core);
+            self.changes.answers.answer_applied(core);
+            self.reads.serve(core);
+            self.snapshots.maybe_capture(core);
+            self.comparer.digest_at(core, core.store.emitted);
+            self.resync.poll(core, &mut self.snapshots);
+            if core.status_changed {
+                self.publish();
+            }
+            if !self.comparer.finished.is_empty() {
+                self.core.out.append(&mut self.comparer.finished);
+            }
+            self.checked.check(&mut self.core);
+        }
+        self.core.take_effects(out);
+    }
+
+    fn on_exited(&mut self, peer: RaftId) {
+        if let Some((from, request)) = self.failover.on_exited(&mut self.core, peer) {
+            self.observe_role();
+            self.on_message(from, request);
+        }
+    }
+
+    fn on_started(&mut self, peer: RaftId) {
+        if self.core.raw.raft.leader_id == peer {
+            return self.on_exited(peer);
+        }
+        self.failover.on_started(&self.core);
+        self.proposals.replay.on_started(&mut self.core);
+    }
+
+    fn on_applied(&mut self, index: Index) {
+        self.core.store.applied = self.core.store.applied.max(index);
+        self.comparer.on_applied(index);
+    }
+
+    fn on_installed(&mut self, index: Index) {
+        snapshots::on_installed(&mut self.core, index);
+        self.comparer.on_installed(index);
+    }
+
+    fn on_read(&mut self, read: Read) {
+        let core = &mut self.core;
+        if core.is_isolated(core.raft_id()) {
+            read.reply.send(Err(self.comparer.refusal(core)));
+        } else if let Some(now) = self.reads.push(read, core.store.emitted) {
+            core.queue_for_store(Effect::Store(Job::Query(vec![now])));
+        }
+    }
+
+    fn on_snapshot_failed(&mut self, reason: String) {
+        self.snapshots.on_failed(&mut self.core, reason);
+        self.scrub.withhold(&mut self.core);
+    }
+
+    fn on_resync(&mut self, step: event::ResyncStep) {
+        if let event::ResyncStep::Install { source, meta, .. } = &step {
+            self.comparer.expect_snapshot(meta.position.index, *source);
+        }
+        self.resync.handle(&mut self.core, step);
+    }
+
+    fn on_resources(&mut self, resources: disk_space::Resources) {
+        if self.core.disk.out_of_files() && !resources.out_of_files {
+            self.snapshots.retry_deletion();
+        }
+        backpressure::on_resources_measured(&mut self.core, resources);
+    }
+
+    fn reset_time(&mut self, reply: Reply<Applied>) {
+        let index = self.core.store.emitted;
+        match clocks::reset_time(&self.core) {
+            Ok(Some(entry)) => _ = self.proposals.append_control(&mut self.core, entry, reply),
+            done => reply.send(done.map(|_| Applied { index, data: Vec::new() })),
+        }
+    }
+
+    fn on_tick(&mut self) {
+        self.core.tick += 1;
+        self.core.disk.expire_refusal(self.core.tick);
+        if self.core.may_tick() {
+            self.core.raw.tick();
+            self.observe_role();
+        }
+        // The engine's buffer of unstable entries never shrinks by itself.
+        let unstable = &mut self.core.raw.raft.raft_log.unstable.entries;
+        if unstable.is_empty() && unstable.capacity() > 1024 {
+            unstable.shrink_to_fit();
+        }
+        self.proposals.sweep();
+        self.reads.sweep();
+        // A leader drops a ReadIndex request that arrives before its first commit, so rounds that
+        // time out are retried.
+        let reads_late = self.reads.retry_late(self.core.tick);
+        let changes_late = self.changes.sweep(self.core.tick, &self.reads.timeout);
+        if reads_late || changes_late {
+            self.reads.timeout.grow();
+        }
+        self.leadership.tick(&mut self.core);
+        if self.core.leader_timed_out() {
+            self.core.raw.raft.leader_id = 0;
+            self.observe_role();
+        }
+        let Self { core, leadership, vitals, .. } = self;
+        self.scrub.tick(core, &mut self.snapshots);
+        self.snapshots.tick(core);
+        self.eviction.tick(core);
+        self.changes.tick(core, leadership, self.proposals.replay.is_done());
+        failure_detector::track_acknowledgements(core);
+        self.apply_progress.tick(core);
+        leadership.step_down_if_unhealthy(core, &self.apply_progress, vitals);
+        leadership.follow_weights(core);
+        // A transfer would abort a comparison of states.
+        if !self.comparer.is_comparing() {
+            leadership.step_down_for_snapshot(core, &mut self.snapshots);
+        }
+        failure_detector::expire(core);
+        vitals.tick(core);
+        self.comparer.tick(core);
+        self.timers.tick(core);
+        self.published.tick(core, self.inbound.refused);
+    }
+
+    /// Must follow every call of the engine. Restores the seeded election timeout, and notifies the
+    /// components if the term, the role or the leader has changed.
+    #[inline]
+    fn observe_role(&mut self) {
+        let core = &mut self.core;
+        let (raft, base) = (&mut core.raw.raft, core.limits.election_tick);
+        if let Some(before) = core.election.observe(raft, core.tick, base) {
+            self.on_role_change(before);
+        }
+    }
+
+    #[cold]
+    fn on_role_change(&mut self, before: (raft_rs::StateRole, RaftId)) {
+        let core = &mut self.core;
+        let raft = &core.raw.raft;
+        let (leader, leader_changed) = (raft.leader_id, raft.leader_id != before.1);
+        if (raft.state, leader) != before {
+            slog::info!(core.logger, "leadership"; "term" => core.term(), "role" => %core.role(),
+                "leader" => core.node_of(leader));
+        }
+        // Thousands of replicas cannot each build a status for every step of an election.
+        core.status_changed |= !core.hosting.is_hosted() || leader_changed || leader != 0;
+        core.peers.on_role_change(leader_changed);
+        // The engine never answers ReadIndex rounds of an earlier term or leader (H4).
+        self.reads.retry_all();
+        self.changes.on_role_change(core.tick);
+        if leader_changed {
+            self.published.on_leader_change();
+        }
+        if zoo::has(Bug::DeposedMeansDropped) && !core.is_leader() {
+            self.proposals.decide(0, u64::MAX);
+        }
+        self.leadership.on_role_change(core);
+        self.failover.on_role_change(core);
+        self.comparer.on_role_change(core);
+        self.timers.on_role_change();
+    }
+
+    /// Takes every Ready that the engine has.
+    fn drain(&mut self) {
+        while !self.core.failed && self.core.raw.has_ready() {
+            self.take_ready();
+            self.observe_role();
+        }
+    }
+
+    /// Processes the engine's Readys as soon as new entries fill a disk batch. A backlog is thus
+    /// written and sent in pieces: disk and network work in parallel, and the disk shows progress
+    /// (R12).
+    fn drain_if_batch_full(&mut self) {
+        if self.core.unstable_bytes() >= self.core.limits.max_batch {
+            self.observe_role();
+            self.drain();
+        }
+    }
+
+    fn append_proposals(&mut self) {
+        if self.proposals.admit(&self.core) {
+            while self.proposals.has_queued() && self.proposals.append_next(&mut self.core) {
+                self.drain_if_batch_full();
+            }
+        }
+    }
+
+    /// Forwards queued requests if another node leads. Without a leader they stay queued.
+    fn forward_requests(&mut self) {
+        let Self { core, proposals, changes, .. } = self;
+        if core.is_leader() || !(proposals.has_queued() || changes.has_queued()) {
+            return;
+        }
+        let Some(leader) = core.leader() else { return };
+        let proposals = proposals.take_for_leader(core.protocol() >= envelope::V2);
+        let mut forward = |work| core.out.push(Effect::Forward { leader: leader.clone(), work });
+        if !proposals.is_empty() {
+            forward(Forward::Propose(proposals));
+        }
+        for (change, reply) in changes.take_queued() {
+            forward(Forward::Change { change: Box::new(change), reply });
+        }
+    }
+
+    /// Refuses new requests, and writes the commit index before the log is closed (R4).
+    fn on_stop(&mut self) {
+        self.core.stopping = true;
+        self.proposals.stop();
+        self.changes.stop();
+        self.reads.clear();
+        self.comparer.stop(&self.core);
+        self.snapshots.refuse_requests("this node is stopping");
+        if self.core.hard_state() != self.core.logged {
+            self.core.persist_hard_state();
+        }
+    }
+
+    pub(crate) fn is_leader(&self) -> bool {
+        self.core.is_leader()
+    }
+
+    /// The node id and the address of the leader.
+    pub(crate) fn leader(&self) -> Option<Leader> {
+        self.core.leader()
+    }
+
+    /// Whether this node leads other voters, which wait for its messages while its disk is busy.
+    pub(crate) fn leads_others(&self) -> bool {
+        self.core.is_leader() && !self.core.is_sole_voter()
+    }
+
+    /// Whether the Store has applied the log that this node found at startup (R31).
+    pub(crate) fn has_replayed(&self) -> bool {
+        self.proposals.replay.is_done()
+    }
+
+    /// The size of the entries that the Store has not applied yet, in bytes (R19).
+    pub(crate) fn apply_lag(&self) -> u64 {
+        self.core.apply_lag()
+    }
+
+    /// How many damaged files this node has found since its start (R36).
+    pub(crate) fn damaged_files(&self) -> u64 {
+        self.scrub.found()
+    }
+
+    /// The size of the entries in the log, in bytes.
+    pub(crate) fn log_bytes(&self) -> u64 {
+        self.core.cache().bytes_between(0, self.core.last_index())
+    }
+
+    /// Whether, right after startup, a leader may still send a newer snapshot. Restoring the local
+    /// one, which can take long, would then be wasted. False once appends have brought the log up
+    /// to the leader's commit index, or the leader has had enough time to begin a transfer. It may
+    /// also be false if the disk has no space for the appends.
+    pub(crate) fn may_get_snapshot(&self) -> bool {
+        let core = &self.core;
+        if core.is_leader() || core.is_sole_voter() {
+            return false;
+        }
+        let (caught_up, wait) = match core.raw.raft.leader_id {
+            0 => (false, 2 * core.limits.election_tick),
+            _ => (
+                self.inbound.has_caught_up(core),
+                SNAPSHOT_WITHIN_HEARTBEATS * core.limits.heartbeat_tick,
+            ),
+        };
+        self.snapshots.received_percent().is_some() || (!caught_up && core.leader_ticks() <= wait)
+    }
+}

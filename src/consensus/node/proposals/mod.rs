@@ -1,0 +1,475 @@
+//! Proposals, from the queue until a committed entry decides their outcome.
+//!
+//! Invariants (R14):
+//! - A proposal is identified by the term and the index that it got. Only an *applied* entry
+//!   decides it. If the entry at its index has the same term, it is the proposal's own. If it has
+//!   another term, the proposal was not applied.
+//! - An applied entry of a later term at a lower index decides it, too: terms never decrease along
+//!   a log, so no log can hold both entries (Raft paper, section 5.4).
+//! - An entry that is overwritten in the local log decides nothing (Raft paper, figure 8).
+//! - If a snapshot covers the index, the outcome is unknown.
+//! - A retryable command is retried instead of failing: under a new sequence number if it was
+//!   certainly not applied, otherwise under the same one ([`own`]).
+
+pub(super) mod own;
+
+use std::collections::{BTreeMap, VecDeque};
+
+use bytes::Bytes;
+
+use super::core::Core;
+use super::envelope::{self, Blocks, V2};
+use super::event::{Again, Applied, Proposal};
+use super::replay::Replay;
+use super::{backpressure, clocks};
+use crate::base::pb;
+use crate::base::zoo::{self, Bug};
+use crate::call::reply::Reply;
+use crate::error::Error;
+use crate::storage::log::FreeSpace;
+use crate::types::sessions::{Sender, SessionId, Sessions};
+use crate::types::spare::Spare;
+use crate::types::{Index, Position, Term, eraftpb};
+use own::Own;
+
+/// Commands are packed into one entry until it holds this many bytes.
+const PACK_BYTES: usize = 64 << 10;
+/// The maximum size of an entry without its commands and their sequence numbers, in bytes.
+const OVERHEAD: usize = 64;
+/// The maximum encoded size of one `pb::Run`, a range of consecutive sequence numbers, in bytes.
+const RUN_BYTES: usize = 64;
+
+/// The proposals that are queued, or are in the log and not yet known to be applied or lost.
+#[derive(Debug)]
+pub(super) struct Proposals {
+    queue: VecDeque<Proposal>,
+    /// Proposals that return to the queue on the next tick. Either this leader cannot take them now
+    /// although an earlier copy may have been applied, or they have an idempotency key and the
+    /// cluster still uses protocol version 1.
+    parked: Vec<Proposal>,
+    waiting: BTreeMap<(Index, Term), Waiting>,
+    /// The term of the last applied entry. No proposal of an earlier term waits any more.
+    decided: Term,
+    pub(super) own: Own,
+    pub(super) replay: Replay,
+    pub(super) spare_packed: Spare<Packed>,
+    spare_runs: Spare<pb::Run>,
+    pub(super) spare: Spare<Proposal>,
+    blocks: Blocks,
+}
+
+/// The proposals in an entry that this node has appended.
+#[derive(Debug)]
+struct Waiting {
+    proposals: Vec<Proposal>,
+    /// The first sequence number of this node's own commands in the entry. See [`Own::append`].
+    first: Option<u64>,
+}
+
+/// The payload of one entry, and its proposals.
+#[derive(Debug)]
+pub(super) struct Packed {
+    pub(super) data: Bytes,
+    pub(super) proposals: Vec<Proposal>,
+}
+
+impl Proposals {
+    pub(super) fn new(session: SessionId) -> Self {
+        let (queue, parked, waiting) = (VecDeque::new(), Vec::new(), BTreeMap::new());
+        Self {
+            queue,
+            parked,
+            waiting,
+            decided: 0,
+            own: Own::new(session),
+            replay: Replay::default(),
+            spare_packed: Spare::default(),
+            spare_runs: Spare::default(),
+            spare: Spare::default(),
+            blocks: Blocks::default(),
+        }
+    }
+
+    pub(super) fn push(&mut self, proposal: Proposal) {
+        match proposal.again {
+            Again::Never | Again::Allowed => self.queue.push_back(proposal),
+            Again::Own(_) | Again::Of(..) => self.queue.extend(self.own.requeue(proposal)),
+        }
+    }
+
+    /// Whether no proposal waits for anything.
+    #[cfg(feature = "groups")]
+    pub(super) fn is_idle(&self) -> bool {
+        let is_queued =
+            self.has_queued() || !self.parked.is_empty() || !self.replay.held.is_empty();
+        !is_queued && self.waiting.is_empty() && self.own.is_idle()
+    }
+
+    #[cfg(feature = "groups")]
+    pub(super) fn shrink(&mut self) {
+        self.queue.shrink_to_fit();
+        (self.spare_runs, self.spare, self.blocks) = Default::default();
+    }
+
+    pub(super) fn has_queued(&self) -> bool {
+        !self.queue.is_empty()
+    }
+
+    /// The node is stopping: drops the proposals that were not appended, and retries none.
+    pub(super) fn stop(&mut self) {
+        self.queue.drain(..).chain(self.parked.drain(..)).for_each(|p| self.own.close(&p));
+        self.replay.held.clear();
+    }
+
+    /// Takes the queued proposals, to forward them to the leader. `deduplicates`: the cluster's
+    /// protocol version has sessions.
+    pub(super) fn take_for_leader(&mut self, deduplicates: bool) -> Vec<Proposal> {
+        let mut forwarded = Vec::with_capacity(self.queue.len());
+        for p in self.queue.drain(..) {
+            // Only the node where a command originated may retry it.
+            if matches!(p.again, Again::Of(..)) && self.own.number_of(&p).is_none() {
+                p.reply.send(Err(Error::NotLeader { leader: None }));
+            } else if self.own.is_applied(&p) {
+                p.reply.leave_to_twin();
+            } else if p.keyed && !deduplicates {
+                self.parked.push(p);
+            } else {
+                forwarded.push(p);
+            }
+        }
+        if deduplicates {
+            self.own.forward(&mut forwarded);
+        }
+        forwarded
+    }
+
+    /// Drops queued proposals whose callers have timed out.
+    pub(super) fn sweep(&mut self) {
+        self.queue.extend(self.parked.drain(..));
+        self.queue.retain(|p| !p.reply.is_closed());
+        self.own.sweep();
+        self.replay.held.retain(|p| !p.reply.is_closed());
+    }
+
+    /// Packs queued proposals into as many entries as fit into a message of `max_bytes`, but at
+    /// least one. Proposals whose callers have timed out are dropped and never proposed.
+    pub(super) fn pack(&mut self, max_bytes: usize, protocol: u32, time: u64) -> Vec<Packed> {
+        let sender = self.own.sender();
+        let mut out = self.spare_packed.take();
+        let mut total = 0;
+        while let Some(next) = self.queue.front() {
+            let size = PACK_BYTES.max(next.data.len()) + OVERHEAD;
+            if total > 0 && total + size > max_bytes {
+                break;
+            }
+            let packed = self.pack_one(protocol, &sender, time);
+            total += packed.data.len() + OVERHEAD;
+            if !packed.proposals.is_empty() {
+                out.push(packed);
+            }
+        }
+        out
+    }
+
+    fn pack_one(&mut self, protocol: u32, own: &Sender, time: u64) -> Packed {
+        let first = self.queue.front().map_or(0, |p| p.data.len());
+        let capacity = PACK_BYTES.min(self.queue.len() * (first + 4)).max(first + 4);
+        let mut packer = self.blocks.packer(protocol, capacity + RUN_BYTES);
+        let mut notes = pb::Notes { time, runs: self.spare_runs.take(), ..pb::Notes::default() };
+        let mut proposals = self.spare.take();
+        proposals.reserve_exact(capacity / (first + 4));
+        while let Some(next) = self.queue.front() {
+            let runs_bytes = notes.runs.len() * RUN_BYTES;
+            let fits = packer.len() + runs_bytes + next.data.len() + 4 <= PACK_BYTES;
+            if !fits && !proposals.is_empty() {
+                break;
+            }
+            let Some(mut p) = self.queue.pop_front() else { break };
+            if self.own.is_applied(&p) {
+                p.reply.leave_to_twin();
+                continue;
+            }
+            if p.keyed && protocol < V2 {
+                self.parked.push(p);
+                continue;
+            }
+            if p.reply.begin() || zoo::has(Bug::ProposeAbandoned) {
+                packer.push(&p.data, p.keyed);
+                notes.keyed |= p.keyed;
+                if protocol >= V2 {
+                    self.own.number(&mut p);
+                    add_to_runs(&mut notes.runs, &p.again, own);
+                }
+                proposals.push(p);
+            }
+        }
+        if notes.runs.iter().all(|run| run.origin == 0) {
+            notes.runs.clear();
+        }
+        let data = self.blocks.finish(packer, &notes);
+        self.spare_runs.put(notes.runs);
+        Packed { data, proposals }
+    }
+
+    /// Remembers the proposals in the entry at (term, index).
+    pub(super) fn register(&mut self, term: Term, index: Index, proposals: Vec<Proposal>) {
+        let first = self.own.append(&proposals);
+        self.waiting.insert((index, term), Waiting { proposals, first });
+    }
+
+    /// The entry at (term, index) is being applied. Returns its proposals if this node has appended
+    /// it. All others that wait for this index or a lower one were not applied.
+    pub(super) fn decide(&mut self, term: Term, index: Index) -> Vec<Proposal> {
+        if zoo::has(Bug::LoserUntold) {
+            return self.waiting.remove(&(index, term)).map_or_else(Vec::new, |w| w.proposals);
+        }
+        let mut proposals = Vec::new();
+        while let Some(slot) = self.waiting.first_entry().filter(|s| s.key().0 <= index) {
+            let (key, waiting) = slot.remove_entry();
+            if key == (index, term) || zoo::has(Bug::AnswerByIndex) && key.0 == index {
+                self.own.forget(waiting.first);
+                proposals = waiting.proposals;
+                self.own.close_all(&proposals);
+            } else {
+                self.lose(waiting);
+            }
+        }
+        self.lose_older_terms(term);
+        proposals
+    }
+
+    /// Retries or fails the proposals of an entry that was not applied, and never will be.
+    fn lose(&mut self, waiting: Waiting) {
+        self.own.forget(waiting.first);
+        for p in waiting.proposals {
+            self.retry(p, Error::Dropped);
+        }
+    }
+
+    /// Handles a proposal whose attempt certainly had no effect. Retries it if it has a sequence
+    /// number of this node's session, and otherwise fails it with `error`.
+    pub(super) fn retry(&mut self, p: Proposal, error: Error) {
+        if self.own.number_of(&p).is_some() {
+            p.reply.retract();
+            self.push(p);
+        } else {
+            p.reply.send(Err(error));
+        }
+    }
+
+    /// An entry of this term was applied. Proposals of earlier terms that still wait can no longer
+    /// be committed.
+    fn lose_older_terms(&mut self, term: Term) {
+        if term <= self.decided || zoo::has(Bug::AnswerByIndex) {
+            return;
+        }
+        self.decided = term;
+        let lost: Vec<_> = self.waiting.keys().filter(|key| key.1 < term).copied().collect();
+        for key in lost {
+            self.waiting.remove(&key).into_iter().for_each(|waiting| self.lose(waiting));
+        }
+    }
+
+    /// How many proposals still wait although everything up to `index` is decided.
+    #[cfg(any(test, feature = "testing"))]
+    pub(super) fn overdue(&self, index: Index) -> usize {
+        self.waiting.range(..=(index, Term::MAX)).map(|(_, w)| w.proposals.len()).sum()
+    }
+
+    /// A snapshot covers everything up to this position, so the outcome of proposals there stays
+    /// unknown.
+    pub(super) fn on_snapshot(&mut self, at: Position, sessions: &Sessions) {
+        self.own.on_snapshot(sessions);
+        let Position { index, term } = at;
+        while let Some(slot) = self.waiting.first_entry().filter(|s| s.key().0 <= index) {
+            let waiting = slot.remove();
+            for p in waiting.proposals {
+                if zoo::has(Bug::CoveredMeansDropped) {
+                    p.reply.send(Err(Error::Dropped));
+                    continue;
+                }
+                match self.own.cover(p, sessions) {
+                    Ok(again) => self.queue.extend(again),
+                    Err(p) => p.reply.send(Err(Error::unknown("a snapshot covers the entry"))),
+                }
+            }
+            self.own.forget(waiting.first);
+        }
+        self.lose_older_terms(term);
+    }
+}
+
+/// Records the session and the sequence number of an entry's next command in `runs`, the ranges of
+/// consecutive numbers. Extends the last range if it can.
+fn add_to_runs(runs: &mut Vec<pb::Run>, again: &Again, own: &Sender) {
+    let (sender, number) = match again {
+        Again::Own(number) => (Some(own), *number),
+        Again::Of(sender, number) => (Some(&**sender), *number),
+        Again::Allowed | Again::Never => (None, 0),
+    };
+    let origin = sender.map_or(0, |s| s.session.origin);
+    if let Some(run) = runs.last_mut().filter(|run| run.origin == origin) {
+        let follows = run.first + u64::from(run.count) == number
+            && sender.is_some_and(|s| (run.start, run.token) == (s.session.start, s.session.token));
+        if origin == 0 || follows {
+            run.count += 1;
+            return;
+        }
+    }
+    let mut run = pb::Run { origin, first: number, count: 1, ..pb::Run::default() };
+    if let Some(Sender { session, settled }) = sender {
+        (run.start, run.token, run.settled) = (session.start, session.token, *settled);
+    }
+    runs.push(run);
+}
+
+/// Methods that accept or refuse proposals, and append them to the log.
+impl Proposals {
+    /// Queues a command of a local caller, or one that another member has forwarded.
+    pub(super) fn propose(&mut self, core: &Core, proposal: Proposal) {
+        if core.stopping {
+            return self.own.close(&proposal);
+        }
+        // Proposals wait until the Store has replayed the log. One with a sequence number need not:
+        // the node that numbered it has finished its own replay.
+        let is_numbered = matches!(proposal.again, Again::Own(_) | Again::Of(..));
+        if !self.replay.is_done() && !is_numbered {
+            return self.replay.held.push(proposal);
+        }
+        let origin = match &proposal.again {
+            Again::Of(sender, _) => Some(sender.session.origin).filter(|id| *id != core.raft_id()),
+            Again::Never | Again::Allowed | Again::Own(_) => None,
+        };
+        if origin.zip(core.membership.as_ref()).is_some_and(|(id, m)| m.was_removed(id)) {
+            let reason = "the proposing node was removed from the cluster".to_owned();
+            return proposal.reply.send(Err(Error::Membership(reason)));
+        }
+        // A command that needs protocol version 2 (sessions, keys) can arrive before this node has
+        // applied the upgrade, and is refused. Commands of local callers wait in `parked` instead.
+        let needs_v2 = origin.is_some() || (proposal.keyed && proposal.again == Again::Never);
+        // So can one that needs version 3. A local caller has waited for that.
+        let is_too_new = proposal.keyed && envelope::is_too_new(&proposal.data, core.protocol());
+        if is_too_new || (needs_v2 && core.protocol() < V2) {
+            return proposal.reply.send(Err(Error::NotLeader { leader: None }));
+        }
+        self.push(proposal);
+    }
+
+    /// Queues the held proposals once the Store has replayed the log (R31).
+    pub(super) fn release_after_replay(&mut self, core: &Core) {
+        if !self.replay.is_done() {
+            self.replay.poll(core).into_iter().for_each(|p| self.propose(core, p));
+        }
+    }
+
+    /// Whether this node can append the queued proposals now. As backpressure, a leader refuses
+    /// them if it could not open the next log segment, or if its Store lags too far (R19).
+    pub(super) fn admit(&mut self, core: &Core) -> bool {
+        if !core.is_leader() || core.raw.raft.lead_transferee.is_some() || !self.has_queued() {
+            return false;
+        }
+        let (node, bound) = (core.identity.node_id, core.config.max_apply_lag);
+        if core.disk.out_of_files() {
+            self.refuse_first(usize::MAX, || Error::NotReady {
+                reason: format!(
+                    "the leader, node {node}, has no free file descriptors: close connections \
+                     there, or raise its limit of open files. The command was not applied"
+                ),
+            });
+        } else if core.apply_lag() > core.max_lag() {
+            let what = "the store's apply lag";
+            self.refuse_first(usize::MAX, || Error::Overloaded { what, bound });
+        }
+        self.has_queued()
+    }
+
+    /// Appends as many queued proposals as fit into one message, because the engine sends each peer
+    /// one message per call. Returns false if there is nothing more to append now.
+    pub(super) fn append_next(&mut self, core: &mut Core) -> bool {
+        while let Some(next) = self.queue.front().filter(|_| !core.failed) {
+            let size = next.data.len() as u64;
+            if backpressure::remaining_after(core, size).is_low() {
+                self.refuse_for_space(core, size);
+                continue;
+            }
+            let protocol =
+                if zoo::has(Bug::SpokenTooEarly) { core.limits.speaks } else { core.protocol() };
+            let Some(time) = clocks::timestamp(core) else { break };
+            let mut packed = self.pack(core.config.max_size_per_msg as usize, protocol, time);
+            if packed.is_empty() {
+                continue;
+            }
+            let entry = |data| eraftpb::Entry { data, ..eraftpb::Entry::default() };
+            let mut entries = core.spare_proposed.take();
+            entries.extend(packed.iter_mut().map(|p| entry(std::mem::take(&mut p.data))));
+            let proposals = packed.drain(..).map(|p| p.proposals);
+            let first = core.last_index() + 1;
+            if let Err(error) = core.propose(entries) {
+                slog::debug!(core.logger, "proposals dropped"; "reason" => %error);
+                for p in proposals.flatten() {
+                    self.retry(p, Error::NotLeader { leader: None });
+                }
+                break;
+            }
+            for (index, proposals) in (first..).zip(proposals) {
+                self.register(core.term(), index, proposals);
+            }
+            self.spare_packed.put(packed);
+            return true;
+        }
+        false
+    }
+
+    /// Appends an entry without commands, whose caller is answered at the commit. Returns whether
+    /// it was appended.
+    pub(super) fn append_control(
+        &mut self,
+        core: &mut Core,
+        data: Bytes,
+        reply: Reply<Applied>,
+    ) -> bool {
+        if !reply.begin() {
+            return false;
+        }
+        if let Err(error) = core.propose_data(data) {
+            reply.send(Err(error));
+            return false;
+        }
+        let waits = Proposal { data: Bytes::new(), keyed: false, reply, again: Again::Never };
+        self.register(core.term(), core.last_index(), vec![waits]);
+        true
+    }
+
+    /// Handles low disk space: refuses the first queued proposal, because its `size` does not fit
+    /// on the disk. If no proposal would fit, refuses all of them.
+    fn refuse_for_space(&mut self, core: &mut Core, size: u64) {
+        let (node, FreeSpace { free, reserve }) = (core.identity.node_id, core.disk.space);
+        let error = || Error::DiskFull { node, free, reserve };
+        if backpressure::remaining_after(core, 0).is_low() {
+            return self.refuse_first(usize::MAX, error);
+        }
+        if !core.disk.is_low() {
+            slog::warn!(core.logger, "the disk is nearly full: free some space. This leader \
+                refused a command that does not fit"; "bytes" => size, "free" => free,
+                "reserve" => reserve);
+        }
+        backpressure::record_refusal(core, size);
+        self.refuse_first(1, error);
+    }
+
+    /// Refuses up to `count` queued proposals. One whose earlier copy may have been applied is
+    /// parked instead, because a later retry can still determine its outcome.
+    fn refuse_first(&mut self, count: usize, error: impl Fn() -> Error) {
+        for p in self.queue.drain(..count.min(self.queue.len())) {
+            if p.reply.is_in_doubt() && self.own.number_of(&p).is_some() {
+                self.parked.push(p);
+            } else {
+                p.reply.send(Err(error()));
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+#[expect(clippy::unwrap_used, reason = "tests")]
+mod tests;

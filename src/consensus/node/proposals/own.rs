@@ -1,0 +1,211 @@
+//! This node's session: sequence numbers for the retryable commands of its local callers (R23).
+//!
+//! Invariants:
+//! - A command keeps its number while a copy of it may be in flight. If it certainly had no effect,
+//!   it gets a new one.
+//! - This node never retries a number below `settled`.
+//! - The caller of an open command is answered as soon as the local Store applies the command, even
+//!   if the response of the leader is lost.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use super::super::event::{Again, Applied, Proposal};
+use crate::base::pb;
+use crate::call::reply::Reply;
+use crate::error::Error;
+use crate::types::RaftId;
+use crate::types::sessions::{Sender, SessionId, Sessions};
+
+/// This node's deduplication session, which numbers its retryable commands. Each restart begins a
+/// new session.
+#[derive(Debug)]
+pub(in crate::consensus::node) struct Own {
+    session: SessionId,
+    next: u64,
+    /// The replies for commands that were forwarded or whose outcome is unknown, by number.
+    open: BTreeMap<u64, Reply<Applied>>,
+    /// The first sequence number of each entry that this node has appended and that is not yet
+    /// known to be applied or lost.
+    appended: BTreeSet<u64>,
+    /// The cluster has seen a newer session of this node, because the data directory was restored
+    /// from a copy. No command is retried until the next restart.
+    ended: bool,
+}
+
+impl Own {
+    pub(in crate::consensus::node) fn new(session: SessionId) -> Self {
+        let (open, appended) = (BTreeMap::new(), BTreeSet::new());
+        Self { session, next: 1, open, appended, ended: false }
+    }
+
+    #[cfg(feature = "groups")]
+    pub(super) fn is_idle(&self) -> bool {
+        self.open.is_empty()
+    }
+
+    /// The raft id of this node.
+    pub(in crate::consensus::node) fn origin(&self) -> RaftId {
+        self.session.origin
+    }
+
+    /// Assigns the next sequence number to a retryable command.
+    pub(super) fn number(&mut self, proposal: &mut Proposal) {
+        if proposal.again == Again::Allowed && !self.ended {
+            proposal.again = Again::Own(self.next);
+            self.next += 1;
+        }
+    }
+
+    /// The session data that is attached to this node's commands.
+    pub(super) fn sender(&self) -> Sender {
+        Sender { session: self.session, settled: self.settled() }
+    }
+
+    /// The lowest number that this node may still retry.
+    fn settled(&self) -> u64 {
+        let open = self.open.first_key_value().map(|(number, _)| *number);
+        let appended = self.appended.first().copied();
+        open.into_iter().chain(appended).fold(self.next, u64::min)
+    }
+
+    /// The sequence number of a command, if it belongs to this session.
+    pub(super) fn number_of(&self, proposal: &Proposal) -> Option<u64> {
+        match &proposal.again {
+            Again::Own(number) => Some(*number),
+            Again::Of(sender, number) if sender.session == self.session => Some(*number),
+            Again::Of(..) | Again::Allowed | Again::Never => None,
+        }
+    }
+
+    /// Assigns sequence numbers to the commands that are forwarded to the leader. Keeps a second
+    /// reply handle for each, so that the local Store can answer if the leader's response is lost.
+    pub(super) fn forward(&mut self, proposals: &mut [Proposal]) {
+        let sender = Arc::new(self.sender());
+        for proposal in proposals {
+            self.number(proposal);
+            self.keep(proposal);
+            if let Some(number) = self.number_of(proposal) {
+                proposal.again = Again::Of(sender.clone(), number);
+            }
+        }
+    }
+
+    fn keep(&mut self, proposal: &mut Proposal) {
+        if let Some(number) = self.number_of(proposal) {
+            self.open.entry(number).or_insert_with(|| proposal.reply.twin());
+        }
+    }
+
+    /// The leader has refused a command or has not responded. Returns the command if it must be
+    /// retried.
+    pub(super) fn requeue(&mut self, mut proposal: Proposal) -> Option<Proposal> {
+        let Some(number) = self.number_of(&proposal) else { return Some(proposal) };
+        if !proposal.reply.is_in_doubt() {
+            self.open.remove(&number);
+            proposal.again = Again::Allowed;
+            return Some(proposal);
+        }
+        if self.ended {
+            let why = "the cluster has seen a later start of this node (was its data directory \
+                restored from a copy?), so commands are not retried until this node restarts";
+            proposal.reply.send(Err(Error::unknown(why)));
+            return None;
+        }
+        if self.is_applied(&proposal) {
+            proposal.reply.leave_to_twin();
+            return None;
+        }
+        Some(proposal)
+    }
+
+    /// Whether the local Store has applied a queued command, or is about to.
+    pub(super) fn is_applied(&self, proposal: &Proposal) -> bool {
+        self.number_of(proposal).is_some_and(|number| !self.open.contains_key(&number))
+    }
+
+    /// A snapshot covers the entry of this command. Returns the command if it must be retried, None
+    /// if the snapshot includes it, and `Err` if it is not retryable.
+    pub(super) fn cover(
+        &mut self,
+        mut proposal: Proposal,
+        sessions: &Sessions,
+    ) -> Result<Option<Proposal>, Proposal> {
+        let Some(number) = self.number_of(&proposal).filter(|_| !self.ended) else {
+            return Err(proposal);
+        };
+        if sessions.has(self.session, number) {
+            proposal.reply.leave_to_twin();
+            return Ok(None);
+        }
+        proposal.reply.doubt();
+        self.keep(&mut proposal);
+        Ok(Some(proposal))
+    }
+
+    /// A snapshot with these sessions was installed, so the local Store will never apply the
+    /// commands that it includes. Their callers can only get the leader's response.
+    pub(super) fn on_snapshot(&mut self, sessions: &Sessions) {
+        self.detect_newer_start(sessions);
+        let held = |number: &u64| sessions.has(self.session, *number);
+        let numbers: Vec<u64> = self.open.keys().copied().filter(held).collect();
+        for number in numbers {
+            self.open.remove(&number).into_iter().for_each(Reply::leave_to_twin);
+        }
+    }
+
+    /// Records that this node has appended an entry with these commands, which may need a retry
+    /// until the entry is applied or lost. Returns their first sequence number, to be passed to
+    /// [`Own::forget`] then.
+    pub(super) fn append(&mut self, proposals: &[Proposal]) -> Option<u64> {
+        let mut numbers = proposals.iter().filter_map(|p| self.number_of(p));
+        let first = numbers.find(|number| !self.open.contains_key(number))?;
+        self.appended.insert(first);
+        Some(first)
+    }
+
+    /// Stops tracking an appended entry, because it was applied or lost. `first` is its first
+    /// sequence number.
+    pub(super) fn forget(&mut self, first: Option<u64>) {
+        if let Some(first) = first {
+            self.appended.remove(&first);
+        }
+    }
+
+    /// Takes the reply for a command that another node has appended. Usually the caller already has
+    /// the leader's response, and the reply goes nowhere.
+    pub(in crate::consensus::node) fn take_reply(
+        &mut self,
+        run: &pb::Run,
+        offset: usize,
+    ) -> Reply<Applied> {
+        let SessionId { origin, start, token } = self.session;
+        let own = (run.origin, run.start, run.token) == (origin, start, token);
+        let number = run.first.saturating_add(offset as u64);
+        let reply = if own { self.open.remove(&number) } else { None };
+        reply.filter(|reply| !reply.is_closed()).unwrap_or_else(Reply::to_nobody)
+    }
+
+    /// Stops tracking a command, because it is being applied or the node is stopping.
+    pub(super) fn close(&mut self, proposal: &Proposal) {
+        self.number_of(proposal).into_iter().for_each(|number| drop(self.open.remove(&number)));
+    }
+
+    /// Stops tracking the commands of an entry that this node has appended, because they are being
+    /// applied.
+    pub(super) fn close_all(&mut self, proposals: &[Proposal]) {
+        if !self.open.is_empty() {
+            proposals.iter().for_each(|p| self.close(p));
+        }
+    }
+
+    /// Drops the replies of callers that have been answered or have timed out.
+    pub(super) fn sweep(&mut self) {
+        self.open.retain(|_, reply| !reply.is_closed());
+    }
+
+    /// Ends this session if the cluster has seen a newer one of this node.
+    pub(in crate::consensus::node) fn detect_newer_start(&mut self, sessions: &Sessions) {
+        self.ended |= sessions.has_ended(self.session);
+    }
+}

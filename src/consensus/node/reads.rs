@@ -1,0 +1,293 @@
+//! Linearizable reads by ReadIndex (Raft thesis, section 6.4). Many reads share one round. In each
+//! round the leader broadcasts a heartbeat, and the engine counts the quorum of responses
+//! (`read_only` in raft-rs). [`Reads::on_quorum_confirmed`] receives the result.
+//!
+//! Invariants:
+//! - Every round, including retries, has a context that is never used again (H3).
+//! - A round begins only when a leader can answer (H4). It is retried if the answer is late or the
+//!   term or the leader changes.
+//! - A read is served after everything up to its index has been *emitted* to the Store, whose queue
+//!   is first-in, first-out (R15).
+
+use std::collections::BTreeMap;
+
+use super::context::ReadContext;
+use super::core::Core;
+use super::effect::{Effect, Job};
+use super::event::{Freshness, Read};
+use crate::base::zoo::{self, Bug};
+use crate::error::Error;
+use crate::types::{Index, RaftId};
+
+/// The maximum number of ReadIndex rounds in flight. Each one broadcasts a heartbeat. Further reads
+/// wait for the next round.
+const MAX_ROUNDS: usize = 4;
+
+/// The adaptive timeout of a ReadIndex round, in ticks. It doubles after each timeout, and is never
+/// shorter than the last round took. Otherwise reads would never succeed with long round trips.
+#[derive(Debug)]
+pub(super) struct RoundTimeout {
+    least: u64,
+    most: u64,
+    ticks: u64,
+}
+
+impl RoundTimeout {
+    /// Whether the answer to a round that began at the tick `started` is late.
+    pub(super) fn is_over(&self, started: u64, now: u64) -> bool {
+        started.saturating_add(self.ticks) < now
+    }
+
+    pub(super) fn grow(&mut self) {
+        self.ticks = self.most.min(2 * self.ticks);
+    }
+
+    pub(super) fn took(&mut self, ticks: u64) {
+        self.ticks = (ticks + self.least).min(self.most);
+    }
+}
+
+/// The reads that wait for a round, for its quorum, or for the Store to reach their read index.
+#[derive(Debug)]
+pub(super) struct Reads {
+    pub(super) timeout: RoundTimeout,
+    /// The context that was used last.
+    context: ReadContext,
+    queue: Vec<Read>,
+    rounds: Vec<Round>,
+    ready: BTreeMap<Index, Vec<Read>>,
+}
+
+#[derive(Debug)]
+struct Round {
+    context: ReadContext,
+    started: u64,
+    reads: Vec<Read>,
+}
+
+impl Reads {
+    /// `nonce` is unique to this run of the node. `least` and `most` bound the timeout of a round,
+    /// in ticks.
+    pub(super) fn new(raft_id: RaftId, nonce: u64, least: u64, most: u64) -> Self {
+        let timeout = RoundTimeout { least, most: most.max(least), ticks: least };
+        let context = ReadContext { raft_id, nonce, counter: 0 };
+        Self { timeout, context, queue: Vec::new(), rounds: Vec::new(), ready: BTreeMap::new() }
+    }
+
+    /// The number that distinguishes the contexts of this run from those of earlier runs.
+    pub(super) fn nonce(&self) -> u64 {
+        self.context.nonce
+    }
+
+    /// Whether no read waits.
+    #[cfg(feature = "groups")]
+    pub(super) fn is_idle(&self) -> bool {
+        self.queue.is_empty() && self.rounds.is_empty() && self.ready.is_empty()
+    }
+
+    /// Takes a read. Returns it if it can be served at once.
+    pub(super) fn push(&mut self, read: Read, emitted: Index) -> Option<Read> {
+        match read.freshness {
+            Freshness::Stale => return Some(read),
+            Freshness::AtLeast(index) if index <= emitted || zoo::has(Bug::ReadTooEarly) => {
+                return Some(read);
+            }
+            Freshness::AtLeast(index) => self.ready.entry(index).or_default().push(read),
+            Freshness::Linearizable => self.queue.push(read),
+        }
+        None
+    }
+
+    /// Begins a round with all queued reads and returns its context. None if no read is queued or
+    /// too many rounds are in flight.
+    fn start_round(&mut self, tick: u64) -> Option<ReadContext> {
+        if self.queue.is_empty() || self.rounds.len() >= MAX_ROUNDS {
+            return None;
+        }
+        let context = self.fresh_context();
+        let reads = std::mem::take(&mut self.queue);
+        self.rounds.push(Round { context, started: tick, reads });
+        Some(context)
+    }
+
+    /// A new context, also for rounds that do not serve reads.
+    pub(super) fn fresh_context(&mut self) -> ReadContext {
+        if !zoo::has(Bug::ReadContextReused) {
+            self.context.counter += 1;
+        }
+        self.context
+    }
+
+    /// A quorum has confirmed the leader for this round. Its reads may be served once the Store has
+    /// applied `index`, the read index.
+    pub(super) fn on_quorum_confirmed(&mut self, context: &ReadContext, index: Index, tick: u64) {
+        if let Some(i) = self.rounds.iter().position(|r| r.context == *context) {
+            let round = self.rounds.remove(i);
+            self.timeout.took(tick.saturating_sub(round.started));
+            append(self.ready.entry(index).or_default(), round.reads);
+        }
+    }
+
+    /// Takes the reads that may be served now that all entries up to the index `emitted` are queued
+    /// for the Store.
+    fn take_ready(&mut self, emitted: Index) -> Vec<Read> {
+        let mut out = Vec::new();
+        while let Some(slot) = self.ready.first_entry().filter(|s| *s.key() <= emitted) {
+            append(&mut out, slot.remove());
+        }
+        out
+    }
+
+    /// Starts ReadIndex rounds for the queued reads. The engine drops a request that it cannot
+    /// answer yet, so none is made before then (H4).
+    pub(super) fn request_index(&mut self, core: &mut Core) {
+        if self.queue.is_empty() {
+            return;
+        }
+        let has_leader = core.raw.raft.leader_id != 0 && core.membership.is_some();
+        let can_answer = if core.is_leader() { core.is_established_leader() } else { has_leader };
+        while can_answer && let Some(context) = self.start_round(core.tick) {
+            if zoo::has(Bug::ReadUnconfirmed) && core.is_leader() {
+                self.on_quorum_confirmed(&context, core.commit(), core.tick);
+                continue;
+            }
+            core.raw.read_index(context.encode());
+        }
+    }
+
+    /// Hands reads to the Store once all entries up to their read index are queued for it (R15).
+    pub(super) fn serve(&mut self, core: &mut Core) {
+        if self.ready.is_empty() {
+            return;
+        }
+        let emitted = if zoo::has(Bug::ReadAtCommit) { core.commit() } else { core.store.emitted };
+        let reads = self.take_ready(emitted);
+        if !reads.is_empty() {
+            core.queue_for_store(Effect::Store(Job::Query(reads)));
+        }
+    }
+
+    /// Refuses the reads that wait for entries which this follower has no disk space for (R19).
+    pub(super) fn refuse_beyond_log(&mut self, core: &Core) {
+        let node = core.identity.node_id;
+        for read in self.ready.split_off(&(core.last_index() + 1)).into_values().flatten() {
+            let reason = format!(
+                "the disk of node {node} is full, so it misses new commands and cannot answer this \
+                 read; free some space there, or ask another node"
+            );
+            read.reply.send(Err(Error::NotReady { reason }));
+        }
+    }
+
+    /// Requeues the reads of ReadIndex rounds that have timed out. Returns whether there were any.
+    pub(super) fn retry_late(&mut self, now: u64) -> bool {
+        let late = self.rounds.extract_if(.., |r| self.timeout.is_over(r.started, now)).collect();
+        self.requeue(late)
+    }
+
+    /// Queues the reads of all rounds again.
+    pub(super) fn retry_all(&mut self) {
+        let all = std::mem::take(&mut self.rounds);
+        self.requeue(all);
+    }
+
+    fn requeue(&mut self, rounds: Vec<Round>) -> bool {
+        let any = !rounds.is_empty();
+        if zoo::has(Bug::ReadAskedOnce) {
+            self.rounds.extend(rounds);
+            return false;
+        }
+        self.queue.extend(rounds.into_iter().flat_map(|round| round.reads));
+        any
+    }
+
+    /// Drops reads whose callers have timed out.
+    pub(super) fn sweep(&mut self) {
+        let alive = |r: &Read| !r.reply.is_closed();
+        self.queue.retain(alive);
+        self.rounds.iter_mut().for_each(|round| round.reads.retain(alive));
+        self.ready.retain(|_, reads| {
+            reads.retain(alive);
+            !reads.is_empty()
+        });
+    }
+
+    /// Drops every read. Dropping a read answers its caller.
+    pub(super) fn clear(&mut self) {
+        self.queue.clear();
+        self.rounds.clear();
+        self.ready.clear();
+    }
+}
+
+/// Needs no allocation in the usual case that `to` is empty.
+fn append(to: &mut Vec<Read>, reads: Vec<Read>) {
+    if to.is_empty() { *to = reads } else { to.extend(reads) }
+}
+
+#[cfg(test)]
+#[expect(clippy::unwrap_used, reason = "tests")]
+mod tests {
+    use super::*;
+    use crate::call::reply::Reply;
+
+    fn read(freshness: Freshness) -> Read {
+        Read { query: None, freshness, reply: Reply::to_nobody() }
+    }
+
+    #[test]
+    fn h3_every_attempt_has_a_fresh_context() {
+        let mut reads = Reads::new(1, 7, 2, 10);
+        assert!(reads.push(read(Freshness::Linearizable), 0).is_none());
+        let first = reads.start_round(0).unwrap();
+        reads.retry_all();
+        let second = reads.start_round(1).unwrap();
+        assert_ne!(first, second);
+        reads.on_quorum_confirmed(&first, 3, 1);
+        assert!(reads.take_ready(9).is_empty(), "the answer to a withdrawn round counts nothing");
+        reads.on_quorum_confirmed(&second, 3, 1);
+        assert!(reads.take_ready(2).is_empty());
+        assert_eq!(reads.take_ready(3).len(), 1);
+    }
+
+    /// An answer that takes longer than the first timeout arrives in time after some retries. Later
+    /// answers arrive in time at the first try.
+    #[test]
+    fn a_slow_answer_is_waited_for_longer() {
+        let mut reads = Reads::new(1, 7, 2, 10);
+        let (takes, mut asked, mut tick) = (7, Vec::new(), 0);
+        for needed in [3, 1] {
+            assert!(reads.push(read(Freshness::Linearizable), 0).is_none());
+            let mut tries = 0;
+            while reads.take_ready(9).is_empty() {
+                if let Some(context) = reads.start_round(tick) {
+                    asked.push((tick + takes, context));
+                    tries += 1;
+                }
+                tick += 1;
+                for (_, context) in asked.extract_if(.., |(at, _)| *at == tick) {
+                    reads.on_quorum_confirmed(&context, 3, tick);
+                }
+                if reads.retry_late(tick) {
+                    reads.timeout.grow();
+                }
+                assert!(tick < 100, "it never comes");
+            }
+            assert_eq!(tries, needed);
+        }
+        reads.timeout.took(0);
+        assert_eq!(reads.timeout.ticks, 2, "and no longer than needed");
+    }
+
+    #[test]
+    fn reads_share_a_round_and_rounds_are_bounded() {
+        let mut reads = Reads::new(1, 7, 2, 10);
+        for round in 0..=MAX_ROUNDS {
+            for _ in 0..10 {
+                assert!(reads.push(read(Freshness::Linearizable), 0).is_none());
+            }
+            assert_eq!(reads.start_round(0).is_some(), round < MAX_ROUNDS);
+        }
+        assert!(reads.push(read(Freshness::AtLeast(5)), 5).is_some());
+    }
+}

@@ -1,0 +1,314 @@
+//! Startup: builds a running node from the state on disk (R7, R8, H8).
+
+use raft_rs::{RawNode, ReadOnlyOption};
+
+use super::Node;
+use super::comparison::Comparer;
+use super::core::{Core, StoreQueue};
+use super::effect::{Effect, Job};
+use super::election::Election;
+use super::limits::Limits;
+use super::proposals::Proposals;
+use super::reads::Reads;
+use super::report::Published;
+use super::sessions::SessionLog;
+use super::snapshots::Snapshots;
+use super::versions;
+use crate::base::protocol;
+use crate::base::zoo::{self, Bug};
+use crate::config::{Checks, Config};
+use crate::error::Error;
+use crate::storage::log::SnapshotRecord;
+use crate::storage::log::cache::LogCache;
+use crate::types::digest::Program;
+use crate::types::sessions::{SessionId, Sessions};
+use crate::types::{Entry, HardState, Identity, Index, Membership, Position, RaftId, SnapshotMeta};
+
+/// The state from which a node starts.
+#[derive(Debug)]
+pub(crate) struct Boot {
+    /// The identity of the data directory. Its `cluster` is Some.
+    pub(crate) identity: Identity,
+    pub(crate) hard_state: HardState,
+    pub(crate) compacted: Position,
+    pub(crate) entries: Vec<Entry>,
+    /// The newest membership record. None if the node has joined but has not received its first
+    /// snapshot.
+    pub(crate) membership: Option<Membership>,
+    /// The newest snapshot record and the metadata of its file.
+    pub(crate) snapshot: Option<(SnapshotRecord, SnapshotMeta)>,
+    /// The newest snapshot cannot be read, so the node takes another one at once.
+    pub(crate) snapshot_lost: bool,
+    /// The result of `Store::applied`.
+    pub(crate) store_applied: Option<Index>,
+    pub(crate) dropped_tail: Option<String>,
+    /// The deduplication sessions as of `compacted`, the last entry dropped from the log.
+    pub(crate) sessions: Sessions,
+    /// The newest protocol version that this program reads. It differs only in tests from
+    /// [`protocol::NEWEST`].
+    pub(crate) speaks: u32,
+    /// A random number for this run. Only this reliably distinguishes two runs: a directory that
+    /// was restored from a copy repeats its boot counter, and `Config::seed` may be fixed (R23,
+    /// H3).
+    pub(crate) token: u64,
+}
+
+impl Boot {
+    fn last(&self) -> Position {
+        self.entries.last().map_or(self.compacted, |e| Position { index: e.index, term: e.term })
+    }
+
+    /// The snapshot that the Store must restore before it applies anything. None if it needs none.
+    fn install(&self) -> Option<SnapshotMeta> {
+        let (record, meta) = self.snapshot.as_ref()?;
+        let held = self.store_applied.unwrap_or(0);
+        if zoo::has(Bug::RestoreForgotten) && record.installing {
+            return None;
+        }
+        record.is_needed(held, self.compacted).then(|| meta.clone())
+    }
+
+    /// The index up to which the Store holds everything after it has restored `install`.
+    fn store_floor(&self, install: Option<&SnapshotMeta>) -> Result<Index, Error> {
+        let floor = match install {
+            Some(meta) => meta.position.index,
+            // Index 1 is the bootstrap entry, which holds no commands. So an empty Store already
+            // holds everything up to it.
+            None => self.store_applied.unwrap_or(0).max(self.compacted.index.min(1)),
+        };
+        if floor < self.compacted.index {
+            return Err(Error::unusable_log(format!(
+                "the log begins above index {}, but the state only reaches index {floor}: a \
+                 snapshot is missing. Restore the whole data directory from a single backup. Start \
+                 with an empty one only if other members are running",
+                self.compacted.index
+            )));
+        }
+        Ok(floor)
+    }
+
+    /// Refuses to start if the cluster uses a protocol version that this program cannot read, or a
+    /// newer version of the user's program. The built-in log detects the former earlier.
+    fn check_versions(&self, config: &Config) -> Result<(), Error> {
+        let version = self.membership.as_ref().map_or(protocol::OLDEST, |m| m.protocol);
+        if version > self.speaks {
+            let reason = protocol::too_new(version, self.speaks, protocol::Release::of(version));
+            return Err(Error::unusable_log(format!("its membership record {reason}")));
+        }
+        let program = self.sessions.program();
+        if config.program_version < program {
+            return Err(versions::too_old(config.program_version, program));
+        }
+        Ok(())
+    }
+
+    /// Moves the entries and the snapshot into a new engine.
+    fn take_engine(
+        &mut self,
+        config: &Config,
+        hs: HardState,
+        logger: &slog::Logger,
+    ) -> Result<RawNode<LogCache>, Error> {
+        let conf_state = self.membership.as_ref().map(|m| m.conf_state.clone()).unwrap_or_default();
+        let (entries, meta) =
+            (std::mem::take(&mut self.entries), self.snapshot.take().map(|(_, meta)| meta));
+        let mut cache = LogCache::new(self.compacted, entries, hs, &conf_state, meta);
+        if self.snapshot_lost {
+            cache.lose_snapshot();
+        }
+        let settings = engine_config(config, self.raft_id()?, self.compacted.index);
+        RawNode::new(&settings, cache, &crate::base::logger::for_engine(logger))
+            .map_err(|e| Error::Internal { part: "engine", reason: e.to_string() })
+    }
+
+    fn raft_id(&self) -> Result<RaftId, Error> {
+        let reason = || "the node was started before it had created or joined a cluster".to_owned();
+        let raft_id = self.identity.cluster.map(|(_, raft_id)| raft_id);
+        raft_id.ok_or_else(|| Error::Internal { part: "node", reason: reason() })
+    }
+
+    /// The hard state, with the commit index raised to everything that is known to be committed
+    /// (R4).
+    fn loaded(&self, known: Index) -> HardState {
+        let mut hs = self.hard_state;
+        if !zoo::has(Bug::CommitBelowApplied) {
+            hs.commit = hs.commit.max(known).max(self.compacted.index);
+        }
+        if zoo::has(Bug::VoteForgotten) {
+            hs.vote = 0;
+        }
+        hs
+    }
+}
+
+/// A number that is unique to this run of this data directory.
+fn nonce(identity: &Identity, token: u64) -> u64 {
+    let bytes = identity.incarnation.to_bytes();
+    let incarnation = u64::from_le_bytes(bytes.first_chunk::<8>().copied().unwrap_or_default());
+    incarnation ^ identity.boot.rotate_left(32) ^ token
+}
+
+impl Node {
+    /// Starts a node from the state on disk. The engine returns the committed entries above
+    /// `applied` again; those that the membership or the Store already holds are skipped.
+    ///
+    /// # Errors
+    /// If that state is inconsistent. The error includes the remedy.
+    pub(crate) fn new(
+        config: &Config,
+        mut boot: Boot,
+        seed: u64,
+        logger: &slog::Logger,
+    ) -> Result<Self, Error> {
+        let raft_id = boot.raft_id()?;
+        boot.check_versions(config)?;
+        let install = boot.install();
+        let store_floor = boot.store_floor(install.as_ref())?;
+        let hs = boot.loaded(boot.membership.as_ref().map_or(0, |m| m.index).max(store_floor));
+        check_loaded(&hs, boot.last())?;
+        // The engine replays the whole log, because the sessions are rebuilt from it (R23).
+        let applied = boot.compacted.index;
+        let installing = boot.snapshot.as_ref().is_some_and(|(record, _)| record.installing);
+        let snapshots = Snapshots::new(boot.snapshot.as_ref().map(|(_, meta)| meta));
+        let raw = boot.take_engine(config, hs, logger)?;
+        let limits = Limits::new(config, boot.speaks);
+        let token = if zoo::has(Bug::TokenFromSeed) { seed } else { boot.token };
+        let (start, nonce) = (boot.identity.boot, nonce(&boot.identity, token));
+        let mut node = Self {
+            inbound: Default::default(),
+            proposals: Proposals::new(SessionId { origin: raft_id, start, token }),
+            reads: Reads::new(raft_id, nonce, 2 * limits.heartbeat_tick, limits.election_tick),
+            changes: Default::default(),
+            leadership: Default::default(),
+            failover: Default::default(),
+            eviction: Default::default(),
+            resync: Default::default(),
+            scrub: Default::default(),
+            apply_progress: Default::default(),
+            timers: Default::default(),
+            vitals: Default::default(),
+            comparer: Comparer::new(nonce, install.as_ref().map(|meta| meta.position.index)),
+            published: Published::new(boot.dropped_tail.unwrap_or_default()),
+            checked: Default::default(),
+            core: Core {
+                raw,
+                logger: logger.clone(),
+                config: config.clone(),
+                checks: Checks::default(),
+                identity: boot.identity,
+                tick: 0,
+                clock: 0,
+                membership: boot.membership,
+                sessions: SessionLog::new(boot.sessions, applied, snapshots.newest(), config),
+                replacements: Default::default(),
+                election: Election::new(seed),
+                peers: Default::default(),
+                minority: Vec::new(),
+                pipeline: Default::default(),
+                logged: hs,
+                logged_protocol: 0,
+                store: StoreQueue::new(applied, store_floor, boot.store_applied.is_some()),
+                disk: Default::default(),
+                hosting: Default::default(),
+                out: Vec::new(),
+                spares: Default::default(),
+                spare_proposed: Default::default(),
+                spare_runs: Default::default(),
+                status_changed: true,
+                stopping: false,
+                failed: false,
+                limits,
+            },
+            snapshots,
+        };
+        node.first_steps(install, installing);
+        Ok(node)
+    }
+
+    /// Enables log eviction, for a log that can read entries back: `window` bytes of applied
+    /// entries stay in memory (R28).
+    pub(crate) fn with_window(mut self, window: Option<u64>) -> Self {
+        self.core.limits.eviction_window = window;
+        self
+    }
+
+    /// Sets how this node compares its replica with the others (R33).
+    pub(crate) fn with_checks(mut self, checks: Checks, program: Program) -> Self {
+        self.core.checks = checks;
+        self.comparer.set_program(&self.core, program);
+        self
+    }
+
+    /// `unfinished`: the log records `install` as being installed.
+    fn first_steps(&mut self, install: Option<SnapshotMeta>, unfinished: bool) {
+        let core = &mut self.core;
+        self.proposals.own.detect_newer_start(&core.sessions.current);
+        core.out.extend(core.membership.clone().map(Box::new).map(Effect::SetPeers));
+        if let Some(meta) = install {
+            (core.store.installing, core.store.applied) = (Some(meta.position.index), 0);
+            core.queue_for_store(Effect::Store(Job::Install { meta: Box::new(meta) }));
+        }
+        // Committed entries are applied before the first tick, because a campaign would load them
+        // all. If one cannot be applied, the node stops: the Store would miss that entry.
+        while !self.core.failed && self.core.raw.has_ready() {
+            self.take_ready();
+        }
+        let core = &mut self.core;
+        if let Some(index) = core.store.installing.filter(|_| unfinished) {
+            super::resync::finish_compaction(core, index);
+        }
+        // No other node can lead, so waiting for the election timeout would only delay startup.
+        if core.is_sole_voter()
+            && core.raw.raft.promotable()
+            && core.awaits_members().is_none()
+            && let Err(error) = core.raw.campaign()
+        {
+            slog::warn!(core.logger, "cannot campaign yet"; "reason" => %error);
+        }
+        self.observe_role();
+    }
+}
+
+/// Checks that the loaded hard state is consistent with the end of the log (H8).
+fn check_loaded(hs: &HardState, last: Position) -> Result<(), Error> {
+    if hs.commit > last.index {
+        return Err(Error::unusable_log(format!(
+            "the log ends at index {}, but index {} is known to be committed: the log is behind \
+             the state. Restore the whole data directory from a single backup, or remove this node \
+             from the cluster and rejoin with an empty directory",
+            last.index, hs.commit
+        )));
+    }
+    if last.term > hs.term {
+        return Err(Error::unusable_log(format!(
+            "the log holds term {}, but the recorded term is {}: the data directory is damaged. \
+             Remove this node from the cluster and rejoin with an empty directory",
+            last.term, hs.term
+        )));
+    }
+    Ok(())
+}
+
+fn engine_config(c: &Config, id: u64, applied: Index) -> raft_rs::Config {
+    raft_rs::Config {
+        id,
+        election_tick: c.election_tick,
+        heartbeat_tick: c.heartbeat_tick,
+        applied,
+        max_size_per_msg: c.max_size_per_msg,
+        max_inflight_msgs: c.max_inflight_msgs,
+        check_quorum: true,
+        pre_vote: true,
+        read_only_option: match zoo::has(Bug::ReadByLease) {
+            true => ReadOnlyOption::LeaseBased,
+            false => ReadOnlyOption::Safe,
+        },
+        // Followers learn the commit index from the next append or heartbeat.
+        skip_bcast_commit: true,
+        // No limit in the engine, which would refuse whole batches. The node's own limit on pending
+        // requests bounds how much is queued.
+        max_uncommitted_size: raft_rs::NO_LIMIT,
+        max_committed_size_per_ready: c.max_committed_size_per_ready,
+        ..raft_rs::Config::default()
+    }
+}

@@ -1,0 +1,226 @@
+//! The health data that members attach to Raft messages.
+//!
+//! - In every version, a heartbeat response carries the sender's applied index, disk state and
+//!   versions, and a heartbeat carries the leader's health level (`HeartbeatExtra`).
+//! - From protocol version 3 on, a member also sends a [`Report`] of its clock, its failing links
+//!   and its snapshots, and heartbeats carry the clock problems that the leader has found.
+//! - Members of release 0.3 or later compare their replicas in any version (`comparison`).
+//!
+//! A member reports with each vote, so that a new leader knows the clocks of a quorum at once.
+//! After that it reports with each response to a periodic heartbeat, and once per tick.
+
+use prost::Message as _;
+
+use super::clocks::{self, Findings};
+use super::comparison::Comparer;
+use super::comparison::wire::{Answer, Question};
+use super::core::Core;
+use super::event::Links;
+use super::peers::{MAX_LISTED, Received, Report, Versions};
+use crate::base::protocol::{VITALS, or_oldest};
+use crate::status::Level;
+use crate::status::alarm::{Alarm, Kind};
+use crate::types::{HeartbeatExtra, Message, MessageType, RaftId, Term};
+
+/// For how many election timeouts a former leader reports that its followers could not forward
+/// calls to it. The report expires, because only leading again can show that the problem is fixed.
+/// The period doubles each time the problem recurs.
+const UNCALLABLE_TIMEOUTS: u64 = 300;
+const MAX_DOUBLINGS: u32 = 8;
+
+/// `HeartbeatExtra::health` in a response: the sender is low on disk space or file descriptors.
+const DISK_LOW: u32 = 4;
+
+/// `HeartbeatExtra::health` in a heartbeat, for each health level.
+const LEVELS: [(u32, Level); 4] =
+    [(1, Level::Healthy), (2, Level::Degraded), (3, Level::AtRisk), (4, Level::Unavailable)];
+
+/// The bytes of `Message::vitals`. Earlier releases ignore them.
+#[derive(Clone, PartialEq, prost::Message)]
+struct Attachment {
+    #[prost(message, optional, tag = "1")]
+    report: Option<Report>,
+    #[prost(message, optional, tag = "2")]
+    findings: Option<Findings>,
+    #[prost(message, optional, tag = "3")]
+    question: Option<Question>,
+    #[prost(message, optional, tag = "4")]
+    answer: Option<Answer>,
+}
+
+/// What this node reports about itself, and what its leader reports about the cluster.
+#[derive(Debug, Default)]
+pub(super) struct Vitals {
+    /// The failing links of this node.
+    pub(super) links: Links,
+    /// The tick and the receiver of this node's last report.
+    sent: (u64, RaftId),
+    /// The clock problems that the leader, possibly this node, has found.
+    findings: Findings,
+    /// The health level in the last heartbeat, and the term of that heartbeat.
+    leader_health: Option<(Term, Level)>,
+    /// How often this node has stepped down because its followers could not call it.
+    uncallable_count: u32,
+    /// The tick until which this node reports that its followers could not call it.
+    uncallable_until: u64,
+}
+
+/// The wire form of a health level.
+pub(super) fn encode_level(level: Level) -> u32 {
+    LEVELS.iter().find(|(_, known)| *known == level).map_or(0, |(code, _)| *code)
+}
+
+impl Vitals {
+    /// Attaches this node's health data to an outgoing message.
+    pub(super) fn attach(&mut self, core: &Core, comparer: &mut Comparer, message: &mut Message) {
+        use MessageType as T;
+        let kind = message.inner.get_msg_type();
+        if kind == T::MsgHeartbeatResponse {
+            message.aside = HeartbeatExtra {
+                applied: core.store.applied + 1,
+                health: if core.disk.refuses_commands() { DISK_LOW } else { 0 },
+                protocol: core.limits.protocol,
+                program: core.limits.program,
+            };
+        }
+        let has_findings = kind == T::MsgHeartbeat
+            && self.findings != Findings::default()
+            && core.protocol() >= VITALS;
+        let findings = has_findings.then(|| self.findings.clone());
+        let report = self.report(core, message);
+        let question = comparer.question(core, message.to(), kind);
+        let answer = if kind == T::MsgHeartbeatResponse { comparer.take_answer() } else { None };
+        if report.is_some() || findings.is_some() || question.is_some() || answer.is_some() {
+            let attachment = Attachment { report, findings, question, answer };
+            message.vitals = Some(Box::new(attachment.encode_to_vec().into()));
+        }
+    }
+
+    /// The report for an outgoing message, if one is due.
+    fn report(&mut self, core: &Core, message: &Message) -> Option<Report> {
+        use MessageType as T;
+        let (kind, sent) = (message.inner.get_msg_type(), (core.tick, message.to()));
+        let responds = matches!(kind, T::MsgHeartbeatResponse | T::MsgAppendResponse);
+        // Only periodic heartbeats lack a context. Those of ReadIndex rounds have one.
+        let is_periodic = kind == T::MsgHeartbeatResponse && message.inner.context.is_empty();
+        let is_due =
+            kind == T::MsgRequestVoteResponse || is_periodic || (responds && self.sent != sent);
+        if !is_due || core.protocol() < VITALS {
+            return None;
+        }
+        self.sent = sent;
+        Some(Report {
+            clock: core.clock,
+            calls_fail: self.links.calls_fail,
+            unreached: self.links.unreached.iter().copied().take(MAX_LISTED).collect(),
+            was_uncallable: core.tick < self.uncallable_until,
+            slow_snapshot: core.store.slow_snapshot,
+            snapshot: core.cache().snapshot_meta().map_or(0, |meta| meta.position.index),
+        })
+    }
+
+    /// Records the health data of an incoming message. Bytes that do not decode count as absent.
+    pub(super) fn receive(
+        &mut self,
+        core: &mut Core,
+        comparer: &mut Comparer,
+        from: RaftId,
+        kind: MessageType,
+        extra: HeartbeatExtra,
+        bytes: Option<&[u8]>,
+    ) {
+        let (mut report, mut findings) = (None, None);
+        if let Some(attachment) = bytes.and_then(|bytes| Attachment::decode(bytes).ok()) {
+            (report, findings) = (attachment.report, attachment.findings);
+            if let Some(question) = attachment.question.filter(|_| from == core.raw.raft.leader_id)
+            {
+                comparer.on_question(core, question, kind);
+            }
+            if let Some(answer) = &attachment.answer {
+                comparer.on_answer(core, from, answer);
+            }
+        }
+        if kind == MessageType::MsgHeartbeat {
+            if from == core.raw.raft.leader_id {
+                let level = LEVELS.iter().find(|(code, _)| *code == extra.health);
+                let health = level.map(|(_, level)| (core.term(), *level));
+                let has_changed = std::mem::replace(&mut self.leader_health, health) != health;
+                core.status_changed |= has_changed && !core.hosting.is_hosted();
+                self.set_findings(core, findings.unwrap_or_default());
+            }
+            return;
+        }
+        let is_leader = core.is_leader();
+        let peer = core.peers.entry(from);
+        if kind == MessageType::MsgHeartbeatResponse && is_leader {
+            // The applied index may decrease: a volatile Store is empty after a restart.
+            peer.applied = extra.applied.checked_sub(1).or(peer.applied);
+            peer.disk_low = extra.health == DISK_LOW;
+            let versions = Versions { protocol: or_oldest(extra.protocol), program: extra.program };
+            core.status_changed |= peer.versions.replace(versions) != Some(versions);
+        }
+        if let Some(report) = report {
+            core.status_changed |= peer.calls_fail() != report.calls_fail;
+            peer.report = Some(Received { report, tick: core.tick, clock: core.clock });
+        }
+    }
+
+    /// On a leader, compares the clocks. Without a leader, forgets the last findings.
+    pub(super) fn tick(&mut self, core: &mut Core) {
+        if core.is_leader() {
+            self.set_findings(core, clocks::compare(core));
+        } else if core.raw.raft.leader_id == 0 {
+            self.set_findings(core, Findings::default());
+        }
+    }
+
+    /// This leader steps down because its followers cannot call it.
+    pub(super) fn record_uncallable(&mut self, core: &Core) {
+        self.uncallable_until = core.after_timeouts(UNCALLABLE_TIMEOUTS << self.uncallable_count);
+        self.uncallable_count = MAX_DOUBLINGS.min(self.uncallable_count + 1);
+    }
+
+    /// On a follower, the health level of the cluster, if its leader reports one.
+    pub(super) fn leader_health(&self, core: &Core) -> Option<Level> {
+        let (term, level) = self.leader_health?;
+        (term == core.term() && core.raw.raft.leader_id != 0 && !core.is_leader()).then_some(level)
+    }
+
+    /// A replica falls asleep, so it has the whole log of its leader, if it has one.
+    #[cfg(feature = "groups")]
+    pub(super) fn assume_current(&mut self, core: &Core) {
+        self.leader_health = (core.raw.raft.leader_id != 0).then(|| (core.term(), Level::Healthy));
+    }
+
+    /// The health problems that no field of `Status` shows.
+    pub(super) fn alarms(&self, core: &Core) -> Vec<Alarm> {
+        let mut alarms = self.findings.alarms();
+        // Clocks belong to the nodes, so group 0 reports them once for all.
+        alarms.retain(|alarm| alarm.kind != Kind::ClockSkew || !core.hosting.is_hosted());
+        let fails = |id| core.is_leader() && core.is_active(id) && core.peers[id].calls_fail();
+        alarms.extend(core.members().iter().filter(|m| fails(m.raft_id)).map(|m| Alarm {
+            kind: Kind::MemberCallsFail,
+            node: m.node_id,
+            detail: format!("node {} at {} cannot forward calls to the leader", m.node_id, m.addr),
+        }));
+        alarms
+    }
+
+    fn set_findings(&mut self, core: &mut Core, findings: Findings) {
+        let before = std::mem::replace(&mut self.findings, findings);
+        if before == self.findings {
+            return;
+        }
+        let (before, now) = (before.alarms(), self.findings.alarms());
+        core.status_changed |= before.len() != now.len();
+        let is_new = |a: &&Alarm| !before.iter().any(|b| (a.kind, a.node) == (b.kind, b.node));
+        for alarm in now.iter().filter(is_new).filter(|_| !core.hosting.is_hosted()) {
+            core.status_changed = true;
+            slog::warn!(core.logger, "clock skew detected: check the health of this node";
+                "reason" => &alarm.detail);
+        }
+    }
+}
+
+#[cfg(test)]
+mod released;

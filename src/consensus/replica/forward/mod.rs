@@ -1,0 +1,241 @@
+//! Forwards requests to the leader: what is sent, and what its response means for each caller.
+//!
+//! A [`Forwarding`] is a state machine for one connection attempt and one request at a time. The
+//! host connects, sends [`Forwarding::request`], and passes the result to [`Forwarding::finish`].
+//!
+//! Invariants:
+//! - a request takes effect at most once. It is retried only if it certainly had no effect (R14),
+//!   or if every replica recognises a duplicate (R23). Otherwise its outcome is unknown;
+//! - ordered commands are sent in one request after the other, and none is sent or retried once a
+//!   later one may have been applied.
+
+pub(crate) mod commands;
+#[cfg(test)]
+mod tests;
+
+use std::collections::VecDeque;
+
+use super::{changes, outcomes};
+use crate::base::pb::response::Kind as Answer;
+use crate::base::pb::{self, request::Kind};
+use crate::base::zoo::{self, Bug};
+use crate::call::reply::Reply;
+use crate::consensus::node::effect::Forward;
+use crate::consensus::node::event::{Again, Applied, Changed, Event, Proposal};
+use crate::error::{Error, Leader, Outcome, Result};
+use crate::transport::TransportError;
+use crate::types::{Membership, NodeId};
+
+/// Requests on their way to a leader.
+#[derive(Debug)]
+pub(crate) struct Forwarding {
+    pub(crate) leader: Leader,
+    /// The next request.
+    work: Forward,
+    /// For commands that must stay in order: the batches to send after `work`, one request each.
+    /// None for all other work.
+    later: Option<VecDeque<Vec<Proposal>>>,
+}
+
+/// What the host does after a response.
+#[derive(Debug)]
+pub(crate) enum Next {
+    /// Every caller has its answer.
+    Done,
+    /// Connect again, and send the next request.
+    Send(Forwarding),
+    /// Add these requests to the input of the replica.
+    Retry(Retry),
+}
+
+/// Forwarded requests that had no effect, and that the node handles again to find the leader.
+#[derive(Debug)]
+pub(crate) struct Retry {
+    /// The leader that did not accept them.
+    pub(super) tried: NodeId,
+    pub(crate) events: Vec<Event>,
+}
+
+impl Forwarding {
+    /// Splits work into forwardings that run concurrently, with requests below `message_size`.
+    pub(crate) fn plan(leader: &Leader, work: Forward, message_size: u64) -> Vec<Self> {
+        let new = |work, later| Self { leader: leader.clone(), work, later };
+        let Forward::Propose(proposals) = work else { return vec![new(work, None)] };
+        let split = |proposals| commands::split(proposals, message_size);
+        let (ordered, free): (Vec<_>, Vec<_>) = proposals
+            .into_iter()
+            .partition(|p| p.again == Again::Never && !zoo::has(Bug::OrderIgnored));
+        let (numbered, others) = free.into_iter().partition(is_numbered);
+        let mut ordered = VecDeque::from(split(ordered));
+        let ordered = ordered.pop_front().map(|first| new(Forward::Propose(first), Some(ordered)));
+        let free = split(numbered).into_iter().chain(split(others));
+        free.map(|proposals| new(Forward::Propose(proposals), None)).chain(ordered).collect()
+    }
+
+    /// Builds the next request, and marks it as sent for its callers (`Reply::begin`). None if all
+    /// of them have given up.
+    ///
+    /// The host connects first, so that a caller that times out while the leader is unreachable
+    /// learns that nothing was done.
+    pub(crate) fn request(&mut self) -> Option<Kind> {
+        match &mut self.work {
+            Forward::Propose(proposals) => loop {
+                proposals.retain(|p| p.reply.begin());
+                if !proposals.is_empty() {
+                    return Some(Kind::Propose(commands::pack(proposals)));
+                }
+                *proposals = self.later.as_mut()?.pop_front()?;
+            },
+            Forward::Change { change, reply } => reply.begin().then(|| changes::to_request(change)),
+            Forward::Transfer { to, reply } => {
+                reply.begin().then(|| Kind::Transfer(pb::Transfer { to: to.unwrap_or(0) }))
+            }
+        }
+    }
+
+    /// Whether the request can be sent again, so that the host may stop waiting for the response
+    /// once another node leads. That matters because a leader that hangs or loses power closes no
+    /// connection. Only commands with a sequence number can be sent again safely (R23).
+    pub(crate) fn is_repeatable(&self) -> bool {
+        let Forward::Propose(proposals) = &self.work else { return false };
+        self.later.is_none() && proposals.iter().all(is_numbered)
+    }
+
+    /// Handles the leader's response, or the reason why there is none, and answers each caller
+    /// whose outcome is now final. `membership` is this node's.
+    pub(crate) fn finish(
+        self,
+        response: Result<Answer>,
+        membership: Option<&Membership>,
+        max_entry_size: u64,
+    ) -> Next {
+        let Self { leader, work, later } = self;
+        let events = match (work, later) {
+            (Forward::Propose(proposals), None) => {
+                let answered = commands::answers(proposals, response, max_entry_size).into_iter();
+                answered.filter_map(|(p, a)| outcomes::resolve(p, a)).map(Event::Propose).collect()
+            }
+            (Forward::Propose(current), Some(mut later)) => {
+                let (mut again, in_doubt) =
+                    finish_ordered(commands::answers(current, response, max_entry_size));
+                if again.is_empty()
+                    && !in_doubt
+                    && let Some(next) = later.pop_front()
+                {
+                    let work = Forward::Propose(next);
+                    return Next::Send(Self { leader, work, later: Some(later) });
+                }
+                again.extend(later.into_iter().flatten());
+                if in_doubt {
+                    again.drain(..).for_each(|p| p.reply.send(Err(Error::Dropped)));
+                }
+                Vec::from_iter((!again.is_empty()).then(|| Event::ProposeAll(again)))
+            }
+            (Forward::Change { change, reply }, _) => {
+                let answer = response.and_then(|answer| changed(answer, membership));
+                Vec::from_iter(
+                    retried(reply, answer).map(|reply| Event::Change { change: *change, reply }),
+                )
+            }
+            (Forward::Transfer { to, reply }, _) => {
+                let answer = response.and_then(|answer| match answer {
+                    Answer::Done(_) => Ok(()),
+                    other => Err(unexpected(other, 0)),
+                });
+                Vec::from_iter(retried(reply, answer).map(|reply| Event::Transfer { to, reply }))
+            }
+        };
+        if events.is_empty() { Next::Done } else { Next::Retry(Retry { tried: leader.id, events }) }
+    }
+}
+
+/// Whether another node than `leader` leads now. `leader_id` is from the local status, and is 0 if
+/// no leader is known.
+pub(crate) fn is_replaced(leader: &Leader, leader_id: NodeId) -> bool {
+    leader_id != 0 && leader_id != leader.id
+}
+
+/// What the host reports if it stops waiting for a leader that was replaced.
+pub(crate) fn abandoned() -> Error {
+    Error::unknown("another leader was elected before the old one answered")
+}
+
+/// Converts the result of `Transport::call`.
+///
+/// # Errors
+/// `Unreachable` if the request certainly had no effect, otherwise `Unknown`.
+pub(crate) fn response(
+    leader: &Leader,
+    result: Result<pb::Response, TransportError>,
+) -> Result<Answer> {
+    match result {
+        Ok(response) => response.kind.ok_or_else(|| Error::unknown("the leader's answer is empty")),
+        Err(TransportError::Unreachable { addr, reason }) => {
+            Err(Error::Unreachable { addr, reason })
+        }
+        Err(error @ TransportError::Lost { .. }) => Err(Error::unknown(error.to_string())),
+        // A peer refuses the connection before it reads the request, so the request had no effect.
+        Err(TransportError::Refused(refusal)) => {
+            Err(Error::Unreachable { addr: leader.addr.clone(), reason: refusal.to_string() })
+        }
+    }
+}
+
+/// Answers ordered commands up to the last one that may have been applied. Returns those after it
+/// that can be retried, and whether any outcome is unknown.
+fn finish_ordered(mut answered: Vec<(Proposal, Result<Applied>)>) -> (Vec<Proposal>, bool) {
+    let had_no_effect = |error: &Error| error.outcome() == Outcome::NotApplied;
+    let last = answered.iter().rposition(|(_, answer)| !answer.as_ref().is_err_and(had_no_effect));
+    let refused = answered.split_off(last.map_or(0, |last| last + 1));
+    let mut in_doubt = false;
+    for (proposal, answer) in answered {
+        in_doubt |= answer.as_ref().is_err_and(Error::outcome_unknown);
+        proposal.reply.send(answer);
+    }
+    (refused.into_iter().filter_map(|(p, answer)| outcomes::resolve(p, answer)).collect(), in_doubt)
+}
+
+/// Answers the caller. If the request can be retried, marks it as not sent and returns its reply
+/// handle instead.
+fn retried<T>(reply: Reply<T>, answer: Result<T>) -> Option<Reply<T>> {
+    if answer.as_ref().is_err_and(outcomes::may_retry) && !reply.is_closed() {
+        reply.retract();
+        return Some(reply);
+    }
+    reply.send(answer);
+    None
+}
+
+fn changed(answer: Answer, local: Option<&Membership>) -> Result<Changed> {
+    match answer {
+        // The answer holds only the index. The local membership may lag behind it.
+        Answer::Done(done) => {
+            let mut membership = local.cloned().ok_or_else(|| {
+                Error::unknown("the change took effect, but the members are not known yet")
+            })?;
+            membership.index = membership.index.max(done.index);
+            Ok(Changed { membership, progress: changes::progress(&done) })
+        }
+        Answer::Joined(joined) => joined
+            .membership
+            .ok_or_else(|| "the answer holds no membership".to_owned())
+            .and_then(Membership::from_pb)
+            .map(|membership| Changed::done(&membership))
+            .map_err(Error::unknown),
+        other => Err(unexpected(other, 0)),
+    }
+}
+
+/// The error for a refusal, or for an answer to another kind of request.
+fn unexpected(answer: Answer, limit: u64) -> Error {
+    match answer {
+        Answer::Refused(refused) => outcomes::error(&refused, limit.saturating_add(1), limit),
+        Answer::Info(_) | Answer::Joined(_) | Answer::Proposed(_) | Answer::Done(_) => {
+            Error::unknown("the leader sent a response of the wrong kind")
+        }
+    }
+}
+
+fn is_numbered(proposal: &Proposal) -> bool {
+    matches!(proposal.again, Again::Of(..))
+}

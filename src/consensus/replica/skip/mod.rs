@@ -1,0 +1,394 @@
+//! Decides which commands of an entry in `Config::skip_apply` are skipped, or that the setting is
+//! refused (R32, R35).
+//!
+//! It does no IO: the apply task asks the members for their [`Standing`], and writes the notes.
+//!
+//! The setting names an entry, and the failures of the Stores name the command. A deterministic
+//! Store fails at the same commands everywhere, so all replicas find the same ones. The decision
+//! is not a log entry, because no Store could apply an entry behind the one that stops it.
+//!
+//! Invariants:
+//! - A command is skipped only if a quorum of the voters has failed at its entry, or another
+//!   member has skipped it. A replica that never failed follows the others.
+//! - No skip is decided while a member that answers has applied the command, or is about to try it.
+//! - A node that has failed in a call asks the members about its entries, in every run, until it
+//!   has applied the last one. Only the answers of all members show that an entry is not skipped.
+//! - An entry that release 0.2 can read is skipped whole and without a failure, as 0.2 does it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::suspects::{Culprit, Note};
+use crate::base::zoo::{self, Bug};
+use crate::consensus::node::effect::Committed;
+use crate::error::{Error, Result};
+use crate::types::{Index, NodeId};
+
+/// The first protocol version whose entries every member can skip in part.
+pub(crate) const BY_COMMAND: u32 = 3;
+/// In place of a position: every command of the entry.
+pub(crate) const ALL: u32 = u32::MAX;
+
+/// The positions of commands in an entry, from 1.
+pub(crate) type Positions = BTreeSet<u32>;
+
+/// What a member knows about one entry. Members exchange it before they skip.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub(crate) struct Standing {
+    /// The commands whose skip it has recorded.
+    #[prost(uint32, repeated, tag = "1")]
+    skipped: Vec<u32>,
+    /// Its Store has applied the rest of the entry in this run.
+    #[prost(bool, tag = "2")]
+    has_applied: bool,
+    /// Its state includes the entry from an earlier run or from a snapshot.
+    #[prost(bool, tag = "3")]
+    is_covered: bool,
+    /// Its setting lists the entry, or did when a snapshot covered it.
+    #[prost(bool, tag = "4")]
+    is_listed: bool,
+    /// It may have applied the entry in an earlier run, or is trying it now.
+    #[prost(bool, tag = "5")]
+    is_unsure: bool,
+    /// Its Store has failed in a call with this entry, at this command. 0: at an unknown one.
+    #[prost(uint32, optional, tag = "6")]
+    failed: Option<u32>,
+    /// The next entry above this one of which it has skipped commands.
+    #[prost(uint64, optional, tag = "7")]
+    next_skip: Option<Index>,
+}
+
+impl Standing {
+    fn is_past(&self) -> bool {
+        self.has_applied || self.is_covered
+    }
+
+    /// Its failure, unless one of these skipped commands may explain it.
+    fn failure_beyond(&self, skipped: &Positions) -> Option<u32> {
+        self.failed.filter(|at| match *at {
+            0 | ALL => skipped.is_empty(),
+            at => !skipped.contains(&at) && !skipped.contains(&ALL),
+        })
+    }
+}
+
+/// The answers of the members about one entry.
+#[derive(Debug, Default)]
+pub(crate) struct Poll {
+    pub(crate) own: NodeId,
+    pub(crate) voters: Vec<NodeId>,
+    /// The other members that have answered.
+    pub(crate) answers: Vec<(NodeId, Standing)>,
+    /// The other members that have not.
+    pub(crate) silent: Vec<NodeId>,
+    /// A member that has not answered, while it is still worth waiting for.
+    pub(crate) awaited: Option<NodeId>,
+}
+
+impl Poll {
+    fn find(&self, wanted: impl Fn(&Standing) -> bool) -> Option<NodeId> {
+        self.answers.iter().find(|(_, standing)| wanted(standing)).map(|(node, _)| *node)
+    }
+}
+
+/// What to do with an entry.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Verdict {
+    /// Skip these commands, and apply the others.
+    Skip(Positions),
+    /// Ask again, for this reason.
+    Wait(String),
+}
+
+/// What the data directory and the Store hold at a start.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Held {
+    /// The state includes every entry up to this index.
+    pub(crate) floor: Index,
+    /// A Store in memory may have applied the entries up to this index in an earlier run.
+    pub(crate) seen: Index,
+    /// The protocol version of the cluster, as the directory records it.
+    pub(crate) protocol: u32,
+}
+
+/// The setting, and what this node has recorded about skips and failures.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Skips {
+    listed: BTreeSet<Index>,
+    /// The entries with a [`Note::Listed`].
+    accepted: BTreeSet<Index>,
+    recorded: BTreeMap<Index, Positions>,
+    /// The entries with a [`Note::Skipped`], which never become a part of a batch.
+    pub(crate) whole: BTreeSet<Index>,
+    /// The first and last entry of the call in which the last run failed, and the command.
+    failure: Option<(Index, Index, u32)>,
+    /// The first and last entry of that call, and of each [`Note::Unsettled`].
+    unsettled: BTreeSet<(Index, Index)>,
+    /// No member has skipped an unsettled entry below this index, so the members need not be asked
+    /// about each of them.
+    unskipped_below: Index,
+    /// The members that have not answered since the wait for them ended at an unsettled entry.
+    overdue: Vec<NodeId>,
+    held: Held,
+    /// The listed entry that the Store is given although nothing of it is skipped.
+    trial: Option<Index>,
+}
+
+impl Skips {
+    pub(crate) fn new(listed: &[Index], found: &[Note], held: Held) -> Self {
+        // The entries up to index 1 hold no commands.
+        let listed = listed.iter().copied().filter(|index| *index > 1).collect();
+        let mut new = Self { listed, held, ..Self::default() };
+        for note in found {
+            match *note {
+                Note::Skipped(_) | Note::SkippedCommand { .. } => new.record(*note),
+                Note::Listed(index) => drop(new.accepted.insert(index)),
+                Note::Unsettled { first, last } => drop(new.unsettled.insert((first, last))),
+                Note::Applying { first, last } => {
+                    new.failure = Some((first, last, if first == last { ALL } else { 0 }));
+                }
+                // The disk was the cause.
+                Note::Failed { unapplied: 0, .. } | Note::SkippedKey(_) => {}
+                Note::Failed { first, last, culprit, .. } => {
+                    let position = match culprit {
+                        Culprit::Unknown | Culprit::Sought => 0,
+                        Culprit::Command(position) | Culprit::Isolated(position) => position,
+                        Culprit::Entry => ALL,
+                    };
+                    new.failure = Some((first, last, position));
+                }
+            }
+        }
+        new.unsettled.extend(new.failure.map(|(first, last, _)| (first, last)));
+        new
+    }
+
+    /// Checks the setting at a start. Returns the notes to add and to remove. The setting of a
+    /// node whose cluster may have run release 0.2 is accepted, because 0.2 records no skips.
+    ///
+    /// # Errors
+    /// `Config` if this node has applied a listed entry.
+    pub(crate) fn admit(&self) -> Result<(Vec<Note>, Vec<Note>)> {
+        let is_new = |index: &&Index| !self.recorded.contains_key(index);
+        let new: Vec<Index> =
+            self.listed.difference(&self.accepted).filter(is_new).copied().collect();
+        if let Some(index) = new.iter().find(|index| self.is_covered(**index))
+            && self.held.protocol >= BY_COMMAND
+        {
+            return Err(refusal(*index, "the state of this node includes it"));
+        }
+        let unlisted = self.accepted.difference(&self.listed).copied();
+        let stale = unlisted.filter(|index| *index > self.held.floor);
+        // The note of the failure is replaced as soon as the Store is given its first entry.
+        let unsettled = self.failure.map(|(first, last, _)| Note::Unsettled { first, last });
+        let add = new.into_iter().map(Note::Listed).chain(unsettled);
+        Ok((add.collect(), stale.map(Note::Listed).collect()))
+    }
+
+    /// Whether the state includes this entry, or did when the Store failed at a later one.
+    fn is_covered(&self, index: Index) -> bool {
+        index <= self.held.floor || self.failure.is_some_and(|(first, ..)| index < first)
+    }
+
+    /// Takes note of a skip that is durable.
+    pub(crate) fn record(&mut self, note: Note) {
+        let (index, position) = match note {
+            Note::Skipped(index) => {
+                self.whole.insert(index);
+                (index, ALL)
+            }
+            Note::SkippedCommand { index, position } => (index, position),
+            Note::SkippedKey(_)
+            | Note::Listed(_)
+            | Note::Unsettled { .. }
+            | Note::Applying { .. }
+            | Note::Failed { .. } => return,
+        };
+        self.recorded.entry(index).or_default().insert(position);
+    }
+
+    pub(crate) fn recorded(&self, index: Index) -> Positions {
+        self.recorded.get(&index).cloned().unwrap_or_default()
+    }
+
+    pub(crate) fn is_listed(&self, index: Index) -> bool {
+        self.listed.contains(&index)
+    }
+
+    /// The Store restores a snapshot at this index.
+    pub(crate) fn restore(&mut self, index: Index) {
+        self.held.floor = self.held.floor.max(index);
+    }
+
+    /// The Store is given all of this listed entry, to find out whether and where it fails.
+    pub(crate) fn begin_trial(&mut self, index: Index) {
+        self.trial = Some(index);
+    }
+
+    pub(crate) fn is_on_trial(&self, index: Index) -> bool {
+        self.trial == Some(index)
+    }
+
+    /// Whether this entry is a batch of its own, and needs a [`Verdict`]. After a failure that
+    /// holds without the setting too: a fixed Store must not apply what the others have skipped.
+    pub(crate) fn concerns(&self, index: Index) -> bool {
+        self.is_listed(index)
+            || self.recorded.contains_key(&index)
+            || (index >= self.unskipped_below && self.is_unsettled(index))
+    }
+
+    fn is_unsettled(&self, index: Index) -> bool {
+        self.unsettled.iter().any(|(first, last)| (*first..=*last).contains(&index))
+    }
+
+    /// Returns the notes that are obsolete once the Store has reached the index `applied`.
+    pub(crate) fn take_settled(&mut self, applied: Index) -> Vec<Note> {
+        let is_settled = |(_, last): &(Index, Index)| *last <= applied;
+        let settled = self.unsettled.iter().copied().filter(is_settled);
+        let notes = settled.map(|(first, last)| Note::Unsettled { first, last }).collect();
+        self.unsettled.retain(|range| !is_settled(range));
+        notes
+    }
+
+    /// Whether the verdict on this entry waits for this member. The unsettled entries share one
+    /// wait, but each listed entry has its own.
+    pub(crate) fn awaits(&self, index: Index, node: NodeId) -> bool {
+        self.is_listed(index) || !self.is_unsettled(index) || !self.overdue.contains(&node)
+    }
+
+    /// Takes note of the answers that have led to the verdict on an entry.
+    pub(crate) fn learn(&mut self, index: Index, poll: &Poll) {
+        if !self.is_unsettled(index) {
+            return;
+        }
+        match poll.awaited {
+            Some(_) => self.overdue.retain(|node| poll.silent.contains(node)),
+            None => self.overdue.clone_from(&poll.silent),
+        }
+        if poll.silent.is_empty() {
+            let skips = poll.answers.iter().filter_map(|(_, standing)| standing.next_skip);
+            self.unskipped_below = skips.min().unwrap_or(Index::MAX);
+        }
+    }
+
+    /// How many of these entries, from the first on, may be in one batch.
+    pub(crate) fn batch_len(&self, entries: &[Committed]) -> usize {
+        let concerned = entries.iter().position(|entry| self.concerns(entry.index));
+        concerned.map_or(entries.len(), |at| at.max(1))
+    }
+
+    /// What this node knows about an entry, if its Store has reached the index `applied`.
+    pub(crate) fn standing(&self, index: Index, applied: Index) -> Standing {
+        let is_covered = self.is_covered(index);
+        let has_applied = !is_covered && index <= applied;
+        let failure = self.failure.filter(|(first, last, _)| (*first..=*last).contains(&index));
+        let may_have_applied = index <= self.held.seen && self.failure.is_none();
+        Standing {
+            skipped: self.recorded(index).into_iter().collect(),
+            has_applied,
+            is_covered,
+            is_listed: self.is_listed(index) || (is_covered && self.accepted.contains(&index)),
+            is_unsure: may_have_applied || self.is_on_trial(index),
+            failed: failure.filter(|_| !has_applied && !is_covered).map(|(.., at)| at),
+            next_skip: self.recorded.keys().copied().find(|skipped| *skipped > index),
+        }
+    }
+
+    /// The verdict on the next entry, if it needs no answers: this node has skipped it before, and
+    /// has not failed at another of its commands since.
+    pub(crate) fn settled(&self, index: Index) -> Option<Positions> {
+        let recorded = self.recorded.get(&index)?;
+        self.standing(index, 0).failure_beyond(recorded).is_none().then(|| recorded.clone())
+    }
+
+    /// The verdict on the next entry. `is_whole`: it cannot be skipped in part.
+    ///
+    /// # Errors
+    /// `Config` if a member has applied what this node would skip.
+    pub(crate) fn decide(&self, index: Index, is_whole: bool, poll: &Poll) -> Result<Verdict> {
+        let own = self.standing(index, 0);
+        let all = || poll.answers.iter().map(|(_, standing)| standing).chain([&own]);
+        let skipped: Positions = all().flat_map(|s| &s.skipped).copied().collect();
+        if !self.is_listed(index) {
+            let waits = skipped.is_empty() && !zoo::has(Bug::FailedAppliesAtOnce);
+            return Ok(match poll.awaited.filter(|_| waits) {
+                Some(node) => Verdict::Wait(format!("node {node} has not answered")),
+                None => Verdict::Skip(skipped),
+            });
+        }
+        // A snapshot does not show whether its entries were skipped, nor does a state of 0.2.
+        let trusts_state = skipped.is_empty() && self.held.protocol >= BY_COMMAND;
+        let has_applied = |s: &Standing| match s.skipped.is_empty() {
+            true => s.has_applied || (s.is_covered && !s.is_listed && trusts_state),
+            false => {
+                let theirs: Positions = s.skipped.iter().copied().collect();
+                let ours = own.skipped.iter().copied().chain(own.failure_beyond(&theirs));
+                s.is_past() && !theirs.contains(&ALL) && !theirs.is_superset(&ours.collect())
+            }
+        };
+        if let Some(node) = poll.find(has_applied).filter(|_| !zoo::has(Bug::AppliedSkipped)) {
+            return Err(refusal(index, &format!("node {node} has applied it")));
+        }
+        let failure = own.failure_beyond(&skipped);
+        let is_unsure = |s: &Standing| s.is_unsure && !is_whole && skipped.is_empty();
+        if (!skipped.is_empty() && failure.is_none()) || is_unsure(&own) {
+            return Ok(Verdict::Skip(skipped));
+        }
+        if let Some(node) = poll.awaited {
+            return Ok(Verdict::Wait(format!("node {node} has not answered")));
+        }
+        let culprit = if is_whole { Some(ALL) } else { culprit(index, &own, &skipped, poll)? };
+        let tries = poll.find(|s| !s.is_past() && (!s.is_listed || is_unsure(s)));
+        Ok(match (culprit, tries) {
+            (Some(_), Some(node)) => Verdict::Wait(format!("node {node} may still apply it")),
+            (Some(position), None) => Verdict::Skip(&skipped | &Positions::from([position])),
+            (None, _) if failure.is_some_and(|at| at > 0) => {
+                Verdict::Wait("too few voters report that their Store has failed at it".to_owned())
+            }
+            (None, _) => Verdict::Skip(skipped),
+        })
+    }
+}
+
+/// The next command to skip, if a quorum of the voters has failed and the command is known.
+fn culprit(index: Index, own: &Standing, skipped: &Positions, poll: &Poll) -> Result<Option<u32>> {
+    let all =
+        poll.answers.iter().map(|(node, standing)| (*node, standing)).chain([(poll.own, own)]);
+    let failures: Vec<(NodeId, u32)> =
+        all.filter_map(|(node, s)| Some((node, s.failure_beyond(skipped)?))).collect();
+    let has_quorum = |counts: fn(u32) -> bool| {
+        let votes = failures.iter().filter(|(node, at)| poll.voters.contains(node) && counts(*at));
+        votes.count() > poll.voters.len() / 2 || zoo::has(Bug::SkipWithoutQuorum)
+    };
+    let mut exact = failures.iter().filter(|(_, at)| !matches!(*at, 0 | ALL));
+    let Some((one, position)) = exact.next() else {
+        return Ok(has_quorum(|at| at == ALL).then_some(ALL));
+    };
+    if let Some((other, at)) = exact.find(|(_, at)| at != position) {
+        let why = format!(
+            "node {one} has failed at its command {position}, and node {other} at command {at}"
+        );
+        return Err(refusal(index, &why));
+    }
+    Ok(has_quorum(|_| true).then_some(*position))
+}
+
+/// The error that stops a node whose Store has passed the trial of a listed entry.
+pub(crate) fn needless(index: Index) -> Error {
+    refusal(index, "the Store of this node has applied it without a failure")
+}
+
+fn refusal(index: Index, why: &str) -> Error {
+    let reason = format!(
+        "entry {index} must not be skipped, because {why}. A skip could lose an acknowledged write, \
+         or make the replicas differ. Remove {index} from the setting on every node, and start each \
+         node whose Store fails with a program that can apply the entry"
+    );
+    Error::Config { field: "skip_apply", reason }
+}
+
+#[cfg(test)]
+#[expect(clippy::unwrap_used, reason = "tests")]
+mod tests;
+
+#[cfg(test)]
+mod released;

@@ -1,0 +1,386 @@
+//! The life of one replica on this node: created, started, perhaps failed and started again, dropped.
+//!
+//! Invariants:
+//! - Its Store is opened only after the log has recorded the replica, so no Store is left behind.
+//! - A drop goes in this order: out of the event loop, the record `Dropping`, the report to the
+//!   catalogue, the Store's `delete`, the files, the record `Dropped`. A start continues it.
+//! - `delete` is called only after the Store has been dropped.
+
+mod founder;
+mod recovery;
+mod start;
+mod supervise;
+
+use std::io::ErrorKind;
+use std::panic::AssertUnwindSafe;
+use std::sync::Arc;
+
+use futures::FutureExt;
+use futures::future::{BoxFuture, MaybeDone, OptionFuture, maybe_done};
+use prost::Message as _;
+use slog::{error, warn};
+use tokio::sync::{Semaphore, oneshot, watch};
+
+use super::factory::{Opener, Replica};
+use super::names;
+use super::shared::{Settings, Shared};
+use crate::base::zoo::{self, Bug};
+use crate::call::retry::Retry;
+use crate::consensus::multi_raft::catalogue::Catalogue;
+use crate::consensus::multi_raft::catalogue::records::{Command, Entry, Move, Stopped};
+use crate::consensus::node::Placement;
+use crate::consensus::replica::batch::panicked;
+use crate::error::{Error, Result, StorageError};
+use crate::runtime::driver::data_dir::blocking;
+use crate::runtime::driver::multi_raft_io::Attached;
+use crate::runtime::driver::multi_raft_io::files::Files;
+use crate::runtime::driver::multi_raft_io::hosted::Running;
+use crate::runtime::host::Phase;
+use crate::status::Level;
+use crate::storage::log::LogBatch;
+use crate::storage::log::shared::{Listed, Record, ReplicaId};
+use crate::store::SKIP_REMEDY;
+use crate::types::{Incarnation, Index, RaftId};
+use supervise::Stop;
+
+/// The directory of a Store inside that of its replica.
+const STORE: &str = "store";
+
+pub(super) const STARTING: &str = "its replica on this node is starting";
+
+/// What the replicas of a running node share.
+pub(super) struct Place {
+    pub(super) shared: Arc<Shared>,
+    pub(super) attached: Attached,
+    pub(super) starts: Semaphore,
+}
+
+/// What the catalogue wants of a replica.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Wanted {
+    /// It runs. There is no placement while the group is as it was founded, or is not known yet.
+    /// Unless `recovery` is 0, it makes itself the only voter, with that as the next raft id.
+    Run { placement: Option<Box<Placement>>, recovery: RaftId },
+    /// This version of the catalogue no longer lists it, or deletes its group.
+    Drop { catalogue: u64 },
+}
+
+impl Wanted {
+    pub(super) const RUN: Self = Self::Run { placement: None, recovery: 0 };
+
+    /// What this entry wants of one of its replicas.
+    pub(super) fn of(catalogue: &Catalogue, entry: &Entry, own: RaftId) -> Self {
+        let Move { from, to, is_cancelled, .. } =
+            entry.moving.as_deref().cloned().unwrap_or_default();
+        let (members, next_raft_id) = (catalogue.members(&entry.replicas), entry.next_raft_id());
+        let placement =
+            Placement { members, next_raft_id, leader: entry.leader, from, to, is_cancelled };
+        let recovery = entry.recovery.filter(|recovery| recovery.survivor == own);
+        Self::Run {
+            placement: Some(placement.into()),
+            recovery: recovery.map_or(0, |r| r.next_raft_id),
+        }
+    }
+}
+
+/// What the log records about a replica, so that it can start without the catalogue.
+#[derive(Clone, PartialEq, prost::Message)]
+pub(super) struct About {
+    #[prost(string, tag = "1")]
+    pub(super) kind: String,
+    #[prost(string, tag = "2")]
+    pub(super) name: String,
+    /// The voter that campaigns first.
+    #[prost(uint64, tag = "3")]
+    pub(super) first: RaftId,
+    /// The group was being deleted when this node learned of it, so the replica never runs. Its
+    /// record only keeps an older catalogue from creating it.
+    #[prost(bool, tag = "4")]
+    is_void: bool,
+}
+
+impl About {
+    pub(super) fn of(entry: &Entry) -> Self {
+        let (kind, name) = (entry.kind.clone(), entry.name.clone());
+        Self { kind, name, first: entry.leader, is_void: entry.is_deleting }
+    }
+
+    pub(super) fn read(place: &Place, listed: &Listed) -> Result<Self> {
+        Self::decode(&listed.about[..]).map_err(|error| Error::DataDir {
+            dir: place.attached.dir.clone(),
+            reason: format!(
+                "the record of the group with id {} does not decode ({error}); it was written by a \
+                 newer release: upgrade this node",
+                listed.replica.group
+            ),
+        })
+    }
+}
+
+/// One replica that the log holds, or is about to.
+pub(super) struct Life {
+    pub(super) place: Arc<Place>,
+    pub(super) id: ReplicaId,
+    pub(super) about: About,
+    /// The record that creates it, until that is written.
+    creation: Option<Box<Record>>,
+    is_dropping: bool,
+    /// How often it has started in this process, and the entries that the last retry may skip.
+    starts: u64,
+    skip: Vec<Index>,
+}
+
+/// What is left of a replica that no longer runs.
+struct Remains {
+    /// The last voters that it has applied, unless its configuration was joint.
+    voters: Vec<RaftId>,
+    /// Ends when its Store is dropped.
+    closed: MaybeDone<BoxFuture<'static, ()>>,
+}
+
+impl Remains {
+    fn of(running: Option<Running>) -> Self {
+        let members = running.as_ref().and_then(|r| r.group.host.view().membership.clone());
+        let voters =
+            members.filter(|m| !m.is_joint()).map_or_else(Vec::new, |m| m.conf_state.voters);
+        let closed = running.map_or(MaybeDone::Done(()), |r| maybe_done(r.close().boxed()));
+        Self { voters, closed }
+    }
+}
+
+impl Life {
+    /// A replica that this version of the catalogue has asked for.
+    pub(super) fn new(
+        place: Arc<Place>,
+        id: ReplicaId,
+        about: About,
+        catalogue: u64,
+        first: LogBatch,
+    ) -> Self {
+        let record =
+            Record::Create { replica: id, catalogue, about: about.encode_to_vec().into(), first };
+        Self { creation: Some(Box::new(record)), ..Self::found(place, id, about, false) }
+    }
+
+    /// A replica that the log holds.
+    pub(super) fn found(place: Arc<Place>, id: ReplicaId, about: About, is_dropping: bool) -> Self {
+        Self { place, id, about, creation: None, is_dropping, starts: 0, skip: Vec::new() }
+    }
+
+    /// Ends when the replica is dropped, or when the node stops, which closes `wanted`.
+    pub(super) async fn run(mut self, mut wanted: watch::Receiver<Wanted>) {
+        if let Some(record) = self.creation.take()
+            && self.shared().hub.write(vec![*record]).await.is_err()
+        {
+            return;
+        }
+        let mut remains = Remains::of(None);
+        while !self.is_dropping && !self.about.is_void {
+            self.starts += 1;
+            let recovery = recovery::wanted(&wanted.borrow());
+            let (running, stop) = match start::start(&self, recovery).boxed().await {
+                Ok(mut running) => {
+                    self.shared().settle(self.id.group);
+                    let stop = self.supervise(&mut running, &mut wanted).await;
+                    (Some(running), stop)
+                }
+                Err(error) => (None, Stop::Failed(Box::new(error))),
+            };
+            remains = Remains::of(running);
+            let Some(skip) = self.await_restart(stop, &mut remains, &mut wanted).boxed().await
+            else {
+                break;
+            };
+            self.skip = skip;
+        }
+        self.end(remains, wanted).boxed().await;
+    }
+
+    /// Waits until the Store is dropped and the replica is to start again. Returns the entries that
+    /// it may skip then. None if it is to be dropped, or the node stops.
+    async fn await_restart(
+        &self,
+        stop: Stop,
+        remains: &mut Remains,
+        wanted: &mut watch::Receiver<Wanted>,
+    ) -> Option<Vec<Index>> {
+        let retried = match stop {
+            Stop::Ended => return None,
+            Stop::Recovers => None,
+            Stop::Failed(error) => Some(self.fail(*error)?),
+        };
+        let restart = async {
+            let (skip, ()) = tokio::join!(biased; OptionFuture::from(retried), &mut remains.closed);
+            skip.map_or(Some(Vec::new()), Result::ok)
+        };
+        let skip = tokio::select! {
+            biased;
+            _ = wanted.wait_for(|wanted| matches!(wanted, Wanted::Drop { .. })) => None,
+            skip = restart => skip,
+        };
+        skip.inspect(|_| {
+            self.shared().hub.census.report(self.id.group, Level::Unavailable, STARTING.into())
+        })
+    }
+
+    pub(super) fn shared(&self) -> &Shared {
+        &self.place.shared
+    }
+
+    pub(super) fn settings(&self) -> Result<&Settings> {
+        self.shared().settings.get().ok_or(Error::ShuttingDown)
+    }
+
+    pub(super) fn opener(&self) -> Result<&dyn Opener> {
+        let opener = self.settings()?.kinds.get(&self.about.kind).ok_or_else(|| {
+            let reason = format!(
+                "this program has not registered {:?}: start a program that does",
+                self.about.kind
+            );
+            Error::Config { field: "kind", reason }
+        })?;
+        Ok(&**opener)
+    }
+
+    pub(super) fn replica(&self) -> Replica {
+        let dir = Files::path_of(&self.place.attached.dir, self.id).join(STORE);
+        let node = self.shared().hub.host.view().identity.map(|node| node.incarnation.to_bytes());
+        // It differs for each directory, group and raft id, so the remains of another replica are
+        // never taken for this one's.
+        let replica = u128::from(self.id.group) << 64 | u128::from(self.id.raft_id);
+        let directory = Incarnation::from_u128(node.map_or(0, u128::from_be_bytes) ^ replica);
+        Replica { name: self.about.name.clone(), group: self.id.group, dir, directory }
+    }
+
+    pub(super) fn name(&self) -> String {
+        names::full(&self.about.kind, &self.about.name)
+    }
+
+    /// Reports a failure. Returns the way in which a retry arrives; None if the node must stop.
+    fn fail(&self, error: Error) -> Option<oneshot::Receiver<Vec<Index>>> {
+        let (shared, group) = (self.shared(), self.id.group);
+        // Acknowledged entries are lost, so no vote in this log can be trusted either (H10).
+        if matches!(error, Error::Storage(StorageError::Contract(_))) {
+            shared.hub.host.fatal.report(error);
+            return None;
+        }
+        if shared.hub.host.phase() < Phase::Stopping && !zoo::has(Bug::FailureUnreported) {
+            let cause = cause_of(&error);
+            // Also for a draft, which may be published before its call has seen the failure.
+            shared.hub.census.report(group, Level::Unavailable, cause.clone());
+            if !founder::take_failure(shared, group, &error) {
+                error!(shared.hub.host.logger, "a replica has stopped until `raftctl retry`, or a \
+                    restart of this node; the other groups go on"; "group" => self.name(), "error" => cause);
+            }
+        }
+        Some(shared.give_up(group))
+    }
+
+    /// Drops the Store of a replica that no longer runs, and the replica once the catalogue wants it.
+    async fn end(&self, Remains { voters, closed }: Remains, wanted: watch::Receiver<Wanted>) {
+        let mut stopping = wanted.clone();
+        let drop_replica = async {
+            // A Store that hangs must not delay the report.
+            let (_, retired) = tokio::join!(biased; closed, self.retire(wanted, &voters));
+            retired?;
+            let erased = async {
+                self.erase_with_retry().await;
+                self.shared().hub.write(vec![Record::Dropped { replica: self.id }]).await.ok()
+            };
+            until_closed(&mut stopping, erased).await?
+        };
+        if drop_replica.await.is_some() {
+            self.shared().hub.census.forget(self.id.group);
+            self.shared().settle(self.id.group);
+        }
+    }
+
+    /// Waits until the catalogue drops the replica, and then records and reports that it never runs
+    /// again. `voters` are the last that it has applied. None if the node has stopped first.
+    async fn retire(&self, mut wanted: watch::Receiver<Wanted>, voters: &[RaftId]) -> Option<()> {
+        let Shared { hub, catalogue: local, .. } = self.shared();
+        let replica @ ReplicaId { group, raft_id } = self.id;
+        let order =
+            wanted.wait_for(|wanted| matches!(wanted, Wanted::Drop { .. })).await.ok()?.clone();
+        if let (Wanted::Drop { catalogue }, false) = (order, self.is_dropping) {
+            hub.write(vec![Record::Dropping { replica, catalogue }]).await.ok()?;
+        }
+        hub.census.forget(group);
+        let is_due = |e: &Entry| {
+            e.is_deleting && e.replicas.contains(&raft_id) && !e.stopped.contains(&raft_id)
+        };
+        let report = async {
+            let are_voters = |all: &Vec<RaftId>| {
+                all.len() == voters.len() && all.iter().all(|id| voters.contains(id))
+            };
+            let all_vote = |entry: &Entry| entry.configurations().iter().any(are_voters);
+            let is_placed = local.read().group(group).is_some_and(all_vote);
+            let stopped = Stopped { group, replica: raft_id, is_placed };
+            self.insist(Command::Stopped(stopped), is_due).await;
+        };
+        until_closed(&mut wanted, report).await
+    }
+
+    async fn erase_with_retry(&self) {
+        let (hub, mut retry) = (&self.shared().hub, Retry::with_backoff());
+        while let Err(error) = self.erase().await {
+            warn!(hub.host.logger, "the data of a dropped replica cannot be removed; it will be \
+                tried again"; "group" => self.name(), "error" => %error);
+            let cause =
+                format!("it is deleted or moved, and its data here cannot be removed: {error}");
+            hub.census.report(self.id.group, Level::Degraded, cause);
+            retry.wait().await;
+        }
+    }
+
+    /// Deletes the Store's data, and the directory of the replica.
+    async fn erase(&self) -> Result<()> {
+        let replica = self.replica();
+        // A program that no longer has the kind cannot delete more than the directory.
+        if let Ok(opener) = self.opener() {
+            let deleted = AssertUnwindSafe(opener.delete(&replica)).catch_unwind().await;
+            deleted.map_err(|panic| Error::fatal(panicked("delete", &*panic)))??;
+        }
+        let (vfs, dir, id) =
+            (self.settings()?.vfs.clone(), self.place.attached.dir.clone(), self.id);
+        let _turn = self.place.starts.acquire().await;
+        blocking(move || {
+            let failed = |path| StorageError::io("remove", path);
+            match std::fs::remove_dir_all(&replica.dir) {
+                Err(error) if error.kind() == ErrorKind::NotFound => {}
+                removed => removed.map_err(failed(&replica.dir))?,
+            }
+            let removed = Files::open(vfs, &dir, id).and_then(|files| files.destroy());
+            Ok(removed.map_err(StorageError::io("remove", &Files::path_of(&dir, id)))?)
+        })
+        .await
+    }
+}
+
+/// Describes a failure. The remedies of a Store's failure name the settings of a single `Raft`.
+fn cause_of(error: &Error) -> String {
+    let stopped = "its replica on this node has stopped";
+    match error {
+        Error::StoreFailed { index, reason, remedy } if *remedy == SKIP_REMEDY => format!(
+            "{stopped}: the store failed at index {index}: {reason}. Fix the Store and restart. Only \
+             if the command itself is the cause, and no replica has applied it: `raftctl retry \
+             --group KIND/NAME --skip {index}`"
+        ),
+        other => format!("{stopped}: {other}"),
+    }
+}
+
+/// Runs `work` unless the node stops first.
+async fn until_closed<T>(
+    wanted: &mut watch::Receiver<Wanted>,
+    work: impl Future<Output = T>,
+) -> Option<T> {
+    tokio::select! {
+        biased;
+        () = async { while wanted.changed().await.is_ok() {} } => None,
+        done = work => Some(done),
+    }
+}
+
+#[cfg(test)]
+mod released;

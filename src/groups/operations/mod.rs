@@ -1,0 +1,85 @@
+//! What group 0 asks of the catalogue: whether a node may go, and the commands of `raftctl`.
+
+mod commands;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+
+use super::cluster::Cluster;
+use super::shared::Shared;
+use super::{names, survey};
+use crate::consensus::multi_raft::catalogue::records::{Duty, NodeRecord};
+use crate::consensus::node::event::Change;
+use crate::error::Result;
+use crate::runtime::driver::replica_handle::further::Operations;
+use crate::types::{Member, Membership, NodeId};
+
+#[async_trait]
+impl Operations for Shared {
+    async fn vacate(self: Arc<Self>, node: NodeId, timeout: Duration) -> Result<()> {
+        self.root.with_timeout(timeout).read_index().await?;
+        let view = self.hub.host.view();
+        let has_joined =
+            view.membership.iter().any(|m| m.by_node(node).is_some_and(Member::has_joined));
+        if !has_joined || self.catalogue.read().node(node).is_some_and(is_abandoned) {
+            return Ok(());
+        }
+        Cluster::new(self).with_timeout(timeout).drain(node).await
+    }
+
+    async fn execute(self: Arc<Self>, order: &[u8], may_act: bool) -> Result<Bytes> {
+        commands::execute(Cluster::new(self), order, may_act).await
+    }
+
+    async fn answer(&self, question: Bytes) -> Result<Bytes> {
+        survey::answer(self, question).await
+    }
+
+    fn objection(&self, change: &Change, members: &Membership) -> Option<String> {
+        let removes = |member: &&Member| {
+            let id = member.node_id;
+            if let Change::SetMembers { voters, learners } = change {
+                return !voters.contains(&id) && !learners.contains(&id);
+            }
+            matches!(*change, Change::Remove { node_id } | Change::Leave { node_id, .. }
+                | Change::Replace { old: node_id, .. } if node_id == id)
+        };
+        if let Change::Join { node_id, .. } = change {
+            return self.objection_to_wipe(members.by_node(*node_id)?);
+        }
+        members.members.iter().filter(removes).find_map(|member| self.objection_to_removal(member))
+    }
+}
+
+fn is_abandoned(node: &NodeRecord) -> bool {
+    node.duty() == Duty::Abandoned
+}
+
+impl Shared {
+    /// Why no empty directory may replace that of this member, if none may.
+    fn objection_to_wipe(&self, old: &Member) -> Option<String> {
+        let (catalogue, node) = (self.catalogue.read(), old.node_id);
+        let stranded = catalogue.stranded_by(old.raft_id, |node| self.hub.hears(node));
+        let example = stranded.first().map(|entry| names::full(&entry.kind, &entry.name))?;
+        Some(format!(
+            "without the old data directory of node {node}, {} groups such as {example} would have \
+             no quorum for good: start the node with that directory. If it is lost, start the other \
+             nodes and wait until they are healthy. If those are lost, too, `raftctl remove {node} \
+             --force`, and then `raftctl recover-groups`",
+            stranded.len()
+        ))
+    }
+
+    /// Only a draining node is sure to get no further replica.
+    fn objection_to_removal(&self, member: &Member) -> Option<String> {
+        let (catalogue, id) = (self.catalogue.read(), member.node_id);
+        let node = catalogue.nodes().find(|node| node.raft_id == member.raft_id)?;
+        let may_go =
+            is_abandoned(node) || (!node.is_active() && catalogue.held_by(node.raft_id) == 0);
+        (!may_go)
+            .then(|| format!("node {id} is not drained yet: `raftctl drain {id}`, and try again"))
+    }
+}

@@ -1,0 +1,197 @@
+//! Makes the replicas of this node those that the catalogue lists (R42).
+//!
+//! A replica that the log holds starts at once, so groups work without a quorum of the catalogue.
+//! Invariant: nothing is created or dropped before this node has applied the catalogue as far as
+//! any record of its log has seen it. So a replay brings no replica back without its vote.
+
+mod report;
+mod sweep;
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::sync::Arc;
+
+use futures::FutureExt;
+use tokio::sync::{Semaphore, watch};
+use tokio::task::JoinSet;
+use tokio::time::timeout;
+
+use super::life::{self, About, Life, Place, Wanted};
+use super::shared::Shared;
+use super::steering;
+use crate::base::lock::lock;
+use crate::base::zoo::{self, Bug};
+use crate::consensus::multi_raft::catalogue::Catalogue;
+use crate::consensus::multi_raft::catalogue::records::Entry;
+use crate::error::{Error, Result};
+use crate::runtime::driver::data_dir::{BOOTSTRAP, bootstrap_batch};
+use crate::runtime::driver::multi_raft_io::census;
+use crate::runtime::driver::replica_handle::further::Operations;
+use crate::runtime::driver::shutdown_timeout;
+use crate::runtime::host::Phase;
+use crate::status::Level;
+use crate::status::alarm::Kind;
+use crate::storage::log::LogBatch;
+use crate::storage::log::shared::{GroupId, Listing, ReplicaId};
+use crate::types::{ConfState, Membership, RaftId};
+
+/// The most replicas that load their state at a time. Each holds its whole log in memory meanwhile.
+const MAX_STARTING: usize = 64;
+
+const STARTING: &str = "the replicas of this node are starting";
+
+/// Keeps the node from being healthy before it knows its replicas. Call it before the start.
+pub(super) fn prepare(shared: &Arc<Shared>) {
+    shared.hub.census.report(census::ALL, Level::Unavailable, STARTING.to_owned());
+    shared.root.group.start_with_alarm(Kind::GroupsUnavailable, STARTING);
+    let operations: Arc<dyn Operations> = shared.clone();
+    shared.hub.operations.get_or_init(|| Arc::downgrade(&operations));
+}
+
+/// Runs until the node stops, and then waits for the Stores to be dropped.
+pub(super) async fn run(shared: &Arc<Shared>) {
+    let (host, mut lives) = (&shared.hub.host, Lives::default());
+    tokio::select! {
+        biased;
+        () = host.reached(Phase::Stopping) => {}
+        Err(error) = lives.follow(shared) => {
+            if !matches!(error, Error::ShuttingDown) {
+                host.fatal.report(error);
+            }
+        }
+        never = watch_node(shared) => match never {},
+    }
+    lives.wanted.clear();
+    // A start may have failed because the runtime has no timers.
+    if lives.tasks.is_empty() {
+        return;
+    }
+    let ended = async { while lives.tasks.join_next().await.is_some() {} };
+    if timeout(shutdown_timeout(host), ended).await.is_err() {
+        slog::warn!(host.logger, "shutting down without waiting for Stores that are blocked");
+    }
+}
+
+/// The periodic work of the node.
+async fn watch_node(shared: &Arc<Shared>) -> Infallible {
+    drop(shared.hub.attached().await);
+    let Some(settings) = shared.settings.get() else { return std::future::pending().await };
+    tokio::select! {
+        biased;
+        never = steering::run(shared, settings) => never,
+        never = report::run(shared, settings) => never,
+        never = sweep::run(shared) => never,
+    }
+}
+
+/// The task of each replica, and what the catalogue wants of it.
+#[derive(Default)]
+struct Lives {
+    wanted: BTreeMap<GroupId, (RaftId, watch::Sender<Wanted>)>,
+    tasks: JoinSet<GroupId>,
+}
+
+impl Lives {
+    async fn follow(&mut self, shared: &Arc<Shared>) -> Result<Infallible> {
+        let attached = shared.hub.attached().await;
+        let starts = Semaphore::new(MAX_STARTING);
+        let place = Arc::new(Place { shared: shared.clone(), attached, starts });
+        let Listing { catalogue: seen, replicas } =
+            shared.hub.read(|log| Ok(log.listing())).await?;
+        for listed in replicas {
+            let about = About::read(&place, &listed)?;
+            let loading = life::STARTING.to_owned();
+            shared.hub.census.report(listed.replica.group, Level::Unavailable, loading);
+            self.spawn(Life::found(place.clone(), listed.replica, about, listed.is_dropping));
+        }
+        let seen = if zoo::has(Bug::StaleCatalogue) { 0 } else { seen };
+        let mut versions = shared.catalogue.watch();
+        // The sender lives in `shared`, so neither wait can fail.
+        let _ = versions.wait_for(|version| *version >= seen).await.map(drop);
+        let mut changed: Vec<GroupId> = self.wanted.keys().copied().collect();
+        loop {
+            let is_listed = shared.catalogue.read().is_member(shared.node());
+            changed.extend(shared.catalogue.take_changed());
+            changed.sort_unstable();
+            changed.dedup();
+            changed.drain(..).for_each(|group| self.reconcile(&place, group));
+            if is_listed {
+                shared.hub.census.forget(census::ALL);
+            }
+            tokio::select! {
+                biased;
+                _ = versions.changed() => {}
+                Some(ended) = self.tasks.join_next() => {
+                    let internal = |reason| Error::Internal { part: "task of a replica", reason };
+                    let group = ended.map_err(|error| internal(error.to_string()))?;
+                    let old = self.wanted.remove(&group).map(|(raft_id, _)| raft_id);
+                    // A move may have brought the group back while its old replica was dropped.
+                    let new = shared.catalogue.read().group(group).and_then(|e| shared.own_replica(e));
+                    if new.is_some() && new != old && !zoo::has(Bug::ReplacementForgotten) {
+                        changed.push(group);
+                    }
+                }
+            }
+        }
+    }
+
+    fn reconcile(&mut self, place: &Arc<Place>, group: GroupId) {
+        let shared = &place.shared;
+        let catalogue = shared.catalogue.read();
+        let (entry, version) = (catalogue.group(group), catalogue.version());
+        let own = entry.and_then(|entry| Some((entry, shared.own_replica(entry)?)));
+        let is_new = |(entry, id): &(&Entry, RaftId)| !entry.stopped.contains(id);
+        if let Some((entry, raft_id)) =
+            own.filter(|o| !self.wanted.contains_key(&group) && is_new(o))
+        {
+            let first = first_batch(shared, &catalogue, entry, raft_id);
+            if !entry.founders.contains(&raft_id) && !entry.moves(raft_id) {
+                let empty = "its replica on this node is empty, and waits for a snapshot";
+                shared.hub.census.report(group, Level::AtRisk, empty.to_owned());
+            }
+            let id = ReplicaId { group, raft_id };
+            self.spawn(Life::new(place.clone(), id, About::of(entry), version, first));
+        }
+        if let Some((raft_id, wanted)) = self.wanted.get(&group) {
+            match own.filter(|(entry, id)| id == raft_id && !entry.is_deleting) {
+                Some((entry, _)) if entry.is_as_founded() && *wanted.borrow() == Wanted::RUN => {}
+                Some((entry, own)) => {
+                    let new = Wanted::of(&catalogue, entry, own);
+                    wanted.send_if_modified(|old| std::mem::replace(old, new.clone()) != new);
+                }
+                None => _ = wanted.send_replace(Wanted::Drop { catalogue: version }),
+            }
+        }
+        let is_deleted = entry.is_none_or(|entry| entry.is_deleting);
+        drop(catalogue);
+        if is_deleted {
+            lock(&shared.routes).remove(&group);
+            shared.settle(group);
+        }
+    }
+
+    fn spawn(&mut self, life: Life) {
+        let (ReplicaId { group, raft_id }, (wanted, orders)) =
+            (life.id, watch::channel(Wanted::RUN));
+        self.wanted.insert(group, (raft_id, wanted));
+        self.tasks.spawn(life.run(orders).map(move |()| group).boxed());
+    }
+}
+
+/// The state with which a replica begins. Only a founder has any, and that of a backup gets it later.
+fn first_batch(shared: &Shared, catalogue: &Catalogue, entry: &Entry, own: RaftId) -> LogBatch {
+    let is_founder = entry.founders.contains(&own) && !entry.is_deleting && entry.source.is_empty();
+    let Some((cluster_id, _)) = shared.hub.host.view().cluster().filter(|_| is_founder) else {
+        return LogBatch::default();
+    };
+    let mut voters = entry.founders.clone();
+    voters.sort_unstable();
+    bootstrap_batch(&Membership {
+        cluster_id,
+        index: BOOTSTRAP.index,
+        members: catalogue.members(&voters),
+        next_raft_id: voters.last().map_or(0, |last| last + 1),
+        conf_state: ConfState { voters, ..ConfState::default() },
+        protocol: entry.protocol,
+    })
+}

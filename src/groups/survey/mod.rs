@@ -1,0 +1,182 @@
+//! Asks the nodes about their replicas, and answers them. No question wakes a group: the answers come
+//! from the last published statuses, the census and the log.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+
+use bytes::Bytes;
+use prost::Message as _;
+
+use super::life::About;
+use super::names;
+use super::shared::Shared;
+use crate::base::lock::lock;
+use crate::base::tasks::join_all;
+use crate::call::reply::clock;
+use crate::error::{Error, Result};
+use crate::runtime::driver::multi_raft_io::calls::Call;
+use crate::status::Level;
+use crate::storage::log::shared::{GroupId, ReplicaId};
+use crate::transport::wire::Frame;
+use crate::types::{Index, RaftId};
+
+const LEVELS: [Level; 4] = [Level::Healthy, Level::Degraded, Level::AtRisk, Level::Unavailable];
+
+#[derive(Clone, PartialEq, prost::Message)]
+pub(super) struct Question {
+    /// The groups that the report describes.
+    #[prost(uint64, repeated, tag = "1")]
+    pub(super) groups: Vec<GroupId>,
+    /// Their last positions are read from the log.
+    #[prost(bool, tag = "2")]
+    pub(super) reads_log: bool,
+    /// Those that have failed start again, and may skip these entries.
+    #[prost(bool, tag = "3")]
+    pub(super) retries: bool,
+    #[prost(uint64, repeated, tag = "4")]
+    pub(super) skip: Vec<Index>,
+    /// The report names the groups with a higher id, which the asker's catalogue lacks.
+    #[prost(uint64, optional, tag = "5")]
+    pub(super) last_group: Option<GroupId>,
+}
+
+/// The answer of one node.
+#[derive(Clone, PartialEq, prost::Message)]
+pub(super) struct Report {
+    #[prost(uint64, tag = "1")]
+    pub(super) replicas: u64,
+    #[prost(uint64, tag = "2")]
+    pub(super) awake: u64,
+    #[prost(uint64, tag = "3")]
+    pub(super) leaders: u64,
+    #[prost(uint64, repeated, tag = "4")]
+    pub(super) unhealthy: Vec<GroupId>,
+    /// Entries per second.
+    #[prost(btree_map = "uint64, uint64", tag = "5")]
+    pub(super) busiest: BTreeMap<GroupId, u64>,
+    /// The full names of the groups above [`Question::last_group`].
+    #[prost(btree_map = "uint64, string", tag = "6")]
+    pub(super) newer: BTreeMap<GroupId, String>,
+    #[prost(btree_map = "uint64, message", tag = "7")]
+    pub(super) rows: BTreeMap<GroupId, Row>,
+}
+
+/// One replica.
+#[derive(Clone, PartialEq, prost::Message)]
+pub(super) struct Row {
+    /// 0 if it does not run.
+    #[prost(uint64, tag = "1")]
+    pub(super) replica: RaftId,
+    #[prost(bool, tag = "2")]
+    pub(super) has_failed: bool,
+    /// Its term if it leads, and otherwise 0.
+    #[prost(uint64, tag = "3")]
+    pub(super) led_term: u64,
+    #[prost(uint64, tag = "4")]
+    pub(super) applied: Index,
+    #[prost(uint64, tag = "5")]
+    pub(super) last_index: Index,
+    /// Only with [`Question::reads_log`].
+    #[prost(uint64, tag = "6")]
+    pub(super) last_term: u64,
+    #[prost(uint32, tag = "7")]
+    level: u32,
+    #[prost(string, tag = "8")]
+    pub(super) cause: String,
+    /// The voters of its membership, and the outgoing ones of a joint one. An empty replica has none.
+    #[prost(uint64, repeated, tag = "9")]
+    pub(super) voters: Vec<RaftId>,
+    #[prost(uint64, repeated, tag = "10")]
+    pub(super) outgoing: Vec<RaftId>,
+}
+
+impl Row {
+    pub(super) fn level(&self) -> Level {
+        LEVELS.get(self.level as usize).copied().unwrap_or(Level::Unavailable)
+    }
+}
+
+/// The reports of the nodes that have answered, by their raft ids in group 0.
+pub(super) type Reports = BTreeMap<RaftId, Report>;
+
+/// Asks all nodes that are heard, and waits at most this long.
+pub(super) async fn ask(shared: &Shared, question: &Question, limit: Duration) -> Reports {
+    let nodes: Vec<RaftId> = shared.catalogue.read().nodes().map(|node| node.raft_id).collect();
+    let question = Bytes::from(question.encode_to_vec());
+    let ask = async |node: RaftId| {
+        let call = shared.hub.call(node, 0, Call::of(Frame::Chunk(question.clone())));
+        let Frame::Chunk(report) = clock::timeout(limit, call).await?.ok()? else { return None };
+        Some((node, Report::decode(report).ok()?))
+    };
+    join_all(nodes.into_iter().map(ask).collect::<Vec<_>>()).await.into_iter().flatten().collect()
+}
+
+pub(super) async fn answer(shared: &Shared, question: Bytes) -> Result<Bytes> {
+    let question = Question::decode(question).map_err(|e| Error::Invalid(e.to_string()))?;
+    let (hub, grace) = (&shared.hub, shared.config.election_timeout());
+    let mut report = Report {
+        replicas: hub.counts.replicas.load(Relaxed),
+        awake: hub.counts.awake.load(Relaxed),
+        leaders: shared.leaders(),
+        unhealthy: hub.census.unhealthy(grace),
+        busiest: lock(&hub.busiest).iter().copied().collect(),
+        ..Report::default()
+    };
+    let failed: BTreeMap<&str, String> = shared.failed_kinds().collect();
+    for kind in failed.keys() {
+        let catalogue = shared.catalogue.read();
+        let own = catalogue.of_kind(kind).filter(|entry| shared.own_replica(entry).is_some());
+        report.unhealthy.extend(own.map(|entry| entry.id));
+    }
+    if let Some(last) = question.last_group {
+        let listing = hub.read(|log| Ok(log.listing())).await?.replicas.into_iter();
+        for listed in listing.filter(|listed| listed.replica.group > last && !listed.is_dropping) {
+            let about = About::decode(listed.about).map_err(|e| Error::Invalid(e.to_string()))?;
+            report.newer.insert(listed.replica.group, names::full(&about.kind, &about.name));
+        }
+    }
+    for group in question.groups {
+        let Some(mut row) = row(shared, group, grace) else { continue };
+        if let Some(cause) = shared.catalogue.read().group(group).and_then(|e| failed.get(&*e.kind))
+        {
+            (row.level, row.cause) = (Level::Unavailable as u32, cause.clone());
+        }
+        if question.reads_log && row.replica != 0 {
+            let id = ReplicaId { group, raft_id: row.replica };
+            let last =
+                hub.read(move |log| Ok(log.load_replica(id)?.recovered.last_position())).await?;
+            (row.last_term, row.last_index) = (last.term, last.index);
+        }
+        if question.retries {
+            shared.retry(group, &question.skip);
+        }
+        report.rows.insert(group, row);
+    }
+    Ok(report.encode_to_vec().into())
+}
+
+fn row(shared: &Shared, group: GroupId, grace: Duration) -> Option<Row> {
+    let (problem, hosted) = (shared.hub.census.problem(group, grace), shared.hub.hosted(group));
+    let has_failed = shared.has_failed(group);
+    if problem.is_none() && hosted.is_none() && !has_failed {
+        return None;
+    }
+    let (level, cause) = problem.unwrap_or((Level::Healthy, String::new()));
+    let row = Row { has_failed, level: level as u32, cause, ..Row::default() };
+    let Some(hosted) = hosted else { return Some(row) };
+    let conf = hosted.group.host.view().membership.as_ref().map(|m| m.conf_state.clone());
+    let (conf, status) = (conf.unwrap_or_default(), hosted.group.status.borrow());
+    Some(Row {
+        replica: hosted.raft_id,
+        led_term: if status.is_leader() { status.term } else { 0 },
+        applied: status.applied,
+        last_index: status.last_index,
+        voters: conf.voters,
+        outgoing: conf.voters_outgoing,
+        ..row
+    })
+}
+
+#[cfg(test)]
+mod released;

@@ -1,0 +1,492 @@
+//! The handle of a running node: proposals, reads, membership, status.
+//!
+//! A [`Mailbox`] posts events and waits for answers; it makes no Raft decisions.
+//! Invariants:
+//! - a call is refused before it is queued when it is too large, malformed, or over the bounds;
+//! - a call always ends by its deadline;
+//! - dropping the future of a call abandons its answer, never the node.
+
+mod changes;
+mod leading;
+pub(crate) mod listing;
+mod many;
+mod members;
+mod share;
+mod time;
+
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::stream::{self, Stream};
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+use crate::base::protocol::KEY_HORIZON;
+use crate::call::reply::clock::{self, Time};
+use crate::call::reply::{Admission, Reply, Waiter};
+use crate::config::LONGEST_TIMEOUT;
+use crate::consensus::node::envelope::{self, V2};
+use crate::consensus::node::event::{Again, Applied, Event, Freshness, Proposal};
+use crate::error::{Error, Result, legacy};
+use crate::runtime::driver::applier::reentry;
+use crate::runtime::driver::reachability::failure_period;
+use crate::runtime::driver::replica_handle::outcomes::Path;
+use crate::runtime::driver::replica_handle::{Group, KeyTracking};
+use crate::runtime::driver::spans;
+use crate::runtime::host::Phase;
+use crate::status::alarm::Kind;
+use crate::status::{LeaderChange, Role, Status};
+use crate::types::{Index, NodeId};
+
+/// A call that is not on a hot path. A program compiles every `async fn` that it awaits, with all
+/// that this awaits in turn; a boxed future is compiled once, with the library.
+pub(crate) type Call<'a, T> = Pin<Box<dyn Future<Output = Result<T>> + Send + Sync + 'a>>;
+
+/// How fresh the answer of a query must be.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Consistency {
+    /// It sees every write that was acknowledged, by any node, before the call began. Costs one
+    /// round of heartbeats, shared by all reads of the moment. The default.
+    #[default]
+    Linearizable,
+    /// It sees at least this log index, such as that of one's own write. Waits until the local
+    /// Store has applied it, and contacts no other node.
+    AtLeast(Index),
+    /// Whatever the local Store holds. Contacts no other node, and waits for no index.
+    Stale,
+}
+
+/// An answer of the Store, and the log index that it belongs to.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Answer {
+    /// The bytes that the Store returned.
+    pub data: Vec<u8>,
+    /// Of a proposal: the index of its entry; many proposals can share one. Of a query: every
+    /// write up to this index is in the answer.
+    pub index: Index,
+}
+
+impl From<Applied> for Answer {
+    fn from(a: Applied) -> Self {
+        Self { data: a.data, index: a.index }
+    }
+}
+
+/// The handle of a node; cheap to clone, usable from any thread and on any executor: in a tokio
+/// runtime, with or without its timers, or outside of tokio.
+///
+/// It works before the node starts: calls wait then, until their deadline. After the node has
+/// ended, they fail with [`Error::ShuttingDown`].
+///
+/// # Calls from the Store
+/// If the Store of this node makes a call that would wait for that Store, the call fails at once
+/// with [`Error::Reentrant`], on a leader and on a follower alike. These are proposals, reads
+/// (including [`Mailbox::members`]), snapshots, backups and restores, also from `Store::query`.
+/// Tasks that the Store spawns may make any call, but if the Store waits for such a task, the call
+/// times out. The Store must not await an item of [`Mailbox::changes`]: that stream cannot return
+/// the error, and would wait forever.
+#[derive(Clone, Debug)]
+pub struct Mailbox {
+    pub(crate) group: Arc<Group>,
+    pub(crate) timeout: Duration,
+    /// Counts the requests of clients outside the cluster. None for the program's own handles.
+    share: Option<Admission>,
+}
+
+impl Mailbox {
+    pub(crate) fn new(group: Arc<Group>) -> Self {
+        let timeout = group.host.config.request_timeout;
+        Self { group, timeout, share: None }
+    }
+
+    /// The same handle with a different timeout than `Config::request_timeout`. Timeouts are capped
+    /// at 30 days.
+    #[must_use]
+    pub fn with_timeout(&self, timeout: Duration) -> Self {
+        Self { timeout: timeout.min(LONGEST_TIMEOUT), ..self.clone() }
+    }
+
+    /// Replicates a command and returns the Store's reply, once it was applied here, or on the
+    /// leader when this node follows.
+    ///
+    /// If the leader fails or a connection breaks, the node sends the command again until it knows
+    /// the outcome or the deadline passes. The command is applied once at most.
+    ///
+    /// # Errors
+    /// [`Error::outcome`] says whether the command took effect.
+    ///
+    /// # Cancel safety
+    /// Dropping the future abandons the answer; the command may still be applied.
+    #[doc(alias = "client_write")]
+    pub async fn propose(&self, message: impl Into<Bytes>) -> Result<Vec<u8>> {
+        Ok(self.propose_indexed(message).await?.data)
+    }
+
+    /// As [`Mailbox::propose`], and also returns the index of the log entry.
+    ///
+    /// # Errors
+    /// As [`Mailbox::propose`].
+    pub async fn propose_indexed(&self, message: impl Into<Bytes>) -> Result<Answer> {
+        let waiter = self.submit(message.into())?;
+        Ok(self.await_proposal(waiter, self.timeout).await?.into())
+    }
+
+    /// As [`Mailbox::propose`], with an idempotency key, for callers that retry: after a timeout,
+    /// after their own restart, or on another node. The command is applied once for each key. Every
+    /// later call with this key gets the same [`Answer::data`], with the index of its own entry,
+    /// and changes nothing.
+    ///
+    /// Generate a new random key for each command. Keep it, with the bytes of the command, until
+    /// you have the answer. A key has up to 1024 bytes. The cluster remembers it for 24 hours,
+    /// unless 500,000 newer keys evict it.
+    ///
+    /// # Errors
+    /// As [`Mailbox::propose`]; `ReplyLost` if the command was applied before, and its answer is no
+    /// longer known; `Rejected` if the key came before with another command; `Invalid` if the Store
+    /// is durable by itself and remembers no answers
+    /// ([`Store::remembers_answers`](crate::Store::remembers_answers)); `NotReady` if a member runs
+    /// a release or a program that knows no keys. [`Error::outcome`] describes this call alone:
+    /// after "not applied", an earlier call with the key may still have applied the command, so
+    /// keep the key.
+    #[doc(alias = "idempotency", alias = "deduplicate")]
+    pub async fn propose_once(
+        &self,
+        key: impl AsRef<[u8]>,
+        message: impl Into<Bytes>,
+    ) -> Result<Answer> {
+        self.propose_since(key.as_ref(), 0, message.into()).await
+    }
+
+    /// As [`Mailbox::propose_once`]. Unless `since` is 0, the command is rejected if its key is
+    /// unknown and the key horizon is above that index (R39).
+    pub(crate) async fn propose_since(
+        &self,
+        key: &[u8],
+        since: Index,
+        message: Bytes,
+    ) -> Result<Answer> {
+        self.check(&message)?;
+        let data = envelope::with_key(key, since, &message).map_err(Error::Invalid)?;
+        self.group.key_tracking.check()?;
+        let protocol = if since > 0 { KEY_HORIZON } else { V2 };
+        let left = self.await_versions(protocol, self.program_for_keys()).await?;
+        let waiter = self.post(data, true)?;
+        match self.await_proposal(waiter, left).await {
+            Ok(applied) => Ok(applied.into()),
+            // The lost reply may be that rejection. A retry with the key finds out.
+            Err(Error::ReplyLost) if since > 0 => Err(Error::unknown(
+                "the entry was applied, and its reply has not reached this node",
+            )),
+            Err(error) => Err(legacy::keyed_error(error)),
+        }
+    }
+
+    /// The version of the program that every member must run before a command with a key.
+    pub(crate) fn program_for_keys(&self) -> u32 {
+        let is_first = matches!(self.group.key_tracking, KeyTracking::Store)
+            && !self.group.status.borrow().uses_keys;
+        if is_first { self.group.host.config.program_version } else { 0 }
+    }
+
+    /// [`Status::program_version`], without a call to the event loop.
+    #[cfg(feature = "sqlite")]
+    pub(crate) fn program_version(&self) -> u32 {
+        self.group.status.borrow().program_version
+    }
+
+    /// Waits until every member knows these versions of the protocol and of the user's program.
+    /// Returns what is left of the deadline.
+    pub(crate) async fn await_versions(&self, protocol: u32, program: u32) -> Result<Duration> {
+        self.check_caller()?;
+        if has_versions(&self.group.status.borrow(), protocol, program) {
+            return Ok(self.timeout);
+        }
+        self.wait_for_versions(protocol, program).await
+    }
+
+    fn wait_for_versions(&self, protocol: u32, program: u32) -> Call<'_, Duration> {
+        Box::pin(async move {
+            let begin = Time::now();
+            let known = self.explain(self.wait_for(|s| has_versions(s, protocol, program)).await);
+            let status = self.group.status.borrow();
+            let waited = Time::now().saturating_duration_since(begin);
+            let reason = match known {
+                Ok(_) => return Ok(self.timeout.saturating_sub(waited)),
+                Err(Error::Timeout) if status.protocol < protocol => format!(
+                    "a member of the cluster runs release 0.{}, or Config::max_protocol holds the \
+                     cluster back: this call needs release 0.{protocol} on every node",
+                    status.protocol
+                ),
+                Err(Error::Timeout) => format!(
+                    "the command needs version {program} of the program (Config::program_version) \
+                     on every member, and some run version {}",
+                    status.program_version
+                ),
+                Err(e) => return Err(e),
+            };
+            Err(Error::NotReady { reason })
+        })
+    }
+
+    /// [`Mailbox::propose`] under its older name.
+    ///
+    /// # Errors
+    /// As [`Mailbox::propose`].
+    pub async fn send(&self, message: Vec<u8>) -> Result<Vec<u8>> {
+        self.propose(message).await
+    }
+
+    /// [`Mailbox::propose`] under its older name.
+    ///
+    /// # Errors
+    /// As [`Mailbox::propose`].
+    pub async fn send_proposal(&self, message: Vec<u8>) -> Result<Vec<u8>> {
+        self.propose(message).await
+    }
+
+    /// Asks the local Store, linearizably: the answer sees every write acknowledged before.
+    ///
+    /// # Errors
+    /// The error of `Store::query`; or `NoLeader`, `NotReady` or `Timeout` if the read could not be
+    /// confirmed.
+    pub async fn query(&self, query: Vec<u8>) -> Result<Vec<u8>> {
+        Ok(self.query_with(query, Consistency::Linearizable).await?.data)
+    }
+
+    /// Queries the local Store with this consistency.
+    ///
+    /// # Errors
+    /// As [`Mailbox::query`].
+    pub async fn query_with(&self, query: Vec<u8>, consistency: Consistency) -> Result<Answer> {
+        let freshness = match consistency {
+            Consistency::Linearizable => Freshness::Linearizable,
+            Consistency::AtLeast(index) => Freshness::AtLeast(index),
+            Consistency::Stale => Freshness::Stale,
+        };
+        Ok(self.read(Some(query), freshness).await?.into())
+    }
+
+    /// Performs only the barrier of a linearizable read, without a query: once it returns, the
+    /// local Store holds every write acknowledged before the call, for callers that read their own
+    /// shared state.
+    ///
+    /// # Errors
+    /// `NoLeader`, `NotReady` or `Timeout` if the read could not be confirmed.
+    #[doc(alias = "ensure_linearizable", alias = "barrier")]
+    pub async fn read_index(&self) -> Result<Index> {
+        Ok(self.read(None, Freshness::Linearizable).await?.index)
+    }
+
+    /// Returns the current status of this node.
+    ///
+    /// # Errors
+    /// `ShuttingDown` or `Timeout`; before the node starts, its status is that of
+    /// [`Role::Starting`].
+    pub async fn status(&self) -> Result<Status> {
+        // An idle or joining node has no loop yet that could answer.
+        if self.group.status.borrow().role == Role::Starting {
+            return Ok(self.group.status.borrow().clone());
+        }
+        let mut status = self.ask(|reply| Event::Status { reply }).await?;
+        self.group.complete(&mut status);
+        Ok(status)
+    }
+
+    /// Subscribes to the status of this node. The receiver always holds the newest one.
+    #[doc(alias = "metrics")]
+    pub fn watch(&self) -> watch::Receiver<Status> {
+        self.group.status.subscribe()
+    }
+
+    /// A stream of the current leader and of every later change. Changes that come faster than they
+    /// are read are merged; the newest is never lost. The stream ends with the node.
+    pub fn leader_changes(&self) -> impl Stream<Item = LeaderChange> + Send + Unpin + use<> {
+        Box::pin(stream::unfold((self.watch(), None), |(mut watch, last)| async move {
+            let is_new = |s: &Status| match &last {
+                Some(last) => *last != change_of(s),
+                None => s.leader_id != 0,
+            };
+            let status = watch.wait_for(|s| s.role == Role::Stopped || is_new(s)).await.ok();
+            let change = change_of(&*status.filter(|s| s.role != Role::Stopped)?);
+            Some((change.clone(), (watch, Some(change))))
+        }))
+    }
+
+    /// Waits until the status satisfies `wanted`, and returns it.
+    ///
+    /// # Errors
+    /// `Timeout`, or `ShuttingDown` when the node ended first.
+    pub async fn wait_for(&self, mut wanted: impl FnMut(&Status) -> bool) -> Result<Status> {
+        let mut watch = self.watch();
+        let found = watch.wait_for(|s| wanted(s) || s.role == Role::Stopped);
+        let status = match clock::timeout(self.timeout, found).await {
+            Some(Ok(status)) => status.clone(),
+            Some(Err(_)) => return Err(Error::ShuttingDown),
+            None => return Err(Error::Timeout),
+        };
+        if wanted(&status) { Ok(status) } else { Err(Error::ShuttingDown) }
+    }
+
+    /// Hands leadership to this voter, or with None to the most up-to-date one.
+    ///
+    /// # Errors
+    /// `Membership` when it is not a voter, cannot lead (it is behind, its disk is nearly full, or
+    /// it does not reach a quorum), or another node was elected; `Unknown` when it did not take
+    /// over within an election timeout: it still may.
+    pub async fn transfer_leadership(&self, to: impl Into<Option<NodeId>>) -> Result<()> {
+        let to = to.into();
+        self.ask(|reply| Event::Transfer { to, reply }).await
+    }
+
+    /// If this node is the leader, transfers leadership to the most up-to-date voter, and returns
+    /// once another node is the leader. Otherwise it does nothing, unlike
+    /// [`Mailbox::transfer_leadership`].
+    ///
+    /// It stays a voter and may be elected again later: to prevent that, `demote` it, `remove`
+    /// it or shut it down.
+    ///
+    /// # Errors
+    /// `Membership` if no other voter can lead: this node stays the leader. `Unknown` if none took
+    /// over within an election timeout: one still may. `Timeout` if there was no result by the
+    /// deadline.
+    #[doc(alias = "step_down")]
+    pub async fn resign(&self) -> Result<()> {
+        self.ask(|reply| Event::Resign { reply }).await
+    }
+
+    /// Stops the node: refuses new requests, hands leadership over, finishes what is in flight,
+    /// seals the log. Returns when its threads, listener and directory lock are released. If the
+    /// Store of this node calls it, it starts the shutdown and returns at once.
+    ///
+    /// # Errors
+    /// Currently none. An error that stopped the node is returned by `start`, `lead` or `join`.
+    pub async fn shutdown(&self) -> Result<()> {
+        let host = self.group.host.whole.get().unwrap_or(&self.group.host);
+        let idle = host.phase() == Phase::Idle;
+        host.enter(Phase::Stopping);
+        if idle {
+            self.group.inbox.close();
+            return Ok(());
+        }
+        if !reentry::is_store(&self.group.inbox) {
+            host.reached(Phase::Ended).await;
+        }
+        Ok(())
+    }
+
+    /// The deadline of each call.
+    pub(crate) fn timeout(&self) -> Duration {
+        self.timeout
+    }
+
+    /// Fails if the caller is this node's Store, and the call would wait for it.
+    pub(crate) fn check_caller(&self) -> Result<()> {
+        if reentry::is_store(&self.group.inbox) { Err(Error::Reentrant) } else { Ok(()) }
+    }
+
+    fn submit(&self, data: Bytes) -> Result<Waiter<Applied>> {
+        self.check(&data)?;
+        self.post(data, false)
+    }
+
+    fn check(&self, data: &Bytes) -> Result<()> {
+        (self.group.check)(data).map_err(Error::into_invalid)
+    }
+
+    fn post(&self, data: Bytes, keyed: bool) -> Result<Waiter<Applied>> {
+        let admitted = self.admit(&data);
+        let (reply, waiter) =
+            admitted.inspect_err(|e| self.group.metrics().proposal_ended(Some(e)))?;
+        let proposal = Proposal { data, keyed, reply, again: Again::Allowed };
+        self.group.inbox.request(Event::Propose(proposal));
+        Ok(waiter)
+    }
+
+    fn admit(&self, data: &Bytes) -> Result<(Reply<Applied>, Waiter<Applied>)> {
+        self.check_caller()?;
+        let share = self.admit_to_share(data.len())?;
+        self.group.admit_command(data).map(|(reply, waiter)| (reply.holding(share), waiter))
+    }
+
+    /// Waits for the result of a proposal, and records it in the metrics.
+    async fn await_proposal(&self, waiter: Waiter<Applied>, timeout: Duration) -> Result<Applied> {
+        let span = spans::propose(&self.group);
+        let result = waiter.wait(timeout).await;
+        spans::ended(&span, &result);
+        self.group.metrics().proposal_ended(result.as_ref().err());
+        self.explain(result)
+    }
+
+    pub(crate) async fn read(
+        &self,
+        query: Option<Vec<u8>>,
+        freshness: Freshness,
+    ) -> Result<Applied> {
+        self.check_caller()?;
+        let needs_leader = freshness == Freshness::Linearizable;
+        let read = async { self.post_read(query, freshness)?.wait(self.timeout).await }.await;
+        self.group.metrics().read_ended(read.as_ref().err());
+        if !needs_leader {
+            return read;
+        }
+        self.note_read(&read);
+        self.explain(read)
+    }
+
+    fn post_read(&self, query: Option<Vec<u8>>, freshness: Freshness) -> Result<Waiter<Applied>> {
+        let share = self.admit_to_share(query.as_ref().map_or(0, Vec::len))?;
+        Ok(self.group.read(query, freshness)?.holding(share))
+    }
+
+    /// Records the result of a linearizable read for health. A timeout counts only if the deadline
+    /// was not unusually short.
+    fn note_read(&self, read: &Result<Applied>) {
+        match read {
+            Ok(_) => self.group.calls.succeeded(Path::Read),
+            Err(Error::Timeout)
+                if self.timeout >= failure_period(&self.group.host)
+                    && self.group.leader().is_some() =>
+            {
+                let now = Instant::now();
+                let began = now.checked_sub(self.timeout).unwrap_or(now);
+                let reason = "linearizable reads time out".to_owned();
+                self.group.calls.failed(Path::Read, began, reason);
+            }
+            Err(_) => {}
+        }
+    }
+
+    /// Replaces `Timeout` by a more specific error, if the status shows the cause.
+    pub(crate) fn explain<T>(&self, result: Result<T>) -> Result<T> {
+        let Err(Error::Timeout) = result else { return result };
+        let status = self.group.status.borrow();
+        let not_ready = |reason| Error::NotReady { reason };
+        Err(match status.role {
+            Role::Starting if status.waiting.is_empty() => not_ready(status.health.clone()),
+            Role::Starting => not_ready(status.waiting.clone()),
+            Role::Stopped => Error::Timeout,
+            _ if status.leader_id == 0 => Error::NoLeader,
+            _ => self.group.alarm(Kind::CallsFail).map_or(Error::Timeout, not_ready),
+        })
+    }
+
+    pub(crate) async fn ask<T>(&self, event: impl FnOnce(Reply<T>) -> Event) -> Result<T> {
+        let share = self.admit_to_share(0)?;
+        self.group.ask(self.timeout, |reply| event(reply.holding(share))).await
+    }
+}
+
+fn has_versions(status: &Status, protocol: u32, program: u32) -> bool {
+    status.protocol >= protocol && status.program_version >= program
+}
+
+fn change_of(status: &Status) -> LeaderChange {
+    LeaderChange {
+        term: status.term,
+        leader_id: status.leader_id,
+        leader_addr: status.leader_addr.clone(),
+        is_self: status.leader_id != 0 && status.leader_id == status.id,
+    }
+}

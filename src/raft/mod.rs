@@ -1,0 +1,315 @@
+//! The builder of a node. Its modules are the only place that names defaults: log, transport,
+//! directory.
+//!
+//! It opens and checks the directory, and connects the parts; the driver then runs them. Nothing
+//! here runs before `find_leader_info`, `start`, `lead` or `join` is polled, except that the
+//! listener is bound by [`Raft::new`], so that a busy port is known at once.
+
+pub(crate) mod kept_state;
+mod late_log;
+mod opening;
+mod unstarted;
+
+use std::fmt;
+use std::future::Future;
+use std::marker::PhantomData;
+use std::net::ToSocketAddrs;
+use std::pin::pin;
+use std::sync::Arc;
+
+use slog::Logger;
+
+use crate::base::lock::lock;
+use crate::base::pb::raft_server::RaftServer;
+use crate::config::{Checks, Config};
+use crate::error::Result;
+use crate::mailbox::Mailbox;
+use crate::runtime::cluster::enter::StartMode;
+use crate::storage::log::LogStorage;
+use crate::storage::vfs::Vfs;
+use crate::store::Store;
+use crate::transport::Transport;
+use crate::transport::grpc::RaftService;
+use crate::types::NodeId;
+use unstarted::{Program, Unstarted};
+
+/// A node that is about to start: [`Raft::start`], [`Raft::lead`] or [`Raft::join`] runs it.
+pub struct Raft<S: Store> {
+    node: Unstarted,
+    store: PhantomData<S>,
+}
+
+impl<S: Store> fmt::Debug for Raft<S> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.node.fmt(f)
+    }
+}
+
+impl Raft<()> {
+    /// A node without a Store: the members elect a leader among themselves, and that is all. Over
+    /// gRPC, like [`Raft::new`]; over another transport, pass `()` as the Store to
+    /// [`Raft::with_transport`].
+    ///
+    /// It is started, stopped and replaced as any other. [`Mailbox::leader_changes`] reports the
+    /// leader, [`Mailbox::resign`] hands leadership over, [`Config::min_members`] delays the first
+    /// election until there are enough members.
+    ///
+    /// # Fencing
+    /// A leader that is partitioned or paused learns late that it was replaced, so for a moment two
+    /// nodes act as the leader. Any external action of the leader (a write to a shared disk, a
+    /// command to a machine) must therefore carry its *term* as a fencing token. The receiver must
+    /// remember the highest token, and reject lower ones (`examples/election.rs`). Each term has at
+    /// most one leader, a later leader has a higher term, and the term is durable on a quorum
+    /// before this node reports that it is the leader. Terms start over if the cluster is
+    /// bootstrapped again: after the loss of all disks, or after all volatile nodes were stopped at
+    /// once.
+    ///
+    /// # Errors
+    /// As [`Raft::new`].
+    pub fn election<A: ToSocketAddrs>(listen: A, logger: Logger, config: Config) -> Result<Self> {
+        Self::new(listen, (), logger, config)
+    }
+}
+
+impl<S: Store> Raft<S> {
+    /// A node that listens on this address, over gRPC, with its log in `Config::data_dir`. The
+    /// listener is bound at once; nothing is served yet. Needs no runtime.
+    ///
+    /// # Errors
+    /// `Config` for a value that cannot work; `Listen` when the address does not resolve or
+    /// cannot be bound.
+    pub fn new<A: ToSocketAddrs>(
+        listen: A,
+        store: S,
+        logger: Logger,
+        config: Config,
+    ) -> Result<Self> {
+        let addrs = listen.to_socket_addrs().map(Iterator::collect);
+        Unstarted::listening(addrs, Program::new(store, logger, config)).map(Self::of)
+    }
+
+    /// A node whose gRPC service is carried by the user's own tonic server, which listens where
+    /// `Config::advertise_addr` says. Add the service to a `Router` and serve it before `lead` or
+    /// `join`.
+    ///
+    /// # Errors
+    /// `Config` for a value that cannot work, a missing `advertise_addr` among them.
+    pub fn mounted(
+        store: S,
+        logger: Logger,
+        config: Config,
+    ) -> Result<(Self, RaftServer<RaftService>)> {
+        let (node, service) = Unstarted::mounted(Program::new(store, logger, config))?;
+        Ok((Self::of(node), service))
+    }
+
+    /// A node over another transport, reached by its peers at `addr`.
+    ///
+    /// # Errors
+    /// `Config` for a value that cannot work.
+    pub fn with_transport(
+        transport: Arc<dyn Transport>,
+        addr: impl Into<String>,
+        store: S,
+        logger: Logger,
+        config: Config,
+    ) -> Result<Self> {
+        Unstarted::over(transport, addr.into(), Program::new(store, logger, config)).map(Self::of)
+    }
+
+    fn of(node: Unstarted) -> Self {
+        Self { node, store: PhantomData }
+    }
+
+    /// Keeps the log elsewhere than in the default write-ahead log, and the snapshots in a
+    /// directory of this file layer.
+    #[must_use]
+    pub fn with_log(mut self, log: Box<dyn LogStorage>, vfs: Arc<dyn Vfs>) -> Self {
+        (self.node.log, self.node.vfs) = (Some(log.into()), vfs);
+        self
+    }
+
+    /// Sets how often this node compares its state with the other replicas and verifies its files.
+    /// Without this call, it uses [`Checks::default`].
+    #[must_use]
+    pub fn with_checks(self, checks: Checks) -> Self {
+        *lock(&self.mailbox().group.checks) = checks;
+        self
+    }
+
+    /// Sets whether this node transfers leadership before a periodic snapshot of a `StateMachine`
+    /// that is larger than 8 MiB and has no `view`. Default: true. With false, the leader changes
+    /// less often, and all writes wait while it encodes its state. See `docs/snapshots.md`.
+    #[must_use]
+    pub fn with_snapshot_handover(self, enabled: bool) -> Self {
+        self.mailbox().group.snapshot_handover.store(enabled, std::sync::atomic::Ordering::Relaxed);
+        self
+    }
+
+    /// For the simulator: keeps the default log on this file system, and treats the node's address
+    /// as stable across restarts.
+    #[cfg(any(test, feature = "internal"))]
+    pub(crate) fn on_disk(mut self, vfs: Arc<dyn Vfs>) -> Self {
+        (self.node.vfs, self.node.is_known) = (vfs, true);
+        self
+    }
+
+    /// The file layer of the data directory.
+    #[cfg(feature = "groups")]
+    pub(crate) fn vfs(&self) -> Arc<dyn Vfs> {
+        self.node.vfs.clone()
+    }
+
+    /// The default address at which peers reach this node, `host:port`. None if it listens on every
+    /// interface.
+    pub fn listen_addr(&self) -> Option<&str> {
+        self.node.listen.as_deref()
+    }
+
+    /// The handle of this node; usable before and after the start.
+    pub fn mailbox(&self) -> Mailbox {
+        self.node.mailbox()
+    }
+
+    /// Asks these addresses concurrently for the leader, and returns its id and address. None if
+    /// none of them belongs to a cluster. Call [`Raft::join`] after the former, and [`Raft::lead`]
+    /// after the latter: both use these addresses, too, so nodes that reach each other end in one
+    /// cluster, in whichever order they start.
+    ///
+    /// If the data directory has data, it does not wait for a leader, because the others may need
+    /// this node to elect one. Empty nodes then wait until this one has called `lead` or `join`.
+    ///
+    /// # Errors
+    /// Normally none. If the cluster has no leader within `Config::request_timeout`, one of its
+    /// members is returned instead, and `join` finds the leader through it.
+    pub async fn find_leader_info(&self, peers: Vec<String>) -> Result<Option<(u64, String)>> {
+        self.node.find_leader(peers).await
+    }
+
+    /// Runs this node until it is shut down, leaves or fails. Use this call for every start, with
+    /// the same list of addresses on every node.
+    ///
+    /// - A directory with data resumes, whatever the addresses are.
+    /// - An empty one joins the cluster that any of the addresses belongs to, as a learner that is
+    ///   promoted once it has caught up.
+    /// - If there is no cluster, the nodes at these addresses bootstrap one together once all of
+    ///   them are running. Until then they wait, and name the missing nodes in the log and in
+    ///   [`Status::health`](crate::Status). The list may include this node's own address or not. A
+    ///   list without any other address bootstraps a cluster of one.
+    ///
+    /// ```no_run
+    /// # async fn on_node_1(raft: raftline::Raft<impl raftline::Store>) -> raftline::Result<()> {
+    /// raft.start(1, ["10.0.0.1:5000", "10.0.0.2:5000", "10.0.0.3:5000"]).await
+    /// # }
+    /// ```
+    ///
+    /// All initial members are needed once, for the bootstrap; afterwards a quorum is enough. List
+    /// them under the addresses at which the others reach them
+    /// ([`Config::advertise_addr`](crate::Config::advertise_addr), or where they listen). With
+    /// [`Config::bootstrap_expect`](crate::Config::bootstrap_expect) the addresses are seeds, and
+    /// the first nodes to reach that number bootstrap the cluster.
+    ///
+    /// Any number of nodes may be started at once, in any order, killed and started again at any
+    /// moment: there is never more than one cluster. A node that has lost its disk waits for the
+    /// other initial members, so it never bootstraps again while one of them still has its data.
+    ///
+    /// # Errors
+    /// `Config` when the nodes were given different lists, when two have the same id, or when the
+    /// own address is not in the list under which the others know it; `WrongCluster` when two of
+    /// the addresses belong to different clusters; those of [`Raft::join`]; otherwise the error
+    /// that stopped the node.
+    ///
+    /// # Cancel safety
+    /// As for [`Raft::lead`].
+    #[doc(alias = "bootstrap", alias = "initialize")]
+    pub fn start<A: Into<String>>(
+        self,
+        id: NodeId,
+        peers: impl IntoIterator<Item = A>,
+    ) -> impl Future<Output = Result<()>> + Send + 'static {
+        let given = peers.into_iter().map(Into::into).collect();
+        self.node.run(id, None, StartMode::Start { given })
+    }
+
+    /// Runs this node as [`Raft::start`] does, and your program beside it. When the program has
+    /// ended, the node shuts down. If the node is shut down earlier, the program still runs to
+    /// completion. For a service, which never completes, call [`Raft::start`].
+    ///
+    /// # Errors
+    /// What the program has returned. If the node fails, its error says why, and the program is
+    /// dropped.
+    pub async fn start_with<T, A: Into<String>>(
+        self,
+        id: NodeId,
+        peers: impl IntoIterator<Item = A>,
+        program: impl Future<Output = Result<T>>,
+    ) -> Result<T> {
+        beside(self.mailbox(), self.start(id, peers), program).await
+    }
+
+    /// Runs this node until it is shut down, leaves or fails. An empty directory becomes the only
+    /// member of a new cluster; one with data resumes, whatever cluster it belongs to.
+    ///
+    /// An empty node first asks the addresses of [`Raft::find_leader_info`] and `Config::peers`. If
+    /// several nodes call `lead` together, the first one creates the cluster, and the others join
+    /// it. If `find_leader_info` has returned None, this node also joins a cluster that has appeared
+    /// since. An address that does not answer may belong to a cluster that is down or partitioned.
+    /// Then there are two clusters, and the health of both reports that once one reaches the other.
+    /// [`Raft::start`] waits for such an address instead.
+    ///
+    /// # Errors
+    /// `ClusterExists` when the directory is empty, a cluster exists, and `find_leader_info` has not
+    /// returned None; `Config` for a malformed address; `DataDir` when the directory has agreed to
+    /// bootstrap a cluster with others; those of [`Raft::join`]; otherwise the error that stopped
+    /// the node.
+    ///
+    /// # Cancel safety
+    /// Dropping the future stops the node as a crash would: nothing acknowledged is lost.
+    #[doc(alias = "bootstrap")]
+    pub fn lead(self, id: NodeId) -> impl Future<Output = Result<()>> + Send + 'static {
+        let mode = self.node.lead_mode();
+        self.node.run(id, None, mode)
+    }
+
+    /// Runs this node until it is shut down, leaves or fails. An empty directory joins the
+    /// cluster through any of its members, as a learner that is promoted once its Store has
+    /// caught up; one with data resumes. `addr` is where peers reach this node.
+    ///
+    /// # Errors
+    /// `Membership` when the cluster refuses it permanently, as when a running member has its id or
+    /// its address; `Config` when an empty node is given a malformed address, or none but its own;
+    /// otherwise the error that stopped the node. While no node answers, it retries.
+    ///
+    /// # Cancel safety
+    /// As for [`Raft::lead`].
+    pub fn join(
+        self,
+        id: NodeId,
+        addr: String,
+        leader_id: Option<NodeId>,
+        leader_addr: String,
+    ) -> impl Future<Output = Result<()>> + Send + 'static {
+        // The address is enough to find the leader.
+        let _ = leader_id;
+        self.node.run(id, Some(addr), StartMode::Join { known: vec![leader_addr] })
+    }
+}
+
+/// Runs a node and a program, and shuts the node down when the program has ended.
+pub(crate) async fn beside<T>(
+    mailbox: Mailbox,
+    node: impl Future<Output = Result<()>>,
+    program: impl Future<Output = Result<T>>,
+) -> Result<T> {
+    let (mut node, mut program) = (pin!(node), pin!(program));
+    let result = tokio::select! {
+        biased;
+        ended = &mut node => {
+            ended?;
+            return program.await;
+        }
+        result = &mut program => result,
+    };
+    let (stopped, ended) = tokio::join!(mailbox.shutdown(), node);
+    ended.and(stopped).and(result)
+}

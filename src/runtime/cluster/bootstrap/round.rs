@@ -1,0 +1,138 @@
+//! One round of a bootstrap: asks every machine behind the known addresses, concurrently.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::stream::{FuturesUnordered, StreamExt};
+use litemap::LiteMap;
+
+use super::config::BootstrapConfig;
+use super::decide::is_conclusive;
+use super::messages::{self, Failures};
+use super::peer::{Answer, Answers, BootstrapPeer, InitialState, proposer};
+use crate::base::pb::{self, request::Kind, response::Kind as Reply};
+use crate::base::protocol;
+use crate::base::tasks::join_all;
+use crate::consensus::replica::changes::check_addr;
+use crate::runtime::host::caller::Caller;
+use crate::types::{ClusterId, Incarnation, Membership};
+
+/// The result of a round.
+#[derive(Debug, Default)]
+pub(super) struct Round {
+    pub(super) answers: Answers,
+    pub(super) failures: Failures,
+    /// Whether the DNS name that all nodes share as their seed resolved to a bootstrapping node.
+    pub(super) name_resolves: bool,
+    /// The address of a node that is about to bootstrap a cluster of one (R47).
+    pub(super) claimant: Option<String>,
+}
+
+/// Asks these addresses for their state. If this node is the proposer of a bootstrap record, the
+/// request also asks them to agree to it.
+pub(super) async fn ask(
+    caller: Caller,
+    me: BootstrapPeer,
+    addrs: BTreeSet<String>,
+    timeout: Duration,
+) -> Round {
+    let own = |r: &&Membership| proposer(r).is_some_and(|p| p.incarnation == me.incarnation);
+    let propose = me.agreed.as_ref().filter(own).map(Membership::to_pb);
+    let question = Kind::Found(Box::new(pb::Found { from: Some(to_pb(&me)), propose }));
+    let ask = |place: String| async {
+        let answer = match caller.call(&place, None, question.clone(), timeout).await {
+            Ok(Some(Reply::Info(info))) => Ok(info),
+            Ok(_) => Err(None),
+            Err(error) => Err(messages::cause(error)),
+        };
+        (place, answer)
+    };
+    let places = join_all(addrs.iter().cloned().map(|addr| caller.places(vec![addr]))).await;
+    let mut silent: BTreeSet<String> = places.concat().into_iter().collect();
+    let places: LiteMap<String, Vec<String>> = addrs.iter().cloned().zip(places).collect();
+    let common = me.config.common_name(&me.addr);
+    let mut round = Round::default();
+    for name in addrs.difference(&silent).filter(|_| common.is_none()) {
+        round.failures.insert(name.clone(), messages::COMMON.to_owned());
+    }
+    let mut asked: FuturesUnordered<_> = silent.iter().cloned().map(ask).collect();
+    while let Some((place, answer)) = asked.next().await {
+        silent.remove(&place);
+        if answer.as_ref().is_ok_and(|info| info.cluster_id.is_empty() && info.leader_id != 0) {
+            round.claimant = Some(place.clone());
+        }
+        let answer = answer.map(from_pb);
+        let is_behind = |addr: &str| places.get(addr).is_some_and(|all| all.contains(&place));
+        let by_common = common.is_some_and(is_behind);
+        round.name_resolves |= by_common && matches!(answer, Ok(Answer::Empty(_)));
+        match answer {
+            // Ignore this node's own answer: a DNS name for all nodes resolves to this one too.
+            Ok(Answer::Empty(c))
+                if c.incarnation == me.incarnation && (by_common || !addrs.contains(&place)) => {}
+            // If this is one of several IP addresses of a machine, use the machine's name.
+            Ok(Answer::Empty(c)) if is_behind(&c.addr) => {
+                round.failures.remove(&c.addr);
+                round.answers.insert(c.addr.clone(), Answer::Empty(c));
+            }
+            Ok(answer) => drop(round.answers.insert(place, answer)),
+            Err(cause) => round.failures.extend(cause.map(|cause| (place, cause))),
+        }
+        // A node that has agreed to a record needs every answer, to learn whether it took effect.
+        if me.agreed.is_none() && is_conclusive(&round.answers, &silent) {
+            break;
+        }
+    }
+    round
+}
+
+/// The answer of this node to a peer, with the `reason` why it has not agreed to a proposal.
+pub(super) fn to_answer(me: &BootstrapPeer, reason: String) -> pb::InfoAnswer {
+    // `Founder` can get no field, and these two have no other use before there is a cluster.
+    let (boot, raft_id) = me.state.map_or((0, 0), |InitialState { size, hash, program }| {
+        (size + 1, u64::from(program) << 32 | u64::from(hash))
+    });
+    let (node_id, founder) = (me.node_id, Some(to_pb(me)));
+    pb::InfoAnswer { node_id, founder, reason, boot, raft_id, ..pb::InfoAnswer::default() }
+}
+
+fn to_pb(c: &BootstrapPeer) -> pb::Founder {
+    pb::Founder {
+        node_id: c.node_id,
+        incarnation: Bytes::copy_from_slice(&c.incarnation.to_bytes()),
+        addr: c.addr.clone(),
+        expect: c.config.expect.map_or(0, |n| u32::try_from(n).unwrap_or(u32::MAX)),
+        addrs: c.config.addrs.iter().cloned().collect(),
+        agreed: c.agreed.as_ref().map(Membership::to_pb),
+        heard: c.heard.clone(),
+        protocol: c.protocol,
+    }
+}
+
+/// Decodes a peer's description of itself. None if it is invalid.
+pub(super) fn peer_from_pb(p: pb::Founder) -> Option<BootstrapPeer> {
+    check_addr(&p.addr).ok()?;
+    let expect = (p.expect != 0).then_some(p.expect as usize);
+    Some(BootstrapPeer {
+        node_id: Some(p.node_id).filter(|id| *id != 0)?,
+        incarnation: Incarnation::from_slice(&p.incarnation)?,
+        addr: p.addr,
+        config: BootstrapConfig { expect, addrs: p.addrs.into_iter().collect() },
+        protocol: protocol::or_oldest(p.protocol),
+        agreed: p.agreed.map(Membership::from_pb).transpose().ok()?,
+        heard: p.heard,
+        state: None,
+    })
+}
+
+fn from_pb(info: pb::InfoAnswer) -> Answer {
+    if let Some(cluster) = ClusterId::from_slice(&info.cluster_id) {
+        let membership = info.membership.and_then(|m| Membership::from_pb(m).ok());
+        let membership = membership.filter(|m| m.cluster_id == cluster);
+        return Answer::Member { node_id: info.node_id, cluster, membership };
+    }
+    let (hash, program) = (info.raft_id as u32, (info.raft_id >> 32) as u32);
+    let state = info.boot.checked_sub(1).map(|size| InitialState { size, hash, program });
+    let peer = info.founder.and_then(peer_from_pb);
+    peer.map_or(Answer::Other, |peer| Answer::Empty(BootstrapPeer { state, ..peer }))
+}

@@ -1,0 +1,430 @@
+//! Finds members whose addresses have changed, and announces a new address of this node.
+//!
+//! A node that has moved sends its new address to the leader. Members that know only the old one
+//! cannot reach it, so it has to ask for the leader. A node that has no leader, or a leader with
+//! silent members, sends `Info` to every address that it knows, and then to the addresses in the
+//! answers. So members find each other even after swapping addresses, and a node that has moved
+//! also finds members that joined meanwhile. Invariants:
+//! - the address of a member is changed only to one where it has just answered, and the handshake
+//!   still verifies its identity;
+//! - addresses in answers are probed, not trusted, and their number is limited.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use slog::{info, warn};
+use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
+
+use crate::base::pb::InfoAnswer;
+use crate::base::pb::request::Kind;
+use crate::base::pb::response::Kind as Answer;
+use crate::base::zoo::{self, Bug};
+use crate::consensus::node::event::{Change, Event};
+use crate::consensus::replica::{changes, outcomes};
+use crate::error::{Error, Result};
+use crate::runtime::driver::replica_handle::Group;
+use crate::runtime::host::caller::Caller;
+use crate::runtime::host::{Phase, View};
+use crate::status::{MemberStatus, Role, Status};
+use crate::transport::Peer;
+use crate::types::{ClusterId, Identity, Incarnation, Membership, RaftId};
+
+/// The maximum number of new addresses from one answer that are probed in a round.
+const MAX_NAMED: usize = 32;
+/// A leader searches for unreachable members only once in this many election timeouts. It still has
+/// a quorum, so the search is not urgent.
+const LEADER_INTERVAL: u32 = 8;
+
+/// The answers, each with the address that gave it.
+type Answers = Vec<(String, InfoAnswer)>;
+
+/// Decides when a node searches for missing members.
+#[derive(Debug, Default)]
+pub(crate) struct Search {
+    rounds: u32,
+}
+
+impl Search {
+    /// Whether to search now. Called once per election timeout.
+    pub(crate) fn is_due(&mut self, status: &Status) -> bool {
+        if !misses(status) {
+            self.rounds = 0;
+            return false;
+        }
+        self.rounds = self.rounds.saturating_add(1);
+        // Do not search in the first election timeout without contact: the cause may be an ordinary
+        // election.
+        match status.role {
+            Role::Leader => self.rounds % LEADER_INTERVAL == 2,
+            _ => self.rounds > 1,
+        }
+    }
+}
+
+/// Whether this node has lost contact with a member that it needs: any member if it leads,
+/// otherwise the leader.
+fn misses(status: &Status) -> bool {
+    // A member that has not joined yet cannot be found.
+    let silent = |m: &MemberStatus| m.reachable == Some(false) && !m.incarnation.is_empty();
+    let leads = |m: &MemberStatus| m.id == status.leader_id;
+    match status.role {
+        Role::Leader => status.members.iter().any(silent),
+        // A learner never campaigns, so it may still name a dead leader. Also, a leader whose
+        // messages arrive may have moved away from the address to which this node replies.
+        _ => {
+            let lost = |m: &MemberStatus| silent(m) || !m.refusal.is_empty();
+            status.leader_id == 0 || status.members.iter().any(|m| leads(m) && lost(m))
+        }
+    }
+}
+
+/// Announces this node's address and searches for missing members, once per election timeout.
+/// Returns when the node stops.
+pub(crate) async fn run(group: &Arc<Group>, addr: &str) {
+    let period = group.host.config.election_timeout();
+    let mut pace = interval_at(Instant::now() + period, period);
+    pace.set_missed_tick_behavior(MissedTickBehavior::Skip);
+    tokio::select! {
+        biased;
+        () = group.host.reached(Phase::Stopping) => {}
+        () = run_at(group, addr, pace) => {}
+    }
+}
+
+async fn run_at(group: &Arc<Group>, addr: &str, mut pace: Interval) {
+    let mut search = Search::default();
+    // Announce only once, so that an address that an operator sets later is not overwritten.
+    let mut announced = zoo::has(Bug::MoveUnannounced);
+    let mut last_error = None;
+    loop {
+        let begun = Instant::now();
+        let view = group.host.view();
+        let due = search.is_due(&group.status.borrow());
+        if !announced && moved(&view, addr).is_none() {
+            let recorded = is_recorded(group, &view, addr).await;
+            announced = recorded && moved(&group.host.view(), addr).is_none();
+        }
+        let moved = moved(&group.host.view(), addr).filter(|_| !announced);
+        if due || moved.is_some() {
+            let answers = probe_addresses(group, &view, addr).await;
+            if let Some(identity) = moved {
+                let result = announce(group, identity, addr, &answers).await;
+                let (logger, error) = (&group.host.logger, result.err().map(|e| e.to_string()));
+                match &error {
+                    None => info!(logger, "announced a new address"; "addr" => addr),
+                    Some(_) if error == last_error => {}
+                    Some(reason) => warn!(logger, "could not announce the new address yet";
+                        "addr" => addr, "reason" => reason),
+                }
+                (announced, last_error) = (error.is_none(), error);
+            }
+        }
+        // After a slow round, wait a full period before the next one.
+        if begun.elapsed() > pace.period() / 4 {
+            pace.reset();
+        }
+        pace.tick().await;
+    }
+}
+
+/// Whether the leader has recorded this address. The local membership may be out of date.
+async fn is_recorded(group: &Arc<Group>, view: &View, addr: &str) -> bool {
+    if group.leads() {
+        let status = group.status.borrow();
+        return status.applied >= status.commit;
+    }
+    let (Some(caller), Some(leader), Some((_, me))) =
+        (group.host.caller(), group.leader(), view.cluster())
+    else {
+        return false;
+    };
+    let answers = caller.infos(&[leader.addr], group.host.config.election_timeout()).await;
+    let leads = |info: &&InfoAnswer| info.leader_id == info.node_id;
+    let recorded =
+        answers.iter().map(|(_, info)| info).find(leads).and_then(|info| info.membership.as_ref());
+    let member = recorded.and_then(|m| m.members.iter().find(|member| member.raft_id == me));
+    member.is_some_and(|member| member.addr == addr)
+}
+
+/// Probes all known addresses, and records where members answered.
+async fn probe_addresses(group: &Arc<Group>, view: &View, addr: &str) -> Answers {
+    let Some((cluster, me)) = view.cluster() else { return Vec::new() };
+    let Some(caller) = group.host.caller() else { return Vec::new() };
+    let timeout = group.host.config.election_timeout() / 2;
+    let known = known(view, addr);
+    let mut answers = ask(&caller, cluster, &known, timeout).await;
+    let named = named(&answers, |at| at != addr && !known.contains(at));
+    answers.extend(ask(&caller, cluster, &named, timeout).await);
+
+    let boot_counters = group.host.boot_counters();
+    let runs = |info: &InfoAnswer| boot_counters.check(info.raft_id, info.boot, &info.addr).is_ok();
+    let running = || answers.iter().filter(|(_, info)| info.raft_id != me && runs(info));
+    if !group.host.was_removed() && running().any(|(_, info)| removes(info, me)) {
+        // The leader may not know this node's address, so no peer would report the removal in a
+        // handshake.
+        info!(group.host.logger, "this node was removed from the cluster");
+        group.note_removal();
+        group.host.departure.notify_one();
+    }
+    let there = running().map(|(at, info)| (info.raft_id, at.clone())).collect();
+    let mut news = false;
+    group.host.update_view(|View { membership, addresses, generation, .. }| {
+        // Discard the answers if the view has changed meanwhile: a peer's handshake may have
+        // reported a newer address.
+        let same = *generation == view.generation;
+        let Some(m) = membership.as_ref().filter(|_| same) else { return };
+        news = addresses.found(m, &there);
+        for peer in running().filter_map(|(at, info)| answering_peer(at, info)) {
+            news |= addresses.met(m, peer);
+        }
+    });
+    drop(boot_counters);
+    if news {
+        info!(group.host.logger, "the discovered addresses of members have changed";
+            "places" => group.host.view().addresses.beside().collect::<Vec<_>>().join(" "));
+        group.host.set_peers(&caller);
+    }
+    answers
+}
+
+/// Whether the membership in this answer shows that this node was removed.
+fn removes(info: &InfoAnswer, me: RaftId) -> bool {
+    let membership = info.membership.clone().map(Membership::from_pb);
+    membership.is_some_and(|m| m.is_ok_and(|m| m.was_removed(me)))
+}
+
+/// The peer that gave this answer, according to its own membership.
+fn answering_peer(at: &str, info: &InfoAnswer) -> Option<Peer> {
+    let member = info.membership.as_ref()?.members.iter().find(|m| m.raft_id == info.raft_id)?;
+    Some(Peer {
+        raft_id: info.raft_id,
+        node_id: info.node_id,
+        incarnation: Incarnation::from_slice(&member.incarnation)?,
+        addr: at.to_owned(),
+    })
+}
+
+/// Sends `Info` to these addresses, and returns the answers from members of `cluster`.
+async fn ask(
+    caller: &Caller,
+    cluster: ClusterId,
+    addrs: &BTreeSet<String>,
+    timeout: Duration,
+) -> Answers {
+    let addrs: Vec<String> = addrs.iter().cloned().collect();
+    let mut answers = caller.infos(&addrs, timeout).await;
+    answers.retain(|(_, info)| info.cluster_id[..] == cluster.to_bytes());
+    answers
+}
+
+/// The addresses to probe first. They include this node's old address, which another member may
+/// have now.
+fn known(view: &View, addr: &str) -> BTreeSet<String> {
+    let places = view.membership.iter().flat_map(|m| view.addresses.places(m));
+    let all = places.chain(view.seeds.iter().map(String::as_str));
+    all.filter(|at| *at != addr).map(str::to_owned).collect()
+}
+
+/// The new addresses that the answers contain.
+fn named(answers: &Answers, new: impl Fn(&str) -> bool) -> BTreeSet<String> {
+    let of_one = |info: &InfoAnswer| {
+        let members = info.membership.iter().flat_map(|m| &m.members);
+        let all = info.places.iter().chain(members.map(|member| &member.addr));
+        let fit = all.filter(|at| new(at) && changes::check_addr(at).is_ok());
+        fit.take(MAX_NAMED).cloned().collect::<Vec<_>>()
+    };
+    answers.iter().flat_map(|(_, info)| of_one(info)).collect()
+}
+
+/// The identity of this node, if the membership has another address for it.
+fn moved(view: &View, addr: &str) -> Option<Identity> {
+    let (_, me) = view.cluster()?;
+    let member = view.membership.as_ref()?.by_raft(me)?;
+    view.identity.filter(|_| member.addr != addr)
+}
+
+/// Asks the leader to record `addr` as this node's address in the membership. Succeeds once the
+/// leader reports the change as committed or as pending.
+async fn announce(
+    group: &Arc<Group>,
+    Identity { node_id, incarnation, cluster, boot }: Identity,
+    addr: &str,
+    answers: &Answers,
+) -> Result<()> {
+    let change = Change::Announce { node_id, incarnation, addr: addr.to_owned() };
+    let timeout = group.host.config.election_timeout();
+    if group.leads() {
+        group.ask(timeout, |reply| Event::Change { change, reply }).await?;
+        return Ok(());
+    }
+    let Some(caller) = group.host.caller() else { return Err(Error::ShuttingDown) };
+    let cluster = cluster.map(|(id, _)| id);
+    // A partitioned member may name an old leader, so try each one.
+    let leaders: BTreeSet<&String> = answers.iter().map(|(_, info)| &info.leader_addr).collect();
+    let mut result = Err(Error::NoLeader);
+    for leader in leaders.into_iter().filter(|at| !at.is_empty()) {
+        let mut kind = changes::to_request(&change);
+        if let Kind::Change(change) = &mut kind {
+            change.boot = boot;
+        }
+        result = match caller.call(leader, cluster, kind, timeout).await {
+            Ok(Some(Answer::Done(_))) => return Ok(()),
+            Ok(Some(Answer::Refused(refused))) => Err(outcomes::error(&refused, 0, 0)),
+            Ok(_) => Err(Error::unknown("the leader sent a response of the wrong kind")),
+            Err(e) => Err(Error::Unreachable { addr: leader.clone(), reason: e.to_string() }),
+        };
+    }
+    result
+}
+
+#[cfg(test)]
+#[expect(clippy::unwrap_used, reason = "tests")]
+mod tests {
+    use super::*;
+    use crate::config::Config;
+    use crate::consensus::replica::input::Input;
+    use crate::types::{ConfState, Member};
+    use tokio::time::{interval, timeout};
+
+    fn pace() -> Interval {
+        interval(Config::default().election_timeout())
+    }
+
+    fn view() -> View {
+        let membership = Membership {
+            cluster_id: ClusterId::from_u128(9),
+            index: 5,
+            conf_state: ConfState { voters: vec![1, 2, 3], ..ConfState::default() },
+            members: [1, 2, 3].map(Member::numbered).into(),
+            next_raft_id: 4,
+            protocol: 1,
+        };
+        View { membership: Some(membership), ..View::default() }
+    }
+
+    #[test]
+    fn a_leader_searches_for_silent_members_and_others_for_a_leader() {
+        let silent = |incarnation: &str| MemberStatus {
+            reachable: Some(false),
+            incarnation: incarnation.to_owned(),
+            ..MemberStatus::default()
+        };
+        let rounds = |status: &Status| {
+            let mut search = Search::default();
+            (0..20).filter(|_| search.is_due(status)).count()
+        };
+        let alone = Status::default();
+        assert_eq!(rounds(&alone), 19, "all but the first");
+        let follows = Status { leader_id: 2, ..alone.clone() };
+        assert_eq!(rounds(&follows), 0);
+        let gone = MemberStatus { id: 2, ..silent("x") };
+        assert_eq!(rounds(&Status { members: vec![gone], ..follows.clone() }), 19);
+        let refusal = "another node is at this address".to_owned();
+        let elsewhere = MemberStatus { id: 2, refusal, ..MemberStatus::default() };
+        assert_eq!(rounds(&Status { members: vec![elsewhere], ..follows.clone() }), 19);
+        let other = MemberStatus { id: 3, ..silent("x") };
+        assert_eq!(rounds(&Status { members: vec![other], ..follows }), 0, "its leader tells");
+        let leads = Status { role: Role::Leader, leader_id: 1, ..alone };
+        assert_eq!(rounds(&leads), 0);
+        assert_eq!(rounds(&Status { members: vec![silent("x")], ..leads.clone() }), 3);
+        assert_eq!(rounds(&Status { members: vec![silent("")], ..leads }), 0, "not there yet");
+    }
+
+    /// The leader, as [`view`] has it, at n1:1.
+    fn leader() -> Arc<Group> {
+        let group = Arc::new(Group::for_tests(Config::default()));
+        let Member { node_id, incarnation, .. } = Member::numbered(1);
+        let cluster = Some((ClusterId::from_u128(9), 1));
+        let identity = Some(Identity { node_id, incarnation, cluster, boot: 1 });
+        group.host.update_view(|now| *now = View { identity, ..view() });
+        let status = Status { role: Role::Leader, leader_id: 1, ..Status::default() };
+        group.status.send_replace(status);
+        group
+    }
+
+    fn is_recorded_at(group: &Group, addr: &str) {
+        group.host.update_view(|view| {
+            addr.clone_into(&mut view.membership.as_mut().unwrap().members[0].addr);
+        });
+    }
+
+    /// The address that it asks to have recorded within a minute.
+    async fn announced_addr(group: &Arc<Group>) -> Option<String> {
+        let mut taken = Input::default();
+        let asked = async {
+            loop {
+                group.inbox.turn(tokio::time::sleep(Duration::from_secs(3600)), false).await;
+                group.inbox.take(&mut taken);
+                if let Some(Event::Change { change: Change::Announce { addr, .. }, .. }) =
+                    taken.requests.drain(..).next()
+                {
+                    return addr;
+                }
+            }
+        };
+        timeout(Duration::from_secs(60), asked).await.ok()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_address_that_a_person_records_is_not_taken_back() {
+        let group = leader();
+        let keeps = group.clone();
+        let keeps = tokio::spawn(async move { run_at(&keeps, "n1:1", pace()).await });
+        assert_eq!(announced_addr(&group).await, None, "it is where the membership has it");
+        is_recorded_at(&group, "n1:9");
+        assert_eq!(announced_addr(&group).await, None);
+        keeps.abort();
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_older_move_that_is_applied_late_is_put_right() {
+        let group = leader();
+        // It holds more than it has applied.
+        group.status.send_modify(|s| s.commit = 7);
+        let keeps = group.clone();
+        let keeps = tokio::spawn(async move { run_at(&keeps, "n1:1", pace()).await });
+        assert_eq!(announced_addr(&group).await, None);
+        is_recorded_at(&group, "n1:9");
+        group.status.send_modify(|s| s.applied = 7);
+        assert_eq!(announced_addr(&group).await.as_deref(), Some("n1:1"));
+        keeps.abort();
+    }
+
+    #[test]
+    fn all_places_are_asked_but_this_one() {
+        let mut view = view();
+        let Member { raft_id, node_id, incarnation, .. } = Member::numbered(3);
+        let moved = Peer { raft_id, node_id, incarnation, addr: "n3:9".to_owned() };
+        view.addresses.heard(view.membership.as_ref(), moved, true);
+        view.seeds = ["seed:1", "n1:9"].map(str::to_owned).into();
+        let known = known(&view, "n1:9");
+        // The first is where this node was.
+        assert_eq!(Vec::from_iter(known), ["n1:1", "n2:1", "n3:1", "n3:9", "seed:1"]);
+    }
+
+    #[test]
+    fn an_answer_tells_a_removed_node_that_it_is() {
+        let membership = view().membership.map(|m| m.to_pb());
+        let info = InfoAnswer { membership, ..InfoAnswer::default() };
+        assert!(!removes(&info, 3), "a member");
+        assert!(!removes(&info, 4), "one that joined later");
+        let mut without = view().membership.unwrap();
+        without.members.pop();
+        without.conf_state.voters.pop();
+        let info = InfoAnswer { membership: Some(without.to_pb()), ..InfoAnswer::default() };
+        assert!(removes(&info, 3));
+        assert!(!removes(&InfoAnswer::default(), 3));
+    }
+
+    #[test]
+    fn what_answers_name_is_asked_once_and_not_without_end() {
+        let places = (100..300).map(|n| format!("n{n}:1"));
+        let places = places.chain(["n1:1".to_owned(), String::new(), "x".repeat(9999)]).collect();
+        let membership = view().membership.as_ref().map(Membership::to_pb);
+        let info = InfoAnswer { membership, places, ..InfoAnswer::default() };
+        let named = named(&vec![("n2:1".to_owned(), info)], |at| at != "n1:1");
+        assert_eq!(named.len(), MAX_NAMED);
+        assert!(named.contains("n100:1") && !named.contains("n1:1") && !named.contains(""));
+    }
+}

@@ -1,0 +1,341 @@
+//! Joins an existing cluster: finds the leader, asks it to admit this node, and follows leader
+//! hints.
+//!
+//! It retries until it is admitted, permanently refused or cancelled, so members may start in any
+//! order. A join is idempotent by node id and incarnation, so a lost answer is harmless.
+
+mod advice;
+mod gone;
+
+use std::collections::BTreeSet;
+use std::pin::pin;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::stream::{FuturesUnordered, StreamExt};
+use litemap::LiteMap;
+use slog::{info, warn};
+use tokio::time::{Instant, timeout};
+
+use super::context::Context;
+use crate::base::pb::{self, refused::Code, request::Kind, response::Kind as Answer};
+use crate::base::protocol;
+use crate::base::tasks;
+use crate::call::retry::Retry;
+use crate::consensus::replica::outcomes;
+use crate::error::{Error, Result};
+use crate::transport::{Refusal, TransportError};
+use crate::types::{ClusterId, Identity, Membership, RaftId};
+pub(super) use advice::CHECK_PEER;
+
+/// The maximum number of leader hints to follow before the known addresses are tried again.
+const MAX_HOPS: usize = 8;
+/// How long to wait for an answer before the next address is asked as well.
+const NEXT_ADDR_DELAY: Duration = Duration::from_millis(250);
+/// How long a connection to a closed port may take to fail. Windows repeats the attempt for about
+/// two seconds, even on loopback.
+const REFUSAL_DELAY: Duration = Duration::from_millis(if cfg!(windows) { 2200 } else { 0 });
+/// Timeout for one node when many are asked. It is longer than [`REFUSAL_DELAY`], so that a closed
+/// port is reported as refused, and not as a timeout.
+pub(crate) const INFO_TIMEOUT: Duration = Duration::from_secs(2).saturating_add(REFUSAL_DELAY);
+/// The longest time between two attempts of a member to reconnect to a peer: its backoff, and the
+/// attempt that fails.
+pub(super) const RECONNECT_INTERVAL: Duration =
+    Duration::from_millis(1500).saturating_add(REFUSAL_DELAY);
+
+/// The number of election timeouts for which the cluster must refuse a join before the join fails.
+const FINAL_REFUSAL: u32 = 4;
+
+/// The cluster's answer to a successful join: the raft id of this node, and the membership.
+pub(super) type Joined = (RaftId, Membership);
+
+/// Whether `place` is `addr` itself, or one of the machines that `addr` resolves to.
+pub(super) fn is_behind(place: &str, addr: &str) -> bool {
+    let host = |addr: &str| addr.rsplit_once(':').map(|(host, _)| host.to_owned());
+    place == addr || place.split_once('@').map(|(name, _)| name.to_owned()) == host(addr)
+}
+
+/// The leader of the cluster at these addresses, or any member if there is no leader by the
+/// deadline. None if there is no cluster.
+///
+/// If the directory of this node may hold data, the first member's answer is enough, because the
+/// others may need this node for a quorum. So is that of a node that claims the bootstrap, because
+/// it waits until the directory is open.
+pub(crate) async fn find_leader(cx: &Context, addrs: &[String]) -> Option<(u64, String)> {
+    let resumes = cx.host().view().entering.may_hold_data;
+    let (caller, timeout) = (&cx.caller, cx.host().config.request_timeout);
+    let mut retry = Retry::every(cx.host().config.heartbeat).within(timeout);
+    let member = |info: &pb::InfoAnswer| !info.cluster_id.is_empty();
+    let names_leader =
+        |info: &pb::InfoAnswer| member(info) && info.leader_id != 0 && !info.leader_addr.is_empty();
+    let enough = |info: &pb::InfoAnswer| names_leader(info) || resumes && member(info);
+    loop {
+        let answers = caller.infos_until(addrs, timeout.min(INFO_TIMEOUT), &enough).await;
+        if let Some((_, info)) = answers.iter().find(|(_, info)| names_leader(info)) {
+            return Some((info.leader_id, info.leader_addr.clone()));
+        }
+        // Any member is enough: it may need this node to elect a leader, and it redirects a new
+        // node later.
+        let claimant = || answers.iter().find(|(_, info)| resumes && info.leader_id != 0);
+        let (addr, info) = answers.iter().find(|(_, info)| member(info)).or_else(claimant)?;
+        if resumes || !retry.wait().await {
+            return Some((info.node_id, addr.clone()));
+        }
+    }
+}
+
+/// Fetches the membership of this cluster from any of these addresses. Retries without a limit, and
+/// reports that it is waiting.
+pub(super) async fn find_membership(
+    cx: &Context,
+    addrs: &[String],
+    cluster: ClusterId,
+) -> Membership {
+    let (Context { group, caller }, mut retry) = (cx, Retry::with_backoff());
+    loop {
+        let membership_in = |info: &pb::InfoAnswer| {
+            let membership = Membership::from_pb(info.membership.clone()?).ok();
+            membership.filter(|m| m.cluster_id == cluster)
+        };
+        let answers =
+            caller.infos_until(addrs, INFO_TIMEOUT, &|info| membership_in(info).is_some()).await;
+        if let Some(membership) = answers.iter().find_map(|(_, info)| membership_in(info)) {
+            group.set_waiting("");
+            return membership;
+        }
+        let reason = format!(
+            "this directory has joined cluster {cluster} but has received no data from it yet; no \
+             member of that cluster answers at {}. Give the address of one that runs",
+            addrs.join(", ")
+        );
+        if group.status.borrow().waiting != reason {
+            warn!(group.host.logger, "waiting for a member of the cluster"; "reason" => &reason);
+            group.set_waiting(&reason);
+        }
+        retry.wait().await;
+    }
+}
+
+enum Attempt {
+    Joined(Joined),
+    /// A leader hint: send the join request to this address instead.
+    Hint(String),
+    /// The node that was asked may be outside the cluster. Retry; the text has the reason.
+    Later(String),
+    /// The cluster has no leader. Retry; the text has the advice.
+    NoLeader(String),
+}
+
+/// A join request, with the id of the cluster that must answer it. None: any cluster may.
+type Request = (Option<ClusterId>, Kind);
+
+/// The address that was asked first, the one that was asked last after following hints, and the
+/// result.
+type Finished = (String, String, Result<Attempt>);
+
+/// Asks these addresses, and the leaders that they name, until one admits this node. A slow address
+/// does not delay the next one, because a duplicate request is harmless. If the identity names a
+/// cluster, only that cluster can admit the node.
+///
+/// # Errors
+/// A refusal that lasts for a few election timeouts. A shorter one may be temporary: if a node is
+/// wiped and restarted at once, the leader has just heard from its old directory.
+pub(super) async fn join(cx: &Context, identity: &Identity, known: &[String]) -> Result<Joined> {
+    let request = Kind::Join(pb::Join {
+        node_id: identity.node_id,
+        incarnation: Bytes::copy_from_slice(&identity.incarnation.to_bytes()),
+        addr: cx.addr(),
+        learner_only: !cx.host().config.auto_promote,
+        protocol: protocol::NEWEST,
+        program: cx.host().config.program_version,
+    });
+    let request = (identity.cluster.map(|(cluster, _)| cluster), request);
+    let mut attempts = Attempts::default();
+    let mut retry = Retry::with_backoff();
+    let mut asked = FuturesUnordered::new();
+    loop {
+        let places = cx.caller.places(known.to_vec()).await;
+        attempts.reasons.retain(|first, _| places.contains(first));
+        for first in places {
+            if !attempts.open.insert(first.clone()) {
+                continue;
+            }
+            asked.push(follow(cx, first, request.clone()));
+            if let Ok(Some(finished)) = timeout(NEXT_ADDR_DELAY, asked.next()).await
+                && let Some(joined) = attempts.record(cx, finished)?
+            {
+                return Ok(joined);
+            }
+        }
+        let mut pause = pin!(retry.wait());
+        loop {
+            tokio::select! {
+                biased;
+                Some(finished) = asked.next() => if let Some(joined) = attempts.record(cx, finished)? {
+                    return Ok(joined);
+                },
+                _ = &mut pause => break,
+            }
+        }
+    }
+}
+
+/// A cluster that a node has found while it was about to bootstrap one.
+#[derive(Debug)]
+pub(crate) struct Sighting {
+    /// The addresses that have reported it.
+    pub(super) through: Vec<String>,
+    pub(super) membership: Option<Membership>,
+}
+
+/// As [`join`], through the addresses of a sighting, and then the `known` ones. None if that cluster
+/// disappears, so that the node must bootstrap after all.
+pub(super) async fn join_unless_gone(
+    cx: &Context,
+    identity: &Identity,
+    Sighting { through, membership }: Sighting,
+    known: &[String],
+) -> Result<Option<Joined>> {
+    let (logger, first) = (&cx.host().logger, through.first().map_or("", String::as_str));
+    info!(logger, "discovered a cluster, and asks to join"; "through" => first);
+    cx.group.set_waiting(&format!("joins the cluster through {first}"));
+    let known = cx.others(through.iter().chain(known));
+    tokio::select! {
+        biased;
+        joined = join(cx, identity, &known) => joined.map(Some),
+        () = gone::until_gone(cx, &known, membership) => {
+            info!(logger, "no member of the cluster has data any more: bootstrapping again");
+            Ok(None)
+        }
+    }
+}
+
+/// Asks one address, and follows its leader hints.
+async fn follow(cx: &Context, first: String, request: Request) -> Finished {
+    let mut target = first.clone();
+    for _ in 0..MAX_HOPS {
+        match attempt(cx, &target, request.clone()).await {
+            Ok(Attempt::Hint(next)) if next == cx.addr() => {
+                let reason =
+                    "the cluster's last leader had this node's address: waiting for a new leader";
+                return (first, target, Ok(Attempt::Later(reason.to_owned())));
+            }
+            Ok(Attempt::Hint(next)) if next != target => target = next,
+            answer => return (first, target, answer),
+        }
+    }
+    let reason = "the leader hints form a loop".to_owned();
+    (first, target, Ok(Attempt::Later(reason)))
+}
+
+/// Evaluates and reports the results of the attempts to join.
+#[derive(Default)]
+struct Attempts {
+    /// The addresses whose attempt has not finished.
+    open: BTreeSet<String>,
+    /// When the cluster first refused this node.
+    refused_since: Option<Instant>,
+    /// Why the last attempt failed, by the address that was asked first; and whether that is
+    /// because the cluster has no leader.
+    reasons: LiteMap<String, (bool, String)>,
+}
+
+impl Attempts {
+    fn record(
+        &mut self,
+        cx: &Context,
+        (first, target, answer): Finished,
+    ) -> Result<Option<Joined>> {
+        let group = &cx.group;
+        self.open.remove(&first);
+        let no_leader = matches!(answer, Ok(Attempt::NoLeader(_)));
+        let reason = match answer {
+            Ok(Attempt::Joined(joined)) => {
+                info!(group.host.logger, "joined the cluster"; "through" => target,
+                    "cluster" => %joined.1.cluster_id);
+                group.set_waiting("");
+                tasks::spawn(advice::warn_without_snapshot(group.clone()));
+                return Ok(Some(joined));
+            }
+            Ok(Attempt::Hint(_)) => return Ok(None),
+            Ok(Attempt::Later(reason) | Attempt::NoLeader(reason)) => reason,
+            Err(e @ Error::Membership(_)) => {
+                let since = *self.refused_since.get_or_insert_with(Instant::now);
+                if since.elapsed() >= group.host.config.election_timeout() * FINAL_REFUSAL {
+                    return Err(e);
+                }
+                e.to_string()
+            }
+            Err(e) => return Err(e),
+        };
+        let current = (no_leader, format!("cannot join through {target} yet: {reason}"));
+        if self.reasons.insert(first, current.clone()).as_ref() != Some(&current) {
+            warn!(group.host.logger, "cannot join yet"; "peer" => &target, "reason" => &reason);
+        }
+        // Prefer to report "no leader": it explains more than an address that is down or has no
+        // cluster.
+        let shown = self.reasons.values().find(|(no_leader, _)| *no_leader).unwrap_or(&current);
+        group.set_waiting(&shown.1);
+        Ok(None)
+    }
+}
+
+async fn attempt(cx: &Context, target: &str, request: Request) -> Result<Attempt> {
+    let (cluster, kind) = request;
+    match cx.caller.call(target, cluster, kind, cx.host().config.request_timeout).await {
+        Ok(Some(Answer::Joined(joined))) => read(joined).map(Attempt::Joined),
+        Ok(Some(Answer::Refused(refused))) if names_no_leader(&refused) => {
+            let reason = advice::no_leader(cx, target).await;
+            Ok(reason.unwrap_or_else(|| Attempt::Later("that node knows no leader".to_owned())))
+        }
+        Ok(Some(Answer::Refused(refused))) => match refusal(target, &refused) {
+            // A node of another cluster may have taken over one member's address. Retry, because
+            // the other members can still answer.
+            Err(e @ Error::WrongCluster(_)) if cluster.is_some() => {
+                Ok(Attempt::Later(e.to_string()))
+            }
+            attempt => attempt,
+        },
+        Ok(_) => Ok(Attempt::Later("that node sent an unexpected response".to_owned())),
+        Err(TransportError::Refused(r @ (Refusal::Protocol { .. } | Refusal::Cluster { .. }))) => {
+            Err(Error::WrongCluster(format!("{target}: {r}")))
+        }
+        Err(e @ TransportError::Refused(_)) => Ok(Attempt::Later(e.to_string())),
+        Err(e) => {
+            // A leader that loses its quorum holds the request until it times out, so after a lost
+            // response, check whether the cluster has a leader.
+            let reason = match e {
+                TransportError::Lost { .. } => advice::no_leader(cx, target).await,
+                _ => None,
+            };
+            Ok(reason.unwrap_or_else(|| Attempt::Later(format!("{e}. {CHECK_PEER}"))))
+        }
+    }
+}
+
+fn names_no_leader(refused: &pb::Refused) -> bool {
+    matches!(refused.code(), Code::NotLeader | Code::NoLeader) && refused.leader_addr.is_empty()
+}
+
+fn refusal(target: &str, refused: &pb::Refused) -> Result<Attempt> {
+    if let Some(leader) = outcomes::leader(refused)
+        && leader.addr != target
+    {
+        return Ok(Attempt::Hint(leader.addr));
+    }
+    match outcomes::error(refused, 0, 0) {
+        e @ (Error::Membership(_) | Error::WrongCluster(_)) => Err(e),
+        e => Ok(Attempt::Later(format!("{e}. If this persists, check the health of that node"))),
+    }
+}
+
+fn read(joined: pb::Joined) -> Result<Joined> {
+    let malformed =
+        |what: &str| Error::WrongCluster(format!("the answer to the join is malformed: {what}"));
+    let membership = joined.membership.ok_or_else(|| malformed("no membership"))?;
+    let membership = Membership::from_pb(membership).map_err(|e| malformed(&e))?;
+    if joined.raft_id == 0 || joined.cluster_id[..] != membership.cluster_id.to_bytes() {
+        return Err(malformed("the raft id is 0, or the cluster ids differ"));
+    }
+    Ok((joined.raft_id, membership))
+}

@@ -1,0 +1,303 @@
+//! Writes a [`Capture`], a point-in-time view of the Store, to a snapshot file while applies
+//! continue.
+//!
+//! Invariants:
+//! - each capture produces exactly one `SnapshotBuilt` or `SnapshotFailed`, even if the view or the
+//!   disk fails or hangs, something panics, or the runtime never runs the write;
+//! - a view becomes a snapshot only if it was written completely and without an error, and the
+//!   Store can read it back (R20);
+//! - one view is written at a time, so one that hangs blocks later snapshots but only one thread.
+
+use std::io::{self, BufWriter, Read, Write};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::{Arc, Condvar, Mutex, PoisonError};
+use std::time::Duration;
+
+use slog::{info, warn};
+use tokio::time::Instant;
+
+use crate::base::lock::lock;
+use crate::base::zoo::{self, Bug};
+use crate::consensus::node::event::Event;
+use crate::consensus::replica::batch::{panicked, reason_of};
+use crate::error::{Error, Result, StorageError};
+use crate::runtime::driver::pace::Pace;
+use crate::runtime::driver::replica_handle::Group;
+use crate::storage::snapshot::dir::{SnapshotDir, SnapshotWriter};
+use crate::store::stream::{Capture, Snapshot};
+use crate::types::{Membership, Position, SnapshotMeta};
+
+/// Size of the write buffer, in bytes.
+const BUFFER: usize = 256 << 10;
+/// Maximum size of one file write, in bytes. Larger writes of the Store's snapshot view are split,
+/// so that their progress is visible.
+const PIECE: usize = 4 << 20;
+/// A snapshot fails if it makes no progress for this long, because the log grows meanwhile.
+const STALL: Duration = Duration::from_secs(600);
+
+/// A snapshot that the node waits for. Dropping it reports the result to the node.
+#[derive(Debug)]
+struct Pending {
+    position: Position,
+    group: Arc<Group>,
+    /// The written snapshot, or the reason for the failure.
+    written: Result<SnapshotMeta, String>,
+}
+
+impl Drop for Pending {
+    fn drop(&mut self) {
+        let Position { index, term } = self.position;
+        self.group.inbox.complete(match self.written.clone() {
+            Ok(meta) => {
+                info!(self.group.host.logger, "snapshot taken"; "index" => index, "term" => term,
+                    "bytes" => meta.size);
+                Event::SnapshotBuilt { meta: Box::new(meta) }
+            }
+            Err(reason) => {
+                warn!(self.group.host.logger, "the snapshot could not be written; it will be tried again";
+                    "index" => index, "error" => &reason);
+                Event::SnapshotFailed { reason }
+            }
+        });
+    }
+}
+
+/// Ensures that one snapshot is written at a time, and tracks its progress.
+#[derive(Debug, Default)]
+pub(crate) struct SnapshotSlot {
+    state: Mutex<State>,
+    /// Wakes a rate-limited writer when its snapshot is cancelled.
+    cancelled: Condvar,
+    pace: Pace,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    /// Whether a [`SlotGuard`] exists.
+    taken: bool,
+    /// The snapshot that is being written. None once it is cancelled.
+    pending: Option<Pending>,
+    /// When the writer last made progress.
+    last_progress: Option<Instant>,
+}
+
+impl SnapshotSlot {
+    /// `rate` limits writes, in bytes per second. 0: unlimited.
+    pub(crate) fn new(rate: u64) -> Self {
+        Self { pace: Pace::new(rate), ..Self::default() }
+    }
+
+    /// Occupies the slot until the guard is dropped. If another snapshot is still being written,
+    /// reports a failure and returns None.
+    pub(crate) fn acquire(
+        self: &Arc<Self>,
+        position: Position,
+        group: &Arc<Group>,
+    ) -> Option<SlotGuard> {
+        let pending = |reason: &str| Pending {
+            position,
+            group: group.clone(),
+            written: Err(reason.to_owned()),
+        };
+        let mut state = lock(&self.state);
+        if state.taken {
+            drop(state);
+            drop(pending(
+                "the previous snapshot is still being written, or the Store's view is blocked",
+            ));
+            return None;
+        }
+        let pending = Some(pending("it was interrupted"));
+        *state = State { taken: true, pending, last_progress: Some(Instant::now()) };
+        Some(SlotGuard(self.clone()))
+    }
+
+    /// Cancels a snapshot that has stalled for [`STALL`]. Call it periodically from another thread.
+    pub(crate) fn check_progress(&self) {
+        let stalled = lock(&self.state).last_progress.is_some_and(|at| at.elapsed() > STALL);
+        if stalled {
+            self.cancel(&format!("the Store's view has written nothing for {STALL:?}"));
+        }
+    }
+
+    /// Reports the failure to the node now. The writer fails at its next write.
+    pub(crate) fn cancel(&self, reason: &str) {
+        let pending = {
+            let mut state = lock(&self.state);
+            state.last_progress = None;
+            state.pending.take()
+        };
+        self.cancelled.notify_all();
+        if let Some(mut pending) = pending {
+            pending.written = Err(reason.to_owned());
+        }
+    }
+
+    /// Whether the rate limit is delaying the writer.
+    #[cfg(test)]
+    pub(crate) fn is_throttled(&self) -> bool {
+        self.pace.rest(0) > Duration::ZERO
+    }
+
+    /// Blocks until the rate limit allows `bytes` more. Fails if the snapshot is cancelled.
+    fn throttle(&self, bytes: usize) -> io::Result<()> {
+        let (state, rest) = (lock(&self.state), self.pace.rest(bytes));
+        let rested =
+            self.cancelled.wait_timeout_while(state, rest, |state| state.pending.is_some());
+        let (mut state, _) = rested.unwrap_or_else(PoisonError::into_inner);
+        record_progress(&mut state)
+    }
+}
+
+/// Occupies the [`SnapshotSlot`] until it is dropped.
+#[derive(Debug)]
+pub(crate) struct SlotGuard(Arc<SnapshotSlot>);
+
+impl SlotGuard {
+    /// Writes the Store's view of its state to a snapshot file, and reports the result. Blocks on
+    /// the disk and on the view.
+    pub(crate) fn write(
+        self,
+        dir: &SnapshotDir,
+        membership: Membership,
+        capture: Capture,
+        group: &Group,
+    ) {
+        let Some(position) = lock(&self.0.state).pending.as_ref().map(|p| p.position) else {
+            return;
+        };
+        info!(group.host.logger, "writing a snapshot"; "index" => position.index);
+        let write = || {
+            let is_checked = capture.is_checked();
+            let writer =
+                write_view(dir, position, membership, capture, |len| self.0.throttle(len))?;
+            if !is_checked {
+                self.check(&writer, group)?;
+            }
+            Ok(writer.finish()?)
+        };
+        let written = match catch_unwind(AssertUnwindSafe(write)) {
+            Ok(written) => written.map_err(reason_of),
+            Err(panic) => Err(panicked("the Store's view", &*panic)),
+        };
+        if let Some(pending) = &mut lock(&self.0.state).pending {
+            pending.written = written;
+        }
+    }
+
+    /// Has the Store verify the snapshot file before it is finished.
+    fn check(&self, writer: &SnapshotWriter, group: &Group) -> Result<()> {
+        let reader = writer.read_back()?;
+        let SnapshotMeta { position, size, .. } = *reader.meta();
+        let body = Watched { body: reader.into_body(), slot: self.0.clone() };
+        (group.check_snapshot)(&mut Snapshot::new(position.index, size, body)).map_err(|error| {
+            Error::fatal(format!("the Store cannot read its own snapshot: {}", reason_of(error)))
+        })
+    }
+}
+
+/// The body of a snapshot that is being verified. Each read counts as progress, and fails once the
+/// snapshot is cancelled.
+struct Watched<R> {
+    body: R,
+    slot: Arc<SnapshotSlot>,
+}
+
+impl<R: Read> Read for Watched<R> {
+    fn read(&mut self, buf: &mut [u8]) -> io::Result<usize> {
+        record_progress(&mut lock(&self.slot.state))?;
+        self.body.read(buf)
+    }
+}
+
+/// Records that the snapshot has made progress. Fails if it is cancelled.
+fn record_progress(state: &mut State) -> io::Result<()> {
+    if state.pending.is_none() {
+        return Err(io::Error::other("the snapshot was cancelled"));
+    }
+    state.last_progress = Some(Instant::now());
+    Ok(())
+}
+
+impl Drop for SlotGuard {
+    fn drop(&mut self) {
+        // Dropping a `Pending` posts an event, so it happens after the lock is released.
+        let _ended = std::mem::take(&mut *lock(&self.0.state));
+    }
+}
+
+/// Writes a view to a complete, durable file. Calls `throttle` with the size of each piece before
+/// writing it, and once at the end.
+///
+/// # Errors
+/// `Storage` if the disk fails or is full; otherwise the view's error. No file is left behind.
+pub(crate) fn write_snapshot(
+    dir: &SnapshotDir,
+    position: Position,
+    membership: Membership,
+    capture: Capture,
+    throttle: impl Fn(usize) -> io::Result<()>,
+) -> Result<SnapshotMeta> {
+    Ok(write_view(dir, position, membership, capture, throttle)?.finish()?)
+}
+
+/// As [`write_snapshot`], but the file is not finished.
+fn write_view(
+    dir: &SnapshotDir,
+    position: Position,
+    membership: Membership,
+    capture: Capture,
+    throttle: impl Fn(usize) -> io::Result<()>,
+) -> Result<SnapshotWriter> {
+    let capture = capture.for_protocol(membership.protocol);
+    let mut writer = dir.create(position, membership)?;
+    if let Some(size) = capture.size() {
+        writer.require_space(size)?;
+    }
+    let file = File { writer, failure: None, throttle };
+    let mut out = BufWriter::with_capacity(BUFFER, file);
+    let viewed = capture.write_to(&mut out);
+    let flushed = if viewed.is_ok() { out.flush() } else { Ok(()) };
+    // Dropping the `BufWriter` would flush the remaining bytes of a failed view.
+    let (file, _) = out.into_parts();
+    // The view may have wrapped or ignored an error of the disk.
+    if let Some(failure) = file.failure {
+        return Err(failure.into());
+    }
+    if !zoo::has(Bug::HalfView) {
+        viewed.map_err(Error::Fatal)?;
+    }
+    flushed?;
+    (file.throttle)(0)?;
+    Ok(file.writer)
+}
+
+/// The writer into which the Store's view writes a snapshot. Remembers the first disk error.
+struct File<F> {
+    writer: SnapshotWriter,
+    failure: Option<StorageError>,
+    throttle: F,
+}
+
+impl<F: Fn(usize) -> io::Result<()>> Write for File<F> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        if self.failure.is_some() {
+            return Err(io::Error::other("the snapshot could not be written"));
+        }
+        let bytes = bytes.get(..PIECE).unwrap_or(bytes);
+        (self.throttle)(bytes.len())?;
+        let mut written = self.writer.write(bytes);
+        if written.is_ok() && zoo::has(Bug::SnapshotDoubled) {
+            written = self.writer.write(bytes);
+        }
+        written.map(|()| bytes.len()).map_err(|failure| {
+            let told = io::Error::other(failure.to_string());
+            self.failure = Some(failure);
+            told
+        })
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}

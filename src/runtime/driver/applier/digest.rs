@@ -1,0 +1,82 @@
+//! Computes the digest of the Store's state on a blocking thread, while applies continue (R33).
+//!
+//! Invariants:
+//! - each `Job::Digest` produces exactly one `Event::Digested`, unless its view hangs;
+//! - a new job cancels the previous one. Views that hang hold at most [`MAX_RUNNING`] threads.
+
+use std::io;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use super::Task;
+use crate::base::lock::lock;
+use crate::consensus::node::event::{Digested, Event};
+use crate::consensus::replica::batch::{panicked, reason_of};
+use crate::error::Error;
+use crate::runtime::driver::pace::Pace;
+use crate::store::Store;
+use crate::store::digest::DigestView;
+use crate::types::digest::RoundId;
+
+const MAX_RUNNING: usize = 3;
+
+/// The number of the latest digest. Each running one holds a clone, and ends when that changes.
+#[derive(Debug, Default)]
+pub(super) struct Latest(Arc<AtomicU64>);
+
+impl Latest {
+    /// Cancels the running digests, and returns the number of the next one.
+    pub(super) fn cancel(&self) -> u64 {
+        self.0.fetch_add(1, Ordering::Relaxed) + 1
+    }
+}
+
+impl Drop for Latest {
+    fn drop(&mut self) {
+        self.cancel();
+    }
+}
+
+impl<S: Store> Task<S> {
+    pub(super) async fn digest(&mut self, round: RoundId) {
+        let view = match self.view(round).await {
+            Ok(view) => view,
+            Err(digested) => {
+                return self.shared.group.inbox.complete(Event::Digested { round, digested });
+            }
+        };
+        let (number, latest) = (self.digests.cancel(), self.digests.0.clone());
+        let pace = Pace::new(lock(&self.shared.group.checks).compare_bytes_per_second());
+        self.in_background(move |_, group| {
+            let is_cancelled = || latest.load(Ordering::Relaxed) != number;
+            let rest = |bytes| {
+                std::thread::sleep(pace.rest(bytes));
+                if is_cancelled() { Err(io::Error::other("cancelled")) } else { Ok(()) }
+            };
+            let digested = match catch_unwind(AssertUnwindSafe(|| view.compute_paced(&rest))) {
+                Ok(Ok(digest)) => Digested::Digest(digest),
+                _ if is_cancelled() => Digested::Superseded,
+                Ok(Err(error)) => Digested::Failed(reason_of(Error::Fatal(error))),
+                Err(panic) => Digested::Failed(panicked("the Store's view", &*panic)),
+            };
+            group.inbox.complete(Event::Digested { round, digested });
+        });
+    }
+
+    async fn view(&self, round: RoundId) -> Result<DigestView, Digested> {
+        if Arc::strong_count(&self.digests.0) > MAX_RUNNING {
+            return Err(Digested::Failed("the views of earlier comparisons hang".to_owned()));
+        }
+        // A database may need disk space even to create a view.
+        if let Some(reason) = self.shared.disk.lack() {
+            return Err(Digested::Failed(reason));
+        }
+        let call = self.read_state(self.is_slow_to_read(), |store| store.digest());
+        match self.shared.slow_calls.watch("digest", round.index, 0, call).await {
+            Ok(Ok(view)) => view.ok_or(Digested::Unsupported),
+            Ok(Err(error)) => Err(Digested::Failed(reason_of(error))),
+            Err(panic) => Err(Digested::Failed(panicked("digest", &*panic))),
+        }
+    }
+}

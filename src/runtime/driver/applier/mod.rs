@@ -1,0 +1,467 @@
+//! The apply task: owns the Store and runs the node's jobs on it, strictly in order.
+//!
+//! It runs in the user's runtime, or on its own thread if the Store blocks, so that user code can
+//! neither stall heartbeats nor crash the node. It replies to callers directly, and reports only
+//! its progress to the event loop.
+//!
+//! Invariants:
+//! - jobs run in the order they were pushed, except those that a newer snapshot from a peer
+//!   supersedes before they start ([`StoreQueue`]). An `apply` is never cancelled, timed out or
+//!   repeated;
+//! - the Store is not called again after it has failed to apply, restore or sync;
+//! - a command is skipped only after the skip is recorded durably, and then in every later run;
+//! - a batch holds whole log entries. An entry counts as applied, and its proposers get their
+//!   replies, only when the Store has returned a result for all of its commands;
+//! - queries run concurrently with each other, but never with an apply: an apply waits for earlier
+//!   queries, and later ones wait for it. No query delays an apply for longer than
+//!   `Config::request_timeout`;
+//! - a snapshot is captured between two entries, so that position, membership and data are
+//!   consistent. It is written while applies continue;
+//! - a snapshot is verified completely before the Store reads any of it;
+//! - if the task ends other than by [`Applier::finish`], it reports a fatal error, which stops the
+//!   node. That includes a shutdown of the user's runtime.
+
+pub(crate) mod capture;
+mod digest;
+pub(crate) mod notes;
+#[cfg(feature = "groups")]
+pub(crate) mod pool;
+pub(crate) mod queue;
+mod recording;
+pub(crate) mod reentry;
+pub(crate) mod skipping;
+mod slow_calls;
+pub(crate) mod thread;
+mod whole_state;
+
+use std::panic::AssertUnwindSafe;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, mpsc};
+use std::task::Poll;
+use std::time::Instant;
+
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use tokio::runtime::Handle;
+use tokio::task::{JoinHandle, JoinSet};
+
+use super::replica_handle::Group;
+use super::resources::StoreDisk;
+use crate::base::logger::Throttle;
+use crate::base::tasks;
+use crate::call::reply::Reply;
+use crate::consensus::node::Boot;
+use crate::consensus::node::effect::{Committed, Job};
+use crate::consensus::node::event::{Applied, Read};
+use crate::consensus::replica::batch::{Batch, MAX_BATCH, Panic, answer, examine, panicked};
+use crate::consensus::replica::job_queue::skip_covered;
+use crate::consensus::replica::skip::{self, BY_COMMAND, Held, Skips};
+use crate::consensus::replica::suspects::Suspects;
+use crate::error::{Error, Result};
+use crate::storage::snapshot::dir::SnapshotDir;
+use crate::store::digest::of_last_batch;
+use crate::store::skipping::resumes;
+use crate::store::{Store, wake};
+use crate::types::Index;
+use capture::SnapshotSlot;
+use notes::{Note, Notes};
+use queue::StoreQueue;
+use slow_calls::SlowCallMonitor;
+
+/// The task yields to its runtime after this many proposals and queries.
+const WORK_PER_TURN: usize = 4096;
+
+/// The initial state of the apply task.
+#[derive(Debug)]
+pub(crate) struct Origin {
+    /// The Store holds everything up to this index.
+    pub(crate) applied: Index,
+    /// The last index of the log.
+    pub(crate) last: Index,
+    pub(crate) notes: Notes,
+    /// The notes (skipped entries and Store failures) that earlier runs left in the data directory.
+    pub(crate) found: Vec<Note>,
+    pub(crate) held: Held,
+}
+
+impl Origin {
+    /// Reads the notes, and checks `Config::skip_apply` against them and the state. It blocks.
+    ///
+    /// # Errors
+    /// `Config` if this node has applied a listed entry; `Storage`.
+    pub(crate) fn read(boot: &Boot, notes: Notes, skip_apply: &[Index]) -> Result<Self> {
+        let (applied, found) = (boot.store_applied.unwrap_or(0), notes.read()?);
+        let last = boot.entries.last().map_or(boot.compacted.index, |entry| entry.index);
+        let snapshot = boot.snapshot.as_ref().map_or(0, |(record, _)| record.position.index);
+        let held = Held {
+            floor: applied.max(snapshot).max(boot.compacted.index),
+            seen: if boot.store_applied.is_some() { 0 } else { boot.hard_state.commit },
+            protocol: boot.membership.as_ref().map_or(BY_COMMAND, |m| m.protocol),
+        };
+        let (add, remove) = Skips::new(skip_apply, &found, held).admit()?;
+        notes.change(&add, &remove)?;
+        Ok(Self { applied, last, notes, found, held })
+    }
+}
+
+/// What the apply task shares with the event loop. It is independent of the Store's type.
+#[derive(Debug)]
+pub(crate) struct Applier {
+    group: Arc<Group>,
+    snapshots: SnapshotDir,
+    disk: StoreDisk,
+    queue: StoreQueue,
+    slow_calls: SlowCallMonitor,
+    slot: Arc<SnapshotSlot>,
+    /// Whether the task shares its threads with those of other groups.
+    is_pooled: AtomicBool,
+}
+
+impl Applier {
+    pub(crate) fn new(group: Arc<Group>, snapshots: SnapshotDir, disk: StoreDisk) -> Arc<Self> {
+        let config = &group.host.config;
+        let slow_calls = SlowCallMonitor::new(config.slow_apply, group.host.logger.clone());
+        let slot = Arc::new(SnapshotSlot::new(config.capture_rate));
+        let (queue, is_pooled) = Default::default();
+        Arc::new(Self { group, snapshots, disk, queue, slow_calls, slot, is_pooled })
+    }
+
+    /// Starts the task in the current runtime. `holds` is dropped after the Store, which tells its
+    /// receiver that the Store is gone.
+    ///
+    /// The task returns the Store after [`Applier::finish`], or None after a failure, which it
+    /// reports to the fatal sink. A blocking Store is dropped on its own thread and never returned.
+    pub(crate) fn start<S: Store>(
+        self: &Arc<Self>,
+        store: S,
+        origin: Origin,
+        holds: mpsc::Sender<()>,
+    ) -> JoinHandle<Option<S>> {
+        let blocks = store.blocks();
+        let task = self.task(store, origin, holds.clone());
+        if blocks { thread::spawn(task, &self.group.host.fatal, holds) } else { tokio::spawn(task) }
+    }
+
+    fn task<S: Store>(
+        self: &Arc<Self>,
+        store: S,
+        origin: Origin,
+        holds: mpsc::Sender<()>,
+    ) -> BoxFuture<'static, Option<S>> {
+        let (Origin { applied, last, notes, found, held }, host) = (origin, &self.group.host);
+        // With many groups, the notes of a replay would cost each replica a directory and a sync.
+        let suspects = match Suspects::new(&found, last) {
+            suspects if host.whole.get().is_some() => suspects.without_replay_notes(),
+            suspects => suspects,
+        };
+        // Created outside the task, so that it also reports a runtime that never polls the task.
+        let exit = ExitGuard { applier: self.clone(), finished: false };
+        let blocks = store.blocks();
+        let task = Task {
+            is_durable: store.applied().is_some(),
+            store: Arc::new(store),
+            blocks,
+            applied,
+            deadline: None,
+            skips: Skips::new(&host.config.skip_apply, &found, held),
+            suspects,
+            notes,
+            note_warnings: Throttle::default(),
+            queries: JoinSet::new(),
+            writes: JoinSet::new(),
+            digests: digest::Latest::default(),
+            work: 0,
+            shared: self.clone(),
+            _holds: holds,
+        };
+        reentry::scope(self.group.inbox.clone(), supervise(task, exit)).boxed()
+    }
+
+    /// Queues jobs. After the task has ended they are dropped, which fails their callers. If a job
+    /// supersedes a restore, returns the index below which snapshot files can be deleted.
+    pub(crate) fn push(&self, jobs: impl IntoIterator<Item = Job>) -> Option<Index> {
+        self.queue.push(jobs).finish(|event| self.group.inbox.complete(event))
+    }
+
+    /// As [`Applier::push`], but also returns the waker of the task, which the caller must wake.
+    #[cfg(feature = "groups")]
+    pub(crate) fn push_quietly(&self, job: Job) -> (Option<Index>, Option<std::task::Waker>) {
+        let (superseded, waker) = self.queue.push_quietly([job]);
+        (superseded.finish(|event| self.group.inbox.complete(event)), waker)
+    }
+
+    /// An empty list for the entries of a later apply.
+    pub(crate) fn spare(&self) -> Vec<Committed> {
+        self.queue.take_spare()
+    }
+
+    /// Warns if the Store or its runtime has been busy for too long, and cancels a stalled
+    /// snapshot. Call it periodically, from a thread that the Store cannot block.
+    pub(crate) fn check_progress(&self) {
+        // A wait for free space has an alarm of its own. A wait for a thread of the pool is caused
+        // by other Stores, and not by the runtime.
+        let is_excused = || self.disk.is_waiting() || self.is_pooled.load(Ordering::Relaxed);
+        let waits_since = self.queue.waits_since().filter(|_| !is_excused());
+        self.slow_calls.check_progress(waits_since);
+        self.slot.check_progress();
+    }
+
+    /// Ends the task after the jobs that are already queued. Later jobs are dropped.
+    pub(crate) fn finish(&self) {
+        self.queue.close();
+    }
+}
+
+/// Cleans up however the task ends. If it is dropped unfinished, the task has panicked or the
+/// user's runtime was shut down, and it reports a fatal error.
+#[derive(Debug)]
+struct ExitGuard {
+    applier: Arc<Applier>,
+    finished: bool,
+}
+
+impl Drop for ExitGuard {
+    fn drop(&mut self) {
+        let Applier { group, queue, slot, .. } = &*self.applier;
+        if !self.finished {
+            let reason = if std::thread::panicking() {
+                "it panicked"
+            } else {
+                "the runtime that the node was started in was shut down while the node was \
+                 running; shut the node down first"
+            };
+            group.host.fatal.report(Error::Internal { part: "applier", reason: reason.to_owned() });
+        }
+        drop(queue.close_and_clear());
+        slot.cancel("the node has ended");
+    }
+}
+
+async fn supervise<S: Store>(mut task: Task<S>, mut exit: ExitGuard) -> Option<S> {
+    let fatal = exit.applier.group.host.fatal.clone();
+    let ran = match task.run().await {
+        // The node was stopped while it waited for the verdict on a skip.
+        Ok(()) | Err(Error::ShuttingDown) => Ok(()),
+        Err(error) => Err(error),
+    };
+    let ran = ran.map_err(|error| fatal.report(error));
+    if ran.is_ok() {
+        task.drain_queries().await;
+    }
+    // Background file writes must end before the data directory is unlocked.
+    task.shared.slot.cancel("the node ends");
+    task.digests.cancel();
+    while task.writes.join_next().await.is_some() {}
+    exit.finished = true;
+    ran.ok()?;
+    Arc::try_unwrap(task.store).map_err(|_| fatal.report(still_shared())).ok()
+}
+
+struct Task<S> {
+    /// The Store, shared with running queries. Once they have finished, this is the only reference.
+    store: Arc<S>,
+    blocks: bool,
+    is_durable: bool,
+    applied: Index,
+    /// The deadline that was last reported to the node.
+    deadline: Option<u64>,
+    skips: Skips,
+    suspects: Suspects,
+    notes: Notes,
+    /// Rate-limits the warning that a note (a marker file for later runs) cannot be written.
+    note_warnings: Throttle,
+    /// Queries that did not complete on their first poll.
+    queries: JoinSet<()>,
+    /// Background file operations, such as writing a snapshot.
+    writes: JoinSet<()>,
+    digests: digest::Latest,
+    /// Proposals and queries since the task last yielded.
+    work: usize,
+    shared: Arc<Applier>,
+    /// Dropping it tells the host that the Store is gone, so it must be the last field.
+    _holds: mpsc::Sender<()>,
+}
+
+impl<S: Store> Task<S> {
+    async fn run(&mut self) -> Result<()> {
+        self.report_interrupted();
+        self.publish_skips();
+        self.report_deadline()?;
+        while let Some(job) = self.shared.queue.next().await {
+            match job {
+                Job::Apply(entries) => self.apply(entries).await?,
+                Job::Query(reads) => self.query(reads).await,
+                Job::Capture { position, membership, may_decline } => {
+                    self.capture(position, *membership, may_decline).await;
+                }
+                Job::Install { meta } => self.install(*meta).await?,
+                Job::Sync { position } => self.sync(position).await?,
+                Job::Replace { index, backup } => self.replace(index, backup).await?,
+                Job::Digest { round } => self.digest(round).await,
+                Job::DropBackups { below } => self.drop_backups(below),
+            }
+            // A busy group must not keep a shared thread.
+            let Applier { is_pooled, queue, .. } = &*self.shared;
+            if is_pooled.load(Ordering::Relaxed) && queue.waits_since().is_some() {
+                tasks::give_way().await;
+            }
+        }
+        Ok(())
+    }
+
+    async fn apply(&mut self, mut entries: Vec<Committed>) -> Result<()> {
+        self.drain_queries().await;
+        let mut done = 0;
+        while let Some(first) = entries.get(done) {
+            // A snapshot that arrived meanwhile covers the remaining entries.
+            if self.shared.queue.covers(first.index) {
+                skip_covered(entries.drain(done..));
+                break;
+            }
+            let (index, is_whole) = (first.index, first.protocol < BY_COMMAND);
+            if self.skips.concerns(index) && !self.settle(index, is_whole).await? {
+                continue;
+            }
+            let rest = entries.get_mut(done..).unwrap_or_default();
+            let most = if resumes(&*self.store) {
+                1
+            } else {
+                self.suspects.batch_len(rest).min(MAX_BATCH)
+            };
+            let count = self.skips.batch_len(rest.get(..most).unwrap_or_default());
+            done += self.apply_batch(rest.get_mut(..count).unwrap_or_default()).await?;
+        }
+        self.shared.queue.put_spare(entries);
+        self.note_success().await;
+        Ok(())
+    }
+
+    /// Applies one batch from the front of `entries`, and returns how many entries it held.
+    async fn apply_batch(&mut self, entries: &mut [Committed]) -> Result<usize> {
+        let mut batch = Batch::new(entries, &self.skips.whole, self.applied)?;
+        let first = entries.first().map_or(batch.last, |first| first.index);
+        let split =
+            resumes(&*self.store) || self.suspects.splits(first) || self.skips.is_on_trial(first);
+        batch.mark(&self.skips.recorded(first), split);
+        let Batch { proposals, counts, last, bytes } = { batch };
+        self.note_call(first, last).await;
+        let answers = match proposals.first() {
+            None => Ok(Vec::new()),
+            Some(first) => {
+                self.shared.disk.wait_to_apply(bytes, || self.shared.queue.is_closed()).await?;
+                let store = Arc::get_mut(&mut self.store).ok_or_else(still_shared)?;
+                let call = async { store.apply_commands(&proposals).await };
+                let call = AssertUnwindSafe(call).catch_unwind();
+                let (Applier { group, slow_calls, .. }, begin) = (&*self.shared, Instant::now());
+                let answers =
+                    slow_calls.watch("apply", first.context.index, proposals.len(), call).await;
+                group.metrics().apply.record(begin.elapsed());
+                group.metrics().history.applied(proposals.len());
+                answers
+            }
+        };
+        let (answers, failure) = examine(&proposals, answers);
+        self.work += proposals.len();
+        let was_called = !proposals.is_empty();
+        drop(proposals);
+        let failed = failure.as_ref().map(|failed| failed.failure.first);
+        answer(entries, &counts, answers, &self.skips.whole, failed);
+        if let Some(failed) = failure {
+            let remedy = self.note_failure(failed.failure).await;
+            return Err(failed.into_error(remedy));
+        }
+        self.applied = last;
+        if self.skips.is_on_trial(first) {
+            self.note_success().await;
+            return Err(skip::needless(first));
+        }
+        self.report_deadline()?;
+        let digests = if was_called { of_last_batch(&*self.store) } else { &[] };
+        self.shared.group.inbox.applied(last, digests);
+        self.yield_if_busy().await;
+        Ok(counts.len())
+    }
+
+    /// Call it whenever the state has changed, before the node learns of the new index (R38).
+    fn report_deadline(&mut self) -> Result<()> {
+        let deadline = wake::deadline(&*self.store, self.applied)?;
+        if std::mem::replace(&mut self.deadline, deadline) != deadline {
+            self.shared.group.inbox.deadline(deadline);
+        }
+        Ok(())
+    }
+
+    async fn query(&mut self, reads: Vec<Read>) {
+        while self.queries.try_join_next().is_some() {}
+        for read in reads {
+            if !read.reply.is_closed() {
+                self.start_query(read);
+            }
+            self.work += 1;
+            self.yield_if_busy().await;
+        }
+    }
+
+    /// Polls a query once, and spawns a task for it only if it is not ready.
+    fn start_query(&mut self, Read { query, reply, .. }: Read) {
+        let index = self.applied;
+        let Some(query) = query else {
+            return reply.send(Ok(Applied { index, data: Vec::new() }));
+        };
+        let store = self.store.clone();
+        let call = AssertUnwindSafe(async move { store.query(&query).await }).catch_unwind();
+        let mut call = Box::pin(reentry::scope(self.shared.group.inbox.clone(), call));
+        // A no-op waker is enough: the next poll registers the real one.
+        let mut context = std::task::Context::from_waker(std::task::Waker::noop());
+        if let Poll::Ready(answer) = call.as_mut().poll(&mut context) {
+            return send_query_answer(reply, index, answer);
+        }
+        let shared = self.shared.clone();
+        let query = async move {
+            let limit = shared.group.host.config.request_timeout;
+            match tokio::time::timeout(limit, call).await {
+                Ok(answer) => send_query_answer(reply, index, answer),
+                Err(_) => {
+                    shared.slow_calls.query_cancelled(limit, index);
+                    reply.send(Err(Error::Timeout));
+                }
+            }
+        };
+        if self.blocks {
+            let runtime = Handle::current();
+            self.queries.spawn_blocking(move || runtime.block_on(query));
+        } else {
+            self.queries.spawn(query);
+        }
+    }
+
+    async fn drain_queries(&mut self) {
+        let count = self.queries.len();
+        if count > 0 {
+            let drained = async { while self.queries.join_next().await.is_some() {} };
+            self.shared.slow_calls.watch("query", self.applied, count, drained).await;
+        }
+    }
+
+    /// Yields to the user's runtime after [`WORK_PER_TURN`] proposals and queries.
+    async fn yield_if_busy(&mut self) {
+        if self.work >= WORK_PER_TURN {
+            self.work = 0;
+            tokio::task::yield_now().await;
+        }
+    }
+}
+
+fn send_query_answer(reply: Reply<Applied>, index: Index, answer: Result<Result<Vec<u8>>, Panic>) {
+    // A query changes nothing, so a panic in it fails only its caller.
+    let answer = answer.unwrap_or_else(|panic| Err(Error::Invalid(panicked("query", &*panic))));
+    reply.send(answer.map(|data| Applied { index, data }));
+}
+
+fn still_shared() -> Error {
+    let reason = "a query was still running when the Store was needed exclusively".to_owned();
+    Error::Internal { part: "applier", reason }
+}
+
+#[cfg(test)]
+pub(super) mod tests;

@@ -1,0 +1,174 @@
+//! What the apply task records in the data directory for later runs: skipped entries, and where the
+//! Store failed.
+//!
+//! Each note is an empty file whose name holds its data. So it needs no free block and cannot be
+//! torn, and earlier releases ignore it. `docs/snapshot-format.md` lists the names. Every call
+//! blocks on the disk.
+
+use std::collections::BTreeSet;
+use std::io::{self, ErrorKind};
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use crate::consensus::replica::skip::ALL;
+use crate::consensus::replica::suspects::Culprit;
+pub(crate) use crate::consensus::replica::suspects::Note;
+use crate::error::StorageError;
+use crate::storage::vfs::{self, OpenMode, Vfs};
+use crate::store::skipping::{SkippedKey, SkippedKeys};
+use crate::types::Index;
+
+impl Note {
+    fn name(self) -> String {
+        match self {
+            Self::Skipped(index) => format!("skipped-{index}"),
+            Self::SkippedCommand { index, position: ALL } => format!("skipped-{index}-all"),
+            Self::SkippedCommand { index, position } => format!("skipped-{index}-{position}"),
+            Self::SkippedKey(SkippedKey { hash, index, time }) => {
+                format!("skipped-key-{index}-{time}-{hash}")
+            }
+            Self::Listed(index) => format!("skip-listed-{index}"),
+            Self::Unsettled { first, last } => format!("skip-unsettled-{first}-{last}"),
+            Self::Applying { first, last } => format!("applying-{first}-{last}"),
+            Self::Failed { first, last, unapplied, culprit } => {
+                let culprit = match culprit {
+                    Culprit::Unknown => String::new(),
+                    Culprit::Sought => "-split".to_owned(),
+                    Culprit::Command(position) => format!("-{position}"),
+                    Culprit::Isolated(position) => format!("-split-{position}"),
+                    Culprit::Entry => "-all".to_owned(),
+                };
+                format!("apply-failed-{first}-{last}-{unapplied}{culprit}")
+            }
+        }
+    }
+
+    fn parse(name: &str) -> Option<Self> {
+        // Every candidate below has one of these prefixes. This saves formatting them for other files.
+        if !name.starts_with("skip") && !name.starts_with("apply") {
+            return None;
+        }
+        let numbers: Vec<Index> = name.split('-').filter_map(|part| part.parse().ok()).collect();
+        let [first, last, third, fourth] = [0, 1, 2, 3].map(|at| numbers.get(at).map_or(0, |n| *n));
+        let failed = |culprit| Self::Failed { first, last, unapplied: third, culprit };
+        // A number that is too large for a position changes the name, and so matches no note.
+        let candidates = [
+            Self::Skipped(first),
+            Self::SkippedCommand { index: first, position: ALL },
+            Self::SkippedCommand { index: first, position: last as u32 },
+            Self::SkippedKey(SkippedKey { index: first, time: last, hash: third }),
+            Self::Listed(first),
+            Self::Unsettled { first, last },
+            Self::Applying { first, last },
+            failed(Culprit::Unknown),
+            failed(Culprit::Sought),
+            failed(Culprit::Command(fourth as u32)),
+            failed(Culprit::Isolated(fourth as u32)),
+            failed(Culprit::Entry),
+        ];
+        candidates.into_iter().find(|note| note.name() == name)
+    }
+}
+
+/// The notes of one data directory: empty marker files that tell later runs which entries were
+/// skipped, and where the Store failed.
+#[derive(Clone, Debug)]
+pub(crate) struct Notes {
+    vfs: Arc<dyn Vfs>,
+    dir: PathBuf,
+}
+
+impl Notes {
+    pub(crate) fn new(vfs: Arc<dyn Vfs>, dir: PathBuf) -> Self {
+        Self { vfs, dir }
+    }
+
+    /// Reads all notes from the data directory.
+    ///
+    /// # Errors
+    /// `Io`.
+    pub(crate) fn read(&self) -> Result<Vec<Note>, StorageError> {
+        match self.vfs.list(&self.dir) {
+            Ok(names) => Ok(names.iter().filter_map(|name| Note::parse(name)).collect()),
+            Err(e) if e.kind() == ErrorKind::NotFound => Ok(Vec::new()),
+            Err(e) => Err(StorageError::io("list", &self.dir)(e)),
+        }
+    }
+
+    /// Removes all notes durably, because they refer to a log that is gone.
+    ///
+    /// # Errors
+    /// `Io`.
+    pub(crate) fn clear(&self) -> Result<(), StorageError> {
+        vfs::remove_all(&*self.vfs, &self.dir, |name| Note::parse(name).is_some())
+            .map_err(StorageError::io("remove notes in", &self.dir))
+    }
+
+    /// Adds and removes notes durably.
+    ///
+    /// # Errors
+    /// `Io`.
+    pub(super) fn change(&self, add: &[Note], remove: &[Note]) -> Result<(), StorageError> {
+        add.iter().try_for_each(|note| self.add(*note))?;
+        remove.iter().try_for_each(|note| self.remove(*note))?;
+        if add.is_empty() && remove.is_empty() { Ok(()) } else { self.sync() }
+    }
+
+    /// The skipped keys among the notes `found`. Further ones are recorded in this directory.
+    pub(crate) fn skipped_keys(&self, found: &[Note]) -> SkippedKeys {
+        let key = |note: &Note| if let Note::SkippedKey(key) = note { Some(*key) } else { None };
+        let notes = self.clone();
+        let record = move |keys: &[SkippedKey]| {
+            let added: Vec<Note> = keys.iter().copied().map(Note::SkippedKey).collect();
+            Ok(notes.change(&added, &[])?)
+        };
+        SkippedKeys::new(found.iter().filter_map(key).collect(), Box::new(record))
+    }
+
+    /// Adds a note. It survives a process crash, and after [`Notes::sync`] also a power loss.
+    pub(super) fn add(&self, note: Note) -> Result<(), StorageError> {
+        let path = self.dir.join(note.name());
+        let created = self.vfs.open(&path, OpenMode::Create).map(drop);
+        unless(created, ErrorKind::AlreadyExists).map_err(StorageError::io("create", &path))
+    }
+
+    /// Removes a note's marker file.
+    ///
+    /// # Errors
+    /// `Io`.
+    pub(super) fn remove(&self, note: Note) -> Result<(), StorageError> {
+        let path = self.dir.join(note.name());
+        unless(self.vfs.remove(&path), ErrorKind::NotFound)
+            .map_err(StorageError::io("remove", &path))
+    }
+
+    /// Makes the added and removed notes durable.
+    ///
+    /// # Errors
+    /// `Io`.
+    pub(super) fn sync(&self) -> Result<(), StorageError> {
+        self.vfs.sync_dir(&self.dir).map_err(StorageError::io("sync directory", &self.dir))
+    }
+
+    /// The free space of the disk in bytes, if it is known.
+    pub(super) fn free_space(&self) -> Option<u64> {
+        self.vfs.free_space(&self.dir)
+    }
+}
+
+/// The indices of the entries that were skipped in earlier runs, whole or in part.
+pub(crate) fn skipped(notes: &[Note]) -> BTreeSet<Index> {
+    let index = |note: &Note| match note {
+        Note::Skipped(index) | Note::SkippedCommand { index, .. } => Some(*index),
+        Note::SkippedKey(_)
+        | Note::Listed(_)
+        | Note::Unsettled { .. }
+        | Note::Applying { .. }
+        | Note::Failed { .. } => None,
+    };
+    notes.iter().filter_map(index).collect()
+}
+
+fn unless(result: io::Result<()>, harmless: ErrorKind) -> io::Result<()> {
+    result.or_else(|e| if e.kind() == harmless { Ok(()) } else { Err(e) })
+}

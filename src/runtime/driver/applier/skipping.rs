@@ -1,0 +1,158 @@
+//! Asks the members about an entry that may be skipped, answers their questions, and records the
+//! verdict before it takes effect (R32, R35).
+//!
+//! The questions are requests, not heartbeats: they need no leader, and every member hears every
+//! other.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use prost::Message as _;
+use slog::warn;
+use tokio::time::{Instant, sleep};
+
+use super::notes::Note;
+use super::{Applier, Task};
+use crate::base::lock::lock;
+use crate::base::pb::{self, outcome, response};
+use crate::base::tasks::join_all;
+use crate::consensus::replica::outcomes;
+use crate::consensus::replica::skip::{ALL, Poll, Positions, Skips, Standing, Verdict};
+use crate::error::{Error, Leader, Result};
+use crate::runtime::driver::replica_handle::{Group, wrong_receiver};
+use crate::store::Store;
+use crate::types::{Index, Member, MemberRole};
+
+/// A question is this order, the index of the entry and the raft id of the receiver, as u64 LE.
+/// After members have swapped addresses, the answer of one must not count for another.
+const QUESTION: &[u8] = b"standing ";
+/// For how many election timeouts a skip waits for members that do not answer. Afterwards a quorum
+/// is enough.
+const PATIENCE: u32 = 3;
+
+/// Answers the question of a member. None if the order is something else, or the node has not
+/// started yet.
+pub(crate) fn answer(group: &Group, order: &[u8]) -> Option<response::Kind> {
+    let (index, to) = order.strip_prefix(QUESTION)?.split_first_chunk()?;
+    let (index, (_, me)) = (Index::from_le_bytes(*index), group.host.view().cluster()?);
+    if to != me.to_le_bytes() {
+        return Some(response::Kind::Refused(outcomes::refuse(&wrong_receiver(), None)));
+    }
+    // The index is read first: a skip is published before the Store moves past its entry.
+    let applied = group.status.borrow().applied;
+    let standing = lock(&group.skips).as_ref()?.standing(index, applied);
+    let outcome =
+        pb::Outcome { index, kind: Some(outcome::Kind::Reply(standing.encode_to_vec().into())) };
+    Some(response::Kind::Proposed(pb::Proposed { outcomes: vec![outcome] }))
+}
+
+/// None if the member does not answer, or runs an older release.
+async fn ask(group: &Group, member: &Member, index: Index, timeout: Duration) -> Option<Standing> {
+    let to = member.raft_id.to_le_bytes();
+    let order = Bytes::from([QUESTION, &index.to_le_bytes(), &to].concat());
+    let member = group.host.view().reach(Leader { id: member.node_id, addr: member.addr.clone() });
+    let request = pb::Request { order, ..pb::Request::default() };
+    let answer = group.send(&member, request, timeout).await;
+    let response::Kind::Proposed(mut answer) = answer.ok()? else { return None };
+    let outcome::Kind::Reply(standing) = answer.outcomes.pop()?.kind? else { return None };
+    Standing::decode(standing).ok()
+}
+
+/// Asks all other members at once.
+async fn poll(group: &Group, skips: &Skips, index: Index, is_patient: bool) -> Poll {
+    let view = group.host.view();
+    let own = view.identity.map_or(0, |identity| identity.node_id);
+    let Some(membership) = &view.membership else {
+        return Poll { own, voters: vec![own], ..Poll::default() };
+    };
+    let votes = |m: &&Member| membership.role(m.raft_id) == Some(MemberRole::Voter);
+    let voters = membership.members.iter().filter(votes).map(|m| m.node_id).collect();
+    let others: Vec<&Member> =
+        membership.members.iter().filter(|m| m.node_id != own && m.has_joined()).collect();
+    // A member that is down must not delay each entry of a batch by an election timeout.
+    let timeout = |other: &Member| match skips.awaits(index, other.node_id) {
+        true => group.host.config.election_timeout(),
+        false => group.host.config.heartbeat,
+    };
+    let asked: Vec<_> = others.iter().map(|m| ask(group, m, index, timeout(m))).collect();
+    let mut poll = Poll { own, voters, ..Poll::default() };
+    for (other, answer) in others.iter().zip(join_all(asked).await) {
+        match answer {
+            Some(standing) => poll.answers.push((other.node_id, standing)),
+            None => poll.silent.push(other.node_id),
+        }
+    }
+    poll.awaited =
+        poll.silent.iter().copied().find(|node| is_patient && skips.awaits(index, *node));
+    poll
+}
+
+impl<S: Store> Task<S> {
+    /// Lets the node answer questions with the current state of `self.skips`.
+    pub(super) fn publish_skips(&self) {
+        *lock(&self.shared.group.skips) = Some(self.skips.clone());
+    }
+
+    /// Decides which commands of the next entry are skipped, and records them. Returns false if a
+    /// snapshot has arrived meanwhile that covers the entry.
+    ///
+    /// # Errors
+    /// `Config` if the setting is refused; `Storage` if a skip cannot be made durable, and nothing
+    /// is skipped then; `ShuttingDown` if the node stops before the verdict.
+    pub(super) async fn settle(&mut self, index: Index, is_whole: bool) -> Result<bool> {
+        let Some(positions) = self.verdict(index, is_whole).await? else { return Ok(false) };
+        let new = &positions - &self.skips.recorded(index);
+        let note = |position: &u32| match is_whole {
+            true => Note::Skipped(index),
+            false => Note::SkippedCommand { index, position: *position },
+        };
+        if positions.is_empty() && self.skips.is_listed(index) {
+            self.skips.begin_trial(index);
+            self.publish_skips();
+            // If the Store applies the entry, the next start must refuse the setting.
+            self.write_notes(Vec::new(), vec![Note::Listed(index)]).await?;
+        } else if !new.is_empty() {
+            self.write_notes(new.iter().map(note).collect(), Vec::new()).await?;
+            new.iter().for_each(|position| self.skips.record(note(position)));
+            self.publish_skips();
+        }
+        for position in positions {
+            let command = if position == ALL { "all".to_owned() } else { position.to_string() };
+            warn!(self.shared.group.host.logger, "a command is skipped by Config::skip_apply, now and at every later start";
+                "index" => index, "command" => command);
+        }
+        Ok(true)
+    }
+
+    async fn verdict(&mut self, index: Index, is_whole: bool) -> Result<Option<Positions>> {
+        if let Some(positions) = self.skips.settled(index) {
+            return Ok(Some(positions));
+        }
+        let Applier { group, queue, .. } = &*self.shared;
+        let config = &group.host.config;
+        let (deadline, mut logged) = (Instant::now() + config.election_timeout() * PATIENCE, None);
+        while !queue.covers(index) {
+            let poll = poll(group, &self.skips, index, Instant::now() < deadline).await;
+            let reason = match self.skips.decide(index, is_whole, &poll)? {
+                Verdict::Skip(positions) => {
+                    self.skips.learn(index, &poll);
+                    return Ok(Some(positions));
+                }
+                Verdict::Wait(_) if queue.is_closed() => return Err(Error::ShuttingDown),
+                Verdict::Wait(reason) => reason,
+            };
+            if logged.as_ref() != Some(&reason) {
+                warn!(group.host.logger, "waiting for the other members before an entry in Config::skip_apply is skipped. Start \
+                    every member with the setting"; "index" => index, "reason" => &reason);
+                logged = Some(reason);
+            }
+            sleep(config.heartbeat).await;
+        }
+        Ok(None)
+    }
+
+    async fn write_notes(&self, add: Vec<Note>, remove: Vec<Note>) -> Result<()> {
+        let notes = self.notes.clone();
+        self.shared.on_disk_with_retry(move || notes.change(&add, &remove)).await
+    }
+}

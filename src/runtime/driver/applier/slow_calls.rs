@@ -1,0 +1,110 @@
+//! Logs rate-limited warnings about slow calls of the Store.
+//!
+//! It never cancels a call. The event loop checks the call in progress, because a Store that blocks
+//! its thread, or the user's whole runtime, cannot report that itself.
+
+use std::sync::Mutex;
+use std::time::Duration;
+
+use slog::{Logger, warn};
+use tokio::time::Instant;
+
+use crate::base::lock::lock;
+use crate::base::logger::Throttle;
+
+/// The lowest threshold for slow-call warnings. Below it, nearly every call would cause one.
+const MIN_THRESHOLD: Duration = Duration::from_millis(1);
+
+/// A call of the Store.
+#[derive(Clone, Copy, Debug)]
+struct Call {
+    name: &'static str,
+    /// The index of the call's first entry, or of its snapshot.
+    index: u64,
+    proposals: usize,
+    started: Instant,
+    /// The elapsed time at which the next warning is due. Doubles after each warning.
+    warn_after: Duration,
+}
+
+/// Tracks the current call of the Store.
+#[derive(Debug)]
+pub(crate) struct SlowCallMonitor {
+    slow: Duration,
+    logger: Logger,
+    state: Mutex<State>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    call: Option<Call>,
+    /// One throttle per kind of warning, so that a slow call does not hide a later one that hangs.
+    slow: Throttle,
+    busy: Throttle,
+    blocked: Throttle,
+    cancelled: Throttle,
+}
+
+impl SlowCallMonitor {
+    pub(crate) fn new(slow: Duration, logger: Logger) -> Self {
+        Self { slow: slow.max(MIN_THRESHOLD), logger, state: Mutex::default() }
+    }
+
+    /// Runs a call of the Store to completion, and warns afterwards if it was slow.
+    pub(crate) async fn watch<F: Future>(
+        &self,
+        name: &'static str,
+        index: u64,
+        proposals: usize,
+        future: F,
+    ) -> F::Output {
+        let call = Call { name, index, proposals, started: Instant::now(), warn_after: self.slow };
+        lock(&self.state).call = Some(call);
+        let output = future.await;
+        lock(&self.state).call = None;
+        if call.started.elapsed() > self.slow {
+            let what = "a call of the Store was slow, and nothing else was applied meanwhile";
+            let suppressed = lock(&self.state).slow.admit();
+            self.warn(what, call, suppressed);
+        }
+        output
+    }
+
+    /// Warns if the current call is taking too long, or if jobs have been queued since
+    /// `waits_since` without any call, which means that the user's runtime is blocked.
+    pub(crate) fn check_progress(&self, waits_since: Option<Instant>) {
+        let mut state = lock(&self.state);
+        let Some(call) = &mut state.call else {
+            let late = waits_since.is_some_and(|since| since.elapsed() > self.slow);
+            if late && let Some(suppressed) = state.blocked.admit() {
+                warn!(self.logger, "the runtime that this node was started in is blocked, so \
+                    the Store cannot run: move blocking code to spawn_blocking";
+                    "waits" => ?waits_since.map(|since| since.elapsed()),
+                    "left_out_before" => suppressed);
+            }
+            return;
+        };
+        if call.started.elapsed() > call.warn_after {
+            call.warn_after *= 2;
+            let what = "the Store is still busy with one call, and nothing else is applied \
+                meanwhile: check what is blocking it";
+            let (call, suppressed) = (*call, state.busy.admit());
+            drop(state);
+            self.warn(what, call, suppressed);
+        }
+    }
+
+    pub(crate) fn query_cancelled(&self, limit: Duration, applied: u64) {
+        let Some(suppressed) = lock(&self.state).cancelled.admit() else { return };
+        warn!(self.logger, "query cancelled: it took longer than request_timeout";
+            "limit" => ?limit, "applied" => applied, "left_out_before" => suppressed);
+    }
+
+    fn warn(&self, what: &'static str, call: Call, suppressed: Option<u64>) {
+        if let Some(suppressed) = suppressed {
+            warn!(self.logger, "{}", what; "call" => call.name, "index" => call.index,
+                "proposals" => call.proposals, "elapsed" => ?call.started.elapsed(),
+                "left_out_before" => suppressed);
+        }
+    }
+}

@@ -1,0 +1,229 @@
+//! The jobs of the apply task that concern the whole state: capture it, sync it, restore it.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use slog::{info, warn};
+use tokio::runtime::Handle;
+
+use super::{Applier, Task, still_shared};
+use crate::base::tasks;
+use crate::consensus::node::event::Event;
+use crate::consensus::replica::batch::{Panic, panicked, reason_of};
+use crate::consensus::replica::suspects::{Culprit, Failure};
+use crate::consensus::replica::whole_state::{
+    RestoreFailed, check_backup_index, check_restore, check_sync,
+};
+use crate::error::{Error, Result, StorageError};
+use crate::runtime::driver::replica_handle::Group;
+use crate::status::alarm::Kind;
+use crate::storage::snapshot::SnapshotReader;
+use crate::storage::snapshot::dir::SnapshotDir;
+use crate::store::Store;
+use crate::store::stream::Snapshot;
+use crate::types::{BackupId, Index, Membership, Position, SnapshotMeta};
+
+/// How a restore ended.
+enum Restored {
+    /// The Store has restored a snapshot of this many bytes.
+    Whole(u64),
+    /// The file is gone, because a newer snapshot is restored next.
+    Superseded,
+    Failed(RestoreFailed),
+}
+
+impl<S: Store> Task<S> {
+    pub(super) async fn capture(
+        &mut self,
+        position: Position,
+        membership: Membership,
+        may_decline: bool,
+    ) {
+        self.applied = self.applied.max(position.index);
+        let Applier { group, disk, slot, slow_calls, .. } = &*self.shared;
+        let is_slow = self.is_slow_to_read();
+        if is_slow && may_decline && group.snapshot_handover.load(Ordering::Relaxed) {
+            return group.inbox.complete(Event::CaptureDeclined);
+        }
+        let Some(guard) = slot.acquire(position, group) else { return };
+        // A database may need disk space even to create a view.
+        if let Some(reason) = disk.lack() {
+            return slot.cancel(&reason);
+        }
+        let call = self.read_state(is_slow, |store| store.capture());
+        let reason = match slow_calls.watch("capture", position.index, 0, call).await {
+            Ok(Ok(capture)) => {
+                return self
+                    .in_background(move |dir, group| guard.write(dir, membership, capture, group));
+            }
+            Ok(Err(error)) => reason_of(error),
+            Err(panic) => panicked("capture", &*panic),
+        };
+        slot.cancel(&format!("the Store failed to capture its state: {reason}"));
+    }
+
+    /// If the Store panics here, the call that follows reports that.
+    pub(super) fn is_slow_to_read(&self) -> bool {
+        let is_slow = || self.store.internals().is_some_and(|store| store.is_slow_to_read());
+        catch_unwind(AssertUnwindSafe(is_slow)).unwrap_or(false)
+    }
+
+    /// Makes a call that reads the whole state. A slow one runs on a blocking thread, because the
+    /// callers of this node share the runtime with the Store.
+    pub(super) async fn read_state<T: Send + 'static>(
+        &self,
+        is_slow: bool,
+        call: for<'a> fn(&'a S) -> BoxFuture<'a, Result<T>>,
+    ) -> Result<Result<T>, Panic> {
+        let store = self.store.clone();
+        let call = AssertUnwindSafe(async move { call(&store).await }).catch_unwind();
+        if !is_slow {
+            return call.await;
+        }
+        let runtime = Handle::current();
+        let called = tasks::blocking(move || runtime.block_on(call)).await;
+        called.unwrap_or_else(|reason| Ok(Err(Error::fatal(reason))))
+    }
+
+    pub(super) async fn sync(&mut self, position: Position) -> Result<()> {
+        self.drain_queries().await;
+        // Fail instead of waiting for disk space, which would block the queries behind this job.
+        if let Some(reason) = self.shared.disk.lack() {
+            self.shared.group.inbox.complete(Event::SnapshotFailed { reason });
+            return Ok(());
+        }
+        let index = position.index;
+        self.applied = self.applied.max(index);
+        let store = Arc::get_mut(&mut self.store).ok_or_else(still_shared)?;
+        let call = async { Ok((store.sync_through(index).await?, store.applied())) };
+        let call = AssertUnwindSafe(call).catch_unwind();
+        match check_sync(index, self.shared.slow_calls.watch("sync_through", index, 0, call).await)?
+        {
+            true => self.report_sync(position),
+            false => self.shared.group.inbox.complete(Event::SyncDeclined),
+        }
+        Ok(())
+    }
+
+    fn report_sync(&mut self, position: Position) {
+        self.in_background(move |dir, group| match dir.mark_in_store() {
+            Ok(()) => group.inbox.complete(Event::Synced { position }),
+            Err(error) => {
+                warn!(group.host.logger, "the log cannot be compacted; it will be tried again"; "error" => %error);
+                group.inbox.complete(Event::SnapshotFailed { reason: error.to_string() });
+            }
+        });
+    }
+
+    pub(super) fn drop_backups(&mut self, below: Index) {
+        let remove = move |dir: &SnapshotDir, group: &Group| {
+            if let Err(error) = dir.drop_backups(below) {
+                warn!(group.host.logger, "old backups could not be removed; the next start tries again"; "error" => %error);
+            }
+        };
+        match self.shared.snapshots.is_in_memory() {
+            true => remove(&self.shared.snapshots, &self.shared.group),
+            false => self.in_background(remove),
+        }
+    }
+
+    /// Runs a file operation on a blocking thread while the Store continues.
+    pub(super) fn in_background(
+        &mut self,
+        work: impl FnOnce(&SnapshotDir, &Group) + Send + 'static,
+    ) {
+        while self.writes.try_join_next().is_some() {}
+        let shared = self.shared.clone();
+        tasks::spawn_blocking(&mut self.writes, move || work(&shared.snapshots, &shared.group));
+    }
+
+    pub(super) async fn install(&mut self, meta: SnapshotMeta) -> Result<()> {
+        let position @ Position { index, term } = meta.position;
+        self.skips.restore(index);
+        self.publish_skips();
+        let open = move |dir: &SnapshotDir| dir.open_snapshot(position)?.verified();
+        match self.restore(index, open, Snapshot::of_replica).await? {
+            Restored::Whole(size) => {
+                info!(self.shared.group.host.logger, "snapshot restored"; "index" => index,
+                    "term" => term, "bytes" => size);
+                self.shared.group.inbox.complete(Event::Installed { index });
+            }
+            Restored::Superseded => {}
+            Restored::Failed(failed) => return Err(failed.of_snapshot()),
+        }
+        Ok(())
+    }
+
+    pub(super) async fn replace(&mut self, index: Index, backup: BackupId) -> Result<()> {
+        if self.skips.concerns(index) && !self.settle(index, true).await? {
+            return Ok(());
+        }
+        self.note_call(index, index).await;
+        if self.skips.whole.contains(&index) {
+            warn!(self.shared.group.host.logger, "Config::skip_apply skips the restore of a backup, so the \
+                old state stays. Any node that has already restored the backup now has a different \
+                state: delete that node's data directory and Store"; "index" => index);
+        } else {
+            let open = move |dir: &SnapshotDir| dir.open_backup(backup);
+            let size = match self.restore(index, open, |backup| backup).await? {
+                Restored::Whole(size) => size,
+                Restored::Superseded => return Ok(()),
+                Restored::Failed(failed) => {
+                    let failure = Failure {
+                        first: index,
+                        last: index,
+                        cause: failed.cause,
+                        culprit: Culprit::Entry,
+                    };
+                    return Err(failed.of_backup(self.note_failure(failure).await));
+                }
+            };
+            check_backup_index(index, self.store.applied())?;
+            info!(self.shared.group.host.logger, "the state was replaced by a backup"; "index" => index, "bytes" => size);
+        }
+        self.applied = index;
+        self.shared.group.inbox.applied(index, &[]);
+        self.note_success().await;
+        Ok(())
+    }
+
+    /// Restores the Store from a verified file, as its state at `index`.
+    async fn restore(
+        &mut self,
+        index: Index,
+        open: impl Fn(&SnapshotDir) -> Result<SnapshotReader, StorageError> + Copy + Send + 'static,
+        label: fn(Snapshot) -> Snapshot,
+    ) -> Result<Restored> {
+        self.drain_queries().await;
+        let dir = self.shared.snapshots.clone();
+        let is_in_memory = dir.is_in_memory();
+        let opened = match is_in_memory {
+            true => open(&dir).map_err(Error::from),
+            false => self.shared.on_disk_with_retry(move || open(&dir)).await,
+        };
+        let reader = match opened {
+            Err(Error::Storage(_)) if self.shared.queue.covers(index) => {
+                return Ok(Restored::Superseded);
+            }
+            opened => opened?,
+        };
+        let size = reader.meta().size;
+        self.shared.disk.wait_to_restore(size, || self.shared.queue.is_closed()).await?;
+        let mut snapshot = label(Snapshot::new(index, size, reader.into_body()));
+        snapshot.is_in_memory = is_in_memory;
+        let store = Arc::get_mut(&mut self.store).ok_or_else(still_shared)?;
+        let call = AssertUnwindSafe(async { store.restore_from(&mut snapshot).await });
+        let restored = self.shared.slow_calls.watch("restore", index, 0, call.catch_unwind()).await;
+        if let Err(failed) = check_restore(&snapshot, restored) {
+            return Ok(Restored::Failed(failed));
+        }
+        self.applied = index;
+        self.report_deadline()?;
+        let dropped = self.store.internals().and_then(|internals| internals.dropped_fields());
+        self.shared.group.set_alarm(Kind::FieldsDropped, dropped);
+        Ok(Restored::Whole(size))
+    }
+}

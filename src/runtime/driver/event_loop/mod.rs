@@ -1,0 +1,351 @@
+//! The event loop: waits for input, steps the [`Replica`], and carries out its effects.
+//!
+//! It shares a thread with the transport's tasks ([`super::host_thread`]). Invariants:
+//! - it awaits only the inbox, until the replica's deadline at the latest (R13), and yields once
+//!   between handing messages to the network and waking the log and the Store;
+//! - it awaits no effect. It writes the log inline only while no other work is pending (R12: a
+//!   follower that waits for its disk need not tick).
+
+mod timer;
+
+use std::future::poll_fn;
+use std::sync::Arc;
+use std::time::Duration;
+
+use slog::warn;
+use tokio::time::Instant;
+
+use super::applier::Applier;
+use super::log_writer::{Close, LogQueue};
+use super::metrics::observer::Observer;
+#[cfg(feature = "groups")]
+use super::multi_raft_io::turn::Others;
+use super::replica_handle::Group;
+use super::requests::forwarder::Forwarder;
+use super::scrub::Scrubber;
+use super::snapshot_transfer::Snapshotter;
+use crate::base::lock::lock;
+use crate::base::system;
+use crate::base::tasks;
+use crate::consensus::node::Node;
+use crate::consensus::node::effect::{Effect, Job};
+use crate::consensus::node::event::Event;
+use crate::consensus::replica::input::{Input, Stop};
+use crate::consensus::replica::{Now, Replica, Uptime};
+use crate::error::Error;
+use crate::transport::Transport;
+use crate::types::Membership;
+use timer::Timer;
+
+/// The components that carry out effects. Dropping it stops the log writer and the apply task.
+/// Queued jobs are still applied, and the log stays unsealed unless it was sealed before.
+#[derive(Debug)]
+pub(crate) struct Ports {
+    pub(super) transport: Arc<dyn Transport>,
+    pub(super) log: Arc<LogQueue>,
+    pub(super) apply: Arc<Applier>,
+    pub(super) forwarder: Forwarder,
+    pub(super) snapshotter: Arc<Snapshotter>,
+}
+
+impl Drop for Ports {
+    fn drop(&mut self) {
+        self.log.close(Close::Abandon);
+        self.apply.finish();
+    }
+}
+
+/// Owns the replica.
+pub(crate) struct EventLoop {
+    replica: Replica,
+    /// When the replica started. Its uptime is measured from here.
+    started: Instant,
+    /// The longest time for which the user's runtime may keep the loop waiting without a warning.
+    patience: Duration,
+    group: Arc<Group>,
+    ports: Ports,
+    /// The replicas of the further groups. None on a node with one group.
+    #[cfg(feature = "groups")]
+    others: Option<Box<Others>>,
+    observer: Observer,
+    scrubber: Scrubber,
+    input: Input,
+    effects: Vec<Effect>,
+    /// Jobs for the Store, held until the network and the log have been given their work.
+    jobs: Vec<Job>,
+    /// Other tasks on this thread have been given work, and run when the loop yields.
+    sent: bool,
+    /// The last batch for a log that keeps nothing, until the replica is told that it is written.
+    discarded: Option<u64>,
+}
+
+impl EventLoop {
+    pub(crate) fn new(node: Node, group: Arc<Group>, ports: Ports) -> Self {
+        Self {
+            replica: Replica::new(node, &group.host.config),
+            started: Instant::now(),
+            patience: group.host.config.election_timeout() / 4,
+            observer: Observer::new(group.metrics()),
+            scrubber: Scrubber::default(),
+            group,
+            ports,
+            #[cfg(feature = "groups")]
+            others: None,
+            input: Input::default(),
+            effects: Vec::new(),
+            jobs: Vec::new(),
+            sent: false,
+            discarded: None,
+        }
+    }
+
+    #[cfg(feature = "groups")]
+    pub(crate) fn with_others(mut self, others: Option<Box<Others>>) -> Self {
+        self.others = others;
+        self
+    }
+
+    /// Runs until it is stopped or fails. Reports a failure to the fatal sink.
+    pub(crate) async fn run(mut self) {
+        let end = self.turns().await;
+        #[cfg(feature = "groups")]
+        drop(self.others.take());
+        self.jobs.extend(self.replica.last_jobs());
+        self.wake_store();
+        let end = end.map_err(|error| self.group.host.fatal.report(error));
+        // Snapshot transfers must end before the directory lock is released.
+        self.ports.snapshotter.close().await;
+        let group = self.group.clone();
+        // If closing the staging area fails, the next start removes the partial backup.
+        let _ = tasks::blocking(move || group.staging.close()).await;
+        if end == Ok(Stop::Drain) {
+            self.ports.log.close(Close::Seal);
+        }
+    }
+
+    /// Runs turns until the replica stops.
+    async fn turns(&mut self) -> Result<Stop, Error> {
+        let mut timer = Timer::new(self.started, self.group.host.config.own_thread);
+        let mut uptime = self.started.elapsed();
+        loop {
+            let mut now = read_clock(uptime);
+            self.step(now)?;
+            let mut wrote_log = false;
+            while self.discarded.is_some() || self.start_work(wrote_log).await? {
+                // The write may concern any group, so it takes a whole turn to report it.
+                #[cfg(feature = "groups")]
+                if self.others.is_some() {
+                    self.wake_store();
+                    break;
+                }
+                if !self.ports.log.in_memory {
+                    now = read_clock(self.started.elapsed());
+                }
+                self.acknowledge(now)?;
+                wrote_log = true;
+            }
+            if self.replica.node().has_replayed() {
+                self.group.inbox.end_replay();
+            }
+            // Answering a request does not wake the loop, so a graceful stop notices that the last
+            // one has finished only at the replica's next deadline.
+            let has_requests = self.group.admission.in_flight().0 > 0;
+            uptime = self.started.elapsed();
+            if self.replica.is_drained(uptime, has_requests) {
+                return Ok(Stop::Drain);
+            }
+            uptime = self.wait(&mut timer, uptime).await;
+            self.group.inbox.take(&mut self.input);
+            if self.input.stop == Some(Stop::Now) {
+                return Ok(Stop::Now);
+            }
+        }
+    }
+
+    fn step(&mut self, now: Now) -> Result<(), Error> {
+        #[cfg(feature = "groups")]
+        if let Some(others) = &mut self.others {
+            others.take_input(now, &mut self.input, self.replica.node_mut());
+        }
+        self.input.completions.iter().for_each(|event| self.observer.completed(event));
+        self.input.messages.iter().for_each(|(from, message)| self.observer.heard(*from, message));
+        if self.replica.step(now, &mut self.input, &mut self.effects) {
+            self.ports.apply.check_progress();
+        }
+        self.carry_out_effects()?;
+        #[cfg(feature = "groups")]
+        if let Some(others) = &mut self.others {
+            self.sent |= others.step(now);
+        }
+        Ok(())
+    }
+
+    /// Reports an inline write to the replica. Other input waits for the next turn, so that the
+    /// sockets are read before it.
+    fn acknowledge(&mut self, now: Now) -> Result<(), Error> {
+        let completions = &mut self.input.completions;
+        if let Some(number) = self.discarded.take() {
+            completions.push(Event::Persisted { number });
+        } else {
+            self.group.inbox.take_completions(completions);
+            completions.iter().for_each(|event| self.observer.completed(event));
+        }
+        self.replica.complete(now, completions, &mut self.effects);
+        self.carry_out_effects()
+    }
+
+    fn carry_out_effects(&mut self) -> Result<(), Error> {
+        if self.effects.is_empty() {
+            return Ok(());
+        }
+        let mut effects = std::mem::take(&mut self.effects);
+        for effect in effects.drain(..) {
+            self.observer.ordered(&effect, self.replica.node());
+            self.carry_out(effect)?;
+        }
+        self.effects = effects;
+        Ok(())
+    }
+
+    /// Waits until there is something to do, and returns the uptime then.
+    async fn wait(&mut self, timer: &mut Timer, now: Uptime) -> Uptime {
+        let until = self.replica.deadline();
+        #[cfg(feature = "groups")]
+        let until = self.others.as_ref().map_or(until, |others| until.min(others.deadline()));
+        // If a tick is due already, the loop first yields, so that the transport can read waiting
+        // messages before the tick triggers an election (H15).
+        let busy = until <= now;
+        let is_crowded = self.group.admission.in_flight().0 > 1;
+        self.group.inbox.turn(poll_fn(|cx| timer.poll(until, cx)), busy).await;
+        if self.group.host.config.own_thread {
+            return self.started.elapsed();
+        }
+        if is_crowded && !busy {
+            self.group.inbox.gather().await;
+        }
+        let resumed = self.started.elapsed();
+        self.warn_if_late(resumed.saturating_sub(until.max(now)));
+        resumed
+    }
+
+    /// Warns if the user's runtime resumed the loop much later than it was due.
+    fn warn_if_late(&self, late: Duration) {
+        if late > self.patience {
+            warn!(self.group.host.logger, "the runtime was blocked or the process was paused, so heartbeats stopped: move \
+                code that blocks to spawn_blocking, or set Config::own_thread to true"; "elapsed" => ?late);
+        }
+    }
+
+    /// Starts the work of a step: the network, then the log, then the Store. The network is first
+    /// because waking another thread costs as much as sending to all peers, and the followers'
+    /// writes take longer to complete than the leader's own. A follower that writes the log inline
+    /// acknowledges it before it wakes the Store. Returns whether it wrote the log inline, and
+    /// `wrote_log` is whether this turn has done so before.
+    async fn start_work(&mut self, wrote_log: bool) -> Result<bool, Error> {
+        let sent = std::mem::take(&mut self.sent);
+        let has_log = !self.ports.log.is_void;
+        if sent && (!self.jobs.is_empty() || (has_log && self.ports.log.is_asleep())) {
+            let due = (!self.group.host.config.own_thread).then(Instant::now);
+            tasks::give_way().await;
+            if let Some(due) = due {
+                self.warn_if_late(due.elapsed());
+            }
+        }
+        if self.replica.node().is_leader() || wrote_log || !has_log {
+            self.wake_store();
+        }
+        #[cfg(feature = "groups")]
+        self.others.iter().for_each(|others| others.wake_stores());
+        if !has_log {
+            return Ok(false);
+        }
+        // A thread of the caller's runtime must not wait for a disk.
+        let may_wait =
+            self.group.host.config.own_thread && !sent && !self.replica.node().leads_others();
+        let wrote = self.ports.log.write_inline(may_wait)?;
+        if !wrote {
+            self.ports.log.wake();
+            self.wake_store();
+        }
+        Ok(wrote)
+    }
+
+    fn wake_store(&mut self) {
+        if self.jobs.is_empty() {
+            return;
+        }
+        if let Some(keep_from) = self.ports.apply.push(self.jobs.drain(..)) {
+            self.ports.snapshotter.retain(keep_from);
+        }
+        self.replica.spares().committed.put(self.ports.apply.spare());
+    }
+
+    fn carry_out(&mut self, effect: Effect) -> Result<(), Error> {
+        let ports = &self.ports;
+        match effect {
+            Effect::Send(mut messages) => {
+                self.sent = true;
+                ports.transport.send_drained(&mut messages);
+                self.replica.spares().messages.put(messages);
+            }
+            Effect::Persist { number, batch } if ports.log.is_void => {
+                self.discarded = Some(number);
+                self.replica.spares().entries.put(batch.entries);
+            }
+            Effect::Persist { number, batch } => {
+                let written = ports.log.append(number, batch);
+                self.replica.spares().entries.put(written);
+            }
+            Effect::UseProtocol(version) => ports.log.use_protocol(version),
+            Effect::ReadLog { from } => ports.log.read(from),
+            Effect::Store(job) => self.jobs.push(job),
+            Effect::SendSnapshot { to, message } => {
+                self.sent = true;
+                ports.snapshotter.send(to, *message);
+            }
+            Effect::Compact { through, keep_snapshot } => {
+                ports.log.compact(through);
+                ports.snapshotter.retain(keep_snapshot);
+            }
+            Effect::DropSnapshots(obsolete) => ports.snapshotter.remove(obsolete),
+            Effect::Scrub(order) => self.scrubber.carry_out(order, &self.group, &ports.log),
+            Effect::Forward { leader, work } => {
+                self.sent = true;
+                let leader = self.group.host.view().reach(leader);
+                ports.forwarder.forward(&leader, work);
+            }
+            Effect::SetPeers(membership) => self.set_peers(*membership),
+            // The status is completed under the lock, so that concurrent updates by other tasks are
+            // not lost.
+            Effect::Publish(status) => self.group.status.send_modify(|s| {
+                *s = *status;
+                self.group.complete(s);
+            }),
+            Effect::PublishReplicas(replicas) => *lock(&self.group.replicas) = *replicas,
+            Effect::Compared(reply, comparison) => reply.send(Ok(*comparison)),
+            Effect::Fatal(error) => return Err(error),
+        }
+        Ok(())
+    }
+
+    fn set_peers(&mut self, membership: Membership) {
+        if self.group.host.view().cluster().is_some_and(|(_, me)| membership.was_removed(me)) {
+            self.group.host.departure.notify_one();
+        }
+        self.group.host.update_view(|view| {
+            view.generation += 1;
+            view.addresses.prune(&membership);
+            view.membership = Some(membership);
+        });
+        if let Some(peers) = self.group.host.view().peers() {
+            self.ports.transport.set_peers(peers);
+        }
+    }
+}
+
+fn read_clock(uptime: Uptime) -> Now {
+    Now { uptime, wall_millis: u64::try_from(system::wall_clock().as_millis()).unwrap_or(0) }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,212 @@
+//! Collects the [`Input`] of the event loop from other tasks and threads, and wakes the loop once
+//! for all of it (R13). Posting never blocks.
+
+use std::future::poll_fn;
+use std::mem;
+use std::pin::pin;
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::{Context, Poll, Waker};
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use crate::base::lock::lock;
+use crate::consensus::node::event::Event;
+use crate::consensus::replica::forward::Retry;
+use crate::consensus::replica::input::{Input, Stop};
+use crate::types::digest::ReplyDigest;
+use crate::types::{Index, Message, RaftId};
+
+/// Maximum total size of the peer messages that wait for the loop, in bytes.
+const MAX_MESSAGE_BYTES: usize = 64 << 20;
+
+/// How often [`Inbox::gather`] yields at most.
+const GATHERINGS: usize = 4;
+/// [`Inbox::gather`] stops yielding after this time, because it delays messages and ticks.
+const GATHER_FOR: Duration = Duration::from_millis(1);
+
+#[derive(Debug, Default)]
+pub(crate) struct Inbox {
+    state: Mutex<State>,
+    replayed: AtomicBool,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    input: Input,
+    refuses_requests: bool,
+    refuses_retries: bool,
+    /// The loop must wake up for something in `input`.
+    news: bool,
+    /// Wakes the loop, while it waits.
+    waker: Option<Waker>,
+}
+
+impl Inbox {
+    /// Posts an event that reports finished work, such as a log write, to the event loop.
+    pub(crate) fn complete(&self, event: Event) {
+        self.post(|c| c.input.completions.push(event));
+    }
+
+    /// Posts the applied index and the digests of the replies. A wake-up per batch is too costly, so
+    /// it wakes the loop only during the replay after a start, for which commands wait.
+    pub(crate) fn applied(&self, index: Index, digests: &[(Index, ReplyDigest)]) {
+        let put = |state: &mut State| {
+            let replied = digests.iter().map(|&(index, digest)| Event::Replied { index, digest });
+            state.input.completions.extend(replied);
+            state.input.completions.push(Event::Applied { index });
+        };
+        match self.replayed.load(Ordering::Relaxed) {
+            true => put(&mut lock(&self.state)),
+            false => self.post(put),
+        }
+    }
+
+    /// Posts the deadline of the Store without waking the loop, which looks at it only in a tick.
+    pub(crate) fn deadline(&self, deadline: Option<u64>) {
+        lock(&self.state).input.completions.push(Event::Deadline(deadline));
+    }
+
+    /// Records that the node has replayed its log, so a new applied index no longer wakes the loop.
+    pub(crate) fn end_replay(&self) {
+        if !self.replayed.load(Ordering::Relaxed) {
+            self.replayed.store(true, Ordering::Relaxed);
+        }
+    }
+
+    /// Posts messages of an admitted peer. Returns false if the size limit dropped them.
+    pub(crate) fn deliver(&self, from: RaftId, messages: &mut Vec<Message>) -> bool {
+        self.post(|c| c.input.deliver(from, messages, MAX_MESSAGE_BYTES))
+    }
+
+    /// Posts a caller's request. After [`Inbox::close`] it is dropped, which answers its caller.
+    pub(crate) fn request(&self, event: Event) {
+        // A refused request stays here, and is dropped outside of the lock.
+        let mut event = Some(event);
+        self.post(|c| c.input.requests.extend(event.take_if(|_| !c.refuses_requests)));
+    }
+
+    /// Posts requests to be retried, because forwarding them to the leader had no effect. After
+    /// [`Inbox::close`] they are dropped.
+    pub(crate) fn retry(&self, retry: Retry) {
+        let mut retry = Some(retry);
+        self.post(|c| c.input.retries.extend(retry.take_if(|_| !c.refuses_retries)));
+    }
+
+    /// Refuses further requests, and drops those that wait. Retries are still accepted: the node
+    /// holds a second reply handle for some of them, so dropping one would not answer its caller.
+    pub(crate) fn refuse_requests(&self) {
+        drop(self.post(|c| {
+            c.refuses_requests = true;
+            mem::take(&mut c.input.requests)
+        }));
+    }
+
+    /// Refuses and drops requests and retries, which answers their callers.
+    pub(crate) fn close(&self) {
+        self.refuse_requests();
+        drop(self.post(|c| {
+            c.refuses_retries = true;
+            mem::take(&mut c.input.retries)
+        }));
+    }
+
+    /// Asks the loop to stop. The more urgent [`Stop`] wins.
+    pub(crate) fn stop(&self, how: Stop) {
+        self.post(|c| c.input.stop = c.input.stop.max(Some(how)));
+    }
+
+    /// Waits for input or the deadline. If there is input already, or the loop has work left
+    /// (`busy`), it only yields once, so that every ready socket is read before the next turn.
+    pub(crate) async fn turn(&self, deadline: impl Future<Output = ()>, busy: bool) {
+        if busy || lock(&self.state).news {
+            tokio::task::yield_now().await;
+            return;
+        }
+        let mut deadline = pin!(deadline);
+        poll_fn(|cx| if self.has_news(cx) { Poll::Ready(()) } else { deadline.as_mut().poll(cx) })
+            .await;
+    }
+
+    /// Yields for as long as other tasks keep adding requests. tokio runs a woken task right after
+    /// the one that woke it, so without this each batch would hold a single request.
+    pub(crate) async fn gather(&self) {
+        let (mut seen, began) = (0, Instant::now());
+        for _ in 0..GATHERINGS {
+            let count = lock(&self.state).input.requests.len();
+            if mem::replace(&mut seen, count) == count || began.elapsed() > GATHER_FOR {
+                return;
+            }
+            tokio::task::yield_now().await;
+        }
+    }
+
+    /// If there are none, the next post wakes this task.
+    fn has_news(&self, cx: &Context<'_>) -> bool {
+        let mut state = lock(&self.state);
+        if !state.news {
+            state.waker = Some(cx.waker().clone());
+        }
+        state.news
+    }
+
+    /// Exchanges everything that was posted for an empty input, whose vectors are reused.
+    pub(crate) fn take(&self, empty: &mut Input) {
+        let mut state = lock(&self.state);
+        mem::swap(&mut state.input, empty);
+        state.news = false;
+        // After a deadline it is still there, and would cut the next yield short (H15).
+        state.waker = None;
+    }
+
+    /// As [`Inbox::take`], for the completions alone.
+    pub(crate) fn take_completions(&self, empty: &mut Vec<Event>) {
+        let mut state = lock(&self.state);
+        mem::swap(&mut state.input.completions, empty);
+        state.news = state.input.has_more_than_completions();
+    }
+
+    /// Moves what was posted for one of many groups to `empty`. The next post calls `waker`.
+    #[cfg(feature = "groups")]
+    pub(crate) fn take_and_arm(&self, empty: &mut Input, waker: &Waker) {
+        let mut state = lock(&self.state);
+        empty.append(&mut state.input);
+        state.waker.get_or_insert_with(|| waker.clone());
+    }
+
+    /// Moves only the completions of one of many groups to `empty`. All groups share that vector,
+    /// so an exchange would leave its capacity in every inbox.
+    #[cfg(feature = "groups")]
+    pub(crate) fn drain_completions(&self, empty: &mut Vec<Event>) {
+        empty.append(&mut lock(&self.state).input.completions);
+    }
+
+    /// Frees the buffers, unless something has been posted.
+    #[cfg(feature = "groups")]
+    pub(crate) fn shrink(&self) {
+        let input = &mut lock(&self.state).input;
+        input.completions.shrink_to_fit();
+        input.messages.shrink_to_fit();
+        input.requests.shrink_to_fit();
+        input.retries.shrink_to_fit();
+    }
+
+    /// Wakes the loop for work that is not in this inbox.
+    #[cfg(feature = "groups")]
+    pub(crate) fn nudge(&self) {
+        self.post(|_| ());
+    }
+
+    fn post<R>(&self, put: impl FnOnce(&mut State) -> R) -> R {
+        let mut c = lock(&self.state);
+        let result = put(&mut c);
+        c.news = true;
+        let waker = c.waker.take();
+        drop(c);
+        if let Some(waker) = waker {
+            waker.wake();
+        }
+        result
+    }
+}

@@ -1,0 +1,482 @@
+//! The log thread. It owns the log, and writes everything that is queued with one sync (group
+//! commit), or with several if the queue is large.
+//!
+//! If the disk is fast and nothing else is waiting, the event loop does the write inline. On a
+//! follower this saves two thread switches, which dominate the latency of a single client.
+//! Invariants:
+//! - batches reach the log in the order in which they were queued, and the inbox gets `Persisted`
+//!   with the last number of each synced group, whichever thread wrote it;
+//! - a compaction runs after every batch queued before it (R10: the snapshot's record first), and
+//!   on the log thread;
+//! - after an error nothing more is written, and the node stops (R5). Only a write that found no
+//!   free file descriptor is retried, because it has changed nothing;
+//! - the queue is bounded: proposals by their permits, appends of a leader by `max_apply_lag`
+//!   (R19).
+//!
+//! It also reports the free disk space to the node ([`gauge`]).
+
+mod gauge;
+#[cfg(feature = "groups")]
+pub(crate) mod shared;
+mod writer;
+
+use std::mem;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::thread::JoinHandle;
+use std::time::{Duration, Instant};
+
+use tokio::sync::oneshot;
+
+use self::gauge::Gauge;
+use self::writer::Writer;
+use super::replica_handle::Group;
+use super::resources::Monitor;
+use crate::base::lock::lock;
+use crate::base::system;
+use crate::base::tasks;
+use crate::config::Durability;
+use crate::consensus::node::effect::Batch;
+use crate::consensus::node::event::Event;
+use crate::error::{Error, StorageError};
+use crate::storage::log::{FileCheck, FreeSpace, LogStorage};
+use crate::storage::vfs;
+use crate::store::panic_text;
+use crate::types::spare::Spare;
+use crate::types::{Entry, Index, Position};
+
+/// Work for the log.
+#[derive(Debug)]
+enum Job {
+    Append {
+        number: u64,
+        batch: Batch,
+        cost: usize,
+    },
+    Compact(Position),
+    UseProtocol(u32),
+    Read(Index),
+    FileChecks(oneshot::Sender<FileChecks>),
+    Repair(u64),
+    #[cfg(feature = "groups")]
+    Shared(shared::Job),
+}
+
+/// The result of [`LogStorage::file_checks`].
+pub(super) type FileChecks = Vec<(u64, Box<dyn FileCheck>)>;
+
+/// How the log is closed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Close {
+    /// Writes what is queued, then seals.
+    Seal,
+    /// Drops what is queued and does not seal, as after a crash.
+    Abandon,
+}
+
+/// After a log write that took longer than this, the event loop stops writing inline for a while,
+/// and leaves the writes to the log thread.
+const SLOW: Duration = Duration::from_millis(10);
+/// How long inline writes are suspended. The time doubles with each further slow write, up to
+/// [`MAX_BACKOFF`].
+const MIN_BACKOFF: Duration = Duration::from_secs(1);
+const MAX_BACKOFF: Duration = Duration::from_secs(60);
+/// A write that is faster than this did not wait for a disk.
+const INSTANT: Duration = Duration::from_micros(20);
+/// From this many queued bytes on, the log thread writes: under load, the event loop has other
+/// work.
+const MAX_INLINE_BYTES: usize = 64 << 10;
+/// The pause before a write that found no free file descriptor is retried.
+const RETRY: Duration = Duration::from_millis(200);
+
+#[derive(Debug, Default)]
+struct State {
+    jobs: Vec<Job>,
+    close: Option<Close>,
+    /// Jobs are queued, but the log thread has not been woken yet.
+    asleep: bool,
+    /// A write is in progress; no other may start before it is done.
+    writing: bool,
+    /// The last write found no free file descriptor, and the log thread has to retry it.
+    retries: bool,
+    /// When the event loop began the inline write that is in progress.
+    inline_since: Option<Instant>,
+    /// The total [`cost`] of the queued jobs.
+    bytes: usize,
+    /// How long the last write took.
+    took: Duration,
+    /// See [`LogStorage::is_in_memory`].
+    in_memory: bool,
+    slow_until: Option<Instant>,
+    backoff: Duration,
+    /// An empty buffer that is reused for the next jobs.
+    spare: Vec<Job>,
+    /// The list of entries of a batch that is written.
+    spare_entries: Spare<Entry>,
+    gauge: Gauge,
+}
+
+impl State {
+    #[inline]
+    fn push(&mut self, job: Job, bytes: usize) {
+        if self.close.is_none() {
+            self.asleep |= self.jobs.is_empty();
+            self.bytes += bytes;
+            self.jobs.push(job);
+        }
+    }
+
+    fn take(&mut self) -> Vec<Job> {
+        (self.asleep, self.bytes) = (false, 0);
+        self.writing = !self.jobs.is_empty();
+        self.gauge.taken();
+        mem::replace(&mut self.jobs, mem::take(&mut self.spare))
+    }
+
+    /// Whether the event loop may write the queued jobs. `idle` means that it has no other work.
+    fn can_write_inline(&self, idle: bool) -> bool {
+        let is_busy = self.writing || self.retries;
+        if self.jobs.is_empty() || is_busy || self.close.is_some() || self.bytes >= MAX_INLINE_BYTES
+        {
+            return false;
+        }
+        let slow = || self.slow_until.is_some_and(|until| until > Instant::now());
+        self.in_memory || self.took < INSTANT || (idle && !slow())
+    }
+
+    fn written(&mut self, took: Option<Duration>, emptied: Vec<Job>) {
+        (self.writing, self.inline_since, self.spare) = (false, None, emptied);
+        let Some(took) = took else { return };
+        self.took = took;
+        if took > SLOW {
+            let now = Instant::now();
+            let again = self.slow_until.is_some_and(|until| now < until + 10 * self.backoff);
+            self.backoff = if again { MAX_BACKOFF.min(2 * self.backoff) } else { MIN_BACKOFF };
+            self.slow_until = Some(now + self.backoff);
+        }
+    }
+}
+
+/// The queue of the log thread. Pushing never blocks.
+#[derive(Debug)]
+pub(crate) struct LogQueue {
+    state: Mutex<State>,
+    wake: Condvar,
+    /// Whether the event loop may ever write. See [`LogStorage::is_local`].
+    local: bool,
+    /// Whether a write takes no time worth measuring. See [`LogStorage::is_in_memory`].
+    pub(super) in_memory: bool,
+    /// Whether the log needs no job at all. See [`LogStorage::is_void`].
+    pub(super) is_void: bool,
+    /// In the simulator the event loop does every write, and the log thread only closes the log.
+    inline_only: bool,
+    group: Arc<Group>,
+    monitor: Option<Monitor>,
+    /// None once the log thread has ended.
+    writer: Mutex<Option<Writer>>,
+}
+
+impl LogQueue {
+    /// Creates the queue. Whenever the log's free space is polled, `monitor` also checks the other
+    /// disks and the file descriptors.
+    pub(crate) fn new(
+        mut log: Box<dyn LogStorage>,
+        group: Arc<Group>,
+        monitor: Option<Monitor>,
+    ) -> Self {
+        let config = &group.host.config;
+        let has_store = monitor.as_ref().is_some_and(Monitor::watches_store);
+        if has_store {
+            log.leave_free(config.disk_reserve);
+        }
+        let gauge = Gauge::new(config.disk_reserve, has_store);
+        let (in_memory, is_void) = (log.is_in_memory(), log.is_void());
+        let state = Mutex::new(State {
+            took: SLOW,
+            in_memory,
+            backoff: MIN_BACKOFF,
+            gauge,
+            ..State::default()
+        });
+        // Even a quick disk can stall, and a thread of the caller's runtime must not wait for it.
+        let local = log.is_local() && (config.own_thread || config.durability != Durability::Fsync);
+        let writer = Mutex::new(Some(Writer::new(log, group.inbox.clone())));
+        let inline_only = system::is_simulated();
+        let wake = Condvar::new();
+        Self { state, wake, local, in_memory, is_void, inline_only, group, monitor, writer }
+    }
+
+    /// Queues a batch. After [`LogQueue::wake`] and the sync, `Persisted` follows with its number
+    /// or a later one. Returns an empty list, for the entries of a later batch.
+    pub(crate) fn append(&self, number: u64, batch: impl Into<Batch>) -> Vec<Entry> {
+        let batch = batch.into();
+        let cost = cost(&batch);
+        let mut state = self.lock();
+        let (room, spare) =
+            (state.gauge.queued(volume(&batch.entries, cost)), state.spare_entries.take());
+        state.push(Job::Append { number, batch, cost }, cost);
+        drop(state);
+        self.report(room);
+        spare
+    }
+
+    /// Declares that batches queued from now on may need this protocol version.
+    pub(crate) fn use_protocol(&self, version: u32) {
+        // A new protocol version begins a new file, which the event loop must not wait for.
+        self.push(Job::UseProtocol(version), MAX_INLINE_BYTES);
+    }
+
+    /// Queues a compaction. Like an append, it starts only after [`LogQueue::wake`].
+    pub(crate) fn compact(&self, through: Position) {
+        self.push(Job::Compact(through), MAX_INLINE_BYTES);
+    }
+
+    /// Queues a read of the entries from this index on. The result is posted as a `LogRead` event.
+    pub(crate) fn read(&self, from: Index) {
+        self.push(Job::Read(from), MAX_INLINE_BYTES);
+    }
+
+    /// Queues a request for the checks of the log's files.
+    pub(super) fn file_checks(&self) -> oneshot::Receiver<FileChecks> {
+        let (reply, checks) = oneshot::channel();
+        match self.is_void {
+            true => drop(reply.send(Vec::new())),
+            false => self.push(Job::FileChecks(reply), MAX_INLINE_BYTES),
+        }
+        checks
+    }
+
+    /// Queues the repair of a damaged file. The result is posted as a `Scrub` event.
+    pub(super) fn repair(&self, file: u64) {
+        self.push(Job::Repair(file), MAX_INLINE_BYTES);
+    }
+
+    /// Whether something was queued that the log thread has not been woken for.
+    pub(crate) fn is_asleep(&self) -> bool {
+        self.lock().asleep
+    }
+
+    /// Wakes the log thread for what was queued.
+    pub(crate) fn wake(&self) {
+        if mem::take(&mut self.lock().asleep) {
+            self.wake.notify_one();
+        }
+    }
+
+    /// Writes the queued jobs on the caller's thread if the disk is fast and the caller is `idle`,
+    /// or if writes do not block at all. Returns whether it wrote.
+    ///
+    /// # Errors
+    /// Those of the log, after which nothing more is written; `Internal` if the log panicked.
+    pub(crate) fn write_inline(&self, idle: bool) -> Result<bool, Error> {
+        let jobs = {
+            let mut state = self.lock();
+            let must = self.inline_only && !state.jobs.is_empty() && state.close.is_none();
+            if !(must || self.local && state.can_write_inline(idle)) {
+                return Ok(false);
+            }
+            state.inline_since = (!self.in_memory).then(Instant::now);
+            state.take()
+        };
+        self.write(jobs)?;
+        Ok(true)
+    }
+
+    /// Whether the event loop has been blocked in an inline write for longer than this. Another
+    /// thread must check that, because the blocked loop cannot.
+    pub(crate) fn is_stuck_inline(&self, limit: Duration) -> bool {
+        self.lock().inline_since.is_some_and(|since| since.elapsed() > limit)
+    }
+
+    fn write(&self, mut jobs: Vec<Job>) -> Result<(), Error> {
+        let (retried, is_due) = {
+            let state = self.lock();
+            (state.retries, state.gauge.is_due())
+        };
+        let written = {
+            let mut writer = self.writer();
+            let Some(writer) = writer.as_mut() else { return Ok(()) };
+            contained(|| {
+                let timing = &self.group.metrics().log_write;
+                let took = writer.write(&mut jobs)?.inspect(|took| timing.record(*took));
+                let found = if is_due { Some(writer.log.room()?) } else { None };
+                Ok((took, found, writer.spare.take()))
+            })
+        };
+        match written {
+            Ok((took, found, entries)) => {
+                let mut state = self.lock();
+                state.spare_entries.put(entries);
+                state.written(took, jobs);
+                state.retries = false;
+                let room = found.and_then(|found| state.gauge.record_poll(found));
+                drop(state);
+                if is_due || retried {
+                    self.measure();
+                }
+                self.report(room);
+            }
+            Err(Error::Storage(error)) if error.is_out_of_files() => {
+                let mut state = self.lock();
+                state.written(None, jobs);
+                state.retries = true;
+                drop(state);
+                self.monitor.iter().for_each(|monitor| monitor.report(Some(error.to_string())));
+                self.wake.notify_one();
+            }
+            Err(e) => {
+                self.close(Close::Abandon);
+                return Err(e);
+            }
+        }
+        Ok(())
+    }
+
+    /// Polls the free space of an idle log.
+    fn poll_space(&self) -> Result<(), Error> {
+        {
+            let mut state = self.lock();
+            if state.writing || !state.jobs.is_empty() {
+                state.gauge.postpone();
+                return Ok(());
+            }
+            // The event loop must not wait for this poll, so it counts as a write in progress.
+            state.writing = true;
+            state.gauge.taken();
+        }
+        let found =
+            contained(|| self.writer().as_mut().map_or(Ok(None), |writer| writer.log.room()));
+        let mut state = self.lock();
+        state.writing = false;
+        let room = state.gauge.record_poll(found?);
+        drop(state);
+        self.measure();
+        self.report(room);
+        Ok(())
+    }
+
+    /// Reports the resources besides the log. This must come before the log's own report: when the
+    /// node learns that its log lacks space, it asks the Store for a sync, unless it knows that the
+    /// disk of the Store is full.
+    fn measure(&self) {
+        let Some(monitor) = &self.monitor else { return };
+        // A log in memory needs no descriptors.
+        let has_files = self.lock().gauge.has_disk();
+        let lack = has_files.then(vfs::check_descriptors).and_then(Result::err);
+        if self.lock().gauge.set_out_of_files(lack.is_some()) {
+            self.wake.notify_one();
+        }
+        monitor.report(lack.map(|error| error.to_string()));
+    }
+
+    fn report(&self, room: Option<FreeSpace>) {
+        let Some(room) = room else { return };
+        self.group.inbox.complete(Event::FreeSpace(room));
+        if room.is_low() {
+            // Space is low: wake the log thread, so that it polls more often from now on.
+            self.wake.notify_one();
+        }
+    }
+
+    /// Stops the log thread. Only the first call has an effect.
+    pub(crate) fn close(&self, how: Close) {
+        self.lock().close.get_or_insert(how);
+        self.wake.notify_one();
+    }
+
+    fn push(&self, job: Job, bytes: usize) {
+        if !self.is_void {
+            self.lock().push(job, bytes);
+        }
+    }
+
+    /// Waits for jobs, and polls the free space meanwhile. A request to close is returned together
+    /// with the last jobs.
+    fn wait(&self) -> Result<(Vec<Job>, Option<Close>), Error> {
+        let mut state = self.lock();
+        while (state.jobs.is_empty() || self.inline_only) && state.close.is_none() && !state.retries
+        {
+            let Some(pause) = state.gauge.pause() else {
+                state = self.wake.wait(state).unwrap_or_else(PoisonError::into_inner);
+                continue;
+            };
+            let waited = self.wake.wait_timeout(state, pause);
+            let (woken, waited) = waited.unwrap_or_else(PoisonError::into_inner);
+            state = woken;
+            if waited.timed_out() {
+                drop(state);
+                self.poll_space()?;
+                state = self.lock();
+            }
+        }
+        if state.retries {
+            let waited = self.wake.wait_timeout_while(state, RETRY, |state| state.close.is_none());
+            state = waited.unwrap_or_else(PoisonError::into_inner).0;
+        }
+        Ok((state.take(), state.close))
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State> {
+        lock(&self.state)
+    }
+
+    fn writer(&self) -> MutexGuard<'_, Option<Writer>> {
+        lock(&self.writer)
+    }
+}
+
+/// The weight of a batch in bytes. A reset counts as large, because it removes files.
+fn cost(batch: &Batch) -> usize {
+    let entries: usize = batch.entries.iter().map(|e| e.data.len()).sum();
+    entries + if batch.resets() { MAX_INLINE_BYTES } else { 0 }
+}
+
+/// The approximate size of a batch on disk, including the overhead of entries and records.
+fn volume(entries: &[Entry], cost: usize) -> u64 {
+    let contexts: usize = entries.iter().map(|e| e.context.len()).sum();
+    (cost + contexts + 32 * entries.len() + 128) as u64
+}
+
+/// Starts the log thread.
+///
+/// # Errors
+/// If the thread cannot be spawned.
+pub(crate) fn spawn(queue: Arc<LogQueue>) -> std::io::Result<JoinHandle<()>> {
+    tasks::service_thread("raftline-log", move || {
+        let ran = run(&queue);
+        // Dropping the log releases the directory lock.
+        let gone = contained(|| {
+            drop(queue.writer().take());
+            Ok(())
+        });
+        if let Err(error) = ran.and(gone) {
+            queue.group.host.fatal.report(error);
+        }
+    })
+}
+
+fn run(queue: &LogQueue) -> Result<(), Error> {
+    loop {
+        let (jobs, close) = queue.wait()?;
+        if close == Some(Close::Abandon) {
+            return Ok(());
+        }
+        queue.write(jobs)?;
+        if close == Some(Close::Seal) {
+            // Sealing (marking the log as cleanly closed) needs no new file descriptor. Batches
+            // that are still unwritten were never acknowledged, so they may be lost.
+            let mut writer = queue.writer();
+            return contained(|| writer.as_mut().map_or(Ok(()), |writer| writer.log.close()));
+        }
+    }
+}
+
+fn contained<T>(call: impl FnOnce() -> Result<T, StorageError>) -> Result<T, Error> {
+    match catch_unwind(AssertUnwindSafe(call)) {
+        Ok(done) => Ok(done?),
+        Err(panic) => Err(Error::Internal { part: "log writer", reason: panic_text(&*panic) }),
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,130 @@
+//! Runs the jobs of the log in order, with as few syncs as possible.
+//!
+//! Invariant: a job that fails stays the next one, so that a retry skips and repeats nothing.
+
+use std::collections::VecDeque;
+use std::mem;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use super::{Job, contained};
+use crate::base::tasks;
+use crate::consensus::node::event::Event;
+use crate::consensus::node::scrub_io::{FileId, Report};
+use crate::error::StorageError;
+use crate::runtime::driver::inbox::Inbox;
+use crate::storage::log::{LogBatch, LogStorage, MAX_WRITE_BYTES};
+use crate::types::spare::Spare;
+use crate::types::{Entry, Index};
+
+#[derive(Debug)]
+pub(super) struct Writer {
+    pub(super) log: Box<dyn LogStorage>,
+    inbox: Arc<Inbox>,
+    jobs: VecDeque<Job>,
+    /// The next write: its batches, their cost, and the number of the last one.
+    batches: Vec<LogBatch>,
+    bytes: usize,
+    last: Option<u64>,
+    /// The list of entries of a batch that is written.
+    pub(super) spare: Spare<Entry>,
+    /// The part of the next write that belongs to further groups.
+    #[cfg(feature = "groups")]
+    shared: super::shared::Part,
+}
+
+impl Writer {
+    pub(super) fn new(log: Box<dyn LogStorage>, inbox: Arc<Inbox>) -> Self {
+        let (jobs, batches, spare) = Default::default();
+        Self {
+            log,
+            inbox,
+            jobs,
+            batches,
+            bytes: 0,
+            last: None,
+            spare,
+            #[cfg(feature = "groups")]
+            shared: Default::default(),
+        }
+    }
+
+    /// Runs the jobs left over from a failed write, then these. Returns how long the disk took, if
+    /// it had to do anything.
+    pub(super) fn write(&mut self, jobs: &mut Vec<Job>) -> Result<Option<Duration>, StorageError> {
+        let start = Instant::now();
+        let mut wrote = false;
+        match self.jobs.is_empty() {
+            true => *jobs = mem::replace(&mut self.jobs, mem::take(jobs).into()).into(),
+            false => self.jobs.extend(jobs.drain(..)),
+        }
+        while let Some(next) = self.jobs.front() {
+            let follows_write = matches!(next, Job::Compact(_) | Job::UseProtocol(_));
+            if follows_write || self.bytes as u64 >= MAX_WRITE_BYTES {
+                wrote |= self.flush()?;
+            }
+            match self.jobs.pop_front() {
+                Some(Job::Append { number, batch, cost }) => {
+                    let batch = LogBatch::from(batch);
+                    self.last = Some(number);
+                    self.bytes += cost;
+                    if !batch.is_empty() {
+                        self.batches.push(batch);
+                    }
+                }
+                Some(Job::Compact(through)) => {
+                    let compacted = self.log.compact(through);
+                    compacted.inspect_err(|_| self.jobs.push_front(Job::Compact(through)))?;
+                }
+                Some(Job::Read(from)) => self.read(from),
+                // The send fails only if the pass was cancelled.
+                Some(Job::FileChecks(reply)) => drop(reply.send(self.log.file_checks())),
+                Some(Job::Repair(id)) => {
+                    let state = self.log.repair(id);
+                    let state = state.inspect_err(|_| self.jobs.push_front(Job::Repair(id)))?;
+                    let file = FileId::Log(id);
+                    self.inbox.complete(Event::Scrub(Report::Repair { file, state }));
+                }
+                Some(Job::UseProtocol(version)) => self.log.use_protocol(version),
+                #[cfg(feature = "groups")]
+                Some(Job::Shared(job)) => self.bytes += self.shared.take(job, &mut *self.log)?,
+                None => {}
+            }
+        }
+        wrote |= self.flush()?;
+        Ok(wrote.then(|| start.elapsed()))
+    }
+
+    /// Reads entries back on another thread, so that no write waits for the read.
+    fn read(&mut self, from: Index) {
+        let (read, inbox) = (self.log.read_back(from), self.inbox.clone());
+        let work = move || {
+            let entries = read.map_or(Ok(Vec::new()), contained);
+            inbox.complete(Event::LogRead(from, entries.map_err(|error| error.to_string())));
+        };
+        if let Err(error) = tasks::thread("raftline-read", work) {
+            self.inbox.complete(Event::LogRead(from, Err(error.to_string())));
+        }
+    }
+
+    /// Writes the collected batches. Returns whether there were any.
+    fn flush(&mut self) -> Result<bool, StorageError> {
+        #[cfg(feature = "groups")]
+        let is_written = self.shared.flush(&mut *self.log, &self.batches)?;
+        #[cfg(not(feature = "groups"))]
+        let is_written = false;
+        let wrote = is_written || !self.batches.is_empty();
+        if wrote && !is_written {
+            self.log.append(&self.batches)?;
+            if let Some(batch) = self.batches.last_mut() {
+                self.spare.put(mem::take(&mut batch.entries));
+            }
+        }
+        self.batches.clear();
+        self.bytes = 0;
+        if let Some(number) = self.last.take() {
+            self.inbox.complete(Event::Persisted { number });
+        }
+        Ok(wrote)
+    }
+}

@@ -1,0 +1,289 @@
+//! Starts, supervises and stops the components of a node, which do all of its IO.
+//!
+//! ```text
+//! user's runtime   lead/join future (supervisor)   apply task (owns the Store)
+//! host             event loop, transport tasks, snapshot transfers
+//! log thread       owns the log and the directory's lock
+//! ```
+//!
+//! Invariants:
+//! - if any component fails or panics, the node stops, every waiting caller gets a reply, and
+//!   `lead` or `join` returns the cause. No panic unwinds into the user's program;
+//! - the supervisor never waits without a timeout: a disk or Store that hangs delays the shutdown,
+//!   but cannot prevent it;
+//! - dropping the supervisor's future also stops every component. The node counts as ended only
+//!   after the Store is dropped, so that the Store can be opened again.
+
+pub(crate) mod applier;
+pub(crate) mod data_dir;
+mod event_loop;
+mod host_thread;
+pub(crate) mod inbox;
+mod log_writer;
+pub(crate) mod metrics;
+#[cfg(feature = "groups")]
+pub(crate) mod multi_raft_io;
+pub(crate) mod pace;
+pub(crate) mod reachability;
+pub(crate) mod replica_handle;
+pub(crate) mod requests;
+pub(crate) mod resources;
+mod scrub;
+mod snapshot_transfer;
+pub(crate) mod spans;
+pub(crate) mod staging;
+#[cfg(test)]
+pub(crate) mod tests;
+#[cfg(test)]
+pub(crate) mod wait_for;
+
+use std::convert::Infallible;
+use std::sync::{Arc, Mutex, mpsc};
+use std::time::{Duration, SystemTime};
+
+use futures::FutureExt;
+use slog::warn;
+use tokio::task::JoinHandle;
+use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at, timeout};
+
+use crate::base::lock::lock;
+use crate::call::reply::reply;
+use crate::consensus::node::event::Event;
+use crate::consensus::node::{Boot, Node};
+use crate::consensus::replica::input::Stop;
+use crate::error::{Error, Result};
+use crate::runtime::host::caller::Caller;
+use crate::runtime::host::{Host, Phase};
+use crate::store::idempotency::{IdempotentStore, OldestKey};
+use crate::store::{Store, digest};
+use crate::transport::Transport;
+use applier::{Applier, Origin};
+use data_dir::Storage;
+use event_loop::{EventLoop, Ports};
+use host_thread::{HostThread, Launch};
+use log_writer::LogQueue;
+use replica_handle::{Group, Lifetime};
+use requests::forwarder::Forwarder;
+use requests::handler::PeerHandler;
+use resources::{Monitor, StoreDisk};
+use snapshot_transfer::Snapshotter;
+
+/// How long a component that hangs may delay the shutdown, beyond `Config::request_timeout`.
+const GRACE: Duration = Duration::from_secs(5);
+
+/// At least this many bytes of applied entries stay in memory, for slightly lagging peers (R28).
+const WINDOW: u64 = 16 << 20;
+
+/// Stops every component when the supervisor returns or is dropped.
+#[derive(Debug)]
+pub(crate) struct AbortOnDrop(pub(crate) Arc<Group>);
+
+impl Drop for AbortOnDrop {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
+}
+
+/// What a node is started from.
+pub(crate) struct Start {
+    pub(crate) store: IdempotentStore<dyn Store>,
+    pub(crate) boot: Boot,
+    pub(crate) storage: Storage,
+    pub(crate) origin: Origin,
+}
+
+/// The parts of a node that serve peers, also before the node starts.
+pub(crate) struct Driver {
+    pub(crate) group: Arc<Group>,
+    pub(crate) transport: Arc<dyn Transport>,
+    handler: Arc<PeerHandler>,
+    pub(crate) lifetime: Arc<Lifetime>,
+    thread: Mutex<Option<HostThread>>,
+}
+
+impl Driver {
+    pub(crate) fn new(
+        group: Arc<Group>,
+        transport: Arc<dyn Transport>,
+        handler: PeerHandler,
+    ) -> Self {
+        let (handler, lifetime) = (Arc::new(handler), Arc::new(Lifetime { group: group.clone() }));
+        Self { group, transport, handler, lifetime, thread: Mutex::default() }
+    }
+
+    /// Starts the node's host, which serves peers, if it does not run yet.
+    pub(crate) fn serve(&self, name: &str) -> Result<Caller> {
+        let mut thread = lock(&self.thread);
+        if thread.is_none() {
+            let (transport, handler) = (self.transport.clone(), self.handler.clone());
+            *thread = Some(HostThread::start(name, transport, handler, self.lifetime.clone())?);
+        }
+        self.group.host.caller().ok_or(Error::ShuttingDown)
+    }
+
+    /// Stops the host of a node that has not started, and waits for it.
+    pub(crate) async fn cancel(&self) {
+        let Some(thread) = lock(&self.thread).take() else { return };
+        thread.cancel().await;
+    }
+
+    /// Runs a node that belongs to a cluster, until it stops.
+    ///
+    /// # Errors
+    /// The error that stopped it. A requested shutdown or leave is not an error.
+    pub(crate) async fn run(&self, start: Start) -> Result<()> {
+        let Some(thread) = lock(&self.thread).take() else { return Err(Error::ShuttingDown) };
+        let (group, host) = (&self.group, &self.group.host);
+        let _abort = AbortOnDrop(group.clone());
+        let oldest_key = start.store.oldest.clone();
+        let (launched, applying, log) = match self.launch(start) {
+            Ok(parts) => parts,
+            Err(error) => return thread.cancel().map(|()| Err(error)).await,
+        };
+        let ended = thread.run(launched);
+        let result = self.watch(&log, &oldest_key).await;
+        match &result {
+            Ok(()) => drain(group).await,
+            Err(_) => group.abort(),
+        }
+        if timeout(shutdown_timeout(host), ended).await.is_err() {
+            warn!(
+                host.logger,
+                "shutting down without waiting for the node's threads: they are blocked on the disk"
+            );
+        }
+        if timeout(shutdown_timeout(host), applying).await.is_err() {
+            warn!(host.logger, "shutting down without waiting for the Store, which is blocked");
+        }
+        // Also report a failure during the shutdown.
+        match result.and_then(|()| host.fatal.wait().now_or_never().map_or(Ok(()), Err)) {
+            Err(Error::Removed { .. }) if host.is_leaving() => Ok(()),
+            result => result,
+        }
+    }
+
+    /// Starts the log thread and the apply task. The caller passes the [`Launch`] to the host.
+    fn launch(&self, start: Start) -> Result<(Launch, JoinHandle<()>, Arc<LogQueue>)> {
+        #[cfg(feature = "groups")]
+        let dir = start.storage.dir.clone();
+        let Start { store, boot, storage: Storage { log, snapshots, .. }, origin } = start;
+        let (group, transport) = (self.group.clone(), self.transport.clone());
+        let mut config = group.host.config.clone();
+        config.skip_apply.extend(applier::notes::skipped(&origin.found));
+        let seed = config.seed.map_or_else(data_dir::random_number, Ok)?;
+        let (checks, program) =
+            (*lock(&group.checks), digest::program(config.program_version, &store));
+        let window = log.reads_back().then_some(WINDOW.max(config.snapshot_trailing_bytes));
+        let disk = StoreDisk::of(&store, &snapshots, config.disk_reserve);
+        let monitor = Monitor::new(group.clone(), snapshots.clone(), disk.clone());
+        let log = Arc::new(LogQueue::new(log, group.clone(), Some(monitor)));
+        let log_thread = log_writer::spawn(log.clone())
+            .map_err(|e| Error::Internal { part: "log writer", reason: e.to_string() })?;
+        // If the supervisor is dropped, nothing awaits the apply task. This channel lets the host
+        // wait for it anyway.
+        let (holds, store_gone) = mpsc::channel();
+        let apply = Applier::new(group.clone(), snapshots.clone(), disk);
+        let applying = apply.start(store, origin, holds.clone());
+        let held = holds.clone();
+        let applying = tokio::spawn(applying.map(move |store| drop((store, held))).boxed());
+        group.snapshots.get_or_init(|| snapshots.clone());
+        let snapshotter = Snapshotter::new(group.clone(), snapshots, transport.clone());
+        self.handler.snapshots.get_or_init(|| snapshotter.clone());
+        let forwarder = Forwarder { group: group.clone(), transport: transport.clone() };
+        let ports = Ports { transport, log: log.clone(), apply, forwarder, snapshotter };
+        #[cfg(feature = "groups")]
+        let others = multi_raft_io::turn::Others::attach(
+            &group,
+            (&ports.transport, &log),
+            dir,
+            window.is_some(),
+            &holds,
+        );
+        let main = Box::pin(async move {
+            let node = Node::new(&config, boot, seed, &group.host.logger)?
+                .with_window(window)
+                .with_checks(checks, program);
+            let event_loop = EventLoop::new(node, group, ports);
+            #[cfg(feature = "groups")]
+            let event_loop = event_loop.with_others(others);
+            event_loop.run().await;
+            Ok(())
+        });
+        Ok((Launch { main, log_thread, store_gone }, applying, log))
+    }
+
+    /// Runs the periodic checks until a fatal error or a request to stop.
+    async fn watch(&self, log: &LogQueue, oldest_key: &OldestKey) -> Result<()> {
+        let period = self.group.host.config.election_timeout();
+        // Both intervals share their phase, so that the user's runtime wakes up once for both.
+        let start = Instant::now() + period;
+        let pace = || {
+            let mut pace = interval_at(start, period);
+            pace.set_missed_tick_behavior(MissedTickBehavior::Skip);
+            pace
+        };
+        tokio::select! {
+            biased;
+            error = self.group.host.fatal.wait() => Err(error),
+            () = self.group.host.reached(Phase::Stopping) => Ok(()),
+            never = self.monitor(log, oldest_key, pace()) => match never {},
+            never = reachability::watch(&self.group, pace()) => match never {},
+        }
+    }
+
+    /// Periodically reports a stalled disk, which a blocked event loop cannot do, and a certificate
+    /// that needs renewal. Also updates the gauges, and removes a partial backup whose upload has
+    /// timed out.
+    async fn monitor(
+        &self,
+        log: &LogQueue,
+        oldest_key: &OldestKey,
+        mut pace: Interval,
+    ) -> Infallible {
+        let Self { group, transport, .. } = self;
+        let mut reported = false;
+        let mut gauges = metrics::gauges::Gauges::new(group.metrics());
+        loop {
+            pace.tick().await;
+            let notice = transport.notice().unwrap_or_default();
+            group.host.set_tls_status(notice, transport.plain_is_unneeded());
+            group.refresh_status();
+            group.staging.expire();
+            let hangs = log.is_stuck_inline(group.host.config.heartbeat);
+            if hangs != reported {
+                reported = hangs;
+                group.set_status(|status| status.disk_stalled = hangs);
+            }
+            // Copy the status, so that its lock is not held while the metrics recorder runs, which
+            // could block the event loop.
+            let status = group.status.borrow().clone();
+            gauges.show(&status, group.admission.in_flight(), oldest_key.age(SystemTime::now()));
+            let replicas = lock(&group.replicas).clone();
+            gauges.show_replicas(&status, &replicas);
+        }
+    }
+}
+
+/// Begins a graceful shutdown: refuses new requests, transfers leadership, and lets the requests in
+/// flight finish.
+async fn drain(group: &Arc<Group>) {
+    group.inbox.refuse_requests();
+    #[cfg(feature = "groups")]
+    if let Some(further) = group.further.get() {
+        further.hand_over().await;
+    }
+    let voters = group.host.view().membership.as_ref().map_or(0, |m| m.conf_state.voters.len());
+    if group.leads() && voters > 1 {
+        let (reply, waiter) = reply(None);
+        group.inbox.complete(Event::HandOver { reply });
+        if let Err(e) = waiter.wait(group.host.config.election_timeout() * 2).await {
+            warn!(group.host.logger, "leadership could not be handed over"; "reason" => %e);
+        }
+    }
+    group.inbox.stop(Stop::Drain);
+}
+
+/// How long the shutdown waits for each component. One that hangs is then abandoned.
+pub(crate) fn shutdown_timeout(host: &Host) -> Duration {
+    host.config.request_timeout + GRACE
+}

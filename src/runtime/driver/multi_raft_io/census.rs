@@ -1,0 +1,278 @@
+//! The groups of a node that are not healthy, so that its health is that of its worst group.
+//!
+//! Only those groups have a record, and a replica changes its own when it publishes a status. So
+//! nothing here wakes a replica. While a node is down, every group may have a record, so the alarms
+//! are computed again only after a change.
+
+use std::collections::BTreeMap;
+use std::sync::Mutex;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use crate::base::lock::lock;
+use crate::base::sort::Sort;
+use crate::status::alarm::Kind;
+use crate::status::{Health, Level, Status};
+use crate::storage::log::shared::GroupId;
+
+/// Stands for all groups of the node.
+pub(crate) const ALL: GroupId = 0;
+
+/// How many groups an alarm names for each cause, and how many causes.
+const NAMED: usize = 3;
+
+/// A replica that a move has removed has no leader until it is dropped, so it gets more time.
+const LEAVING_GRACES: u32 = 10;
+
+/// How a leader reports a silent member, if it was elected before the silence began, or after.
+const SILENCES: [&str; 2] = ["not heard from node", "has not answered yet"];
+
+/// The alarm of each level of health.
+const ALARMS: [(Level, Kind); 3] = [
+    (Level::Degraded, Kind::GroupsDegraded),
+    (Level::AtRisk, Kind::GroupsAtRisk),
+    (Level::Unavailable, Kind::GroupsUnavailable),
+];
+
+#[derive(Debug, PartialEq)]
+struct Problem {
+    level: Level,
+    cause: String,
+    /// When it began. None if it counts at once.
+    since: Option<Instant>,
+}
+
+/// The problem of each group that has one.
+#[derive(Debug, Default)]
+pub(crate) struct Census {
+    problems: Mutex<BTreeMap<GroupId, Problem>>,
+    /// The groups whose replica here is being added (true) or removed. The status of a new one is no
+    /// problem, and that of an old one only if it lasts.
+    moving: Mutex<BTreeMap<GroupId, bool>>,
+    /// On the leader of the catalogue: the problems that no replica reports.
+    unreported: Mutex<Vec<(GroupId, Level, &'static str)>>,
+    /// When any of these has last changed. None once the alarms show all that follows from that.
+    changed: Mutex<Option<Instant>>,
+}
+
+impl Census {
+    /// Records the status that a replica has published, and whether it is still catching up.
+    pub(super) fn on_status(&self, group: GroupId, status: &Status, is_catching_up: bool) {
+        // Group 0 reports the disk. A sleeping replica would not notice that it has recovered.
+        let mut health = if status.disk_stalled || status.disk_short {
+            Status { disk_stalled: false, disk_short: false, disk_lacks: 0, ..status.clone() }
+                .health()
+        } else {
+            status.health()
+        };
+        if is_catching_up {
+            health.worsen(Level::AtRisk, "its replica on this node has not caught up yet");
+        }
+        let mut problems = lock(&self.problems);
+        if health.level == Level::Healthy {
+            return self.note(problems.remove(&group).is_some());
+        }
+        let since = problems.get(&group).map_or_else(|| Some(Instant::now()), |known| known.since);
+        let problem = Problem { level: health.level, cause: cause_of(&health), since };
+        self.note(replace(&mut problems, group, problem));
+    }
+
+    /// Records a problem of a replica that does not run. It counts at once.
+    pub(crate) fn report(&self, group: GroupId, level: Level, cause: String) {
+        self.note(replace(&mut lock(&self.problems), group, Problem { level, cause, since: None }));
+    }
+
+    pub(crate) fn forget(&self, group: GroupId) {
+        self.note(lock(&self.problems).remove(&group).is_some());
+        self.set_moving(group, None);
+    }
+
+    pub(crate) fn set_moving(&self, group: GroupId, is_new: Option<bool>) {
+        let mut moving = lock(&self.moving);
+        let before = match is_new {
+            Some(is_new) => moving.insert(group, is_new),
+            None => moving.remove(&group),
+        };
+        self.note(before != is_new);
+    }
+
+    pub(crate) fn set_unreported(&self, problems: Vec<(GroupId, Level, &'static str)>) {
+        let mut unreported = lock(&self.unreported);
+        self.note(std::mem::replace(&mut *unreported, problems) != *unreported);
+    }
+
+    fn note(&self, has_changed: bool) {
+        if has_changed {
+            *lock(&self.changed) = Some(Instant::now());
+        }
+    }
+
+    /// Whether the problems that count may have changed since the last call. Call it before they
+    /// are read.
+    pub(crate) fn take_news(&self, grace: Duration) -> bool {
+        let longest = if lock(&self.moving).is_empty() { grace } else { grace * LEAVING_GRACES };
+        let mut changed = lock(&self.changed);
+        changed.take_if(|at| at.elapsed() >= longest).is_some() || changed.is_some()
+    }
+
+    fn counts(&self, group: GroupId, problem: &Problem, grace: Duration) -> bool {
+        let lasts = |at: Instant| match lock(&self.moving).get(&group) {
+            Some(is_new) => !is_new && at.elapsed() >= grace * LEAVING_GRACES,
+            None => at.elapsed() >= grace,
+        };
+        problem.since.is_none_or(lasts)
+    }
+
+    /// The groups whose replica here has had a problem for at least `grace`.
+    pub(crate) fn unhealthy(&self, grace: Duration) -> Vec<GroupId> {
+        let problems = lock(&self.problems);
+        let lasting = problems.iter().filter(|(id, p)| **id != ALL && self.counts(**id, p, grace));
+        lasting.map(|(id, _)| *id).collect()
+    }
+
+    /// The level and the cause of such a problem.
+    pub(crate) fn problem(&self, group: GroupId, grace: Duration) -> Option<(Level, String)> {
+        let problems = lock(&self.problems);
+        let problem = problems.get(&group).filter(|problem| self.counts(group, problem, grace))?;
+        Some((problem.level, problem.cause.clone()))
+    }
+
+    /// The detail of each alarm; None if it is not raised. A problem that is younger than `grace`
+    /// is left out, because every new group begins without a leader. So are the `hidden` groups.
+    pub(crate) fn alarms(
+        &self,
+        grace: Duration,
+        hidden: &[GroupId],
+        name_of: impl Fn(GroupId) -> String,
+    ) -> [(Kind, Option<String>); 3] {
+        let causes = ALARMS.map(|(level, kind)| {
+            let (problems, unreported) = (lock(&self.problems), lock(&self.unreported));
+            let own =
+                problems.iter().filter(|(id, p)| p.level == level && self.counts(**id, p, grace));
+            let others = unreported.iter().filter(|(_, of, _)| *of == level);
+            let own = own.map(|(id, problem)| (*id, &*problem.cause));
+            let mut causes: BTreeMap<&str, Vec<GroupId>> = BTreeMap::new();
+            for (group, cause) in own.chain(others.map(|(id, _, cause)| (*id, *cause))) {
+                if !hidden.contains(&group) {
+                    causes.entry(cause).or_default().push(group);
+                }
+            }
+            (kind, causes.into_iter().map(|(cause, groups)| (cause.to_owned(), groups)).collect())
+        });
+        causes.map(|(kind, causes)| (kind, describe(causes, &name_of)))
+    }
+}
+
+/// Returns whether the group had another problem before, or none.
+fn replace(problems: &mut BTreeMap<GroupId, Problem>, group: GroupId, problem: Problem) -> bool {
+    problems.insert(group, problem).as_ref() != problems.get(&group)
+}
+
+/// What is wrong, without the duration, so that groups with the same problem have the same text.
+fn cause_of(health: &Health) -> String {
+    // The summary of a leader that can commit only counts the voters.
+    let is_count = health.spare.is_some() && health.level < Level::Unavailable;
+    let problem = health.problems.first().filter(|_| is_count);
+    if let Some(problem) = problem.filter(|p| SILENCES.iter().any(|words| p.what.contains(words))) {
+        return format!("not heard from node {}", problem.node);
+    }
+    let text = problem.map_or(&health.summary, |problem| &problem.what);
+    let end = [" since this ", " for "].iter().filter_map(|part| text.find(part)).min();
+    let is_timed = |end: &usize| text[*end..].ends_with(" s") || text[*end..].contains(" s: ");
+    text[..end.filter(is_timed).unwrap_or(text.len())].to_owned()
+}
+
+fn describe(
+    mut causes: Vec<(String, Vec<GroupId>)>,
+    name_of: impl Fn(GroupId) -> String,
+) -> Option<String> {
+    causes.order_by_key(|(_, groups)| std::cmp::Reverse(groups.len()));
+    let line = |(cause, groups): &(String, Vec<GroupId>)| {
+        let names: Vec<String> = groups.iter().take(NAMED).map(|id| name_of(*id)).collect();
+        match groups.len() {
+            _ if groups[..] == [ALL] => cause.clone(),
+            1 => format!("group {}: {cause}", names.concat()),
+            count => format!("{count} groups, such as {}: {cause}", names.join(", ")),
+        }
+    };
+    let mut lines: Vec<String> = causes.iter().take(NAMED).map(line).collect();
+    let others: usize = causes.iter().skip(NAMED).map(|(_, groups)| groups.len()).sum();
+    lines.extend((others > 0).then(|| format!("{others} more for other causes")));
+    (!lines.is_empty()).then(|| lines.join("; "))
+}
+
+#[test]
+fn groups_with_one_cause_are_counted_together_however_long_they_have_had_it() {
+    let census = Census::default();
+    for group in 1..=5 {
+        let status = Status {
+            role: crate::status::Role::Follower,
+            leader_ms: 100 * group,
+            ..Status::default()
+        };
+        census.on_status(group, &status, false);
+    }
+    let [.., (_, unavailable)] = census.alarms(Duration::ZERO, &[], |group| format!("g{group}"));
+    assert_eq!(unavailable.as_deref(), Some("5 groups, such as g1, g2, g3: no leader is known"));
+}
+
+#[test]
+fn a_silent_node_is_one_cause_for_old_and_new_leaders() {
+    use crate::status::{MemberStatus, Role, VotingRole};
+    let (yes, role) = (Some(true), VotingRole::Voter);
+    let voter = MemberStatus {
+        role,
+        voter: true,
+        reachable: yes,
+        acknowledges: yes,
+        ..MemberStatus::default()
+    };
+    let member = |id| MemberStatus {
+        id,
+        addr: format!("node-{id}"),
+        incarnation: id.to_string(),
+        ..voter.clone()
+    };
+    let old = MemberStatus { reachable: Some(false), last_contact_ms: Some(1100), ..member(3) };
+    for silent in [old, MemberStatus { acknowledges: None, ..member(3) }] {
+        let members = vec![member(1), member(2), silent];
+        let status =
+            Status { id: 1, role: Role::Leader, leader_id: 1, members, ..Status::default() };
+        assert_eq!(cause_of(&status.health()), "not heard from node 3");
+    }
+}
+
+#[cfg(test)]
+#[tokio::test(start_paused = true)]
+async fn a_change_is_news_until_its_problem_counts_and_a_repeated_status_is_none() {
+    let (census, grace) = (Census::default(), Duration::from_secs(1));
+    let status = Status { role: crate::status::Role::Follower, ..Status::default() };
+    for (moving, graces) in [(None, 1), (Some(false), LEAVING_GRACES)] {
+        census.forget(7);
+        census.set_moving(7, moving);
+        census.on_status(7, &status, false);
+        for _ in 0..graces {
+            assert!(census.take_news(grace) && census.unhealthy(grace).is_empty());
+            tokio::time::advance(grace).await;
+        }
+        assert!(census.take_news(grace) && census.unhealthy(grace) == [7]);
+        census.on_status(7, &status, false);
+        census.set_unreported(Vec::new());
+        assert!(!census.take_news(grace));
+    }
+    let (healthy, cause) = (Status { leader_id: 2, ..status }, "it has too few replicas");
+    let changes: [&dyn Fn(); 5] = [
+        &|| census.set_unreported(vec![(8, Level::AtRisk, cause)]),
+        &|| census.set_moving(7, None),
+        &|| census.report(9, Level::AtRisk, cause.to_owned()),
+        &|| census.forget(9),
+        &|| census.on_status(7, &healthy, false),
+    ];
+    for (number, change) in changes.iter().enumerate() {
+        change();
+        tokio::time::advance(grace * LEAVING_GRACES).await;
+        assert!(census.take_news(grace) && !census.take_news(grace), "change {number}");
+    }
+    assert!(census.unhealthy(grace).is_empty());
+}

@@ -1,0 +1,45 @@
+//! What group 0 asks of the further groups.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use bytes::Buf;
+use tokio::time::timeout;
+
+use super::calls::no_replica;
+use super::{Hub, Order};
+use crate::runtime::driver::replica_handle::further::{Further, Operations};
+use crate::transport::{Refusal, SnapshotStream};
+use crate::types::{Message, RaftId};
+
+/// A node that stops waits this many election timeouts for other nodes to lead its groups.
+const HANDOVER_TIMEOUTS: u32 = 5;
+
+#[async_trait]
+impl Further for Hub {
+    async fn receive_stream(
+        &self,
+        node: RaftId,
+        mut message: Message,
+        body: SnapshotStream,
+    ) -> Result<(), Refusal> {
+        let mut context = std::mem::take(&mut message.inner.context);
+        let [Ok(group), Ok(from), Ok(to)] = [(); 3].map(|()| context.try_get_u64_le()) else {
+            return Err(Refusal::Malformed("a snapshot does not name its group".to_owned()));
+        };
+        (message.inner.from, message.inner.to) = (from, to);
+        self.hosted(group).ok_or_else(no_replica)?.receive_snapshot(node, message, body).await
+    }
+
+    async fn hand_over(&self) {
+        let (done, handed) = tokio::sync::oneshot::channel();
+        self.order(Order::HandOver(done));
+        if timeout(self.host.config.election_timeout() * HANDOVER_TIMEOUTS, handed).await.is_err() {
+            slog::warn!(self.host.logger, "the leadership of some groups could not be handed over");
+        }
+    }
+
+    fn operations(&self) -> Option<Arc<dyn Operations>> {
+        self.operations.get()?.upgrade()
+    }
+}

@@ -1,0 +1,269 @@
+//! The part of a turn of the event loop that belongs to the further groups.
+
+use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, PoisonError, mpsc};
+use std::task::Waker;
+
+use tokio::sync::oneshot;
+
+use super::port::ReplicaPort;
+use super::{Attached, Hub, Order, Posted, calls};
+use crate::base::lock::lock;
+use crate::base::system;
+use crate::consensus::multi_raft::bundle::is_bundle;
+use crate::consensus::multi_raft::pulses::Readiness;
+use crate::consensus::multi_raft::queue::CALLS_PER_TURN;
+use crate::consensus::multi_raft::{MultiRaft, Output};
+use crate::consensus::node::Node;
+use crate::consensus::node::event::{Change, Event};
+use crate::consensus::replica::input::Input;
+use crate::consensus::replica::{Now, Uptime};
+use crate::error::Error;
+use crate::runtime::driver::log_writer::LogQueue;
+use crate::runtime::driver::log_writer::shared::Job;
+use crate::runtime::driver::replica_handle::Group;
+use crate::runtime::driver::replica_handle::further::Further;
+use crate::storage::log::shared::ReplicaId;
+use crate::transport::Transport;
+use crate::types::RaftId;
+
+/// The replicas of all groups but group 0, and what carries out their effects. Dropping it stops
+/// them, and fails their callers.
+pub(crate) struct Others {
+    multi: MultiRaft,
+    /// The raft id of this node in group 0.
+    node: RaftId,
+    hub: Arc<Hub>,
+    transport: Arc<dyn Transport>,
+    log: Arc<LogQueue>,
+    /// Empty between two turns. Their buffers are reused.
+    posted: Posted,
+    out: Output,
+    carries: Arc<Carrying>,
+    ticks: u64,
+    /// The shutdown, while it waits for other nodes to lead this one's groups.
+    handed_over: Option<oneshot::Sender<()>>,
+}
+
+/// Whether the log has been asked to carry, and whether it had more to carry the last time.
+#[derive(Debug, Default)]
+struct Carrying {
+    is_queued: AtomicBool,
+    is_due: AtomicBool,
+    /// The last replica that had to write its state again, and the number of segments then.
+    rewritten: Mutex<Option<(ReplicaId, u64)>>,
+}
+
+impl Others {
+    /// None unless `root` is the group 0 of a node with many groups.
+    pub(in crate::runtime::driver) fn attach(
+        root: &Group,
+        (transport, log): (&Arc<dyn Transport>, &Arc<LogQueue>),
+        dir: PathBuf,
+        reads_back: bool,
+        holds: &mpsc::Sender<()>,
+    ) -> Option<Box<Self>> {
+        let (hub, identity) = (Hub::of(root)?, root.host.view().identity?);
+        let (_, node) = identity.cluster?;
+        // The simulator has few groups, and must overload a node with them.
+        let calls_per_turn = if system::is_simulated() { 1 } else { CALLS_PER_TURN };
+        let multi = MultiRaft::new(&root.host.config, node, identity.boot, calls_per_turn);
+        *hub.heard.write().unwrap_or_else(PoisonError::into_inner) = vec![(node, Readiness::Ready)];
+        let (transport, holds) = (transport.clone(), holds.clone());
+        let attached = Attached { dir, transport: transport.clone(), reads_back, holds };
+        hub.attached.send_replace(Some(attached));
+        let (posted, out, carries, ticks, handed_over) = Default::default();
+        let log = log.clone();
+        Some(Box::new(Self {
+            multi,
+            node,
+            hub,
+            transport,
+            log,
+            posted,
+            out,
+            carries,
+            ticks,
+            handed_over,
+        }))
+    }
+
+    /// Takes the bundles out of the input of group 0, and reads what else concerns all groups.
+    pub(in crate::runtime::driver) fn take_input(
+        &mut self,
+        now: Now,
+        input: &mut Input,
+        root: &mut Node,
+    ) {
+        self.multi.set_clock(now.wall_millis);
+        for event in &input.completions {
+            if let Event::FreeSpace(space) = event {
+                self.multi.on_free_space(*space);
+            } else if let Event::Resources(resources) = event {
+                self.multi.on_resources(*resources);
+            } else if let Event::Unreachable { peer } = event {
+                self.out.lost.push(*peer);
+            }
+        }
+        // A replica that has started must not miss the bundles of this turn.
+        self.take_posted();
+        root.set_catalogue();
+        root.set_disk_stalled(self.multi.is_disk_stalled());
+        for (from, bundle) in input.messages.extract_if(.., |(_, message)| is_bundle(message)) {
+            self.multi.receive(from, &bundle, &mut self.out);
+        }
+        let exit = |e: &Event| if let Event::PeerExited { peer } = e { Some(*peer) } else { None };
+        input.requests.iter().filter_map(exit).for_each(|node| self.multi.on_exited(node));
+        let objects = |event: &mut Event| self.objection(event, root).is_some();
+        for event in input.requests.extract_if(.., objects) {
+            if let (Some(reason), Event::Change { reply, .. }) =
+                (self.objection(&event, root), event)
+            {
+                reply.send(Err(Error::Membership(reason)));
+            }
+        }
+    }
+
+    /// Why this change of group 0 would lose replicas, if it would.
+    fn objection(&self, event: &Event, root: &Node) -> Option<String> {
+        let Event::Change { change, .. } = event else { return None };
+        let (view, operations) = (self.hub.host.view(), self.hub.operations()?);
+        let members = view.membership.as_ref()?;
+        let loses_a_directory = match change {
+            Change::Join { node_id, incarnation, .. } => members
+                .by_node(*node_id)
+                .is_some_and(|m| m.has_joined() && m.incarnation != *incarnation),
+            Change::Remove { .. } | Change::Leave { .. } => true,
+            Change::Replace { .. } | Change::SetMembers { .. } => true,
+            Change::Announce { .. } | Change::UpdateMember { .. } => false,
+            Change::AddLearner { .. } | Change::AddVoter { .. } => false,
+            Change::Promote { .. } | Change::Demote { .. } => false,
+        };
+        if loses_a_directory && !root.has_replayed() {
+            return Some("this node has not applied the catalogue yet: try again".to_owned());
+        }
+        loses_a_directory.then(|| operations.objection(change, members))?
+    }
+
+    fn take_posted(&mut self) {
+        if let Some(posted) = lock(&self.hub.posted).as_mut() {
+            std::mem::swap(posted, &mut self.posted);
+        }
+        // Before the orders, so that a replica which starts again gets no news of its last run.
+        self.multi.on_persisted(self.hub.persisted.load(Ordering::Acquire));
+        for order in self.posted.orders.drain(..) {
+            match order {
+                Order::Start(launch) => {
+                    let (id, replica, port) = ReplicaPort::new(*launch, &self.hub, &self.log);
+                    self.multi.insert(id, replica, Box::new(port));
+                }
+                Order::Stop(group, done) => {
+                    self.multi.remove(group);
+                    // The records of all earlier turns are queued, so later ones follow them.
+                    _ = done.send(());
+                }
+                Order::Place(group, placement) => self.multi.place(group, placement),
+                Order::CommitLog(group, done) => _ = done.send(self.multi.commit_log(group)),
+                Order::HandOver(done) => {
+                    self.multi.hand_over();
+                    self.handed_over = Some(done);
+                }
+                Order::Rewrite(replica) => self.multi.rewrite(replica),
+                Order::Send(node, group, rpc) if node == self.node => {
+                    self.out.rpcs.push((node, group, rpc));
+                }
+                Order::Send(node, group, rpc) => self.multi.send(node, group, rpc),
+                Order::Log(job) => self.log.push_shared(job),
+            }
+        }
+        self.posted.ready.drain(..).for_each(|group| self.multi.notify(group));
+    }
+
+    /// Steps the replicas, and carries out the result. Returns whether it has sent anything.
+    pub(in crate::runtime::driver) fn step(&mut self, now: Now) -> bool {
+        if now.uptime >= self.multi.next_tick() {
+            self.on_tick();
+        }
+        self.multi.step(now, &mut self.out);
+        let Output { bundles, protocol, write, rpcs, lost, heard, busiest } = &mut self.out;
+        let sent = !bundles.is_empty();
+        if sent {
+            self.transport.send(std::mem::take(bundles));
+        }
+        protocol.take().into_iter().for_each(|version| self.log.use_protocol(version));
+        if let Some(write) = write.take() {
+            let hub = self.hub.clone();
+            let done = move || {
+                hub.persisted.fetch_max(write.number, Ordering::AcqRel);
+                hub.inbox.nudge();
+            };
+            self.log.push_shared(Job::Write(write.records, Box::new(done)));
+        }
+        if let Some(heard) = heard.take() {
+            *self.hub.heard.write().unwrap_or_else(PoisonError::into_inner) = heard;
+        }
+        busiest.take().into_iter().for_each(|busiest| *lock(&self.hub.busiest) = busiest);
+        if let Some(done) = self.handed_over.take_if(|_| self.multi.has_handed_over()) {
+            _ = done.send(());
+        }
+        rpcs.drain(..).for_each(|(node, group, rpc)| calls::receive(&self.hub, node, group, rpc));
+        lost.drain(..).for_each(|node| lock(&self.hub.calls).fail(node));
+        sent
+    }
+
+    /// Wakes the Stores that have got jobs. If each were woken by itself, a thread of their runtime
+    /// would wake up and park again for each.
+    pub(in crate::runtime::driver) fn wake_stores(&self) {
+        lock(&self.hub.stores_to_wake).drain(..).for_each(Waker::wake);
+    }
+
+    pub(in crate::runtime::driver) fn deadline(&self) -> Uptime {
+        self.multi.deadline()
+    }
+
+    fn on_tick(&mut self) {
+        let peers = self.hub.host.view().peers().map_or_else(Vec::new, |peers| peers.others);
+        self.multi.set_nodes(peers.iter().map(|peer| peer.raft_id).collect());
+        let (replicas, awake) = self.multi.counts();
+        self.hub.counts.replicas.store(replicas as u64, Ordering::Relaxed);
+        self.hub.counts.awake.store(awake as u64, Ordering::Relaxed);
+        self.ticks += 1;
+        let is_time = self.ticks.is_multiple_of(self.hub.host.config.election_tick as u64);
+        let is_due = is_time || self.carries.is_due.load(Ordering::Relaxed);
+        if is_due && !self.carries.is_queued.swap(true, Ordering::Relaxed) {
+            self.carry();
+        }
+    }
+
+    /// Lets the log carry although nothing is written, and reads its size.
+    fn carry(&self) {
+        let (hub, carries) = (self.hub.clone(), self.carries.clone());
+        let segment = hub.host.config.log_segment_size;
+        self.log.push_shared(Job::Run(Box::new(move |log| {
+            carries.is_queued.store(false, Ordering::Relaxed);
+            carries.is_due.store(log.carry()?, Ordering::Relaxed);
+            let (usage, counts) = (log.usage(), &hub.counts);
+            counts.log_bytes.store(usage.total, Ordering::Relaxed);
+            counts.live_bytes.store(usage.live, Ordering::Relaxed);
+            counts.carried_bytes.store(usage.carried, Ordering::Relaxed);
+            // The log reads the record again with its next segment.
+            let stall = usage.unreadable.map(|replica| (replica, usage.total / segment));
+            if std::mem::replace(&mut *lock(&carries.rewritten), stall) != stall {
+                usage.unreadable.into_iter().for_each(|id| hub.order(Order::Rewrite(id)));
+            }
+            Ok(())
+        })));
+    }
+}
+
+impl Drop for Others {
+    fn drop(&mut self) {
+        self.wake_stores();
+        self.hub.attached.send_replace(None);
+        // The orders are dropped outside of the lock, because that may post another one.
+        let posted = lock(&self.hub.posted).take();
+        drop(posted);
+        lock(&self.hub.calls).close();
+    }
+}

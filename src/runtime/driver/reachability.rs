@@ -1,0 +1,113 @@
+//! Detects whether calls through this node work, from real calls and a periodic probe.
+//!
+//! It does not diagnose causes: a firewall, a rejected certificate and a wrong address all appear
+//! as failed calls, and the health report gets the last error. It probes only while the leader is
+//! known and unchanged, because the status already covers the other cases.
+
+use std::convert::Infallible;
+use std::time::Duration;
+
+use futures::future::join;
+use tokio::time::{Instant, Interval};
+
+use super::replica_handle::Group;
+use super::replica_handle::outcomes::Path;
+use crate::base::pb;
+use crate::base::pb::response::Kind as Answer;
+use crate::call::reply::reply;
+use crate::consensus::node::event::{Event, Freshness, Links, Read};
+use crate::error::Leader;
+use crate::runtime::host::Host;
+use crate::status::alarm::Kind;
+use crate::status::{Status, StoreState};
+
+/// Without failures, probe once per this many election timeouts, unless a real call has succeeded.
+const QUIET_TIMEOUTS: u32 = 3;
+
+/// Upper limit of [`failure_period`], unless two election timeouts are longer.
+const MAX_FAILURE_PERIOD: Duration = Duration::from_secs(10);
+
+/// For how long calls must fail before health reports it: about as long as a caller waits.
+pub(crate) fn failure_period(host: &Host) -> Duration {
+    host.config.request_timeout.min(MAX_FAILURE_PERIOD).max(2 * host.config.election_timeout())
+}
+
+/// Probes periodically, and raises or clears the `CallsFail` alarm.
+pub(super) async fn watch(group: &Group, mut pace: Interval) -> Infallible {
+    let (mut links, mut rounds) = (Links::default(), 0);
+    loop {
+        pace.tick().await;
+        rounds = (rounds + 1) % QUIET_TIMEOUTS;
+        if rounds == 0 || group.calls.has_failures() {
+            probe(group).await;
+        }
+        let (now, period) = (Instant::now(), failure_period(&group.host));
+        group.set_alarm(Kind::CallsFail, group.calls.failure(now, period));
+        let calls_fail = group.calls.probe_fails(Path::Forward, period);
+        let found = Links { calls_fail, unreached: group.host.reports().unreached() };
+        if found != links {
+            links = found;
+            group.inbox.complete(Event::Links(links.clone()));
+        }
+    }
+}
+
+/// Probes forwarding and reads once each, unless the leader changes meanwhile.
+async fn probe(group: &Group) {
+    let mut status = group.status.subscribe();
+    let (own, leader_id, term) = {
+        let now = status.borrow();
+        (now.id, now.leader_id, now.term)
+    };
+    group.calls.follow(term, leader_id == own, failure_period(&group.host));
+    let Some(leader) = group.leader() else { return };
+    let forwards = async {
+        if leader.id != own {
+            try_path(group, Path::Forward, forward(&group.host, &leader)).await;
+        }
+    };
+    let reads = async {
+        // Probe reads only if the Store is current. A read would make a starting node restore a
+        // snapshot that is about to be replaced.
+        if group.status.borrow().store == StoreState::Current {
+            try_path(group, Path::Read, read(group)).await;
+        } else {
+            group.calls.succeeded(Path::Read);
+        }
+    };
+    let changed = |s: &Status| (s.leader_id, s.term) != (leader_id, term);
+    tokio::select! {
+        biased;
+        () = async { drop(status.wait_for(changed).await) } => {}
+        _ = join(forwards, reads) => {}
+    }
+}
+
+async fn try_path(group: &Group, path: Path, call: impl Future<Output = Result<(), String>>) {
+    if !group.calls.take_success(path) {
+        let began = Instant::now();
+        group.calls.probed(path, began, call.await);
+    }
+}
+
+/// Forwards an empty proposal request, on the same connection as real ones.
+async fn forward(host: &Host, Leader { id, addr }: &Leader) -> Result<(), String> {
+    let Some(caller) = host.caller() else { return Ok(()) };
+    let cluster = host.view().cluster().map(|(cluster, _)| cluster);
+    let request = pb::request::Kind::Propose(pb::Propose::default());
+    let reason = match caller.call(addr, cluster, request, failure_period(host)).await {
+        Ok(Some(Answer::Proposed(_))) => return Ok(()),
+        Ok(Some(Answer::Refused(refused))) => format!("{addr} refuses: {}", refused.message),
+        Ok(_) => format!("{addr} sent an unexpected response"),
+        Err(error) => error.to_string(),
+    };
+    Err(format!("writes do not reach the leader, node {id}: {reason}"))
+}
+
+/// Does a linearizable read without a query. It takes no permit, so it also works under overload.
+async fn read(group: &Group) -> Result<(), String> {
+    let ((reply, waiter), freshness) = (reply(None), Freshness::Linearizable);
+    group.inbox.request(Event::Read(Read { query: None, freshness, reply }));
+    let read = waiter.wait(failure_period(&group.host)).await;
+    read.map(drop).map_err(|error| format!("linearizable reads fail: {error}"))
+}

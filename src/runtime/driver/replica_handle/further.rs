@@ -1,0 +1,71 @@
+//! The further groups of a node, as its group 0 sees them. A `Raft` has none.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+
+use super::Group;
+use crate::error::Result;
+use crate::types::NodeId;
+#[cfg(feature = "groups")]
+use crate::{
+    consensus::node::event::Change,
+    transport::{Refusal, SnapshotStream},
+    types::{Membership, Message, RaftId},
+};
+
+/// Their driver.
+#[cfg(feature = "groups")]
+#[async_trait]
+pub(crate) trait Further: std::any::Any + std::fmt::Debug + Send + Sync {
+    /// Receives the large snapshot of one of them from this node.
+    ///
+    /// # Errors
+    /// As `Handler::snapshot`.
+    async fn receive_stream(
+        &self,
+        node: RaftId,
+        message: Message,
+        body: SnapshotStream,
+    ) -> Result<(), Refusal>;
+
+    /// Transfers the leadership of each group that this node leads, because it stops.
+    async fn hand_over(&self);
+
+    /// None unless the node runs.
+    fn operations(&self) -> Option<Arc<dyn Operations>>;
+}
+
+/// What needs their catalogue, which the driver cannot import.
+#[async_trait]
+pub(crate) trait Operations: Send + Sync {
+    /// Moves all replicas off a node that is to be removed.
+    ///
+    /// # Errors
+    /// If some are left at the deadline, or cannot be moved.
+    async fn vacate(self: Arc<Self>, node: NodeId, timeout: Duration) -> Result<()>;
+
+    /// Executes a `raftctl` command about groups. Unless it `may_act`, it only reads.
+    async fn execute(self: Arc<Self>, order: &[u8], may_act: bool) -> Result<Bytes>;
+
+    /// Answers the question of another node about the replicas on this one.
+    #[cfg(feature = "groups")]
+    async fn answer(&self, question: Bytes) -> Result<Bytes>;
+
+    /// Why this change of these members would lose replicas, if it would.
+    #[cfg(feature = "groups")]
+    fn objection(&self, change: &Change, members: &Membership) -> Option<String>;
+}
+
+impl Group {
+    /// None unless this is the group 0 of a running node with many groups.
+    pub(crate) fn operations(&self) -> Option<Arc<dyn Operations>> {
+        #[cfg(feature = "groups")]
+        if let Some(further) = self.further.get() {
+            return further.operations();
+        }
+        None
+    }
+}

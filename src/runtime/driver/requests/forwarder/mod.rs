@@ -1,0 +1,103 @@
+//! Carries out each [`Forwarding`] in a task of its own, over the node's connections.
+//!
+//! The event loop awaits nothing here. The permits that the requests hold bound the tasks.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use tokio::time::Instant;
+
+use crate::base::pb::{self, request::Kind, response::Kind as Answer};
+use crate::base::tasks;
+use crate::consensus::node::effect::Forward;
+use crate::consensus::replica::forward::{self, Forwarding, Next};
+use crate::error::{Error, Leader, Result};
+use crate::runtime::driver::replica_handle::Group;
+use crate::runtime::driver::replica_handle::outcomes::Path;
+use crate::transport::{Transport, TransportError};
+
+/// Sends requests to the leader.
+#[derive(Clone, Debug)]
+pub(crate) struct Forwarder {
+    pub(crate) group: Arc<Group>,
+    pub(crate) transport: Arc<dyn Transport>,
+}
+
+impl Forwarder {
+    /// Starts forwarding requests to the leader, and returns at once. Must be called inside the
+    /// node's runtime.
+    pub(crate) fn forward(&self, leader: &Leader, work: Forward) {
+        for forwarding in Forwarding::plan(leader, work, self.group.host.config.message_size()) {
+            tasks::spawn(self.clone().run(forwarding));
+        }
+    }
+
+    async fn run(self, mut forwarding: Forwarding) {
+        loop {
+            let response = if self.connect(&forwarding.leader).await {
+                let Some(request) = forwarding.request() else { return };
+                tokio::select! {
+                    biased;
+                    response = self.call(&forwarding.leader, request) => response,
+                    () = self.replaced(&forwarding.leader), if forwarding.is_repeatable() => {
+                        Err(forward::abandoned())
+                    }
+                }
+            } else {
+                Err(Error::NoLeader)
+            };
+            let (view, limit) = (self.group.host.view(), self.group.host.config.max_entry_size);
+            match forwarding.finish(response, view.membership.as_ref(), limit) {
+                Next::Done => return,
+                Next::Send(next) => forwarding = next,
+                Next::Retry(retry) => return self.group.inbox.retry(retry),
+            }
+        }
+    }
+
+    async fn connect(&self, leader: &Leader) -> bool {
+        let began = Instant::now();
+        let reached = self.transport.reach(&leader.addr, self.group.host.config.request_timeout);
+        tokio::select! {
+            biased;
+            reached = reached => reached.inspect_err(|e| self.note_failure(leader, began, e)).is_ok(),
+            () = self.replaced(leader) => false,
+        }
+    }
+
+    async fn call(&self, leader: &Leader, kind: Kind) -> Result<Answer> {
+        let Some((cluster, _)) = self.group.host.view().cluster() else {
+            return Err(Error::NoLeader);
+        };
+        let cluster_id = Bytes::copy_from_slice(&cluster.to_bytes());
+        let request = pb::Request { cluster_id, kind: Some(kind), ..pb::Request::default() };
+        let began = Instant::now();
+        let timeout = self.group.host.config.request_timeout;
+        let response = self.transport.call(&leader.addr, request, timeout).await;
+        match &response {
+            // The health probe decides whether refusals are a problem.
+            Ok(pb::Response { kind: Some(Answer::Refused(_)) }) => {}
+            Ok(_) => self.group.calls.succeeded(Path::Forward),
+            Err(error) => self.note_failure(leader, began, error),
+        }
+        forward::response(leader, response)
+    }
+
+    /// Waits until another node leads.
+    async fn replaced(&self, leader: &Leader) {
+        // Sleep first: nearly all forwarded requests are answered within a heartbeat, so their
+        // tasks never have to wake for status changes.
+        tokio::time::sleep(self.group.host.config.heartbeat).await;
+        let mut status = self.group.status.subscribe();
+        // The sender of the status lives in `group`, so the wait cannot fail.
+        let _ = status.wait_for(|status| forward::is_replaced(leader, status.leader_id)).await;
+    }
+
+    fn note_failure(&self, leader: &Leader, began: Instant, error: &TransportError) {
+        let reason = format!("writes do not reach the leader, node {}: {error}", leader.id);
+        self.group.calls.failed(Path::Forward, began, reason);
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,446 @@
+//! The node's side of the transport: validates handshakes, accepts messages, answers requests.
+//!
+//! It runs concurrently in transport tasks, and reaches the node only through events in the inbox.
+//! Invariants:
+//! - no message of a peer is read before its hello is validated: version, cluster, receiver, sender
+//!   and boot counter;
+//! - a request from another cluster is refused. Only `Info`, `Found`, `Join` and `raftctl` commands
+//!   are accepted without a cluster id;
+//! - every request takes a permit, so that peers cannot fill the inbox either;
+//! - a node that is not the leader refuses a request with a leader hint and never forwards it, so
+//!   nodes with stale leaders cannot forward in a loop.
+
+mod info;
+mod propose;
+
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use slog::{info, warn};
+
+use crate::base::pb;
+use crate::base::pb::request::Kind;
+use crate::base::pb::response::Kind as Answer;
+use crate::base::protocol;
+use crate::base::zoo::{self, Bug};
+use crate::call::reply::Reply;
+use crate::config::LONGEST_TIMEOUT;
+use crate::consensus::node::comparison::wire;
+use crate::consensus::node::event::{Applied, Change, Changed, Event};
+use crate::consensus::node::versions;
+use crate::consensus::replica::{changes, outcomes};
+use crate::error::{Error, Result};
+use crate::runtime::driver::applier::skipping;
+use crate::runtime::driver::replica_handle::Group;
+use crate::runtime::driver::snapshot_transfer::Snapshotter;
+use crate::runtime::host::{MANY_GROUPS, View, caller};
+use crate::transport::{Handler, Held, Peer, Peers, Refusal, SnapshotStream, newest};
+use crate::types::{ClusterId, Incarnation, Membership, Message, RaftId};
+
+/// The command with which a member asks the leader to reset the cluster's agreed time to the system
+/// clocks ([`Event::ResetTime`]).
+pub(crate) const RESET_TIME: &str = "reset-time";
+
+/// The command with which a member asks the leader to compare the replicas. Its timeout follows, in
+/// milliseconds.
+pub(crate) const COMPARE: &str = "member-compare ";
+
+/// The command with which a member asks another one for its address for clients.
+pub(crate) const CLIENT_ADDR: &str = "member-client-addr";
+
+/// Serves the requests of the `admin` layer, which the driver cannot import.
+#[async_trait]
+pub(crate) trait Orders: Send + Sync {
+    /// Executes one step of a restore.
+    async fn restore(&self, step: pb::Restore) -> Answer;
+
+    /// Executes a `raftctl` command.
+    async fn carry_out(&self, order: &[u8]) -> Answer;
+}
+
+/// The [`Handler`] that a node gives to its transport.
+pub(crate) struct PeerHandler {
+    group: Arc<Group>,
+    /// None until the snapshot directory is open.
+    pub(crate) snapshots: OnceLock<Arc<Snapshotter>>,
+    pub(crate) orders: Option<Box<dyn Orders>>,
+}
+
+impl PeerHandler {
+    pub(crate) fn new(group: Arc<Group>) -> Self {
+        Self { group, snapshots: OnceLock::new(), orders: None }
+    }
+
+    /// Records a peer's advertised address, which is used while the membership lags behind.
+    fn note_address(&self, view: &View, hello: &pb::Hello, fresh: bool) {
+        let Some(incarnation) = Incarnation::from_slice(&hello.from_incarnation) else { return };
+        if !hello.from_addr.is_empty() && changes::check_addr(&hello.from_addr).is_err() {
+            return;
+        }
+        let peer = sender_of(hello, incarnation);
+        let mut news = false;
+        // The address is usually unchanged, so try it on a copy first to avoid the write lock.
+        if fresh || view.addresses.clone().heard(view.membership.as_ref(), peer.clone(), fresh) {
+            self.group.host.update_view(|view| {
+                view.generation += u64::from(fresh);
+                news = view.addresses.heard(view.membership.as_ref(), peer, fresh);
+            });
+        }
+        if !news {
+            return;
+        }
+        info!(self.group.host.logger, "learned the address of a peer"; "peer" => hello.from_node,
+            "addr" => &hello.from_addr);
+        if let Some(caller) = self.group.host.caller() {
+            self.group.host.set_peers(&caller);
+        }
+    }
+
+    /// Posts a request of a peer and waits for its answer.
+    async fn ask<T>(&self, event: impl FnOnce(Reply<T>) -> Event) -> Result<T> {
+        self.group.ask(self.group.host.config.request_timeout, event).await
+    }
+
+    async fn join(&self, join: pb::Join) -> Result<Answer> {
+        let (spoken, used) =
+            (protocol::or_oldest(join.protocol), self.group.host.view().protocol());
+        if spoken < used {
+            return Err(Error::Membership(protocol::too_old(spoken, used)));
+        }
+        let program = self.group.status.borrow().program_version;
+        if join.program < program {
+            return Err(Error::Membership(versions::too_old(join.program, program).to_string()));
+        }
+        let change = self.group.host.normalize_addr(changes::from_join(join)?)?;
+        let Change::Join { node_id, incarnation, addr, .. } = change.clone() else {
+            return Err(Error::Membership("a request to join of an unknown kind".to_owned()));
+        };
+        let joined = self.ask(|reply| Event::Change { change, reply }).await;
+        // A refusal would be final, but the address is free once that member has recorded its move.
+        if let (Err(Error::Membership(_)), Some(moved)) =
+            (&joined, self.group.host.view().moved_from(&addr).filter(|id| *id != node_id))
+        {
+            let reason = format!("node {moved} has left {addr}, and has not recorded that yet");
+            return Err(Error::NotReady { reason });
+        }
+        let Changed { membership, .. } = joined?;
+        let member = membership.by_incarnation(node_id, incarnation);
+        let Some(raft_id) = member.map(|m| m.raft_id) else {
+            return Err(Error::unknown("the node that joined is not in the membership"));
+        };
+        Ok(Answer::Joined(pb::Joined {
+            cluster_id: Bytes::copy_from_slice(&membership.cluster_id.to_bytes()),
+            raft_id,
+            membership: Some(membership.to_pb()),
+        }))
+    }
+
+    async fn change(&self, change: pb::Change) -> Result<Answer> {
+        let boot = change.boot;
+        let change = self.group.host.normalize_addr(changes::from_pb(change)?)?;
+        self.check_boot(&change, boot)?;
+        let changed = self.ask(|reply| Event::Change { change, reply }).await?;
+        Ok(Answer::Done(changes::done(&changed)))
+    }
+
+    async fn compare(&self, millis: &[u8]) -> Result<Answer> {
+        let millis = std::str::from_utf8(millis).ok().and_then(|millis| millis.parse().ok());
+        let timeout = Duration::from_millis(millis.unwrap_or(0)).min(LONGEST_TIMEOUT);
+        let comparison = self.group.ask(timeout, |reply| Event::Compare { reply }).await?;
+        let report = Applied { index: comparison.index, data: wire::encode(comparison) };
+        Ok(Answer::Proposed(pb::Proposed { outcomes: vec![outcomes::outcome(Ok(report), None)] }))
+    }
+
+    /// Refuses an address change from a copy of a data directory that runs alongside the original.
+    fn check_boot(&self, change: &Change, boot: u64) -> Result<()> {
+        let Change::Announce { node_id, incarnation, addr } = change else { return Ok(()) };
+        let view = self.group.host.view();
+        // A node records no boot counter for itself, and it knows its own address.
+        let is_own = view.identity.is_some_and(|own| own.incarnation == *incarnation);
+        if is_own && *addr != view.addr && !zoo::has(Bug::LeaderCopyAnnounces) {
+            return Err(Error::Membership(format!(
+                "node {node_id} is running at {}, so the node at {addr} runs on a copy of its data \
+                 directory. Stop the copy, or start it with an empty directory and its own node id",
+                view.addr
+            )));
+        }
+        let member =
+            view.membership.as_ref().and_then(|m| m.by_incarnation(*node_id, *incarnation));
+        let member = member.filter(|_| boot != 0 && !zoo::has(Bug::CopyAnnounces));
+        let Some(member) = member else { return Ok(()) };
+        self.group.host.boot_counters().check(member.raft_id, boot, addr).map_err(Error::Membership)
+    }
+
+    /// Checks the raft group and the cluster id of a request.
+    fn check_request(&self, request: &pb::Request, view: &View) -> Result<()> {
+        let expected = if caller::enters(request) { self.group.host.mark() } else { 0 };
+        if request.group != expected {
+            return Err(Error::WrongCluster(match (request.group, expected) {
+                (MANY_GROUPS, 0) | (0, MANY_GROUPS) => "one of the two nodes is a Raft, and the \
+                    other is Groups: they cannot be in one cluster. Correct the address"
+                    .to_owned(),
+                (group, _) => format!("this node has no raft group {group}"),
+            }));
+        }
+        let stranger = request.cluster_id.is_empty();
+        let open = matches!(request.kind, Some(Kind::Info(_) | Kind::Join(_) | Kind::Found(_)));
+        if stranger && (open || is_order(request)) {
+            return Ok(());
+        }
+        let (ours, _) = view.cluster().ok_or(Error::NoLeader)?;
+        if ClusterId::from_slice(&request.cluster_id) != Some(ours) {
+            return Err(Error::WrongCluster(format!(
+                "this node belongs to cluster {ours}; correct the address, or the data directory"
+            )));
+        }
+        Ok(())
+    }
+
+    async fn answer(&self, request: pb::Request) -> Result<Answer> {
+        self.check_request(&request, &self.group.host.view())?;
+        if request.order == RESET_TIME && !request.cluster_id.is_empty() {
+            let Applied { index, .. } = self.ask(|reply| Event::ResetTime { reply }).await?;
+            return Ok(Answer::Done(pb::Done { index, waits: None }));
+        }
+        if request.order == CLIENT_ADDR {
+            let node_id = self.group.host.view().identity.map_or(0, |i| i.node_id);
+            let addr = self.group.host.client_addr();
+            return Ok(Answer::Info(pb::InfoAnswer { node_id, addr, ..pb::InfoAnswer::default() }));
+        }
+        if let Some(millis) = request.order.strip_prefix(COMPARE.as_bytes())
+            && !request.cluster_id.is_empty()
+        {
+            return self.compare(millis).await;
+        }
+        if !request.cluster_id.is_empty()
+            && let Some(standing) = skipping::answer(&self.group, &request.order)
+        {
+            return Ok(standing);
+        }
+        let Some(kind) = request.kind else {
+            let unknown = "this node does not know this kind of request: upgrade it";
+            return match (&self.orders, request.restore) {
+                (Some(orders), Some(step)) => Ok(orders.restore(*step).await),
+                (Some(orders), None) if !request.order.is_empty() => {
+                    Ok(orders.carry_out(&request.order).await)
+                }
+                _ => Err(Error::Membership(unknown.to_owned())),
+            };
+        };
+        match kind {
+            Kind::Info(_) => Ok(Answer::Info(self.info(&request.order).await)),
+            Kind::Found(found) => Ok(Answer::Info(self.found(*found).await)),
+            _ if !self.group.leads() => Err(Error::NotLeader { leader: self.group.leader() }),
+            Kind::Join(join) => self.join(join).await,
+            Kind::Propose(propose) => Ok(self.propose(propose).await),
+            Kind::Change(change) => self.change(change).await,
+            Kind::Transfer(pb::Transfer { to }) => {
+                self.ask(|reply| Event::Transfer { to: (to != 0).then_some(to), reply }).await?;
+                Ok(Answer::Done(pb::Done::default()))
+            }
+        }
+    }
+}
+
+#[async_trait]
+impl Handler for PeerHandler {
+    fn admit(&self, hello: &pb::Hello) -> Result<pb::Hello, Refusal> {
+        let view = self.group.host.view();
+        let back = validate_hello(&view, hello).inspect_err(|refusal| {
+            if matches!(refusal, Refusal::Cluster { .. } | Refusal::Busy(_)) {
+                self.group.host.reports().called(hello);
+            }
+        })?;
+        let (from, boot, addr) = (hello.from, hello.from_boot, &hello.from_addr);
+        // Held until the address is recorded, so that an older hello cannot overwrite it.
+        let mut boot_counters = self.group.host.boot_counters();
+        if let Some(fresh) = boot_counters.record(view.membership.as_ref(), from, boot, addr)? {
+            self.note_address(&view, hello, fresh);
+            if fresh {
+                self.group.inbox.complete(Event::PeerStarted { peer: from });
+            }
+        }
+        Ok(back)
+    }
+
+    fn hello(&self, peers: &Peers, to: &Peer) -> pb::Hello {
+        pb::Hello { protocol: self.group.host.view().protocol(), ..peers.hello(to) }
+    }
+
+    fn messages(&self, from: RaftId, mut messages: Vec<Message>) {
+        self.drain_messages(from, &mut messages);
+    }
+
+    fn drain_messages(&self, from: RaftId, messages: &mut Vec<Message>) {
+        // Raft resends the messages that the size limit drops.
+        let _ = self.group.inbox.deliver(from, messages);
+    }
+
+    fn unreachable(&self, peer: RaftId) {
+        self.group.inbox.complete(Event::Unreachable { peer });
+    }
+
+    fn exited(&self, peer: RaftId) {
+        // A request is handled after the waiting messages, which would restore the leader (R13).
+        self.group.inbox.request(Event::PeerExited { peer });
+    }
+
+    fn connected(&self, peer: RaftId, failure: Option<String>) {
+        let host = &self.group.host;
+        if host.reports().connected(&host.view(), peer, failure) {
+            self.group.status.send_modify(|s| self.group.complete(s));
+        }
+    }
+
+    fn refused(&self, peer: RaftId, refusal: Refusal) {
+        let view = self.group.host.view();
+        let node = view.membership.as_ref().and_then(|m| m.by_raft(peer)).map(|m| m.node_id);
+        let Refusal::Removed(_) = refusal else {
+            let news = self.group.host.reports().refused(&view, peer, &refusal);
+            // Do not warn if this node refused its own connection. That happens after it has lost
+            // its data directory, while its old identity is still a member at the same address.
+            if news && node != view.identity.map(|own| own.node_id) {
+                warn!(self.group.host.logger, "a peer turns this node away";
+                    "peer" => node.unwrap_or(0), "reason" => %refusal);
+            }
+            return self.unreachable(peer);
+        };
+        // The peer says that this node was removed. That is final: the peer is a member of our
+        // cluster, and raft ids are never reused.
+        if view.cluster().is_some() {
+            info!(self.group.host.logger, "this node was removed from the cluster"; "told_by" => node);
+            self.group.note_removal();
+            self.group.host.departure.notify_one();
+        }
+    }
+
+    async fn snapshot(
+        &self,
+        from: RaftId,
+        message: Message,
+        body: SnapshotStream,
+    ) -> Result<(), Refusal> {
+        #[cfg(feature = "groups")]
+        if let Some(further) =
+            self.group.further.get().filter(|_| !message.inner.context.is_empty())
+        {
+            return further.receive_stream(from, message, body).await;
+        }
+        match self.snapshots.get() {
+            Some(snapshots) => snapshots.receive(from, message, body).await,
+            None => Err(Refusal::Busy("this node has not started yet".to_owned())),
+        }
+    }
+
+    fn snapshot_held(&self, from: RaftId, file: u64) -> Result<Held, Refusal> {
+        self.snapshots.get().map_or(Ok(Held::default()), |snapshots| snapshots.held(from, file))
+    }
+
+    async fn call(&self, request: pb::Request) -> pb::Response {
+        let answer = self.answer(request).await;
+        answer.map_or_else(|e| outcomes::refused(&e, self.group.leader()), outcomes::respond)
+    }
+}
+
+fn sender_of(hello: &pb::Hello, incarnation: Incarnation) -> Peer {
+    Peer {
+        raft_id: hello.from,
+        node_id: hello.from_node,
+        incarnation,
+        addr: hello.from_addr.clone(),
+    }
+}
+
+fn is_order(request: &pb::Request) -> bool {
+    request.kind.is_none() && request.restore.is_none() && !request.order.is_empty()
+}
+
+/// Validates a peer's hello against our identity and membership, and returns our own hello.
+fn validate_hello(view: &View, hello: &pb::Hello) -> Result<pb::Hello, Refusal> {
+    let used = view.protocol();
+    if hello.protocol > protocol::NEWEST {
+        return Err(Refusal::Protocol { theirs: hello.protocol });
+    }
+    if hello.group != 0 {
+        return Err(Refusal::Receiver(format!("that node has no raft group {}", hello.group)));
+    }
+    let malformed = |what: &str| Refusal::Malformed(format!("hello without {what}"));
+    let theirs =
+        ClusterId::from_slice(&hello.cluster_id).ok_or_else(|| malformed("a cluster id"))?;
+    let sender = Incarnation::from_slice(&hello.from_incarnation)
+        .ok_or_else(|| malformed("the sender's incarnation"))?;
+    if hello.from == 0 || hello.from_node == 0 {
+        return Err(malformed("a sender"));
+    }
+    let (Some(identity), Some((ours, raft_id))) = (view.identity, view.cluster()) else {
+        return Err(Refusal::Busy("this node belongs to no cluster yet".to_owned()));
+    };
+    if theirs != ours {
+        return Err(Refusal::Cluster { ours: ours.to_string(), theirs: theirs.to_string() });
+    }
+    if view.may_rejoin {
+        return Err(Refusal::Busy("this node is checking whether it is still a member".to_owned()));
+    }
+    let receiver = Incarnation::from_slice(&hello.to_incarnation);
+    if hello.to != raft_id || receiver != Some(identity.incarnation) {
+        return Err(Refusal::Receiver(format!(
+            "node {} with incarnation {}",
+            identity.node_id, identity.incarnation
+        )));
+    }
+    check_sender(view.membership.as_ref(), raft_id, &sender_of(hello, sender))?;
+    if newest(hello) < used {
+        return Err(Refusal::Sender(protocol::too_old(newest(hello), used)));
+    }
+    Ok(pb::Hello {
+        protocol: used,
+        newest: protocol::NEWEST,
+        group: 0,
+        cluster_id: Bytes::copy_from_slice(&ours.to_bytes()),
+        from: raft_id,
+        to: hello.from,
+        from_node: identity.node_id,
+        from_incarnation: Bytes::copy_from_slice(&identity.incarnation.to_bytes()),
+        to_incarnation: hello.from_incarnation.clone(),
+        from_boot: identity.boot,
+        from_addr: view.addr.clone(),
+    })
+}
+
+/// Checks that node `me`, which has this membership, accepts messages from a sender.
+///
+/// # Errors
+/// The refusal to send back.
+pub(crate) fn check_sender(
+    membership: Option<&Membership>,
+    me: RaftId,
+    from: &Peer,
+) -> Result<(), Refusal> {
+    if from.raft_id == me {
+        return Err(Refusal::Sender("its data directory is a copy of the receiver's".to_owned()));
+    }
+    // A node that is joining or lagging does not know every member, so accept unknown senders.
+    let Some(membership) = membership else { return Ok(()) };
+    let Some(member) = membership.by_raft(from.raft_id) else {
+        if membership.was_removed(from.raft_id) {
+            return Err(Refusal::Removed(from.node_id));
+        }
+        return Ok(());
+    };
+    // If our membership lists the sender as not yet joined, it is out of date: the sender got its
+    // raft id by joining. We do not know its incarnation yet, so we cannot compare it.
+    let joined = member.has_joined() || zoo::has(Bug::ExpectedRefused);
+    if member.node_id != from.node_id || (joined && member.incarnation != from.incarnation) {
+        return Err(Refusal::Sender(format!(
+            "the membership lists the sender as node {} with incarnation {}, but the sender has a \
+             different data directory. Let it join with an empty directory",
+            member.node_id, member.incarnation
+        )));
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,43 @@
+//! Handles the commands that a follower forwards.
+
+use tokio::time::Instant;
+
+use super::PeerHandler;
+use crate::base::pb;
+use crate::base::pb::response::Kind as Answer;
+use crate::call::reply::{Reply, Waiter};
+use crate::consensus::node::event::{Applied, Event};
+use crate::consensus::replica::forward::commands;
+use crate::consensus::replica::outcomes;
+use crate::error::Result;
+use crate::runtime::driver::spans;
+
+impl PeerHandler {
+    pub(super) async fn propose(&self, propose: pb::Propose) -> Answer {
+        let origin = propose.session.as_ref().map_or(0, |session| session.origin);
+        let (proposals, waiters) =
+            commands::unpack(propose, |data, keyed| self.admit_command(data, keyed));
+        // A request without commands is a probe.
+        if waiters.is_empty() {
+            return Answer::Proposed(pb::Proposed::default());
+        }
+        self.group.inbox.request(Event::ProposeAll(proposals));
+        let deadline = Instant::now() + self.group.host.config.request_timeout;
+        let mut outcomes = Vec::with_capacity(waiters.len());
+        let span = spans::lead(&self.group, origin);
+        for waiter in waiters {
+            let left = deadline.saturating_duration_since(Instant::now());
+            let result = async { waiter?.wait(left).await }.await;
+            spans::ended(&span, &result);
+            outcomes.push(outcomes::outcome(result, self.group.leader()));
+        }
+        outcomes::proposed(outcomes, self.group.host.config.message_size())
+    }
+
+    fn admit_command(&self, data: &[u8], keyed: bool) -> Result<(Reply<Applied>, Waiter<Applied>)> {
+        if keyed {
+            self.group.key_tracking.check()?;
+        }
+        self.group.admit_command(data)
+    }
+}

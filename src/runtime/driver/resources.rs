@@ -1,0 +1,166 @@
+//! Monitors what a node needs besides its log: disk space for the Store and for snapshots, and file
+//! descriptors.
+//!
+//! It never decides what is refused: the node does (R19). But the node learns of a full disk up to
+//! a second late, so a Store is also checked right before it writes.
+
+use std::io::{self, ErrorKind};
+use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use slog::{info, warn};
+
+use super::replica_handle::Group;
+use crate::base::lock::lock;
+use crate::consensus::node::disk_space::{GROWTH, Resources};
+use crate::consensus::node::event::Event;
+use crate::error::StorageError;
+use crate::status::alarm::Kind;
+use crate::storage::log::FreeSpace;
+use crate::storage::snapshot::dir::SnapshotDir;
+use crate::storage::vfs::{RealVfs, Vfs};
+use crate::store::Store;
+
+/// The pause before the Store's task checks again for disk space or a file descriptor.
+pub(super) const RETRY: Duration = Duration::from_millis(200);
+
+/// The disk of a Store that is durable by itself. The default value represents a Store in memory.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct StoreDisk(Option<Arc<Watched>>);
+
+#[derive(Debug)]
+struct Watched {
+    /// [`Store::disk_path`]. None: the disk of the snapshots is measured.
+    path: Option<PathBuf>,
+    snapshots: SnapshotDir,
+    reserve: u64,
+    /// The bytes that the Store is waiting to write.
+    awaited: AtomicU64,
+    is_waiting: AtomicBool,
+}
+
+impl StoreDisk {
+    /// Watches the disk of a durable Store. Nothing is measured for a Store in memory, or if
+    /// `reserve` is 0.
+    pub(crate) fn of(store: &impl Store, snapshots: &SnapshotDir, reserve: u64) -> Self {
+        let watched = (reserve > 0 && store.applied().is_some()).then(|| {
+            let (path, snapshots) = (store.disk_path(), snapshots.clone());
+            let (awaited, is_waiting) = Default::default();
+            Arc::new(Watched { path, snapshots, reserve, awaited, is_waiting })
+        });
+        Self(watched)
+    }
+
+    fn room(&self) -> Option<FreeSpace> {
+        let Watched { path, snapshots, reserve, .. } = self.0.as_deref()?;
+        let free = path.as_ref().map_or_else(|| snapshots.free_space(), |p| RealVfs.free_space(p));
+        Some(FreeSpace { free: free?, reserve: *reserve })
+    }
+
+    /// Why the Store must not write now. None: it may.
+    pub(crate) fn lack(&self) -> Option<String> {
+        let (room, awaited) = (self.room()?, self.0.as_ref()?.awaited.load(Ordering::Relaxed));
+        let left = FreeSpace { free: room.free.saturating_sub(awaited), ..room };
+        left.is_exhausted().then(|| {
+            let (free, needed) = (room.free >> 10, awaited.saturating_add(room.reserve / 4) >> 10);
+            format!(
+                "the disk of the Store has {free} KiB free, and the Store needs {needed} KiB for \
+                 its write"
+            )
+        })
+    }
+
+    /// Whether the Store's task is waiting for free space.
+    pub(crate) fn is_waiting(&self) -> bool {
+        self.0.as_ref().is_some_and(|watched| watched.is_waiting.load(Ordering::Relaxed))
+    }
+
+    /// Waits until the Store may apply commands of this size.
+    ///
+    /// # Errors
+    /// If `stops` returns true meanwhile.
+    pub(crate) async fn wait_to_apply(
+        &self,
+        bytes: usize,
+        stops: impl Fn() -> bool,
+    ) -> Result<(), StorageError> {
+        self.wait(GROWTH.saturating_mul(bytes as u64), stops).await
+    }
+
+    /// Waits until the Store may restore a snapshot of this size.
+    pub(crate) async fn wait_to_restore(
+        &self,
+        size: u64,
+        stops: impl Fn() -> bool,
+    ) -> Result<(), StorageError> {
+        // A Store that names no path may be on a larger disk than the one that is measured.
+        let is_known = self.0.as_ref().is_some_and(|watched| watched.path.is_some());
+        self.wait(if is_known { size } else { 0 }, stops).await
+    }
+
+    async fn wait(&self, bytes: u64, stops: impl Fn() -> bool) -> Result<(), StorageError> {
+        let Some(watched) = &self.0 else { return Ok(()) };
+        watched.awaited.store(bytes, Ordering::Relaxed);
+        while let Some(lack) = self.lack() {
+            if stops() {
+                let reason =
+                    format!("{lack}: free some space and start the node again. Nothing is lost");
+                let source = io::Error::new(ErrorKind::StorageFull, reason);
+                let path = watched.path.clone().unwrap_or_else(|| "the Store".into());
+                return Err(StorageError::Io { op: "write to", path, source });
+            }
+            watched.is_waiting.store(true, Ordering::Relaxed);
+            tokio::time::sleep(RETRY).await;
+        }
+        watched.is_waiting.store(false, Ordering::Relaxed);
+        watched.awaited.store(0, Ordering::Relaxed);
+        Ok(())
+    }
+}
+
+/// Reports free space and file descriptors to the node and to its health status.
+#[derive(Debug)]
+pub(crate) struct Monitor {
+    group: Arc<Group>,
+    snapshots: SnapshotDir,
+    store: StoreDisk,
+    reported: Mutex<Resources>,
+}
+
+impl Monitor {
+    pub(crate) fn new(group: Arc<Group>, snapshots: SnapshotDir, store: StoreDisk) -> Self {
+        Self { group, snapshots, store, reported: Mutex::default() }
+    }
+
+    /// Whether a Store needs disk space, too.
+    pub(super) fn watches_store(&self) -> bool {
+        self.store.0.is_some()
+    }
+
+    /// Measures the disks. `files` is the error of a call that found no free file descriptor.
+    pub(super) fn report(&self, files: Option<String>) {
+        let (logger, inbox) = (&self.group.host.logger, &self.group.inbox);
+        let mut reported = lock(&self.reported);
+        let (disk_free, store) = (self.snapshots.free_space(), self.store.room());
+        let resources = Resources { disk_free, store, out_of_files: files.is_some() };
+        let before = std::mem::replace(&mut *reported, resources);
+        // For a Store, even an unchanged value is reported: it shows that the entries applied since
+        // the last report used no space.
+        if resources != before || store.is_some() {
+            inbox.complete(Event::Resources(resources));
+        }
+        if resources.out_of_files != before.out_of_files {
+            match &files {
+                Some(error) => {
+                    warn!(logger, "the process has no free file descriptors, so this node refuses \
+                    writes: close connections, or raise the limit of open files"; "error" => error)
+                }
+                None => info!(logger, "the process has free file descriptors again"),
+            }
+            self.group.set_alarm(Kind::OutOfFiles, files);
+        }
+        self.group.set_alarm(Kind::StoreDiskFull, self.store.lack());
+    }
+}

@@ -1,0 +1,43 @@
+//! Spans of `tracing` that follow a proposal. They exist only if the program enables their target
+//! at the level TRACE.
+
+use tracing::{Level, Span, enabled, trace, trace_span};
+
+use crate::consensus::node::event::Applied;
+use crate::error::Result;
+use crate::runtime::driver::replica_handle::Group;
+use crate::types::{NodeId, RaftId};
+
+const TARGET: &str = "raftline::proposal";
+
+/// Covers a proposal from the mailbox call to its reply. A child of the caller's span.
+pub(crate) fn propose(group: &Group) -> Span {
+    // With the feature `log` of `tracing`, a disabled span would compute its fields, too.
+    if !enabled!(target: TARGET, Level::TRACE) {
+        return Span::none();
+    }
+    let leader = || group.status.borrow().leader_id;
+    trace_span!(target: TARGET, "propose", node = own_id(group), leader = leader())
+}
+
+/// On the leader, covers the time from the arrival of a follower's commands to their answers.
+pub(crate) fn lead(group: &Group, origin: RaftId) -> Span {
+    if !enabled!(target: TARGET, Level::TRACE) {
+        return Span::none();
+    }
+    let from = || Some(group.host.view().membership.as_ref()?.by_raft(origin)?.node_id);
+    trace_span!(target: TARGET, "lead", node = own_id(group), from = from())
+}
+
+fn own_id(group: &Group) -> NodeId {
+    group.status.borrow().id
+}
+
+/// Records the result. The index links the spans of the follower and the leader.
+pub(crate) fn ended(span: &Span, result: &Result<Applied>) {
+    match result {
+        _ if span.is_none() => {}
+        Ok(applied) => trace!(target: TARGET, parent: span, index = applied.index, "applied"),
+        Err(error) => trace!(target: TARGET, parent: span, error = error.to_string(), "failed"),
+    }
+}

@@ -1,0 +1,56 @@
+//! Checks a received backup with `Store::check_snapshot`, before an entry makes the Store restore
+//! it.
+//!
+//! Every member does this itself, because members may run different versions of the program. It
+//! never touches the running Store.
+
+use std::time::Duration;
+
+use tokio::sync::watch;
+use tokio::time::timeout;
+
+use crate::base::tasks;
+use crate::consensus::replica::batch::reason_of;
+use crate::error::{Error, Result};
+use crate::storage::snapshot::dir::SnapshotDir;
+use crate::store::stream::Snapshot;
+use crate::types::BackupId;
+
+/// The check that the Store can read a backup. It runs on its own thread; this holds its result.
+#[derive(Clone, Debug)]
+pub(crate) struct Trial(watch::Receiver<Option<Result<(), String>>>);
+
+impl Trial {
+    /// Starts checking the backup on a new thread.
+    ///
+    /// # Errors
+    /// If no thread can be started.
+    pub(crate) fn begin(
+        check: fn(&mut Snapshot) -> Result<()>,
+        dir: SnapshotDir,
+        backup: BackupId,
+    ) -> std::io::Result<Self> {
+        let (done, result) = watch::channel(None);
+        tasks::thread("raftline-trial", move || {
+            let checked = dir.open_backup(backup).map_err(Error::from).and_then(|reader| {
+                let (index, size) = (reader.meta().position.index, reader.meta().size);
+                check(&mut Snapshot::new(index, size, reader.into_body()))
+            });
+            done.send_replace(Some(checked.map_err(reason_of)));
+        })?;
+        Ok(Self(result))
+    }
+
+    /// Waits for the result of the check.
+    ///
+    /// # Errors
+    /// `Invalid` if the Store cannot read the backup; `Overloaded` if the check is still running
+    /// after `patience`.
+    pub(crate) async fn passed(mut self, patience: Duration) -> Result<()> {
+        let Ok(ended) = timeout(patience, self.0.wait_for(Option::is_some)).await else {
+            return Err(Error::Overloaded { what: "the check of a backup", bound: 1 });
+        };
+        let result = ended.ok().and_then(|result| result.clone());
+        result.unwrap_or_else(|| Err("the check panicked".to_owned())).map_err(Error::Invalid)
+    }
+}

@@ -1,0 +1,194 @@
+//! Requests to other nodes from outside the node's runtime.
+//!
+//! Invariant: the transport is only ever called inside the node's own runtime; a caller
+//! elsewhere waits for a task there.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::stream::{FuturesUnordered, StreamExt};
+use tokio::sync::oneshot;
+
+use crate::base::pb;
+use crate::base::pb::response::Kind as Answer;
+use crate::base::tasks::join_all;
+use crate::base::tasks::{self, Spawner};
+use crate::transport::{Peers, Transport, TransportError};
+use crate::types::ClusterId;
+
+/// Whether the sender of a request asks to bootstrap or to join a cluster.
+pub(crate) fn enters(request: &pb::Request) -> bool {
+    matches!(request.kind, Some(pb::request::Kind::Found(_) | pb::request::Kind::Join(_)))
+}
+
+/// Sends requests to nodes by address; cheap to clone.
+#[derive(Clone, Debug)]
+pub(crate) struct Caller {
+    spawner: Spawner,
+    transport: Arc<dyn Transport>,
+    /// See `Host::mark`.
+    mark: u64,
+}
+
+impl Caller {
+    pub(crate) fn new(spawner: Spawner, transport: Arc<dyn Transport>, mark: u64) -> Self {
+        Self { spawner, transport, mark }
+    }
+
+    /// A caller in the same runtime, over another transport.
+    #[cfg(feature = "groups")]
+    pub(crate) fn over(&self, transport: Arc<dyn Transport>) -> Self {
+        Self::new(self.spawner.clone(), transport, 0)
+    }
+
+    fn spawn<T: Send + 'static>(
+        &self,
+        work: impl Future<Output = T> + Send + 'static,
+    ) -> oneshot::Receiver<T> {
+        let (task, result) = tasks::with_result(work);
+        self.spawner.spawn(task);
+        result
+    }
+
+    /// Starts a task that ends with the node at the latest.
+    pub(crate) fn detach(&self, work: impl Future<Output = ()> + Send + 'static) {
+        self.spawner.spawn(Box::pin(work));
+    }
+
+    /// Validates an address and returns its canonical form ([`Transport::check_addr`]).
+    pub(crate) fn check_addr(&self, addr: &str) -> Result<String, String> {
+        self.transport.check_addr(addr)
+    }
+
+    /// Whether the transport can resolve one name to several machines
+    /// ([`Transport::has_common_names`]).
+    pub(crate) fn has_common_names(&self) -> bool {
+        self.transport.has_common_names()
+    }
+
+    /// Resolves these addresses concurrently, to one address for each machine.
+    pub(crate) async fn places(&self, addrs: Vec<String>) -> Vec<String> {
+        let look_up = |addr: String| {
+            let transport = self.transport.clone();
+            let found = self.spawn({
+                let addr = addr.clone();
+                async move { transport.places(&addr).await }
+            });
+            async move { found.await.unwrap_or_else(|_| vec![addr]) }
+        };
+        let all: Vec<Vec<String>> = join_all(addrs.into_iter().map(look_up)).await;
+        let mut places: Vec<String> = Vec::new();
+        for place in all.into_iter().flatten() {
+            if !places.contains(&place) {
+                places.push(place);
+            }
+        }
+        places
+    }
+
+    /// Calls `peers` in the node's runtime, and passes the result to the transport.
+    pub(super) fn set_peers(&self, peers: impl FnOnce() -> Option<Peers> + Send + 'static) {
+        let transport = self.transport.clone();
+        self.detach(async move {
+            if let Some(peers) = peers() {
+                transport.set_peers(peers);
+            }
+        });
+    }
+
+    /// Sends a request to one node, and returns its answer.
+    pub(crate) async fn call(
+        &self,
+        addr: &str,
+        cluster: Option<ClusterId>,
+        kind: pb::request::Kind,
+        timeout: Duration,
+    ) -> Result<Option<Answer>, TransportError> {
+        let request = pb::Request { kind: Some(kind), ..pb::Request::default() };
+        self.send(addr, cluster, request, timeout).await
+    }
+
+    /// Runs work in the node's runtime. It continues if this future is dropped. None: the node has
+    /// ended.
+    pub(crate) async fn run<T: Send + 'static>(
+        &self,
+        work: impl Future<Output = T> + Send + 'static,
+    ) -> Option<T> {
+        self.spawn(work).await.ok()
+    }
+
+    /// Sends any request to one node.
+    pub(crate) async fn send(
+        &self,
+        addr: &str,
+        cluster: Option<ClusterId>,
+        request: pb::Request,
+        timeout: Duration,
+    ) -> Result<Option<Answer>, TransportError> {
+        let cluster_id =
+            cluster.map_or_else(Bytes::new, |id| Bytes::copy_from_slice(&id.to_bytes()));
+        let group = if enters(&request) { self.mark } else { request.group };
+        let request = pb::Request { cluster_id, group, ..request };
+        let (transport, to) = (self.transport.clone(), addr.to_owned());
+        let task = self.spawn(async move { transport.call(&to, request, timeout).await });
+        match task.await {
+            Ok(response) => Ok(response?.kind),
+            Err(_) => Err(TransportError::Lost {
+                addr: addr.to_owned(),
+                reason: "this node is shutting down".to_owned(),
+            }),
+        }
+    }
+
+    /// Sends `Info` to all of these addresses concurrently. Returns the answers in order of
+    /// arrival, and omits nodes that did not answer.
+    pub(crate) async fn infos(
+        &self,
+        addrs: &[String],
+        timeout: Duration,
+    ) -> Vec<(String, pb::InfoAnswer)> {
+        self.infos_until(addrs, timeout, &|_| false).await
+    }
+
+    /// As [`Caller::infos`], but returns after the first answer that satisfies `enough`.
+    pub(crate) async fn infos_until(
+        &self,
+        addrs: &[String],
+        timeout: Duration,
+        enough: &(dyn Fn(&pb::InfoAnswer) -> bool + Sync),
+    ) -> Vec<(String, pb::InfoAnswer)> {
+        let kind = Some(pb::request::Kind::Info(pb::Info {}));
+        self.ask_all(addrs, pb::Request { kind, ..pb::Request::default() }, timeout, enough).await
+    }
+
+    /// As [`Caller::infos_until`], with this `Info` request.
+    pub(crate) async fn ask_all(
+        &self,
+        addrs: &[String],
+        request: pb::Request,
+        timeout: Duration,
+        enough: &(dyn Fn(&pb::InfoAnswer) -> bool + Sync),
+    ) -> Vec<(String, pb::InfoAnswer)> {
+        let (places, request) = (self.places(addrs.to_vec()).await, &request);
+        let mut asked: FuturesUnordered<_> = places
+            .iter()
+            .map(
+                |addr| async move { (addr, self.send(addr, None, request.clone(), timeout).await) },
+            )
+            .collect();
+        let mut answers = Vec::new();
+        while let Some((addr, answer)) = asked.next().await {
+            if let Ok(Some(Answer::Info(info))) = answer {
+                let last = enough(&info);
+                // If this is one of several IP addresses of a machine, use the machine's name.
+                let name = addrs.iter().find(|given| **given == info.addr);
+                answers.push((name.unwrap_or(addr).clone(), info));
+                if last {
+                    break;
+                }
+            }
+        }
+        answers
+    }
+}

@@ -1,0 +1,206 @@
+//! Records why peers are unreachable, for the log and the status: their handshake refusals, and
+//! connection errors. Also records the peers that belong to another cluster.
+
+use std::fmt;
+use std::time::Duration;
+
+use litemap::LiteMap;
+use tokio::time::Instant;
+
+use super::View;
+use crate::base::pb;
+use crate::status::{MemberStatus, Status};
+use crate::transport::Refusal;
+use crate::types::{self, ClusterId, Member, NodeId, RaftId};
+
+/// How long a refusal is reported. Transports reconnect sooner, which renews it.
+const REFUSAL_TTL: Duration = Duration::from_secs(5);
+/// The most nodes of other clusters that are recorded at a time. The status names only one.
+const MAX_OTHERS: usize = 16;
+
+/// The latest refusal and connection error of each peer.
+#[derive(Debug, Default)]
+pub(crate) struct PeerReports {
+    refusals: LiteMap<RaftId, RefusalRecord>,
+    /// Why the last attempt to connect failed.
+    failures: LiteMap<RaftId, String>,
+    /// The last member of another cluster that connected, and when.
+    foreign: Option<(Instant, Foreign)>,
+    /// The nodes of other clusters that this node lists, or that list it: when they were last seen,
+    /// and a description. The key is whether this node lists them, and their address.
+    others: LiteMap<(bool, String), (Instant, String)>,
+}
+
+/// A member of another cluster that treats this node as its peer.
+#[derive(Clone, Debug)]
+pub(crate) struct Foreign {
+    pub(crate) cluster: ClusterId,
+    pub(crate) addr: String,
+    node: NodeId,
+}
+
+impl fmt::Display for Foreign {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { cluster, addr, node } = self;
+        write!(
+            f,
+            "node {node} at {addr} belongs to cluster {cluster}, and takes this node for a member of it"
+        )
+    }
+}
+
+/// The latest refusal by a peer.
+#[derive(Debug)]
+struct RefusalRecord {
+    at: Instant,
+    /// The address that refused.
+    addr: String,
+    reason: String,
+    /// Whether another attempt to connect may succeed.
+    transient: bool,
+    /// Since when the peer has been refusing, for any reason.
+    since: Instant,
+    /// The reason that was last logged, and when.
+    logged: Option<(String, Instant)>,
+}
+
+impl RefusalRecord {
+    fn is_recent(&self) -> bool {
+        self.at.elapsed() < REFUSAL_TTL
+    }
+}
+
+impl PeerReports {
+    /// Records a refusal from a peer's address. Returns whether to log it: the reason is new, and
+    /// is not a brief transient one, as is normal when nodes start together. A peer that alternates
+    /// between reasons is logged every few seconds.
+    pub(crate) fn refused(&mut self, view: &View, peer: RaftId, refusal: &Refusal) -> bool {
+        let known = view.addresses.peers(view.membership.as_ref()).find(|p| p.raft_id == peer);
+        let transient = matches!(refusal, Refusal::Busy(_) | Refusal::Malformed(_));
+        let (at, addr) = (Instant::now(), known.map_or_else(String::new, |p| p.addr));
+        let reason = refusal.to_string();
+        self.refusals.retain(|_, record| record.is_recent());
+        let (since, mut logged) = match self.refusals.remove(&peer) {
+            Some(before) => (before.since, before.logged),
+            None => (at, None),
+        };
+        let known = logged
+            .as_ref()
+            .is_some_and(|(last, when)| *last == reason || when.elapsed() < REFUSAL_TTL);
+        let news = !known && (!transient || since.elapsed() >= REFUSAL_TTL);
+        if news {
+            logged = Some((reason.clone(), at));
+        }
+        self.refusals.insert(peer, RefusalRecord { at, addr, reason, transient, since, logged });
+        news
+    }
+
+    /// Records the result of a connection attempt; None means success. Returns whether it differs
+    /// from the previous result.
+    pub(crate) fn connected(&mut self, view: &View, peer: RaftId, failure: Option<String>) -> bool {
+        let known = |id: RaftId| view.membership.as_ref().is_some_and(|m| m.by_raft(id).is_some());
+        self.failures.retain(|id, _| known(*id));
+        let before = match failure.clone() {
+            Some(reason) if known(peer) => self.failures.insert(peer, reason),
+            _ => self.failures.remove(&peer),
+        };
+        before != failure
+    }
+
+    /// The members to which this node cannot connect.
+    pub(crate) fn unreached(&self) -> Vec<RaftId> {
+        self.failures.keys().copied().collect()
+    }
+
+    /// Records a handshake from a node that may belong to another cluster.
+    pub(crate) fn called(&mut self, hello: &pb::Hello) {
+        let Some(cluster) = ClusterId::from_slice(&hello.cluster_id) else { return };
+        if types::check_addr(&hello.from_addr).is_ok() {
+            let foreign = Foreign { cluster, addr: hello.from_addr.clone(), node: hello.from_node };
+            self.foreign = Some((Instant::now(), foreign));
+        }
+    }
+
+    /// The member of another cluster that connected recently, if any.
+    pub(crate) fn callers(&self, view: &View) -> Option<&Foreign> {
+        let ours = view.cluster().map(|(cluster, _)| cluster);
+        let (at, who) = self.foreign.as_ref()?;
+        (at.elapsed() < REFUSAL_TTL && Some(who.cluster) != ours).then_some(who)
+    }
+
+    /// Records a node of another cluster, which `is_listed` by this node or lists it. Returns
+    /// whether that is new.
+    pub(crate) fn other_cluster(&mut self, addr: &str, is_listed: bool, text: String) -> bool {
+        self.others.retain(|_, (at, _)| at.elapsed() < REFUSAL_TTL);
+        let key = (is_listed, addr.to_owned());
+        (self.others.len() < MAX_OTHERS || self.others.contains_key(&key))
+            && self.others.insert(key, (Instant::now(), text)).is_none()
+    }
+
+    /// Describes a node of another cluster that was seen recently, preferably a listed one. Empty if
+    /// no such node was seen.
+    pub(crate) fn elsewhere(&self, view: &View) -> String {
+        let recent = self.others.values().rfind(|(at, _)| at.elapsed() < REFUSAL_TTL);
+        let text = recent.map(|(_, text)| text.clone());
+        // A node without a cluster may have lost its disk, and then its old cluster calls it.
+        let caller = || self.callers(view).filter(|_| view.cluster().is_some());
+        text.or_else(|| caller().map(Foreign::to_string)).unwrap_or_default()
+    }
+
+    /// Adds refusals and connection errors to the status. Returns false if there are none.
+    pub(crate) fn complete(&self, status: &mut Status, view: &View) -> bool {
+        if self.refusals.is_empty() && self.failures.is_empty() {
+            return false;
+        }
+        for member in view.membership.iter().flat_map(|m| &m.members) {
+            let Some(m) = status.members.iter_mut().find(|m| is_same_member(m, member)) else {
+                continue;
+            };
+            if let Some(reason) = self.failures.get(&member.raft_id) {
+                m.unreachable.clone_from(reason);
+            }
+            let record = self.refusals.get(&member.raft_id);
+            // Ignore a refusal from an address that the member no longer has.
+            let elsewhere = |record: &RefusalRecord| record.addr != view.addresses.addr(member);
+            if let Some(record) = record.filter(|t| t.is_recent() && !t.transient && !elsewhere(t))
+            {
+                m.refusal = format!("{} says: {}", record.addr, record.reason);
+            }
+        }
+        true
+    }
+}
+
+/// Whether `status` and `member` describe the same node id and data directory.
+fn is_same_member(status: &MemberStatus, member: &Member) -> bool {
+    status.id == member.node_id && status.incarnation == member.incarnation.to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_refusal_is_logged_once_and_a_transient_one_when_it_lasts() {
+        let (mut reports, view) = (PeerReports::default(), View::default());
+        let (busy, other) =
+            (Refusal::Busy("no cluster yet".to_owned()), Refusal::Malformed("what?".to_owned()));
+        let final_word = Refusal::Removed(3);
+        assert!(reports.refused(&view, 2, &final_word) && !reports.refused(&view, 2, &final_word));
+        let mut lines = 0;
+        for _ in 0..100 {
+            for refusal in [&busy, &other] {
+                lines += usize::from(reports.refused(&view, 3, refusal));
+            }
+            tokio::time::advance(Duration::from_millis(40)).await;
+        }
+        assert_eq!(lines, 0, "nodes that start together");
+        for _ in 0..200 {
+            for refusal in [&busy, &other] {
+                lines += usize::from(reports.refused(&view, 3, refusal));
+            }
+            tokio::time::advance(Duration::from_millis(50)).await;
+        }
+        assert!((2..=3).contains(&lines), "{lines} lines in ten seconds");
+    }
+}

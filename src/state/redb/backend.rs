@@ -1,0 +1,209 @@
+//! Connects redb to the layer for databases.
+
+use std::io::Write;
+use std::marker::PhantomData;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use redb::{ReadTransaction, ReadableDatabase, ReadableTable, TableHandle};
+
+use super::smooth::Smooth;
+use super::tables::{self, RECORDS, mark_table};
+use super::{Queries, Redb, StateMachine, Transaction, snapshot};
+use crate::error::{Error, Result};
+use crate::state::typed::database::{self, Answering, Backend, Link, Outcome, Readers, Records};
+use crate::store::digest::StateHasher;
+use crate::store::durable::Mark;
+use crate::store::stream::{BoxError, Snapshot};
+use crate::store::{Command, Context};
+
+pub(crate) struct Shared<M> {
+    db: Arc<redb::Database>,
+    machine: Arc<M>,
+}
+
+pub(crate) struct View<M> {
+    pub(super) tx: ReadTransaction,
+    /// Shows [`Smooth`] that a long view is open.
+    _guard: Option<Arc<()>>,
+    machine: PhantomData<fn() -> M>,
+}
+
+pub(crate) struct Writer<M> {
+    db: Smooth,
+    machine: Arc<M>,
+}
+
+pub(crate) struct Batch<'a, M> {
+    tx: Transaction,
+    writer: &'a mut Writer<M>,
+    is_aborted: bool,
+}
+
+pub(super) fn open<M: StateMachine>(
+    path: &Path,
+    machine: M,
+) -> Result<(Shared<M>, Writer<M>), BoxError> {
+    let (db, machine) = (Smooth::open(path, M::CACHE_BYTES)?, Arc::new(machine));
+    tables::prepare::<M>(&db)?;
+    Ok((Shared { db: db.shared(), machine: machine.clone() }, Writer { db, machine }))
+}
+
+fn read_mark<M: StateMachine>(tx: &ReadTransaction) -> Result<Option<Mark>, BoxError> {
+    let mark = tx.open_table(mark_table::<M>())?.get_owned(())?;
+    mark.map(|bytes| Mark::from_bytes(bytes.value())).transpose()
+}
+
+impl<M: StateMachine> Backend for Redb<M> {
+    type Readers = Shared<M>;
+    type Writer = Writer<M>;
+
+    fn new(link: Link<Shared<M>>) -> Self {
+        Self(link)
+    }
+
+    fn link(&self) -> &Link<Shared<M>> {
+        &self.0
+    }
+
+    fn check_snapshot(snapshot: &mut Snapshot) -> Result<(), BoxError> {
+        snapshot::read::<M>(snapshot, None)
+    }
+}
+
+impl<M: Queries> Answering for Redb<M> {
+    fn answer(shared: &Shared<M>, view: &View<M>, query: M::Query) -> Result<M::Answer> {
+        shared.machine.query(&view.tx, query)
+    }
+}
+
+impl<M: StateMachine> Readers for Shared<M> {
+    type View = View<M>;
+
+    fn view(&self) -> Result<View<M>> {
+        let tx = self.db.begin_read().map_err(Error::fatal)?;
+        Ok(View { tx, _guard: None, machine: PhantomData })
+    }
+}
+
+impl<M: StateMachine> database::View for View<M> {
+    fn mark(&self) -> Result<Option<Mark>, BoxError> {
+        read_mark::<M>(&self.tx)
+    }
+
+    fn write_snapshot(&self, out: &mut dyn Write) -> Result<(), BoxError> {
+        snapshot::write::<M>(&self.tx, out)
+    }
+
+    /// Neither the order of `TABLES` nor an empty table changes the digest.
+    fn digest(&self, hasher: &mut StateHasher<'_>) -> Result<(), BoxError> {
+        for table in tables::replicated(M::TABLES) {
+            let name = table.table_name();
+            table.scan(&self.tx, &mut |key, value| match name == RECORDS.name() {
+                true => Ok(database::hash_record(hasher, key, value)?),
+                false => Ok(hasher.unordered(&[name.as_bytes(), key, value])?),
+            })?;
+        }
+        Ok(())
+    }
+}
+
+impl<M: StateMachine> database::Writer<Redb<M>> for Writer<M> {
+    type Transaction<'a> = Batch<'a, M>;
+
+    fn begin(&mut self) -> Result<Batch<'_, M>> {
+        let tx = Transaction::new(self.db.begin_write()?, M::TABLES);
+        Ok(Batch { tx, writer: self, is_aborted: false })
+    }
+
+    fn freeze(&mut self) -> Result<View<M>> {
+        let (tx, guard) = self.db.freeze()?;
+        Ok(View { tx, _guard: Some(guard), machine: PhantomData })
+    }
+
+    /// No staged table exists before: the start has deleted them, and a failure stops the node.
+    fn restore(&mut self, snapshot: &mut Snapshot, mark: Mark) -> Result<(), BoxError> {
+        snapshot::read::<M>(snapshot, Some(&mut self.db))?;
+        let old = self.db.begin_read()?;
+        let batch = self.begin()?;
+        for table in tables::replicated(M::TABLES) {
+            table.swap_in(&batch.tx.tx)?;
+        }
+        // The hook needs the state from before the backup, not a later one.
+        let is_behind = read_mark::<M>(&old)?.is_some_and(|own| own.index() < mark.index());
+        if let Some(hooks) = M::PREDECESSOR.filter(|_| is_behind && !snapshot.is_of_replica()) {
+            batch.tx.run(|new| Ok(hooks.restored_backup(&old, new)?))?;
+        }
+        drop(old);
+        Ok(database::Transaction::commit(batch, mark, true)?)
+    }
+}
+
+impl<M: StateMachine> Batch<'_, M> {
+    /// Undoes the last call of the state machine, if its result is a refusal.
+    fn undo_refusal<T>(&mut self, result: Result<T>) -> Result<T> {
+        let Err(Error::Rejected(reason) | Error::Invalid(reason)) = result else { return result };
+        self.is_aborted = !self.tx.undo()?;
+        Err(Error::Rejected(reason))
+    }
+}
+
+impl<M: StateMachine> Records for Batch<'_, M> {
+    fn record(&mut self, key: &[u8]) -> Result<Option<Vec<u8>>> {
+        Ok(self.tx.tx.open_table(RECORDS)?.get(key)?.map(|value| value.value().to_vec()))
+    }
+
+    fn set_record(&mut self, key: &[u8], value: &[u8]) -> Result<()> {
+        self.tx.tx.open_table(RECORDS)?.insert(key, value)?;
+        Ok(())
+    }
+
+    fn remove_record(&mut self, key: &[u8]) -> Result<()> {
+        self.tx.tx.open_table(RECORDS)?.remove(key)?;
+        Ok(())
+    }
+
+    fn recall_elsewhere(&mut self, command: &Command<'_>) -> Result<Option<Outcome>> {
+        M::PREDECESSOR.map_or(Ok(None), |old| self.tx.run(|tx| Ok(old.recall(tx, command)?)))
+    }
+
+    fn remember_elsewhere(&mut self, command: &Command<'_>, outcome: &Outcome) -> Result<bool> {
+        let Some(old) = M::PREDECESSOR else { return Ok(false) };
+        self.tx.run(|tx| Ok(old.remember(tx, command, outcome)?))
+    }
+
+    fn repeats_are_equal(&self) -> bool {
+        M::PREDECESSOR.is_some_and(|old| old.repeats_are_equal())
+    }
+}
+
+impl<M: StateMachine> database::Transaction<Redb<M>> for Batch<'_, M> {
+    fn apply(&mut self, command: M::Command, context: &Context) -> Result<M::Reply> {
+        let reply = self.tx.run(|tx| self.writer.machine.apply(tx, command, context));
+        self.undo_refusal(reply)
+    }
+
+    fn is_aborted(&self) -> bool {
+        self.is_aborted
+    }
+
+    fn next_wake(&mut self) -> Result<Option<SystemTime>> {
+        let deadline = self.tx.run(|tx| self.writer.machine.next_wake(tx))?;
+        match self.tx.has_written() {
+            true => Err(Error::fatal("next_wake has changed a table: do that in wake")),
+            false => Ok(deadline),
+        }
+    }
+
+    fn wake(&mut self, context: &Context) -> Result<Option<M::Reply>> {
+        let reply = self.tx.run(|tx| self.writer.machine.wake(tx, context));
+        self.undo_refusal(reply)
+    }
+
+    fn commit(self, mark: Mark, sync: bool) -> Result<()> {
+        let (tx, db) = (self.tx.tx, &mut self.writer.db);
+        tx.open_table(mark_table::<M>())?.insert((), mark.to_bytes().as_slice())?;
+        Ok(if sync { db.sync(tx) } else { db.commit(tx) }?)
+    }
+}

@@ -1,0 +1,133 @@
+//! A redb database in which neither its syncs nor a large snapshot delay a commit for long.
+//!
+//! Most commits are not synced: after a crash, the library applies them again from its log.
+//! [`Shrinking`] avoids one long pause, and this file two more:
+//! - A sync writes all pages that have changed since the last one. Here a commit is synced when
+//!   they are about [`SYNC_BYTES`].
+//! - While a view (the read transaction of a snapshot) is open, redb keeps the pages that syncs
+//!   replace, and the first sync after the view would free them all. Here the next syncs free them
+//!   in steps.
+
+use std::collections::VecDeque;
+use std::fs;
+use std::path::Path;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
+
+use redb::{Database, Durability, ReadTransaction, ReadableDatabase, WriteTransaction};
+
+use super::shrinking::Shrinking;
+use crate::storage::vfs::{OpenMode, RealVfs, Vfs};
+use crate::store::stream::BoxError;
+
+/// The target size of a sync, and of each transaction of a restore, in bytes.
+pub(super) const SYNC_BYTES: usize = 2 << 20;
+/// The maximum number of commits between syncs, because redb tracks each in memory.
+const MAX_UNSYNCED: u64 = 16_384;
+/// After a view, each sync frees the pages of this many earlier syncs.
+const STEP: u64 = 8;
+
+pub(super) struct Smooth {
+    /// Reads that began during a view, each with that view. A read keeps the pages of the syncs
+    /// after it.
+    steps: VecDeque<(Weak<()>, ReadTransaction)>,
+    syncs: u64,
+    /// The commits since the last sync.
+    commits: u64,
+    /// The number of commits that write about [`SYNC_BYTES`].
+    commits_per_sync: u64,
+    /// The bytes written since the last sync.
+    written: Arc<AtomicU64>,
+    /// Lives as long as any view is open. Those of a snapshot and a comparison may overlap.
+    view: Weak<()>,
+    db: Arc<Database>,
+}
+
+impl Smooth {
+    /// Opens a database, or creates it. `cache`: bytes of memory for its pages.
+    pub(super) fn open(path: &Path, cache: usize) -> Result<Self, BoxError> {
+        if !path.try_exists()? {
+            create(path)?;
+        }
+        let written = Arc::<AtomicU64>::default();
+        let file = Shrinking::open(path, written.clone())?;
+        let db = Arc::new(Database::builder().set_cache_size(cache).create_with_backend(file)?);
+        let (steps, view) = Default::default();
+        Ok(Self { steps, syncs: 0, commits: 0, commits_per_sync: 1, written, view, db })
+    }
+
+    pub(super) fn begin_read(&self) -> Result<ReadTransaction, BoxError> {
+        Ok(self.db.begin_read()?)
+    }
+
+    /// Begins a transaction for [`Smooth::commit`] or [`Smooth::sync`].
+    pub(super) fn begin_write(&self) -> Result<WriteTransaction, BoxError> {
+        Ok(self.db.begin_write()?)
+    }
+
+    /// The database, for short reads on other threads.
+    pub(super) fn shared(&self) -> Arc<Database> {
+        self.db.clone()
+    }
+
+    /// Begins a view. Drop the second value together with it.
+    pub(super) fn freeze(&mut self) -> Result<(ReadTransaction, Arc<()>), BoxError> {
+        let view = self.db.begin_read()?;
+        // This empty commit syncs. While a read of an unsynced commit is open, redb reuses no page
+        // at all.
+        self.db.begin_write()?.commit()?;
+        let guard = self.view.upgrade().unwrap_or_else(|| Arc::new(()));
+        self.view = Arc::downgrade(&guard);
+        Ok((view, guard))
+    }
+
+    /// Commits a transaction. A crash may undo it, together with all later ones.
+    pub(super) fn commit(&mut self, mut tx: WriteTransaction) -> Result<(), BoxError> {
+        // redb writes changed pages when they fill half of its cache. Then the commits have grown,
+        // and the sync is due.
+        let is_much = self.written.load(Ordering::Relaxed) >= SYNC_BYTES as u64;
+        if is_much || self.commits + 1 >= self.commits_per_sync.min(MAX_UNSYNCED) {
+            return self.sync(tx);
+        }
+        tx.set_durability(Durability::None)?;
+        tx.commit()?;
+        self.commits += 1;
+        Ok(())
+    }
+
+    /// Commits a transaction, and makes it durable together with all earlier ones.
+    pub(super) fn sync(&mut self, tx: WriteTransaction) -> Result<(), BoxError> {
+        self.syncs += 1;
+        if self.steps.front().is_some_and(|(view, _)| view.strong_count() == 0) {
+            self.steps.pop_front();
+        }
+        if self.view.strong_count() > 0 && self.syncs.is_multiple_of(STEP) {
+            self.steps.push_back((self.view.clone(), self.db.begin_read()?));
+        }
+        tx.commit()?;
+        let commits = std::mem::take(&mut self.commits) + 1;
+        let written = self.written.swap(0, Ordering::Relaxed).max(1);
+        // It grows slowly, because a few commits predict little about the next ones.
+        self.commits_per_sync = (commits * SYNC_BYTES as u64 / written).clamp(1, 2 * commits);
+        Ok(())
+    }
+}
+
+/// redb cannot open a partly created file, so the file gets its name only when it is complete.
+fn create(path: &Path) -> Result<(), BoxError> {
+    let new = std::path::absolute(path.with_extension("new"))?;
+    if new.try_exists()? {
+        fs::remove_file(&new)?;
+    }
+    // Like the log, the state is for its owner only.
+    RealVfs.open(&new, OpenMode::Create)?;
+    Database::create(&new)?.close()?;
+    // Unlike a rename, a link replaces no file that another process has created meanwhile.
+    fs::hard_link(&new, path)?;
+    fs::remove_file(&new)?;
+    Ok(RealVfs.sync_dir(&new.with_file_name(""))?)
+}
+
+#[cfg(test)]
+#[expect(clippy::unwrap_used, reason = "tests")]
+mod tests;

@@ -1,0 +1,113 @@
+//! Connects the SQLite modules to the layer that is common to all databases.
+
+use std::time::SystemTime;
+
+use super::batch::{Batch, Work};
+use super::readers::{Readers, View};
+use super::writer::{self, Writer};
+use super::{Queries, Sqlite, StateMachine, migrate, schema};
+use crate::error::{Error, Result};
+use crate::state::typed::database::{self, Answering, Backend, Link, Readers as _};
+use crate::state::typed::{Codec, Handle, Queryable, Replicated};
+use crate::store::Context;
+use crate::store::durable::Mark;
+use crate::store::stream::{BoxError, Snapshot};
+use crate::types::Index;
+
+impl<M: StateMachine> Replicated for Sqlite<M> {
+    type Command = M::Command;
+    type Reply = M::Reply;
+
+    fn required_version(command: &M::Command) -> u32 {
+        // Every program has the first migration, so there is no need to wait for all members.
+        let needs = M::needs(command);
+        if M::MIGRATIONS.first().is_some_and(|(first, _)| needs <= *first) { 0 } else { needs }
+    }
+
+    fn migrate<C: Codec>(handle: &Handle<Self, C>) -> impl Future<Output = Result<()>> + Send {
+        migrate::run(handle)
+    }
+}
+
+impl<M: Queries> Queryable for Sqlite<M> {
+    type Query = M::Query;
+    type Answer = M::Answer;
+
+    async fn answer_locally<C: Codec>(
+        handle: &Handle<Self, C>,
+        query: M::Query,
+    ) -> Result<(M::Answer, Index)> {
+        handle.answer_in_view(query).await
+    }
+}
+
+impl<M: Queries> Answering for Sqlite<M> {
+    fn answer(readers: &Readers<M>, view: &View, query: M::Query) -> Result<M::Answer> {
+        view.read(|tx| readers.machine.query(tx, query))
+    }
+}
+
+impl<M: StateMachine> Backend for Sqlite<M> {
+    type Readers = Readers<M>;
+    type Writer = Writer<M>;
+
+    fn new(link: Link<Readers<M>>) -> Self {
+        Self(link)
+    }
+
+    fn link(&self) -> &Link<Readers<M>> {
+        &self.0
+    }
+
+    fn check_snapshot(snapshot: &mut Snapshot) -> Result<(), BoxError> {
+        writer::check_snapshot::<M>(snapshot)
+    }
+
+    fn check_reserved(payload: &[u8]) -> Result<()> {
+        Ok(schema::check_known(&migrate::decode(payload)?, M::MIGRATIONS)?)
+    }
+}
+
+impl<M: StateMachine> database::Writer<Sqlite<M>> for Writer<M> {
+    type Transaction<'a> = Batch<'a, M>;
+
+    fn begin(&mut self) -> Result<Batch<'_, M>> {
+        Ok(Batch::new(self))
+    }
+
+    fn freeze(&mut self) -> Result<View> {
+        self.shared.view()
+    }
+
+    fn restore(&mut self, snapshot: &mut Snapshot, mark: Mark) -> Result<(), BoxError> {
+        self.replace(snapshot, mark)
+    }
+}
+
+impl<M: StateMachine> database::Transaction<Sqlite<M>> for Batch<'_, M> {
+    fn apply(&mut self, command: M::Command, context: &Context) -> Result<M::Reply> {
+        let work = Work::Command { needs: M::needs(&command) };
+        self.change(work, context, |machine, tx| machine.apply(tx, command, context))
+    }
+
+    fn is_aborted(&self) -> bool {
+        self.is_aborted
+    }
+
+    fn apply_reserved(&mut self, payload: &[u8], context: &Context) -> Result<Vec<u8>> {
+        let migrations = migrate::decode(payload).map_err(Error::fatal)?;
+        self.migrate(&migrations, context).map(|()| Vec::new())
+    }
+
+    fn next_wake(&mut self) -> Result<Option<SystemTime>> {
+        self.deadline()
+    }
+
+    fn wake(&mut self, context: &Context) -> Result<Option<M::Reply>> {
+        self.change(Work::Wake, context, |machine, tx| machine.wake(tx, context))
+    }
+
+    fn commit(self, mark: Mark, sync: bool) -> Result<()> {
+        self.finish(Some(mark), sync)
+    }
+}

@@ -1,0 +1,287 @@
+//! A typed state machine in SQLite. Implement [`StateMachine`], and call [`Raft::sqlite`].
+//!
+//! ```
+//! use raftline::sqlite::{StateMachine, Transaction};
+//! use raftline::{Config, Context, Raft, Result};
+//!
+//! struct Names;
+//!
+//! impl StateMachine for Names {
+//!     type Command = String;
+//!     type Reply = i64;
+//!     const MIGRATIONS: &[(u32, &str)] =
+//!         &[(1, "CREATE TABLE names(id INTEGER PRIMARY KEY, name TEXT UNIQUE)")];
+//!
+//!     fn apply(&self, tx: &Transaction, name: String, _: &Context) -> Result<i64> {
+//!         tx.execute("INSERT INTO names(name) VALUES(?)", [name])?; // a duplicate is refused
+//!         Ok(tx.last_insert_rowid())
+//!     }
+//! }
+//!
+//! #[tokio::main]
+//! async fn main() -> Result<()> {
+//! #   let dir = tempfile::tempdir()?;
+//!     let config = Config { data_dir: Some(dir.path().into()), ..Config::default() };
+//!     let (raft, names) = Raft::sqlite("127.0.0.1:0", Names, raftline::tracing_logger(), config)?;
+//!     let work = async {
+//!         let id = names.propose("alice".to_owned()).await?;
+//!         let sql = "SELECT name FROM names WHERE id = ?";
+//!         names.read(move |tx| Ok(tx.query_row(sql, [id], |row| row.get::<_, String>(0))?)).await
+//!     };
+//!     assert_eq!(raft.start_with(1, Vec::<String>::new(), work).await?, "alice");
+//!     Ok(())
+//! }
+//! ```
+//!
+//! Add `rusqlite` to your own dependencies, usually with its feature `bundled`. `docs/sqlite.md` is
+//! the manual.
+
+mod backend;
+mod batch;
+mod dump;
+mod errors;
+mod functions;
+mod guard;
+mod import;
+mod migrate;
+mod pending;
+mod progress;
+mod readers;
+mod schema;
+mod transaction;
+mod writer;
+
+use std::fmt;
+use std::net::ToSocketAddrs;
+use std::path::Path;
+use std::time::SystemTime;
+
+use rusqlite::Connection;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use slog::Logger;
+
+use crate::config::Config;
+use crate::error::{Error, Result};
+use crate::raft::Raft;
+use crate::state::typed::database::{self, Database, Link};
+use crate::state::typed::{Codec, Handle, MessagePack};
+use crate::store::Context;
+use crate::store::durable::Durable;
+use crate::types::Index;
+pub use import::import;
+use readers::Readers;
+pub use transaction::Transaction;
+use writer::Writer;
+
+/// The name of the database in its directory.
+const FILE: &str = "state.db";
+
+/// The schema of your replicated database, and how a command changes it.
+///
+/// All state must be in the database. `self` is for settings that are the same on every node.
+pub trait StateMachine: Send + Sync + 'static {
+    /// The type of the commands that callers propose.
+    type Command: Serialize + DeserializeOwned;
+    /// The reply to a command that was not refused.
+    type Reply: Serialize + DeserializeOwned;
+
+    /// The SQL that creates and changes the schema, each with the [`Config::program_version`] that
+    /// introduces it. Versions begin at 1, and increase.
+    ///
+    /// Every replica runs a migration at the same log index, once all members have its version.
+    /// Never edit or remove one that has run: append another. See [`Transaction::schema_version`].
+    const MIGRATIONS: &'static [(u32, &'static str)];
+
+    /// Changes the database. Every node applies the same commands in the same order. The rules of
+    /// [`StateMachine::apply`](crate::StateMachine::apply) hold here too.
+    ///
+    /// `random()`, `'now'` and `CURRENT_TIMESTAMP` have agreed values. SQL that cannot be
+    /// replicated, such as a `PRAGMA` or a temporary table, refuses the command.
+    ///
+    /// # Errors
+    /// `Rejected` or `Invalid` refuses the command, and undoes its changes. `?` gives that for a
+    /// string, and for an error of SQLite that every replica gets, such as a violated constraint.
+    /// Any other error stops this node. Pass errors of SQLite on with `?`, except for those that
+    /// you expect: a failure of the disk must not become a reply.
+    fn apply(
+        &self,
+        tx: &Transaction<'_>,
+        command: Self::Command,
+        context: &Context,
+    ) -> Result<Self::Reply>;
+
+    /// The [`Config::program_version`] that every member must run before this command may be
+    /// proposed. The migrations up to that version run first. Default: 0, any.
+    fn needs(command: &Self::Command) -> u32 {
+        let _ = command;
+        0
+    }
+
+    /// The agreed time at which [`wake`](Self::wake) is next due. It is called after each entry, so
+    /// give its query an index. It must only read, and has no current time: a date function gives
+    /// NULL for `'now'`. It is not called before the first migration. Default: never.
+    ///
+    /// # Errors
+    /// Any error stops this node.
+    fn next_wake(&self, tx: &Transaction<'_>) -> Result<Option<SystemTime>> {
+        let _ = tx;
+        Ok(None)
+    }
+
+    /// Handles everything that is due at [`Context::time`], as
+    /// [`StateMachine::wake`](crate::StateMachine::wake) does. A reply goes to the consumers of
+    /// [`Handle::changes`]. A date function gives NULL for a value that would refuse a command,
+    /// such as `'utc'`.
+    ///
+    /// # Errors
+    /// As for `apply`. A refusal, such as a violated constraint, undoes the wake and leaves the
+    /// deadline due: commands go on, each entry calls `wake` again, and the health shows
+    /// `wake-refused`.
+    fn wake(&self, tx: &Transaction<'_>, context: &Context) -> Result<Option<Self::Reply>> {
+        let _ = (tx, context);
+        Ok(None)
+    }
+
+    /// Registers your own SQL functions and collations on a connection that the library has opened.
+    /// They must be deterministic. Change nothing else.
+    ///
+    /// # Errors
+    /// The connection is not used.
+    fn extend(connection: &Connection) -> rusqlite::Result<()> {
+        let _ = connection;
+        Ok(())
+    }
+}
+
+/// The reads of a [`StateMachine`] that can be sent over the network.
+pub trait Queries: StateMachine {
+    /// The type of the queries.
+    type Query: Serialize + DeserializeOwned + Send + 'static;
+    /// The answer to a query.
+    type Answer: Serialize + DeserializeOwned + Send + 'static;
+
+    /// Answers a query from a read-only transaction, on a thread that may block, while commands are
+    /// applied.
+    ///
+    /// # Errors
+    /// An error is returned to the caller. `?` on a missing row gives `Rejected`.
+    fn query(&self, tx: &Transaction<'_>, query: Self::Query) -> Result<Self::Answer>;
+}
+
+/// Names a [`StateMachine`] in SQLite, as in `Handle<Sqlite<Locks>>`.
+pub struct Sqlite<M>(Link<Readers<M>>);
+
+impl<M> fmt::Debug for Sqlite<M> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Sqlite").finish_non_exhaustive()
+    }
+}
+
+/// The [`Store`](crate::Store) of a [`StateMachine`] in SQLite.
+pub type Store<M, C = MessagePack> = Durable<Database<Sqlite<M>, C>>;
+
+/// Opens or creates the database in `directory`, for another constructor than [`Raft::sqlite`]. Set
+/// [`Config::program_version`] to at least the version of the last migration.
+///
+/// # Errors
+/// If the database cannot be opened, or has had a migration that this program does not have.
+pub fn open<M: StateMachine>(directory: impl AsRef<Path>, machine: M) -> Result<Store<M>> {
+    open_with_codec(directory, machine)
+}
+
+/// Like [`open`], with another codec for commands and replies.
+///
+/// # Errors
+/// As [`open`].
+pub fn open_with_codec<M: StateMachine, C: Codec>(
+    directory: impl AsRef<Path>,
+    machine: M,
+) -> Result<Store<M, C>> {
+    let writer = open_writer(directory.as_ref(), machine)?;
+    database::store(directory.as_ref(), writer.shared.clone(), writer)
+}
+
+/// Like [`open`], and runs all migrations at once, outside of the log. This is for `store_suite`
+/// and the simulator, which apply commands without a [`Handle`]. Never use it for a real node.
+///
+/// # Errors
+/// As [`open`], or if a migration fails.
+#[cfg(feature = "testing")]
+pub fn open_migrated<M: StateMachine>(directory: impl AsRef<Path>, machine: M) -> Result<Store<M>> {
+    let mut writer = open_writer(directory.as_ref(), machine)?;
+    let mut batch = batch::Batch::new(&mut writer);
+    let context = Context::new(0, SystemTime::UNIX_EPOCH);
+    batch.migrate(&migrate::up_to(M::MIGRATIONS, u32::MAX), &context)?;
+    batch.finish(None, false)?;
+    database::store(directory.as_ref(), writer.shared.clone(), writer)
+}
+
+fn open_writer<M: StateMachine>(directory: &Path, machine: M) -> Result<Writer<M>> {
+    schema::check_order(M::MIGRATIONS).map_err(Error::Invalid)?;
+    database::create_directory(directory)?;
+    Writer::open(readers::new(machine, directory.join(FILE))).map_err(|reason| Error::DataDir {
+        dir: directory.to_owned(),
+        reason: format!("cannot open {FILE}: {reason}"),
+    })
+}
+
+impl<M: StateMachine> Raft<Store<M>> {
+    /// Like [`Raft::new`], for a [`StateMachine`] in SQLite. Returns the node, and the handle for
+    /// proposals and reads.
+    ///
+    /// The database is `sqlite/state.db` in [`Config::data_dir`]. [`Config::program_version`] is
+    /// raised to the version of the last migration, if it is lower.
+    ///
+    /// # Errors
+    /// As [`Raft::new`] and [`open`]. `Config` if there is no data directory.
+    pub fn sqlite<A: ToSocketAddrs>(
+        listen: A,
+        machine: M,
+        logger: Logger,
+        mut config: Config,
+    ) -> Result<(Self, Handle<Sqlite<M>>)> {
+        let newest = M::MIGRATIONS.last().map_or(0, |(version, _)| *version);
+        config.program_version = config.program_version.max(newest);
+        database::node(listen, "sqlite", |directory| open(directory, machine), logger, config)
+    }
+}
+
+impl<M: StateMachine, C: Codec> Handle<Sqlite<M>, C> {
+    /// Reads this node's database linearizably: `read` sees every write that was acknowledged
+    /// before the call. It runs on a thread that may block, while commands are applied.
+    ///
+    /// # Errors
+    /// As [`Mailbox::read_index`](crate::Mailbox::read_index), or the error of `read`. `Invalid` if
+    /// a migration has failed.
+    pub async fn read<R: Send + 'static>(
+        &self,
+        read: impl FnOnce(&Transaction<'_>) -> Result<R> + Send + 'static,
+    ) -> Result<R> {
+        Ok(self.read_indexed(read).await?.0)
+    }
+
+    /// Like `read`, and also returns the log index of the state that was read. Pass it to
+    /// [`Handle::changes`] to receive all later changes.
+    ///
+    /// # Errors
+    /// As `read`.
+    pub async fn read_indexed<R: Send + 'static>(
+        &self,
+        read: impl FnOnce(&Transaction<'_>) -> Result<R> + Send + 'static,
+    ) -> Result<(R, Index)> {
+        self.read_view(|_, view| view.read(read)).await
+    }
+
+    /// Reads this node's database without contacting the leader. The result may be stale, and the
+    /// first migration may not have run yet.
+    ///
+    /// # Errors
+    /// The error of `read`. `ShuttingDown` if the node has stopped.
+    pub async fn peek<R: Send + 'static>(
+        &self,
+        read: impl FnOnce(&Transaction<'_>) -> Result<R> + Send + 'static,
+    ) -> Result<R> {
+        Ok(self.peek_view(|_, view| view.read(read)).await?.0)
+    }
+}

@@ -1,0 +1,167 @@
+//! Read-only connections, and the views that reads, snapshots and digests take through them.
+//!
+//! Invariant: a view is pinned when it is created. SQLite would pin it at its first read.
+
+use std::io::{BufWriter, Write};
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, Weak};
+
+use rusqlite::{Connection, OpenFlags};
+
+use super::guard::{Call, Guard, Mode};
+use super::progress::Progress;
+use super::{StateMachine, Transaction, dump, schema};
+use crate::base::lock::lock;
+use crate::error::{Error, Result};
+use crate::mailbox::Mailbox;
+use crate::state::typed::database;
+use crate::store::digest::StateHasher;
+use crate::store::durable::Mark;
+use crate::store::stream::BoxError;
+
+/// How many prepared statements each connection keeps. It drops the least recently used.
+const CACHED_STATEMENTS: usize = 256;
+
+/// What the writer and the handles of one database share.
+pub(crate) struct Shared<M> {
+    pub(super) machine: M,
+    pub(super) path: PathBuf,
+    pub(super) progress: Arc<Progress>,
+    /// The connections without a view. The layer limits the number of views.
+    idle: Arc<Mutex<Vec<Reader>>>,
+}
+
+pub(super) type Readers<M> = Arc<Shared<M>>;
+
+pub(super) fn new<M>(machine: M, path: PathBuf) -> Readers<M> {
+    Arc::new(Shared { machine, path, progress: Arc::default(), idle: Arc::default() })
+}
+
+impl<M: StateMachine> Shared<M> {
+    /// Opens a connection with the settings that must not depend on how SQLite was built.
+    pub(super) fn connect(&self, flags: OpenFlags) -> rusqlite::Result<Connection> {
+        let db = Connection::open_with_flags(&self.path, flags | OpenFlags::SQLITE_OPEN_NO_MUTEX)?;
+        db.set_prepared_statement_cache_capacity(CACHED_STATEMENTS);
+        M::extend(&db)?;
+        db.execute_batch(
+            "PRAGMA foreign_keys = ON; PRAGMA recursive_triggers = OFF; PRAGMA trusted_schema = ON;
+             PRAGMA automatic_index = ON; PRAGMA fullfsync = ON; PRAGMA mmap_size = 0",
+        )?;
+        Ok(db)
+    }
+
+    fn open_view(&self) -> Result<View, BoxError> {
+        let idle = lock(&self.idle).pop();
+        let mut reader = match idle {
+            Some(reader) => reader,
+            None => {
+                let mut db = self.connect(OpenFlags::SQLITE_OPEN_READ_ONLY)?;
+                Reader { guard: Guard::install(&mut db)?, db, schema_version: 0 }
+            }
+        };
+        // The comments keep the program from finding these statements in the cache.
+        reader.db.prepare_cached("BEGIN -- library")?.execute([])?;
+        let sql = "SELECT mark, (SELECT ifnull(max(version), 0) FROM raftline_migrations)
+            FROM raftline_mark";
+        let (mark, schema_version): (Option<Vec<u8>>, u32) =
+            reader.db.prepare_cached(sql)?.query_row([], |row| Ok((row.get(0)?, row.get(1)?)))?;
+        if std::mem::replace(&mut reader.schema_version, schema_version) != schema_version {
+            // A cached statement reports its old columns until it has run.
+            reader.db.flush_prepared_statement_cache();
+        }
+        let mark = mark.as_deref().map(Mark::from_bytes).transpose()?;
+        Ok(View { reader: Some(reader), idle: Arc::downgrade(&self.idle), mark })
+    }
+}
+
+impl<M: StateMachine> database::Readers for Readers<M> {
+    type View = View;
+
+    fn view(&self) -> Result<View> {
+        Ok(self.open_view()?)
+    }
+
+    fn attach(&self, mailbox: &Mailbox) {
+        self.progress.attach(mailbox);
+    }
+}
+
+struct Reader {
+    db: Connection,
+    guard: Guard,
+    /// The version of the schema in its last view.
+    schema_version: u32,
+}
+
+/// A read transaction.
+pub(crate) struct View {
+    /// None only during the drop.
+    reader: Option<Reader>,
+    idle: Weak<Mutex<Vec<Reader>>>,
+    mark: Option<Mark>,
+}
+
+impl View {
+    fn reader(&self) -> Result<&Reader> {
+        self.reader.as_ref().ok_or(Error::ShuttingDown)
+    }
+
+    /// Runs a read of the program.
+    pub(super) fn read<R>(&self, read: impl FnOnce(&Transaction<'_>) -> Result<R>) -> Result<R> {
+        let Reader { db, guard, schema_version } = self.reader()?;
+        let tx = Transaction { db, schema_version: *schema_version };
+        let (result, call) =
+            guard.restrict(Call { mode: Mode::Read, ..Call::default() }, || read(&tx));
+        call.violation.map_or(result, |violation| Err(Error::Rejected(violation)))
+    }
+
+    fn write_tables(&self, out: &mut dyn Write) -> Result<(), BoxError> {
+        let db = &self.reader()?.db;
+        dump::write(db, &schema::migrations(db)?, out)
+    }
+
+    fn for_each_record(
+        &self,
+        mut visit: impl FnMut(&[u8], &[u8]) -> Result<(), BoxError>,
+    ) -> Result<(), BoxError> {
+        let sql = "SELECT key, value FROM raftline_records ORDER BY key";
+        let mut select = self.reader()?.db.prepare(sql)?;
+        let mut rows = select.query([])?;
+        while let Some(row) = rows.next()? {
+            visit(row.get_ref(0)?.as_blob()?, row.get_ref(1)?.as_blob()?)?;
+        }
+        Ok(())
+    }
+}
+
+impl database::View for View {
+    fn mark(&self) -> Result<Option<Mark>, BoxError> {
+        Ok(self.mark)
+    }
+
+    fn write_snapshot(&self, out: &mut dyn Write) -> Result<(), BoxError> {
+        self.write_tables(out)?;
+        self.for_each_record(|key, value| dump::write_record(out, key, value))?;
+        dump::write_end(out)
+    }
+
+    fn digest(&self, hasher: &mut StateHasher<'_>) -> Result<(), BoxError> {
+        let mut buffered = BufWriter::new(&mut *hasher);
+        self.write_tables(&mut buffered)?;
+        buffered.flush()?;
+        drop(buffered);
+        self.for_each_record(|key, value| Ok(database::hash_record(hasher, key, value)?))
+    }
+}
+
+impl Drop for View {
+    fn drop(&mut self) {
+        let Some(reader) = self.reader.take() else { return };
+        // A connection that cannot end its transaction is not used again.
+        let end = |mut end: rusqlite::CachedStatement<'_>| end.execute([]);
+        let has_ended = reader.db.prepare_cached("ROLLBACK -- library").and_then(end).is_ok();
+        if let Some(idle) = self.idle.upgrade().filter(|_| has_ended) {
+            lock(&idle).push(reader);
+        }
+    }
+}

@@ -1,0 +1,130 @@
+//! What the layer needs from a database.
+//!
+//! Besides the user's tables, a backend stores two things for the layer:
+//! - the [`Mark`], which is local: it is in no snapshot and in no digest;
+//! - *records*, a table from bytes to bytes. They are replicated state like the user's rows.
+
+use std::io::Write;
+use std::time::SystemTime;
+
+use super::{Link, Outcome};
+use crate::error::{Error, Result};
+use crate::mailbox::Mailbox;
+use crate::state::typed::Replicated;
+use crate::store::digest::StateHasher;
+use crate::store::durable::Mark;
+use crate::store::stream::{BoxError, Snapshot};
+use crate::store::{Command, Context};
+
+/// The marker type of a database, as in `Handle<Redb<M>>`. A value of it holds a handle's [`Link`].
+pub(crate) trait Backend: Replicated + Sized {
+    type Readers: Readers;
+    type Writer: Writer<Self>;
+
+    fn new(link: Link<Self::Readers>) -> Self;
+
+    fn link(&self) -> &Link<Self::Readers>;
+
+    /// Reads everything that [`Writer::restore`] would read.
+    fn check_snapshot(snapshot: &mut Snapshot) -> Result<(), BoxError>;
+
+    /// Validates a command from `propose_reserved` before it enters the log.
+    fn check_reserved(_payload: &[u8]) -> Result<()> {
+        Err(Error::rejected("this database has no reserved commands"))
+    }
+}
+
+/// The part of an open database that handles share.
+pub(crate) trait Readers: Send + Sync + 'static {
+    type View: View;
+
+    /// Begins a read transaction on the last commit. It may block. The layer runs at most
+    /// [`MAX_READS`](super::reads::MAX_READS) reads at once.
+    fn view(&self) -> Result<Self::View>;
+
+    /// Called with the node of this database whenever a handle is created.
+    fn attach(&self, _mailbox: &Mailbox) {}
+}
+
+/// A read transaction. Later commits must not change it.
+pub(crate) trait View: Send + 'static {
+    fn mark(&self) -> Result<Option<Mark>, BoxError>;
+
+    /// Writes the user's tables and the records, in bounded memory.
+    fn write_snapshot(&self, out: &mut dyn Write) -> Result<(), BoxError>;
+
+    /// Hashes the user's tables, and passes each record to [`hash_record`](super::hash_record).
+    fn digest(&self, hasher: &mut StateHasher<'_>) -> Result<(), BoxError>;
+}
+
+pub(crate) type ViewOf<T> = <<T as Backend>::Readers as Readers>::View;
+
+/// The part of an open database that only the apply task uses.
+pub(crate) trait Writer<T: Backend>: Send + 'static {
+    type Transaction<'a>: Transaction<T>
+    where
+        Self: 'a;
+
+    /// Begins a write transaction. Dropping it rolls it back.
+    fn begin(&mut self) -> Result<Self::Transaction<'_>>;
+
+    /// Begins a read transaction for a snapshot or a comparison, which may stay open for minutes.
+    fn freeze(&mut self) -> Result<ViewOf<T>>;
+
+    /// Replaces the user's tables, the records and the mark, atomically, durably and in bounded
+    /// memory. Reads may run meanwhile.
+    fn restore(&mut self, snapshot: &mut Snapshot, mark: Mark) -> Result<(), BoxError>;
+}
+
+/// Access to the records in a write transaction.
+pub(crate) trait Records {
+    fn record(&mut self, key: &[u8]) -> Result<Option<Vec<u8>>>;
+
+    /// Inserts or replaces a record.
+    fn set_record(&mut self, key: &[u8], value: &[u8]) -> Result<()>;
+
+    fn remove_record(&mut self, key: &[u8]) -> Result<()>;
+
+    /// The outcome for this command's key that an earlier Store has left outside of the records.
+    fn recall_elsewhere(&mut self, _command: &Command<'_>) -> Result<Option<Outcome>> {
+        Ok(None)
+    }
+
+    /// Returns true if it has stored the outcome where an earlier Store did.
+    fn remember_elsewhere(&mut self, _command: &Command<'_>, _outcome: &Outcome) -> Result<bool> {
+        Ok(false)
+    }
+
+    /// Whether a known key is refused if it comes with other bytes.
+    fn repeats_are_equal(&self) -> bool {
+        false
+    }
+}
+
+/// A write transaction, which holds a batch of commands. Any error stops the node, unless a method
+/// documents otherwise.
+pub(crate) trait Transaction<T: Backend>: Records {
+    /// Runs the user's `apply`. `Error::Rejected` is a refusal: the backend has undone the changes
+    /// of this command or is aborted, and has made sure that the cause was not the disk or another
+    /// local fault.
+    fn apply(&mut self, command: T::Command, context: &Context) -> Result<T::Reply>;
+
+    /// Asked after a refusal. True if the command could not be undone alone: the layer then drops
+    /// this transaction, and applies the batch again with that command refused in advance.
+    fn is_aborted(&self) -> bool;
+
+    /// Applies a command from `propose_reserved`. A refusal is as for `apply`.
+    fn apply_reserved(&mut self, _payload: &[u8], _context: &Context) -> Result<Vec<u8>> {
+        Err(Error::fatal("the log holds a command for another kind of database"))
+    }
+
+    /// Runs the user's `next_wake`. Called after each entry and each restore, and at the start.
+    fn next_wake(&mut self) -> Result<Option<SystemTime>>;
+
+    /// Runs the user's `wake`. A refusal is as for `apply`.
+    fn wake(&mut self, context: &Context) -> Result<Option<T::Reply>>;
+
+    /// Writes the mark and commits. With `sync`, this commit and all earlier ones are durable on
+    /// return. Without it, a crash may undo this commit together with all later ones.
+    fn commit(self, mark: Mark, sync: bool) -> Result<()>;
+}

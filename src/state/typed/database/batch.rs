@@ -1,0 +1,223 @@
+//! Applies a batch of commands in one transaction.
+//!
+//! Invariant: a refused command leaves nothing but the outcome for its key, and a refused wake
+//! nothing at all. If the backend can only undo one together with the whole transaction, the batch
+//! runs again without it.
+
+use std::collections::BTreeMap;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::time::SystemTime;
+
+use super::keys::Keys;
+use super::{Backend, Outcome, RESERVED, Transaction, Writer};
+use crate::error::{Error, Result};
+use crate::state::typed::codec::{decode_stored, encode_reply};
+use crate::state::typed::{Codec, UNKNOWN_COMMAND, lost_reply, wake};
+use crate::store::digest::ReplyDigests;
+use crate::store::durable::Mark;
+use crate::store::wake::Journal;
+use crate::store::{Command, Context, panic_text};
+use crate::types::Index;
+use crate::types::digest::mix_bytes;
+
+/// What the layer knows about the last commit.
+#[derive(Clone, Default)]
+pub(super) struct Progress {
+    /// The last result of `next_wake`.
+    pub(super) deadline: Option<SystemTime>,
+    pub(super) replies: ReplyDigests,
+    pub(super) journal: Journal,
+    /// Why the last wake was refused, while the deadline stays due.
+    pub(super) refused_wake: Option<String>,
+}
+
+impl Progress {
+    /// The progress of a database that was opened or restored with this mark.
+    pub(super) fn at<T: Backend>(mark: Option<Mark>, writer: &mut T::Writer) -> Result<Self> {
+        let resumed = mark.filter(|mark| mark.is_partial());
+        let journal = resumed.map(|mark| Journal::resuming(mark.index() + 1)).unwrap_or_default();
+        let mut tx = writer.begin()?;
+        // When the database is opened, this runs on the caller's thread.
+        let deadline = catch_unwind(AssertUnwindSafe(|| tx.next_wake())).map_err(|panic| {
+            Error::fatal(format!("next_wake panicked: {}", panic_text(&*panic)))
+        })??;
+        Ok(Self { deadline, journal, ..Self::default() })
+    }
+
+    /// Applies and commits a batch.
+    pub(super) fn apply<T: Backend, C: Codec>(
+        &mut self,
+        writer: &mut T::Writer,
+        batch: &[Command<'_>],
+        mark: Mark,
+    ) -> Result<Vec<Outcome>> {
+        // The calls for a split entry are reported together.
+        if self.journal.begin(batch) {
+            self.replies.clear();
+        }
+        let mut refused = BTreeMap::new();
+        loop {
+            let mut attempt = Attempt {
+                tx: writer.begin()?,
+                progress: self.clone(),
+                keys: Keys::default(),
+                outcomes: Vec::with_capacity(batch.len()),
+                refused: &mut refused,
+            };
+            if attempt.apply_batch::<T, C>(batch)? {
+                let Attempt { mut tx, progress, keys, outcomes, .. } = attempt;
+                keys.save(&mut tx)?;
+                tx.commit(mark, false)?;
+                *self = progress;
+                return Ok(outcomes);
+            }
+        }
+    }
+}
+
+/// A call that can be refused.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Step {
+    Wake(Index),
+    /// By its position in the batch.
+    Command(usize),
+}
+
+/// One transaction for a batch.
+struct Attempt<'a, X> {
+    tx: X,
+    progress: Progress,
+    keys: Keys,
+    outcomes: Vec<Outcome>,
+    /// The refusals that have aborted earlier attempts.
+    refused: &'a mut BTreeMap<Step, String>,
+}
+
+impl<X> Attempt<'_, X> {
+    /// Returns false if a refusal has aborted the transaction.
+    fn apply_batch<T: Backend, C: Codec>(&mut self, batch: &[Command<'_>]) -> Result<bool>
+    where
+        X: Transaction<T>,
+    {
+        for entry in batch.chunk_by(|a, b| a.context.index == b.context.index) {
+            let Some(first) = entry.first() else { continue };
+            if let Some(context) = self.progress.journal.wake_before(first, self.progress.deadline)
+                && !self.wake::<T, C>(context)?
+            {
+                return Ok(false);
+            }
+            for command in entry {
+                let Some(outcome) = self.apply_once::<T, C>(command)? else { return Ok(false) };
+                self.outcomes.push(outcome);
+            }
+            self.progress.deadline = self.tx.next_wake()?;
+            if self.progress.deadline.is_none_or(|deadline| deadline > first.context.time) {
+                self.progress.refused_wake = None;
+            }
+        }
+        Ok(true)
+    }
+
+    /// Runs `wake`. A refusal leaves the deadline due, so that a command can remove its cause (R38).
+    /// Returns false if the transaction is aborted.
+    fn wake<T: Backend, C: Codec>(&mut self, context: Context) -> Result<bool>
+    where
+        X: Transaction<T>,
+    {
+        let (step, failed) = (Step::Wake(context.index), |why| wake::failed(context.index, why));
+        let wake = || match self.tx.wake(&context) {
+            // If `wake` leaves a state on which `next_wake` fails, no command must be blamed.
+            Ok(reply) => self.tx.next_wake().map(|_| Ok(reply)),
+            Err(Error::Rejected(reason)) => Ok(Err(reason)),
+            Err(failure) => Err(failure),
+        };
+        let outcome = match self.refused.get(&step) {
+            Some(reason) => Err(reason.clone()),
+            None => catch_unwind(AssertUnwindSafe(wake))
+                .map_err(|panic| failed(format!("wake panicked: {}", panic_text(&*panic))))?
+                .map_err(|error| failed(format!("wake failed: {error}")))?,
+        };
+        self.progress.refused_wake = outcome.as_ref().err().cloned();
+        match outcome {
+            Ok(None) => {}
+            Ok(Some(reply)) => {
+                let (encoded, digest) = encode_reply::<_, C>(&reply);
+                self.progress.replies.add(context.index, Some(digest));
+                self.progress.journal.woke(context, encoded);
+            }
+            Err(reason) if self.tx.is_aborted() => {
+                self.refused.insert(step, reason);
+                return Ok(false);
+            }
+            Err(_) => self.progress.replies.add(context.index, None),
+        }
+        Ok(true)
+    }
+
+    /// Applies a command, unless its key is known. None if the transaction is aborted.
+    fn apply_once<T: Backend, C: Codec>(&mut self, command: &Command<'_>) -> Result<Option<Outcome>>
+    where
+        X: Transaction<T>,
+    {
+        if command.is_no_op {
+            return Ok(Some(self.progress.replied(command.context.index, (Ok(Vec::new()), 0))));
+        }
+        if let Some(first) = self.keys.recall(&mut self.tx, command)? {
+            self.progress.journal.repeated(command);
+            return Ok(Some(first));
+        }
+        let (step, context) = (Step::Command(self.outcomes.len()), &command.context);
+        let reserved = command.data.strip_prefix(RESERVED);
+        if reserved.is_some() {
+            // Like a repeat, it is left out of the change feed.
+            self.progress.journal.repeated(command);
+        }
+        let applied = match (self.refused.get(&step), reserved) {
+            (Some(reason), _) => Err(Error::rejected(reason)),
+            (None, Some(payload)) => self.tx.apply_reserved(payload, context).map(|reply| {
+                let digest = mix_bytes(0, &reply);
+                (Ok(reply), digest)
+            }),
+            (None, None) => {
+                let reply = self.tx.apply(decode::<T, C>(command)?, context);
+                reply.map(|reply| encode_reply::<_, C>(&reply))
+            }
+        };
+        let outcome = match applied {
+            Ok(encoded) => self.progress.replied(context.index, encoded),
+            Err(Error::Rejected(reason)) if self.tx.is_aborted() => {
+                self.refused.insert(step, reason);
+                return Ok(None);
+            }
+            Err(Error::Rejected(reason)) => {
+                self.progress.replies.add(context.index, None);
+                Err(reason)
+            }
+            Err(failure) => return Err(failure),
+        };
+        self.keys.remember(&mut self.tx, command, &outcome)?;
+        Ok(Some(outcome))
+    }
+}
+
+impl Progress {
+    /// Records the digest of a reply. A reply that cannot be encoded affects only the caller.
+    fn replied(&mut self, index: Index, (encoded, digest): (Outcome, u64)) -> Outcome {
+        self.replies.add(index, Some(digest));
+        encoded.map_err(|reason| match lost_reply("encoded", &reason) {
+            Error::Rejected(text) => text,
+            other => other.to_string(),
+        })
+    }
+}
+
+fn decode<T: Backend, C: Codec>(command: &Command<'_>) -> Result<T::Command> {
+    decode_stored::<_, C>(command.data).map_err(|reason| Error::StoreFailed {
+        index: command.context.index,
+        reason: format!(
+            "this program cannot decode a command of {} bytes ({reason})",
+            command.data.len()
+        ),
+        remedy: UNKNOWN_COMMAND,
+    })
+}

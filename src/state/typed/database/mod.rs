@@ -1,0 +1,216 @@
+//! Typed state machines in a database: one layer over [`DurableStore`] for every [`Backend`].
+//!
+//! Invariants:
+//! - The commands of a batch, the replies for their keys and the mark are in one transaction.
+//! - Only a refusal becomes a reply. Any other error, and a command that does not decode, stops the
+//!   node, and nothing of its batch is committed.
+//! - What an entry does depends only on the state before it, not on how entries are batched.
+
+mod backend;
+mod batch;
+mod keys;
+mod reads;
+#[cfg(feature = "sqlite")]
+mod reserved;
+
+use std::fmt;
+use std::marker::PhantomData;
+use std::net::ToSocketAddrs;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex};
+use std::time::SystemTime;
+
+use slog::Logger;
+
+use super::codec::{Subject, decode_as};
+use super::{Codec, MessagePack, schema};
+use crate::base::lock::lock;
+use crate::config::{Config, Durability};
+use crate::error::{Error, Result};
+use crate::raft::Raft;
+use crate::state::typed::Handle;
+use crate::storage::vfs::{RealVfs, Vfs};
+use crate::store::Command;
+use crate::store::digest::{DigestView, Internals, ReplyDigests};
+use crate::store::durable::{Durable, DurableStore, Mark};
+use crate::store::stream::{BoxError, Capture, Snapshot};
+use crate::store::wake::Journal;
+pub(crate) use backend::{Backend, Readers, Records, Transaction, View, ViewOf, Writer};
+use batch::Progress;
+pub(crate) use keys::hash_record;
+use reads::Pool;
+pub use reads::Reader;
+pub(crate) use reads::{Answering, Link};
+#[cfg(feature = "sqlite")]
+pub(crate) use reserved::{propose_first, propose_reserved};
+
+/// The commands of a backend begin with these bytes. No MessagePack or JSON value does.
+const RESERVED: &[u8] = b"\xc1\x00raftline.database:";
+
+/// The reply to a command, or the text of its refusal.
+pub(crate) type Outcome = Result<Vec<u8>, String>;
+
+type AnswerBytes<T> = fn(&<T as Backend>::Readers, &[u8]) -> Result<Vec<u8>>;
+
+/// Adapts a typed state machine in a database to [`DurableStore`]. The modules `redb` and `sqlite`
+/// open one, wrapped in [`Durable`].
+#[expect(private_bounds, reason = "only this crate adds databases")]
+pub struct Database<T: Backend, C = MessagePack> {
+    pool: Arc<Pool<T::Readers>>,
+    /// Only one task uses it. The lock makes it `Sync`.
+    writer: Mutex<T::Writer>,
+    directory: PathBuf,
+    progress: Progress,
+    /// None until [`Durable::answering_queries`].
+    answer: Option<AnswerBytes<T>>,
+    codec: PhantomData<C>,
+}
+
+/// Creates the directory of a database and its parents, for their owner only.
+pub(crate) fn create_directory(directory: &Path) -> Result<()> {
+    RealVfs.create_dir_all(directory).map_err(|error| {
+        Error::fatal(format!("cannot create the directory {}: {error}", directory.display()))
+    })
+}
+
+/// Wraps a database that was opened in `directory`.
+pub(crate) fn store<T: Backend, C: Codec>(
+    directory: &Path,
+    readers: T::Readers,
+    mut writer: T::Writer,
+) -> Result<Durable<Database<T, C>>> {
+    let progress = Progress::at::<T>(readers.view()?.mark()?, &mut writer)?;
+    let (writer, directory) = (Mutex::new(writer), directory.to_owned());
+    let (pool, codec) = (Arc::new(Pool::new(readers)), PhantomData);
+    Durable::new(Database { pool, writer, directory, progress, answer: None, codec })
+}
+
+/// A node and its handle.
+pub(crate) type Node<T> = (Raft<Durable<Database<T>>>, Handle<T>);
+
+/// Creates a node whose database is in the subdirectory `name` of its data directory.
+pub(crate) fn node<T: Backend>(
+    listen: impl ToSocketAddrs,
+    name: &str,
+    open: impl FnOnce(&Path) -> Result<Durable<Database<T>>>,
+    logger: Logger,
+    config: Config,
+) -> Result<Node<T>> {
+    let invalid = |field, reason: &str| Error::Config { field, reason: reason.to_owned() };
+    if config.durability == Durability::Volatile {
+        let reason = "a database outlives a restart, so its log must too: use Durability::Fsync";
+        return Err(invalid("durability", reason));
+    }
+    let Some(directory) = &config.data_dir else {
+        return Err(invalid("data_dir", "set it, because the database is opened inside it"));
+    };
+    let store = open(&directory.join(name))?;
+    let reader = store.reader();
+    let raft = Raft::new(listen, store, logger, config)?;
+    let handle = reader.handle(raft.mailbox());
+    Ok((raft, handle))
+}
+
+impl<T: Backend, C> fmt::Debug for Database<T, C> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Database").field("directory", &self.directory).finish_non_exhaustive()
+    }
+}
+
+impl<T: Backend, C: Codec> DurableStore for Database<T, C> {
+    fn mark(&self) -> Result<Option<Mark>, BoxError> {
+        self.pool.readers.view()?.mark()
+    }
+
+    fn apply(&mut self, batch: &[Command<'_>], mark: Mark) -> Result<Vec<Outcome>, BoxError> {
+        let was_refused = self.progress.refused_wake.is_some();
+        let outcomes = self.progress.apply::<T, C>(&mut lock(&self.writer), batch, mark)?;
+        if was_refused || self.progress.refused_wake.is_some() {
+            self.pool.report_wake(self.progress.refused_wake.as_deref());
+        }
+        Ok(outcomes)
+    }
+
+    fn query(&self, query: &[u8]) -> Result<Vec<u8>, BoxError> {
+        let refusal = "this state machine is read with typed::Handle::read, not with queries";
+        let answer = self.answer.ok_or_else(|| Error::rejected(refusal))?;
+        Ok(answer(&self.pool.readers, query)?)
+    }
+
+    fn capture(&self) -> Result<Capture, BoxError> {
+        let view = lock(&self.writer).freeze()?;
+        Ok(Capture::new(move |out| view.write_snapshot(out)))
+    }
+
+    fn digest(&self) -> Result<Option<DigestView>, BoxError> {
+        let view = lock(&self.writer).freeze()?;
+        Ok(Some(DigestView::new(move |hasher| view.digest(hasher))))
+    }
+
+    fn restore(&mut self, snapshot: &mut Snapshot, mark: Mark) -> Result<(), BoxError> {
+        let mut writer = lock(&self.writer);
+        writer.restore(snapshot, mark)?;
+        self.progress = Progress::at::<T>(Some(mark), &mut writer)?;
+        self.pool.report_wake(None);
+        Ok(())
+    }
+
+    fn sync_through(&mut self, mark: Mark) -> Result<bool, BoxError> {
+        lock(&self.writer).begin()?.commit(mark, true)?;
+        Ok(true)
+    }
+
+    fn remembers_answers(&self) -> bool {
+        true
+    }
+
+    fn replies_are_comparable(&self) -> bool {
+        true
+    }
+
+    fn allows_split_entries(&self) -> bool {
+        true
+    }
+
+    fn disk_path(&self) -> Option<PathBuf> {
+        Some(self.directory.clone())
+    }
+
+    fn internals(&self) -> Option<&dyn Internals> {
+        Some(self)
+    }
+
+    fn check(command: &[u8]) -> Result<(), BoxError> {
+        if let Some(payload) = command.strip_prefix(RESERVED) {
+            return Ok(T::check_reserved(payload)?);
+        }
+        let decoded = decode_as::<T::Command, C>(Subject::Message, command);
+        decoded.map(drop).map_err(|reason| format!("not a command: {reason}").into())
+    }
+
+    fn check_snapshot(snapshot: &mut Snapshot) -> Result<(), BoxError> {
+        T::check_snapshot(snapshot)
+    }
+}
+
+impl<T: Backend, C: Codec> Internals for Database<T, C> {
+    fn schema(&self) -> u64 {
+        schema::of::<T::Reply>()
+    }
+
+    fn reply_digests(&self) -> &ReplyDigests {
+        &self.progress.replies
+    }
+
+    fn dropped_fields(&self) -> Option<String> {
+        None
+    }
+
+    fn next_wake(&self) -> Result<Option<SystemTime>> {
+        Ok(self.progress.deadline)
+    }
+
+    fn journal(&self) -> &Journal {
+        &self.progress.journal
+    }
+}

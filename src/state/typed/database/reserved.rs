@@ -1,0 +1,31 @@
+//! Proposes the commands of a backend, which [`Transaction::apply_reserved`] applies.
+//!
+//! [`Transaction::apply_reserved`]: super::Transaction::apply_reserved
+
+use super::RESERVED;
+use crate::consensus::node::envelope::{self, V2};
+use crate::consensus::node::event::{Again, Event, Proposal};
+use crate::error::{Error, Result};
+use crate::mailbox::Mailbox;
+use crate::types::Index;
+
+pub(crate) async fn propose_reserved(mailbox: &Mailbox, payload: &[u8]) -> Result<()> {
+    mailbox.propose([RESERVED, payload].concat()).await.map(drop)
+}
+
+/// Proposes the first command of a cluster that has not agreed on a program version. This node has
+/// applied the log up to `index`.
+///
+/// Until the log holds a key, `Mailbox::propose_once` waits for that agreement, in case an older
+/// program does not know keys. Every program with this backend does. So this command has a key, and
+/// does not wait.
+pub(crate) async fn propose_first(mailbox: &Mailbox, payload: &[u8], index: Index) -> Result<()> {
+    let left = mailbox.await_versions(V2, 0).await?;
+    let key = [RESERVED, &index.to_be_bytes()].concat();
+    let data =
+        envelope::with_key(&key, 0, &[RESERVED, payload].concat()).map_err(Error::Invalid)?;
+    let (reply, waiter) = mailbox.group.admit_command(&data)?;
+    let proposal = Proposal { data, keyed: true, reply, again: Again::Allowed };
+    mailbox.group.inbox.request(Event::Propose(proposal));
+    mailbox.explain(waiter.wait(left).await).map(drop)
+}

@@ -1,0 +1,146 @@
+//! Decides when a typed layer calls `wake`, and applies an entry to a [`StateMachine`] (R38).
+//!
+//! Invariants:
+//! - `wake` runs at most once for an entry, before the first command that the Store gets of it. So
+//!   whether and when it runs depends only on the log and its skips.
+//! - It never runs for an entry that release 0.2 can read, because that release does not call it.
+//! - `next_wake` runs at the end of the entry that has changed the state, so its panic names that
+//!   entry.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::PoisonError;
+use std::time::SystemTime;
+
+use super::{Codec, Machine, StateMachine, codec, decode_entry, lost_reply};
+use crate::base::protocol::WAKES;
+use crate::error::{Error, Result};
+use crate::store::skipping::Handling;
+use crate::store::wake::Journal;
+use crate::store::{Command, Context, Panicked, SKIP_REMEDY, panic_text};
+use crate::types::Index;
+
+const WAKE_REMEDY: &str = "Fix `wake` and restart; nothing is lost. Do not skip the entry, because \
+    the deadline stays due and the next entry calls `wake` again. See docs/timers.md";
+
+impl Journal {
+    /// The journal of a Store that holds a part of the entry at `index`, and so its wake.
+    #[cfg(any(feature = "sqlite", feature = "redb"))]
+    pub(crate) fn resuming(index: Index) -> Self {
+        Self { entry: index, ..Self::default() }
+    }
+
+    /// Starts a call of the Store. Forgets the last batch and returns true, unless this call
+    /// continues a split entry.
+    pub(crate) fn begin(&mut self, batch: &[Command<'_>]) -> bool {
+        let is_new = batch.first().is_none_or(|first| first.context.index != self.entry);
+        if is_new {
+            self.wakes.clear();
+            self.repeats.clear();
+        }
+        is_new
+    }
+
+    /// Call it for each command. Returns the context for `wake`, if that must run first.
+    pub(crate) fn wake_before(
+        &mut self,
+        command: &Command<'_>,
+        deadline: Option<SystemTime>,
+    ) -> Option<Context> {
+        let context = command.context;
+        let is_first = std::mem::replace(&mut self.entry, context.index) != context.index;
+        (is_first && context.protocol >= WAKES && deadline? <= context.time)
+            .then_some(Context { offset: 0, ..context })
+    }
+
+    /// Records the reply of a wake.
+    pub(crate) fn woke(&mut self, context: Context, reply: Result<Vec<u8>, String>) {
+        self.wakes.push((context, reply));
+    }
+
+    /// Records that a command was answered by its idempotency key.
+    #[cfg(any(feature = "sqlite", feature = "redb"))]
+    pub(crate) fn repeated(&mut self, command: &Command<'_>) {
+        self.repeats.push(command.context.token());
+    }
+}
+
+/// The fatal error for a `wake` that has panicked or failed before the entry at `index`.
+pub(crate) fn failed(index: Index, reason: String) -> Error {
+    Error::StoreFailed { index, reason, remedy: WAKE_REMEDY }
+}
+
+impl<M: StateMachine, C: Codec> Machine<M, C> {
+    /// Applies the commands of one entry, and appends their replies. The caller appends an error in
+    /// place of the reply to the command that has caused it.
+    pub(super) fn apply_entry(
+        &mut self,
+        entry: &[Command<'_>],
+        replies: &mut Vec<Result<Vec<u8>>>,
+    ) -> Result<()> {
+        let Some(first) = entry.first() else { return Ok(()) };
+        let (index, before, mut step) = (first.context.index, replies.len(), Step::Apply);
+        // Hold the lock for a whole entry, so that an index identifies exactly what a reader saw. A
+        // panic poisons it, so no reader sees a half-applied command.
+        let applied = catch_unwind(AssertUnwindSafe(|| {
+            let commands = decode_entry::<M, C>(entry)?;
+            let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
+            step = Step::Wake;
+            if let Some(context) = self.journal.wake_before(first, state.deadline()) {
+                if let Some(reply) = state.machine.wake(&context) {
+                    let (encoded, digest) = codec::encode_reply::<_, C>(&reply);
+                    self.replies.add(index, Some(digest));
+                    self.journal.woke(context, encoded);
+                }
+                // If `wake` has left a state on which this panics, no command must be blamed.
+                state.deadline = state.machine.next_wake().into();
+            }
+            for ((decoded, command), count) in commands.into_iter().zip(entry).zip(1..) {
+                step = Step::Apply;
+                // A reply need not wait for a protocol version: a caller that cannot read its
+                // format could not have read this value in the older one.
+                let (encoded, digest) = decoded.map_or((Ok(Vec::new()), 0), |decoded| {
+                    codec::encode_reply::<_, C>(&state.machine.apply(decoded, &command.context))
+                });
+                // After a failure, the commands of the entry are marked to find the cause.
+                let is_alone = command.handling == Handling::Alone;
+                if is_alone || count == entry.len() {
+                    step = Step::NextWake { is_exact: is_alone || count == 1 };
+                    state.deadline = state.machine.next_wake().into();
+                }
+                // A lost reply affects only the caller: the command counts as applied, and the
+                // node keeps running.
+                self.replies.add(index, Some(digest));
+                replies.push(encoded.map_err(|reason| lost_reply("encoded", &reason)));
+            }
+            state.index = index;
+            Ok(())
+        }));
+        applied.unwrap_or_else(|panic| {
+            let text = panic_text(&*panic);
+            Err(match step {
+                Step::Apply => Panicked::error(&*panic),
+                Step::NextWake { is_exact: true } if !first.is_no_op => {
+                    Panicked::error(&format!("in next_wake: {text}"))
+                }
+                Step::NextWake { is_exact: false } => {
+                    replies.truncate(before);
+                    let reason = format!("next_wake panicked: {text}");
+                    Error::StoreFailed { index, reason, remedy: SKIP_REMEDY }
+                }
+                Step::NextWake { .. } => failed(index, format!("next_wake panicked: {text}")),
+                Step::Wake => failed(index, format!("wake panicked: {text}")),
+            })
+        })
+    }
+}
+
+/// The method of the state machine that is running.
+#[derive(Clone, Copy)]
+enum Step {
+    Wake,
+    Apply,
+    /// `is_exact`: only one command was applied since the last call.
+    NextWake {
+        is_exact: bool,
+    },
+}

@@ -1,0 +1,466 @@
+//! Recovery: reads the segments, and decides what an unclean shutdown has left behind.
+//!
+//! It only reads. The rule (see `docs/wal-format.md`) relies on this: a write begins only after the
+//! previous one is synced. If write N is damaged and no valid frame of a later write exists, N was
+//! never synced, and its rest is dropped. If there is such a frame, acknowledged data is damaged,
+//! and the log is refused.
+//!
+//! Invariants:
+//! - Only a later write proves that a write was synced. So the last write is returned separately,
+//!   as `pending`, and must be written again elsewhere. It is not part of `state` and `entries`.
+//! - The same files always give the same result.
+
+use std::path::{Path, PathBuf};
+
+use bytes::Bytes;
+use litemap::LiteMap;
+
+use super::frame::Salt;
+#[cfg(feature = "groups")]
+use super::index::SharedIndex;
+use super::record::{Record, State};
+use super::replay::{Replay, Segment};
+use super::scan::{Listed, Scan, Strays, strays};
+use super::segment::{Link, SEGMENT_HEADER, SegmentHeader, Start};
+use super::{corrupt, io_error};
+use crate::base::protocol::{self, Release};
+use crate::base::zoo::{self, Bug};
+use crate::error::StorageError;
+use crate::storage::log::LogBatch;
+use crate::storage::vfs::{OpenMode, Vfs, read_full};
+use crate::types::{Entry, Incarnation, Index};
+
+/// On a nearly full disk, a start may copy all records of the newest segment into the next one, so
+/// that the old file can be reused. This is the most that it copies, in bytes.
+const MAX_REPEATED: u64 = 256 << 10;
+
+/// A file with unused space: the log needs only its bytes up to `end`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Slack {
+    pub(super) path: PathBuf,
+    pub(super) end: u64,
+    pub(super) length: u64,
+}
+
+/// The result of reading the segments.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(super) struct Found {
+    /// The log's state after all writes that are known to be synced, because a later write follows.
+    pub(super) state: State,
+    /// The log's entries after all writes that are known to be synced.
+    pub(super) entries: Vec<Entry>,
+    /// The segments hold the entries above this index.
+    pub(super) floor: Index,
+    /// The batches to write again into the next segment: those of the last write, which may not be
+    /// synced, or all of the newest segment if it is nearly empty and disk space is low.
+    pub(super) pending: Vec<LogBatch>,
+    /// The same for the log of many groups: the segment, offset and payload of each shared frame.
+    pub(super) shared: Vec<(Segment, u64, Bytes)>,
+    /// The index, if this is the log of many groups.
+    #[cfg(feature = "groups")]
+    pub(super) index: Option<Box<SharedIndex>>,
+    /// The segments that the log needs, oldest first.
+    pub(super) closed: Vec<Segment>,
+    /// The link to the previous segment, for the header of the next one.
+    pub(super) link: Link,
+    /// The sequence number of the next write. It equals that of the last write, because the next
+    /// segment begins with a copy of that write.
+    pub(super) next_write: u64,
+    pub(super) next_generation: u64,
+    /// Files that can be freed once the next segment is durable, with their lengths.
+    pub(super) surplus: Vec<(PathBuf, u64)>,
+    /// Files that can be reused at once, with their lengths. The log does not need them even if its
+    /// last write was never synced.
+    pub(super) free: Vec<(PathBuf, u64)>,
+    /// The segments that have unused space at their end.
+    pub(super) slack: Vec<Slack>,
+    /// The path of the newest segment and the offset at which to truncate it, once its last write
+    /// is copied to the next segment. None if the log will no longer need that segment.
+    pub(super) cut: Option<(PathBuf, u64)>,
+    pub(super) dropped_tail: Option<String>,
+    /// Whether the disk has no space for another segment.
+    pub(super) low_space: bool,
+    /// The newest protocol version among the segments.
+    pub(super) protocol: u32,
+    /// Whether the last record is the seal of a clean shutdown.
+    pub(super) sealed: bool,
+}
+
+/// The newest segment whose first write is complete, and its bytes.
+type Newest = (Scan, Bytes);
+
+/// What recovery needs to know about a directory.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Recovery<'a> {
+    pub(super) vfs: &'a dyn Vfs,
+    pub(super) incarnation: Incarnation,
+    pub(super) salt: Salt,
+    /// Whether the disk has no space for another segment. If so, the next segment reuses a file
+    /// that the log does not need, and takes over the records of a nearly empty newest segment.
+    pub(super) low_space: bool,
+    /// The newest protocol version that this program reads.
+    pub(super) speaks: u32,
+    /// Whether [`Found::entries`] stays empty.
+    pub(super) discards_entries: bool,
+}
+
+impl Recovery<'_> {
+    /// Reads these segment files and recovers the log from them.
+    pub(super) fn run(&self, paths: &[PathBuf]) -> Result<Found, StorageError> {
+        let listed = paths.iter().map(|path| self.inspect(path)).collect::<Result<Vec<_>, _>>()?;
+        let protocol = listed.iter().filter_map(|file| file.header).map(|h| h.protocol).max();
+        let mut generations: LiteMap<u64, Listed> = LiteMap::new();
+        let mut off_chain = Vec::new();
+        for file in listed {
+            let Some(header) = file.header else {
+                off_chain.push(file);
+                continue;
+            };
+            if let Some(twin) = generations.insert(header.generation, file.clone()) {
+                let reason = format!("{} claims the same place in the log", twin.path.display());
+                return Err(corrupt(&file.path, 32, reason));
+            }
+        }
+        let (newest, torn) = self.newest(&mut generations)?;
+        off_chain.extend(torn.iter().cloned());
+        let chain = match &newest {
+            Some((scan, _)) => self.chain(scan, &mut generations)?,
+            None => Vec::new(),
+        };
+        off_chain.extend(generations.into_iter().map(|(_, file)| file));
+        let found = self.finish(newest, chain, off_chain, &torn)?;
+        Ok(Found { protocol: protocol.unwrap_or(protocol::OLDEST), ..found })
+    }
+
+    /// Reads the header of a file, and checks that it belongs to this log.
+    fn inspect(&self, path: &Path) -> Result<Listed, StorageError> {
+        let file = self.vfs.open(path, OpenMode::Read).map_err(io_error("open segment", path))?;
+        let length = file.len().map_err(io_error("read segment", path))?;
+        let mut head = [0u8; SEGMENT_HEADER];
+        let n = read_full(&*file, &mut head, 0).map_err(io_error("read segment", path))?;
+        let newer = |version, release| {
+            StorageError::foreign(path, protocol::too_new(version, self.speaks, release))
+        };
+        let listed = Listed { path: path.to_path_buf(), length, header: None, held: false };
+        let header = match SegmentHeader::parse(&head[..n]) {
+            Start::Header(header) => header,
+            Start::Newer(version, release) => return Err(newer(version, release)),
+            Start::Nothing => return Ok(listed),
+        };
+        if header.incarnation != self.incarnation {
+            let reason = "belongs to another data directory than the identity file beside it: \
+                          move it away, or restore the directory it came with";
+            return Err(StorageError::foreign(path, reason));
+        }
+        if header.protocol > self.speaks {
+            return Err(newer(header.protocol, Release::of(header.protocol)));
+        }
+        let reason = "the segment header names a predecessor that is no older than itself";
+        if header.oldest > header.generation {
+            return Err(corrupt(path, 48, reason));
+        }
+        if header.previous.generation >= header.generation {
+            return Err(corrupt(path, 56, reason));
+        }
+        Ok(Listed { header: Some(header), ..listed })
+    }
+
+    /// Takes the newest segment whose first write is complete out of `generations`. Also returns
+    /// the newer segments, whose first write is torn.
+    fn newest(
+        &self,
+        generations: &mut LiteMap<u64, Listed>,
+    ) -> Result<(Option<Newest>, Vec<Listed>), StorageError> {
+        let mut torn = Vec::new();
+        while let Some((&newest, _)) = generations.last()
+            && let Some(file) = generations.remove(&newest)
+        {
+            let Some(header) = file.header else { continue };
+            let bytes = read_segment(self.vfs, &file.path)?;
+            let scan = Scan::read(file.path.clone(), &bytes, header, self.salt)?;
+            if scan.has_begun() {
+                return Ok((Some((scan, bytes)), torn));
+            }
+            self.require_no_later(&scan, &bytes, header.write)?;
+            torn.push(file);
+        }
+        Ok((None, torn))
+    }
+
+    /// Reports corruption if a frame of a later write follows the valid records of a segment. Such
+    /// a frame proves that `write` was synced, so its damage is not a torn write.
+    fn require_no_later(
+        &self,
+        scan: &Scan,
+        bytes: &[u8],
+        write: u64,
+    ) -> Result<Strays, StorageError> {
+        let found = strays(bytes, scan.end, self.salt, scan.header.generation, write);
+        let Some(later) = found.later.filter(|_| !zoo::has(Bug::LaterIgnored)) else {
+            return Ok(found);
+        };
+        let reason =
+            format!("an acknowledged record is damaged: a later one follows at offset {later}");
+        Err(corrupt(&scan.path, scan.end as u64, reason))
+    }
+
+    /// Takes the segments below the newest one that are still needed out of `generations`. Oldest
+    /// first.
+    fn chain(
+        &self,
+        newest: &Scan,
+        generations: &mut LiteMap<u64, Listed>,
+    ) -> Result<Vec<(Listed, Link)>, StorageError> {
+        // `oldest` is the oldest generation that is needed. `proven` is the same without the last
+        // write, which may not have been synced; files between the two must not be overwritten yet.
+        let mut oldest = newest.header.oldest;
+        let mut proven = oldest;
+        let last = newest.next_write().saturating_sub(1);
+        for frame in &newest.frames {
+            let Record::Compact(c) = &frame.record else { continue };
+            if c.oldest > newest.header.generation {
+                let reason = "a compaction record claims that not even its own segment is needed";
+                return Err(corrupt(&newest.path, frame.offset as u64, reason));
+            }
+            oldest = oldest.max(c.oldest);
+            if frame.frame.write < last {
+                proven = proven.max(c.oldest);
+            }
+        }
+        let mut chain = Vec::new();
+        let (mut link, mut above) = (newest.header.previous, newest.path.clone());
+        while link.generation != 0 && link.generation >= oldest {
+            let Some(file) = generations.remove(&link.generation) else {
+                let reason = format!(
+                    "the segment before it (generation {}) is missing or its header is damaged",
+                    link.generation
+                );
+                return Err(corrupt(&above, 56, reason));
+            };
+            above.clone_from(&file.path);
+            let next = file.header.map(|header| header.previous).unwrap_or_default();
+            chain.push((file, link));
+            link = next;
+        }
+        while link.generation != 0 && link.generation >= proven {
+            let Some(file) = generations.get_mut(&link.generation) else { break };
+            file.held = true;
+            link = file.header.map(|header| header.previous).unwrap_or_default();
+        }
+        if newest.header.write >= last {
+            // Even this segment's first write may be unsynced, so no older file may be reused yet.
+            generations.iter_mut().for_each(|(_, file)| file.held = true);
+        }
+        chain.reverse();
+        Ok(chain)
+    }
+
+    /// Replays a segment below the newest one. Every byte up to its end must be valid.
+    fn replay_closed(
+        &self,
+        replay: &mut Replay,
+        file: &Listed,
+        link: Link,
+    ) -> Result<(), StorageError> {
+        let Some(header) = file.header else { return Ok(()) };
+        let mut bytes = read_segment(self.vfs, &file.path)?;
+        bytes.truncate(usize::try_from(link.end).unwrap_or(usize::MAX));
+        let scan = Scan::read(file.path.clone(), &bytes, header, self.salt)?;
+        if (scan.end as u64, scan.chain) != (link.end, link.chain) {
+            let reason = "an acknowledged record is damaged: later segments follow";
+            return Err(corrupt(&file.path, scan.end as u64, reason));
+        }
+        replay.begin_segment(&scan, file.length);
+        for frame in scan.frames {
+            let at = frame.offset as u64;
+            replay.frame(at, frame.record).map_err(|reason| corrupt(&file.path, at, reason))?;
+        }
+        Ok(())
+    }
+
+    /// Replays the `chain` of closed segments and the newest one, and checks all other files.
+    fn finish(
+        &self,
+        newest: Option<Newest>,
+        chain: Vec<(Listed, Link)>,
+        off_chain: Vec<Listed>,
+        torn: &[Listed],
+    ) -> Result<Found, StorageError> {
+        let mut found = Found { next_write: 1, low_space: self.low_space, ..Found::default() };
+        let mut replay = Replay { discards_entries: self.discards_entries, ..Replay::default() };
+        for (file, link) in &chain {
+            self.replay_closed(&mut replay, file, *link)?;
+            found.note_slack(&file.path, link.end, file.length);
+        }
+        // The number of the first write that is not complete.
+        let mut damaged = 1;
+        let mut above = 0;
+        if let Some((scan, bytes)) = newest {
+            above = scan.header.generation;
+            damaged = scan.next_write();
+            found.next_write = scan.frames.last().map_or(damaged, |last| last.frame.write);
+            found.next_write += u64::from(zoo::has(Bug::TakeOverAnew));
+            let rest = self.require_no_later(&scan, &bytes, damaged)?;
+            // Truncate the log at a torn write, which was never acknowledged.
+            if scan.is_torn(&bytes) || rest.generation != 0 {
+                found.drop_tail(&scan.path, scan.end as u64);
+            }
+            let end = scan.frames.last().map(|last| &last.record);
+            found.sealed = matches!(end, Some(Record::Seal { clean: true }));
+            let length = bytes.len() as u64;
+            found.note_slack(&scan.path, scan.end as u64, length);
+            let repeated = self.low_space && is_repeated(&scan, length);
+            replay_newest(&mut replay, scan, length, repeated, &chain, &mut found)?;
+        }
+        found.next_generation = above;
+        for file in &off_chain {
+            self.check_off_chain(file, above, damaged, &mut found)?;
+        }
+        for file in torn {
+            found.drop_tail(&file.path, 0);
+            if let Some(write) = file.header.map(|h| h.write).filter(|write| *write > damaged) {
+                let reason = format!(
+                    "the segment begins with write {write}, but write {damaged} is missing"
+                );
+                return Err(corrupt(&file.path, SEGMENT_HEADER as u64, reason));
+            }
+        }
+        found.next_generation = found.next_generation.saturating_add(1);
+        for file in off_chain {
+            let kept = file.held || !self.low_space;
+            let files = if kept { &mut found.surplus } else { &mut found.free };
+            files.push((file.path, file.length));
+        }
+        found.state = replay.state;
+        (found.entries, found.floor) = (replay.entries, replay.floor);
+        found.closed = replay.closed;
+        #[cfg(feature = "groups")]
+        let found = Found { index: replay.index, ..found };
+        Ok(found)
+    }
+
+    /// Checks a file that is not part of the log. It must not hold anything newer than the end of
+    /// the log.
+    fn check_off_chain(
+        &self,
+        file: &Listed,
+        newest: u64,
+        damaged: u64,
+        found: &mut Found,
+    ) -> Result<(), StorageError> {
+        let bytes = read_segment(self.vfs, &file.path)?;
+        let rest = strays(&bytes, 0, self.salt, newest, damaged);
+        if let Some(later) = rest.later {
+            let reason = format!(
+                "the header of the segment, or the end of the one before it, is damaged: a later \
+                 acknowledged record is at offset {later}"
+            );
+            return Err(corrupt(&file.path, 0, reason));
+        }
+        if rest.generation != 0 {
+            found.drop_tail(&file.path, 0);
+        }
+        let claimed = file.header.map_or(0, |header| header.generation);
+        found.next_generation = found.next_generation.max(rest.generation).max(claimed);
+        Ok(())
+    }
+}
+
+impl Found {
+    fn note_slack(&mut self, path: &Path, end: u64, length: u64) {
+        if length > end {
+            self.slack.push(Slack { path: path.to_path_buf(), end, length });
+        }
+    }
+
+    fn drop_tail(&mut self, path: &Path, offset: u64) {
+        let what = "the rest of a write that was never acknowledged";
+        self.dropped_tail.get_or_insert(format!("{} at offset {offset}: {what}", path.display()));
+    }
+}
+
+/// Whether this segment is small enough to copy entirely into the next one, instead of only its
+/// last write. Without that, each restart in a series would leave a nearly empty file behind.
+fn is_repeated(scan: &Scan, length: u64) -> bool {
+    let compacts = scan.frames.iter().any(|f| matches!(f.record, Record::Compact(_)));
+    scan.end as u64 <= MAX_REPEATED.min(length / 4) && !compacts
+}
+
+/// Replays the newest segment except for its last write, which goes to `found.pending`.
+fn replay_newest(
+    replay: &mut Replay,
+    scan: Scan,
+    length: u64,
+    repeated: bool,
+    chain: &[(Listed, Link)],
+    found: &mut Found,
+) -> Result<(), StorageError> {
+    let Some(last) = scan.frames.last().map(|f| f.frame.write) else { return Ok(()) };
+    replay.begin_segment(&scan, length);
+    let mut proven_end = Link::default();
+    let mut has_entries = false;
+    for frame in scan.frames {
+        let at = frame.offset as u64;
+        let unproven = repeated || frame.frame.write == last;
+        if unproven && proven_end.generation == 0 {
+            proven_end =
+                Link { generation: scan.header.generation, end: at, chain: frame.frame.previous };
+        }
+        let changes = matches!(&frame.record,
+            Record::Batch(b) if b.reset.is_some() || !b.entries.is_empty())
+            || matches!(frame.record, Record::Shared(_));
+        match frame.record {
+            Record::Batch(batch) if unproven => found.pending.push(batch),
+            Record::Shared(items) if unproven => {
+                found.shared.extend(replay.closed.last().map(|s| (s.clone(), at, items)));
+            }
+            record => {
+                has_entries |= changes;
+                replay.frame(at, record).map_err(|reason| corrupt(&scan.path, at, reason))?;
+            }
+        }
+    }
+    if has_entries {
+        found.link = proven_end;
+        replay.closed.last_mut().into_iter().for_each(|newest| newest.end = proven_end.end);
+        found.cut = Some((scan.path, proven_end.end));
+    } else {
+        // This segment can be freed: the log needs only its last write and its state record, and
+        // the next segment gets a copy of both.
+        replay.closed.pop();
+        found.link = chain.last().map(|(_, link)| *link).unwrap_or_default();
+        found.surplus.push((scan.path, length));
+    }
+    Ok(())
+}
+
+/// Applies the `pending` batches of the last write to the state and entries that are known to be
+/// synced, and checks that no entry is missing. It takes the entries out of `found`. If those were
+/// discarded, it returns only the ones of the last write.
+pub(super) fn complete(found: &mut Found, dir: &Path) -> Result<(State, Vec<Entry>), StorageError> {
+    let (state, entries) = (found.state.clone(), std::mem::take(&mut found.entries));
+    let floor = entries.first().map_or(state.last, |e| e.index.saturating_sub(1));
+    let mut replay = Replay { state, entries, floor, begun: true, ..Replay::default() };
+    for batch in &found.pending {
+        replay.batch(batch.clone()).map_err(|reason| corrupt(dir, 0, reason))?;
+    }
+    let floor = replay.floor.min(found.floor);
+    if floor > replay.state.compacted.index {
+        let first = replay.state.compacted.index.saturating_add(1);
+        let reason = format!("entries {first} to {floor} are missing");
+        return Err(corrupt(dir, 0, reason));
+    }
+    Ok((replay.state, replay.entries))
+}
+
+/// All bytes of a file.
+pub(super) fn read_segment(vfs: &dyn Vfs, path: &Path) -> Result<Bytes, StorageError> {
+    let file = vfs.open(path, OpenMode::Read).map_err(io_error("open segment", path))?;
+    let length = file.len().map_err(io_error("read segment", path))?;
+    let length = usize::try_from(length)
+        .map_err(|_| corrupt(path, 0, "it is larger than this machine can address"))?;
+    let mut bytes = vec![0u8; length];
+    let n = read_full(&*file, &mut bytes, 0).map_err(io_error("read segment", path))?;
+    bytes.truncate(n);
+    Ok(bytes.into())
+}

@@ -1,0 +1,155 @@
+//! Reads one segment: its frames in order up to the first invalid one. Also searches for valid
+//! frames beyond that.
+//!
+//! `recovery` decides whether an invalid frame had been acknowledged.
+
+use std::path::PathBuf;
+
+use bytes::Bytes;
+
+use super::frame::{FRAME_HEADER, FrameHeader, Salt};
+use super::record::{Record, decode};
+use super::segment::{SEGMENT_HEADER, SegmentHeader};
+use super::{StorageError, corrupt};
+use crate::base::zoo::{self, Bug};
+
+const UNKNOWN: &str = "holds a record of a kind that this release does not know: start this node \
+                       with the newer release that wrote it. Nothing was changed";
+
+/// A file in the directory that may be a segment.
+#[derive(Clone, Debug)]
+pub(super) struct Listed {
+    pub(super) path: PathBuf,
+    pub(super) length: u64,
+    /// Its header. None if the header is invalid.
+    pub(super) header: Option<SegmentHeader>,
+    /// Whether the file must not be reused yet, because the log still needs it if its last write
+    /// was never synced.
+    pub(super) held: bool,
+}
+
+/// A frame and its offset.
+#[derive(Debug)]
+pub(super) struct Scanned {
+    pub(super) offset: usize,
+    pub(super) frame: FrameHeader,
+    pub(super) record: Record,
+}
+
+/// The valid frames at the start of a segment.
+#[derive(Debug)]
+pub(super) struct Scan {
+    pub(super) path: PathBuf,
+    pub(super) header: SegmentHeader,
+    pub(super) frames: Vec<Scanned>,
+    /// The offset at which the valid frames end.
+    pub(super) end: usize,
+    /// The checksum of the last valid frame.
+    pub(super) chain: u32,
+}
+
+impl Scan {
+    /// Reads frames from `bytes`, which end at the known end of the segment or at the end of the
+    /// file.
+    pub(super) fn read(
+        path: PathBuf,
+        bytes: &Bytes,
+        header: SegmentHeader,
+        salt: Salt,
+    ) -> Result<Self, StorageError> {
+        let chain = header.encode().1;
+        let mut scan = Self { path, header, frames: Vec::new(), end: SEGMENT_HEADER, chain };
+        while let Some((frame, payload)) = scan.next(bytes, salt) {
+            let Some(kind) = frame.kind else {
+                return Err(StorageError::Foreign { path: scan.path, reason: UNKNOWN.to_owned() });
+            };
+            let Some(record) = decode(kind, payload.clone()) else {
+                let reason = "a record with a correct checksum cannot be decoded";
+                return Err(corrupt(&scan.path, scan.end as u64, reason));
+            };
+            let offset = scan.end;
+            scan.end += FRAME_HEADER + payload.len().next_multiple_of(8);
+            scan.chain = frame.checksum;
+            scan.frames.push(Scanned { offset, frame, record });
+        }
+        Ok(scan)
+    }
+
+    /// The next frame, if it is valid and continues the chain.
+    fn next(&self, bytes: &Bytes, salt: Salt) -> Option<(FrameHeader, Bytes)> {
+        let frame = FrameHeader::parse(salt, bytes.get(self.end..)?)?;
+        if frame.kind.is_none() && zoo::has(Bug::UnknownFrameEndsLog) {
+            return None;
+        }
+        let in_order = match self.frames.last().map(|last| last.frame) {
+            None => frame.write == self.header.write,
+            Some(last) if last.left > 0 => frame.write == last.write && frame.left == last.left - 1,
+            Some(last) => Some(frame.write) == last.write.checked_add(1),
+        };
+        let continues = frame.generation == self.header.generation
+            && frame.begins == (frame.write == self.header.write)
+            && frame.previous == self.chain;
+        if !(in_order && continues || zoo::has(Bug::OldFrames)) {
+            return None;
+        }
+        let start = self.end.checked_add(FRAME_HEADER)?;
+        let end = start.checked_add(usize::try_from(frame.length).ok()?)?;
+        let payload = bytes.get(start..end)?;
+        frame.payload_matches(salt, payload).then(|| (frame, bytes.slice(start..end)))
+    }
+
+    /// Whether the first write of the segment, which holds its state, is complete.
+    pub(super) fn has_begun(&self) -> bool {
+        self.frames.iter().any(|f| f.frame.write == self.header.write && f.frame.left == 0)
+    }
+
+    /// The number of the damaged write, or of the next one if none is damaged.
+    pub(super) fn next_write(&self) -> u64 {
+        match self.frames.last().map(|last| last.frame) {
+            None => self.header.write,
+            Some(last) if last.left > 0 => last.write,
+            Some(last) => last.write.saturating_add(1),
+        }
+    }
+
+    /// Whether the bytes after the last valid frame look like the rest of an unfinished write.
+    pub(super) fn is_torn(&self, bytes: &[u8]) -> bool {
+        let unfinished = self.frames.last().is_none_or(|last| last.frame.left > 0);
+        let rest = bytes.get(self.end..).unwrap_or_default();
+        unfinished
+            || FrameHeader::resembles(rest, self.header.generation, self.next_write(), self.chain)
+    }
+}
+
+/// A summary of the valid frames that lie beyond the first invalid one, or in an unused file.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Strays {
+    /// The offset of the first frame that was written after the given write had been synced. Such a
+    /// frame belongs to a later write, or to a newer segment but not to its first write.
+    pub(super) later: Option<u64>,
+    /// The newest generation among these frames.
+    pub(super) generation: u64,
+}
+
+/// Searches every 8-byte boundary for valid frames of the segment `newest` (0: none) or a newer
+/// one.
+pub(super) fn strays(bytes: &[u8], from: usize, salt: Salt, newest: u64, write: u64) -> Strays {
+    let mut found = Strays::default();
+    for at in (from.next_multiple_of(8)..bytes.len()).step_by(8) {
+        let Some(frame) = bytes.get(at..).and_then(|rest| FrameHeader::parse(salt, rest)) else {
+            continue;
+        };
+        if frame.generation < newest {
+            continue;
+        }
+        found.generation = found.generation.max(frame.generation);
+        // A frame of a later write proves that `write` was synced. After a crash, a new segment may
+        // begin with a copy of the last write under the same number, so a frame of a newer segment
+        // is proof too, unless it belongs to that segment's first write.
+        let proves = frame.write > write || (frame.generation > newest && !frame.begins);
+        if proves && found.later.is_none() {
+            found.later = Some(at as u64);
+        }
+    }
+    found
+}

@@ -1,0 +1,245 @@
+//! Where the live bytes of a shared log are, and how they are read again.
+//!
+//! A [`Slot`] holds the checksum of its bytes, taken from memory when they were written or from a
+//! verified frame at a start. So a read needs no whole frame, and detects both damage and a file
+//! that was reused.
+
+use std::collections::VecDeque;
+use std::path::Path;
+use std::sync::Arc;
+
+use super::{corrupt, io_error};
+use crate::base::zoo::{self, Bug};
+use crate::error::StorageError;
+use crate::storage::log::shared::ReplicaId;
+use crate::storage::vfs::{OpenMode, Vfs, VfsFile, read_full};
+
+/// The bits of an address that hold the offset in a file. The others number the span, and wrap.
+const OFFSET_BITS: u32 = 40;
+/// What a slot weighs besides its bytes: its share of the header of an item. Without it, a log of
+/// empty entries would seem to be mostly garbage right after it was carried.
+const OVERHEAD: u64 = 8;
+/// Slots with at most this many bytes between them are read with one call.
+const MAX_GAP: u64 = 1 << 10;
+/// The most bytes that one call reads for several slots.
+const MAX_READ: u64 = 1 << 20;
+
+/// The place of an entry, a membership record or a snapshot file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Slot {
+    pub(super) address: u64,
+    pub(super) length: u32,
+    pub(super) checksum: u32,
+}
+
+impl Slot {
+    pub(super) fn offset(self) -> u64 {
+        self.address & ((1 << OFFSET_BITS) - 1)
+    }
+
+    fn end(self) -> u64 {
+        self.offset() + u64::from(self.length)
+    }
+
+    /// The address at which its span begins.
+    pub(super) fn base(self) -> u64 {
+        self.address - self.offset()
+    }
+
+    fn weight(self) -> u64 {
+        u64::from(self.length) + OVERHEAD
+    }
+}
+
+/// A segment that holds items.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Span {
+    /// The address of its first byte.
+    pub(super) base: u64,
+    pub(super) generation: u64,
+    pub(super) path: Arc<Path>,
+    /// The weight of the slots that point into it.
+    pub(super) live: u64,
+    /// The replicas that may have slots in it, so that carrying visits no others.
+    pub(super) replicas: VecDeque<ReplicaId>,
+}
+
+/// The spans of a log, oldest first.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(super) struct Spans {
+    pub(super) all: VecDeque<Span>,
+    /// The weight of all slots.
+    pub(super) live: u64,
+}
+
+impl Spans {
+    /// Makes this segment the newest span, unless it is already. Returns its base.
+    pub(super) fn enter(&mut self, generation: u64, path: &Path) -> u64 {
+        let base = match self.all.back_mut() {
+            Some(last) if last.generation == generation => return last.base,
+            Some(last) => {
+                last.replicas.shrink_to_fit();
+                last.base.wrapping_add(1 << OFFSET_BITS)
+            }
+            None => 0,
+        };
+        let (path, replicas) = (path.into(), VecDeque::new());
+        self.all.push_back(Span { base, generation, path, live: 0, replicas });
+        base
+    }
+
+    fn position(&self, slot: Slot) -> usize {
+        let first = self.all.front().map_or(0, |span| span.base);
+        (slot.base().wrapping_sub(first) >> OFFSET_BITS) as usize
+    }
+
+    /// Counts a slot as live, and returns its span.
+    pub(super) fn add(&mut self, slot: Slot) -> Option<&mut Span> {
+        let position = self.position(slot);
+        let span = self.all.get_mut(position)?;
+        span.live += slot.weight();
+        self.live += slot.weight();
+        Some(span)
+    }
+
+    pub(super) fn remove(&mut self, slot: Slot) {
+        let position = self.position(slot);
+        if let Some(span) = self.all.get_mut(position) {
+            span.live -= slot.weight();
+            self.live -= slot.weight();
+        }
+    }
+
+    /// Puts `new` into a place, and counts the change.
+    pub(super) fn replace(&mut self, place: &mut Option<Slot>, new: Option<Slot>) {
+        if let Some(slot) = new {
+            self.add(slot);
+        }
+        if let Some(old) = std::mem::replace(place, new) {
+            self.remove(old);
+        }
+    }
+
+    /// Forgets the oldest spans as long as nothing in them is live.
+    pub(super) fn trim(&mut self) {
+        while self.all.len() > 1 && self.all.front().is_some_and(|span| span.live == 0) {
+            self.all.pop_front();
+        }
+    }
+
+    /// The oldest span with live bytes. Valid after [`Spans::trim`].
+    pub(super) fn oldest(&self) -> Option<&Span> {
+        self.all.front().filter(|span| span.live > 0)
+    }
+
+    pub(super) fn of(&self, slot: Slot) -> Option<&Span> {
+        self.all.get(self.position(slot))
+    }
+
+    /// The paths of the spans, for a read on another thread.
+    pub(super) fn paths(&self) -> Self {
+        let copy = |s: &Span| Span { path: s.path.clone(), replicas: VecDeque::new(), ..*s };
+        Self { all: self.all.iter().map(copy).collect(), live: self.live }
+    }
+}
+
+/// Reads slots. It has at most one file open.
+#[derive(Debug)]
+pub(super) struct Reader<'a> {
+    vfs: &'a dyn Vfs,
+    spans: &'a Spans,
+    /// The open file, and the base of its span.
+    open: Option<(u64, Box<dyn VfsFile>)>,
+    scratch: Vec<u8>,
+    /// How many slots the last call of [`Reader::read`] has verified.
+    pub(super) verified: usize,
+}
+
+impl<'a> Reader<'a> {
+    pub(super) fn new(vfs: &'a dyn Vfs, spans: &'a Spans) -> Self {
+        Self { vfs, spans, open: None, scratch: Vec::new(), verified: 0 }
+    }
+
+    /// Appends the bytes of these slots to `out`. After an error, it has appended those of the
+    /// slots before the one that has failed.
+    pub(super) fn read(&mut self, slots: &[Slot], out: &mut Vec<u8>) -> Result<(), StorageError> {
+        self.verified = 0;
+        out.reserve_exact(slots.iter().map(|slot| slot.length as usize).sum());
+        let mut rest = slots;
+        while let Some(&first) = rest.first() {
+            let is_near = |pair: &&[Slot]| {
+                let (previous, next) = (pair[0], pair[1]);
+                next.base() == first.base()
+                    && (previous.end()..=previous.end() + MAX_GAP).contains(&next.offset())
+                    && next.end() - first.offset() <= MAX_READ
+            };
+            let near;
+            (near, rest) = rest.split_at(1 + rest.windows(2).take_while(is_near).count());
+            self.read_near(first, near, out)?;
+        }
+        Ok(())
+    }
+
+    /// The bytes of one slot, in a buffer of their own.
+    pub(super) fn blob(&mut self, slot: Option<Slot>) -> Result<Option<Vec<u8>>, StorageError> {
+        let Some(slot) = slot else { return Ok(None) };
+        let mut bytes = Vec::new();
+        self.read(&[slot], &mut bytes)?;
+        Ok(Some(bytes))
+    }
+
+    /// Asks the system to bring a whole span into its cache. Otherwise each slot in it might wait
+    /// for the disk.
+    pub(super) fn prefetch(&mut self, span: &Span) {
+        if let Ok(file) = Self::file(&mut self.open, self.vfs, span) {
+            file.prefetch(0..file.len().unwrap_or(0));
+        }
+    }
+
+    fn file<'f>(
+        open: &'f mut Option<(u64, Box<dyn VfsFile>)>,
+        vfs: &dyn Vfs,
+        span: &Span,
+    ) -> Result<&'f dyn VfsFile, StorageError> {
+        let kept = open.take().filter(|(base, _)| *base == span.base);
+        let file = match kept {
+            Some((_, file)) => file,
+            None => vfs
+                .open(&span.path, OpenMode::Read)
+                .map_err(|e| io_error("open segment", &span.path)(e))?,
+        };
+        Ok(&*open.insert((span.base, file)).1)
+    }
+
+    fn read_near(
+        &mut self,
+        first: Slot,
+        slots: &[Slot],
+        out: &mut Vec<u8>,
+    ) -> Result<(), StorageError> {
+        let span = self.spans.of(first);
+        let span =
+            span.ok_or_else(|| crate::storage::log::contract("a live record has no segment"))?;
+        let file = Self::file(&mut self.open, self.vfs, span)?;
+        let start = first.offset();
+        self.scratch.resize((slots.last().map_or(start, |last| last.end()) - start) as usize, 0);
+        let count = read_full(file, &mut self.scratch, start)
+            .map_err(|e| io_error("read segment", &span.path)(e))?;
+        for slot in slots {
+            let range = (slot.offset() - start) as usize..(slot.end() - start) as usize;
+            let is_intact = |bytes: &&[u8]| {
+                crc32fast::hash(bytes) == slot.checksum || zoo::has(Bug::SlotUnchecked)
+            };
+            let Some(bytes) = self.scratch[..count].get(range).filter(is_intact) else {
+                return Err(corrupt(
+                    &span.path,
+                    slot.offset(),
+                    "the checksum of a record is wrong",
+                ));
+            };
+            out.extend_from_slice(bytes);
+            self.verified += 1;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,103 @@
+//! Backups that are staged in the snapshot directory until the entry that restores them is applied
+//! (R27), and those that keep the state which a resync has replaced (R34).
+
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+
+use super::{SUFFIX, SnapshotDir, SnapshotWriter, recovery_point};
+use crate::error::StorageError;
+use crate::storage::snapshot::SnapshotReader;
+use crate::types::{BackupId, Index, SnapshotMeta};
+
+const PREFIX: &str = "backup-";
+/// No cleanup matches this prefix.
+const REPLACED_PREFIX: &str = "before-resync-";
+
+const REMEDY: &str = "Copy the backup that was restored to this path, and start the node again. \
+                      If other members run, the node can also join again with an empty data \
+                      directory and an empty Store";
+
+impl SnapshotDir {
+    pub(super) fn backup_path(&self, BackupId { membership, number }: BackupId) -> PathBuf {
+        self.shared.dir.join(format!("{PREFIX}{membership}-{number}{SUFFIX}"))
+    }
+
+    /// Makes a received file durable under the name of this backup.
+    ///
+    /// # Errors
+    /// As [`SnapshotWriter::finish`].
+    pub(crate) fn keep_backup(
+        &self,
+        backup: BackupId,
+        writer: SnapshotWriter,
+    ) -> Result<SnapshotMeta, StorageError> {
+        writer.finish_as(Some(self.backup_path(backup)))
+    }
+
+    /// Makes a copy of a snapshot durable as the backup of a state that a resync replaces. Returns
+    /// its path. `number` distinguishes concurrent resyncs.
+    ///
+    /// # Errors
+    /// As [`SnapshotWriter::finish`].
+    pub(crate) fn keep_replaced_state(
+        &self,
+        writer: SnapshotWriter,
+        number: u32,
+    ) -> Result<PathBuf, StorageError> {
+        let index = writer.meta.position.index;
+        let path = self.shared.dir.join(format!("{REPLACED_PREFIX}{index}-{number:08x}{SUFFIX}"));
+        match writer.finish_as(Some(path.clone())) {
+            Ok(_) => Ok(path),
+            // The file may have its name already, if only the sync of the directory has failed.
+            Err(error) => self.drop_replaced_state(&path).and(Err(error)),
+        }
+    }
+
+    /// Removes a file of [`SnapshotDir::keep_replaced_state`].
+    ///
+    /// # Errors
+    /// `Io`.
+    pub(crate) fn drop_replaced_state(&self, path: &Path) -> Result<(), StorageError> {
+        self.shared.remove(path)
+    }
+
+    /// Opens a backup, and checks all of it.
+    ///
+    /// # Errors
+    /// `Corrupt`, also if it is missing; `Io`; `Foreign`.
+    pub(crate) fn open_backup(&self, backup: BackupId) -> Result<SnapshotReader, StorageError> {
+        let opened = SnapshotReader::of_file(&*self.shared.vfs, &self.backup_path(backup), REMEDY);
+        opened.and_then(SnapshotReader::verified).map_err(|error| match &error {
+            StorageError::Io { source, .. } if source.kind() != ErrorKind::NotFound => error,
+            _ => recovery_point::with_remedy(error, REMEDY),
+        })
+    }
+
+    /// The free bytes on the disk, if they are known.
+    pub(crate) fn free_space(&self) -> Option<u64> {
+        self.shared.vfs.free_space(&self.shared.dir)
+    }
+
+    /// Removes one backup.
+    ///
+    /// # Errors
+    /// `Io`.
+    pub(crate) fn drop_backup(&self, backup: BackupId) -> Result<(), StorageError> {
+        self.shared.remove(&self.backup_path(backup))
+    }
+
+    /// Removes the backup files that were staged for a restore while the index of the membership
+    /// was less than `below`. If a crash brings one back, the next start removes it again.
+    ///
+    /// # Errors
+    /// `Io`.
+    pub(crate) fn drop_backups(&self, below: Index) -> Result<(), StorageError> {
+        let is_old = |name: &&String| membership_of(name).is_some_and(|index| index < below);
+        self.shared.remove_each(self.names()?.iter().filter(is_old))
+    }
+}
+
+fn membership_of(name: &str) -> Option<Index> {
+    let (membership, number) = name.strip_prefix(PREFIX)?.strip_suffix(SUFFIX)?.split_once('-')?;
+    number.parse::<u64>().and(membership.parse()).ok()
+}

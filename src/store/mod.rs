@@ -1,0 +1,492 @@
+//! [`Store`], the state machine that users implement, and the commands that it receives.
+//!
+//! How the library calls a Store:
+//! - One task owns the Store. It runs on the runtime that called `start`, `lead` or `join`, or on
+//!   its own thread if [`Store::blocks`] returns true.
+//! - Applies and restores run one at a time, in log order.
+//! - `query` runs between applies, concurrently with other queries.
+//! - `capture` and `digest` run between two log entries. Their views are read while applies
+//!   continue.
+//! - `belongs_to` runs first. If the log has never been compacted, a Store without
+//!   [`Store::applied`] is then captured, to check that it holds the initial state of the cluster.
+//! - Within one run, no entry is applied twice. After a restart, the entries above the newest
+//!   snapshot are applied again, except those that [`Store::applied`] covers.
+//! - After a failure or a panic in an apply, restore or sync, the Store is not called again in that
+//!   run. The exception is a failed restore of the initial state: the Store is then captured, to
+//!   check that it is unchanged.
+
+pub(crate) mod cursor;
+pub(crate) mod digest;
+pub(crate) mod durable;
+pub(crate) mod feed;
+pub(crate) mod idempotency;
+pub(crate) mod skipping;
+pub(crate) mod stream;
+pub(crate) mod token;
+pub(crate) mod wake;
+
+use std::panic::AssertUnwindSafe;
+use std::time::{Duration, SystemTime};
+
+use async_trait::async_trait;
+use futures::FutureExt;
+
+use crate::base::protocol::NEWEST;
+use crate::error::{Error, Result};
+use crate::types::{Incarnation, Index, Term};
+use digest::{DigestView, Internals};
+use skipping::Handling;
+use stream::{Capture, Missing, Snapshot};
+use token::Token;
+
+/// A committed command, as [`Store::apply_batch`] receives it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Committed<'a> {
+    /// Index of its log entry. Several commands can share an entry: see [`Context::index`].
+    pub index: Index,
+    /// The bytes given to `Mailbox::propose`.
+    pub data: &'a [u8],
+}
+
+/// A committed command, with its position in the log, its timestamp and its idempotency key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Command<'a> {
+    /// The bytes given to `Mailbox::propose`.
+    pub data: &'a [u8],
+    /// Its position in the log, and the agreed time.
+    pub context: Context,
+    /// The idempotency key given to [`Mailbox::propose_once`](crate::Mailbox::propose_once). Only a
+    /// Store that persists its own state receives it: see [`Store::remembers_answers`].
+    pub key: Option<&'a [u8]>,
+    /// For a client's command, an index that was committed before its first attempt. Otherwise 0.
+    pub(crate) since: Index,
+    pub(crate) handling: Handling,
+    /// Its position in an entry that is skipped in part or split, from 1. Otherwise 0.
+    pub(crate) position: u32,
+    /// It has no data, and only brings the agreed time to a typed layer whose deadline is due.
+    pub(crate) is_no_op: bool,
+}
+
+impl<'a> Command<'a> {
+    /// Creates a command, for testing a Store.
+    pub fn new(data: &'a [u8], context: Context) -> Self {
+        let handling = Handling::Batched;
+        Self { data, context, key: None, since: 0, handling, position: 0, is_no_op: false }
+    }
+
+    /// Adds an idempotency key.
+    #[must_use]
+    pub fn with_key(self, key: &'a [u8]) -> Self {
+        Self { key: Some(key), ..self }
+    }
+
+    fn committed(&self) -> Committed<'a> {
+        Committed { index: self.context.index, data: self.data }
+    }
+}
+
+/// Metadata of a command that is identical on every replica. Use its time instead of the system
+/// clock. The contexts of one log entry are equal, although their tokens differ.
+#[derive(Clone, Copy, Debug, Eq)]
+#[non_exhaustive]
+pub struct Context {
+    /// Index of the log entry. Several commands can share an entry, and a batch does not end in the
+    /// middle of one, unless [`Store::allows_split_entries`].
+    pub index: Index,
+    /// The term in which the entry was appended.
+    pub term: Term,
+    /// The agreed time at which the leader appended the entry, with millisecond precision. It is
+    /// the leader's clock, kept within 250 ms of the time that a quorum of the voters has reached.
+    ///
+    /// It never goes back, except through [`Mailbox::reset_time`](crate::Mailbox::reset_time) or in
+    /// a cluster that was bootstrapped from a backup. It is `UNIX_EPOCH` while the cluster uses
+    /// protocol version 1.
+    pub time: SystemTime,
+    /// The protocol version that the entry was written with.
+    pub(crate) protocol: u32,
+    /// As [`Token::offset`].
+    pub(crate) offset: u32,
+}
+
+impl PartialEq for Context {
+    fn eq(&self, other: &Self) -> bool {
+        let entry = |c: &Self| (c.index, c.term, c.time, c.protocol);
+        entry(self) == entry(other)
+    }
+}
+
+impl Context {
+    /// Creates a context, for testing a Store. Its token grows with `index`, and its seed depends
+    /// on both arguments.
+    pub fn new(index: Index, time: SystemTime) -> Self {
+        Self { index, term: 1, time, protocol: NEWEST, offset: 1 }
+    }
+
+    /// Identifies this command or wake. It is greater than every earlier token, also after a backup
+    /// was restored or the cluster was recovered, which a counter in the state is not.
+    pub fn token(&self) -> Token {
+        Token { term: self.term, index: self.index, offset: self.offset }
+    }
+
+    /// A seed for the random numbers of this command or wake. **It is no secret**: it is computed
+    /// from the token and the time. Put passwords and session keys into the command instead.
+    #[doc(alias = "random")]
+    pub fn seed(&self) -> u64 {
+        token::seed(self.token(), self.millis())
+    }
+
+    /// The agreed time in milliseconds since 1970.
+    pub(crate) fn millis(&self) -> u64 {
+        self.time.duration_since(SystemTime::UNIX_EPOCH).map_or(0, |time| time.as_millis() as u64)
+    }
+
+    /// The context of the first command of an entry.
+    pub(crate) fn at(index: Index, term: Term, millis: u64) -> Self {
+        Self::of(Token { term, index, offset: 1 }, millis)
+    }
+
+    pub(crate) fn of(Token { term, index, offset }: Token, millis: u64) -> Self {
+        let time = SystemTime::UNIX_EPOCH.checked_add(Duration::from_millis(millis));
+        Self { index, term, time: time.unwrap_or(SystemTime::UNIX_EPOCH), protocol: NEWEST, offset }
+    }
+}
+
+/// A replicated state machine that works with bytes. If the state fits in memory and implements
+/// serde's traits, `StateMachine` is simpler.
+///
+/// `apply` must be deterministic: every replica applies the same commands in the same order, and
+/// must reach the same state and the same replies.
+///
+/// Errors are of two kinds:
+/// - A *rejection* is a normal reply to the proposer, and the command counts as applied. Return
+///   [`Error::reject`], or use `?` on a `String`, `&str` or `bincode::Error`.
+/// - A *fatal* error means that this replica is broken, and stops the node. Return
+///   [`Error::fatal`], or use `?` on a `std::io::Error`, a boxed error, or a `bincode::Error` that
+///   wraps a disk error. A panic is caught and has the same effect.
+///
+/// Implement `query`, and one method of each of these pairs:
+///
+/// | simple | when you need more |
+/// | --- | --- |
+/// | [`apply`](Self::apply): one command | [`apply_commands`](Self::apply_commands): many, with index and agreed time |
+/// | [`snapshot`](Self::snapshot): all bytes in memory | [`capture`](Self::capture): piece by piece |
+/// | [`restore`](Self::restore): all bytes in memory | [`restore_from`](Self::restore_from): piece by piece |
+///
+/// If your state is in a database, implement [`DurableStore`](crate::DurableStore) instead.
+#[doc(alias = "FSM")]
+#[async_trait]
+pub trait Store: Send + Sync + 'static {
+    /// Applies one command, and returns the reply for its proposer. The call is never cancelled and
+    /// has no timeout.
+    ///
+    /// **Change only the state.** Every replica applies the command, and applies it again when it
+    /// replays the log after a restart, but not when it restores a snapshot instead. So a side
+    /// effect, such as sending a message, may happen on a node once, many times or never.
+    ///
+    /// **Do not propose or read through this node's [`Mailbox`](crate::Mailbox).** Such a call
+    /// would wait for `apply` to return, so it fails at once with [`Error::Reentrant`]. If `apply`
+    /// awaits a task or thread that makes the call, it blocks until the call times out.
+    ///
+    /// # Errors
+    /// A rejection ([`Error::reject`]) goes to the proposer. Any other error stops this node.
+    async fn apply(&mut self, message: &[u8]) -> Result<Vec<u8>> {
+        let _ = message;
+        Err(Error::fatal(Missing::APPLY))
+    }
+
+    /// Answers a query from the current state. It runs concurrently with other queries, and is
+    /// cancelled after `Config::request_timeout`.
+    ///
+    /// # Errors
+    /// An error is returned to the caller of the query.
+    async fn query(&self, query: &[u8]) -> Result<Vec<u8>>;
+
+    /// Returns the whole state as of the last applied command. Not called if the Store implements
+    /// [`Store::capture`].
+    ///
+    /// # Errors
+    /// An error is logged, and the snapshot is retried later.
+    async fn snapshot(&self) -> Result<Vec<u8>> {
+        Err(Error::fatal(Missing::CAPTURE))
+    }
+
+    /// Replaces the whole state with a snapshot. Not called if the Store implements
+    /// [`Store::restore_from`].
+    ///
+    /// # Errors
+    /// An error stops this node. The next start restores the snapshot again.
+    async fn restore(&mut self, snapshot: &[u8]) -> Result<()> {
+        let _ = snapshot;
+        Err(Error::fatal(Missing::RESTORE))
+    }
+
+    /// Returns a frozen view of the whole state as of the last applied command. It must be quick,
+    /// because it blocks applies; the library writes the view to a file later, while applies
+    /// continue. The default calls [`Store::snapshot`].
+    ///
+    /// # Errors
+    /// An error is logged, and the snapshot is retried later.
+    async fn capture(&self) -> Result<Capture> {
+        Ok(self.snapshot().await?.into())
+    }
+
+    /// Replaces the whole state with a snapshot that is read as a stream. The default reads it into
+    /// memory and calls [`Store::restore`]. Reading blocks on the disk: see [`Store::blocks`].
+    ///
+    /// # Errors
+    /// An error stops this node. The next start restores the snapshot again.
+    async fn restore_from(&mut self, snapshot: &mut Snapshot) -> Result<()> {
+        let bytes = snapshot.read_all().await?;
+        self.restore(&bytes).await
+    }
+
+    /// Returns a frozen view of the whole state for a comparison with the other replicas
+    /// ([`Mailbox::compare`](crate::Mailbox::compare)). It must be quick, because it blocks
+    /// applies. The default returns `None`, and this Store is left out.
+    ///
+    /// If equal states always write equal snapshots, this is
+    /// `Ok(Some(self.capture().await?.into()))`. When a new version of your program feeds other
+    /// bytes for the same state, raise [`Config::program_version`](crate::Config::program_version).
+    ///
+    /// # Errors
+    /// An error leaves this node out of the comparison, and shows in its health.
+    #[doc(alias = "checksum", alias = "hash")]
+    async fn digest(&self) -> Result<Option<DigestView>> {
+        Ok(None)
+    }
+
+    /// Whether every replica gives the same reply to a command, byte for byte. If true, replicas
+    /// compare their replies as they go, and name the first entry at which they differ. The text of
+    /// a rejection is not compared. The default is false. Called once, at the start.
+    fn replies_are_comparable(&self) -> bool {
+        false
+    }
+
+    /// Whether the commands of one entry may come in separate calls of [`Store::apply_commands`].
+    /// After the Store has failed at an entry, the next start then passes them one at a time, to
+    /// name the cause, so that `Config::skip_apply` loses only that command. The default is false.
+    ///
+    /// Return true only if no result depends on a command's position in its batch, or on an index
+    /// coming only once. A Store that implements [`Store::applied`] must return false; one that
+    /// implements [`Store::apply`] does not need it.
+    fn allows_split_entries(&self) -> bool {
+        false
+    }
+
+    /// Only the library's own adapters implement this.
+    #[doc(hidden)]
+    fn internals(&self) -> Option<&dyn Internals> {
+        None
+    }
+
+    /// Only `Durable` implements this: how many commands of the entry after [`Store::applied`] are
+    /// in the state. None if the Store cannot record that.
+    #[doc(hidden)]
+    fn applied_commands(&self) -> Option<u32> {
+        None
+    }
+
+    /// Applies a batch in order, and returns one reply for each command. It may return fewer only
+    /// if the last is a fatal error. The default calls [`Store::apply_batch`]. The rules of
+    /// [`Store::apply`] hold.
+    async fn apply_commands(&mut self, batch: &[Command<'_>]) -> Vec<Result<Vec<u8>>> {
+        match batch {
+            [lone] => self.apply_batch(&[lone.committed()]).await,
+            _ => self.apply_batch(&Vec::from_iter(batch.iter().map(Command::committed))).await,
+        }
+    }
+
+    /// Like [`Store::apply_commands`], without the agreed time and the keys. The default calls
+    /// [`Store::apply`] for each command.
+    async fn apply_batch(&mut self, batch: &[Committed<'_>]) -> Vec<Result<Vec<u8>>> {
+        let mut replies = Vec::with_capacity(batch.len());
+        for proposal in batch {
+            let reply = AssertUnwindSafe(self.apply(proposal.data)).catch_unwind().await;
+            let reply = reply.unwrap_or_else(|panic| Err(Panicked::error(&*panic)));
+            let stop = !matches!(reply, Ok(_) | Err(Error::Rejected(_)));
+            replies.push(reply);
+            if stop {
+                break;
+            }
+        }
+        replies
+    }
+
+    /// For a Store that persists its own state: the last log index whose effect is on its disk, or
+    /// `Some(0)` while it is empty. Entries up to that index are not applied again. Such a Store
+    /// implements [`Store::apply_commands`] or [`Store::apply_batch`], and writes each batch and
+    /// its last index atomically. The default, `None`, means that the state is in memory and is
+    /// rebuilt from the snapshot and the log.
+    ///
+    /// **A Store that keeps its state on disk must implement this.** Otherwise every start replays
+    /// the log on top of what the disk holds. Where it can, the node resets such a Store to its
+    /// initial state and logs a warning; `raftline::testing::store_suite` detects the mistake.
+    ///
+    /// The index refers to the log in this node's data directory: the start is refused if it is
+    /// beyond the end of that log. After a restore it must be the index of the snapshot, so either
+    /// store it in the snapshot or take it from [`Snapshot::index`]. For backups, see
+    /// [`Store::restores_at_any_index`].
+    fn applied(&self) -> Option<Index> {
+        None
+    }
+
+    /// For a Store that persists its own state: syncs the current state to disk, with `index` as
+    /// its [`Store::applied`], and returns true. The library then compacts the log without a
+    /// snapshot, so the Store holds the only copy of this node's state. The default returns false,
+    /// and the library takes periodic snapshots. No command is applied during the call.
+    ///
+    /// # Errors
+    /// An error stops this node.
+    async fn sync_through(&mut self, index: Index) -> Result<bool> {
+        let _ = index;
+        Ok(false)
+    }
+
+    /// Whether this Store can restore a backup, whose state was captured at another index than the
+    /// one that it is restored at ([`Mailbox::restore`](crate::Mailbox::restore)). The default is
+    /// true if the state is in memory. A Store that persists its own state may return true if it
+    /// restores atomically and takes its [`Store::applied`] from [`Snapshot::index`].
+    fn restores_at_any_index(&self) -> bool {
+        self.applied().is_none()
+    }
+
+    /// Whether this Store supports idempotency keys
+    /// ([`Mailbox::propose_once`](crate::Mailbox::propose_once)).
+    ///
+    /// If the state is in memory, the library caches the replies, the Store never sees a key, and
+    /// the default is true. For a Store that persists its own state, the default is false. To
+    /// return true, it must look up [`Command::key`] first, and for a known key change nothing and
+    /// return the stored reply. It stores each new reply in the transaction that applies the
+    /// command, and includes the replies in its snapshots.
+    ///
+    /// If you add this to a running cluster, also raise
+    /// [`Config::program_version`](crate::Config::program_version): commands with a key then wait
+    /// until every member runs the new program.
+    #[doc(alias = "idempotency")]
+    fn remembers_answers(&self) -> bool {
+        self.applied().is_none()
+    }
+
+    /// Whether a command has the same bytes each time that it is retried with its idempotency key.
+    /// If true, the default, the library rejects a known key that comes with other bytes. Return
+    /// false if a command has several encodings, for example because it contains a `HashMap`.
+    fn repeats_are_equal(&self) -> bool {
+        true
+    }
+
+    /// Passes the id of this node's data directory. Called once at each start, before the Store is
+    /// changed. A Store that persists its own state stores the id with [`Store::applied`] and
+    /// refuses any other, because an index is only valid for one log.
+    ///
+    /// # Errors
+    /// Return an error if the state was written with another data directory. The start then fails.
+    async fn belongs_to(&mut self, directory: Incarnation) -> Result<()> {
+        let _ = directory;
+        Ok(())
+    }
+
+    /// Whether the methods of this Store block their thread, for example on files, a database or
+    /// contended locks. If true, the library calls them on a dedicated thread, or in a node with
+    /// many groups on any thread of a pool. If false, the default, they run on the runtime that
+    /// started the node, where a blocking call delays your own tasks. [`Store::applied`],
+    /// [`Store::check`] and this method must never block.
+    fn blocks(&self) -> bool {
+        false
+    }
+
+    /// For a Store that persists its own state: a file or directory on the disk that it writes to.
+    /// The node refuses writes before that disk is full (`Config::disk_reserve`). Called once, at
+    /// the start. With `None`, the default, the node watches the disk of its data directory.
+    fn disk_path(&self) -> Option<std::path::PathBuf> {
+        None
+    }
+
+    /// Validates a command on the proposing node, before it enters the log. It runs in the caller's
+    /// task and has no access to the state; checks that depend on the state belong in
+    /// [`Store::apply`].
+    ///
+    /// # Errors
+    /// The error is returned to the caller, and nothing is appended.
+    fn check(message: &[u8]) -> Result<()>
+    where
+        Self: Sized,
+    {
+        let _ = message;
+        Ok(())
+    }
+
+    /// Checks that [`Store::restore_from`] could read this snapshot, without changing any state.
+    /// The default accepts everything.
+    ///
+    /// The library calls it for each snapshot that this node takes, before the log is compacted
+    /// behind it, and for a backup before [`Mailbox::restore`](crate::Mailbox::restore) replaces
+    /// the state. It runs on a thread that may block, concurrently with the other methods.
+    ///
+    /// # Errors
+    /// A snapshot is discarded: the log stays, and the node's health shows the error. A backup is
+    /// refused. A panic has the same effect.
+    fn check_snapshot(snapshot: &mut Snapshot) -> Result<()>
+    where
+        Self: Sized,
+    {
+        let _ = snapshot;
+        Ok(())
+    }
+}
+
+/// [`Store::check_snapshot`] for the body of a snapshot file. It may block, and does not panic.
+pub(crate) type SnapshotCheck = fn(&mut Snapshot) -> Result<()>;
+
+/// The remedy for a command that makes the Store panic or fail.
+pub(crate) const SKIP_REMEDY: &str = "Fix the Store and restart. Only if the command itself is the cause, not a disk \
+    or another resource, and no replica has applied it: list this index in Config::skip_apply on every node, \
+    and restart them all. `raftctl entries` shows the entry";
+
+/// A panic in `apply`, returned in place of the reply to the command that caused it.
+#[derive(Debug, thiserror::Error)]
+#[error("apply panicked: {0}")]
+pub(crate) struct Panicked(String);
+
+impl Panicked {
+    pub(crate) fn error(panic: &(dyn std::any::Any + Send)) -> Error {
+        Error::fatal(Self(panic_text(panic)))
+    }
+}
+
+/// The message of a panic.
+pub(crate) fn panic_text(panic: &(dyn std::any::Any + Send)) -> String {
+    panic
+        .downcast_ref::<&str>()
+        .map(|s| (*s).to_owned())
+        .or_else(|| panic.downcast_ref::<String>().cloned())
+        .unwrap_or_else(|| "a panic with no message".to_owned())
+}
+
+/// The Store of [`Raft::election`](crate::Raft::election). It rejects all commands and queries
+/// before anything is appended, and its snapshots are empty.
+#[async_trait]
+impl Store for () {
+    async fn apply(&mut self, _message: &[u8]) -> Result<Vec<u8>> {
+        Err(Error::rejected(NO_STORE))
+    }
+
+    async fn query(&self, _query: &[u8]) -> Result<Vec<u8>> {
+        Err(Error::rejected(NO_STORE))
+    }
+
+    async fn snapshot(&self) -> Result<Vec<u8>> {
+        Ok(Vec::new())
+    }
+
+    async fn restore(&mut self, _snapshot: &[u8]) -> Result<()> {
+        Ok(())
+    }
+
+    fn check(_message: &[u8]) -> Result<()> {
+        Err(Error::rejected(NO_STORE))
+    }
+}
+
+const NO_STORE: &str = "this node only takes part in elections and has no Store: to use commands \
+    and queries, pass a Store to Raft::new";
