@@ -11,7 +11,7 @@ use std::time::Duration;
 use super::catalogue::propose;
 use super::group::{Group, Target};
 use super::names;
-use super::shared::Shared;
+use super::shared::GroupsState;
 use crate::base::lock::lock;
 use crate::call::reply::clock;
 use crate::call::retry::Retry;
@@ -53,7 +53,7 @@ impl<T> fmt::Debug for Kind<T> {
 }
 
 impl<T> Kind<T> {
-    pub(super) fn new(shared: Arc<Shared>, name: &str, check: Check) -> Self {
+    pub(super) fn new(shared: Arc<GroupsState>, name: &str, check: Check) -> Self {
         Self { kind: Untyped::new(shared, name, check), state: PhantomData }
     }
 
@@ -164,14 +164,14 @@ impl<T> Shards<T> {
 /// A kind without the type of its state, so that its code is built only once.
 #[derive(Clone)]
 pub(super) struct Untyped {
-    pub(super) shared: Arc<Shared>,
+    pub(super) shared: Arc<GroupsState>,
     pub(super) name: Arc<str>,
     check: Check,
     pub(super) timeout: Duration,
 }
 
 impl Untyped {
-    pub(super) fn new(shared: Arc<Shared>, name: &str, check: Check) -> Self {
+    pub(super) fn new(shared: Arc<GroupsState>, name: &str, check: Check) -> Self {
         let timeout = shared.config.request_timeout;
         Self { shared, name: name.into(), check, timeout }
     }
@@ -276,7 +276,7 @@ impl Untyped {
     /// Gives the nodes that have just joined a moment to report their zones. Otherwise the first
     /// groups of a cluster would have to be moved.
     async fn await_zones(&self, longest: Duration) {
-        let Shared { hub, catalogue, settings, config, .. } = &*self.shared;
+        let GroupsState { hub, catalogue, settings, config, .. } = &*self.shared;
         if settings.get().is_some_and(|settings| !settings.zone.is_empty()) {
             let is_due = |node: &NodeRecord| node.zone.is_none() && hub.hears(node.raft_id);
             let (waits, mut versions) =
@@ -287,7 +287,7 @@ impl Untyped {
     }
 
     fn creation(&self, name: &str, shards: u32) -> Result<Create> {
-        let Shared { hub, settings, .. } = &*self.shared;
+        let GroupsState { hub, settings, .. } = &*self.shared;
         let (settings, view) = (settings.get().ok_or(Error::ShuttingDown)?, hub.host.view());
         let others = view.peers().into_iter().flat_map(|peers| peers.others);
         Ok(Create {

@@ -93,7 +93,7 @@ use factory::{Opener, Stores, Typed};
 pub use factory::{Replica, StoreFactory};
 pub use group::{Group, Raw};
 pub use kind::{Kind, Shards};
-use shared::{Settings, Shared};
+use shared::{GroupsState, Settings};
 pub use stats::Stats;
 
 /// A node that runs many groups, and is about to start.
@@ -103,7 +103,7 @@ pub use stats::Stats;
 #[doc(alias = "MultiRaft", alias = "sharding")]
 pub struct Groups {
     raft: Raft<CatalogueStore>,
-    shared: Arc<Shared>,
+    shared: Arc<GroupsState>,
     settings: Settings,
     /// They close with the node, although handles outlive it.
     databases: Vec<Arc<database::Access>>,
@@ -155,7 +155,7 @@ impl Groups {
         )?;
         let (root, token) = (raft.mailbox(), random_number()?);
         let hub = Hub::new(&root.group, token);
-        let shared = Arc::new(Shared::new(hub, root, catalogue, config, token));
+        let shared = Arc::new(GroupsState::new(hub, root, catalogue, config, token));
         let settings = Settings::new(raft.vfs());
         Ok(Self { raft, shared, settings, databases: Vec::new(), mistake: None })
     }

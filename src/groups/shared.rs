@@ -55,7 +55,7 @@ struct Arrivals {
     failed: BTreeMap<GroupId, oneshot::Sender<Vec<Index>>>,
 }
 
-pub(super) struct Shared {
+pub(super) struct GroupsState {
     pub(super) hub: Arc<Hub>,
     /// The handle of group 0.
     pub(super) root: Mailbox,
@@ -78,7 +78,7 @@ pub(super) struct Shared {
     arrivals: Mutex<Arrivals>,
 }
 
-impl Shared {
+impl GroupsState {
     pub(super) fn new(
         hub: Arc<Hub>,
         root: Mailbox,
@@ -192,7 +192,7 @@ impl Shared {
         arrivals.waiting.remove(&group);
     }
 
-    /// The replica of this group has failed. Returns the way in which [`Shared::retry`] reaches it.
+    /// The replica of this group has failed. Returns the way in which [`GroupsState::retry`] reaches it.
     pub(super) fn give_up(&self, group: GroupId) -> oneshot::Receiver<Vec<Index>> {
         let (mut arrivals, (retry, retried)) = (lock(&self.arrivals), oneshot::channel());
         arrivals.failed.insert(group, retry);

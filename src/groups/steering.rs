@@ -9,7 +9,7 @@ use tokio::time::sleep;
 
 use super::catalogue::propose;
 use super::conditions::Patience;
-use super::shared::{Settings, Shared};
+use super::shared::{GroupsState, Settings};
 use crate::consensus::multi_raft::catalogue::Catalogue;
 use crate::consensus::multi_raft::catalogue::records::{Command, Entry, Zone};
 use crate::consensus::multi_raft::planner::{self, MAX_MOVES, Situation};
@@ -22,7 +22,7 @@ use crate::types::RaftId;
 /// A move is overdue after this many election timeouts.
 const OVERDUE_TIMEOUTS: u32 = 60;
 
-impl Shared {
+impl GroupsState {
     /// The input of the planner on this node.
     pub(super) fn situation(&self) -> Situation {
         let max_replicas = self.settings.get().map_or(0, |settings| settings.max_replicas);
@@ -54,7 +54,7 @@ pub(super) fn unreported(
     }
 }
 
-pub(super) async fn run(shared: &Arc<Shared>, settings: &Settings) -> Infallible {
+pub(super) async fn run(shared: &Arc<GroupsState>, settings: &Settings) -> Infallible {
     tokio::select! {
         biased;
         never = watch_nodes(shared, settings) => never,
@@ -63,8 +63,8 @@ pub(super) async fn run(shared: &Arc<Shared>, settings: &Settings) -> Infallible
     }
 }
 
-async fn watch_nodes(shared: &Shared, settings: &Settings) -> Infallible {
-    let Shared { hub, catalogue, config, conditions, .. } = shared;
+async fn watch_nodes(shared: &GroupsState, settings: &Settings) -> Infallible {
+    let GroupsState { hub, catalogue, config, conditions, .. } = shared;
     let steady_after = config.election_timeout() * STEADY_TIMEOUTS;
     let patience = Patience { steady_after, repair_after: settings.repair_after };
     loop {
@@ -78,7 +78,7 @@ async fn watch_nodes(shared: &Shared, settings: &Settings) -> Infallible {
     }
 }
 
-async fn report_zone(shared: &Shared, settings: &Settings) -> Infallible {
+async fn report_zone(shared: &GroupsState, settings: &Settings) -> Infallible {
     let (node, mut versions) = (shared.node(), shared.catalogue.watch());
     let is_due = |catalogue: &Catalogue| {
         catalogue.nodes().any(|n| n.raft_id == node && n.zone.as_ref() != Some(&settings.zone))
@@ -97,8 +97,8 @@ async fn report_zone(shared: &Shared, settings: &Settings) -> Infallible {
     }
 }
 
-async fn lead(shared: &Arc<Shared>) -> Infallible {
-    let Shared { hub, root, catalogue, config, .. } = &**shared;
+async fn lead(shared: &Arc<GroupsState>) -> Infallible {
+    let GroupsState { hub, root, catalogue, config, .. } = &**shared;
     let mut planned = None;
     loop {
         if root.group.leads() {
@@ -123,7 +123,7 @@ async fn lead(shared: &Arc<Shared>) -> Infallible {
 }
 
 /// Runs the planner once, and proposes its steps.
-async fn steer(shared: &Arc<Shared>, situation: Situation) -> Result<()> {
+async fn steer(shared: &Arc<GroupsState>, situation: Situation) -> Result<()> {
     let local = shared.catalogue.clone();
     // It visits every group, which takes too long for an async task.
     let (plan, problems) = blocking(move || {

@@ -33,7 +33,7 @@ use crate::error::{Error, Result, legacy};
 use crate::runtime::driver::applier::reentry;
 use crate::runtime::driver::reachability::failure_period;
 use crate::runtime::driver::replica_handle::outcomes::Path;
-use crate::runtime::driver::replica_handle::{Group, KeyTracking};
+use crate::runtime::driver::replica_handle::{KeyTracking, ReplicaHandle};
 use crate::runtime::driver::spans;
 use crate::runtime::host::Phase;
 use crate::status::alarm::Kind;
@@ -89,14 +89,14 @@ impl From<Applied> for Answer {
 /// the error, and would wait forever.
 #[derive(Clone, Debug)]
 pub struct Mailbox {
-    pub(crate) group: Arc<Group>,
+    pub(crate) group: Arc<ReplicaHandle>,
     pub(crate) timeout: Duration,
     /// Counts the requests of clients outside the cluster. None for the program's own handles.
     share: Option<Admission>,
 }
 
 impl Mailbox {
-    pub(crate) fn new(group: Arc<Group>) -> Self {
+    pub(crate) fn new(group: Arc<ReplicaHandle>) -> Self {
         let timeout = group.host.config.request_timeout;
         Self { group, timeout, share: None }
     }

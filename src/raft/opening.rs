@@ -18,7 +18,7 @@ use crate::error::{Error, Result};
 use crate::offline;
 use crate::runtime::driver::applier::notes::Notes;
 use crate::runtime::driver::data_dir::{Opened, Storage};
-use crate::runtime::driver::replica_handle::{Group, Lifetime};
+use crate::runtime::driver::replica_handle::{Lifetime, ReplicaHandle};
 use crate::runtime::host::Host;
 use crate::storage::log::LogStorage;
 use crate::storage::log::memory::MemoryLog;
@@ -186,7 +186,7 @@ pub(super) fn open(
 /// Returns a function that gives the data directory of a removed member a new identity, so that it
 /// can join again, and reopens it (R25).
 pub(super) fn reopen(
-    group: Arc<Group>,
+    group: Arc<ReplicaHandle>,
     vfs: Arc<dyn Vfs>,
     given: Given,
 ) -> impl FnOnce(Opened, Identity) -> Result<Opened> {

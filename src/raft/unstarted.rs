@@ -32,7 +32,7 @@ use crate::runtime::driver::applier::notes::Notes;
 use crate::runtime::driver::applier::thread::lend;
 use crate::runtime::driver::applier::{Origin, reentry};
 use crate::runtime::driver::data_dir::{Opened, blocking};
-use crate::runtime::driver::replica_handle::{Group, KeyTracking};
+use crate::runtime::driver::replica_handle::{KeyTracking, ReplicaHandle};
 use crate::runtime::driver::requests::handler::PeerHandler;
 use crate::runtime::driver::{self, AbortOnDrop, Driver};
 use crate::runtime::host::{Host, Phase};
@@ -143,7 +143,8 @@ impl Unstarted {
         program: Program,
     ) -> Self {
         let Program { store, check, check_snapshot, logger, config } = program;
-        let mut group = Group::new(Host::new(config.effective(), logger::harmless(logger)), check);
+        let mut group =
+            ReplicaHandle::new(Host::new(config.effective(), logger::harmless(logger)), check);
         group.check_snapshot = check_snapshot;
         let store = IdempotentStore::new(store, group.feed.clone());
         group.key_tracking = KeyTracking::of(&store);

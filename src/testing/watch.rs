@@ -26,10 +26,10 @@ const MOST_BYTES: usize = 4096;
 
 /// The current Store call, shared between the worker thread and the watchdog.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Calls(Arc<Shared>);
+pub(super) struct Calls(Arc<CallState>);
 
 #[derive(Debug, Default)]
-struct Shared {
+struct CallState {
     /// How many times a call has begun or ended. The number is odd while a call is running.
     turns: AtomicU64,
     call: Mutex<Call>,

@@ -20,7 +20,7 @@ use crate::call::retry::Retry;
 use crate::consensus::replica::outcomes;
 use crate::error::{Error, Leader, Result, legacy};
 use crate::runtime::driver::data_dir::random_number;
-use crate::runtime::driver::replica_handle::Group;
+use crate::runtime::driver::replica_handle::ReplicaHandle;
 use crate::types::{Index, Member, Membership, SnapshotMeta};
 
 /// Returns true once the caller no longer waits.
@@ -32,7 +32,7 @@ const ELECTIONS: u32 = 10;
 
 /// One attempt to restore a backup. It runs in the node's runtime.
 pub(crate) struct Restore {
-    group: Arc<Group>,
+    group: Arc<ReplicaHandle>,
     membership: Membership,
     number: u64,
     /// Whether a member has refused a step for lack of disk space.
@@ -42,7 +42,7 @@ pub(crate) struct Restore {
 impl Restore {
     /// # Errors
     /// `Membership` if a member has no data directory yet.
-    pub(crate) fn new(group: Arc<Group>) -> Result<Self> {
+    pub(crate) fn new(group: Arc<ReplicaHandle>) -> Result<Self> {
         let membership = group.host.view().membership.clone().ok_or(Error::NoLeader)?;
         if let Some(Member { node_id, .. }) = membership.members.iter().find(|m| !m.has_joined()) {
             return Err(Error::Membership(format!(

@@ -12,7 +12,7 @@ use tokio::runtime::Handle;
 use crate::base::tasks;
 use crate::error::{Error, Result, StorageError};
 use crate::runtime::driver::data_dir::blocking;
-use crate::runtime::driver::replica_handle::Group;
+use crate::runtime::driver::replica_handle::ReplicaHandle;
 use crate::runtime::host::Phase;
 use crate::storage::snapshot::SnapshotReader;
 use crate::storage::snapshot::dir::{SnapshotDir, SnapshotWriter};
@@ -30,7 +30,7 @@ pub(super) fn chunks(reader: SnapshotReader, size: usize) -> SnapshotStream {
 
 /// Runs an operation on the snapshot directory.
 pub(super) async fn on_disk<T: Send + 'static>(
-    group: &Arc<Group>,
+    group: &Arc<ReplicaHandle>,
     work: impl FnOnce(&SnapshotDir) -> Result<T, StorageError> + Send + 'static,
 ) -> Result<T> {
     let group = group.clone();
@@ -44,7 +44,7 @@ pub(super) async fn on_disk<T: Send + 'static>(
 }
 
 /// Checks that `needed` bytes are free beside the reserve of the log.
-pub(super) async fn require_space(group: &Arc<Group>, needed: u64) -> Result<()> {
+pub(super) async fn require_space(group: &Arc<ReplicaHandle>, needed: u64) -> Result<()> {
     let needed = needed.saturating_add(group.host.config.disk_reserve);
     match on_disk(group, |dir| Ok(dir.free_space())).await? {
         Some(free) if free < needed => Err(Error::NotReady {
@@ -57,13 +57,13 @@ pub(super) async fn require_space(group: &Arc<Group>, needed: u64) -> Result<()>
 /// A copy of a snapshot that is being written. Dropping it removes the file.
 #[derive(Debug)]
 pub(super) struct Partial {
-    group: Arc<Group>,
+    group: Arc<ReplicaHandle>,
     /// None during an operation, and after one has failed.
     writer: Option<SnapshotWriter>,
 }
 
 impl Partial {
-    pub(super) async fn create(group: &Arc<Group>, meta: SnapshotMeta) -> Result<Self> {
+    pub(super) async fn create(group: &Arc<ReplicaHandle>, meta: SnapshotMeta) -> Result<Self> {
         let writer = on_disk(group, |dir| dir.receive(meta)).await?;
         Ok(Self { group: group.clone(), writer: Some(writer) })
     }

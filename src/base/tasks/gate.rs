@@ -20,19 +20,19 @@ pub(crate) async fn seldom<F: Future>(future: F) -> F::Output {
 /// Opens when its waker is woken, and passes the wake-up on to the task. A new gate is open.
 #[derive(Debug)]
 pub(crate) struct Gate {
-    shared: Arc<Shared>,
+    shared: Arc<Latch>,
     waker: Waker,
-    /// A copy of `Shared::task`, which can be compared without the lock.
+    /// A copy of `Latch::task`, which can be compared without the lock.
     task: Waker,
 }
 
 #[derive(Debug)]
-struct Shared {
+struct Latch {
     is_open: AtomicBool,
     task: Mutex<Waker>,
 }
 
-impl Wake for Shared {
+impl Wake for Latch {
     fn wake(self: Arc<Self>) {
         self.is_open.store(true, Ordering::Release);
         let task = lock(&self.task).clone();
@@ -43,7 +43,7 @@ impl Wake for Shared {
 impl Gate {
     pub(crate) fn new() -> Self {
         let task = Waker::noop().clone();
-        let shared = Arc::new(Shared { is_open: true.into(), task: Mutex::new(task.clone()) });
+        let shared = Arc::new(Latch { is_open: true.into(), task: Mutex::new(task.clone()) });
         Self { waker: shared.clone().into(), shared, task }
     }
 

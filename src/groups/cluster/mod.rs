@@ -15,7 +15,7 @@ use std::time::Duration;
 use super::catalogue::propose;
 use super::kind::not_ready;
 use super::names;
-use super::shared::Shared;
+use super::shared::GroupsState;
 use crate::call::retry::Retry;
 use crate::config::LONGEST_TIMEOUT;
 use crate::consensus::multi_raft::catalogue::Catalogue;
@@ -46,7 +46,7 @@ pub(super) const MAX_REPLICAS: u32 = 9;
 /// ```
 #[derive(Clone)]
 pub struct Cluster {
-    pub(super) shared: Arc<Shared>,
+    pub(super) shared: Arc<GroupsState>,
     pub(super) timeout: Duration,
 }
 
@@ -57,7 +57,7 @@ impl fmt::Debug for Cluster {
 }
 
 impl Cluster {
-    pub(super) fn new(shared: Arc<Shared>) -> Self {
+    pub(super) fn new(shared: Arc<GroupsState>) -> Self {
         Self { timeout: shared.config.request_timeout, shared }
     }
 

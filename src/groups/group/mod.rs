@@ -14,7 +14,7 @@ use bytes::Bytes;
 
 use super::factory::InTypes;
 use super::names;
-use super::shared::Shared;
+use super::shared::GroupsState;
 use crate::config::LONGEST_TIMEOUT;
 use crate::error::{Error, Outcome, Result};
 use crate::mailbox::{Answer, Mailbox};
@@ -190,7 +190,7 @@ fn plain(bytes: Vec<u8>) -> Encoded {
 /// A group without the type of its state, so that its code is built only once.
 #[derive(Clone)]
 pub(super) struct Target {
-    pub(super) shared: Arc<Shared>,
+    pub(super) shared: Arc<GroupsState>,
     pub(super) id: GroupId,
     pub(super) kind: Arc<str>,
     pub(super) name: Arc<str>,

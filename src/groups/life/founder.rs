@@ -14,7 +14,7 @@ use crate::base::system::wall_clock;
 use crate::consensus::replica::batch::reason_of;
 use crate::error::{Error, Result};
 use crate::groups::drafts::{Backup, unreadable};
-use crate::groups::shared::Shared;
+use crate::groups::shared::GroupsState;
 use crate::offline::numbering;
 use crate::runtime::driver::multi_raft_io::files::Files;
 use crate::storage::log::shared::{GroupId, Loaded, Record};
@@ -109,7 +109,7 @@ fn foreign(reason: &str) -> Error {
 
 /// If this node founds that draft, passes the failure of its replica to the call, and returns true.
 /// It is no problem of the node then, because the draft is about to be discarded.
-pub(super) fn take_failure(shared: &Shared, group: GroupId, error: &Error) -> bool {
+pub(super) fn take_failure(shared: &GroupsState, group: GroupId, error: &Error) -> bool {
     let call = shared.catalogue.read().group(group).and_then(|entry| shared.own_draft(entry));
     let Some(call) = call else { return false };
     let error = match error {

@@ -23,7 +23,7 @@ use tokio::sync::{Semaphore, oneshot, watch};
 
 use super::factory::{Opener, Replica};
 use super::names;
-use super::shared::{Settings, Shared};
+use super::shared::{GroupsState, Settings};
 use crate::base::zoo::{self, Bug};
 use crate::call::retry::Retry;
 use crate::consensus::multi_raft::catalogue::Catalogue;
@@ -50,7 +50,7 @@ pub(super) const STARTING: &str = "its replica on this node is starting";
 
 /// What the replicas of a running node share.
 pub(super) struct Place {
-    pub(super) shared: Arc<Shared>,
+    pub(super) shared: Arc<GroupsState>,
     pub(super) attached: Attached,
     pub(super) starts: Semaphore,
 }
@@ -223,7 +223,7 @@ impl Life {
         })
     }
 
-    pub(super) fn shared(&self) -> &Shared {
+    pub(super) fn shared(&self) -> &GroupsState {
         &self.place.shared
     }
 
@@ -298,7 +298,7 @@ impl Life {
     /// Waits until the catalogue drops the replica, and then records and reports that it never runs
     /// again. `voters` are the last that it has applied. None if the node has stopped first.
     async fn retire(&self, mut wanted: watch::Receiver<Wanted>, voters: &[RaftId]) -> Option<()> {
-        let Shared { hub, catalogue: local, .. } = self.shared();
+        let GroupsState { hub, catalogue: local, .. } = self.shared();
         let replica @ ReplicaId { group, raft_id } = self.id;
         let order =
             wanted.wait_for(|wanted| matches!(wanted, Wanted::Drop { .. })).await.ok()?.clone();

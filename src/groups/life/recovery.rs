@@ -10,7 +10,7 @@ use super::{Life, Wanted};
 use crate::base::system::wall_clock;
 use crate::error::{Error, Result};
 use crate::offline::numbering;
-use crate::runtime::driver::replica_handle::Group;
+use crate::runtime::driver::replica_handle::ReplicaHandle;
 use crate::storage::log::LogBatch;
 use crate::storage::log::shared::{Loaded, Record};
 use crate::types::{ConfState, HardState, Membership, RaftId, sessions};
@@ -20,7 +20,7 @@ pub(super) fn wanted(wanted: &Wanted) -> RaftId {
     if let Wanted::Run { recovery, .. } = wanted { *recovery } else { 0 }
 }
 
-pub(super) fn is_due(replica: &Group, next_raft_id: RaftId) -> bool {
+pub(super) fn is_due(replica: &ReplicaHandle, next_raft_id: RaftId) -> bool {
     replica.host.view().membership.as_ref().is_some_and(|m| m.next_raft_id < next_raft_id)
 }
 

@@ -25,7 +25,7 @@ use crate::runtime::driver::applier::{Origin, reentry};
 use crate::runtime::driver::data_dir::{Opened, Storage, blocking};
 use crate::runtime::driver::multi_raft_io::files::Files;
 use crate::runtime::driver::multi_raft_io::hosted::{Running, Start};
-use crate::runtime::driver::replica_handle::{Group, KeyTracking};
+use crate::runtime::driver::replica_handle::{KeyTracking, ReplicaHandle};
 use crate::runtime::host::Host;
 use crate::storage::log::memory::MemoryLog;
 use crate::storage::log::shared::Loaded;
@@ -66,7 +66,7 @@ async fn start_now(life: &Life, recovery: RaftId) -> Result<Running> {
     config.program_version = config.program_version.max(opener.program_version());
     let host = Host::new(config, logger::for_group(&shared.hub.host.logger, life.name()));
     host.whole.get_or_init(|| shared.hub.host.clone());
-    let mut group = Group::new(host, opener.check());
+    let mut group = ReplicaHandle::new(host, opener.check());
     let mut store = IdempotentStore::new(store, group.feed.clone());
     group.admission = shared.hub.admission.for_group();
     (group.check_snapshot, group.key_tracking) = (check_snapshot, KeyTracking::of(&store));

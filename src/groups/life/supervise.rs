@@ -14,9 +14,9 @@ use crate::consensus::multi_raft::catalogue::records::{Choice, Command, Entry, M
 use crate::consensus::node::Placement;
 use crate::error::Error;
 use crate::groups::catalogue::propose;
-use crate::groups::shared::Shared;
+use crate::groups::shared::GroupsState;
 use crate::runtime::driver::multi_raft_io::hosted::Running;
-use crate::runtime::driver::replica_handle::Group;
+use crate::runtime::driver::replica_handle::ReplicaHandle;
 use crate::status::{Role, Status};
 use crate::storage::log::shared::ReplicaId;
 
@@ -72,7 +72,7 @@ impl Life {
         hub.place(group, placement.clone());
     }
 
-    async fn report(&self, replica: &Group, placement: Option<&Placement>) -> Infallible {
+    async fn report(&self, replica: &ReplicaHandle, placement: Option<&Placement>) -> Infallible {
         if let Some(placement) = placement {
             let (vote, end) = (self.report_vote(replica), self.report_move(replica, placement));
             Box::pin(async { tokio::join!(biased; vote, end, self.report_purges(replica)) }).await;
@@ -81,7 +81,7 @@ impl Life {
     }
 
     /// Reports once a replica that has begun empty votes.
-    async fn report_vote(&self, replica: &Group) {
+    async fn report_vote(&self, replica: &ReplicaHandle) {
         let ReplicaId { group, raft_id } = self.id;
         let is_due = |entry: &Entry| entry.awaits(raft_id);
         if self.shared().catalogue.read().group(group).is_some_and(is_due) {
@@ -94,7 +94,7 @@ impl Life {
     }
 
     /// Reports once this replica votes in a membership in which the move has ended.
-    async fn report_move(&self, replica: &Group, placement: &Placement) {
+    async fn report_move(&self, replica: &ReplicaHandle, placement: &Placement) {
         let (&Placement { from, to, .. }, ReplicaId { group, raft_id }) = (placement, self.id);
         let outcome = || {
             // The view has a membership only once that is durable (R7).
@@ -117,8 +117,8 @@ impl Life {
     }
 
     /// Reports once the group has removed each voter whose node was removed by force.
-    async fn report_purges(&self, replica: &Group) {
-        let (Shared { catalogue, config, .. }, group) = (self.shared(), self.id.group);
+    async fn report_purges(&self, replica: &ReplicaHandle) {
+        let (GroupsState { catalogue, config, .. }, group) = (self.shared(), self.id.group);
         let lost = catalogue.read().group(group).map(|entry| entry.lost.clone());
         for id in lost.unwrap_or_default() {
             while !replica.host.view().membership.as_ref().is_some_and(|m| m.was_removed(id)) {
@@ -131,7 +131,8 @@ impl Life {
 
     /// Proposes a command to the catalogue, until that has it or no longer needs it.
     pub(super) async fn insist(&self, command: Command, is_due: impl Fn(&Entry) -> bool) {
-        let (Shared { root, catalogue, .. }, mut retry) = (self.shared(), Retry::with_backoff());
+        let (GroupsState { root, catalogue, .. }, mut retry) =
+            (self.shared(), Retry::with_backoff());
         let is_due = || catalogue.read().group(self.id.group).is_some_and(&is_due);
         while is_due() && propose(root, command.clone()).await.is_err() {
             retry.wait().await;

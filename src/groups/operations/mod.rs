@@ -9,7 +9,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 
 use super::cluster::Cluster;
-use super::shared::Shared;
+use super::shared::GroupsState;
 use super::{names, survey};
 use crate::consensus::multi_raft::catalogue::records::{Duty, NodeRecord};
 use crate::consensus::node::event::Change;
@@ -18,7 +18,7 @@ use crate::runtime::driver::replica_handle::further::Operations;
 use crate::types::{Member, Membership, NodeId};
 
 #[async_trait]
-impl Operations for Shared {
+impl Operations for GroupsState {
     async fn vacate(self: Arc<Self>, node: NodeId, timeout: Duration) -> Result<()> {
         self.root.with_timeout(timeout).read_index().await?;
         let view = self.hub.host.view();
@@ -58,7 +58,7 @@ fn is_abandoned(node: &NodeRecord) -> bool {
     node.duty() == Duty::Abandoned
 }
 
-impl Shared {
+impl GroupsState {
     /// Why no empty directory may replace that of this member, if none may.
     fn objection_to_wipe(&self, old: &Member) -> Option<String> {
         let (catalogue, node) = (self.catalogue.read(), old.node_id);

@@ -17,7 +17,7 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::life::{self, About, Life, Place, Wanted};
-use super::shared::Shared;
+use super::shared::GroupsState;
 use super::steering;
 use crate::base::lock::lock;
 use crate::base::zoo::{self, Bug};
@@ -41,7 +41,7 @@ const MAX_STARTING: usize = 64;
 const STARTING: &str = "the replicas of this node are starting";
 
 /// Keeps the node from being healthy before it knows its replicas. Call it before the start.
-pub(super) fn prepare(shared: &Arc<Shared>) {
+pub(super) fn prepare(shared: &Arc<GroupsState>) {
     shared.hub.census.report(census::ALL, Level::Unavailable, STARTING.to_owned());
     shared.root.group.start_with_alarm(Kind::GroupsUnavailable, STARTING);
     let operations: Arc<dyn Operations> = shared.clone();
@@ -49,7 +49,7 @@ pub(super) fn prepare(shared: &Arc<Shared>) {
 }
 
 /// Runs until the node stops, and then waits for the Stores to be dropped.
-pub(super) async fn run(shared: &Arc<Shared>) {
+pub(super) async fn run(shared: &Arc<GroupsState>) {
     let (host, mut lives) = (&shared.hub.host, Lives::default());
     tokio::select! {
         biased;
@@ -73,7 +73,7 @@ pub(super) async fn run(shared: &Arc<Shared>) {
 }
 
 /// The periodic work of the node.
-async fn watch_node(shared: &Arc<Shared>) -> Infallible {
+async fn watch_node(shared: &Arc<GroupsState>) -> Infallible {
     drop(shared.hub.attached().await);
     let Some(settings) = shared.settings.get() else { return std::future::pending().await };
     tokio::select! {
@@ -92,7 +92,7 @@ struct Lives {
 }
 
 impl Lives {
-    async fn follow(&mut self, shared: &Arc<Shared>) -> Result<Infallible> {
+    async fn follow(&mut self, shared: &Arc<GroupsState>) -> Result<Infallible> {
         let attached = shared.hub.attached().await;
         let starts = Semaphore::new(MAX_STARTING);
         let place = Arc::new(Place { shared: shared.clone(), attached, starts });
@@ -179,7 +179,12 @@ impl Lives {
 }
 
 /// The state with which a replica begins. Only a founder has any, and that of a backup gets it later.
-fn first_batch(shared: &Shared, catalogue: &Catalogue, entry: &Entry, own: RaftId) -> LogBatch {
+fn first_batch(
+    shared: &GroupsState,
+    catalogue: &Catalogue,
+    entry: &Entry,
+    own: RaftId,
+) -> LogBatch {
     let is_founder = entry.founders.contains(&own) && !entry.is_deleting && entry.source.is_empty();
     let Some((cluster_id, _)) = shared.hub.host.view().cluster().filter(|_| is_founder) else {
         return LogBatch::default();

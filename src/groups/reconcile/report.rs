@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use tokio::time::sleep;
 
 use crate::consensus::multi_raft::catalogue::Catalogue;
-use crate::groups::shared::{Settings, Shared};
+use crate::groups::shared::{GroupsState, Settings};
 use crate::runtime::driver::multi_raft_io::census;
 use crate::status::Level;
 use crate::storage::log::shared::GroupId;
@@ -16,8 +16,8 @@ use crate::storage::log::shared::GroupId;
 /// With this many unhealthy groups, as after a start, they are visited once per election timeout.
 const MANY_UNHEALTHY: usize = 1000;
 
-pub(super) async fn run(shared: &Shared, settings: &Settings) -> Infallible {
-    let Shared { hub, root, catalogue, config, .. } = shared;
+pub(super) async fn run(shared: &GroupsState, settings: &Settings) -> Infallible {
+    let GroupsState { hub, root, catalogue, config, .. } = shared;
     let (log, grace) = (root.group.metrics().log_gauges(), config.election_timeout());
     let tallies = settings.kinds.keys().map(|kind| (kind.as_str(), shared.tally(kind)));
     let kinds: Vec<_> = tallies.map(|(kind, t)| (kind, t.metrics.kind_gauges(), t)).collect();

@@ -11,14 +11,14 @@ use tokio::time::{Instant, sleep};
 
 use crate::consensus::multi_raft::catalogue::records::Command;
 use crate::groups::catalogue::propose;
-use crate::groups::shared::Shared;
+use crate::groups::shared::GroupsState;
 use crate::storage::log::shared::GroupId;
 
 /// A draft is discarded when its founder has been silent for this many further election timeouts.
 const SILENT_ELECTIONS: u32 = 3;
 
-pub(super) async fn run(shared: &Shared) -> Infallible {
-    let Shared { hub, root, config, .. } = shared;
+pub(super) async fn run(shared: &GroupsState) -> Infallible {
+    let GroupsState { hub, root, config, .. } = shared;
     let patience = config.election_timeout() * SILENT_ELECTIONS;
     let mut silent_since: BTreeMap<GroupId, Instant> = BTreeMap::new();
     loop {

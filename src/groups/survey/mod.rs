@@ -10,7 +10,7 @@ use prost::Message as _;
 
 use super::life::About;
 use super::names;
-use super::shared::Shared;
+use super::shared::GroupsState;
 use crate::base::lock::lock;
 use crate::base::tasks::join_all;
 use crate::call::reply::clock;
@@ -101,7 +101,7 @@ impl Row {
 pub(super) type Reports = BTreeMap<RaftId, Report>;
 
 /// Asks all nodes that are heard, and waits at most this long.
-pub(super) async fn ask(shared: &Shared, question: &Question, limit: Duration) -> Reports {
+pub(super) async fn ask(shared: &GroupsState, question: &Question, limit: Duration) -> Reports {
     let nodes: Vec<RaftId> = shared.catalogue.read().nodes().map(|node| node.raft_id).collect();
     let question = Bytes::from(question.encode_to_vec());
     let ask = async |node: RaftId| {
@@ -112,7 +112,7 @@ pub(super) async fn ask(shared: &Shared, question: &Question, limit: Duration) -
     join_all(nodes.into_iter().map(ask).collect::<Vec<_>>()).await.into_iter().flatten().collect()
 }
 
-pub(super) async fn answer(shared: &Shared, question: Bytes) -> Result<Bytes> {
+pub(super) async fn answer(shared: &GroupsState, question: Bytes) -> Result<Bytes> {
     let question = Question::decode(question).map_err(|e| Error::Invalid(e.to_string()))?;
     let (hub, grace) = (&shared.hub, shared.config.election_timeout());
     let mut report = Report {
@@ -156,7 +156,7 @@ pub(super) async fn answer(shared: &Shared, question: Bytes) -> Result<Bytes> {
     Ok(report.encode_to_vec().into())
 }
 
-fn row(shared: &Shared, group: GroupId, grace: Duration) -> Option<Row> {
+fn row(shared: &GroupsState, group: GroupId, grace: Duration) -> Option<Row> {
     let (problem, hosted) = (shared.hub.census.problem(group, grace), shared.hub.hosted(group));
     let has_failed = shared.has_failed(group);
     if problem.is_none() && hosted.is_none() && !has_failed {

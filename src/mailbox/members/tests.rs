@@ -8,7 +8,7 @@ use super::*;
 use crate::config::Config;
 use crate::consensus::node::event::{Applied, Changed};
 use crate::error::Outcome;
-use crate::runtime::driver::replica_handle::Group;
+use crate::runtime::driver::replica_handle::ReplicaHandle;
 use crate::runtime::driver::tests::{group, membership};
 use crate::types::Membership;
 
@@ -19,7 +19,7 @@ const LONG: Duration = Duration::from_secs(3600);
 type Says = fn() -> Result<Progress>;
 
 /// A leader that gives these answers, one after the other; forever the last.
-async fn answer(group: Arc<Group>, answers: Vec<Says>) {
+async fn answer(group: Arc<ReplicaHandle>, answers: Vec<Says>) {
     let mut answers = answers.iter().chain(answers.last().into_iter().cycle());
     let mut added = false;
     loop {

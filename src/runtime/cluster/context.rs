@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::runtime::driver::replica_handle::Group;
+use crate::runtime::driver::replica_handle::ReplicaHandle;
 use crate::runtime::host::Host;
 use crate::runtime::host::caller::Caller;
 use crate::types::{Identity, Membership};
@@ -11,7 +11,7 @@ use crate::types::{Identity, Membership};
 /// and the client for its own requests. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Context {
-    pub(crate) group: Arc<Group>,
+    pub(crate) group: Arc<ReplicaHandle>,
     pub(crate) caller: Caller,
 }
 

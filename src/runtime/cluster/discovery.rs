@@ -23,7 +23,7 @@ use crate::base::zoo::{self, Bug};
 use crate::consensus::node::event::{Change, Event};
 use crate::consensus::replica::{changes, outcomes};
 use crate::error::{Error, Result};
-use crate::runtime::driver::replica_handle::Group;
+use crate::runtime::driver::replica_handle::ReplicaHandle;
 use crate::runtime::host::caller::Caller;
 use crate::runtime::host::{Phase, View};
 use crate::status::{MemberStatus, Role, Status};
@@ -81,7 +81,7 @@ fn misses(status: &Status) -> bool {
 
 /// Announces this node's address and searches for missing members, once per election timeout.
 /// Returns when the node stops.
-pub(crate) async fn run(group: &Arc<Group>, addr: &str) {
+pub(crate) async fn run(group: &Arc<ReplicaHandle>, addr: &str) {
     let period = group.host.config.election_timeout();
     let mut pace = interval_at(Instant::now() + period, period);
     pace.set_missed_tick_behavior(MissedTickBehavior::Skip);
@@ -92,7 +92,7 @@ pub(crate) async fn run(group: &Arc<Group>, addr: &str) {
     }
 }
 
-async fn run_at(group: &Arc<Group>, addr: &str, mut pace: Interval) {
+async fn run_at(group: &Arc<ReplicaHandle>, addr: &str, mut pace: Interval) {
     let mut search = Search::default();
     // Announce only once, so that an address that an operator sets later is not overwritten.
     let mut announced = zoo::has(Bug::MoveUnannounced);
@@ -129,7 +129,7 @@ async fn run_at(group: &Arc<Group>, addr: &str, mut pace: Interval) {
 }
 
 /// Whether the leader has recorded this address. The local membership may be out of date.
-async fn is_recorded(group: &Arc<Group>, view: &View, addr: &str) -> bool {
+async fn is_recorded(group: &Arc<ReplicaHandle>, view: &View, addr: &str) -> bool {
     if group.leads() {
         let status = group.status.borrow();
         return status.applied >= status.commit;
@@ -148,7 +148,7 @@ async fn is_recorded(group: &Arc<Group>, view: &View, addr: &str) -> bool {
 }
 
 /// Probes all known addresses, and records where members answered.
-async fn probe_addresses(group: &Arc<Group>, view: &View, addr: &str) -> Answers {
+async fn probe_addresses(group: &Arc<ReplicaHandle>, view: &View, addr: &str) -> Answers {
     let Some((cluster, me)) = view.cluster() else { return Vec::new() };
     let Some(caller) = group.host.caller() else { return Vec::new() };
     let timeout = group.host.config.election_timeout() / 2;
@@ -247,7 +247,7 @@ fn moved(view: &View, addr: &str) -> Option<Identity> {
 /// Asks the leader to record `addr` as this node's address in the membership. Succeeds once the
 /// leader reports the change as committed or as pending.
 async fn announce(
-    group: &Arc<Group>,
+    group: &Arc<ReplicaHandle>,
     Identity { node_id, incarnation, cluster, boot }: Identity,
     addr: &str,
     answers: &Answers,
@@ -332,8 +332,8 @@ mod tests {
     }
 
     /// The leader, as [`view`] has it, at n1:1.
-    fn leader() -> Arc<Group> {
-        let group = Arc::new(Group::for_tests(Config::default()));
+    fn leader() -> Arc<ReplicaHandle> {
+        let group = Arc::new(ReplicaHandle::for_tests(Config::default()));
         let Member { node_id, incarnation, .. } = Member::numbered(1);
         let cluster = Some((ClusterId::from_u128(9), 1));
         let identity = Some(Identity { node_id, incarnation, cluster, boot: 1 });
@@ -343,14 +343,14 @@ mod tests {
         group
     }
 
-    fn is_recorded_at(group: &Group, addr: &str) {
+    fn is_recorded_at(group: &ReplicaHandle, addr: &str) {
         group.host.update_view(|view| {
             addr.clone_into(&mut view.membership.as_mut().unwrap().members[0].addr);
         });
     }
 
     /// The address that it asks to have recorded within a minute.
-    async fn announced_addr(group: &Arc<Group>) -> Option<String> {
+    async fn announced_addr(group: &Arc<ReplicaHandle>) -> Option<String> {
         let mut taken = Input::default();
         let asked = async {
             loop {

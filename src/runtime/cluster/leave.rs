@@ -21,14 +21,14 @@ use crate::call::retry::Retry;
 use crate::consensus::node::event::{Change, Event};
 use crate::error::{Error, Result};
 use crate::runtime::driver::applier::reentry;
-use crate::runtime::driver::replica_handle::Group;
+use crate::runtime::driver::replica_handle::ReplicaHandle;
 use crate::runtime::host::addresses::KnownAddresses;
 use crate::runtime::host::caller::Caller;
 use crate::runtime::host::{Host, Phase};
 use crate::types::{Identity, Member, Membership, NodeId, RaftId};
 
 /// Leaves the cluster and ends the node.
-pub(crate) fn leave(group: &Arc<Group>, timeout: Duration) -> BoxFuture<'_, Result<()>> {
+pub(crate) fn leave(group: &Arc<ReplicaHandle>, timeout: Duration) -> BoxFuture<'_, Result<()>> {
     Box::pin(async move {
         let deadline = Instant::now() + timeout;
         group.host.begin_leaving();
@@ -58,7 +58,7 @@ pub(crate) fn leave(group: &Arc<Group>, timeout: Duration) -> BoxFuture<'_, Resu
 
 /// Waits until this node learns of its own removal, and ends it once the others know too: a voter
 /// that has not applied the removal may need this node's vote to elect a leader.
-pub(crate) async fn end_when_removed(group: Arc<Group>) {
+pub(crate) async fn end_when_removed(group: Arc<ReplicaHandle>) {
     group.host.departure.notified().await;
     linger(&group.host).await;
     // A shutdown that began meanwhile is not reported as a failure.
@@ -67,7 +67,7 @@ pub(crate) async fn end_when_removed(group: Arc<Group>) {
     }
 }
 
-async fn remove_self(group: &Arc<Group>, deadline: Instant) -> Result<()> {
+async fn remove_self(group: &Arc<ReplicaHandle>, deadline: Instant) -> Result<()> {
     // A new leader may refuse the change until it has heard from all voters.
     let warm_up = group.host.config.election_timeout() * 2;
     let limit = deadline.saturating_duration_since(Instant::now());
@@ -114,7 +114,7 @@ async fn remove_self(group: &Arc<Group>, deadline: Instant) -> Result<()> {
 
 /// Makes one attempt to leave the cluster. Returns true once this node is no longer a member.
 async fn step(
-    group: &Arc<Group>,
+    group: &Arc<ReplicaHandle>,
     identity: &Identity,
     membership: &Membership,
     deadline: Instant,
@@ -286,8 +286,8 @@ mod tests {
     use crate::transport::Peer;
     use crate::types::{ClusterId, ConfState, Incarnation};
 
-    fn member_of_two() -> Arc<Group> {
-        let group = Arc::new(Group::for_tests(Config::default()));
+    fn member_of_two() -> Arc<ReplicaHandle> {
+        let group = Arc::new(ReplicaHandle::for_tests(Config::default()));
         let cluster_id = ClusterId::from_u128(9);
         group.host.update_view(|view| {
             *view = View {
@@ -312,7 +312,7 @@ mod tests {
     }
 
     /// Answers what is asked for: the first with `first`, the rest with `NoLeader`.
-    async fn answer(group: Arc<Group>, first: Error) {
+    async fn answer(group: Arc<ReplicaHandle>, first: Error) {
         let mut first = Some(first);
         let mut taken = Input::default();
         loop {

@@ -62,7 +62,7 @@ use data_dir::Storage;
 use event_loop::{EventLoop, Ports};
 use host_thread::{HostThread, Launch};
 use log_writer::LogQueue;
-use replica_handle::{Group, Lifetime};
+use replica_handle::{Lifetime, ReplicaHandle};
 use requests::forwarder::Forwarder;
 use requests::handler::PeerHandler;
 use resources::{Monitor, StoreDisk};
@@ -76,7 +76,7 @@ const WINDOW: u64 = 16 << 20;
 
 /// Stops every component when the supervisor returns or is dropped.
 #[derive(Debug)]
-pub(crate) struct AbortOnDrop(pub(crate) Arc<Group>);
+pub(crate) struct AbortOnDrop(pub(crate) Arc<ReplicaHandle>);
 
 impl Drop for AbortOnDrop {
     fn drop(&mut self) {
@@ -94,7 +94,7 @@ pub(crate) struct Start {
 
 /// The parts of a node that serve peers, also before the node starts.
 pub(crate) struct Driver {
-    pub(crate) group: Arc<Group>,
+    pub(crate) group: Arc<ReplicaHandle>,
     pub(crate) transport: Arc<dyn Transport>,
     handler: Arc<PeerHandler>,
     pub(crate) lifetime: Arc<Lifetime>,
@@ -103,7 +103,7 @@ pub(crate) struct Driver {
 
 impl Driver {
     pub(crate) fn new(
-        group: Arc<Group>,
+        group: Arc<ReplicaHandle>,
         transport: Arc<dyn Transport>,
         handler: PeerHandler,
     ) -> Self {
@@ -266,7 +266,7 @@ impl Driver {
 
 /// Begins a graceful shutdown: refuses new requests, transfers leadership, and lets the requests in
 /// flight finish.
-async fn drain(group: &Arc<Group>) {
+async fn drain(group: &Arc<ReplicaHandle>) {
     group.inbox.refuse_requests();
     #[cfg(feature = "groups")]
     if let Some(further) = group.further.get() {

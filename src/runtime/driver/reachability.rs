@@ -10,7 +10,7 @@ use std::time::Duration;
 use futures::future::join;
 use tokio::time::{Instant, Interval};
 
-use super::replica_handle::Group;
+use super::replica_handle::ReplicaHandle;
 use super::replica_handle::outcomes::Path;
 use crate::base::pb;
 use crate::base::pb::response::Kind as Answer;
@@ -33,7 +33,7 @@ pub(crate) fn failure_period(host: &Host) -> Duration {
 }
 
 /// Probes periodically, and raises or clears the `CallsFail` alarm.
-pub(super) async fn watch(group: &Group, mut pace: Interval) -> Infallible {
+pub(super) async fn watch(group: &ReplicaHandle, mut pace: Interval) -> Infallible {
     let (mut links, mut rounds) = (Links::default(), 0);
     loop {
         pace.tick().await;
@@ -53,7 +53,7 @@ pub(super) async fn watch(group: &Group, mut pace: Interval) -> Infallible {
 }
 
 /// Probes forwarding and reads once each, unless the leader changes meanwhile.
-async fn probe(group: &Group) {
+async fn probe(group: &ReplicaHandle) {
     let mut status = group.status.subscribe();
     let (own, leader_id, term) = {
         let now = status.borrow();
@@ -83,7 +83,11 @@ async fn probe(group: &Group) {
     }
 }
 
-async fn try_path(group: &Group, path: Path, call: impl Future<Output = Result<(), String>>) {
+async fn try_path(
+    group: &ReplicaHandle,
+    path: Path,
+    call: impl Future<Output = Result<(), String>>,
+) {
     if !group.calls.take_success(path) {
         let began = Instant::now();
         group.calls.probed(path, began, call.await);
@@ -105,7 +109,7 @@ async fn forward(host: &Host, Leader { id, addr }: &Leader) -> Result<(), String
 }
 
 /// Does a linearizable read without a query. It takes no permit, so it also works under overload.
-async fn read(group: &Group) -> Result<(), String> {
+async fn read(group: &ReplicaHandle) -> Result<(), String> {
     let ((reply, waiter), freshness) = (reply(None), Freshness::Linearizable);
     group.inbox.request(Event::Read(Read { query: None, freshness, reply }));
     let read = waiter.wait(failure_period(&group.host)).await;

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use slog::{info, warn};
 
-use super::replica_handle::Group;
+use super::replica_handle::ReplicaHandle;
 use crate::base::lock::lock;
 use crate::consensus::node::disk_space::{GROWTH, Resources};
 use crate::consensus::node::event::Event;
@@ -123,14 +123,14 @@ impl StoreDisk {
 /// Reports free space and file descriptors to the node and to its health status.
 #[derive(Debug)]
 pub(crate) struct Monitor {
-    group: Arc<Group>,
+    group: Arc<ReplicaHandle>,
     snapshots: SnapshotDir,
     store: StoreDisk,
     reported: Mutex<Resources>,
 }
 
 impl Monitor {
-    pub(crate) fn new(group: Arc<Group>, snapshots: SnapshotDir, store: StoreDisk) -> Self {
+    pub(crate) fn new(group: Arc<ReplicaHandle>, snapshots: SnapshotDir, store: StoreDisk) -> Self {
         Self { group, snapshots, store, reported: Mutex::default() }
     }
 

@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep_until};
 
 use super::log_writer::{FileChecks, LogQueue};
 use super::pace::Pace;
-use super::replica_handle::Group;
+use super::replica_handle::ReplicaHandle;
 use crate::base::lock::lock;
 use crate::base::tasks;
 use crate::consensus::node::event::Event;
@@ -38,7 +38,7 @@ pub(super) struct Scrubber {
 
 impl Scrubber {
     /// Never blocks; must be called in the node's runtime.
-    pub(super) fn carry_out(&mut self, order: Order, group: &Arc<Group>, log: &LogQueue) {
+    pub(super) fn carry_out(&mut self, order: Order, group: &Arc<ReplicaHandle>, log: &LogQueue) {
         let Some(dir) = group.snapshots.get().cloned() else { return };
         let group = group.clone();
         match order {
@@ -60,7 +60,7 @@ impl Drop for Scrubber {
 }
 
 /// Reports whether the file of a snapshot is gone.
-async fn confirm(group: Arc<Group>, dir: SnapshotDir, position: Position) {
+async fn confirm(group: Arc<ReplicaHandle>, dir: SnapshotDir, position: Position) {
     let remains = tasks::blocking(move || dir.remains(position).map_err(|e| e.to_string()));
     let state = match remains.await.and_then(|remains| remains) {
         Ok(false) => Repair::Done,
@@ -73,7 +73,7 @@ async fn confirm(group: Arc<Group>, dir: SnapshotDir, position: Position) {
 
 /// One pass over the files.
 struct Reading {
-    group: Arc<Group>,
+    group: Arc<ReplicaHandle>,
     dir: SnapshotDir,
     /// In bytes per second; 0: no limit.
     rate: u64,

@@ -5,13 +5,13 @@ use tracing::{Level, Span, enabled, trace, trace_span};
 
 use crate::consensus::node::event::Applied;
 use crate::error::Result;
-use crate::runtime::driver::replica_handle::Group;
+use crate::runtime::driver::replica_handle::ReplicaHandle;
 use crate::types::{NodeId, RaftId};
 
 const TARGET: &str = "raftline::proposal";
 
 /// Covers a proposal from the mailbox call to its reply. A child of the caller's span.
-pub(crate) fn propose(group: &Group) -> Span {
+pub(crate) fn propose(group: &ReplicaHandle) -> Span {
     // With the feature `log` of `tracing`, a disabled span would compute its fields, too.
     if !enabled!(target: TARGET, Level::TRACE) {
         return Span::none();
@@ -21,7 +21,7 @@ pub(crate) fn propose(group: &Group) -> Span {
 }
 
 /// On the leader, covers the time from the arrival of a follower's commands to their answers.
-pub(crate) fn lead(group: &Group, origin: RaftId) -> Span {
+pub(crate) fn lead(group: &ReplicaHandle, origin: RaftId) -> Span {
     if !enabled!(target: TARGET, Level::TRACE) {
         return Span::none();
     }
@@ -29,7 +29,7 @@ pub(crate) fn lead(group: &Group, origin: RaftId) -> Span {
     trace_span!(target: TARGET, "lead", node = own_id(group), from = from())
 }
 
-fn own_id(group: &Group) -> NodeId {
+fn own_id(group: &ReplicaHandle) -> NodeId {
     group.status.borrow().id
 }
 

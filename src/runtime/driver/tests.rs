@@ -11,7 +11,7 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use super::data_dir::{Opened, Storage};
-use super::replica_handle::Group;
+use super::replica_handle::ReplicaHandle;
 use super::snapshot_transfer::Snapshotter;
 use crate::base::lock::lock;
 use crate::base::pb;
@@ -35,7 +35,7 @@ pub(crate) fn membership(index: Index, voters: &[RaftId]) -> Membership {
     Membership { cluster_id: CLUSTER, index, conf_state, members, next_raft_id, protocol: 1 }
 }
 
-impl Group {
+impl ReplicaHandle {
     /// Makes this the group of node 1, at its fourth start.
     pub(crate) fn joined(self, membership: Membership) -> Arc<Self> {
         let (incarnation, cluster) = (Incarnation::from_u128(1), Some((CLUSTER, 1)));
@@ -52,8 +52,8 @@ impl Group {
     }
 }
 
-pub(crate) fn group(config: Config) -> Arc<Group> {
-    Arc::new(Group::for_tests(config))
+pub(crate) fn group(config: Config) -> Arc<ReplicaHandle> {
+    Arc::new(ReplicaHandle::for_tests(config))
 }
 
 /// Opens the data directory of node 1.

@@ -18,7 +18,7 @@ use crate::store::durable::Mark;
 use crate::store::stream::{BoxError, Snapshot};
 use crate::store::{Command, Context};
 
-pub(crate) struct Shared<M> {
+pub(crate) struct OpenDatabase<M> {
     db: Arc<redb::Database>,
     machine: Arc<M>,
 }
@@ -44,10 +44,10 @@ pub(crate) struct Batch<'a, M> {
 pub(super) fn open<M: StateMachine>(
     path: &Path,
     machine: M,
-) -> Result<(Shared<M>, Writer<M>), BoxError> {
+) -> Result<(OpenDatabase<M>, Writer<M>), BoxError> {
     let (db, machine) = (Smooth::open(path, M::CACHE_BYTES)?, Arc::new(machine));
     tables::prepare::<M>(&db)?;
-    Ok((Shared { db: db.shared(), machine: machine.clone() }, Writer { db, machine }))
+    Ok((OpenDatabase { db: db.shared(), machine: machine.clone() }, Writer { db, machine }))
 }
 
 fn read_mark<M: StateMachine>(tx: &ReadTransaction) -> Result<Option<Mark>, BoxError> {
@@ -56,14 +56,14 @@ fn read_mark<M: StateMachine>(tx: &ReadTransaction) -> Result<Option<Mark>, BoxE
 }
 
 impl<M: StateMachine> Backend for Redb<M> {
-    type Readers = Shared<M>;
+    type Readers = OpenDatabase<M>;
     type Writer = Writer<M>;
 
-    fn new(link: Link<Shared<M>>) -> Self {
+    fn new(link: Link<OpenDatabase<M>>) -> Self {
         Self(link)
     }
 
-    fn link(&self) -> &Link<Shared<M>> {
+    fn link(&self) -> &Link<OpenDatabase<M>> {
         &self.0
     }
 
@@ -73,12 +73,12 @@ impl<M: StateMachine> Backend for Redb<M> {
 }
 
 impl<M: Queries> Answering for Redb<M> {
-    fn answer(shared: &Shared<M>, view: &View<M>, query: M::Query) -> Result<M::Answer> {
+    fn answer(shared: &OpenDatabase<M>, view: &View<M>, query: M::Query) -> Result<M::Answer> {
         shared.machine.query(&view.tx, query)
     }
 }
 
-impl<M: StateMachine> Readers for Shared<M> {
+impl<M: StateMachine> Readers for OpenDatabase<M> {
     type View = View<M>;
 
     fn view(&self) -> Result<View<M>> {

@@ -138,7 +138,7 @@ pub trait Queries: StateMachine {
 }
 
 /// Names a [`StateMachine`] in redb, as in `Handle<Redb<M>>`.
-pub struct Redb<M>(Link<backend::Shared<M>>);
+pub struct Redb<M>(Link<backend::OpenDatabase<M>>);
 
 impl<M> fmt::Debug for Redb<M> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

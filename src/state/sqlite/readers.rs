@@ -23,7 +23,7 @@ use crate::store::stream::BoxError;
 const CACHED_STATEMENTS: usize = 256;
 
 /// What the writer and the handles of one database share.
-pub(crate) struct Shared<M> {
+pub(crate) struct OpenDatabase<M> {
     pub(super) machine: M,
     pub(super) path: PathBuf,
     pub(super) progress: Arc<Progress>,
@@ -31,13 +31,13 @@ pub(crate) struct Shared<M> {
     idle: Arc<Mutex<Vec<Reader>>>,
 }
 
-pub(super) type Readers<M> = Arc<Shared<M>>;
+pub(super) type Readers<M> = Arc<OpenDatabase<M>>;
 
 pub(super) fn new<M>(machine: M, path: PathBuf) -> Readers<M> {
-    Arc::new(Shared { machine, path, progress: Arc::default(), idle: Arc::default() })
+    Arc::new(OpenDatabase { machine, path, progress: Arc::default(), idle: Arc::default() })
 }
 
-impl<M: StateMachine> Shared<M> {
+impl<M: StateMachine> OpenDatabase<M> {
     /// Opens a connection with the settings that must not depend on how SQLite was built.
     pub(super) fn connect(&self, flags: OpenFlags) -> rusqlite::Result<Connection> {
         let db = Connection::open_with_flags(&self.path, flags | OpenFlags::SQLITE_OPEN_NO_MUTEX)?;

@@ -15,7 +15,7 @@ use super::{membership_of, runtime};
 use crate::base::pb;
 use crate::config::Config;
 use crate::consensus::replica::outcomes as answers;
-use crate::runtime::driver::replica_handle::Group;
+use crate::runtime::driver::replica_handle::ReplicaHandle;
 use crate::runtime::driver::requests::handler::PeerHandler;
 use crate::status::Role;
 use crate::testing::transport_suite::recorder::recorder;
@@ -198,7 +198,7 @@ pub(super) fn ours() -> pb::Hello {
 }
 
 fn handler(role: Role) -> PeerHandler {
-    let group = Arc::new(Group::for_tests(Config::default()));
+    let group = Arc::new(ReplicaHandle::for_tests(Config::default()));
     let identity = Identity {
         node_id: 1,
         incarnation: Incarnation::from_u128(1),

@@ -44,7 +44,7 @@ use crate::types::Message;
 
 /// The two ordered message streams (lanes) to one peer. Dropping it closes their connections.
 pub(super) struct Link {
-    shared: Arc<Shared>,
+    shared: Arc<LinkState>,
     /// The bulk lane for appends and their responses, and the fast lane for votes, heartbeats and
     /// reads, each with its task.
     lanes: [(Arc<Lane>, AbortHandle); 2],
@@ -53,7 +53,7 @@ pub(super) struct Link {
 }
 
 /// The state that the lanes of a link share.
-struct Shared {
+struct LinkState {
     peer: Peer,
     options: Arc<GrpcOptions>,
     handshake: Mutex<Handshake>,
@@ -72,7 +72,7 @@ struct Handshake {
 
 /// One ordered stream of messages to the peer.
 struct Lane {
-    link: Arc<Shared>,
+    link: Arc<LinkState>,
     traffic: Traffic,
     outbox: Arc<Outbox>,
     /// Ends the backoff early.
@@ -104,7 +104,8 @@ impl Link {
         let status = PeerStatus::new(&peer, &options.logger, handler);
         let handshake = Mutex::new(Handshake { hello, spoken: [None; 2] });
         let newest = watch::Sender::new(0);
-        let shared = Arc::new(Shared { peer, options: options.clone(), handshake, status, newest });
+        let shared =
+            Arc::new(LinkState { peer, options: options.clone(), handshake, status, newest });
         let lanes = [Traffic::Bulk, Traffic::Light].map(|traffic| {
             let lane = Arc::new(Lane {
                 link: shared.clone(),

@@ -51,10 +51,10 @@ pub(super) type OnAdmitted = Arc<dyn Fn(&pb::Hello) + Send + Sync>;
 /// The gRPC service of a node, for a tonic `Router`.
 #[derive(Clone)]
 pub struct RaftService {
-    shared: Arc<Shared>,
+    shared: Arc<ServerState>,
 }
 
-struct Shared {
+struct ServerState {
     handler: RwLock<Option<Arc<dyn Handler>>>,
     options: Arc<GrpcOptions>,
     closing: Closing,
@@ -79,7 +79,7 @@ impl RaftService {
         closing: Closing,
         on_admitted: OnAdmitted,
     ) -> Self {
-        let shared = Shared {
+        let shared = ServerState {
             handler: RwLock::default(),
             options,
             closing,
@@ -332,7 +332,7 @@ struct Lane {
     peers_changed: watch::Receiver<()>,
     number: u32,
     handler: Arc<dyn Handler>,
-    shared: Arc<Shared>,
+    shared: Arc<ServerState>,
     replaced: Arc<Notify>,
     /// The usage of the connection. `None` if the service is mounted in the user's own server.
     activity: Option<Activity>,

@@ -15,13 +15,13 @@ use crate::types::Message;
 
 /// The messages in transit to one peer. Dropping it ends the task that delivers them.
 pub(super) struct DelayQueue {
-    shared: Arc<Shared>,
+    shared: Arc<DelayState>,
     task: AbortHandle,
 }
 
 /// The state that the queue shares with its task.
 #[derive(Default)]
-struct Shared {
+struct DelayState {
     queue: Mutex<Queue>,
     wake: Notify,
 }
@@ -43,7 +43,7 @@ impl Drop for DelayQueue {
 impl DelayQueue {
     /// Starts the task that delivers messages when they are due.
     pub(super) fn start(route: Route) -> Self {
-        let shared = Arc::<Shared>::default();
+        let shared = Arc::<DelayState>::default();
         let there = shared.clone();
         let deliveries: Task = Box::pin(async move {
             loop {
@@ -84,7 +84,7 @@ impl DelayQueue {
     }
 }
 
-impl Shared {
+impl DelayState {
     /// Waits for the next messages that are due.
     async fn due(&self) -> Vec<(Listener, Message)> {
         loop {

@@ -12,7 +12,7 @@ use crate::consensus::replica::outcomes;
 use crate::error::legacy::NO_SPACE_FOR_BACKUP;
 use crate::error::{Error, Result};
 use crate::runtime::driver::data_dir::blocking;
-use crate::runtime::driver::replica_handle::{Group, KeyTracking, wrong_receiver};
+use crate::runtime::driver::replica_handle::{KeyTracking, ReplicaHandle, wrong_receiver};
 use crate::runtime::driver::staging::Finished;
 use crate::runtime::host::Phase;
 use crate::storage::snapshot::dir::SnapshotDir;
@@ -25,7 +25,7 @@ pub(crate) fn takeover(config: &Config) -> Duration {
 }
 
 /// Executes one step, and returns the response for the node that coordinates the restore.
-pub(crate) async fn respond(group: &Arc<Group>, request: pb::Restore) -> Answer {
+pub(crate) async fn respond(group: &Arc<ReplicaHandle>, request: pb::Restore) -> Answer {
     let begins = matches!(request.step, Some(Step::Begin(_)));
     match serve(group, request).await {
         Ok(index) => Answer::Done(pb::Done { index, waits: None }),
@@ -50,7 +50,7 @@ pub(crate) fn no_space(needed: u64) -> Error {
 /// `Membership` or `DiskFull` if this node refuses the backup; `Invalid` if its Store cannot read
 /// it. `WrongCluster` if the step is meant for another member. `Overloaded`: repeat the step later.
 /// Any other is the leader's answer.
-pub(crate) async fn serve(group: &Arc<Group>, request: pb::Restore) -> Result<Index> {
+pub(crate) async fn serve(group: &Arc<ReplicaHandle>, request: pb::Restore) -> Result<Index> {
     let pb::Restore { membership, number, to, step } = request;
     let refuse = |reason: &str| Err(Error::Membership(reason.to_owned()));
     if group.host.view().cluster().is_none_or(|(_, me)| me != to) {
@@ -103,7 +103,7 @@ pub(crate) async fn serve(group: &Arc<Group>, request: pb::Restore) -> Result<In
 
 /// Checks that twice the backup's size is free. The backup file is kept until the restored state is
 /// on disk too: as a snapshot, or in the Store's database beside the old state.
-fn check_space(group: &Group, dir: &SnapshotDir, size: u64) -> Result<()> {
+fn check_space(group: &ReplicaHandle, dir: &SnapshotDir, size: u64) -> Result<()> {
     let (node, reserve) = (group.status.borrow().id, size.saturating_mul(2));
     match dir.free_space() {
         Some(free) if free < reserve => Err(Error::DiskFull { node, free, reserve }),
@@ -112,7 +112,7 @@ fn check_space(group: &Group, dir: &SnapshotDir, size: u64) -> Result<()> {
 }
 
 /// Appends the log entry that restores this backup, if this node is the leader.
-async fn commit(group: &Arc<Group>, backup: BackupId) -> Result<Index> {
+async fn commit(group: &Arc<ReplicaHandle>, backup: BackupId) -> Result<Index> {
     let timeout = group.host.config.request_timeout;
     if backup.names_a_file() {
         let held = group.clone();

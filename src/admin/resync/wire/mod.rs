@@ -16,7 +16,7 @@ use crate::base::pb::{self, outcome, refused::Code, response::Kind as Answer};
 use crate::call::retry::Retry;
 use crate::error::{Error, Leader, Result};
 use crate::mailbox::Mailbox;
-use crate::runtime::driver::replica_handle::{Group, wrong_receiver};
+use crate::runtime::driver::replica_handle::{ReplicaHandle, wrong_receiver};
 use crate::types::{Index, Member, NodeId};
 
 /// The prefix of an order that holds a [`Request`].
@@ -106,7 +106,7 @@ pub(super) struct Response {
 ///
 /// # Errors
 /// `Membership` if this node id is not in the membership, or that member has not joined yet.
-pub(super) fn member(group: &Group, node: NodeId) -> Result<Member> {
+pub(super) fn member(group: &ReplicaHandle, node: NodeId) -> Result<Member> {
     let view = group.host.view();
     let member = view.membership.as_ref().and_then(|m| m.by_node(node));
     let unknown = || Error::Membership(format!("node {node} is not a member, or has not joined"));
@@ -145,7 +145,12 @@ pub(super) async fn ask(
 }
 
 /// Sends a step to a member once.
-pub(super) async fn send(group: &Group, node: NodeId, number: u64, step: Step) -> Result<Answer> {
+pub(super) async fn send(
+    group: &ReplicaHandle,
+    node: NodeId,
+    number: u64,
+    step: Step,
+) -> Result<Answer> {
     let (Member { raft_id, addr, .. }, view) = (member(group, node)?, group.host.view());
     let (cluster, _) = view.cluster().ok_or(Error::NoLeader)?;
     let cluster = Bytes::copy_from_slice(&cluster.to_bytes());
@@ -161,7 +166,7 @@ pub(super) async fn send(group: &Group, node: NodeId, number: u64, step: Step) -
 }
 
 /// Decodes an order, and checks that it is meant for this member.
-pub(super) fn decode_request(group: &Group, order: &[u8]) -> Result<Request> {
+pub(super) fn decode_request(group: &ReplicaHandle, order: &[u8]) -> Result<Request> {
     let request = Request::decode(order.strip_prefix(ORDER).unwrap_or_default())
         .map_err(|error| Error::Invalid(format!("a step of a resync does not decode: {error}")))?;
     let is_ours = |(cluster, me): (crate::types::ClusterId, u64)| {
@@ -233,7 +238,7 @@ pub(super) struct Session {
 impl Session {
     /// Starts the task in the node's runtime.
     pub(super) fn start<F: Future<Output = ()> + Send + 'static>(
-        group: &Group,
+        group: &ReplicaHandle,
         number: u64,
         serve: impl FnOnce(Polls) -> F,
     ) -> Result<Self> {

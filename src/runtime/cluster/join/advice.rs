@@ -8,7 +8,7 @@ use tokio::time::timeout;
 use super::{Attempt, INFO_TIMEOUT};
 use crate::config::Durability;
 use crate::runtime::cluster::context::Context;
-use crate::runtime::driver::replica_handle::Group;
+use crate::runtime::driver::replica_handle::ReplicaHandle;
 use crate::runtime::host::Phase;
 use crate::status::{NO_FIRST_SNAPSHOT, Role};
 use crate::types::{Member, Membership};
@@ -62,7 +62,7 @@ pub(super) async fn no_leader(cx: &Context, target: &str) -> Option<Attempt> {
 
 /// Logs a warning if this node has joined and then receives nothing: it can reach the leader, but
 /// probably the leader cannot reach it.
-pub(super) async fn warn_without_snapshot(group: Arc<Group>) {
+pub(super) async fn warn_without_snapshot(group: Arc<ReplicaHandle>) {
     let overdue = group.host.config.election_timeout() * SNAPSHOT_OVERDUE;
     if timeout(overdue, group.host.reached(Phase::Stopping)).await.is_ok() {
         return;

@@ -22,7 +22,7 @@ use crate::consensus::node::event::Event;
 use crate::consensus::replica::batch::{panicked, reason_of};
 use crate::error::{Error, Result, StorageError};
 use crate::runtime::driver::pace::Pace;
-use crate::runtime::driver::replica_handle::Group;
+use crate::runtime::driver::replica_handle::ReplicaHandle;
 use crate::storage::snapshot::dir::{SnapshotDir, SnapshotWriter};
 use crate::store::stream::{Capture, Snapshot};
 use crate::types::{Membership, Position, SnapshotMeta};
@@ -39,7 +39,7 @@ const STALL: Duration = Duration::from_secs(600);
 #[derive(Debug)]
 struct Pending {
     position: Position,
-    group: Arc<Group>,
+    group: Arc<ReplicaHandle>,
     /// The written snapshot, or the reason for the failure.
     written: Result<SnapshotMeta, String>,
 }
@@ -92,7 +92,7 @@ impl SnapshotSlot {
     pub(crate) fn acquire(
         self: &Arc<Self>,
         position: Position,
-        group: &Arc<Group>,
+        group: &Arc<ReplicaHandle>,
     ) -> Option<SlotGuard> {
         let pending = |reason: &str| Pending {
             position,
@@ -161,7 +161,7 @@ impl SlotGuard {
         dir: &SnapshotDir,
         membership: Membership,
         capture: Capture,
-        group: &Group,
+        group: &ReplicaHandle,
     ) {
         let Some(position) = lock(&self.0.state).pending.as_ref().map(|p| p.position) else {
             return;
@@ -186,7 +186,7 @@ impl SlotGuard {
     }
 
     /// Has the Store verify the snapshot file before it is finished.
-    fn check(&self, writer: &SnapshotWriter, group: &Group) -> Result<()> {
+    fn check(&self, writer: &SnapshotWriter, group: &ReplicaHandle) -> Result<()> {
         let reader = writer.read_back()?;
         let SnapshotMeta { position, size, .. } = *reader.meta();
         let body = Watched { body: reader.into_body(), slot: self.0.clone() };

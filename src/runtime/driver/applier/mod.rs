@@ -45,7 +45,7 @@ use futures::future::BoxFuture;
 use tokio::runtime::Handle;
 use tokio::task::{JoinHandle, JoinSet};
 
-use super::replica_handle::Group;
+use super::replica_handle::ReplicaHandle;
 use super::resources::StoreDisk;
 use crate::base::logger::Throttle;
 use crate::base::tasks;
@@ -107,7 +107,7 @@ impl Origin {
 /// What the apply task shares with the event loop. It is independent of the Store's type.
 #[derive(Debug)]
 pub(crate) struct Applier {
-    group: Arc<Group>,
+    group: Arc<ReplicaHandle>,
     snapshots: SnapshotDir,
     disk: StoreDisk,
     queue: StoreQueue,
@@ -118,7 +118,11 @@ pub(crate) struct Applier {
 }
 
 impl Applier {
-    pub(crate) fn new(group: Arc<Group>, snapshots: SnapshotDir, disk: StoreDisk) -> Arc<Self> {
+    pub(crate) fn new(
+        group: Arc<ReplicaHandle>,
+        snapshots: SnapshotDir,
+        disk: StoreDisk,
+    ) -> Arc<Self> {
         let config = &group.host.config;
         let slow_calls = SlowCallMonitor::new(config.slow_apply, group.host.logger.clone());
         let slot = Arc::new(SnapshotSlot::new(config.capture_rate));

@@ -19,7 +19,7 @@ use crate::base::tasks::join_all;
 use crate::consensus::replica::outcomes;
 use crate::consensus::replica::skip::{ALL, Poll, Positions, Skips, Standing, Verdict};
 use crate::error::{Error, Leader, Result};
-use crate::runtime::driver::replica_handle::{Group, wrong_receiver};
+use crate::runtime::driver::replica_handle::{ReplicaHandle, wrong_receiver};
 use crate::store::Store;
 use crate::types::{Index, Member, MemberRole};
 
@@ -32,7 +32,7 @@ const PATIENCE: u32 = 3;
 
 /// Answers the question of a member. None if the order is something else, or the node has not
 /// started yet.
-pub(crate) fn answer(group: &Group, order: &[u8]) -> Option<response::Kind> {
+pub(crate) fn answer(group: &ReplicaHandle, order: &[u8]) -> Option<response::Kind> {
     let (index, to) = order.strip_prefix(QUESTION)?.split_first_chunk()?;
     let (index, (_, me)) = (Index::from_le_bytes(*index), group.host.view().cluster()?);
     if to != me.to_le_bytes() {
@@ -47,7 +47,12 @@ pub(crate) fn answer(group: &Group, order: &[u8]) -> Option<response::Kind> {
 }
 
 /// None if the member does not answer, or runs an older release.
-async fn ask(group: &Group, member: &Member, index: Index, timeout: Duration) -> Option<Standing> {
+async fn ask(
+    group: &ReplicaHandle,
+    member: &Member,
+    index: Index,
+    timeout: Duration,
+) -> Option<Standing> {
     let to = member.raft_id.to_le_bytes();
     let order = Bytes::from([QUESTION, &index.to_le_bytes(), &to].concat());
     let member = group.host.view().reach(Leader { id: member.node_id, addr: member.addr.clone() });
@@ -59,7 +64,7 @@ async fn ask(group: &Group, member: &Member, index: Index, timeout: Duration) ->
 }
 
 /// Asks all other members at once.
-async fn poll(group: &Group, skips: &Skips, index: Index, is_patient: bool) -> Poll {
+async fn poll(group: &ReplicaHandle, skips: &Skips, index: Index, is_patient: bool) -> Poll {
     let view = group.host.view();
     let own = view.identity.map_or(0, |identity| identity.node_id);
     let Some(membership) = &view.membership else {

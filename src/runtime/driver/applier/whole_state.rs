@@ -18,7 +18,7 @@ use crate::consensus::replica::whole_state::{
     RestoreFailed, check_backup_index, check_restore, check_sync,
 };
 use crate::error::{Error, Result, StorageError};
-use crate::runtime::driver::replica_handle::Group;
+use crate::runtime::driver::replica_handle::ReplicaHandle;
 use crate::status::alarm::Kind;
 use crate::storage::snapshot::SnapshotReader;
 use crate::storage::snapshot::dir::SnapshotDir;
@@ -119,7 +119,7 @@ impl<S: Store> Task<S> {
     }
 
     pub(super) fn drop_backups(&mut self, below: Index) {
-        let remove = move |dir: &SnapshotDir, group: &Group| {
+        let remove = move |dir: &SnapshotDir, group: &ReplicaHandle| {
             if let Err(error) = dir.drop_backups(below) {
                 warn!(group.host.logger, "old backups could not be removed; the next start tries again"; "error" => %error);
             }
@@ -133,7 +133,7 @@ impl<S: Store> Task<S> {
     /// Runs a file operation on a blocking thread while the Store continues.
     pub(super) fn in_background(
         &mut self,
-        work: impl FnOnce(&SnapshotDir, &Group) + Send + 'static,
+        work: impl FnOnce(&SnapshotDir, &ReplicaHandle) + Send + 'static,
     ) {
         while self.writes.try_join_next().is_some() {}
         let shared = self.shared.clone();

@@ -20,7 +20,7 @@ use super::log_writer::{Close, LogQueue};
 use super::metrics::observer::Observer;
 #[cfg(feature = "groups")]
 use super::multi_raft_io::turn::Others;
-use super::replica_handle::Group;
+use super::replica_handle::ReplicaHandle;
 use super::requests::forwarder::Forwarder;
 use super::scrub::Scrubber;
 use super::snapshot_transfer::Snapshotter;
@@ -62,7 +62,7 @@ pub(crate) struct EventLoop {
     started: Instant,
     /// The longest time for which the user's runtime may keep the loop waiting without a warning.
     patience: Duration,
-    group: Arc<Group>,
+    group: Arc<ReplicaHandle>,
     ports: Ports,
     /// The replicas of the further groups. None on a node with one group.
     #[cfg(feature = "groups")]
@@ -80,7 +80,7 @@ pub(crate) struct EventLoop {
 }
 
 impl EventLoop {
-    pub(crate) fn new(node: Node, group: Arc<Group>, ports: Ports) -> Self {
+    pub(crate) fn new(node: Node, group: Arc<ReplicaHandle>, ports: Ports) -> Self {
         Self {
             replica: Replica::new(node, &group.host.config),
             started: Instant::now(),

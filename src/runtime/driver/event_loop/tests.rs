@@ -53,7 +53,7 @@ fn patience(mut node: Node) -> u32 {
 }
 
 /// Node 1 of three.
-fn node(Group { host, .. }: &Group) -> (Node, Storage) {
+fn node(ReplicaHandle { host, .. }: &ReplicaHandle) -> (Node, Storage) {
     let mut opened = opened(&MemoryLog::new(), &FakeDisk::with_snapshots().1);
     opened.bootstrap(&bootstrap_record(&opened, 3)).unwrap();
     let (boot, storage) = opened.into_boot(None).unwrap();
@@ -61,7 +61,7 @@ fn node(Group { host, .. }: &Group) -> (Node, Storage) {
 }
 
 /// Runs the loop of that node without a log thread, so it writes the log itself.
-fn run(group: &Arc<Group>, transport: Arc<FakeTransport>) -> JoinHandle<()> {
+fn run(group: &Arc<ReplicaHandle>, transport: Arc<FakeTransport>) -> JoinHandle<()> {
     let (node, Storage { log, snapshots, .. }) = node(group);
     let apply = Applier::new(group.clone(), snapshots.clone(), Default::default());
     apply.start((), origin(0, &new_notes()), std::sync::mpsc::channel().0);

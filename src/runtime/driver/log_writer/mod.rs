@@ -30,7 +30,7 @@ use tokio::sync::oneshot;
 
 use self::gauge::Gauge;
 use self::writer::Writer;
-use super::replica_handle::Group;
+use super::replica_handle::ReplicaHandle;
 use super::resources::Monitor;
 use crate::base::lock::lock;
 use crate::base::system;
@@ -170,7 +170,7 @@ pub(crate) struct LogQueue {
     pub(super) is_void: bool,
     /// In the simulator the event loop does every write, and the log thread only closes the log.
     inline_only: bool,
-    group: Arc<Group>,
+    group: Arc<ReplicaHandle>,
     monitor: Option<Monitor>,
     /// None once the log thread has ended.
     writer: Mutex<Option<Writer>>,
@@ -181,7 +181,7 @@ impl LogQueue {
     /// disks and the file descriptors.
     pub(crate) fn new(
         mut log: Box<dyn LogStorage>,
-        group: Arc<Group>,
+        group: Arc<ReplicaHandle>,
         monitor: Option<Monitor>,
     ) -> Self {
         let config = &group.host.config;

@@ -25,7 +25,7 @@ use crate::runtime::driver::WINDOW;
 use crate::runtime::driver::applier::{Applier, Origin, notes};
 use crate::runtime::driver::data_dir::random_number;
 use crate::runtime::driver::metrics::groups::KindCounts;
-use crate::runtime::driver::replica_handle::{Group, Lifetime};
+use crate::runtime::driver::replica_handle::{Lifetime, ReplicaHandle};
 use crate::runtime::driver::requests::forwarder::Forwarder;
 use crate::runtime::driver::requests::handler::PeerHandler;
 use crate::runtime::driver::resources::StoreDisk;
@@ -59,7 +59,7 @@ pub(crate) trait Service: Any + Send + Sync {
 
 /// A replica that runs on this node, as callers and peers see it.
 pub(crate) struct Hosted {
-    pub(crate) group: Arc<Group>,
+    pub(crate) group: Arc<ReplicaHandle>,
     pub(crate) service: Box<dyn Service>,
     pub(crate) raft_id: RaftId,
     /// A move adds or removes it, so the calls of this node go to the leader directly.
@@ -85,7 +85,7 @@ impl Hosted {
 /// task after the jobs that it has.
 #[derive(Debug)]
 pub(super) struct Parts {
-    pub(super) group: Arc<Group>,
+    pub(super) group: Arc<ReplicaHandle>,
     pub(super) apply: Arc<Applier>,
     pub(super) forwarder: Forwarder,
     pub(super) snapshotter: Arc<Snapshotter>,
@@ -115,7 +115,7 @@ pub(crate) struct Start {
     pub(crate) first: RaftId,
     /// Carries its requests and its snapshots.
     pub(crate) lane: Arc<dyn Transport>,
-    pub(crate) group: Arc<Group>,
+    pub(crate) group: Arc<ReplicaHandle>,
     pub(crate) service: Box<dyn Service>,
     pub(crate) store: IdempotentStore<dyn Store>,
     pub(crate) boot: Boot,
@@ -129,7 +129,7 @@ pub(crate) struct Start {
 pub(crate) struct Running {
     hub: Arc<Hub>,
     id: ReplicaId,
-    pub(crate) group: Arc<Group>,
+    pub(crate) group: Arc<ReplicaHandle>,
     snapshotter: Arc<Snapshotter>,
     /// Ends when the Store has been dropped. None after that.
     applying: Option<JoinHandle<()>>,

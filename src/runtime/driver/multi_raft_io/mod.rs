@@ -2,7 +2,7 @@
 //! connections with group 0.
 //!
 //! Each replica has the parts that group 0 has, except for those that the node has once: a
-//! [`Group`](super::replica_handle::Group), an apply task, a snapshotter, and a transport that is only a way into the node's
+//! [`ReplicaHandle`](super::replica_handle::ReplicaHandle), an apply task, a snapshotter, and a transport that is only a way into the node's
 //! lanes. The [`Hub`] is what other tasks share with the event loop.
 //!
 //! Invariant: only the event loop touches the replicas and the queue of the log. Every other task
@@ -31,7 +31,7 @@ use super::applier::pool::Pool;
 use super::inbox::Inbox;
 use super::log_writer::shared::Job;
 use super::metrics::groups::Counts;
-use super::replica_handle::Group;
+use super::replica_handle::ReplicaHandle;
 use super::replica_handle::further::Operations;
 use super::snapshot_transfer::Turns;
 use crate::base::lock::lock;
@@ -123,7 +123,7 @@ impl fmt::Debug for Hub {
 impl Hub {
     /// Makes this the group 0 of a node with many groups. The node must not have started. `token`
     /// is a random number for this run.
-    pub(crate) fn new(root: &Group, token: u64) -> Arc<Self> {
+    pub(crate) fn new(root: &ReplicaHandle, token: u64) -> Arc<Self> {
         root.host.has_groups.store(true, std::sync::atomic::Ordering::Relaxed);
         let hub = Arc::new(Self {
             host: root.host.clone(),
@@ -149,7 +149,7 @@ impl Hub {
     }
 
     /// The hub whose group 0 this is. None on a node with one group.
-    pub(crate) fn of(root: &Group) -> Option<Arc<Self>> {
+    pub(crate) fn of(root: &ReplicaHandle) -> Option<Arc<Self>> {
         let further: Arc<dyn Any + Send + Sync> = root.further.get()?.clone();
         further.downcast().ok()
     }

@@ -22,7 +22,7 @@ use crate::consensus::replica::{Now, Uptime};
 use crate::error::Error;
 use crate::runtime::driver::log_writer::LogQueue;
 use crate::runtime::driver::log_writer::shared::Job;
-use crate::runtime::driver::replica_handle::Group;
+use crate::runtime::driver::replica_handle::ReplicaHandle;
 use crate::runtime::driver::replica_handle::further::Further;
 use crate::storage::log::shared::ReplicaId;
 use crate::transport::Transport;
@@ -58,7 +58,7 @@ struct Carrying {
 impl Others {
     /// None unless `root` is the group 0 of a node with many groups.
     pub(in crate::runtime::driver) fn attach(
-        root: &Group,
+        root: &ReplicaHandle,
         (transport, log): (&Arc<dyn Transport>, &Arc<LogQueue>),
         dir: PathBuf,
         reads_back: bool,

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use litemap::LiteMap;
 use slog::{info, warn};
 
-use super::Group;
+use super::ReplicaHandle;
 use crate::base::lock::lock;
 use crate::config::Durability;
 use crate::error::{Error, Result};
@@ -36,7 +36,7 @@ impl Alarms {
     }
 }
 
-impl Group {
+impl ReplicaHandle {
     /// The alarm for a lost quorum and its detail, if `offline::recover` is not for this group.
     pub(super) fn instead_of_recovery(&self) -> Option<(Kind, &'static str)> {
         if self.host.config.durability == Durability::Volatile {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 
-use super::Group;
+use super::ReplicaHandle;
 use crate::error::Result;
 use crate::types::NodeId;
 #[cfg(feature = "groups")]
@@ -59,7 +59,7 @@ pub(crate) trait Operations: Send + Sync {
     fn objection(&self, change: &Change, members: &Membership) -> Option<String>;
 }
 
-impl Group {
+impl ReplicaHandle {
     /// None unless this is the group 0 of a running node with many groups.
     pub(crate) fn operations(&self) -> Option<Arc<dyn Operations>> {
         #[cfg(feature = "groups")]

@@ -45,7 +45,7 @@ const NOT_STARTED: &str = "this node was not started yet: call start, lead or jo
 const JUST_STARTED: &str = "this node has just started, and is opening its data directory";
 
 /// One Raft group on its host.
-pub(crate) struct Group {
+pub(crate) struct ReplicaHandle {
     pub(crate) host: Arc<Host>,
     pub(crate) inbox: Arc<Inbox>,
     pub(crate) admission: Admission,
@@ -78,7 +78,7 @@ pub(crate) struct Group {
     pub(crate) further: OnceLock<Arc<dyn further::Further>>,
 }
 
-impl Group {
+impl ReplicaHandle {
     pub(crate) fn new(host: Arc<Host>, check: Check) -> Self {
         let config = &host.config;
         let admission = Admission::new(config.max_pending_requests, config.max_uncommitted_size);
@@ -193,7 +193,7 @@ impl Group {
     /// Admits a command that the caller then posts itself.
     ///
     /// # Errors
-    /// `TooLarge`, or those of [`Group::read`].
+    /// `TooLarge`, or those of [`ReplicaHandle::read`].
     pub(crate) fn admit_command(&self, data: &[u8]) -> Result<(Reply<Applied>, Waiter<Applied>)> {
         let (size, limit) = (data.len() as u64, self.host.config.max_entry_size);
         if size > limit { Err(Error::TooLarge { size, limit }) } else { self.admit(size) }
@@ -253,7 +253,7 @@ impl Group {
 }
 
 /// The refusal of a request that names another member as its receiver. Like that of a node of
-/// another cluster, it makes [`Group::send`] try the address in the membership.
+/// another cluster, it makes [`ReplicaHandle::send`] try the address in the membership.
 pub(crate) fn wrong_receiver() -> Error {
     Error::WrongCluster("a different node answers at that member's address".to_owned())
 }
@@ -264,16 +264,16 @@ pub(crate) fn leader_of(status: &Status) -> Option<Leader> {
         .then(|| Leader { id: status.leader_id, addr: status.leader_addr.clone() })
 }
 
-impl fmt::Debug for Group {
+impl fmt::Debug for ReplicaHandle {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Group").field("host", &self.host).finish_non_exhaustive()
+        f.debug_struct("ReplicaHandle").field("host", &self.host).finish_non_exhaustive()
     }
 }
 
 /// Held by all components of a node. Dropping the last reference enters [`Phase::Ended`].
 #[derive(Debug)]
 pub(crate) struct Lifetime {
-    pub(super) group: Arc<Group>,
+    pub(super) group: Arc<ReplicaHandle>,
 }
 
 impl Drop for Lifetime {

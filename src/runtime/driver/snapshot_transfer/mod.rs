@@ -24,7 +24,7 @@ use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
 use super::pace::Pace;
-use super::replica_handle::Group;
+use super::replica_handle::ReplicaHandle;
 use crate::base::lock::lock;
 use crate::base::tasks;
 use crate::consensus::node::effect::Obsolete;
@@ -66,7 +66,7 @@ impl Turns {
 
 #[derive(Debug)]
 pub(crate) struct Snapshotter {
-    group: Arc<Group>,
+    group: Arc<ReplicaHandle>,
     snapshots: SnapshotDir,
     transport: Arc<dyn Transport>,
     turns: Arc<Turns>,
@@ -81,7 +81,7 @@ pub(crate) struct Snapshotter {
 
 impl Snapshotter {
     pub(crate) fn new(
-        group: Arc<Group>,
+        group: Arc<ReplicaHandle>,
         snapshots: SnapshotDir,
         transport: Arc<dyn Transport>,
     ) -> Arc<Self> {
@@ -90,7 +90,7 @@ impl Snapshotter {
 
     /// One whose transfers take turns with those of other groups.
     pub(crate) fn sharing(
-        group: Arc<Group>,
+        group: Arc<ReplicaHandle>,
         snapshots: SnapshotDir,
         transport: Arc<dyn Transport>,
         turns: Arc<Turns>,

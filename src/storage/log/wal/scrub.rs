@@ -14,7 +14,7 @@ use std::sync::{Arc, Mutex};
 use super::frame::{FRAME_HEADER, FrameHeader, Salt};
 use super::identity::{self, Stored};
 use super::replay::Segment;
-use super::scrubbing::{Shared, obstacle};
+use super::scrubbing::{ScrubState, obstacle};
 use super::segment::{SEGMENT_HEADER, SegmentHeader, Start};
 use super::writer::Writer;
 use super::{Wal, corrupt, io_error, sync_dir};
@@ -153,7 +153,7 @@ impl FileCheck for IdentityCheck {
 #[derive(Debug)]
 struct SegmentCheck {
     vfs: Arc<dyn Vfs>,
-    shared: Arc<Mutex<Shared>>,
+    shared: Arc<Mutex<ScrubState>>,
     salt: Salt,
     segment: Segment,
     cursor: Cursor,

@@ -13,7 +13,7 @@ use crate::types::Incarnation;
 /// The state that the writer and the checks share. One lock covers both fields, so a check either
 /// sees that its segment is freed, or the writer sees that the check has failed.
 #[derive(Debug, Default)]
-pub(super) struct Shared {
+pub(super) struct ScrubState {
     /// The generation of the newest segment that was freed.
     pub(super) freed: u64,
     /// The segments whose last check has failed. The order to repair one comes some ticks later.
@@ -23,7 +23,7 @@ pub(super) struct Shared {
 /// What the writer knows about the verification of its segments.
 #[derive(Debug, Default)]
 pub(super) struct Scrubbing {
-    pub(super) shared: Arc<Mutex<Shared>>,
+    pub(super) shared: Arc<Mutex<ScrubState>>,
     /// The damaged segments whose files are not durably removed yet, by generation.
     pub(super) damaged: Vec<(u64, PathBuf)>,
 }

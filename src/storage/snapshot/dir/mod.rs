@@ -54,11 +54,11 @@ const RECEIVED_REMEDY: &str = "nothing was kept; the sender will send it again";
 /// The directory. Clones share it and are cheap.
 #[derive(Clone, Debug)]
 pub(crate) struct SnapshotDir {
-    shared: Arc<Shared>,
+    shared: Arc<Folder>,
 }
 
 #[derive(Debug)]
-struct Shared {
+struct Folder {
     vfs: Arc<dyn Vfs>,
     dir: PathBuf,
     /// A counter that makes the names of temporary files unique.
@@ -100,7 +100,7 @@ impl SnapshotDir {
     fn new(vfs: Arc<dyn Vfs>, dir: PathBuf, reserve: u64) -> Self {
         let (temps, numbers, removals) = Default::default();
         let is_marked = AtomicBool::new(false);
-        Self { shared: Arc::new(Shared { vfs, dir, temps, reserve, numbers, removals, is_marked }) }
+        Self { shared: Arc::new(Folder { vfs, dir, temps, reserve, numbers, removals, is_marked }) }
     }
 
     /// The same directory, with this many bytes reserved for the log on the same disk.
@@ -131,7 +131,7 @@ impl SnapshotDir {
     /// # Errors
     /// `Io`.
     pub(crate) fn prepare(&self) -> Result<(), StorageError> {
-        let Shared { vfs, dir, .. } = &*self.shared;
+        let Folder { vfs, dir, .. } = &*self.shared;
         vfs.create_dir_all(dir).map_err(StorageError::io("create directory", dir))?;
         // This is not synced. If a crash brings a file back, the next start removes it again.
         for name in self.names()?.iter().filter(|n| n.ends_with(TEMP_SUFFIX)) {
@@ -256,7 +256,7 @@ impl SnapshotDir {
     }
 }
 
-impl Shared {
+impl Folder {
     fn open(
         &self,
         path: &Path,
@@ -297,7 +297,7 @@ fn full(path: &Path, reason: String) -> StorageError {
 /// is removed.
 #[derive(Debug)]
 pub(crate) struct SnapshotWriter {
-    shared: Arc<Shared>,
+    shared: Arc<Folder>,
     /// None after an error: the file is not used again.
     file: Option<Box<dyn VfsFile>>,
     temp: PathBuf,

@@ -49,10 +49,10 @@ impl Drain for Warnings {
     }
 }
 
-fn logged_group(config: Config) -> (Arc<Group>, Warnings) {
+fn logged_group(config: Config) -> (Arc<ReplicaHandle>, Warnings) {
     let warnings = Warnings::default();
     let host = crate::runtime::host::Host::new(config, Logger::root(warnings.clone(), o!()));
-    (Arc::new(Group::new(host, |_| Ok(()))), warnings)
+    (Arc::new(ReplicaHandle::new(host, |_| Ok(()))), warnings)
 }
 
 fn logged(config: Config) -> (Rig, Warnings) {

@@ -212,7 +212,7 @@ async fn r35_a_database_with_a_part_of_an_entry_is_not_captured_and_applies_no_c
 #[tokio::test(flavor = "multi_thread")]
 async fn r20_a_snapshot_that_the_store_cannot_read_leaves_no_file() {
     let store = Durable::new(Database::default()).unwrap();
-    let mut group = Group::for_tests(Config::default());
+    let mut group = ReplicaHandle::for_tests(Config::default());
     group.check_snapshot = snapshot_check(&store);
     let mut rig = Rig::from(origin(1, &new_notes()), store, Arc::new(group));
     rig.capture(1);

@@ -162,7 +162,7 @@ impl<S: Store> Rig<S> {
         Self::from(origin(1, &new_notes()), store, group(config))
     }
 
-    fn from(origin: Origin, store: S, group: Arc<Group>) -> Self {
+    fn from(origin: Origin, store: S, group: Arc<ReplicaHandle>) -> Self {
         let (disk, snapshots) = FakeDisk::with_snapshots();
         let applier = Applier::new(group, snapshots, StoreDisk::default());
         let task = applier.start(store, origin, mpsc::channel().0);

@@ -12,14 +12,14 @@ use crate::base::tasks;
 use crate::consensus::node::effect::Forward;
 use crate::consensus::replica::forward::{self, Forwarding, Next};
 use crate::error::{Error, Leader, Result};
-use crate::runtime::driver::replica_handle::Group;
+use crate::runtime::driver::replica_handle::ReplicaHandle;
 use crate::runtime::driver::replica_handle::outcomes::Path;
 use crate::transport::{Transport, TransportError};
 
 /// Sends requests to the leader.
 #[derive(Clone, Debug)]
 pub(crate) struct Forwarder {
-    pub(crate) group: Arc<Group>,
+    pub(crate) group: Arc<ReplicaHandle>,
     pub(crate) transport: Arc<dyn Transport>,
 }
 

@@ -10,8 +10,8 @@ use crate::runtime::driver::tests::{FakeTransport, Wire, membership};
 use crate::types::sessions::{Sender, SessionId};
 
 /// The leader never responds. If it is cut off, it does not even accept a connection.
-fn setup(cut_off: bool) -> (Arc<Group>, Forwarder) {
-    let group = Group::for_tests(Config::default()).joined(membership(1, &[1, 2]));
+fn setup(cut_off: bool) -> (Arc<ReplicaHandle>, Forwarder) {
+    let group = ReplicaHandle::for_tests(Config::default()).joined(membership(1, &[1, 2]));
     let transport = Arc::new(FakeTransport::new(if cut_off { Wire::Hangs } else { Wire::Takes }));
     (group.clone(), Forwarder { group, transport })
 }

@@ -33,7 +33,7 @@ use crate::consensus::node::versions;
 use crate::consensus::replica::{changes, outcomes};
 use crate::error::{Error, Result};
 use crate::runtime::driver::applier::skipping;
-use crate::runtime::driver::replica_handle::Group;
+use crate::runtime::driver::replica_handle::ReplicaHandle;
 use crate::runtime::driver::snapshot_transfer::Snapshotter;
 use crate::runtime::host::{MANY_GROUPS, View, caller};
 use crate::transport::{Handler, Held, Peer, Peers, Refusal, SnapshotStream, newest};
@@ -62,14 +62,14 @@ pub(crate) trait Orders: Send + Sync {
 
 /// The [`Handler`] that a node gives to its transport.
 pub(crate) struct PeerHandler {
-    group: Arc<Group>,
+    group: Arc<ReplicaHandle>,
     /// None until the snapshot directory is open.
     pub(crate) snapshots: OnceLock<Arc<Snapshotter>>,
     pub(crate) orders: Option<Box<dyn Orders>>,
 }
 
 impl PeerHandler {
-    pub(crate) fn new(group: Arc<Group>) -> Self {
+    pub(crate) fn new(group: Arc<ReplicaHandle>) -> Self {
         Self { group, snapshots: OnceLock::new(), orders: None }
     }
 

@@ -34,7 +34,7 @@ fn hello() -> pb::Hello {
 /// Node 1 of the voters 1 and 2. Raft id 3 was removed.
 fn handler_with(config: Config) -> PeerHandler {
     let membership = Membership { next_raft_id: 4, ..membership(5, &[1, 2]) };
-    PeerHandler::new(Group::for_tests(config).joined(membership))
+    PeerHandler::new(ReplicaHandle::for_tests(config).joined(membership))
 }
 
 fn handler() -> PeerHandler {
