@@ -72,7 +72,7 @@ pub struct QueryRequest {
     pub cluster_id: ::prost::alloc::string::String,
     #[prost(uint64, tag = "4")]
     pub timeout_ms: u64,
-    /// a query of a group is always linearizable, and takes no at_least
+    /// a node of release 0.3 refuses at_least for a group
     #[prost(message, optional, tag = "5")]
     pub group: ::core::option::Option<Group>,
 }
@@ -80,7 +80,7 @@ pub struct QueryRequest {
 pub struct QueryResponse {
     #[prost(bytes = "bytes", tag = "1")]
     pub answer: ::prost::bytes::Bytes,
-    /// The answer shows the state at this index; a watch can begin there. Of a group, it shows at least that.
+    /// The answer shows the state at this index; a watch can begin there.
     #[prost(uint64, tag = "2")]
     pub index: u64,
 }
@@ -88,6 +88,9 @@ pub struct QueryResponse {
 pub struct WatchRequest {
     #[prost(string, tag = "3")]
     pub cluster_id: ::prost::alloc::string::String,
+    /// a node of release 0.3 refuses to watch a group
+    #[prost(message, optional, tag = "4")]
+    pub group: ::core::option::Option<Group>,
     #[prost(oneof = "watch_request::After", tags = "1, 2")]
     pub after: ::core::option::Option<watch_request::After>,
 }

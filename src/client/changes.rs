@@ -130,7 +130,8 @@ async fn receive(
         Some(stream) => stream,
         None => {
             let after = Some(After::Position(after.to_string()));
-            let request = wire::WatchRequest { after, cluster_id: node.cluster_id.clone() };
+            let cluster_id = node.cluster_id.clone();
+            let request = wire::WatchRequest { after, cluster_id, group: None };
             node.service().watch(request).await.map_err(|s| node.failure(&s))?.into_inner()
         }
     };

@@ -77,7 +77,7 @@ fn proposals_and_queries_have_the_released_bytes() {
 
 #[test]
 fn watches_have_the_released_bytes() {
-    let request = |after| WatchRequest { after: Some(after), cluster_id: "c".into() };
+    let request = |after| WatchRequest { after: Some(after), cluster_id: "c".into(), group: None };
     let released = "0508001a0163061201701a0163";
     assert_messages(&[After::Index(0), After::Position("p".into())].map(request), released);
     let change = |result| Change {
