@@ -325,6 +325,7 @@ pub mod failure {
     }
 }
 /// Generated client implementations.
+#[cfg(feature = "client")]
 pub mod cluster_client {
     #![allow(
         unused_variables,
@@ -603,6 +604,7 @@ pub mod cluster_client {
     }
 }
 /// Generated server implementations.
+#[cfg(feature = "client")]
 pub mod cluster_server {
     #![allow(
         unused_variables,

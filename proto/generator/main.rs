@@ -4,6 +4,9 @@
 
 use std::path::{Path, PathBuf};
 
+/// The feature `groups` uses the messages for clients without their service.
+const ONLY_FOR_CLIENTS: &str = r#"#[cfg(feature = "client")]"#;
+
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let proto = Path::new(env!("CARGO_MANIFEST_DIR")).parent().ok_or("not below `proto`")?;
     let out = std::env::args_os().nth(1).map_or_else(|| proto.to_owned(), PathBuf::from);
@@ -15,6 +18,10 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .boxed(".raftline.v1.Request.restore")
         .codec_path("crate::transport::grpc::codec::Codec")
         .compile_fds(protox::compile(["raft.proto"], [proto])?)?;
-    generator().build_transport(false).compile_fds(protox::compile(["client.proto"], [proto])?)?;
+    generator()
+        .build_transport(false)
+        .client_mod_attribute(".", ONLY_FOR_CLIENTS)
+        .server_mod_attribute(".", ONLY_FOR_CLIENTS)
+        .compile_fds(protox::compile(["client.proto"], [proto])?)?;
     Ok(())
 }

@@ -1,5 +1,7 @@
 //! Small tools that every part uses. They import nothing from the rest of the crate.
 
+#[cfg(any(feature = "client", feature = "groups"))]
+pub(crate) mod client_wire;
 pub(crate) mod lock;
 pub(crate) mod logger;
 pub mod pb;

@@ -9,7 +9,6 @@ pub(crate) mod groups;
 mod nodes;
 mod retries;
 mod serve;
-mod wire;
 
 use std::fmt;
 use std::marker::PhantomData;
@@ -21,6 +20,7 @@ use bytes::Bytes;
 use futures::stream::{self, Stream};
 use prost::Message;
 
+use crate::base::client_wire as wire;
 use crate::base::system;
 use crate::config::{LONGEST_TIMEOUT, Tls};
 use crate::error::{Error, Result};
