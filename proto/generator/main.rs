@@ -4,12 +4,18 @@
 
 use std::path::{Path, PathBuf};
 
+use protox::prost_reflect::prost_types::field_descriptor_proto::Label;
+use tonic_prost_build::{Config, FileDescriptorSet};
+
+type Result<T> = std::result::Result<T, Box<dyn std::error::Error>>;
+
 /// The feature `groups` uses the messages for clients without their service.
 const ONLY_FOR_CLIENTS: &str = r#"#[cfg(feature = "client")]"#;
 
-fn main() -> Result<(), Box<dyn std::error::Error>> {
+fn main() -> Result<()> {
     let proto = Path::new(env!("CARGO_MANIFEST_DIR")).parent().ok_or("not below `proto`")?;
     let out = std::env::args_os().nth(1).map_or_else(|| proto.to_owned(), PathBuf::from);
+    let parse = |file: &str| protox::compile([file], [proto]);
     let generator =
         || tonic_prost_build::configure().out_dir(&out).emit_rerun_if_changed(false).bytes(".");
     generator()
@@ -17,11 +23,40 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .boxed(".raftline.v1.Request.kind.found")
         .boxed(".raftline.v1.Request.restore")
         .codec_path("crate::transport::grpc::codec::Codec")
-        .compile_fds(protox::compile(["raft.proto"], [proto])?)?;
+        .compile_fds(parse("raft.proto")?)?;
     generator()
         .build_transport(false)
         .client_mod_attribute(".", ONLY_FOR_CLIENTS)
         .server_mod_attribute(".", ONLY_FOR_CLIENTS)
-        .compile_fds(protox::compile(["client.proto"], [proto])?)?;
+        .compile_fds(parse("client.proto")?)?;
+    Config::new()
+        .out_dir(&out)
+        .extern_path(".raftline.v1", "crate::base::pb")
+        .bytes(["."])
+        .boxed(".raftline.internal.Frame.kind.snapshot")
+        .boxed(".raftline.internal.Frame.kind.response")
+        .type_attribute(".raftline.internal.RoundId", "#[derive(PartialOrd, Ord)]")
+        .compile_fds(require(parse("internal.proto")?, &[("Answer", "origin")])?)?;
+    // The catalogue may hold 100,000 entries. So a move is boxed, and bytes are a `Vec`, which is
+    // smaller than `Bytes` and does not keep the buffer of a snapshot alive.
+    let required = [("Pin", "order"), ("Recover", "recovery")];
+    Config::new()
+        .out_dir(&out)
+        .btree_map(["."])
+        .boxed(".raftline.internal.groups.Entry.moving")
+        .compile_fds(require(parse("internal_groups.proto")?, &required)?)?;
     Ok(())
+}
+
+/// Labels these fields of messages as required, for which proto3 has no syntax. prost then always
+/// writes them, and decodes a missing one as the default.
+fn require(mut files: FileDescriptorSet, fields: &[(&str, &str)]) -> Result<FileDescriptorSet> {
+    // A file comes after those that it imports.
+    let messages = &mut files.file.last_mut().ok_or("no file")?.message_type;
+    for (message, field) in fields {
+        let parent = messages.iter_mut().find(|m| m.name() == *message);
+        let found = parent.and_then(|m| m.field.iter_mut().find(|f| f.name() == *field));
+        found.ok_or_else(|| format!("no field {message}.{field}"))?.set_label(Label::Required);
+    }
+    Ok(files)
 }

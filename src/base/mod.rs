@@ -2,6 +2,7 @@
 
 #[cfg(any(feature = "client", feature = "groups"))]
 pub(crate) mod client_wire;
+pub(crate) mod internal;
 pub(crate) mod lock;
 pub(crate) mod logger;
 pub mod pb;

@@ -21,7 +21,6 @@ use crate::base::{pb, protocol};
 use crate::types::{ClusterId, Identity, Incarnation, Message, NodeId, RaftId};
 
 pub(crate) mod convert;
-mod encoded;
 pub mod grpc;
 pub mod memory;
 pub(crate) mod shape;

@@ -7,8 +7,8 @@
 
 use bytes::Bytes;
 
-use super::convert::BatchExtension;
-use super::{Refusal, convert, encoded};
+use super::{Refusal, convert};
+use crate::base::internal::{self, BatchExtension};
 use crate::base::pb;
 
 /// The memory that any message may take, regardless of its encoded size.
@@ -109,7 +109,7 @@ static JOINED: Shape = of(0, &[(3, &MEMBERSHIP)]);
 static PROPOSED: Shape = of(0, &[(1, &OUTCOME)]);
 static RESPONSE: Shape = of(0, &[(1, &INFO), (2, &JOINED), (3, &PROPOSED), (5, &REFUSED)]);
 static RECEIVED: Shape = leaf(0);
-static ENVELOPE: Shape = of(size_of::<encoded::Envelope>(), &[(4, &MESSAGE)]);
+static ENVELOPE: Shape = of(size_of::<internal::Envelope>(), &[(4, &MESSAGE)]);
 static OPENING: Shape = of(0, &[(1, &HELLO), (8, &REQUEST)]);
 static MESSAGES: Shape = of(0, &[(1, &ENVELOPE)]);
 static FRAME: Shape =
@@ -129,9 +129,9 @@ shaped! {
     pb::SnapshotReceived = RECEIVED,
     pb::Request = REQUEST,
     pb::Response = RESPONSE,
-    encoded::Envelope = ENVELOPE,
-    encoded::Frame = FRAME,
-    encoded::Opening = OPENING,
+    internal::Envelope = ENVELOPE,
+    internal::Frame = FRAME,
+    internal::Opening = OPENING,
 }
 
 /// Checks that the decoded message would stay within the memory limit.

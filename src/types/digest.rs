@@ -2,7 +2,8 @@
 //!
 //! It detects accidents. It does not resist a member that forges collisions.
 
-use super::{Index, Term};
+use super::Index;
+pub(crate) use crate::base::internal::RoundId;
 
 /// Mixes one word into a hash.
 pub(crate) const fn mix(hash: u64, value: u64) -> u64 {
@@ -92,18 +93,6 @@ impl ReplyDigest {
 
 fn high(word: u64) -> u32 {
     (word >> 32) as u32
-}
-
-/// One comparison of states. Later ones compare greater.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, prost::Message)]
-pub(crate) struct RoundId {
-    #[prost(uint64, tag = "1")]
-    pub(crate) term: Term,
-    #[prost(uint64, tag = "2")]
-    pub(crate) number: u64,
-    /// The log index at which the states are compared.
-    #[prost(uint64, tag = "3")]
-    pub(crate) index: Index,
 }
 
 #[cfg(test)]

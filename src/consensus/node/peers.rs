@@ -21,6 +21,7 @@
 
 use litemap::LiteMap;
 
+use crate::base::internal::Report;
 use crate::types::{Index, RaftId, Term};
 
 /// What this node knows about one peer.
@@ -164,29 +165,6 @@ pub(super) struct Versions {
 /// The maximum number of members that a list in a heartbeat or its response names. Further ones are
 /// omitted.
 pub(super) const MAX_LISTED: usize = 128;
-
-/// What a member reports about its clock, its connectivity and its snapshots, in wire format.
-#[derive(Clone, PartialEq, prost::Message)]
-pub(super) struct Report {
-    /// The member's clock, in milliseconds since 1970.
-    #[prost(uint64, tag = "1")]
-    pub(super) clock: u64,
-    /// Whether the member's requests to the leader keep failing (`Links::calls_fail`).
-    #[prost(bool, tag = "2")]
-    pub(super) calls_fail: bool,
-    /// The members to which this member cannot connect (`Links::unreached`).
-    #[prost(uint64, repeated, tag = "3")]
-    pub(super) unreached: Vec<RaftId>,
-    /// The member has recently stepped down because its followers could not call it.
-    #[prost(bool, tag = "4")]
-    pub(super) was_uncallable: bool,
-    /// The member takes a snapshot that blocks its Store, or is about to (R41).
-    #[prost(bool, tag = "5")]
-    pub(super) slow_snapshot: bool,
-    /// The index of the member's newest snapshot file; 0 if it has none.
-    #[prost(uint64, tag = "6")]
-    pub(super) snapshot: Index,
-}
 
 /// A report, with the tick and the wall clock of this node when it arrived.
 #[derive(Debug)]

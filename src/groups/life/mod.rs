@@ -24,6 +24,7 @@ use tokio::sync::{Semaphore, oneshot, watch};
 use super::factory::{Opener, Replica};
 use super::names;
 use super::shared::{GroupsState, Settings};
+use crate::base::internal::groups::About;
 use crate::base::zoo::{self, Bug};
 use crate::call::retry::Retry;
 use crate::consensus::multi_raft::catalogue::Catalogue;
@@ -81,22 +82,6 @@ impl Wanted {
             recovery: recovery.map_or(0, |r| r.next_raft_id),
         }
     }
-}
-
-/// What the log records about a replica, so that it can start without the catalogue.
-#[derive(Clone, PartialEq, prost::Message)]
-pub(super) struct About {
-    #[prost(string, tag = "1")]
-    pub(super) kind: String,
-    #[prost(string, tag = "2")]
-    pub(super) name: String,
-    /// The voter that campaigns first.
-    #[prost(uint64, tag = "3")]
-    pub(super) first: RaftId,
-    /// The group was being deleted when this node learned of it, so the replica never runs. Its
-    /// record only keeps an older catalogue from creating it.
-    #[prost(bool, tag = "4")]
-    is_void: bool,
 }
 
 impl About {

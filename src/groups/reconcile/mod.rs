@@ -16,9 +16,10 @@ use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use super::life::{self, About, Life, Place, Wanted};
+use super::life::{self, Life, Place, Wanted};
 use super::shared::GroupsState;
 use super::steering;
+use crate::base::internal::groups::About;
 use crate::base::lock::lock;
 use crate::base::zoo::{self, Bug};
 use crate::consensus::multi_raft::catalogue::Catalogue;

@@ -8,9 +8,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use prost::Message as _;
 
-use super::life::About;
 use super::names;
 use super::shared::GroupsState;
+use crate::base::internal::groups::About;
+pub(super) use crate::base::internal::groups::{Question, Report, Row};
 use crate::base::lock::lock;
 use crate::base::tasks::join_all;
 use crate::call::reply::clock;
@@ -19,77 +20,9 @@ use crate::runtime::driver::multi_raft_io::calls::Call;
 use crate::status::Level;
 use crate::storage::log::shared::{GroupId, ReplicaId};
 use crate::transport::wire::Frame;
-use crate::types::{Index, RaftId};
+use crate::types::RaftId;
 
 const LEVELS: [Level; 4] = [Level::Healthy, Level::Degraded, Level::AtRisk, Level::Unavailable];
-
-#[derive(Clone, PartialEq, prost::Message)]
-pub(super) struct Question {
-    /// The groups that the report describes.
-    #[prost(uint64, repeated, tag = "1")]
-    pub(super) groups: Vec<GroupId>,
-    /// Their last positions are read from the log.
-    #[prost(bool, tag = "2")]
-    pub(super) reads_log: bool,
-    /// Those that have failed start again, and may skip these entries.
-    #[prost(bool, tag = "3")]
-    pub(super) retries: bool,
-    #[prost(uint64, repeated, tag = "4")]
-    pub(super) skip: Vec<Index>,
-    /// The report names the groups with a higher id, which the asker's catalogue lacks.
-    #[prost(uint64, optional, tag = "5")]
-    pub(super) last_group: Option<GroupId>,
-}
-
-/// The answer of one node.
-#[derive(Clone, PartialEq, prost::Message)]
-pub(super) struct Report {
-    #[prost(uint64, tag = "1")]
-    pub(super) replicas: u64,
-    #[prost(uint64, tag = "2")]
-    pub(super) awake: u64,
-    #[prost(uint64, tag = "3")]
-    pub(super) leaders: u64,
-    #[prost(uint64, repeated, tag = "4")]
-    pub(super) unhealthy: Vec<GroupId>,
-    /// Entries per second.
-    #[prost(btree_map = "uint64, uint64", tag = "5")]
-    pub(super) busiest: BTreeMap<GroupId, u64>,
-    /// The full names of the groups above [`Question::last_group`].
-    #[prost(btree_map = "uint64, string", tag = "6")]
-    pub(super) newer: BTreeMap<GroupId, String>,
-    #[prost(btree_map = "uint64, message", tag = "7")]
-    pub(super) rows: BTreeMap<GroupId, Row>,
-}
-
-/// One replica.
-#[derive(Clone, PartialEq, prost::Message)]
-pub(super) struct Row {
-    /// 0 if it does not run.
-    #[prost(uint64, tag = "1")]
-    pub(super) replica: RaftId,
-    #[prost(bool, tag = "2")]
-    pub(super) has_failed: bool,
-    /// Its term if it leads, and otherwise 0.
-    #[prost(uint64, tag = "3")]
-    pub(super) led_term: u64,
-    #[prost(uint64, tag = "4")]
-    pub(super) applied: Index,
-    #[prost(uint64, tag = "5")]
-    pub(super) last_index: Index,
-    /// Only with [`Question::reads_log`].
-    #[prost(uint64, tag = "6")]
-    pub(super) last_term: u64,
-    #[prost(uint32, tag = "7")]
-    level: u32,
-    #[prost(string, tag = "8")]
-    pub(super) cause: String,
-    /// The voters of its membership, and the outgoing ones of a joint one. An empty replica has none.
-    #[prost(uint64, repeated, tag = "9")]
-    pub(super) voters: Vec<RaftId>,
-    #[prost(uint64, repeated, tag = "10")]
-    pub(super) outgoing: Vec<RaftId>,
-}
 
 impl Row {
     pub(super) fn level(&self) -> Level {

@@ -9,25 +9,14 @@ use prost::Message as _;
 use slog::warn;
 
 use super::{Host, View};
+pub(crate) use crate::base::internal::Introduction;
 use crate::base::pb;
-use crate::types::{self, ClusterId, NodeId};
+use crate::types::{self, ClusterId};
 
 const PREFIX: &[u8] = b"introduction ";
 
 /// The most addresses that a node without a cluster learns from its peers.
 pub(crate) const MAX_LEARNED: usize = 256;
-
-/// The sender of an `Info` request, in wire format.
-#[derive(Clone, PartialEq, prost::Message)]
-pub(crate) struct Introduction {
-    #[prost(uint64, tag = "1")]
-    node_id: NodeId,
-    #[prost(string, tag = "2")]
-    addr: String,
-    /// Empty if the sender has no cluster yet.
-    #[prost(bytes = "bytes", tag = "3")]
-    cluster_id: Bytes,
-}
 
 /// What a node without a cluster reports to its peers, and has learned from them.
 #[derive(Clone, Debug, Default)]

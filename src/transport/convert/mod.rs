@@ -11,6 +11,7 @@ pub(crate) mod direct;
 
 use bytes::Bytes;
 
+use crate::base::internal::{BatchExtension, Vitals};
 use crate::base::pb;
 use crate::base::pb::refusal::Kind;
 use crate::storage::log::cache;
@@ -30,23 +31,6 @@ const VITALS: u32 = 100;
 pub(super) const MAX_VITALS: usize = 16 << 10;
 /// Maximum length of the text of a refusal, in bytes. gRPC sends it in a header of limited size.
 const MAX_TEXT: usize = 512;
-
-/// The fields of `Batch` that `pb::Batch` lacks. Its bytes follow those of the batch, which
-/// protobuf reads as one message. Older releases ignore them.
-#[derive(Clone, PartialEq, prost::Message)]
-pub(super) struct BatchExtension {
-    #[prost(message, repeated, tag = "4")]
-    vitals: Vec<Vitals>,
-}
-
-#[derive(Clone, PartialEq, prost::Message)]
-struct Vitals {
-    /// The index, in the batch, of the message that this health data belongs to.
-    #[prost(uint32, tag = "1")]
-    message: u32,
-    #[prost(bytes = "bytes", tag = "2")]
-    data: Bytes,
-}
 
 impl BatchExtension {
     /// Moves the health data (vitals) out of the messages of a batch, for encoding.

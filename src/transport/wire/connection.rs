@@ -19,7 +19,7 @@ use tokio::sync::mpsc;
 use tokio::time::timeout;
 
 use super::Frame;
-use super::encoded::Opening;
+use crate::base::internal::Opening;
 use crate::base::pb;
 use crate::transport::convert::malformed;
 use crate::transport::{

@@ -7,25 +7,8 @@
 //!
 //! # Format
 //!
-//! A frame is this protobuf message. The other types are those of [`pb`].
-//!
-//! ```text
-//! message Frame {
-//!   oneof kind {
-//!     Hello hello = 1;       Messages messages = 2;  Envelope snapshot = 3;  bytes chunk = 4;
-//!     bool end = 5;          uint64 ask_held = 6;    Held held = 7;          Request request = 8;
-//!     Response response = 9; Refusal refused = 10;   bool ping = 11;
-//!   }
-//! }
-//! message Messages { repeated Envelope messages = 1; }
-//! message Held { uint64 bytes = 1; uint32 crc32 = 2; }
-//! message Envelope {            // what `Message::encode` writes
-//!   optional bytes vitals = 1;  // clock and link reports, opaque to a transport
-//!   uint64 file = 2;            // a resumable snapshot: the number of the sender's file,
-//!   uint64 offset = 3;          // and the offset at which the body begins
-//!   Message message = 4;
-//! }
-//! ```
+//! A frame is the protobuf message `Frame` in the crate's file `proto/internal.proto`.
+//! [`Message::encode`] writes an `Envelope` of that file. Both contain messages of [`pb`].
 //!
 //! The format is stable: every later release decodes it, and adds only fields that are safe to
 //! ignore. It has no checksum and no encryption; the network must provide both.
@@ -42,8 +25,8 @@ use bytes::Bytes;
 use prost::Message as _;
 
 use super::convert::{self, MAX_VITALS, malformed};
-use super::encoded::{self, Kind};
 use super::{Held, Refusal, shape};
+use crate::base::internal::{self, frame::Kind};
 use crate::base::pb;
 use crate::types::{Message, Resume};
 pub use connection::{Connection, MAX_FRAME, serve};
@@ -107,19 +90,19 @@ impl Frame {
         let kind = match self {
             Self::Hello(hello) => Kind::Hello(hello),
             Self::Messages(all) => {
-                Kind::Messages(encoded::Messages { messages: all.into_iter().map(wrap).collect() })
+                Kind::Messages(internal::Messages { messages: all.into_iter().map(wrap).collect() })
             }
             Self::Snapshot(message) => Kind::Snapshot(Box::new(wrap(message))),
             Self::Chunk(bytes) => Kind::Chunk(bytes),
             Self::End => Kind::End(true),
             Self::AskHeld(file) => Kind::AskHeld(file),
-            Self::Held(Held { bytes, crc32 }) => Kind::Held(encoded::Held { bytes, crc32 }),
+            Self::Held(Held { bytes, crc32 }) => Kind::Held(internal::Held { bytes, crc32 }),
             Self::Request(request) => Kind::Request(request),
             Self::Response(response) => Kind::Response(Box::new(response)),
             Self::Refused(refusal) => Kind::Refused(convert::refusal_to_wire(refusal)),
             Self::Ping => Kind::Ping(true),
         };
-        encoded::Frame { kind: Some(kind) }.encode_to_vec().into()
+        internal::Frame { kind: Some(kind) }.encode_to_vec().into()
     }
 
     /// Decodes exactly one frame. It is safe to call with untrusted bytes.
@@ -132,7 +115,7 @@ impl Frame {
 
     fn parse(bytes: Bytes) -> Result<Self, Refusal> {
         let unknown = || malformed("not a raftline frame, or one of a newer release");
-        let frame: encoded::Frame = shape::decode(bytes)?;
+        let frame: internal::Frame = shape::decode(bytes)?;
         Ok(match frame.kind.ok_or_else(unknown)? {
             Kind::Hello(hello) => Self::Hello(hello),
             Kind::Messages(all) => {
@@ -142,7 +125,7 @@ impl Frame {
             Kind::Chunk(bytes) => Self::Chunk(bytes),
             Kind::End(_) => Self::End,
             Kind::AskHeld(file) => Self::AskHeld(file),
-            Kind::Held(encoded::Held { bytes, crc32 }) => Self::Held(Held { bytes, crc32 }),
+            Kind::Held(internal::Held { bytes, crc32 }) => Self::Held(Held { bytes, crc32 }),
             Kind::Request(request) => Self::Request(request),
             Kind::Response(response) => Self::Response(*response),
             Kind::Refused(wire) => {
@@ -169,14 +152,14 @@ impl Message {
     }
 }
 
-fn wrap(mut message: Message) -> encoded::Envelope {
+fn wrap(mut message: Message) -> internal::Envelope {
     let (vitals, Resume { file, offset }) = (message.vitals.take(), message.resume);
     let vitals = vitals.map(|vitals| *vitals);
-    encoded::Envelope { vitals, file, offset, message: Some(convert::to_wire(message)) }
+    internal::Envelope { vitals, file, offset, message: Some(convert::to_wire(message)) }
 }
 
-fn unwrap(envelope: encoded::Envelope) -> Result<Message, Refusal> {
-    let encoded::Envelope { vitals, file, offset, message } = envelope;
+fn unwrap(envelope: internal::Envelope) -> Result<Message, Refusal> {
+    let internal::Envelope { vitals, file, offset, message } = envelope;
     let message = message.ok_or_else(|| malformed("truncated, or not a Raft message"))?;
     let message = convert::from_wire(message)?;
     if vitals.as_ref().is_some_and(|vitals| vitals.len() > MAX_VITALS) {

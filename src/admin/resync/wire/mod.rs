@@ -12,12 +12,15 @@ use prost::Message as _;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 
+pub(super) use crate::base::internal::{
+    Open, ResyncRequest as Request, ResyncResponse as Response, resync_request::Step,
+};
 use crate::base::pb::{self, outcome, refused::Code, response::Kind as Answer};
 use crate::call::retry::Retry;
 use crate::error::{Error, Leader, Result};
 use crate::mailbox::Mailbox;
 use crate::runtime::driver::replica_handle::{ReplicaHandle, wrong_receiver};
-use crate::types::{Index, Member, NodeId};
+use crate::types::{Member, NodeId};
 
 /// The prefix of an order that holds a [`Request`].
 pub(in crate::admin) const ORDER: &[u8] = b"resync-step\n";
@@ -26,81 +29,6 @@ pub(in crate::admin) const ORDER: &[u8] = b"resync-step\n";
 const IDLE: Duration = Duration::from_secs(10);
 /// A member that does not answer a probe or a cancellation within this time counts as down.
 const PROMPT: Duration = Duration::from_secs(3);
-
-#[derive(Clone, PartialEq, prost::Message)]
-pub(super) struct Request {
-    #[prost(bytes = "bytes", tag = "1")]
-    cluster: Bytes,
-    /// The raft id of the receiver.
-    #[prost(uint64, tag = "2")]
-    to: u64,
-    /// The random id of a resync, or the ticket of a download.
-    #[prost(uint64, tag = "3")]
-    pub(super) number: u64,
-    #[prost(oneof = "Step", tags = "4, 5, 6, 7, 8, 9, 10, 11")]
-    pub(super) step: Option<Step>,
-}
-
-#[derive(Clone, Copy, PartialEq, prost::Oneof)]
-pub(super) enum Step {
-    /// To the target: begin, with this source. 0: a member of the majority.
-    #[prost(uint64, tag = "4")]
-    Start(NodeId),
-    /// To the target: return the result, if there is one.
-    #[prost(bool, tag = "5")]
-    Poll(bool),
-    /// To the leader: return an index of its log above this one.
-    #[prost(uint64, tag = "6")]
-    Advance(Index),
-    /// To the source: take a snapshot, and return its header when it is ready.
-    #[prost(message, tag = "7")]
-    Open(Open),
-    /// To the target: confirm that the ticket is its own.
-    #[prost(bool, tag = "8")]
-    Confirm(bool),
-    /// To the source: return the chunk of the snapshot's body at this offset.
-    #[prost(uint64, tag = "9")]
-    Read(u64),
-    /// To the source: answer, to show that it is running.
-    #[prost(bool, tag = "10")]
-    Probe(bool),
-    /// To the target: end this resync, unless it has already received the snapshot.
-    #[prost(bool, tag = "11")]
-    Cancel(bool),
-}
-
-#[derive(Clone, Copy, PartialEq, prost::Message)]
-pub(super) struct Open {
-    /// The target.
-    #[prost(uint64, tag = "1")]
-    pub(super) node: NodeId,
-    /// The snapshot must cover this index.
-    #[prost(uint64, tag = "2")]
-    pub(super) index: Index,
-    /// Whether the operator has named the source, which then need not be in the majority.
-    #[prost(bool, tag = "3")]
-    pub(super) is_named: bool,
-}
-
-/// The response to any [`Step`]. Only the fields for that step are set.
-#[derive(Clone, PartialEq, prost::Message)]
-pub(super) struct Response {
-    /// Whether the resync has completed.
-    #[prost(bool, tag = "1")]
-    pub(super) is_done: bool,
-    #[prost(uint64, tag = "2")]
-    pub(super) index: Index,
-    #[prost(uint64, tag = "3")]
-    pub(super) source: NodeId,
-    #[prost(string, optional, tag = "4")]
-    pub(super) backup: Option<String>,
-    #[prost(message, optional, tag = "5")]
-    pub(super) header: Option<pb::SnapshotHeader>,
-    /// With a header, a membership record that holds the sessions at the snapshot (R23). Otherwise
-    /// a chunk, which is empty at the end of the body.
-    #[prost(bytes = "bytes", tag = "6")]
-    pub(super) data: Bytes,
-}
 
 /// The member with this node id.
 ///

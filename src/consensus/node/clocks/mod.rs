@@ -14,12 +14,13 @@ use bytes::Bytes;
 use super::core::Core;
 use super::envelope;
 use super::peers::MAX_LISTED;
+use crate::base::internal::{Findings, Skew};
 use crate::base::protocol::VITALS;
 use crate::base::zoo::{self, Bug};
 use crate::error::Error;
 use crate::status::alarm::{Alarm, Kind};
 use crate::status::span;
-use crate::types::{NodeId, RaftId};
+use crate::types::RaftId;
 
 /// How far a command's timestamp may be ahead of the time that a quorum's clocks have reached, in
 /// milliseconds. It allows for the age of their reports. Within it, the leader uses its own clock.
@@ -30,32 +31,6 @@ const MAX_SKEW: u64 = 5000;
 
 /// The clocks of this many voters are sorted without an allocation.
 const FEW_VOTERS: usize = 7;
-
-/// The clock problems that a leader has found. Heartbeats carry them, so every member reports them.
-#[derive(Clone, PartialEq, prost::Message)]
-pub(super) struct Findings {
-    #[prost(message, repeated, tag = "1")]
-    skews: Vec<Skew>,
-    /// How far the replicated clock (the agreed time) is ahead of the quorum's clocks, in
-    /// milliseconds. 0 if that is below [`MAX_SKEW`].
-    #[prost(uint64, tag = "2")]
-    time_ahead: u64,
-}
-
-/// A member whose clock differs from the time that a quorum's clocks have reached.
-#[derive(Clone, Copy, PartialEq, prost::Message)]
-struct Skew {
-    #[prost(uint64, tag = "1")]
-    node: NodeId,
-    /// The voter whose clock `node` was compared with. With only two voters, this clock may be the
-    /// one that is wrong.
-    #[prost(uint64, tag = "2")]
-    reference: NodeId,
-    #[prost(uint64, tag = "3")]
-    millis: u64,
-    #[prost(bool, tag = "4")]
-    ahead: bool,
-}
 
 impl Findings {
     pub(super) fn alarms(&self) -> Vec<Alarm> {

@@ -5,7 +5,7 @@
 
 use std::collections::VecDeque;
 
-use super::wire::Range;
+use crate::base::internal::Range;
 use crate::types::Index;
 use crate::types::digest::ReplyDigest;
 

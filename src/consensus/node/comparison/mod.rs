@@ -22,6 +22,7 @@ use std::time::Duration;
 use super::core::Core;
 use super::effect::Effect;
 use super::event::Digested;
+use crate::base::internal::{Answer, Origin, Question, Verdict};
 use crate::base::protocol::Release;
 use crate::base::zoo::{self, Bug};
 use crate::call::reply::Reply;
@@ -33,8 +34,6 @@ use crate::types::{Index, MessageType, NodeId, RaftId};
 use history::History;
 use leader::Leader;
 use rounds::Task;
-use verdict::Verdict;
-use wire::{Answer, Origin, Question};
 
 /// The first periodic comparison comes this soon after a start: a verdict does not survive the
 /// restart of all members.

@@ -8,7 +8,7 @@ use litemap::LiteMap;
 
 use super::history::{History, parts};
 use super::verdict::{self, Groups, Sample};
-use super::wire::Range;
+use crate::base::internal::Range;
 use crate::base::zoo::{self, Bug};
 use crate::consensus::node::core::Core;
 use crate::types::digest::ReplyDigest;

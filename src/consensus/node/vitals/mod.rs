@@ -11,12 +11,12 @@
 
 use prost::Message as _;
 
-use super::clocks::{self, Findings};
+use super::clocks;
 use super::comparison::Comparer;
-use super::comparison::wire::{Answer, Question};
 use super::core::Core;
 use super::event::Links;
-use super::peers::{MAX_LISTED, Received, Report, Versions};
+use super::peers::{MAX_LISTED, Received, Versions};
+use crate::base::internal::{Attachment, Findings, Report};
 use crate::base::protocol::{VITALS, or_oldest};
 use crate::status::Level;
 use crate::status::alarm::{Alarm, Kind};
@@ -34,19 +34,6 @@ const DISK_LOW: u32 = 4;
 /// `HeartbeatExtra::health` in a heartbeat, for each health level.
 const LEVELS: [(u32, Level); 4] =
     [(1, Level::Healthy), (2, Level::Degraded), (3, Level::AtRisk), (4, Level::Unavailable)];
-
-/// The bytes of `Message::vitals`. Earlier releases ignore them.
-#[derive(Clone, PartialEq, prost::Message)]
-struct Attachment {
-    #[prost(message, optional, tag = "1")]
-    report: Option<Report>,
-    #[prost(message, optional, tag = "2")]
-    findings: Option<Findings>,
-    #[prost(message, optional, tag = "3")]
-    question: Option<Question>,
-    #[prost(message, optional, tag = "4")]
-    answer: Option<Answer>,
-}
 
 /// What this node reports about itself, and what its leader reports about the cluster.
 #[derive(Debug, Default)]

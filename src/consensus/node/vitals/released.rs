@@ -1,6 +1,7 @@
 //! The health data as release 0.3.0 sends it.
 
 use super::*;
+use crate::base::internal::{Answer, Question};
 use crate::base::protocol::released::{BIG, assert_messages};
 
 #[test]

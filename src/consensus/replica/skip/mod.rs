@@ -18,6 +18,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::suspects::{Culprit, Note};
+pub(crate) use crate::base::internal::Standing;
 use crate::base::zoo::{self, Bug};
 use crate::consensus::node::effect::Committed;
 use crate::error::{Error, Result};
@@ -30,32 +31,6 @@ pub(crate) const ALL: u32 = u32::MAX;
 
 /// The positions of commands in an entry, from 1.
 pub(crate) type Positions = BTreeSet<u32>;
-
-/// What a member knows about one entry. Members exchange it before they skip.
-#[derive(Clone, PartialEq, Eq, prost::Message)]
-pub(crate) struct Standing {
-    /// The commands whose skip it has recorded.
-    #[prost(uint32, repeated, tag = "1")]
-    skipped: Vec<u32>,
-    /// Its Store has applied the rest of the entry in this run.
-    #[prost(bool, tag = "2")]
-    has_applied: bool,
-    /// Its state includes the entry from an earlier run or from a snapshot.
-    #[prost(bool, tag = "3")]
-    is_covered: bool,
-    /// Its setting lists the entry, or did when a snapshot covered it.
-    #[prost(bool, tag = "4")]
-    is_listed: bool,
-    /// It may have applied the entry in an earlier run, or is trying it now.
-    #[prost(bool, tag = "5")]
-    is_unsure: bool,
-    /// Its Store has failed in a call with this entry, at this command. 0: at an unknown one.
-    #[prost(uint32, optional, tag = "6")]
-    failed: Option<u32>,
-    /// The next entry above this one of which it has skipped commands.
-    #[prost(uint64, optional, tag = "7")]
-    next_skip: Option<Index>,
-}
 
 impl Standing {
     fn is_past(&self) -> bool {

@@ -7,55 +7,13 @@
 //! - Equal replies never join two classes, because the states may still differ. Only equal states
 //!   and a replaced state do.
 
+use crate::base::internal::{Class, Placed, Verdict};
 use crate::base::sort::Sort;
 use crate::base::zoo::{self, Bug};
 use crate::consensus::node::core::Core;
 use crate::consensus::node::peers::MAX_LISTED;
 use crate::status::comparison::Difference;
-use crate::types::{Index, NodeId, RaftId, Term};
-
-/// The verdict, in wire format.
-#[derive(Clone, PartialEq, prost::Message)]
-pub(super) struct Verdict {
-    /// The term of the leader that last changed it, and a counter of its changes.
-    #[prost(uint64, tag = "1")]
-    pub(super) term: Term,
-    #[prost(uint64, tag = "2")]
-    pub(super) serial: u64,
-    /// The classes of equal replicas. Empty if no difference is known.
-    #[prost(message, repeated, tag = "3")]
-    classes: Vec<Class>,
-    /// As in [`Difference`].
-    #[prost(uint64, tag = "4")]
-    pub(super) since: Index,
-    #[prost(bool, tag = "5")]
-    pub(super) in_replies: bool,
-    #[prost(uint64, tag = "6")]
-    pub(super) equal_at: Index,
-    /// States that had differed were equal at this index, so earlier replies no longer matter.
-    #[prost(uint64, tag = "7")]
-    pub(super) cleared_at: Index,
-    /// The index of the last comparison of two or more states, and the leader's clock then.
-    #[prost(uint64, tag = "8")]
-    pub(super) compared_at: Index,
-    #[prost(uint64, tag = "9")]
-    pub(super) compared_millis: u64,
-}
-
-#[derive(Clone, PartialEq, prost::Message)]
-struct Class {
-    #[prost(message, repeated, tag = "1")]
-    members: Vec<Placed>,
-}
-
-#[derive(Clone, Copy, PartialEq, prost::Message)]
-struct Placed {
-    #[prost(uint64, tag = "1")]
-    id: RaftId,
-    /// The last index at which the member was seen to belong to its class.
-    #[prost(uint64, tag = "2")]
-    seen_at: Index,
-}
+use crate::types::{Index, NodeId, RaftId};
 
 /// Members, grouped by equal digests at one index.
 pub(super) type Groups = Vec<Vec<RaftId>>;

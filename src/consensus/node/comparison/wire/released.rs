@@ -1,6 +1,7 @@
 //! The messages of a comparison as release 0.3.0 sends them.
 
 use super::*;
+use crate::base::internal::{Answer, Origin, Question, Range, RoundId, Verdict};
 use crate::base::protocol::released::{BIG, assert_bytes, assert_messages};
 
 #[test]
