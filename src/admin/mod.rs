@@ -7,6 +7,8 @@
 mod backup;
 pub(crate) mod chunks;
 mod compare;
+#[cfg(feature = "groups")]
+pub(crate) mod facts;
 pub(crate) mod overview;
 pub(crate) mod remote;
 mod restore;

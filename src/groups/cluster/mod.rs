@@ -4,7 +4,7 @@
 //! it cannot decide. `raftctl` has a command for each, and `docs/groups-operations.md` says when to
 //! use which. A group is named with its kind here, as in `account/shop-17`.
 
-mod facts;
+mod plan;
 mod repair;
 mod views;
 
@@ -16,6 +16,7 @@ use super::catalogue::propose;
 use super::kind::not_ready;
 use super::names;
 use super::shared::GroupsState;
+pub use crate::admin::facts::{GroupStatus, NodeStatus, ReplicaState, ReplicaStatus, Selection};
 use crate::call::retry::Retry;
 use crate::config::LONGEST_TIMEOUT;
 use crate::consensus::multi_raft::catalogue::Catalogue;
@@ -27,7 +28,7 @@ use crate::consensus::multi_raft::pulses::Readiness;
 use crate::error::{Error, Result};
 use crate::mailbox::Mailbox;
 use crate::types::{NodeId, RaftId};
-pub use facts::{GroupStatus, NodeStatus, Plan, ReplicaState, ReplicaStatus, Selection, Step};
+pub use plan::{Plan, Step};
 
 /// The most replicas that a group can have.
 pub(super) const MAX_REPLICAS: u32 = 9;

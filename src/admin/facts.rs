@@ -1,4 +1,5 @@
-//! What a [`Cluster`](super::Cluster) shows. `raftctl --json` prints these types.
+//! What `groups::Cluster` shows about nodes and groups. `raftctl --json` prints these types. They are
+//! defined here because raftctl is also built without the feature `groups`.
 
 use serde::Serialize;
 
@@ -29,7 +30,7 @@ pub struct NodeStatus {
     pub leaders: u64,
 }
 
-/// Which groups [`Cluster::groups`](super::Cluster::groups) returns.
+/// Which groups [`Cluster::groups`](crate::groups::Cluster::groups) returns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Selection {
@@ -101,31 +102,4 @@ pub enum ReplicaState {
     Failed,
     /// Its node does not answer.
     Silent,
-}
-
-/// What the planner would do now, without its limit on concurrent moves. It has one step for each
-/// group, and more may follow.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-#[non_exhaustive]
-pub struct Plan {
-    /// The moves that have begun.
-    pub moving: Vec<Step>,
-    /// The next steps, the most urgent first.
-    pub steps: Vec<Step>,
-    /// For each reason why steps are not taken, a sentence.
-    pub waiting: Vec<String>,
-}
-
-/// One step for one group.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-#[non_exhaustive]
-pub struct Step {
-    /// The kind and name of the group.
-    pub group: String,
-    /// The node that loses the replica or the leadership. None if a replica is only added.
-    pub from: Option<NodeId>,
-    /// The node that gets it. None if a replica is only removed.
-    pub to: Option<NodeId>,
-    /// Why, in a few words.
-    pub reason: &'static str,
 }
