@@ -97,6 +97,8 @@ pub use storage::{log, vfs};
 
 pub use admin::resync::Resynced;
 pub use admin::status_page::StatusPage;
+#[doc(hidden)]
+pub use admin::wire as admin_wire;
 pub use async_trait::async_trait;
 pub use base::logger::to_tracing::tracing_logger;
 #[cfg(all(feature = "client", feature = "groups"))]

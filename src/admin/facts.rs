@@ -9,6 +9,7 @@ use crate::types::{Index, NodeId};
 /// One node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
+#[cfg_attr(feature = "cli", derive(Default, serde::Deserialize), serde(default))]
 pub struct NodeStatus {
     /// Its node id.
     pub id: NodeId,
@@ -30,7 +31,7 @@ pub struct NodeStatus {
     pub leaders: u64,
 }
 
-/// Which groups [`Cluster::groups`](crate::groups::Cluster::groups) returns.
+/// Which groups `Cluster::groups` returns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Selection {
@@ -47,6 +48,7 @@ pub enum Selection {
 /// One group.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
+#[cfg_attr(feature = "cli", derive(Default, serde::Deserialize), serde(default))]
 pub struct GroupStatus {
     /// Its kind and name, as in `account/shop-17`.
     pub name: String,
@@ -74,6 +76,7 @@ pub struct GroupStatus {
 /// One replica of a group. Its indices may be an election timeout old while it is awake.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
+#[cfg_attr(feature = "cli", derive(Default, serde::Deserialize), serde(default))]
 pub struct ReplicaStatus {
     /// Its node.
     pub node: NodeId,
@@ -89,6 +92,7 @@ pub struct ReplicaStatus {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
+#[cfg_attr(feature = "cli", derive(Default, serde::Deserialize))]
 pub enum ReplicaState {
     /// It runs, and votes.
     Voter,
@@ -102,4 +106,10 @@ pub enum ReplicaState {
     Failed,
     /// Its node does not answer.
     Silent,
+    /// What raftctl reads for a state that a later release has added.
+    #[cfg(feature = "cli")]
+    #[doc(hidden)]
+    #[default]
+    #[serde(other)]
+    Unknown,
 }

@@ -7,10 +7,11 @@
 mod backup;
 pub(crate) mod chunks;
 mod compare;
-#[cfg(feature = "groups")]
 pub(crate) mod facts;
 pub(crate) mod overview;
 pub(crate) mod remote;
 mod restore;
 pub(crate) mod resync;
 pub(crate) mod status_page;
+#[doc(hidden)]
+pub mod wire;

@@ -1,81 +1,66 @@
 //! The data that `raftctl` and the status page show: the status of this node and of its leader, and
 //! the problems that other members report.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures::future::BoxFuture;
-use serde::Serialize;
+use serde::{Serialize, Serializer};
 
+use super::wire::{Command, OnGroups, Overview, Replicas, View};
 use crate::base::lock::lock;
 use crate::base::pb::{self, outcome, response};
 use crate::base::tasks::join_all;
 use crate::error::Leader;
 use crate::mailbox::Mailbox;
-use crate::status::comparison::Difference;
-use crate::status::{Audience, Status};
-use crate::types::Index;
-
-const NULL: &str = "null";
+use crate::status::Audience;
 
 /// How long a node waits for a peer's status, which it requests for the status page.
 const PEER_TIMEOUT: Duration = Duration::from_millis(1500);
+/// The same for the summary of the groups.
+const GROUPS_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The field `replicas` of a view. Releases before 0.3 neither write nor read it.
-#[derive(Serialize)]
-struct ReplicasView {
-    difference: Option<Difference>,
-    compared_at: Index,
-    /// By node id.
-    releases: BTreeMap<String, String>,
+/// A JSON value that [`json`] writes unchanged, so that the fields of a later release pass through.
+pub(super) struct Verbatim(Bytes);
+
+impl Serialize for Verbatim {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_bytes(&self.0)
+    }
 }
 
 impl Mailbox {
     /// This node's view for the status page: its status, health, the leader weights, what it knows
     /// about the replicas and, with `charts`, the metric history, as JSON. It works even while the
     /// disk blocks the event loop.
-    fn own_view(&self, charts: bool) -> String {
+    fn own_view(&self, charts: bool) -> Verbatim {
         let status = self.group.status.borrow().clone();
         let health = status.health_for(Audience::Operator, &status.alarms());
         let view = self.group.host.view();
         let members = view.membership.iter().flat_map(|m| &m.members);
-        let weights: BTreeMap<_, _> =
-            members.map(|m| (m.node_id.to_string(), m.leader_weight())).collect();
-        let replicas = json(&self.replicas_view(&status));
-        let (status, health, weights) = (json(&status), json(&health), json(&weights));
-        let history = json(&charts.then(|| self.group.metrics().history.samples()));
-        format!(
-            r#"{{"status":{status},"health":{health},"weights":{weights},"history":{history},"replicas":{replicas}}}"#
-        )
-    }
-
-    fn replicas_view(&self, status: &Status) -> ReplicasView {
-        let replicas = lock(&self.group.replicas).clone();
+        let weights = members.map(|m| (m.node_id.to_string(), m.leader_weight())).collect();
+        let history = charts.then(|| self.group.metrics().history.samples());
+        let known = lock(&self.group.replicas).clone();
         let members = status.members.iter();
         let releases =
-            members.filter_map(|m| Some((m.id.to_string(), replicas.release_of(m)?))).collect();
-        ReplicasView {
-            difference: replicas.difference,
-            compared_at: replicas.compared_at,
-            releases,
-        }
+            members.filter_map(|m| Some((m.id.to_string(), known.release_of(m)?))).collect();
+        let (difference, compared_at) = (known.difference, known.compared_at);
+        let replicas = Some(Replicas { difference, compared_at, releases });
+        Verbatim(json(&View { status, health, weights, history, replicas }).into())
     }
 
-    /// This node's status and health as JSON if it is the leader, otherwise `null`.
-    pub(super) fn view_as_leader(&self) -> String {
-        if self.group.leads() { self.own_view(true) } else { NULL.to_owned() }
+    /// This node's view if it is the leader.
+    pub(super) fn view_as_leader(&self) -> Option<Verbatim> {
+        self.group.leads().then(|| self.own_view(true))
     }
 
-    /// This node's status and health as JSON if it has a health problem, which the leader may not
-    /// know of. Otherwise `null`.
-    pub(super) fn trouble(&self) -> String {
+    /// This node's view if it has a health problem, which the leader may not know of.
+    pub(super) fn trouble(&self) -> Option<Verbatim> {
         let is_well = self.group.status.borrow().health().problems.is_empty();
-        if is_well { NULL.to_owned() } else { self.own_view(false) }
+        (!is_well).then(|| self.own_view(false))
     }
 
-    /// The JSON for the status page: the status of this node, of the leader (null if none answers),
-    /// of each other member that has a problem, and of many groups. `words` are (text, replacement) pairs that the
-    /// page applies to what it displays.
+    /// The [`Overview`] as JSON.
     pub(crate) fn overview<'a>(&'a self, words: &'a [(String, String)]) -> BoxFuture<'a, String> {
         Box::pin(async move {
             let (view, leader) = (self.group.host.view(), self.group.leader());
@@ -86,31 +71,26 @@ impl Mailbox {
             let members = view.membership.iter().flat_map(|m| &m.members);
             let others = members.filter(|m| m.has_joined() && is_other(m.node_id));
             let others = others.map(|m| view.reach(Leader { id: m.node_id, addr: m.addr.clone() }));
-            let others =
-                join_all(others.map(|other| self.view_of(other, "trouble")).collect::<Vec<_>>());
-            let leader =
-                async { self.view_of(leader.clone().filter(|l| l.id != own)?, "view").await };
+            let others: Vec<_> = others.map(|peer| self.view_of(peer, Command::Trouble)).collect();
+            let leader = leader.filter(|leader| leader.id != own);
+            let leader = async { self.view_of(leader?, Command::View).await };
             let groups = async {
-                let summary = self.group.operations()?.execute(b"1 summary", false).await.ok()?;
-                String::from_utf8(summary.into()).ok()
+                let (groups, summary) = (self.group.operations()?, Box::new(OnGroups::Summary));
+                groups.execute(summary, GROUPS_TIMEOUT).await.ok().map(Verbatim)
             };
-            let (leader, others, groups) = tokio::join!(leader, others, groups);
-            let groups = groups.map(|groups| format!(r#","groups":{groups}"#)).unwrap_or_default();
-            let leader = leader.unwrap_or_else(|| self.view_as_leader());
-            let others = others.into_iter().flatten().collect::<Vec<_>>().join(",");
-            let (node, words) = (self.own_view(true), json(&words));
-            format!(
-                r#"{{"leader":{leader},"others":[{others}],"node":{node},"words":{words}{groups}}}"#
-            )
+            let (leader, others, groups) = tokio::join!(leader, join_all(others), groups);
+            let leader = leader.or_else(|| self.view_as_leader());
+            let (others, node) = (others.into_iter().flatten().collect(), self.own_view(true));
+            json(&Overview { leader, others, node, words: words.to_vec(), groups })
         })
     }
 
-    async fn view_of(&self, peer: Leader, order: &'static str) -> Option<String> {
-        let request = pb::Request { order: order.into(), ..pb::Request::default() };
+    async fn view_of(&self, peer: Leader, command: Command) -> Option<Verbatim> {
+        let request = pb::Request { order: command.encode(), ..pb::Request::default() };
         let answer = self.group.send(&peer, request, PEER_TIMEOUT).await.ok()?;
         let response::Kind::Proposed(mut answer) = answer else { return None };
         let outcome::Kind::Reply(view) = answer.outcomes.pop()?.kind? else { return None };
-        String::from_utf8(view.into()).ok().filter(|view| view != NULL)
+        str::from_utf8(&view).is_ok_and(|view| view != "null").then_some(Verbatim(view))
     }
 }
 
@@ -131,5 +111,11 @@ mod tests {
     fn any_text_of_any_length_stays_text() {
         let text = "\"}\n\u{0}\\ä</script>".repeat(2000);
         assert_eq!(serde_json::from_str::<String>(&super::json(&text)).ok(), Some(text));
+    }
+
+    #[test]
+    fn the_json_of_a_peer_is_passed_on_unchanged() {
+        let view = super::Verbatim(r#"{"new":["\"",1]}"#.into());
+        assert_eq!(super::json(&[Some(view), None]), r#"[{"new":["\"",1]},null]"#);
     }
 }

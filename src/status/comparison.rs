@@ -33,6 +33,7 @@ impl Comparison {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
+#[cfg_attr(feature = "cli", derive(serde::Deserialize))]
 pub enum LeftOut {
     /// It is down or cannot be reached.
     Unreachable,
@@ -67,6 +68,7 @@ impl fmt::Display for LeftOut {
 /// Replicas that are known to differ. See [`Mailbox::difference`](crate::Mailbox::difference).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
+#[cfg_attr(feature = "cli", derive(serde::Deserialize), serde(default))]
 pub struct Difference {
     /// The first log index at which the replicas are known to differ.
     pub since: Index,

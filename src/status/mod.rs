@@ -18,6 +18,7 @@ pub(crate) use remedy::Audience;
 /// The current role of this node (raft-rs `StateRole`, plus learner).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize)]
 #[serde(rename_all = "kebab-case")]
+#[cfg_attr(feature = "cli", derive(serde::Deserialize))]
 pub enum Role {
     /// Not started yet, or not yet a member of a cluster.
     #[default]
@@ -33,6 +34,7 @@ pub enum Role {
     /// Receives the log and does not vote.
     Learner,
     /// Stopped.
+    #[cfg_attr(feature = "cli", serde(other))]
     Stopped,
 }
 
@@ -53,18 +55,21 @@ impl fmt::Display for Role {
 /// How the leader replicates to a member (raft-rs `ProgressState`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize)]
 #[serde(rename_all = "kebab-case")]
+#[cfg_attr(feature = "cli", derive(serde::Deserialize))]
 pub enum Replication {
     /// Looking for the end of the member's log.
     Probe,
     /// Streaming entries.
     Replicate,
     /// Sending a snapshot.
+    #[cfg_attr(feature = "cli", serde(other))]
     Snapshot,
 }
 
 /// The quorum in which a member counts (Raft thesis, section 4.3).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize)]
 #[serde(rename_all = "kebab-case")]
+#[cfg_attr(feature = "cli", derive(serde::Deserialize))]
 pub enum VotingRole {
     /// It votes.
     Voter,
@@ -75,12 +80,14 @@ pub enum VotingRole {
     Outgoing,
     /// It receives the log and does not vote.
     #[default]
+    #[cfg_attr(feature = "cli", serde(other))]
     Learner,
 }
 
 /// Whether the Store of a node keeps up with what is committed, or what it is doing instead.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize)]
 #[serde(rename_all = "kebab-case")]
+#[cfg_attr(feature = "cli", derive(serde::Deserialize))]
 pub enum StoreState {
     /// The Store keeps up: it has applied everything that was committed an election timeout ago.
     #[default]
@@ -93,6 +100,7 @@ pub enum StoreState {
     /// index.
     Behind,
     /// The Store has entries to apply, and has made no progress for more than an election timeout.
+    #[cfg_attr(feature = "cli", serde(other))]
     Hanging,
 }
 
@@ -111,6 +119,7 @@ impl fmt::Display for StoreState {
 /// One member, as this node sees it. Times are measured in ticks of this node: a machine that was
 /// suspended does not count the time.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "cli", derive(serde::Deserialize), serde(default))]
 pub struct MemberStatus {
     /// Its node id.
     pub id: NodeId,
@@ -167,6 +176,7 @@ pub struct MemberStatus {
 
 /// A snapshot of a node's state; `Mailbox::status` and `Mailbox::watch` give it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "cli", derive(serde::Deserialize), serde(default))]
 pub struct Status {
     /// This node's id.
     pub id: NodeId,

@@ -23,7 +23,7 @@ pub(crate) fn config_of(id: u64, root: &Path, admin_without_tls: bool) -> Config
     Config { heartbeat, admin_without_tls, ..on_disk(root.join(id.to_string())) }
 }
 
-fn program(dir: &Path, at: &str, line: &str) -> tokio::process::Command {
+pub(crate) fn program(dir: &Path, at: &str, line: &str) -> tokio::process::Command {
     for_people(dir, at, &format!("--json {line}"))
 }
 

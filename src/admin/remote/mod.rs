@@ -4,31 +4,29 @@
 //! command can only read the status. The steps of a resync and of a restore are requests of
 //! members, which need only the cluster id: see SECURITY.md.
 
-pub(crate) mod replicas;
+pub(crate) mod state;
 pub(crate) mod transfer;
 
-use std::str::FromStr;
 use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
 use slog::info;
 
+use super::overview::json;
+use super::wire::{Action, Command, NOT_UNDERSTOOD};
 use crate::base::logger::ALWAYS;
 use crate::base::pb::{self, outcome, refused::Code, response};
 use crate::error::{Error, Result};
 use crate::mailbox::Mailbox;
 use crate::runtime::driver::requests::handler::Orders;
-use crate::types::NodeId;
-use transfer::{Transfers, download, upload};
+use transfer::{Transfers, upload};
 
-/// The maximum length of the text of a request, in bytes.
-const MAX_ORDER: usize = 4096;
-/// The prefix of a request that carries a chunk of an uploaded backup. The first line of such a
-/// request is the command, and the rest is the chunk.
-const UPLOAD: &[u8] = b"upload ";
-/// The prefix of the commands about groups.
-const GROUPS: &[u8] = b"groups ";
+/// How many bytes of a command are logged.
+const LOGGED: usize = 512;
+const READ_ONLY: &str = "this node refuses backups, comparisons and changes from raftctl, because it \
+    accepts connections without TLS: set Config::admin_without_tls, or Config::tls without \
+    allow_plain, and restart it";
 
 /// The handler of `raftctl` requests on one node.
 #[derive(Debug)]
@@ -53,98 +51,58 @@ impl Remote {
     }
 
     async fn execute(&self, order: &[u8]) -> Result<Bytes> {
-        if let Some(order) = order.strip_prefix(GROUPS) {
-            let reason = "this node runs a single Raft, not Groups, or has not started yet";
-            let groups =
-                self.mailbox.group.operations().ok_or(Error::Invalid(reason.to_owned()))?;
-            return groups.execute(order, self.may_act).await;
+        let (command, node) = (Command::parse(order).ok_or_else(unknown)?, &self.mailbox);
+        if !command.only_shows() && !self.may_act {
+            return Err(Error::Invalid(READ_ONLY.to_owned()));
         }
-        let mut lines =
-            order.splitn(if order.starts_with(UPLOAD) { 2 } else { 1 }, |b| *b == b'\n');
-        let (order, piece) = (lines.next().unwrap_or_default(), lines.next());
-        let order = std::str::from_utf8(order).ok().filter(|order| order.len() <= MAX_ORDER);
-        let words: Vec<&str> = order.unwrap_or_default().split(' ').collect();
-        match words[..] {
-            ["view"] => Ok(self.mailbox.view_as_leader().into()),
-            ["trouble"] => Ok(self.mailbox.trouble().into()),
-            ["overview"] => Ok(self.mailbox.overview(&[]).await.into()),
-            _ if !self.may_act => Err(read_only()),
-            ["piece", id] => self.download.next_piece(number(id)?).await,
-            ["upload", id] => {
-                let chunk = Bytes::copy_from_slice(piece.ok_or_else(unknown)?);
-                self.upload.exchange(number(id)?, chunk).await
+        if !command.only_shows() && !command.moves_chunk() {
+            let shown = String::from_utf8_lossy(order.get(..LOGGED).unwrap_or(order));
+            info!(node.group.host.logger, #ALWAYS, "executing a raftctl command"; "order" => ?shown.trim_end());
+        }
+        let limit = |seconds: u32| Duration::from_secs(seconds.into());
+        match command {
+            Command::View => Ok(json(&node.view_as_leader()).into()),
+            Command::Trouble => Ok(json(&node.trouble()).into()),
+            Command::Overview => Ok(node.overview(&[]).await.into()),
+            Command::Piece(id) => self.download.next_piece(id).await,
+            Command::Upload(id, chunk) => self.upload.exchange(id, chunk).await,
+            Command::Within(seconds, action) => Ok(self.act(action, limit(seconds)).await?.into()),
+            Command::Groups(seconds, command) => {
+                let reason = "this node runs a single Raft, not Groups, or has not started yet";
+                let groups = node.group.operations().ok_or(Error::Invalid(reason.to_owned()))?;
+                groups.execute(Box::new(command), limit(seconds)).await
             }
-            ["within", seconds, ref action @ ..] => {
-                let mailbox = self.mailbox.with_timeout(Duration::from_secs(number(seconds)?));
-                info!(mailbox.group.host.logger, #ALWAYS, "executing a raftctl command"; "order" => ?action.join(" "));
-                Ok(Bytes::from(match *action {
-                    ["compare"] => replicas::compare(&mailbox).await?,
-                    ["resync", id, ref from @ ..] if from.len() <= 1 => {
-                        let from = from.first().map(|from| number(from)).transpose()?;
-                        replicas::resync(&self.mailbox, number(id)?, from, mailbox.timeout())
-                            .await?
-                    }
-                    _ => self.act(mailbox, action).await?.to_string(),
-                }))
-            }
-            _ => Err(unknown()),
         }
     }
 
-    /// Executes a `raftctl` action. Returns the index of a snapshot, the id of a download or an
-    /// upload, or 0.
-    async fn act(&self, mailbox: Mailbox, action: &[&str]) -> Result<u64> {
-        match *action {
-            ["add-voter", id, addr] => mailbox.add_voter(number(id)?, addr).await?,
-            ["add-learner", id, addr] => mailbox.add_learner(number(id)?, addr).await?,
-            ["remove", id] => mailbox.remove(number(id)?).await?,
-            ["replace", old, new] => mailbox.replace(number(old)?, number(new)?).await?,
-            ["promote", id] => mailbox.promote(number(id)?).await?,
-            ["demote", id] => mailbox.demote(number(id)?).await?,
-            ["transfer"] => mailbox.transfer_leadership(None).await?,
-            ["transfer", to] => mailbox.transfer_leadership(number::<NodeId>(to)?).await?,
-            ["address", id, addr] => {
-                mailbox.update_member(number(id)?, Some(addr.into()), None).await?
-            }
-            ["prefer", id, weight] => {
-                mailbox.set_leader_weight(number(id)?, number(weight)?).await?
-            }
-            ["reset-time"] => mailbox.reset_time().await?,
-            ["snapshot"] => return mailbox.snapshot_now().await,
-            ["backup"] => {
-                let open = async move { mailbox.open_backup().await };
-                return self.download.begin(&self.mailbox, |requests| download(open, requests));
-            }
-            ["restore"] | ["restore", "foreign"] => {
-                let foreign = action.len() > 1;
+    /// Returns the answer as JSON.
+    async fn act(&self, action: Action, limit: Duration) -> Result<String> {
+        let (node, mailbox) = (&self.mailbox, self.mailbox.with_timeout(limit));
+        match action {
+            Action::AddVoter(id, addr) => mailbox.add_voter(id, addr).await?,
+            Action::AddLearner(id, addr) => mailbox.add_learner(id, addr).await?,
+            Action::Remove(id) => mailbox.remove(id).await?,
+            Action::Replace(old, new) => mailbox.replace(old, new).await?,
+            Action::Promote(id) => mailbox.promote(id).await?,
+            Action::Demote(id) => mailbox.demote(id).await?,
+            Action::Transfer(to) => mailbox.transfer_leadership(to).await?,
+            Action::Address(id, addr) => mailbox.update_member(id, Some(addr), None).await?,
+            Action::Prefer(id, weight) => mailbox.set_leader_weight(id, weight).await?,
+            Action::Restore(foreign) => {
                 let restore =
                     move |file| async move { mailbox.restore_stream(file, foreign).await };
-                return self.upload.begin(&self.mailbox, |requests| upload(restore, requests));
+                return Ok(json(&self.upload.begin(node, |requests| upload(restore, requests))?));
             }
-            _ => return Err(unknown()),
+            Action::State(command) => {
+                return state::execute(command, node.clone(), limit, node, &self.download).await;
+            }
         }
-        Ok(0)
+        Ok(json(&0))
     }
-}
-
-pub(crate) fn read_only() -> Error {
-    Error::Invalid(
-        "this node refuses backups, comparisons and changes from raftctl, because it accepts \
-         connections without TLS: set Config::admin_without_tls, or Config::tls without \
-         allow_plain, and restart it"
-            .to_owned(),
-    )
-}
-
-pub(crate) fn number<T: FromStr>(word: &str) -> Result<T> {
-    word.parse().map_err(|_| unknown())
 }
 
 pub(crate) fn unknown() -> Error {
-    Error::Invalid(
-        "this node does not understand the command: check it, or use the raftctl of its release"
-            .to_owned(),
-    )
+    Error::Invalid(NOT_UNDERSTOOD.to_owned())
 }
 
 #[async_trait]

@@ -33,6 +33,7 @@ use wire::{Open, Polls, Request, Response, Session, Step};
 /// The result of [`Mailbox::resync`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
+#[cfg_attr(feature = "cli", derive(Default, serde::Deserialize), serde(default))]
 pub struct Resynced {
     /// The log index of the state that the node has restored. It continues from there.
     pub index: Index,

@@ -6,10 +6,11 @@
 use std::fs::{self, File};
 use std::io::{self, IsTerminal, Read, Write};
 use std::path::{Path, PathBuf};
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
 use bytes::{Buf, Bytes};
 use raftline::BoxError;
+use raftline::admin_wire::{Action, Command, OnState};
 use raftline::offline::{self, Backup};
 use raftline::vfs::{RealVfs, Vfs};
 use tokio::sync::mpsc;
@@ -19,9 +20,6 @@ use super::at_rest::is_standard;
 use super::connection::{Connection, Unknown, Usage};
 use super::system;
 
-/// The timeout of a chunk. It may wait until a node has written a snapshot, or until all members
-/// have restored one.
-const CHUNK_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
 /// The maximum size of a chunk of an upload, in bytes.
 const CHUNK_SIZE: u64 = 256 << 10;
 /// A longer chain of symbolic links is treated as a loop.
@@ -88,20 +86,16 @@ impl Destination {
     }
 
     /// Writes a download to this destination.
-    pub(crate) async fn write(
-        &self,
-        node: &Connection,
-        download: Download,
-    ) -> Result<Backup, BoxError> {
+    pub(crate) async fn write(&self, download: Download) -> Result<Backup, BoxError> {
         let stream = match self {
-            Self::File { path, .. } => return replace(node, download, path).await,
+            Self::File { path, .. } => return replace(download, path).await,
             Self::Stdout => system::stdout()?,
             Self::Stream { path, .. } => {
                 let opened = File::options().write(true).open(path);
                 opened.map_err(|e| format!("cannot write {}: {e}", path.display()))?
             }
         };
-        let copied = download.copy(node, stream).await;
+        let copied = download.copy(stream).await;
         Ok(copied.map_err(|error| format!("the output is not a complete backup: {error}"))?)
     }
 }
@@ -128,7 +122,7 @@ fn follow_links(path: &Path) -> Result<PathBuf, BoxError> {
 
 /// Downloads a backup into a regular file. An older backup at this path stays until the new one is
 /// durable and verified.
-async fn replace(node: &Connection, download: Download, path: &Path) -> Result<Backup, BoxError> {
+async fn replace(download: Download, path: &Path) -> Result<Backup, BoxError> {
     let mut partial = path.as_os_str().to_owned();
     partial.push(format!(".{}.partial", SystemTime::UNIX_EPOCH.elapsed()?.as_micros()));
     let partial = PathBuf::from(partial);
@@ -136,7 +130,7 @@ async fn replace(node: &Connection, download: Download, path: &Path) -> Result<B
     let file = created
         .map_err(|e| format!("cannot create a temporary file next to {}: {e}", path.display()))?;
     let fetch = async {
-        let backup = download.copy(node, file).await?;
+        let backup = download.copy(file).await?;
         RealVfs.rename(&partial, path)?;
         Ok::<_, BoxError>(backup)
     };
@@ -153,22 +147,24 @@ async fn replace(node: &Connection, download: Download, path: &Path) -> Result<B
 /// A download whose first chunk has arrived. Nothing is written before that, so it can be retried
 /// on another node.
 pub(crate) struct Download {
-    next: String,
+    node: Connection,
+    next: Command,
     first: Bytes,
 }
 
 impl Download {
     pub(crate) async fn begin(node: &Connection) -> Result<Self, BoxError> {
-        Self::by(node, format!("piece {}", node.act("backup").await?)).await
+        let id = node.act(Action::State(OnState::Backup(false))).await?;
+        Self::by(node.to(node.id()), Command::Piece(id)).await
     }
 
     /// `next` is the request for the next chunk.
-    pub(crate) async fn by(node: &Connection, next: String) -> Result<Self, BoxError> {
-        Ok(Self { first: node.ask(next.clone(), CHUNK_TIMEOUT).await?, next })
+    pub(crate) async fn by(node: Connection, next: Command) -> Result<Self, BoxError> {
+        Ok(Self { first: node.send(&next).await?, node, next })
     }
 
     /// Writes the backup to `out`, verifies it on the way, and syncs `out` if it is on a disk.
-    async fn copy(self, node: &Connection, mut out: File) -> Result<Backup, BoxError> {
+    async fn copy(self, mut out: File) -> Result<Backup, BoxError> {
         let (chunks, received) = mpsc::channel(1);
         let verified = spawn_blocking(|| {
             offline::inspect_backup_from(Chunks { received, chunk: Bytes::new() })
@@ -180,7 +176,7 @@ impl Download {
                 // Verification has failed. Its task returns the error below.
                 break;
             }
-            chunk = node.ask(self.next.clone(), CHUNK_TIMEOUT).await?;
+            chunk = self.node.send(&self.next).await?;
         }
         drop(chunks);
         let backup = verified.await??;
@@ -224,23 +220,22 @@ pub(crate) async fn restore(
     backup: impl Read,
     foreign: bool,
 ) -> Result<u64, BoxError> {
-    let action = if foreign { "restore foreign" } else { "restore" };
-    upload(node, &format!("upload {}", node.act(action).await.map_err(unchanged)?), backup).await
+    let id = node.act(Action::Restore(foreign)).await.map_err(unchanged)?;
+    upload(node, |chunk| Command::Upload(id, chunk), backup).await
 }
 
-/// Sends each chunk of a backup after these words, until the node answers with a number above 0.
+/// Sends each chunk of a backup in this command, until the node answers with a number above 0.
 pub(crate) async fn upload(
     node: &Connection,
-    words: &str,
+    command: impl Fn(Bytes) -> Command,
     mut backup: impl Read,
 ) -> Result<u64, BoxError> {
     loop {
-        let mut order = format!("{words}\n").into_bytes();
-        let read = backup.by_ref().take(CHUNK_SIZE).read_to_end(&mut order);
+        let mut chunk = Vec::new();
+        let read = backup.by_ref().take(CHUNK_SIZE).read_to_end(&mut chunk);
         let is_end = read.map_err(|e| format!("the backup cannot be read: {e}"))? == 0;
-        let answer = node.ask(order, CHUNK_TIMEOUT).await;
-        let number =
-            serde_json::from_slice(&if is_end { answer } else { answer.map_err(unchanged) }?)?;
+        let answer = node.ask(&command(chunk.into())).await;
+        let number: u64 = if is_end { answer } else { answer.map_err(unchanged) }?;
         if is_end || number > 0 {
             return Ok(number);
         }

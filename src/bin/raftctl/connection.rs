@@ -10,18 +10,25 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use raftline::admin_wire::{Action, Command, NodeStatus, OnGroups, OnState};
 use raftline::pb::{self, outcome, refused::Code, response};
 use raftline::transport::grpc::{GrpcOptions, GrpcTransport};
 use raftline::transport::{Transport, TransportError};
-use raftline::{BoxError, Config, Tls};
+use raftline::{BoxError, Config, Level, NodeId, Tls};
+use serde::de::DeserializeOwned;
 use serde_json::Value;
+
+use super::answers::{Overview, Reply};
 
 /// How long a node may take for an answer that needs no work.
 const QUICK: Duration = Duration::from_secs(5);
 /// The default of `--timeout`, in seconds.
-pub(crate) const TIMEOUT: u32 = 30;
+const TIMEOUT: u32 = 30;
 /// The same for commands that read or copy the whole state.
 pub(crate) const SLOW_TIMEOUT: u32 = 3600;
+/// The timeout of a chunk. It may wait until a node has written a snapshot, or until all members
+/// have restored one.
+const CHUNK_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Target {
@@ -61,8 +68,9 @@ pub(crate) struct Connection {
     transport: Arc<GrpcTransport>,
     addr: String,
     pub(crate) timeout: Option<u32>,
-    /// What the node reported when it was chosen.
-    pub(crate) overview: Value,
+    /// What the node reported when it was chosen, and the same as JSON.
+    pub(crate) overview: Overview,
+    pub(crate) facts: Value,
 }
 
 impl Target {
@@ -74,7 +82,8 @@ impl Target {
         let (mut best, mut failures) = (None::<Connection>, Vec::new());
         for addr in self.addresses(&transport)? {
             let (transport, timeout) = (transport.clone(), self.timeout);
-            let mut node = Connection { transport, addr, timeout, overview: Value::Null };
+            let (overview, facts) = Default::default();
+            let mut node = Connection { transport, addr, timeout, overview, facts };
             if let Err(error) = node.fetch_overview().await {
                 failures.push(error.to_string());
             } else if best.as_ref().is_none_or(|best| node.is_better_than(best)) {
@@ -87,18 +96,19 @@ impl Target {
         best.ok_or_else(|| self.explain(&failures).into())
     }
 
-    /// Runs `work` on `node`. If it fails, and `repeat` allows it, reconnects and retries on an
-    /// untried node of the same cluster that has a leader. Returns the node that did the work.
+    /// Runs `work` on `first`. If it fails, and `repeat` allows it, reconnects and retries on an
+    /// untried node of the same cluster that has a leader.
     pub(crate) async fn insist<T>(
         &self,
-        mut node: Connection,
+        first: &Connection,
         repeat: Repeat,
         work: impl AsyncFn(&Connection) -> Result<T, BoxError>,
-    ) -> Result<(Connection, T), BoxError> {
-        let mut tried = Vec::new();
+    ) -> Result<T, BoxError> {
+        let (mut tried, mut other) = (Vec::new(), None);
         loop {
-            let error = match work(&node).await {
-                Ok(done) => return Ok((node, done)),
+            let node = other.as_ref().unwrap_or(first);
+            let error = match work(node).await {
+                Ok(done) => return Ok(done),
                 Err(error) if error.is::<Unknown>() && repeat == Repeat::IfNotApplied => {
                     return Err(error);
                 }
@@ -110,7 +120,7 @@ impl Target {
                     && next.fitness() > Fitness::NoLeader
                     && node.may_move_to(next)
             };
-            node = self.connect().await.ok().filter(is_fit).ok_or(error)?;
+            other = Some(self.connect().await.ok().filter(is_fit).ok_or(error)?);
         }
     }
 
@@ -169,62 +179,44 @@ enum Fitness {
 
 impl Connection {
     async fn fetch_overview(&mut self) -> Result<(), BoxError> {
-        self.overview = serde_json::from_slice(&self.ask("overview", QUICK).await?)?;
+        Reply(self.overview, self.facts) = self.ask(&Command::Overview).await?;
         Ok(())
     }
 
     fn fitness(&self) -> Fitness {
-        if self.overview["leader"].is_null() {
-            Fitness::NoLeader
-        } else if self.overview["node"]["health"]["level"] == "unavailable" {
-            Fitness::Unavailable
-        } else {
-            Fitness::Serves
+        match self.overview.node.health.level {
+            _ if self.overview.leader.is_none() => Fitness::NoLeader,
+            Level::Unavailable => Fitness::Unavailable,
+            Level::Healthy | Level::Degraded | Level::AtRisk => Fitness::Serves,
         }
     }
 
     /// The id of the connected node.
-    pub(crate) fn id(&self) -> &Value {
-        &self.overview["node"]["status"]["id"]
+    pub(crate) fn id(&self) -> NodeId {
+        self.overview.node.status.id
     }
 
     /// The cluster id of the connected node; empty if it has no cluster yet.
     pub(crate) fn cluster(&self) -> &str {
-        self.overview["node"]["status"]["cluster_id"].as_str().unwrap_or_default()
+        &self.overview.node.status.cluster_id
     }
 
     /// Whether the node runs many groups.
     pub(crate) fn has_groups(&self) -> bool {
-        !self.overview["groups"].is_null()
+        self.overview.groups.is_some()
     }
 
-    /// A connection to a node of the same cluster with many groups, at the address that it has there.
-    pub(crate) fn to(&self, id: &Value) -> Self {
-        let mut nodes = super::tables::list(&self.overview["groups"]["nodes"]).iter();
-        let other = nodes.find(|node| node["id"] == *id && id != self.id());
-        let addr = other.and_then(|node| node["addr"].as_str()).unwrap_or(&self.addr).to_owned();
-        Self {
-            transport: self.transport.clone(),
-            addr,
-            timeout: self.timeout,
-            overview: Value::Null,
-        }
+    /// The nodes of a cluster with many groups.
+    pub(crate) fn nodes(&self) -> impl Iterator<Item = &NodeStatus> {
+        self.overview.groups.iter().flat_map(|groups| &groups.nodes)
     }
 
-    /// Sends a command about groups with `--timeout`, or else with `default`, in seconds. `name` is
-    /// that of a group or a kind, if the command takes one.
-    pub(crate) async fn on_groups(
-        &self,
-        default: u32,
-        words: &str,
-        name: &str,
-    ) -> Result<Value, BoxError> {
-        let seconds = self.timeout.unwrap_or(default);
-        // Some commands make several calls.
-        let limit = Duration::from_secs(seconds.into()) * 2 + QUICK;
-        Ok(serde_json::from_slice(
-            &self.ask(format!("groups {seconds} {words}\n{name}"), limit).await?,
-        )?)
+    /// A connection to this node or to another of [`Connection::nodes`], without an overview.
+    pub(crate) fn to(&self, id: NodeId) -> Self {
+        let other = self.nodes().find(|node| node.id == id && id != self.id());
+        let addr = other.map_or(&self.addr, |node| &node.addr).clone();
+        let (overview, facts) = Default::default();
+        Self { transport: self.transport.clone(), addr, timeout: self.timeout, overview, facts }
     }
 
     fn is_better_than(&self, other: &Self) -> bool {
@@ -237,44 +229,50 @@ impl Connection {
         self.cluster().is_empty() || self.cluster() == other.cluster()
     }
 
-    /// Has the node carry out an action. Returns its result: the index of a snapshot, the number of
-    /// a download or an upload, or else 0.
-    pub(crate) async fn act(&self, action: &str) -> Result<u64, BoxError> {
-        Ok(serde_json::from_slice(&self.within(TIMEOUT, action).await?)?)
+    /// Sends a command about groups, with `--timeout` or its default.
+    pub(crate) async fn on_groups<T: DeserializeOwned>(
+        &self,
+        ask: OnGroups,
+    ) -> Result<T, BoxError> {
+        use OnGroups::{Move, State};
+        let is_slow = matches!(ask, Move(..) | State(OnState::Compare | OnState::Resync(..), _));
+        let seconds = self.timeout.unwrap_or(if is_slow { SLOW_TIMEOUT } else { TIMEOUT });
+        self.ask(&Command::Groups(seconds, ask)).await
     }
 
-    /// Has the node compare or repair replicas. Returns its report, a JSON object.
-    pub(crate) async fn act_slowly(&self, action: &str) -> Result<Value, BoxError> {
-        if self.overview["node"]["replicas"].is_null() {
-            return Err(format!(
-                "{} runs a release of raftline before 0.3, which neither compares nor repairs \
-                 replicas: upgrade it, or name an upgraded node with --at. Nothing was changed",
-                self.addr
-            )
-            .into());
+    /// Sends an action, with `--timeout` or its default.
+    pub(crate) async fn act<T: DeserializeOwned>(&self, action: Action) -> Result<T, BoxError> {
+        let is_slow = matches!(action, Action::State(OnState::Compare | OnState::Resync(..)));
+        let refuse = |why| Err(format!("{} {why}. Nothing was changed", self.addr).into());
+        if is_slow && self.overview.node.replicas.is_none() {
+            return refuse(
+                "runs a release of raftline before 0.3, which neither compares nor repairs \
+                 replicas: upgrade it, or name an upgraded node with --at",
+            );
         }
         // The node would wait for a leader until the long timeout has passed.
-        if self.fitness() == Fitness::NoLeader {
-            let reason = "reaches no leader: see `raftctl status`. Nothing was changed";
-            return Err(format!("{} {reason}", self.addr).into());
+        if is_slow && self.fitness() == Fitness::NoLeader {
+            return refuse("reaches no leader: see `raftctl status`");
         }
-        Ok(Value::Object(serde_json::from_slice(&self.within(SLOW_TIMEOUT, action).await?)?))
+        let seconds = self.timeout.unwrap_or(if is_slow { SLOW_TIMEOUT } else { TIMEOUT });
+        self.ask(&Command::Within(seconds, action)).await
     }
 
-    /// Sends an action with `--timeout`, or else with `default`, in seconds.
-    async fn within(&self, default: u32, action: &str) -> Result<Bytes, BoxError> {
-        let seconds = self.timeout.unwrap_or(default);
-        let limit = Duration::from_secs(seconds.into()) + QUICK;
-        self.ask(format!("within {seconds} {action}"), limit).await
+    /// Sends a command whose answer is JSON.
+    pub(crate) async fn ask<T: DeserializeOwned>(&self, command: &Command) -> Result<T, BoxError> {
+        Ok(serde_json::from_slice(&self.send(command).await?)?)
     }
 
-    /// Sends a request in raftctl's text format, and returns the reply.
-    pub(crate) async fn ask(
-        &self,
-        order: impl Into<Bytes>,
-        limit: Duration,
-    ) -> Result<Bytes, BoxError> {
-        let request = pb::Request { order: order.into(), ..pb::Request::default() };
+    /// Sends a command, and returns the bytes of its answer.
+    pub(crate) async fn send(&self, command: &Command) -> Result<Bytes, BoxError> {
+        let limit = match *command {
+            _ if command.moves_chunk() => CHUNK_TIMEOUT,
+            Command::Within(seconds, _) => Duration::from_secs(seconds.into()) + QUICK,
+            // Some of these make several calls.
+            Command::Groups(seconds, _) => Duration::from_secs(seconds.into()) * 2 + QUICK,
+            _ => QUICK,
+        };
+        let request = pb::Request { order: command.encode(), ..pb::Request::default() };
         let answer = match self.transport.call(&self.addr, request, limit).await {
             Err(lost @ TransportError::Lost { .. }) => return Err(Unknown(lost.to_string()).into()),
             answer => answer?.kind,

@@ -1,16 +1,19 @@
 //! Administers a raftline cluster, over the Raft port of a running node or in the data directory of
 //! a stopped one.
 //!
-//! `running.rs` and `at_rest.rs` hold the two kinds of commands, and `groups.rs` those for many
-//! groups. It uses only the public interface of the crate.
+//! `running.rs` and `at_rest.rs` hold the two kinds of commands, `state.rs` those about the state,
+//! and `groups` those for many groups. It uses only the public interface of the crate, and
+//! `admin_wire` for what it exchanges with a node.
 
+mod answers;
 mod at_rest;
 mod backups;
 mod connection;
+mod differences;
 mod entries;
 mod groups;
-mod replicas;
 mod running;
+mod state;
 mod system;
 mod tables;
 
@@ -21,6 +24,8 @@ use std::process::ExitCode;
 use clap::{CommandFactory, Parser, Subcommand};
 use raftline::{BoxError, NodeId};
 use serde_json::json;
+
+use at_rest::Output;
 
 /// The exit code if the outcome is unknown: the request may still take effect, or a comparison is
 /// incomplete.
@@ -48,6 +53,7 @@ With many groups, `groups --unhealthy` lists those with a problem, and `plan` wh
   a node or a zone     wait, and its replicas are replaced; or `remove` each node now. If the other nodes are
   is lost              too few, or a group has no quorum: `remove --force`, then `recover-groups`
   a Store has failed   `status --group` has the error; `retry --group`, with `--skip` for a poisoned command
+  replicas differ      `compare` names the groups; `resync NODE --group` for each
   most nodes are lost  stop the clients, start the other nodes, `backup DIR --survivors`, and add `--whole-logs`
                        if it says so. Stop the nodes, start a new cluster, `restore DIR`, start the clients
 
@@ -64,7 +70,8 @@ struct Cli {
     /// Print JSON, one value on each line.
     #[arg(long, global = true)]
     json: bool,
-    /// With many groups: the one that the command is about.
+    /// With many groups: the one that the command is about. `compare`, `resync`, `snapshot` and
+    /// `reset-time` also take `catalogue`.
     #[arg(long, global = true, value_name = "KIND/NAME")]
     group: Option<String>,
     #[command(subcommand)]
@@ -118,17 +125,25 @@ async fn main() -> ExitCode {
         _ => Box::new(io::stdout()),
     };
     ExitCode::from(run(cli, &mut out).await.unwrap_or_else(|error| {
+        let Output { code, text, facts } = failure(error);
         // If the output is closed, the exit code still reports the failure.
-        let _ = match json {
-            true => writeln!(out, "{}", json!({ "error": error.to_string() })),
-            false => writeln!(io::stderr(), "error: {}", tables::plain(&error.to_string())),
-        };
-        match () {
-            () if error.is::<connection::Unknown>() => UNKNOWN,
-            () if error.is::<connection::Usage>() => 2,
-            () => 1,
-        }
+        let _ = if json { writeln!(out, "{facts}") } else { writeln!(io::stderr(), "{text}") };
+        code
     }))
+}
+
+fn done(text: impl Into<String>) -> Output {
+    Output { code: 0, text: text.into(), facts: json!({ "done": true }) }
+}
+
+fn failure(error: BoxError) -> Output {
+    let code = match () {
+        () if error.is::<connection::Unknown>() => UNKNOWN,
+        () if error.is::<connection::Usage>() => 2,
+        () => 1,
+    };
+    let text = format!("error: {}", tables::plain(&error.to_string()));
+    Output { code, text, facts: json!({ "error": error.to_string() }) }
 }
 
 async fn run(cli: Cli, out: &mut impl Write) -> Result<u8, BoxError> {
@@ -171,7 +186,7 @@ async fn run(cli: Cli, out: &mut impl Write) -> Result<u8, BoxError> {
 
 /// Prints the result of a command. Returns the exit code.
 fn report(
-    result: Result<at_rest::Output, impl Into<BoxError>>,
+    result: Result<Output, impl Into<BoxError>>,
     json: bool,
     out: &mut impl Write,
 ) -> Result<u8, BoxError> {

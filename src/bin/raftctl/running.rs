@@ -4,13 +4,14 @@ use std::io::{self, IsTerminal, Write};
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
+use raftline::admin_wire::Action;
 use raftline::{BoxError, NodeId};
 use serde_json::{Value, json};
 
 use super::at_rest::{NEEDS_ATTENTION, Output, of_backup};
 use super::backups::{self, Destination, Download};
 use super::connection::{Connection, Repeat, Target};
-use super::{groups, replicas, tables};
+use super::{done, groups, state, tables};
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Command {
@@ -22,23 +23,8 @@ pub(crate) enum Command {
     Watch,
     #[command(flatten)]
     Change(Change),
-    /// Compare the whole state of all members at one log index. Writes continue meanwhile.
-    Compare,
-    /// Replace the state of a member by that of the quorum, and keep its old state as a backup.
-    Resync {
-        id: NodeId,
-        /// Take the state of this member, also if no quorum agrees with it.
-        #[arg(long, value_name = "ID")]
-        from: Option<NodeId>,
-        /// Do not ask for confirmation.
-        #[arg(long)]
-        yes: bool,
-    },
-    /// Take a snapshot on the node, and compact its log.
-    Snapshot,
-    /// Reset the cluster's agreed time to the system clocks if it has jumped ahead. Correct the
-    /// clocks first.
-    ResetTime,
+    #[command(flatten)]
+    State(state::Command),
     /// Write a backup of the state to a file, and verify it. With many groups: of all, or of --group.
     Backup {
         /// A file, a named pipe or a device; `-` is the standard output. For all groups, a new
@@ -128,87 +114,58 @@ pub(crate) async fn run(
     json: bool,
     out: &mut impl Write,
 ) -> Result<u8, BoxError> {
-    let node = target.connect().await?;
-    check_member(&command, &node.overview)?;
-    groups::check(&command, &node, group)?;
-    if let Some(loss) = loss(&command, &node)?
+    let node = &target.connect().await?;
+    check_member(&command, node)?;
+    groups::check(&command, node, group)?;
+    if let Some(loss) = loss(&command, node, group)?
         && let Some(refusal) = unconfirmed(&loss)?
     {
         return super::report(Ok::<_, BoxError>(refusal), json, out);
     }
-    match groups::instead(&command, &node, group).await.transpose() {
-        Some(output) => super::report(output, json, out),
-        None => execute(command, target, node, json, out).await,
+    if let Some(output) = groups::instead(&command, target, node, group).await.transpose() {
+        return super::report(output, json, out);
     }
-}
-
-async fn execute(
-    command: Command,
-    target: &Target,
-    node: Connection,
-    json: bool,
-    out: &mut impl Write,
-) -> Result<u8, BoxError> {
-    let overview = &node.overview;
-    let mut print = |facts: &Value, text: String| {
-        writeln!(out, "{}", if json { facts.to_string() } else { text })
+    let mut print = |Output { code, text, facts }| {
+        writeln!(out, "{}", if json { facts.to_string() } else { text }).map(|()| code)
     };
-    match command {
-        Command::Status => {
-            print(overview, tables::status(overview))?;
-            return Ok(if tables::is_healthy(overview) { 0 } else { NEEDS_ATTENTION });
+    let output = match command {
+        Command::Status => status(node),
+        Command::Members => {
+            let facts = tables::member_facts(&node.overview, &node.facts);
+            Output { code: 0, text: tables::members(&node.overview), facts }
         }
-        Command::Members => print(&tables::member_facts(overview), tables::members(overview))?,
         Command::Watch => return watch(target, print).await,
-        Command::Compare => {
-            let output = replicas::compare(target, node).await?;
-            print(&output.facts, output.text)?;
-            return Ok(output.code);
-        }
-        Command::Resync { id, from, .. } => {
-            let output = replicas::resync(&node, id, from).await?;
-            print(&output.facts, output.text)?;
-        }
+        Command::State(command) => state::run(command, target, node, None).await?,
         Command::Backup { file, .. } => {
             let destination = Destination::of(&file)?;
             let begun = target.insist(node, Repeat::Always, Download::begin).await;
-            let (node, download) = begun.map_err(|e| format!("no backup was written: {e}"))?;
-            let backup = destination.write(&node, download).await?;
-            print(&of_backup(&backup), backup.to_string())?;
+            let download = begun.map_err(|e| format!("no backup was written: {e}"))?;
+            let backup = destination.write(download).await?;
+            Output { code: 0, text: backup.to_string(), facts: of_backup(&backup) }
         }
         Command::Restore { backup, foreign, .. } => {
-            let index = backups::restore(&node, backups::open(&backup)?, foreign).await?;
+            let index = backups::restore(node, backups::open(&backup)?, foreign).await?;
             let text = format!("The state was replaced at index {index}.");
-            print(&json!({ "done": true, "index": index }), text)?;
-        }
-        Command::Snapshot => {
-            let (index, id) = (node.act("snapshot").await?, node.id());
-            let text = format!("Node {} has a snapshot at index {index}.", tables::text(id));
-            print(&json!({ "index": index, "node": id }), text)?;
-        }
-        Command::ResetTime => {
-            let reset = async |node: &Connection| node.act("reset-time").await;
-            target.insist(node, Repeat::IfNotApplied, reset).await?;
-            print(
-                &json!({ "done": true }),
-                "The cluster's time was reset to the system clocks.".to_owned(),
-            )?;
+            Output { code: 0, text, facts: json!({ "done": true, "index": index }) }
         }
         Command::Change(change) => {
-            let (action, done) = request(change);
-            target.insist(node, Repeat::IfNotApplied, async |node| node.act(&action).await).await?;
-            print(&json!({ "done": true }), done.to_owned())?;
+            let (action, text) = request(change);
+            let act = async |node: &Connection| node.act::<Value>(action.clone()).await;
+            target.insist(node, Repeat::IfNotApplied, act).await.map(|_| done(text))?
         }
-    }
-    Ok(0)
+    };
+    Ok(print(output)?)
+}
+
+fn status(Connection { overview, facts, .. }: &Connection) -> Output {
+    let code = if tables::is_healthy(overview) { 0 } else { NEEDS_ATTENTION };
+    Output { code, text: tables::status(overview), facts: facts.clone() }
 }
 
 /// Refuses to remove a non-member. The cluster would accept that, and hide a mistyped id.
-fn check_member(command: &Command, overview: &Value) -> Result<(), BoxError> {
+fn check_member(command: &Command, node: &Connection) -> Result<(), BoxError> {
     if let Command::Change(Change::Remove { id, .. }) = command
-        && overview["leader"]["weights"]
-            .as_object()
-            .is_some_and(|all| !all.contains_key(&id.to_string()))
+        && node.overview.leader.iter().any(|leader| !leader.weights.contains_key(&id.to_string()))
     {
         return Err(format!("node {id} is not a member").into());
     }
@@ -216,31 +173,27 @@ fn check_member(command: &Command, overview: &Value) -> Result<(), BoxError> {
 }
 
 /// The request for a change, and the message to print when it succeeds.
-fn request(change: Change) -> (String, &'static str) {
+fn request(change: Change) -> (Action, &'static str) {
+    let (voter, learner) = ("The node is a voter.", "The node is a learner.");
     match change {
-        Change::Add { id, addr, learner: false } => {
-            (format!("add-voter {id} {addr}"), "The node is a voter.")
-        }
-        Change::Add { id, addr, .. } => {
-            (format!("add-learner {id} {addr}"), "The node is a learner.")
-        }
-        Change::Remove { id, .. } => (format!("remove {id}"), "The node is removed."),
-        Change::Replace { old, new, .. } => {
-            (format!("replace {old} {new}"), "The node is replaced.")
-        }
-        Change::Promote { id } => (format!("promote {id}"), "The node is a voter."),
-        Change::Demote { id } => (format!("demote {id}"), "The node is a learner."),
-        Change::Transfer { to: None } => ("transfer".to_owned(), "Leadership is handed over."),
-        Change::Transfer { to: Some(to) } => {
-            (format!("transfer {to}"), "Leadership is handed over.")
-        }
-        Change::Prefer { id, weight } => (format!("prefer {id} {weight}"), "The weight is set."),
-        Change::SetAddress { id, addr } => (format!("address {id} {addr}"), "The address is set."),
+        Change::Add { id, addr, learner: false } => (Action::AddVoter(id, addr), voter),
+        Change::Add { id, addr, .. } => (Action::AddLearner(id, addr), learner),
+        Change::Remove { id, .. } => (Action::Remove(id), "The node is removed."),
+        Change::Replace { old, new, .. } => (Action::Replace(old, new), "The node is replaced."),
+        Change::Promote { id } => (Action::Promote(id), voter),
+        Change::Demote { id } => (Action::Demote(id), learner),
+        Change::Transfer { to } => (Action::Transfer(to), "Leadership is handed over."),
+        Change::Prefer { id, weight } => (Action::Prefer(id, weight), "The weight is set."),
+        Change::SetAddress { id, addr } => (Action::Address(id, addr), "The address is set."),
     }
 }
 
 /// Describes what the command destroys. None if it destroys nothing, or `--yes` was given.
-fn loss(command: &Command, node: &Connection) -> Result<Option<String>, BoxError> {
+fn loss(
+    command: &Command,
+    node: &Connection,
+    group: Option<&str>,
+) -> Result<Option<String>, BoxError> {
     let cluster = tables::plain(node.cluster());
     Ok(match command {
         Command::Change(Change::Remove { id, yes: false, force: true }) => Some(format!(
@@ -255,9 +208,12 @@ fn loss(command: &Command, node: &Connection) -> Result<Option<String>, BoxError
         Command::Backup { file, yes: false, .. } => {
             Destination::of(file)?.replaces().map(|path| format!("replace {}", path.display()))
         }
-        Command::Resync { id, from, yes: false } => {
+        Command::State(state::Command::Resync { id, from, yes: false }) => {
+            let part = group.map(|name| format!("{} of ", tables::plain(name))).unwrap_or_default();
             let source = from.map_or("the quorum".to_owned(), |from| format!("node {from}"));
-            Some(format!("replace the state of node {id} in cluster {cluster} by that of {source}"))
+            Some(format!(
+                "replace the state of node {id} in {part}cluster {cluster} by that of {source}"
+            ))
         }
         Command::Restore { yes: false, .. } => {
             Some(format!("undo every write to cluster {cluster} since the backup"))
@@ -280,22 +236,21 @@ pub(crate) fn unconfirmed(loss: &str) -> io::Result<Option<Output>> {
 
 async fn watch(
     target: &Target,
-    mut print: impl FnMut(&Value, String) -> io::Result<()>,
+    mut print: impl FnMut(Output) -> io::Result<u8>,
 ) -> Result<u8, BoxError> {
     let mut last = None;
     loop {
-        let (digest, text, facts) = match target.connect().await {
-            Ok(Connection { overview, .. }) => {
-                (tables::digest(&overview), tables::status(&overview), overview)
-            }
+        let (digest, mut output) = match target.connect().await {
+            Ok(node) => (tables::digest(&node.overview), status(&node)),
             Err(e) => {
-                (Value::Null, tables::plain(&e.to_string()), json!({ "error": e.to_string() }))
+                (Value::Null, Output { text: tables::plain(&e.to_string()), ..super::failure(e) })
             }
         };
         if last.replace(digest.clone()) != Some(digest) {
             let now = SystemTime::UNIX_EPOCH.elapsed()?.as_secs();
             let (hour, minute, second) = (now / 3600 % 24, now / 60 % 60, now % 60);
-            print(&facts, format!("{hour:02}:{minute:02}:{second:02} UTC\n{text}\n"))?;
+            output.text = format!("{hour:02}:{minute:02}:{second:02} UTC\n{}\n", output.text);
+            print(output)?;
         }
         tokio::time::sleep(Duration::from_secs(1)).await;
     }

@@ -1,25 +1,20 @@
 //! Executes the commands of `raftctl` about groups, and answers in JSON.
-//!
-//! A command is a line of words, of which the first is its timeout in seconds. After the line comes
-//! the name of a group or a kind, or a chunk of a backup. So no name needs quoting.
 
 use std::collections::BTreeMap;
 use std::io::Read;
 use std::path::Path;
-use std::time::Duration;
 
 use bytes::Bytes;
 use serde::Serialize;
-use slog::info;
 
 use crate::admin::overview::json;
-use crate::admin::remote::transfer::{download, upload};
-use crate::admin::remote::{number, read_only, replicas, unknown};
-use crate::base::logger::ALWAYS;
+use crate::admin::remote::state;
+use crate::admin::remote::transfer::upload;
+use crate::admin::wire::{OnGroups, OnState, Page, Summary};
 use crate::consensus::multi_raft::catalogue::records::NodeRecord;
 use crate::consensus::node::event::Freshness;
 use crate::error::{Error, Result};
-use crate::groups::cluster::{Cluster, GroupStatus, NodeStatus, Selection};
+use crate::groups::cluster::{Cluster, Selection};
 use crate::groups::drafts::Backup;
 use crate::groups::kind::{Untyped, not_ready};
 use crate::groups::names;
@@ -31,27 +26,11 @@ use crate::storage::snapshot::sequential::BackupReader;
 use crate::types::{Index, NodeId};
 
 /// The most groups in one answer, and in each list of the summary.
-const MAX_PAGE: usize = 5000;
+const MAX_PAGE: u64 = 5000;
 const SHOWN: usize = 10;
 
-/// The groups on the status page.
-#[derive(Serialize)]
-struct Summary {
-    nodes: Vec<NodeStatus>,
-    groups: usize,
-    unhealthy: Page,
-    moving: Page,
-    busiest: Page,
-}
-
-/// The first groups of a selection, and how many it has.
-#[derive(Serialize)]
-struct Page {
-    count: usize,
-    groups: Vec<GroupStatus>,
-}
-
-/// A group that only the logs of the nodes know, because this node's catalogue is behind.
+/// A group that only the logs of the nodes know, because this node's catalogue is behind. raftctl
+/// reads it as a `GroupStatus`, so the fields have the same names.
 #[derive(Serialize)]
 struct Newer {
     name: String,
@@ -66,82 +45,57 @@ struct Survivor {
     last_index: Index,
 }
 
-pub(super) async fn execute(cluster: Cluster, order: &[u8], may_act: bool) -> Result<Bytes> {
-    let mut parts = order.splitn(2, |byte| *byte == b'\n');
-    let line = std::str::from_utf8(parts.next().unwrap_or_default()).map_err(|_| unknown())?;
-    let (words, rest): (Vec<&str>, _) =
-        (line.split(' ').collect(), parts.next().unwrap_or_default());
-    let [seconds, ref words @ ..] = words[..] else { return Err(unknown()) };
-    let cluster = cluster.with_timeout(Duration::from_secs(number(seconds)?));
-    let transfers = &cluster.shared.transfers;
-    let name = || std::str::from_utf8(rest).map_err(|_| unknown());
-    Ok(Bytes::from(match *words {
-        ["summary"] => json(&summary(&cluster).await),
-        ["list", which, limit] => json(&list(&cluster, which, name()?, number(limit)?).await?),
-        ["group"] => json(&cluster.group(name()?).await?),
-        ["plan"] => json(&cluster.plan().await?),
-        ["newer"] => json(&newer(&cluster).await?),
-        ["longest-log", id] => json(&longest_log(&cluster, number(id)?).await?),
-        ["catch-up"] => {
-            json(&cluster.shared.root.with_timeout(cluster.timeout).read_index().await?)
+pub(super) async fn execute(cluster: &Cluster, command: OnGroups) -> Result<Bytes> {
+    use OnGroups as C;
+    let (shared, done) = (&cluster.shared, |()| json(&true));
+    let on_state = |command, replica| {
+        state::execute(command, replica, cluster.timeout, &shared.root, &shared.transfers)
+    };
+    Ok(Bytes::from(match command {
+        C::Summary => json(&summary(cluster).await),
+        C::List(which, limit, after) => json(&list(cluster, which, &after, limit).await),
+        C::Group(group) => json(&cluster.group(&group).await?),
+        C::Plan => json(&cluster.plan().await?),
+        C::Newer => json(&newer(cluster).await?),
+        C::LongestLog(id) => json(&longest_log(cluster, id).await?),
+        C::CatchUp => json(&shared.root.with_timeout(cluster.timeout).read_index().await?),
+        C::IsDeleted(id) => {
+            let was_listed = id <= shared.catalogue.read().last_group();
+            json(&(was_listed && !shared.exists(id)))
         }
-        ["is-deleted", id] => {
-            let id = number(id)?;
-            let was_listed = id <= cluster.shared.catalogue.read().last_group();
-            json(&(was_listed && !cluster.shared.exists(id)))
+        C::Left(node) => json(&cluster.left_on(node)?),
+        C::Piece(id) => return shared.transfers.next_piece(id).await,
+        C::Upload(id, chunk) => return shared.transfers.exchange(id, chunk).await,
+        C::Survivor(group) => {
+            let planned = cluster.plan_recovery(&group).await?;
+            json(&planned.map(|(_, id)| shared.catalogue.read().node_id_of(id)))
         }
-        ["left", node] => json(&cluster.left_on(number(node)?)?),
-        _ if !may_act => return Err(read_only()),
-        ["piece", id] => return transfers.next_piece(number(id)?).await,
-        ["upload", id] => {
-            return transfers.exchange(number(id)?, Bytes::copy_from_slice(rest)).await;
+        C::Recover(group) => json(&cluster.recover(&group).await?),
+        C::Drain(node) => cluster.begin_drain(node).await.map(done)?,
+        C::Undrain(node) => cluster.undrain(node).await.map(done)?,
+        C::ForceRemove(node) => cluster.force_remove(node).await.map(done)?,
+        C::Replicas(count, kind) => cluster.set_replicas(&kind, count).await.map(done)?,
+        C::Move(from, to, group) => cluster.move_replica(&group, from, to).await.map(done)?,
+        C::Prefer(node, group) => cluster.prefer_leader(&group, node).await.map(done)?,
+        C::Unpin(group) => cluster.unpin(&group).await.map(done)?,
+        C::Delete(group) => {
+            let (kind, name) = kind_of(cluster, &group)?;
+            kind.delete(name, None).await.map(drop).map(done)?
         }
-        ["survivor"] => {
-            let planned = cluster.plan_recovery(name()?).await?;
-            json(&planned.map(|(_, id)| cluster.shared.catalogue.read().node_id_of(id)))
-        }
-        _ => act(&cluster, words, name()?).await?,
-    }))
-}
-
-async fn act(cluster: &Cluster, words: &[&str], name: &str) -> Result<String> {
-    let shown: String = format!("{} {name}", words.join(" ")).chars().take(512).collect();
-    info!(cluster.shared.hub.host.logger, #ALWAYS, "executing a raftctl command"; "order" => ?shown);
-    match *words {
-        ["undrain", node] => cluster.undrain(number(node)?).await?,
-        ["force-remove", node] => cluster.force_remove(number(node)?).await?,
-        ["replicas", count] => cluster.set_replicas(name, number(count)?).await?,
-        ["move", from, to] => cluster.move_replica(name, number(from)?, number(to)?).await?,
-        ["prefer", node] => cluster.prefer_leader(name, number(node)?).await?,
-        ["unpin"] => cluster.unpin(name).await?,
-        ["delete"] => {
-            let (kind, name) = kind_of(cluster, name)?;
-            kind.delete(name, None).await?;
-        }
-        ["drain", node] => cluster.begin_drain(number(node)?).await?,
-        ["backup", id, ref stale @ ..] => {
-            return Ok(json(&begin_backup(cluster, number(id)?, stale == ["stale"])?));
-        }
-        ["commit-log", id] => {
-            let mailbox = replica(cluster, number(id)?)?;
-            let index = cluster.shared.hub.commit_log(number(id)?).await.ok_or_else(|| {
+        C::Backup(id, stale) => on_state(OnState::Backup(stale), replica(cluster, id)?).await?,
+        C::CommitLog(id) => {
+            let mailbox = replica(cluster, id)?.with_timeout(cluster.timeout);
+            let index = shared.hub.commit_log(id).await.ok_or_else(|| {
                 not_ready("a quorum of its nodes is heard: try again once it has a leader")
             })?;
-            mailbox.read(None, Freshness::AtLeast(index)).await?;
+            mailbox.read(None, Freshness::AtLeast(index)).await.map(drop).map(done)?
         }
-        ["restore"] => return Ok(json(&begin_restore(cluster, name)?)),
-        ["recover"] => return Ok(json(&cluster.recover(name).await?)),
-        ["retry", ref skip @ ..] => {
-            let skip: Vec<Index> = skip.iter().map(|index| number(index)).collect::<Result<_>>()?;
-            return Ok(json(&cluster.retry(name, &skip).await?));
+        C::Restore(group) => json(&begin_restore(cluster, &group)?),
+        C::Retry(skip, group) => json(&cluster.retry(&group, &skip).await?),
+        C::State(command, group) => {
+            on_state(command, replica(cluster, cluster.entry(&group)?.id)?).await?
         }
-        ["compare"] => return replicas::compare(&replica(cluster, cluster.entry(name)?.id)?).await,
-        ["snapshot"] => {
-            return Ok(json(&replica(cluster, cluster.entry(name)?.id)?.snapshot_now().await?));
-        }
-        _ => return Err(unknown()),
-    }
-    Ok(json(&true))
+    }))
 }
 
 async fn summary(cluster: &Cluster) -> Summary {
@@ -158,20 +112,13 @@ async fn summary(cluster: &Cluster) -> Summary {
     Summary { nodes: cluster.nodes_in(&reports), groups, unhealthy, moving, busiest }
 }
 
-async fn list(cluster: &Cluster, which: &str, after: &str, limit: usize) -> Result<Page> {
-    let which = match which {
-        "all" => Selection::All,
-        "unhealthy" => Selection::Unhealthy,
-        "moving" => Selection::Moving,
-        "busiest" => Selection::Busiest,
-        _ => return Err(unknown()),
-    };
+async fn list(cluster: &Cluster, which: Selection, after: &str, limit: u64) -> Page {
     let mut ids = cluster.select(which, &cluster.ask(Question::default()).await, after);
-    let further = ids.len().saturating_sub(limit.min(MAX_PAGE));
+    let further = ids.len().saturating_sub(limit.min(MAX_PAGE) as usize);
     ids.truncate(ids.len() - further);
     // A group may be deleted meanwhile. The count must still show whether there is another page.
     let groups = cluster.describe(ids).await;
-    Ok(Page { count: groups.len() + further, groups })
+    Page { count: groups.len() + further, groups }
 }
 
 /// The groups that a list may lack without a quorum. Fails unless all nodes that are heard answer.
@@ -227,15 +174,6 @@ async fn longest_log(cluster: &Cluster, group: GroupId) -> Result<NodeId> {
     Ok(cluster.shared.catalogue.read().node_id_of(node))
 }
 
-/// Begins a download. One that `is_stale` needs no quorum.
-fn begin_backup(cluster: &Cluster, group: GroupId, is_stale: bool) -> Result<u64> {
-    let mailbox = replica(cluster, group)?;
-    let open = async move {
-        if is_stale { mailbox.open_newest_snapshot().await } else { mailbox.open_backup().await }
-    };
-    cluster.shared.transfers.begin(&cluster.shared.root, |requests| download(open, requests))
-}
-
 /// Begins an upload that creates this group. Its last answer is the id of the group.
 fn begin_restore(cluster: &Cluster, group: &str) -> Result<u64> {
     let (kind, name) = kind_of(cluster, group)?;
@@ -258,5 +196,5 @@ fn kind_of<'a>(cluster: &Cluster, group: &'a str) -> Result<(Untyped, &'a str)> 
 fn replica(cluster: &Cluster, group: GroupId) -> Result<Mailbox> {
     let not_here = || Error::NotHere { name: cluster.shared.name_of(group) };
     let hosted = cluster.shared.hub.hosted(group).ok_or_else(not_here)?;
-    Ok(Mailbox::new(hosted.group.clone()).with_timeout(cluster.timeout))
+    Ok(Mailbox::new(hosted.group.clone()))
 }

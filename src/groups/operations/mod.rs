@@ -2,6 +2,7 @@
 
 mod commands;
 
+use std::any::Any;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,6 +12,8 @@ use bytes::Bytes;
 use super::cluster::Cluster;
 use super::shared::GroupsState;
 use super::{names, survey};
+use crate::admin::remote::unknown;
+use crate::admin::wire::OnGroups;
 use crate::consensus::multi_raft::catalogue::records::{Duty, NodeRecord};
 use crate::consensus::node::event::Change;
 use crate::error::Result;
@@ -30,8 +33,13 @@ impl Operations for GroupsState {
         Cluster::new(self).with_timeout(timeout).drain(node).await
     }
 
-    async fn execute(self: Arc<Self>, order: &[u8], may_act: bool) -> Result<Bytes> {
-        commands::execute(Cluster::new(self), order, may_act).await
+    async fn execute(
+        self: Arc<Self>,
+        command: Box<dyn Any + Send>,
+        limit: Duration,
+    ) -> Result<Bytes> {
+        let command = command.downcast::<OnGroups>().map_err(|_| unknown())?;
+        commands::execute(&Cluster::new(self).with_timeout(limit), *command).await
     }
 
     async fn answer(&self, question: Bytes) -> Result<Bytes> {

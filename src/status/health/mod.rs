@@ -24,6 +24,7 @@ pub(crate) const NO_FIRST_SNAPSHOT: &str = "check that the leader can connect to
 /// The health level of a cluster, from best to worst.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 #[serde(rename_all = "kebab-case")]
+#[cfg_attr(feature = "cli", derive(Default, serde::Deserialize))]
 pub enum Level {
     /// This node knows of no problem; a follower repeats the level of its leader. `Health::spare`
     /// is the number of voters that may fail, which is 0 in a cluster that was bootstrapped with
@@ -36,6 +37,7 @@ pub enum Level {
     /// Seen from this node, there is no leader that could commit anything; or this node cannot
     /// answer, because its Store hangs, restores a snapshot, or applies what was committed before
     /// the start; or writes or reads through this node fail, for whatever reason.
+    #[cfg_attr(feature = "cli", default, serde(other))]
     Unavailable,
 }
 

@@ -1,5 +1,6 @@
 //! Nodes of `Groups` on loopback, and the Store of their groups.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
@@ -8,6 +9,7 @@ use raftline::{Config, Groups, Level, Result, Store, async_trait};
 use tempfile::TempDir;
 use tokio::sync::{Semaphore, watch};
 
+use crate::raftctl::replicas::Counter;
 use crate::support::{ANY_PORT, Faulty, Journal, Running, logger, on_disk, within_limit};
 
 /// Opens a [`Journal`] for each replica, and records the directories of those that it deletes.
@@ -25,6 +27,25 @@ impl StoreFactory for Journals {
     async fn delete(&self, replica: &Replica) -> Result<()> {
         self.0.send_modify(|deleted| deleted.push(replica.dir().to_owned()));
         Ok(())
+    }
+}
+
+/// The [`Counter`] of each replica on a node, by the name of its group.
+#[derive(Clone, Default)]
+pub(super) struct Counts(Arc<Mutex<BTreeMap<String, Counter>>>);
+
+impl Counts {
+    pub(super) fn of(&self, name: &str) -> Counter {
+        self.0.lock().unwrap().entry(name.to_owned()).or_default().clone()
+    }
+}
+
+#[async_trait]
+impl StoreFactory for Counts {
+    type Store = Counter;
+
+    async fn open(&self, replica: &Replica) -> Result<Counter> {
+        Ok(self.of(replica.name()))
     }
 }
 
@@ -48,6 +69,8 @@ pub(super) struct Node {
     pub(super) running: Running,
     pub(super) journals: Kind<Raw>,
     pub(super) faulty: Kind<Raw>,
+    pub(super) counters: Kind<Raw>,
+    pub(super) counts: Counts,
     pub(super) stats: Stats,
     pub(super) cluster: Cluster,
     pub(super) deleted: watch::Receiver<Vec<PathBuf>>,
@@ -113,6 +136,8 @@ impl Site {
         let (record, deleted) = watch::channel(Vec::new());
         let journals = node.stores("journal", Journals(record));
         let faulty = node.stores("faulty", copies(Faulty(self.release.clone())));
+        let counts = Counts::default();
+        let counters = node.stores("counter", counts.clone());
         let (mailbox, stats, cluster) = (node.mailbox(), node.stats(), node.cluster());
         let addr = node.listen_addr().unwrap().to_owned();
         let task = tokio::spawn(node.start(id, self.addrs.clone()));
@@ -120,6 +145,8 @@ impl Site {
             running: Running { id, addr, mailbox, task },
             journals,
             faulty,
+            counters,
+            counts,
             stats,
             cluster,
             deleted,

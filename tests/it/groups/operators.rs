@@ -1,6 +1,7 @@
 //! What an operator does with `raftctl` to a cluster with many groups, and each disaster of the manual.
 
 use std::fs;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -10,7 +11,7 @@ use serde_json::Value;
 
 use super::nodes::{Node, Site, stop};
 use super::{append, length};
-use crate::raftctl::raftctl;
+use crate::raftctl::{program, raftctl};
 use crate::support::{Calls, assert_contains, assert_err, assert_fails, within_limit};
 
 async fn ctl(site: &Site, node: &Node, line: &str, code: i32) -> Value {
@@ -121,7 +122,7 @@ async fn groups_are_moved_and_resized_by_hand_and_listed() {
         ctl(&site, node, line, code).await;
     }
     for line in
-        ["move 1 2", "plan --group journal/g0", "resync 1 --group journal/g0", "retry --skip 5"]
+        ["move 1 2", "plan --group journal/g0", "demote 1 --group journal/g0", "retry --skip 5"]
     {
         ctl(&site, node, line, 2).await;
     }
@@ -138,6 +139,87 @@ async fn groups_are_moved_and_resized_by_hand_and_listed() {
     ctl(&site, node, "delete --group journal/g2", 3).await;
     ctl(&site, node, "delete --group journal/g2 --yes", 0).await;
     assert_eq!(node.journals.list().await.unwrap(), ["g0", "g1"]);
+    stop(nodes).await;
+}
+
+/// Runs `compare` with these flags until it has a verdict: a busy machine may leave a member out.
+async fn verdict(site: &Site, node: &Node, flags: &str, code: i32) -> Value {
+    within_limit(async {
+        loop {
+            let mut compare = program(site.root(), &node.running.addr, &format!("compare{flags}"));
+            let output = compare.output().await.unwrap();
+            if output.status.code() != Some(4) {
+                assert_eq!(output.status.code(), Some(code), "{output:?}");
+                break serde_json::from_slice::<Value>(&output.stdout).unwrap();
+            }
+        }
+    })
+    .await
+}
+
+/// What a command for all groups reports about this one.
+fn problem<'a>(summary: &'a Value, group: &str) -> &'a Value {
+    let mut problems = summary["problems"].as_array().unwrap().iter();
+    problems.find(|problem| problem["group"] == group).unwrap_or_else(|| panic!("{summary}"))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_group_that_differs_is_found_among_all_and_repaired_by_its_name() {
+    let (site, nodes) = Site::start(4, 3).await;
+    for name in ["a", "b"] {
+        nodes[0].counters.open(name).await.unwrap().propose_once("1", "x").await.unwrap();
+    }
+    let all = until(&nodes[0], |all| have(3)(all) && all.iter().all(has_applied_all)).await;
+    let holders = holders(&all[1]);
+    let outsider = nodes.iter().find(|node| !holders.contains(&node.running.id)).unwrap();
+    let equal = verdict(&site, outsider, "", 0).await;
+    assert!(equal["covered"] == 3 && equal["succeeded"] == 3 && equal["index"].is_u64(), "{equal}");
+
+    let (odd, source) = (holders[0], holders[1]);
+    let count = nodes[odd as usize - 1].counts.of("b").0;
+    count.store(77, Relaxed);
+    let found = verdict(&site, outsider, "", 3).await;
+    let resync = format!("resync {odd} --group counter/b");
+    assert!(found["result"] == "differ" && problem(&found, "counter/b")["result"] == "differ");
+    assert_contains(&found["text"], &[&format!("`raftctl {resync}`")]);
+    verdict(&site, outsider, " --group catalogue", 0).await;
+
+    let refused = ctl(&site, outsider, &format!("resync {odd} --yes"), 2).await;
+    assert_contains(refused, &["--group KIND/NAME", "--group catalogue"]);
+    assert_contains(ctl(&site, outsider, &resync, 3).await, &["in counter/b of cluster"]);
+    ctl(&site, outsider, &format!("resync {odd} --group catalogue --yes"), 0).await;
+    assert_eq!(count.load(Relaxed), 77);
+    let done = ctl(&site, outsider, &format!("{resync} --from {source} --yes"), 0).await;
+    assert_eq!((done["source"].as_u64(), count.load(Relaxed)), (Some(source), 1));
+    verdict(&site, outsider, "", 0).await;
+    stop(nodes).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_command_about_the_state_covers_every_group_or_names_those_that_it_missed() {
+    let (site, mut nodes) = Site::start(3, 1).await;
+    let names = fill(&nodes[0], 3).await;
+    let all = until(&nodes[0], |all| have(1)(all) && all.iter().all(has_applied_all)).await;
+    assert_eq!(ctl(&site, &nodes[0], "snapshot", 0).await["succeeded"], 4);
+    for (name, status) in names.iter().zip(&all) {
+        let replica = &status.replicas[0];
+        let group = nodes[replica.node as usize - 1].journals.open(name).await.unwrap();
+        assert!(group.mailbox().unwrap().status().await.unwrap().snapshot >= replica.applied);
+    }
+    assert_eq!(ctl(&site, &nodes[0], "reset-time", 0).await["succeeded"], 4);
+    for line in ["reset-time --group journal/g0", "snapshot --group catalogue"] {
+        assert_eq!(ctl(&site, &nodes[0], line, 0).await["covered"], Value::Null);
+    }
+    // A journal has no digest.
+    let compared = ctl(&site, &nodes[0], "compare", 4).await;
+    assert_eq!(problem(&compared, "journal/g2")["result"], "incomplete");
+
+    nodes.remove(holders(&all[0])[0] as usize - 1).running.crash().await;
+    until(&nodes[0], |all| all[0].level == Level::Unavailable).await;
+    for line in ["snapshot", "reset-time"] {
+        let missed = ctl(&site, &nodes[0], line, 1).await;
+        assert!(missed["done"] == false && problem(&missed, "journal/g0")["error"].is_string());
+    }
     stop(nodes).await;
 }
 

@@ -102,7 +102,8 @@ async fn a_replica_that_differs_is_named_and_repaired() {
     crash_all(nodes).await;
 }
 
-/// A node that gives these answers to `overview` and to `compare`.
+/// A node that gives the first answer to `overview`, and the second to `compare` and to the question
+/// about the group `k/a`. It refuses other commands as release 0.3.0 does.
 struct Canned(Value, Value);
 
 #[async_trait]
@@ -116,7 +117,17 @@ impl Handler for Canned {
     }
 
     async fn call(&self, request: pb::Request) -> pb::Response {
-        let answer = if request.order == "within 3600 compare" { &self.1 } else { &self.0 };
+        let answer = match &request.order[..] {
+            b"overview" => &self.0,
+            b"within 3600 compare" | b"groups 30 group\nk/a" => &self.1,
+            _ => {
+                let message = "invalid: this node does not understand the command: check it, or \
+                    use the raftctl of its release";
+                let (code, message) = (pb::refused::Code::Invalid.into(), message.to_owned());
+                let refused = pb::Refused { code, message, ..pb::Refused::default() };
+                return pb::Response { kind: Some(pb::response::Kind::Refused(refused)) };
+            }
+        };
         let kind = Some(pb::outcome::Kind::Reply(answer.to_string().into()));
         let outcomes = vec![pb::Outcome { index: 0, kind }];
         pb::Response { kind: Some(pb::response::Kind::Proposed(pb::Proposed { outcomes })) }
@@ -127,11 +138,12 @@ impl Handler for Canned {
     fn refused(&self, _: RaftId, _: Refusal) {}
 }
 
-/// Like [`printed`], against a leader with this view.
+/// Like [`printed`], against a leader with this view. Its field `groups` is their summary.
 async fn canned(view: Value, comparison: Value, line: &str, code: i32) -> String {
     let options = GrpcOptions::from(&Config::default());
     let node = GrpcTransport::bind(ANY_PORT.parse().unwrap(), options).unwrap();
-    node.start(Arc::new(Canned(json!({ "leader": view, "node": view }), comparison))).unwrap();
+    let overview = json!({ "leader": view, "node": view, "groups": view["groups"] });
+    node.start(Arc::new(Canned(overview, comparison))).unwrap();
     let text = printed(&node.local_addr().unwrap().to_string(), line, code).await;
     node.close().await;
     text
@@ -173,4 +185,29 @@ async fn a_node_of_release_0_2_shows_its_status_and_is_not_asked_to_compare() {
     let text = canned(view.clone(), Value::Null, "status", 0).await;
     assert!(text.contains(" 2 4 0.2+\n") && !text.contains("compar"), "{text}");
     assert_contains(canned(view, Value::Null, "compare", 1).await, &["before 0.3"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_of_release_0_3_is_named_if_it_lacks_a_command_for_a_group() {
+    let replicas = json!([{ "node": 2, "last_index": 1 }]);
+    let group = json!({ "name": "k/a", "leader": 2, "replicas": replicas });
+    for line in ["reset-time --group k/a", "resync 2 --group k/a --yes"] {
+        let text = canned(json!({ "groups": {} }), group.clone(), line, 1).await;
+        assert_contains(text, &["node 2 runs release 0.3.0"]);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn fields_and_values_of_a_later_release_are_passed_on() {
+    let member = json!({ "id": 1, "role": "witness", "replication": "paused", "rack": 7 });
+    let status = json!({ "role": "observer", "store": "frozen", "members": [member] });
+    let view = json!({ "status": status, "health": { "level": "odd" }, "groups": {} });
+    for (line, code) in [("--json status", 3), ("--json members", 0)] {
+        let text = canned(view.clone(), Value::Null, line, code).await;
+        assert_contains(text, &[r#""role":"witness""#, r#""rack":7"#]);
+    }
+    let group = json!({ "level": "healthy", "replicas": [{ "state": "parked" }] });
+    assert_contains(canned(view, group, "--json status --group k/a", 0).await, &["parked"]);
+    let new = json!([{ "id": 2, "reason": "asleep", "why": "it sleeps" }]);
+    assert_contains(compared(&["voter"; 2], json!([[1]]), new, 4).await, &["left out: it sleeps"]);
 }

@@ -12,20 +12,19 @@ use std::time::Duration;
 
 use futures::{StreamExt, stream};
 use raftline::BoxError;
+use raftline::admin_wire::{Command, GroupStatus, OnGroups, Selection};
 use raftline::offline::{self, Backup};
 use raftline::vfs::{RealVfs, Vfs};
 use serde_json::{Value, json};
 
 use super::super::at_rest::{NEEDS_ATTENTION, Output, is_standard, of_backup};
 use super::super::backups::{self, Destination, Download};
-use super::super::connection::{Connection, SLOW_TIMEOUT, TIMEOUT};
+use super::super::connection::{Connection, SLOW_TIMEOUT};
 use super::super::system;
-use super::super::tables::{list, plain, text};
-use super::{pages, usage};
+use super::super::tables::{plain, text};
+use super::{CONCURRENT, each, holder, listed, usage};
 
 const INDEX: &str = "groups.jsonl";
-/// How many groups are copied at a time.
-const CONCURRENT: usize = 16;
 /// How many groups a report names for each problem.
 const NAMED: usize = 20;
 
@@ -55,57 +54,35 @@ const UNAPPLIED: &str = "The logs of these replicas end with entries that are no
     --whole-logs.";
 
 /// How many entries a replica has beyond a backup that may not be whole.
-fn unapplied(group: &Value, backup: &Backup, is_whole: bool) -> u64 {
-    let last = list(&group["replicas"]).iter().filter_map(|r| r["last_index"].as_u64()).max();
+fn unapplied(group: &GroupStatus, backup: &Backup, source: Source) -> u64 {
+    let is_whole = group.leader.is_some() || source == Source::WholeLog;
+    let last = group.replicas.iter().map(|replica| replica.last_index).max();
     last.filter(|_| !is_whole).unwrap_or(0).saturating_sub(backup.position.index)
 }
 
-/// The node whose replica is asked: the connected one if it votes, or else the leader, or else the
-/// most advanced one.
-pub(super) fn holder<'a>(node: &Connection, group: &'a Value) -> Result<&'a Value, BoxError> {
-    let rank = |r: &&Value| {
-        let is_near =
-            !group["leader"].is_null() && r["node"] == *node.id() && r["state"] == "voter";
-        (
-            is_near,
-            r["node"] == group["leader"],
-            [&r["applied"], &r["last_index"]].map(Value::as_u64),
-        )
-    };
-    let running = list(&group["replicas"]).iter().filter(|replica| replica["last_index"] != 0);
-    let best =
-        running.max_by_key(rank).ok_or("none of its replicas runs on a node that answers")?;
-    Ok(&best["node"])
-}
-
-/// Has the replica with the most advanced log apply all of it, and connects to its node.
-async fn commit_longest_log(node: &Connection, group: &Value) -> Result<Connection, BoxError> {
-    let holder = node.to(&node.on_groups(TIMEOUT, &format!("longest-log {group}"), "").await?);
-    holder.on_groups(TIMEOUT, &format!("commit-log {group}"), "").await?;
-    Ok(holder)
-}
-
-/// Returns the backup, and whether a quorum has confirmed that it holds every acknowledged write.
+/// If the group has a leader, a quorum confirms that the backup holds every acknowledged write.
 async fn back_up(
     node: &Connection,
-    group: &Value,
+    group: &GroupStatus,
     destination: &Destination,
     source: Source,
-) -> Result<(Backup, bool), BoxError> {
-    let is_confirmed = !group["leader"].is_null();
-    if !is_confirmed && source == Source::Quorum {
-        return Err("it has no leader. --survivors takes the state of its best replica".into());
-    }
-    let node = match !is_confirmed && source == Source::WholeLog {
-        true => commit_longest_log(node, &group["id"]).await?,
-        false => node.to(holder(node, group)?),
+) -> Result<Backup, BoxError> {
+    let node = match (group.leader, source) {
+        (None, Source::Quorum) => {
+            return Err("it has no leader. --survivors takes the state of its best replica".into());
+        }
+        (None, Source::WholeLog) => {
+            let longest = node.to(node.on_groups(OnGroups::LongestLog(group.id)).await?);
+            longest.on_groups::<Value>(OnGroups::CommitLog(group.id)).await.map(|_| longest)?
+        }
+        (None, Source::Survivor) | (Some(_), _) => node.to(holder(node, group)?),
     };
-    let words = format!("backup {}{}", group["id"], if is_confirmed { "" } else { " stale" });
-    let next = format!("groups 1 piece {}", node.on_groups(TIMEOUT, &words, "").await?);
+    let id = node.on_groups(OnGroups::Backup(group.id, group.leader.is_none())).await?;
     let limit = Duration::from_secs(node.timeout.unwrap_or(SLOW_TIMEOUT).into());
-    let begun = tokio::time::timeout(limit, Download::by(&node, next)).await;
+    let next = Command::Groups(1, OnGroups::Piece(id));
+    let begun = tokio::time::timeout(limit, Download::by(node, next)).await;
     let download = begun.map_err(|_| "its Store has taken no snapshot within --timeout")??;
-    Ok((destination.write(&node, download).await?, is_confirmed))
+    destination.write(download).await
 }
 
 pub(super) async fn back_up_one(
@@ -114,13 +91,12 @@ pub(super) async fn back_up_one(
     file: &Path,
     source: Source,
 ) -> Result<Output, BoxError> {
-    let (destination, group) =
-        (Destination::of(file)?, node.on_groups(TIMEOUT, "group", name).await?);
-    let (backup, is_confirmed) = back_up(node, &group, &destination, source).await?;
+    let destination = Destination::of(file)?;
+    let group: GroupStatus = node.on_groups(OnGroups::Group(name.into())).await?;
+    let backup = back_up(node, &group, &destination, source).await?;
     let doubt =
-        if is_confirmed { "" } else { " It had no leader, so the last writes may be missing." };
-    let (code, rest) = match unapplied(&group, &backup, is_confirmed || source == Source::WholeLog)
-    {
+        group.leader.map_or(" It had no leader, so the last writes may be missing.", |_| "");
+    let (code, rest) = match unapplied(&group, &backup, source) {
         0 => (0, String::new()),
         _ => (NEEDS_ATTENTION, format!("\n{UNAPPLIED}")),
     };
@@ -141,27 +117,18 @@ pub(super) async fn back_up_all(
     let groups = all_groups(node, source != Source::Quorum).await?;
     fs::create_dir_all(dir).map_err(|e| format!("cannot create {}: {e}", dir.display()))?;
     let dir = &std::path::absolute(dir)?;
-    let copy = async |group: &Value| {
-        let (name, file) = (group["name"].as_str()?, format!("{}.backup", group["id"].as_u64()?));
+    let copy = async |group: &GroupStatus| {
+        let file = format!("{}.backup", group.id);
         let destination = Destination::File { path: dir.join(&file), exists: false };
-        let mut copied = back_up(node, group, &destination, source).await;
-        // Since it was listed, the group may have moved, elected a leader, or been deleted.
-        if copied.is_err() {
-            match node.on_groups(TIMEOUT, "group", name).await {
-                Ok(now) => copied = back_up(node, &now, &destination, source).await,
-                Err(_) if is_deleted(node, group).await => return None,
-                Err(_) => {}
-            }
-        }
-        Some(match copied {
-            Ok((backup, confirmed)) => json!({ "group": name, "file": file,
-                "index": backup.position.index, "size": backup.size, "confirmed": confirmed,
-                "unapplied": unapplied(group, &backup, confirmed || source == Source::WholeLog) }),
-            Err(error) => json!({ "group": name, "error": error.to_string() }),
-        })
+        let backup = back_up(node, group, &destination, source).await?;
+        Ok(json!({ "group": group.name, "file": file, "index": backup.position.index,
+            "size": backup.size, "confirmed": group.leader.is_some(),
+            "unapplied": unapplied(group, &backup, source) }))
     };
-    let rows: Vec<_> = stream::iter(&groups).map(copy).buffer_unordered(CONCURRENT).collect().await;
-    let rows: Vec<Value> = rows.into_iter().flatten().collect();
+    let row = |(name, copied): (&str, Result<Value, BoxError>)| {
+        copied.unwrap_or_else(|error| json!({ "group": name, "error": error.to_string() }))
+    };
+    let rows: Vec<Value> = each(node, &groups, copy).await.into_iter().map(row).collect();
     write_index(dir, &rows).map_err(|e| format!("cannot write the index of the backup: {e}"))?;
     let mut output = report(&rows, "backed up");
     output.text += "\nEach group is of one moment, but two groups are not of the same one.";
@@ -187,7 +154,7 @@ fn add_doubts(rows: &[Value], output: &mut Output) -> bool {
     let short: Vec<&Value> = rows.iter().filter(is_short).map(|row| &row["group"]).collect();
     output.facts["unapplied"] = json!(short);
     if !short.is_empty() {
-        let named: Vec<String> = short.iter().take(NAMED).map(|name| text(name)).collect();
+        let named: Vec<String> = short.iter().take(NAMED).map(text).collect();
         output.text +=
             &format!("\n{} lack entries: {}. {UNAPPLIED}", short.len(), named.join(", "));
     }
@@ -195,22 +162,19 @@ fn add_doubts(rows: &[Value], output: &mut Output) -> bool {
 }
 
 /// Without a quorum, the catalogue of the node may lack the newest groups, so the logs are asked too.
-async fn all_groups(node: &Connection, survivors: bool) -> Result<Vec<Value>, BoxError> {
+async fn all_groups(node: &Connection, survivors: bool) -> Result<Vec<GroupStatus>, BoxError> {
     // Before the list, so that a group which the catalogue gets in between is in one of the two.
-    let first = node.on_groups(TIMEOUT, if survivors { "newer" } else { "catch-up" }, "").await;
+    let newer = match survivors {
+        true => node.on_groups(OnGroups::Newer).await,
+        false => node.on_groups::<Value>(OnGroups::CatchUp).await.map(|_| Vec::new()),
+    };
     let advice = if survivors { "" } else { ". Without a quorum, add --survivors" };
-    let newer = first.map_err(|e| format!("the groups cannot be listed: {e}{advice}"))?;
-    let mut groups = [list(&newer), &pages(node, "all", "", usize::MAX).await?.0].concat();
-    groups.sort_by_key(|group| group["id"].as_u64());
+    let mut groups = newer.map_err(|e| format!("the groups cannot be listed: {e}{advice}"))?;
+    groups.extend(listed(node, Selection::All).await?);
+    groups.sort_by_key(|group: &GroupStatus| group.id);
     // Of two groups with one name, the later one is the newer.
-    let by_name: BTreeMap<String, Value> =
-        groups.into_iter().map(|g| (g["name"].to_string(), g)).collect();
+    let by_name: BTreeMap<_, _> = groups.into_iter().map(|g| (g.name.clone(), g)).collect();
     Ok(by_name.into_values().collect())
-}
-
-async fn is_deleted(node: &Connection, group: &Value) -> bool {
-    let words = format!("is-deleted {}", group["id"]);
-    node.on_groups(TIMEOUT, &words, "").await.is_ok_and(|answer| answer == true)
 }
 
 fn write_index(dir: &Path, rows: &[Value]) -> std::io::Result<()> {
@@ -243,17 +207,16 @@ pub(super) async fn restore_one(
     file: &Path,
 ) -> Result<(), BoxError> {
     let backup = backups::open(file)?;
-    let words = format!("groups 1 upload {}", node.on_groups(TIMEOUT, "restore", group).await?);
-    backups::upload(node, &words, backup).await.map(drop)
+    let id = node.on_groups(OnGroups::Restore(group.into())).await?;
+    let command = |chunk| Command::Groups(1, OnGroups::Upload(id, chunk));
+    backups::upload(node, command, backup).await.map(drop)
 }
 
 pub(super) async fn restore_all(node: &Connection, dir: &Path) -> Result<Output, BoxError> {
     let rows = read_index(dir)?;
     // The node that reads a backup gets a replica, so the nodes take turns.
-    let is_fit =
-        |n: &&Value| n["is_heard"] == true && n["is_draining"] == false && n["is_full"] == false;
-    let nodes = list(&node.overview["groups"]["nodes"]).iter().filter(is_fit);
-    let nodes: Vec<Connection> = nodes.map(|fit| node.to(&fit["id"])).collect();
+    let nodes = node.nodes().filter(|n| n.is_heard && !n.is_draining && !n.is_full);
+    let nodes: Vec<Connection> = nodes.map(|fit| node.to(fit.id)).collect();
     let restore = async |(turn, row): (usize, &Value)| {
         let (name, node) = (&row["group"], nodes.get(turn % nodes.len().max(1)).unwrap_or(node));
         let restored = async {

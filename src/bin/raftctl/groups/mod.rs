@@ -6,18 +6,23 @@ pub(crate) mod tables;
 use std::io::{self, IsTerminal, Write};
 use std::time::{Duration, Instant};
 
-use raftline::{BoxError, Index, NodeId};
+use futures::{StreamExt, stream};
+use raftline::admin_wire::{self as wire, GroupStatus, OnGroups, Page, ReplicaState, Selection};
+use raftline::{BoxError, Index, Level, NodeId};
 use serde_json::{Value, json};
 
+use super::answers::{Plan, Reply};
 use super::at_rest::{NEEDS_ATTENTION, Output};
-use super::connection::{Connection, SLOW_TIMEOUT, TIMEOUT, Unknown, Usage};
-use super::replicas;
+use super::connection::{Connection, SLOW_TIMEOUT, Target, Unknown, Usage};
 use super::running::{self, Change, unconfirmed};
-use super::tables::{list, plain, text};
+use super::tables::plain;
+use super::{done, state};
 use archive::Source;
 
 /// The most groups in one request.
 const PAGE: usize = 2000;
+/// How many groups a command for all of them works on at a time. The others wait.
+const CONCURRENT: usize = 16;
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Command {
@@ -71,8 +76,9 @@ pub(crate) enum Command {
     },
 }
 
-fn done(text: impl Into<String>) -> Output {
-    Output { code: 0, text: text.into(), facts: json!({ "done": true }) }
+/// Sends a change, and describes its success with this text.
+async fn change(node: &Connection, command: OnGroups, text: &str) -> Result<Output, BoxError> {
+    node.on_groups::<Value>(command).await.map(|_| done(text))
 }
 
 fn usage<T>(text: &str) -> Result<T, BoxError> {
@@ -84,52 +90,50 @@ pub(crate) async fn run(
     node: &Connection,
     group: Option<&str>,
 ) -> Result<Output, BoxError> {
-    let act = async |words: String, name: &str, text: &str| {
-        node.on_groups(TIMEOUT, &words, name).await.map(|_| done(text))
-    };
     let needs_quorum =
         !matches!(command, Command::Groups { .. } | Command::Plan | Command::Retry { .. });
     match (command, group) {
         _ if !node.has_groups() => Err(NO_GROUPS.into()),
         _ if needs_quorum && lacks_quorum(node).await => Err(tables::NO_QUORUM.into()),
         (Command::Groups { unhealthy, busiest, moving, after, limit }, None) => {
-            let flags = [(unhealthy, "unhealthy"), (busiest, "busiest"), (moving, "moving")];
-            let which =
-                flags.into_iter().find(|(is_set, _)| *is_set).map_or("all", |(_, which)| which);
-            let (groups, further) = pages(node, which, &after, limit).await?;
+            let which = match () {
+                () if unhealthy => Selection::Unhealthy,
+                () if busiest => Selection::Busiest,
+                () if moving => Selection::Moving,
+                () => Selection::All,
+            };
+            let (groups, facts, further) = pages(node, which, &after, limit).await?;
             let code = if unhealthy && groups.len() + further > 0 { NEEDS_ATTENTION } else { 0 };
             let text = tables::groups(&groups, further);
-            Ok(Output { code, text, facts: json!({ "groups": groups, "further": further }) })
+            Ok(Output { code, text, facts: json!({ "groups": facts, "further": further }) })
         }
         (Command::Plan, None) => {
-            let facts = node.on_groups(TIMEOUT, "plan", "").await?;
-            Ok(Output { code: 0, text: tables::plan(&facts), facts })
+            let Reply(plan, facts) = node.on_groups(OnGroups::Plan).await?;
+            Ok(Output { code: 0, text: tables::plan(&plan), facts })
         }
         (Command::Drain { id }, None) => drain(node, id).await,
         (Command::Undrain { id }, None) => {
-            act(
-                format!("undrain {id}"),
-                "",
-                "The node gets replicas again, unless `status` shows it as full.",
-            )
-            .await
+            let text = "The node gets replicas again, unless `status` shows it as full.";
+            change(node, OnGroups::Undrain(id), text).await
         }
         (Command::Replicas { kind, count }, None) => {
-            act(format!("replicas {count}"), &kind, "The number is set. `plan` shows the moves.")
-                .await
+            let text = "The number is set. `plan` shows the moves.";
+            change(node, OnGroups::Replicas(count, kind.into()), text).await
         }
         (Command::Move { from, to }, Some(group)) => {
-            node.on_groups(SLOW_TIMEOUT, &format!("move {from} {to}"), group).await?;
-            Ok(done("The replica is moved. The group stays pinned until `unpin`."))
+            let text = "The replica is moved. The group stays pinned until `unpin`.";
+            change(node, OnGroups::Move(from, to, group.into()), text).await
         }
-        (Command::Unpin, Some(group)) => act("unpin".into(), group, "The group is unpinned.").await,
+        (Command::Unpin, Some(group)) => {
+            change(node, OnGroups::Unpin(group.into()), "The group is unpinned.").await
+        }
         (Command::Retry { skip }, group) => retry(node, group, &skip).await,
         (Command::RecoverGroups { yes }, group) => recover(node, group, yes).await,
         (Command::Delete { yes }, Some(group)) => {
             let loss = format!("delete {} with all its data", plain(group));
             match if yes { None } else { unconfirmed(&loss)? } {
                 Some(refusal) => Ok(refusal),
-                None => act("delete".into(), group, "The group is deleted.").await,
+                None => change(node, OnGroups::Delete(group.into()), "The group is deleted.").await,
             }
         }
         (Command::Move { .. } | Command::Unpin | Command::Delete { .. }, None) => {
@@ -143,15 +147,19 @@ pub(crate) async fn run(
 const NO_GROUPS: &str = "this is for a cluster with many groups, and the node runs a single Raft, or \
     has not started yet";
 const NOT_FOR_ONE: &str = "this command takes no --group. For one group there are status, members, \
-    compare, snapshot, transfer ID, backup, restore, move, unpin, retry, recover-groups and delete";
+    compare, resync, snapshot, reset-time, transfer ID, backup, restore, move, unpin, retry, \
+    recover-groups and delete";
+const RESYNC_ONE: &str = "each group has its own quorum and its own differences: `raftctl compare` \
+    names them. Repair one with --group KIND/NAME, or with --group catalogue. Nothing was changed";
 
 /// Whether the catalogue has no leader, and elects none within a few seconds, or within `--timeout`.
 async fn lacks_quorum(node: &Connection) -> bool {
     const ELECTION: u32 = 10;
-    node.overview["leader"].is_null() && node.on_groups(ELECTION, "catch-up", "").await.is_err()
+    let catch_up = wire::Command::Groups(node.timeout.unwrap_or(ELECTION), OnGroups::CatchUp);
+    node.overview.leader.is_none() && node.send(&catch_up).await.is_err()
 }
 
-/// Refuses the flags for groups where they would be ignored.
+/// Refuses the flags for groups where they would be ignored, and requires them where needed.
 pub(crate) fn check(
     command: &running::Command,
     node: &Connection,
@@ -162,19 +170,24 @@ pub(crate) fn check(
         command,
         C::Backup { survivors: true, .. } | C::Change(Change::Remove { force: true, .. })
     );
-    let takes_group = matches!(command, C::Status | C::Members | C::Compare | C::Snapshot)
+    let takes_group = matches!(command, C::Status | C::Members | C::State(_))
         || matches!(command, C::Backup { .. } | C::Restore { .. })
         || matches!(command, C::Change(Change::Transfer { to: Some(_) }));
     if (needs_groups || group.is_some()) && !node.has_groups() {
         return Err(NO_GROUPS.into());
     }
-    if group.is_some() && !takes_group { usage(NOT_FOR_ONE) } else { Ok(()) }
+    match (command, group) {
+        (C::State(state::Command::Resync { .. }), None) if node.has_groups() => usage(RESYNC_ONE),
+        (_, Some(_)) if !takes_group => usage(NOT_FOR_ONE),
+        _ => Ok(()),
+    }
 }
 
 /// Carries out a command of every cluster, if it means something else here. None if the ordinary
 /// command is to follow.
 pub(crate) async fn instead(
     command: &running::Command,
+    target: &Target,
     node: &Connection,
     group: Option<&str>,
 ) -> Result<Option<Output>, BoxError> {
@@ -198,81 +211,88 @@ pub(crate) async fn instead(
             done("The group is created.")
         }
         (C::Change(Change::Remove { id, force: true, .. }), _) => {
-            node.on_groups(TIMEOUT, &format!("force-remove {id}"), "").await?;
-            done("The node is removed. `recover-groups` shows which groups have lost their quorum.")
+            let text =
+                "The node is removed. `recover-groups` shows which groups have lost their quorum.";
+            change(node, OnGroups::ForceRemove(*id), text).await?
         }
         (C::Change(Change::Remove { id, .. }), _) => {
-            let mut nodes = list(&node.overview["groups"]["nodes"]).iter();
-            let has_replicas = nodes.any(|node| node["id"] == *id && node["replicas"] != 0);
+            let has_replicas = node.nodes().any(|node| node.id == *id && node.replicas > 0);
             let drained = if has_replicas { Some(drain(node, *id).await?) } else { None };
             return Ok(drained.filter(|drained| drained.code != 0));
         }
         (C::Change(Change::Transfer { to: Some(to) }), Some(group)) => {
-            node.on_groups(TIMEOUT, &format!("prefer {to}"), group).await?;
-            done(
-                "Leadership goes there once that replica is fit. The group stays pinned until `unpin`.",
-            )
+            let text = "Leadership goes there once that replica is fit. The group stays pinned \
+                until `unpin`.";
+            change(node, OnGroups::Prefer(*to, group.into()), text).await?
         }
-        (_, Some(group)) => on_replica(command, node, group).await?,
+        (C::State(command), _) => state::run(*command, target, node, group).await?,
+        (_, Some(group)) => {
+            let Reply(group, facts) = node.on_groups(OnGroups::Group(group.into())).await?;
+            let text = tables::group(&group);
+            let is_well = group.level == Level::Healthy || matches!(command, C::Members);
+            Output { code: if is_well { 0 } else { NEEDS_ATTENTION }, text, facts }
+        }
         (_, None) => return Ok(None),
     }))
 }
 
-/// Shows a group, compares its replicas, or takes a snapshot of one.
-async fn on_replica(
-    command: &running::Command,
-    node: &Connection,
-    group: &str,
-) -> Result<Output, BoxError> {
-    let facts = node.on_groups(TIMEOUT, "group", group).await?;
-    if matches!(command, running::Command::Compare) {
-        let holder = node.to(archive::holder(node, &facts)?);
-        let comparison = holder.on_groups(SLOW_TIMEOUT, "compare", group).await?;
-        let member = |r: &Value| {
-            json!({ "id": r["node"], "voter": r["state"] != "joining",
-            "role": if r["state"] == "joining" { "learner" } else { "voter" } })
-        };
-        let members: Vec<Value> = list(&facts["replicas"]).iter().map(member).collect();
-        let mut output = replicas::describe(comparison, &members);
-        if output.code == NEEDS_ATTENTION {
-            output.text +=
-                "\nA group has no resync: `raftctl move` builds a replica anew, from the leader.";
-        }
-        return Ok(output);
-    }
-    if matches!(command, running::Command::Snapshot) {
-        let id = archive::holder(node, &facts)?;
-        let index = node.to(id).on_groups(TIMEOUT, "snapshot", group).await?;
-        let text = format!("Node {} has a snapshot at index {index}.", text(id));
-        return Ok(Output { code: 0, text, facts: json!({ "index": index, "node": id }) });
-    }
-    let is_well = facts["level"] == "healthy" || matches!(command, running::Command::Members);
-    Ok(Output {
-        code: if is_well { 0 } else { NEEDS_ATTENTION },
-        text: tables::group(&facts),
-        facts,
-    })
+/// The node whose replica is asked: the connected one if it votes, or else the leader, or else the
+/// most advanced one.
+pub(crate) fn holder(node: &Connection, group: &GroupStatus) -> Result<NodeId, BoxError> {
+    let best = group.replicas.iter().filter(|r| r.last_index > 0).max_by_key(|r| {
+        let is_near = r.node == node.id() && r.state == ReplicaState::Voter;
+        (is_near && group.leader.is_some(), Some(r.node) == group.leader, r.applied, r.last_index)
+    });
+    Ok(best.ok_or("none of its replicas runs on a node that answers")?.node)
 }
 
-/// At most `limit` groups of a selection, and how many more it has.
+/// At most `limit` groups of a selection, the same as JSON, and how many more it has.
 async fn pages(
     node: &Connection,
-    which: &str,
+    which: Selection,
     after: &str,
     limit: usize,
-) -> Result<(Vec<Value>, usize), BoxError> {
-    let mut groups: Vec<Value> = Vec::new();
+) -> Result<(Vec<GroupStatus>, Vec<Value>, usize), BoxError> {
+    let mut all = (Vec::<GroupStatus>::new(), Vec::new());
     loop {
-        let words = format!("list {which} {}", PAGE.min(limit - groups.len()));
-        let after = groups.last().and_then(|last| last["name"].as_str()).unwrap_or(after);
-        let page = node.on_groups(TIMEOUT, &words, after).await?;
-        let new = list(&page["groups"]);
-        let further = (page["count"].as_u64().unwrap_or(0) as usize).saturating_sub(new.len());
-        groups.extend_from_slice(new);
-        if further == 0 || groups.len() >= limit {
-            return Ok((groups, further));
+        let after = all.0.last().map_or(after, |last| &last.name);
+        let next = OnGroups::List(which, PAGE.min(limit - all.0.len()) as u64, after.into());
+        let page: Page<Reply<GroupStatus>> = node.on_groups(next).await?;
+        let further = page.count.saturating_sub(page.groups.len());
+        all.extend(page.groups.into_iter().map(|Reply(group, facts)| (group, facts)));
+        if further == 0 || all.0.len() >= limit {
+            return Ok((all.0, all.1, further));
         }
     }
+}
+
+/// All groups of a selection.
+pub(crate) async fn listed(node: &Connection, of: Selection) -> Result<Vec<GroupStatus>, BoxError> {
+    Ok(pages(node, of, "", usize::MAX).await?.0)
+}
+
+/// Runs `work`, which must be safe to repeat, for each group. Returns the names and the results, in
+/// any order and without the groups that were deleted meanwhile.
+pub(crate) async fn each<'a, T>(
+    node: &Connection,
+    groups: &'a [GroupStatus],
+    work: impl AsyncFn(&GroupStatus) -> Result<T, BoxError>,
+) -> Vec<(&'a str, Result<T, BoxError>)> {
+    let is_deleted = async |id| node.on_groups(OnGroups::IsDeleted(id)).await.unwrap_or(false);
+    let one = async |group: &'a GroupStatus| {
+        let mut result = work(group).await;
+        // Since it was listed, the group may have moved, elected a leader, or been deleted.
+        if result.is_err() {
+            match node.on_groups(OnGroups::Group(group.name.as_str().into())).await {
+                Ok(now) => result = work(&now).await,
+                Err(_) if is_deleted(group.id).await => return None,
+                Err(_) => {}
+            }
+        }
+        Some((group.name.as_str(), result))
+    };
+    let all: Vec<_> = stream::iter(groups).map(one).buffer_unordered(CONCURRENT).collect().await;
+    all.into_iter().flatten().collect()
 }
 
 /// Waits until the node has no replicas. It gives up early if the planner can do nothing for it.
@@ -281,31 +301,28 @@ async fn drain(node: &Connection, id: NodeId) -> Result<Output, BoxError> {
     const STUCK: Duration = Duration::from_secs(10);
     let (began, limit) =
         (Instant::now(), Duration::from_secs(node.timeout.unwrap_or(SLOW_TIMEOUT).into()));
-    let (mut last, mut changed) = (Value::Null, began);
-    node.on_groups(TIMEOUT, &format!("drain {id}"), "").await?;
+    let (mut last, mut changed) = (0, began);
+    node.on_groups::<Value>(OnGroups::Drain(id)).await?;
     loop {
-        let left = node.on_groups(TIMEOUT, &format!("left {id}"), "").await?;
+        let left: u64 = node.on_groups(OnGroups::Left(id)).await?;
         if left == 0 {
             return Ok(done("The node has no replicas, and gets none until `undrain`."));
         }
-        if std::mem::replace(&mut last, left.clone()) != left {
+        if std::mem::replace(&mut last, left) != left {
             changed = Instant::now();
             if io::stderr().is_terminal() {
                 writeln!(io::stderr(), "node {id} has {left} replicas left")?;
             }
         }
         if changed.elapsed() > STUCK || began.elapsed() > limit {
-            let plan = node.on_groups(TIMEOUT, "plan", "").await?;
-            let is_stuck = list(&plan["moving"]).is_empty() && list(&plan["steps"]).is_empty();
+            let plan: Plan = node.on_groups(OnGroups::Plan).await?;
+            let is_stuck = plan.moving.is_empty() && plan.steps.is_empty();
             if is_stuck || began.elapsed() > limit {
                 let text =
                     format!("Node {id} still has {left} replicas. Its drain goes on by itself.");
-                let facts = json!({ "done": false, "left": left, "waiting": plan["waiting"] });
-                return Ok(Output {
-                    code: NEEDS_ATTENTION,
-                    text: format!("{text}\n{}", tables::plan(&plan)),
-                    facts,
-                });
+                let facts = json!({ "done": false, "left": left, "waiting": plan.waiting });
+                let text = format!("{text}\n{}", tables::plan(&plan));
+                return Ok(Output { code: NEEDS_ATTENTION, text, facts });
             }
             changed = Instant::now();
         }
@@ -317,25 +334,24 @@ async fn drain(node: &Connection, id: NodeId) -> Result<Output, BoxError> {
 async fn chosen(
     node: &Connection,
     group: Option<&str>,
-    wanted: impl Fn(&Value) -> bool,
+    wanted: impl Fn(&GroupStatus) -> bool,
 ) -> Result<Vec<String>, BoxError> {
     if let Some(group) = group {
         return Ok(vec![group.to_owned()]);
     }
-    let (groups, _) = pages(node, "unhealthy", "", usize::MAX).await?;
-    let names = groups.iter().filter(|group| wanted(group)).filter_map(|g| g["name"].as_str());
-    Ok(names.map(str::to_owned).collect())
+    let unhealthy = listed(node, Selection::Unhealthy).await?;
+    Ok(unhealthy.into_iter().filter(wanted).map(|group| group.name).collect())
 }
 
 async fn retry(node: &Connection, group: Option<&str>, skip: &[Index]) -> Result<Output, BoxError> {
     if group.is_none() && !skip.is_empty() {
         return usage("an index belongs to one group: name it with --group KIND/NAME");
     }
-    let has_failed = |g: &Value| list(&g["replicas"]).iter().any(|r| r["state"] == "failed");
-    let words = skip.iter().fold("retry".to_owned(), |words, index| format!("{words} {index}"));
+    let has_failed = |g: &GroupStatus| g.replicas.iter().any(|r| r.state == ReplicaState::Failed);
     let mut restarted = 0;
     for name in chosen(node, group, has_failed).await? {
-        restarted += list(&node.on_groups(TIMEOUT, &words, &name).await?).len();
+        let retry = OnGroups::Retry(skip.to_vec(), name.into());
+        restarted += node.on_groups::<Vec<NodeId>>(retry).await?.len();
     }
     let text = match restarted {
         0 => "No replica has failed on a node that answers.".to_owned(),
@@ -348,10 +364,11 @@ async fn retry(node: &Connection, group: Option<&str>, skip: &[Index]) -> Result
 
 async fn recover(node: &Connection, group: Option<&str>, yes: bool) -> Result<Output, BoxError> {
     let (mut lines, mut recovered, mut refused) = (Vec::new(), Vec::new(), Vec::new());
-    for name in chosen(node, group, |group| group["leader"].is_null()).await? {
-        match node.on_groups(TIMEOUT, if yes { "recover" } else { "survivor" }, &name).await {
-            Ok(Value::Null) => {}
-            Ok(survivor) => {
+    for name in chosen(node, group, |group| group.leader.is_none()).await? {
+        let command = if yes { OnGroups::Recover } else { OnGroups::Survivor };
+        match node.on_groups::<Option<NodeId>>(command(name.as_str().into())).await {
+            Ok(None) => {}
+            Ok(Some(survivor)) => {
                 lines.push(format!("{}: from the replica on node {survivor}", plain(&name)));
                 recovered.push(json!({ "group": name, "survivor": survivor }));
             }

@@ -2,9 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use serde_json::Value;
+use raftline::admin_wire::{GroupStatus, NodeStatus, ReplicaState, ReplicaStatus, Summary};
+use serde_json::json;
 
-use super::super::tables::{list, table, text};
+use super::super::answers::{Plan, Step};
+use super::super::tables::{table, text};
 
 /// How many groups a plan names for each kind of step.
 const NAMED: usize = 3;
@@ -15,106 +17,82 @@ pub(crate) const NO_QUORUM: &str = "the catalogue of the groups has no leader: s
 const FULL: &str = "A node whose disk is nearly full gets no replicas, until it has had room for \
     Groups::repair_after (5 minutes by default). If it is still full, free some space or `raftctl drain` it.";
 
-/// The nodes and the totals, for the end of the status. Empty for a single Raft.
-pub(crate) fn summary(groups: &Value) -> String {
-    if groups.is_null() {
-        return String::new();
-    }
-    let row = |node: &Value| {
-        let flags = [
-            ("is_draining", true, "draining"),
-            ("is_full", true, "full"),
-            ("is_heard", false, "silent"),
-        ];
-        let state: Vec<_> =
-            flags.iter().filter(|(key, is, _)| node[key] == *is).map(|f| f.2).collect();
-        let state = Value::from(if state.is_empty() { "up".to_owned() } else { state.join(", ") });
-        [&node["id"], &node["zone"], &state, &node["replicas"], &node["leaders"], &node["awake"]]
-            .map(text)
+/// The nodes and the totals, for the end of the status.
+pub(crate) fn summary(Summary { nodes, groups, unhealthy, moving, .. }: &Summary) -> String {
+    let row = |n: &NodeStatus| {
+        let flags = [(n.is_draining, "draining"), (n.is_full, "full"), (!n.is_heard, "silent")];
+        let state: Vec<_> = flags.into_iter().filter_map(|(is, word)| is.then_some(word)).collect();
+        let state = if state.is_empty() { "up".to_owned() } else { state.join(", ") };
+        json!([n.id, n.zone, state, n.replicas, n.leaders, n.awake])
     };
-    let mut rows =
-        vec![["NODE", "ZONE", "STATE", "REPLICAS", "LEADERS", "AWAKE"].map(String::from)];
-    rows.extend(list(&groups["nodes"]).iter().map(row));
-    let [unhealthy, moving] = ["unhealthy", "moving"].map(|which| text(&groups[which]["count"]));
-    let total = text(&groups["groups"]);
-    let is_full = list(&groups["nodes"]).iter().any(|node| node["is_full"] == true);
-    let advice = if is_full { format!("\n{FULL}") } else { String::new() };
-    format!("\n\n{}\n{total} groups, {unhealthy} unhealthy, {moving} moving.{advice}", table(&rows))
+    let head = ["NODE", "ZONE", "STATE", "REPLICAS", "LEADERS", "AWAKE"];
+    let advice = if nodes.iter().any(|n| n.is_full) { format!("\n{FULL}") } else { String::new() };
+    let (nodes, unhealthy, moving) = (nodes.iter().map(row), unhealthy.count, moving.count);
+    let nodes = table(&head, nodes);
+    format!("\n\n{nodes}\n{groups} groups, {unhealthy} unhealthy, {moving} moving.{advice}")
 }
 
-fn replicas(group: &Value) -> String {
-    let replica = |r: &Value| match r["state"] == "voter" {
-        true => text(&r["node"]),
-        false => format!("{}({})", text(&r["node"]), text(&r["state"])),
+fn replicas(group: &GroupStatus) -> String {
+    let replica = |r: &ReplicaStatus| match r.state == ReplicaState::Voter {
+        true => r.node.to_string(),
+        false => format!("{}({})", r.node, text(r.state)),
     };
-    let all: Vec<String> = list(&group["replicas"]).iter().map(replica).collect();
-    all.join(",") + if group["is_pinned"] == true { " pinned" } else { "" }
+    let all: Vec<String> = group.replicas.iter().map(replica).collect();
+    all.join(",") + if group.is_pinned { " pinned" } else { "" }
 }
 
 /// `further`: how many more there are.
-pub(crate) fn groups(groups: &[Value], further: usize) -> String {
-    let Some(last) = groups.last() else {
+pub(crate) fn groups(groups: &[GroupStatus], further: usize) -> String {
+    let Some(last) = groups.last().map(|last| text(&last.name)) else {
         return format!("{further} groups.");
     };
-    let row = |g: &Value| {
-        let rate = if g["rate"] == 0 { &Value::Null } else { &g["rate"] };
-        let level = text(&g["level"]).replace('-', " ");
-        [text(&g["name"]), level, text(&g["leader"]), replicas(g), text(rate), text(&g["cause"])]
+    let row = |g: &GroupStatus| {
+        let rate = (g.rate > 0).then_some(g.rate);
+        json!([g.name, g.level.to_string(), g.leader, replicas(g), rate, g.cause])
     };
-    let mut rows =
-        vec![["GROUP", "HEALTH", "LEADER", "REPLICAS", "ENTRIES/S", "CAUSE"].map(String::from)];
-    rows.extend(groups.iter().map(row));
-    let mut lines = vec![table(&rows)];
-    let name = text(&last["name"]);
-    lines.extend(
-        (further > 0).then(|| format!("{further} more after {name}: use --after, or --limit.")),
-    );
-    if groups.iter().any(|group| group["remedy"] != "") {
+    let head = ["GROUP", "HEALTH", "LEADER", "REPLICAS", "ENTRIES/S", "CAUSE"];
+    let mut lines = vec![table(&head, groups.iter().map(row))];
+    if further > 0 {
+        lines.push(format!("{further} more after {last}: use --after, or --limit."));
+    }
+    if groups.iter().any(|group| !group.remedy.is_empty()) {
         lines.push("`raftctl status --group KIND/NAME` says how to fix a group.".to_owned());
     }
     lines.join("\n")
 }
 
-pub(crate) fn group(group: &Value) -> String {
-    let level = text(&group["level"]).replace('-', " ").to_uppercase();
-    let pin = if group["is_pinned"] == true { ", pinned" } else { "" };
-    let mut lines =
-        vec![format!("group {} (id {}{pin}) is {level}", text(&group["name"]), group["id"])];
-    for (key, label) in [("cause", "  - "), ("remedy", "    what to do: ")] {
-        lines.extend((group[key] != "").then(|| format!("{label}{}", text(&group[key]))));
+pub(crate) fn group(group: &GroupStatus) -> String {
+    let level = group.level.to_string().to_uppercase();
+    let pin = if group.is_pinned { ", pinned" } else { "" };
+    let mut lines = vec![format!("group {} (id {}{pin}) is {level}", text(&group.name), group.id)];
+    for (line, label) in [(&group.cause, "  - "), (&group.remedy, "    what to do: ")] {
+        lines.extend((!line.is_empty()).then(|| format!("{label}{}", text(line))));
     }
-    let row = |r: &Value| {
-        let is = |key: &str| group[key] == r["node"];
-        let role = if is("leader") { "leader".to_owned() } else { text(&r["state"]) };
-        let preferred = if is("preferred") { "yes" } else { "-" }.to_owned();
-        let index = |key: &str| text(if r["last_index"] == 0 { &Value::Null } else { &r[key] });
-        [text(&r["node"]), role, preferred, index("applied"), index("last_index")]
+    let row = |r: &ReplicaStatus| {
+        let role = if group.leader == Some(r.node) { json!("leader") } else { json!(r.state) };
+        let preferred = (group.preferred == r.node).then_some("yes");
+        let index = |index| (r.last_index > 0).then_some(index);
+        json!([r.node, role, preferred, index(r.applied), index(r.last_index)])
     };
-    let mut rows = vec![["NODE", "ROLE", "PREFERRED", "APPLIED", "LAST INDEX"].map(String::from)];
-    rows.extend(list(&group["replicas"]).iter().map(row));
-    format!("{}\n\n{}", lines.join("\n"), table(&rows))
+    let head = ["NODE", "ROLE", "PREFERRED", "APPLIED", "LAST INDEX"];
+    format!("{}\n\n{}", lines.join("\n"), table(&head, group.replicas.iter().map(row)))
 }
 
 /// One line for all steps with the same reason and nodes. `--json` has each step.
-pub(crate) fn plan(plan: &Value) -> String {
-    let mut alike: BTreeMap<(usize, [String; 3]), Vec<String>> = BTreeMap::new();
-    let mut reasons = Vec::new();
-    for step in list(&plan["moving"]).iter().chain(list(&plan["steps"])) {
-        if !reasons.contains(&&step["reason"]) {
-            reasons.push(&step["reason"]);
-        }
-        let rank = reasons.iter().position(|reason| **reason == step["reason"]).unwrap_or(0);
-        let key = ["reason", "from", "to"].map(|key| text(&step[key]));
-        alike.entry((rank, key)).or_default().push(text(&step["group"]));
+pub(crate) fn plan(plan: &Plan) -> String {
+    let (mut alike, mut ranks) = (BTreeMap::<_, Vec<&str>>::new(), BTreeMap::new());
+    for Step { group, from, to, reason } in plan.moving.iter().chain(&plan.steps) {
+        let next = ranks.len();
+        let key = (*ranks.entry(reason).or_insert(next), reason, text(from), text(to));
+        alike.entry(key).or_default().push(group);
     }
-    let row = |((_, [reason, from, to]), groups): ((usize, [String; 3]), Vec<String>)| {
+    let rows = alike.iter().map(|((_, reason, from, to), groups)| {
         let more = if groups.len() > NAMED { ", ..." } else { "" };
         let named = groups[..NAMED.min(groups.len())].join(", ") + more;
-        [reason, from, to, groups.len().to_string(), named]
-    };
-    let mut rows = vec![["WHY", "FROM", "TO", "COUNT", "GROUPS"].map(String::from)];
-    rows.extend(alike.into_iter().map(row));
-    let steps = if rows.len() > 1 { table(&rows) } else { "Nothing moves now.".to_owned() };
-    let waiting = list(&plan["waiting"]).iter().map(|why| format!("Waiting: {}.", text(why)));
+        json!([reason, from, to, groups.len(), named])
+    });
+    let head = ["WHY", "FROM", "TO", "COUNT", "GROUPS"];
+    let steps = if alike.is_empty() { "Nothing moves now.".to_owned() } else { table(&head, rows) };
+    let waiting = plan.waiting.iter().map(|why| format!("Waiting: {}.", text(why)));
     [steps].into_iter().chain(waiting).collect::<Vec<_>>().join("\n")
 }

@@ -1,5 +1,6 @@
 //! The further groups of a node, as its group 0 sees them. A `Raft` has none.
 
+use std::any::Any;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -19,7 +20,7 @@ use crate::{
 /// Their driver.
 #[cfg(feature = "groups")]
 #[async_trait]
-pub(crate) trait Further: std::any::Any + std::fmt::Debug + Send + Sync {
+pub(crate) trait Further: Any + std::fmt::Debug + Send + Sync {
     /// Receives the large snapshot of one of them from this node.
     ///
     /// # Errors
@@ -47,8 +48,13 @@ pub(crate) trait Operations: Send + Sync {
     /// If some are left at the deadline, or cannot be moved.
     async fn vacate(self: Arc<Self>, node: NodeId, timeout: Duration) -> Result<()>;
 
-    /// Executes a `raftctl` command about groups. Unless it `may_act`, it only reads.
-    async fn execute(self: Arc<Self>, order: &[u8], may_act: bool) -> Result<Bytes>;
+    /// Executes a `raftctl` command about groups. It is an `admin::wire::OnGroups`, which the
+    /// driver cannot import either.
+    async fn execute(
+        self: Arc<Self>,
+        command: Box<dyn Any + Send>,
+        limit: Duration,
+    ) -> Result<Bytes>;
 
     /// Answers the question of another node about the replicas on this one.
     #[cfg(feature = "groups")]

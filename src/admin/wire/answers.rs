@@ -1,0 +1,97 @@
+//! The answers of a node that are more than a number and no public type. They travel as JSON.
+
+use std::collections::BTreeMap;
+
+use serde::Serialize;
+
+use crate::admin::facts::{GroupStatus, NodeStatus};
+use crate::status::Status;
+use crate::status::comparison::{Difference, LeftOut};
+use crate::types::{Index, NodeId};
+
+/// What `raftctl` and the status page show. `V` is a [`View`] and `S` a [`Summary`], or their JSON:
+/// a node passes on what it receives without reading it.
+#[derive(Debug, Serialize)]
+#[cfg_attr(feature = "cli", derive(Default, serde::Deserialize), serde(default))]
+pub struct Overview<V, S> {
+    /// None if no leader answers.
+    pub leader: Option<V>,
+    /// Each other member that has a problem.
+    pub others: Vec<V>,
+    pub node: V,
+    /// The (text, replacement) pairs that the page applies to what it displays.
+    pub words: Vec<(String, String)>,
+    /// None for a single Raft.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub groups: Option<S>,
+}
+
+/// What one node knows.
+#[derive(Debug, Serialize)]
+#[cfg_attr(feature = "cli", derive(Default, serde::Deserialize), serde(default))]
+pub struct View<Health, History> {
+    pub status: Status,
+    pub health: Health,
+    /// The leader weights, by node id.
+    pub weights: BTreeMap<String, u32>,
+    /// The samples for the charts of the status page.
+    pub history: Option<History>,
+    /// None from a release before 0.3.
+    pub replicas: Option<Replicas>,
+}
+
+/// What a node knows about the replicas.
+#[derive(Debug, Serialize)]
+#[cfg_attr(feature = "cli", derive(Default, serde::Deserialize), serde(default))]
+pub struct Replicas {
+    pub difference: Option<Difference>,
+    pub compared_at: Index,
+    /// By node id.
+    pub releases: BTreeMap<String, String>,
+}
+
+/// The nodes of a cluster with many groups, and the groups that need attention.
+#[derive(Debug, Serialize)]
+#[cfg_attr(feature = "cli", derive(Default, serde::Deserialize), serde(default))]
+pub struct Summary {
+    pub nodes: Vec<NodeStatus>,
+    pub groups: usize,
+    pub unhealthy: Page,
+    pub moving: Page,
+    pub busiest: Page,
+}
+
+/// The first groups of a selection, and how many it has.
+#[derive(Debug, Serialize)]
+#[cfg_attr(feature = "cli", derive(Default, serde::Deserialize), serde(default))]
+pub struct Page<Group = GroupStatus> {
+    pub count: usize,
+    pub groups: Vec<Group>,
+}
+
+/// A [`Comparison`](crate::Comparison).
+#[derive(Debug, Serialize)]
+#[cfg_attr(feature = "cli", derive(Default, serde::Deserialize), serde(default))]
+pub struct Compared {
+    pub index: Index,
+    pub groups: Vec<Vec<NodeId>>,
+    pub left_out: Vec<Absent>,
+}
+
+/// A member that was left out of a comparison.
+#[derive(Debug, Serialize)]
+#[cfg_attr(feature = "cli", derive(Default, serde::Deserialize), serde(default))]
+pub struct Absent {
+    pub id: NodeId,
+    /// None if a later release has added it.
+    #[cfg_attr(feature = "cli", serde(deserialize_with = "if_known"))]
+    pub reason: Option<LeftOut>,
+    /// The reason in words, so that raftctl can show every reason.
+    pub why: String,
+}
+
+#[cfg(feature = "cli")]
+fn if_known<'de, D: serde::Deserializer<'de>>(json: D) -> Result<Option<LeftOut>, D::Error> {
+    use serde::{Deserialize, de::value::StringDeserializer};
+    Ok(LeftOut::deserialize(StringDeserializer::<D::Error>::new(String::deserialize(json)?)).ok())
+}

@@ -1,0 +1,64 @@
+//! Reads the answers of a node. Most of their types are those of the library.
+
+use raftline::admin_wire::{self as wire, Summary};
+use raftline::{Level, NodeId};
+use serde::Deserialize;
+use serde::de::{DeserializeOwned, Deserializer, Error, IgnoredAny};
+use serde_json::{Map, Value};
+
+pub(crate) type View = wire::View<Health, IgnoredAny>;
+pub(crate) type Overview = wire::Overview<View, Summary>;
+
+/// An answer, and its JSON object for `--json`, which also has the fields of later releases.
+#[derive(Default)]
+pub(crate) struct Reply<T>(pub(crate) T, pub(crate) Value);
+
+impl<'de, T: DeserializeOwned> Deserialize<'de> for Reply<T> {
+    fn deserialize<D: Deserializer<'de>>(json: D) -> Result<Self, D::Error> {
+        let json = Value::Object(Map::deserialize(json)?);
+        Ok(Self(T::deserialize(&json).map_err(D::Error::custom)?, json))
+    }
+}
+
+/// The health of any release. The public `Problem` has no code.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub(crate) struct Health {
+    pub(crate) level: Level,
+    pub(crate) summary: String,
+    pub(crate) problems: Vec<Problem>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub(crate) struct Problem {
+    pub(crate) what: String,
+    pub(crate) remedy: String,
+    code: Option<String>,
+}
+
+impl Problem {
+    pub(crate) fn is_of_groups(&self) -> bool {
+        // Release 0.3.0 has the code only at the start of the text.
+        let code = self.code.as_deref().or_else(|| self.what.strip_prefix('['));
+        code.is_some_and(|code| code.starts_with("groups-"))
+    }
+}
+
+/// The public `Plan` cannot be read, because the reasons of its steps are static strings.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub(crate) struct Plan {
+    pub(crate) moving: Vec<Step>,
+    pub(crate) steps: Vec<Step>,
+    pub(crate) waiting: Vec<String>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub(crate) struct Step {
+    pub(crate) group: String,
+    pub(crate) from: Option<NodeId>,
+    pub(crate) to: Option<NodeId>,
+    pub(crate) reason: String,
+}

@@ -1,0 +1,117 @@
+//! Describes the differences between replicas, and how to repair them.
+
+use raftline::admin_wire::{Absent, Compared};
+use raftline::{Difference, LeftOut, NodeId};
+use serde_json::json;
+
+use super::UNKNOWN;
+use super::answers::Reply;
+use super::at_rest::{NEEDS_ATTENTION, Output};
+use super::tables::{ids, plain, table, text};
+
+/// Adds the verdict and the remedy to the node's answer to `compare`. `voters` are the new and the
+/// old ones, which differ during a joint change. `name` is the value for `--group`.
+pub(crate) fn compared(
+    Reply(Compared { index, groups, left_out }, mut facts): Reply<Compared>,
+    voters: &[Vec<NodeId>; 2],
+    name: Option<&str>,
+) -> Output {
+    let quorum = groups.iter().find(|group| {
+        voters.iter().all(|all| 2 * all.iter().filter(|id| group.contains(id)).count() > all.len())
+    });
+    let (code, headline) = match &groups[..] {
+        [_, _, ..] => (NEEDS_ATTENTION, format!("THE REPLICAS DIFFER at index {index}.")),
+        [all] if left_out.is_empty() && all.len() == 1 => {
+            (0, "The cluster has one member, so there is nothing to compare.".to_owned())
+        }
+        [_] if left_out.is_empty() => {
+            (0, format!("All members have the same state at index {index}."))
+        }
+        _ => (UNKNOWN, format!("INCOMPLETE: not every member was compared at index {index}.")),
+    };
+    let rows = groups.iter().zip(1..).map(|(group, number)| {
+        let result = match quorum {
+            _ if groups.len() == 1 && group.len() == 1 => "the only state".to_owned(),
+            _ if groups.len() == 1 => "the same state".to_owned(),
+            Some(quorum) if quorum == group => format!("state {number}, that of a quorum"),
+            Some(_) => format!("state {number}, differs from the quorum"),
+            None => format!("state {number}"),
+        };
+        json!([ids(group), result])
+    });
+    let absent = left_out.iter().map(|m| json!([m.id, format!("left out: {}", text(&m.why))]));
+    let others: Vec<_> = groups.iter().filter(|g| Some(*g) != quorum).flatten().copied().collect();
+    let repair = (groups.len() > 1).then(|| remedy(quorum.map(|_| &others[..]), name));
+    let remedies: Vec<String> = repair.into_iter().chain(left_out.iter().map(include)).collect();
+    let mut lines = vec![headline, String::new(), table(&["NODES", "RESULT"], rows.chain(absent))];
+    lines.extend(remedies.iter().map(|remedy| format!("what to do: {remedy}")));
+    facts["majority"] = quorum.cloned().unwrap_or_default().into();
+    (facts["result"], facts["remedies"]) = (result(code).into(), remedies.into());
+    Output { code, text: lines.join("\n"), facts }
+}
+
+/// The `result` of a comparison with this exit code.
+pub(crate) fn result(code: u8) -> &'static str {
+    match code {
+        0 => "agree",
+        NEEDS_ATTENTION => "differ",
+        _ => "incomplete",
+    }
+}
+
+/// How to repair the members that differ from a quorum. None: no quorum agrees.
+fn remedy(minority: Option<&[NodeId]>, name: Option<&str>) -> String {
+    let flag = name.map(|name| format!(" --group {}", quoted(name))).unwrap_or_default();
+    let Some(minority) = minority else {
+        return format!(
+            "no quorum agrees. If a member is down, start it and compare again. Otherwise apply is \
+             usually not deterministic: fix that, choose the node whose state is right, and run \
+             `raftctl resync NODE --from CHOSEN{flag}` for each other node (docs/comparing.md)"
+        );
+    };
+    let commands: Vec<_> =
+        minority.iter().map(|id| format!("`raftctl resync {id}{flag}`")).collect();
+    format!(
+        "find the cause first, because the quorum can be wrong (docs/comparing.md). If it is \
+         right, run {}",
+        commands.join(", then ")
+    )
+}
+
+/// Quotes a name for a POSIX shell. Operators paste remedies, and a name may come from any client.
+fn quoted(name: &str) -> String {
+    let is_safe = name.chars().all(|c| c.is_ascii_alphanumeric() || "/-_.".contains(c));
+    if is_safe { name.to_owned() } else { format!("'{}'", plain(name).replace('\'', r"'\''")) }
+}
+
+/// How to make a member that was left out take part.
+fn include(Absent { id, reason, .. }: &Absent) -> String {
+    let advice = match reason {
+        Some(LeftOut::Unreachable) => "start it or fix the network, then compare again",
+        Some(LeftOut::OlderRelease) => "upgrade it to raftline 0.3 or later",
+        Some(LeftOut::OtherProgram) => {
+            "compare again when all members run the same version of the program"
+        }
+        Some(LeftOut::NoDigest) => "implement digest in the Store (docs/comparing.md)",
+        Some(LeftOut::Failed) => "fix the error that its health and its log report",
+        Some(LeftOut::TooSlow) => "check its load and its Checks::compare_rate, then compare again",
+        _ => "compare again when it has caught up",
+    };
+    format!("node {id}: {advice}")
+}
+
+/// The lines of `status` about a known difference.
+pub(crate) fn known(difference: &Difference) -> String {
+    let Difference { since, majority, others, .. } = difference;
+    let when = match (difference.in_replies, difference.equal_at) {
+        (true, _) => format!("since the replies to entry {since}"),
+        (false, 0) => format!("in the state at index {since}"),
+        (false, equal) => format!("in the state at index {since}; equal at index {equal}"),
+    };
+    format!(
+        "THE REPLICAS DIFFER {when}\n  agree:  {}\n  differ: {}\n  what to do: {}",
+        if majority.is_empty() { "no quorum".to_owned() } else { ids(majority) },
+        others.iter().map(|group| ids(group)).collect::<Vec<_>>().join(" / "),
+        remedy((!majority.is_empty()).then_some(&others.concat()[..]), None),
+    )
+}

@@ -1,0 +1,184 @@
+//! The commands about the state: that of a single Raft, of one group, or of all groups.
+//!
+//! Invariant: with many groups and without `--group`, the exit code is 0 only if the command has
+//! succeeded for the catalogue and for every group.
+
+use raftline::admin_wire::{Action, GroupStatus, NOT_UNDERSTOOD, OnGroups, OnState};
+use raftline::admin_wire::{ReplicaState, Selection};
+use raftline::{BoxError, Level, NodeId, Resynced, VotingRole};
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+
+use super::answers::Reply;
+use super::at_rest::{NEEDS_ATTENTION, Output};
+use super::connection::{Connection, Repeat, Target};
+use super::tables::{self, plain};
+use super::{UNKNOWN, differences, done, failure, groups};
+
+/// The name of the catalogue for `--group`. The name of a group contains a slash.
+const CATALOGUE: &str = "catalogue";
+
+#[derive(Clone, Copy, Debug, clap::Subcommand)]
+pub(crate) enum Command {
+    /// Compare the whole state of all members at one log index. Writes continue meanwhile. With many
+    /// groups: of all, or of --group.
+    Compare,
+    /// Replace the state of a member by that of the quorum, and keep its old state as a backup. With
+    /// many groups: in --group.
+    Resync {
+        id: NodeId,
+        /// Take the state of this member, also if no quorum agrees with it.
+        #[arg(long, value_name = "ID")]
+        from: Option<NodeId>,
+        /// Do not ask for confirmation.
+        #[arg(long)]
+        yes: bool,
+    },
+    /// Take a snapshot on the node, and compact its log. With many groups: on one replica of each,
+    /// or of --group.
+    Snapshot,
+    /// Reset the cluster's agreed time to the system clocks if it has jumped ahead. Correct the
+    /// clocks first. With many groups: that of all, or of --group.
+    ResetTime,
+}
+
+pub(crate) async fn run(
+    command: Command,
+    target: &Target,
+    node: &Connection,
+    group: Option<&str>,
+) -> Result<Output, BoxError> {
+    if let Some(name) = group.filter(|name| *name != CATALOGUE) {
+        let group = node.on_groups(OnGroups::Group(name.into())).await?;
+        return execute(command, node, Some(&group)).await;
+    }
+    let own = async |node: &Connection| execute(command, node, None).await;
+    let own = match command {
+        Command::Compare => target.insist(node, Repeat::Always, own).await,
+        Command::ResetTime => target.insist(node, Repeat::IfNotApplied, own).await,
+        Command::Resync { .. } | Command::Snapshot => own(node).await,
+    };
+    if node.has_groups() && group.is_none() { everywhere(command, node, own).await } else { own }
+}
+
+/// Executes a command for a group, or else for the Raft of the node itself.
+async fn execute(
+    command: Command,
+    node: &Connection,
+    group: Option<&GroupStatus>,
+) -> Result<Output, BoxError> {
+    Ok(match command {
+        Command::Compare => {
+            let name = group.map(|g| &*g.name).or(node.has_groups().then_some(CATALOGUE));
+            let (_, compared) = send(OnState::Compare, node, group).await?;
+            differences::compared(compared, &voters(node, group), name)
+        }
+        Command::Resync { id, from, .. } => {
+            let (_, Reply(Resynced { index, source, backup, .. }, mut facts)) =
+                send(OnState::Resync(id, from), node, group).await?;
+            let old = match backup.map(tables::text) {
+                Some(path) => format!(
+                    "is kept on its machine, in the backup {path}, until you delete that file"
+                ),
+                None => "was not kept, because it has no data directory".to_owned(),
+            };
+            let text = format!(
+                "Node {id} has restored the state of node {source} at index {index}.\nIts old \
+                 state {old}.\nRun `raftctl compare` to confirm that the replicas agree."
+            );
+            facts["done"] = true.into();
+            Output { code: 0, text, facts }
+        }
+        Command::Snapshot => {
+            let (id, index) = send::<u64>(OnState::Snapshot, node, group).await?;
+            let text = format!("Node {id} has a snapshot at index {index}.");
+            Output { code: 0, text, facts: json!({ "index": index, "node": id }) }
+        }
+        Command::ResetTime => {
+            send::<Value>(OnState::ResetTime, node, group).await?;
+            let whose = if node.has_groups() { "group" } else { "cluster" };
+            done(format!("The {whose}'s time was reset to the system clocks."))
+        }
+    })
+}
+
+/// Sends a command to a node with a replica. Returns the id of that node, and its answer.
+async fn send<T: DeserializeOwned>(
+    command: OnState,
+    node: &Connection,
+    group: Option<&GroupStatus>,
+) -> Result<(NodeId, T), BoxError> {
+    let Some(group) = group else {
+        return Ok((node.id(), node.act(Action::State(command)).await?));
+    };
+    // The node would wait for a leader until the timeout has passed.
+    if command != OnState::Snapshot && group.leader.is_none() && group.level == Level::Unavailable {
+        return Err("it has no leader: see `raftctl status --group`. Nothing was changed".into());
+    }
+    let id = groups::holder(node, group)?;
+    match node.to(id).on_groups(OnGroups::State(command, group.name.as_str().into())).await {
+        Err(error) if error.to_string().ends_with(NOT_UNDERSTOOD) => Err(format!(
+            "node {id} runs release 0.3.0 of raftline, which has this command only for the \
+             catalogue: upgrade it. Nothing was changed"
+        )
+        .into()),
+        answer => Ok((id, answer?)),
+    }
+}
+
+/// The new and the old voters.
+fn voters(node: &Connection, group: Option<&GroupStatus>) -> [Vec<NodeId>; 2] {
+    let members = tables::view(&node.overview).status.members.iter();
+    [VotingRole::Incoming, VotingRole::Outgoing].map(|side| {
+        match group.map(|g| g.replicas.iter()) {
+            Some(all) => all.filter(|r| r.state != ReplicaState::Joining).map(|r| r.node).collect(),
+            None => {
+                let voters =
+                    members.clone().filter(|m| [VotingRole::Voter, side].contains(&m.role));
+                voters.map(|m| m.id).collect()
+            }
+        }
+    })
+}
+
+/// Executes a command for every group, and sums up the results with that for the catalogue. The
+/// JSON has the fields of the latter, as in release 0.3.0.
+async fn everywhere(
+    command: Command,
+    node: &Connection,
+    catalogue: Result<Output, BoxError>,
+) -> Result<Output, BoxError> {
+    let mut catalogue = catalogue.unwrap_or_else(failure);
+    let mut facts = catalogue.facts.clone();
+    if let (Err(e), 0) = (node.on_groups::<Value>(OnGroups::CatchUp).await, catalogue.code) {
+        catalogue = failure(format!("the list of the groups may be incomplete: {e}").into());
+    }
+    let listed = groups::listed(node, Selection::All).await?;
+    let work = async |group: &GroupStatus| execute(command, node, Some(group)).await;
+    let mut all = vec![(CATALOGUE, catalogue)];
+    let results = groups::each(node, &listed, work).await;
+    all.extend(results.into_iter().map(|(name, result)| (name, result.unwrap_or_else(failure))));
+    let covered = all.len();
+    all.retain(|(_, output)| output.code != 0);
+    all.sort_by_key(|(name, _)| *name);
+    let occurs = |code: &u8| all.iter().any(|(_, output)| output.code == *code);
+    let code = [NEEDS_ATTENTION, 1, UNKNOWN].into_iter().find(occurs).unwrap_or(0);
+    let succeeded = covered - all.len();
+    let is_comparison = matches!(command, Command::Compare);
+    let verb = if is_comparison { "have equal replicas" } else { "are done" };
+    let mut text = format!("{succeeded} of {covered} groups, counting the catalogue, {verb}.");
+    for (name, output) in &mut all {
+        // Only a difference is shown in full, with its remedy.
+        let shown = if output.code == NEEDS_ATTENTION { usize::MAX } else { 1 };
+        let lines: Vec<_> = output.text.lines().take(shown).collect();
+        text += &format!("\n{}: {}", plain(name), lines.join("\n"));
+        output.facts["group"] = (*name).into();
+    }
+    if is_comparison {
+        facts["result"] = differences::result(code).into();
+    }
+    (facts["covered"], facts["succeeded"]) = (covered.into(), succeeded.into());
+    facts["problems"] = all.into_iter().map(|(_, output)| output.facts).collect();
+    facts["done"] = (code == 0).into();
+    Ok(Output { code, text, facts })
+}
