@@ -950,7 +950,7 @@ pub mod raft_client {
             self.inner.streaming(req, path, codec).await
         }
         /// One snapshot: a header, then chunks. Answered once the file is durable at the receiver.
-        /// The metadata of the call can resume a transfer that broke off (docs/snapshot-format.md).
+        /// The metadata of the call can resume a transfer that broke off (docs/internals/snapshot-format.md).
         pub async fn snapshot(
             &mut self,
             request: impl tonic::IntoStreamingRequest<Message = super::Chunk>,
@@ -1030,7 +1030,7 @@ pub mod raft_server {
             request: tonic::Request<tonic::Streaming<super::Batch>>,
         ) -> std::result::Result<tonic::Response<Self::ExchangeStream>, tonic::Status>;
         /// One snapshot: a header, then chunks. Answered once the file is durable at the receiver.
-        /// The metadata of the call can resume a transfer that broke off (docs/snapshot-format.md).
+        /// The metadata of the call can resume a transfer that broke off (docs/internals/snapshot-format.md).
         async fn snapshot(
             &self,
             request: tonic::Request<tonic::Streaming<super::Chunk>>,

@@ -42,14 +42,15 @@
 //!
 //! | you want to | items |
 //! | --- | --- |
-//! | call a state machine in your own types | [`typed::Handle`] |
+//! | call a state machine in your own types | [`Handle`]; for code that takes any handle, [`TypedHandle`] and [`Locator`] |
+//! | run a group for each tenant or shard | `Groups`, `Kind` and `Group`, with the feature `groups` |
 //! | call a cluster from outside | `Client` and `Handle::serve_clients`, with the feature `client` |
 //! | choose how fresh a read must be | [`Consistency`], [`Answer`] |
 //! | follow what is applied | [`Mailbox::changes`], [`Change`], [`Missed`]; typed: [`typed::Handle::changes`], [`Cursor`] |
 //! | act at a time, fence, or work on the leader | [`StateMachine::wake`], [`Token`], [`Mailbox::while_leading`] |
 //! | keep your state in a database | `sqlite` and `redb`, with the features of those names; for any other, [`DurableStore`], [`Durable`], [`Mark`] |
 //! | take and restore snapshots piece by piece | [`Capture`], [`Snapshot`], [`BoxError`] |
-//! | see how the cluster is | [`Status`], [`MemberStatus`], [`Health`], [`Level`], [`Problem`], [`Role`], [`StatusPage`] |
+//! | see how the cluster is | [`Status`], [`MemberStatus`], [`Mailbox::health`], [`HealthReport`], [`Level`], [`Role`], [`StatusPage`] |
 //! | check that the replicas are equal | [`Mailbox::compare`], [`Comparison`], [`Difference`], [`Checks`], [`DigestView`] |
 //! | log through `tracing` or `log` | [`tracing_logger`] |
 //! | know who leads | [`Raft::election`], [`LeaderChange`] |
@@ -104,25 +105,25 @@ pub use base::logger::to_tracing::tracing_logger;
 #[cfg(all(feature = "client", feature = "groups"))]
 pub use client::groups::{ClientGroup, ClientKind, ClientShards};
 #[cfg(feature = "client")]
-pub use client::{ChangesError, Client, ServeOptions};
+pub use client::{Client, ServeOptions};
 pub use config::{Checks, Config, Durability, Tls};
 pub use error::{Error, Leader, Outcome, Result, StorageError};
 #[cfg(feature = "groups")]
-pub use groups::Groups;
+pub use groups::{Group, Groups, Kind, Shards};
 pub use mailbox::listing::{Members, Versions};
 pub use mailbox::{Answer, Consistency, Mailbox};
 pub use raft::Raft;
 #[cfg(feature = "typed")]
-pub use state::typed::{Queries, StateMachine};
+pub use state::typed::{Handle, Locator, Queries, StateMachine, TypedHandle};
 pub use status::comparison::{Comparison, Difference, LeftOut};
 pub use status::{
-    Health, LeaderChange, Level, MemberStatus, Problem, Replication, Role, Status, StoreState,
-    VotingRole,
+    AlarmKind, Cause, Finding, Health, HealthReport, LeaderChange, Level, MemberStatus, Problem,
+    Replication, Role, Status, StoreState, VotingRole,
 };
 pub use store::cursor::Cursor;
 pub use store::digest::{DigestView, StateHasher};
 pub use store::durable::{Durable, DurableStore, Mark};
-pub use store::feed::{Change, Missed};
+pub use store::feed::{Change, ChangesError, Missed};
 pub use store::stream::{BoxError, Capture, Snapshot};
 pub use store::token::Token;
 pub use store::{Command, Committed, Context, Store};
@@ -142,8 +143,6 @@ mod manual {
     struct Embedding;
     #[doc = include_str!("../docs/coming-from.md")]
     struct ComingFrom;
-    #[doc = include_str!("../docs/reference.md")]
-    struct Reference;
     #[doc = include_str!("../docs/stores.md")]
     struct Stores;
     #[cfg(feature = "redb")]
@@ -174,8 +173,6 @@ mod manual {
     struct Recovery;
     #[doc = include_str!("../docs/comparing.md")]
     struct Comparing;
-    #[doc = include_str!("../docs/resync.md")]
-    struct Resync;
     #[doc = include_str!("../docs/clients.md")]
     struct Clients;
     #[doc = include_str!("../docs/groups.md")]
@@ -184,8 +181,6 @@ mod manual {
     struct Certificates;
     #[doc = include_str!("../docs/testing.md")]
     struct Testing;
-    #[doc = include_str!("../docs/transport.md")]
-    struct Transport;
-    #[doc = include_str!("../docs/reliability.md")]
+    #[doc = include_str!("../docs/internals/reliability.md")]
     struct Reliability;
 }

@@ -1,7 +1,6 @@
 //! Snapshots and backups of a running node.
 
 use std::io::{self, Write};
-use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 
 use super::chunks::on_thread;
@@ -83,7 +82,7 @@ impl Mailbox {
     /// gone, the node takes another one.
     pub(crate) fn open_backup(&self) -> Call<'_, SnapshotReader> {
         Box::pin(async move {
-            if self.group.host.has_groups.load(Ordering::Relaxed) {
+            if self.group.is_catalogue() {
                 return Err(Error::Invalid(MANY_GROUPS.to_owned()));
             }
             self.read_index().await?;

@@ -22,6 +22,9 @@ impl Mailbox {
     /// [`Store::digest`](crate::Store::digest). Each member reads its whole state, so for a large
     /// one, give this call more time with [`Mailbox::with_timeout`].
     ///
+    /// On the Mailbox of a node with many groups, it compares only their catalogue. Call it on the
+    /// Mailbox of each group, or run `raftctl compare`.
+    ///
     /// # Errors
     /// `Timeout` if the deadline passes first; the comparison continues, and a difference then
     /// shows in [`Mailbox::difference`]. `NoLeader` if there was none until then, and `NotReady`
@@ -29,8 +32,7 @@ impl Mailbox {
     #[doc(alias = "verify", alias = "consistency_check")]
     pub async fn compare(&self) -> Result<Comparison> {
         self.check_caller()?;
-        let mut retry =
-            Retry::on_any_executor(self.group.host.config.heartbeat).within(self.timeout);
+        let mut retry = Retry::on_any_executor(self.group.config.heartbeat).within(self.timeout);
         loop {
             match self.compare_on_leader(retry.remaining()).await {
                 Err(Error::NotLeader { .. } | Error::NoLeader | Error::Unreachable { .. }) => {

@@ -35,8 +35,8 @@ impl Mailbox {
     /// disk blocks the event loop.
     fn own_view(&self, charts: bool) -> Verbatim {
         let status = self.group.status.borrow().clone();
-        let health = status.health_for(Audience::Operator, &status.alarms());
-        let view = self.group.host.view();
+        let health = status.health_for(Audience::Operator, &self.group.alarms(&status));
+        let view = self.group.view();
         let members = view.membership.iter().flat_map(|m| &m.members);
         let weights = members.map(|m| (m.node_id.to_string(), m.leader_weight())).collect();
         let history = charts.then(|| self.group.metrics().history.samples());
@@ -56,14 +56,14 @@ impl Mailbox {
 
     /// This node's view if it has a health problem, which the leader may not know of.
     pub(super) fn trouble(&self) -> Option<Verbatim> {
-        let is_well = self.group.status.borrow().health().problems.is_empty();
+        let is_well = self.health().problems.is_empty();
         (!is_well).then(|| self.own_view(false))
     }
 
     /// The [`Overview`] as JSON.
     pub(crate) fn overview<'a>(&'a self, words: &'a [(String, String)]) -> BoxFuture<'a, String> {
         Box::pin(async move {
-            let (view, leader) = (self.group.host.view(), self.group.leader());
+            let (view, leader) = (self.group.view(), self.group.leader());
             let own = view.identity.map_or(0, |identity| identity.node_id);
             // Ask the other followers only if there is a leader. Without one, every member would
             // report the same problem.

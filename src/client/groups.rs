@@ -10,7 +10,7 @@ use std::marker::PhantomData;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use bytes::Bytes;
+use futures::{Stream, TryStreamExt};
 use tokio::time::Instant;
 
 use super::retries::{Attempt, Effect};
@@ -19,13 +19,13 @@ use super::{Calls, Client, check_size, random_key};
 use crate::base::lock::lock;
 use crate::error::{Error, Result};
 use crate::groups::{Groups, Raw, names};
-use crate::mailbox::Consistency;
-use crate::state::typed::remote::{self, Encoded};
-use crate::state::typed::{MessagePack, Queryable};
-
-/// A command first asks for the index of its group, unless the handle has learned one within this
-/// time. With an older one, the group may have forgotten keys since, and would refuse a retry.
-const MAX_INDEX_AGE: Duration = Duration::from_secs(1);
+use crate::mailbox::{Answer, Consistency};
+use crate::state::typed::calls::own_methods;
+use crate::state::typed::remote::Encoded;
+use crate::state::typed::{Change, Locator, Queryable, TypedHandle};
+use crate::store::cursor::Cursor;
+use crate::store::feed::{self, ChangesError};
+use crate::types::Index;
 
 impl Client<Groups> {
     /// The groups of a kind that the nodes pass to [`Groups::serve_clients`]. `T` is as in their
@@ -121,7 +121,7 @@ pub struct ClientShards<T> {
     kind: ClientKind<T>,
     count: u32,
     /// No shard is ever deleted, so they stay valid.
-    known: Arc<Mutex<BTreeMap<u32, GroupCalls>>>,
+    known: Arc<Mutex<BTreeMap<u32, Calls>>>,
 }
 
 impl<T> Clone for ClientShards<T> {
@@ -166,13 +166,12 @@ impl<T> ClientShards<T> {
 /// After the group is deleted, every call fails with [`Error::NoSuchGroup`], even if the name is
 /// used again.
 pub struct ClientGroup<T> {
-    group: GroupCalls,
-    state: PhantomData<fn() -> T>,
+    client: Client<T>,
 }
 
 impl<T> Clone for ClientGroup<T> {
     fn clone(&self) -> Self {
-        Self::new(self.group.clone())
+        Self { client: self.client.clone() }
     }
 }
 
@@ -183,25 +182,24 @@ impl<T> fmt::Debug for ClientGroup<T> {
 }
 
 impl<T> ClientGroup<T> {
-    fn new(group: GroupCalls) -> Self {
-        Self { group, state: PhantomData }
+    fn new(calls: Calls) -> Self {
+        Self { client: Client { calls, types: PhantomData } }
     }
 
     /// The name of the group.
     pub fn name(&self) -> &str {
-        self.group.calls.group.as_ref().map_or("", |group| &group.name)
+        self.client.calls.group.as_ref().map_or("", |group| &group.name)
     }
 
     /// The id of the group, which is never used again in this cluster.
     pub fn id(&self) -> u64 {
-        self.group.calls.group.as_ref().map_or(0, |group| group.id)
+        self.client.calls.group.as_ref().map_or(0, |group| group.id)
     }
 
     /// The same handle with another timeout than that of the client.
     #[must_use]
     pub fn with_timeout(&self, timeout: Duration) -> Self {
-        let (calls, learned) = (self.group.calls.with_timeout(timeout), self.group.learned.clone());
-        Self::new(GroupCalls { calls, learned })
+        Self { client: self.client.with_timeout(timeout) }
     }
 }
 
@@ -211,7 +209,7 @@ impl<M: Queryable> ClientGroup<M> {
     /// # Errors
     /// As [`Client::propose`]; `NoSuchGroup`.
     pub async fn propose(&self, command: M::Command) -> Result<M::Reply> {
-        self.propose_once(random_key()?, command).await
+        self.client.propose(command).await
     }
 
     /// As [`Client::propose_once`]. Each group remembers its own keys.
@@ -223,8 +221,23 @@ impl<M: Queryable> ClientGroup<M> {
         key: impl AsRef<[u8]>,
         command: M::Command,
     ) -> Result<M::Reply> {
-        let command = remote::encode_command::<M, MessagePack>(command)?;
-        remote::decode_reply::<M, MessagePack>(&self.group.propose(key.as_ref(), command).await?)
+        self.client.propose_once(key, command).await
+    }
+
+    /// As [`Client::propose_indexed`]. Each group has its own log indices.
+    ///
+    /// # Errors
+    /// As `propose`.
+    pub async fn propose_indexed(&self, command: M::Command) -> Result<(M::Reply, Index)> {
+        self.client.propose_indexed(command).await
+    }
+
+    /// As [`Client::propose_many`].
+    pub async fn propose_many(
+        &self,
+        commands: impl IntoIterator<Item = M::Command>,
+    ) -> Vec<Result<M::Reply>> {
+        self.client.propose_many(commands).await
     }
 
     /// Answers a query linearizably: it sees every write that was acknowledged before the call.
@@ -232,8 +245,52 @@ impl<M: Queryable> ClientGroup<M> {
     /// # Errors
     /// As [`Client::query`]; `NoSuchGroup`.
     pub async fn query(&self, query: M::Query) -> Result<M::Answer> {
-        let query = remote::encode_value::<_, MessagePack>("query", query)?;
-        remote::decode_value::<_, MessagePack>("answer", &self.group.query(query).await?)
+        self.client.query(query).await
+    }
+
+    /// As [`Client::query_with`].
+    ///
+    /// # Errors
+    /// As `query`. A node of release 0.3 answers only linearizable queries.
+    pub async fn query_with(
+        &self,
+        query: M::Query,
+        consistency: Consistency,
+    ) -> Result<(M::Answer, Index)> {
+        self.client.query_with(query, consistency).await
+    }
+
+    /// As [`Client::changes`]. Nodes of release 0.3 do not serve it.
+    #[doc(alias = "watch", alias = "subscribe")]
+    pub fn changes<P: Into<Cursor>>(
+        &self,
+        after: P,
+    ) -> impl Stream<Item = Result<Change<M>, ChangesError>> + Send + Unpin + use<M, P> {
+        self.client.changes(after)
+    }
+}
+
+impl<M: Queryable<Command: Send, Reply: Send>> TypedHandle for ClientGroup<M> {
+    own_methods!();
+}
+
+impl<M: Queryable<Command: Send, Reply: Send>> Locator for ClientKind<M> {
+    type Handle = ClientGroup<M>;
+
+    async fn open(&self, name: &str) -> Result<ClientGroup<M>> {
+        Self::open(self, name).await
+    }
+
+    async fn get(&self, name: &str) -> Result<Option<ClientGroup<M>>> {
+        Self::get(self, name).await
+    }
+}
+
+impl<M: Queryable<Command: Send, Reply: Send>> Locator for ClientShards<M> {
+    type Handle = ClientGroup<M>;
+
+    async fn open(&self, name: &str) -> Result<ClientGroup<M>> {
+        self.of(name).await
     }
 }
 
@@ -244,7 +301,7 @@ impl ClientGroup<Raw> {
     /// As [`Client::propose`]; `NoSuchGroup`; `Invalid` if the Store is durable by itself and
     /// [remembers no answers](crate::Store::remembers_answers).
     pub async fn propose(&self, command: impl Into<Vec<u8>>) -> Result<Vec<u8>> {
-        self.propose_once(random_key()?, command).await
+        Ok(self.propose_indexed(command).await?.data)
     }
 
     /// As `propose`, with your own key: see [`Client::propose_once`].
@@ -256,8 +313,24 @@ impl ClientGroup<Raw> {
         key: impl AsRef<[u8]>,
         command: impl Into<Vec<u8>>,
     ) -> Result<Vec<u8>> {
-        let command = Encoded { bytes: command.into(), protocol: 0, program: 0 };
-        Ok(self.group.propose(key.as_ref(), command).await?.into())
+        Ok(self.client.calls.propose(key.as_ref(), Encoded::plain(command)).await?.data)
+    }
+
+    /// As `propose`, and also returns an index at which a query sees the command.
+    ///
+    /// # Errors
+    /// As `propose`.
+    pub async fn propose_indexed(&self, command: impl Into<Vec<u8>>) -> Result<Answer> {
+        self.client.calls.propose(&random_key()?, Encoded::plain(command)).await
+    }
+
+    /// As [`Client::propose_many`].
+    pub async fn propose_many(
+        &self,
+        commands: impl IntoIterator<Item = impl Into<Vec<u8>>>,
+    ) -> Vec<Result<Vec<u8>>> {
+        let commands = commands.into_iter().map(Encoded::plain).collect();
+        self.client.calls.propose_many(commands).await
     }
 
     /// Returns the answer of `Store::query`, linearizably.
@@ -265,7 +338,27 @@ impl ClientGroup<Raw> {
     /// # Errors
     /// As [`Client::query`]; `NoSuchGroup`.
     pub async fn query(&self, query: impl Into<Vec<u8>>) -> Result<Vec<u8>> {
-        Ok(self.group.query(query.into()).await?.into())
+        Ok(self.query_with(query, Consistency::Linearizable).await?.data)
+    }
+
+    /// Returns the answer of `Store::query` with this consistency, and its index.
+    ///
+    /// # Errors
+    /// As `query`.
+    pub async fn query_with(
+        &self,
+        query: impl Into<Vec<u8>>,
+        consistency: Consistency,
+    ) -> Result<Answer> {
+        self.client.calls.query(query.into().into(), consistency).await
+    }
+
+    /// The commands that the group applies above this index: see [`Client::changes`].
+    pub fn changes(
+        &self,
+        after: Index,
+    ) -> impl Stream<Item = Result<feed::Change, ChangesError>> + Send + Unpin + use<> {
+        self.client.calls.records(after.into()).map_ok(|record| record.change)
     }
 }
 
@@ -277,7 +370,7 @@ struct KindCalls {
 }
 
 impl KindCalls {
-    async fn find(&self, find: Find) -> Result<GroupCalls> {
+    async fn find(&self, find: Find) -> Result<Calls> {
         let effect = match find {
             Find::Open(_) | Find::Shard(_) => Effect::Writes,
             Find::Get(_) | Find::ToDelete(_) => Effect::Reads,
@@ -292,8 +385,8 @@ impl KindCalls {
             }
         };
         let group = Some(Arc::new(self.calls.call(effect, send).await?.into_inner()));
-        let calls = Calls { group, last_index: Arc::default(), ..self.calls.clone() };
-        Ok(GroupCalls { calls, learned: Arc::default() })
+        let (last_index, learned) = Default::default();
+        Ok(Calls { group, last_index, learned, ..self.calls.clone() })
     }
 
     async fn list(&self) -> Result<Vec<String>> {
@@ -309,59 +402,9 @@ impl KindCalls {
         let began = Instant::now();
         let group = &self.find(Find::ToDelete(name.to_owned())).await?;
         let send = |attempt: Attempt| async move {
-            let (request, node) = (group.request(&attempt), attempt.node);
+            let (request, node) = (group.group_request(&attempt), attempt.node);
             node.service().delete_group(request).await.map_err(|status| node.failure(&status))
         };
         group.rest(began).call(Effect::Writes, send).await.map(drop)
-    }
-}
-
-/// The calls of a group, which are compiled once for all types.
-#[derive(Clone)]
-struct GroupCalls {
-    calls: Calls,
-    /// When the last response with an index of the group arrived.
-    learned: Arc<Mutex<Option<Instant>>>,
-}
-
-impl GroupCalls {
-    async fn propose(&self, key: &[u8], command: Encoded) -> Result<Bytes> {
-        let began = Instant::now();
-        if lock(&self.learned).is_none_or(|at| at.elapsed() > MAX_INDEX_AGE) {
-            self.read_index().await?;
-        }
-        let reply = self.rest(began).propose(Bytes::copy_from_slice(key), command).await?;
-        self.note_index();
-        Ok(reply)
-    }
-
-    async fn query(&self, query: Vec<u8>) -> Result<Bytes> {
-        let response = self.calls.query(query.into(), Consistency::Linearizable).await?;
-        self.note_index();
-        Ok(response.answer)
-    }
-
-    async fn read_index(&self) -> Result<()> {
-        let send = |attempt: Attempt| async move {
-            let (request, node) = (self.request(&attempt), attempt.node);
-            node.service().read_index(request).await.map_err(|status| node.failure(&status))
-        };
-        self.calls.saw(self.calls.call(Effect::Reads, send).await?.into_inner().index);
-        self.note_index();
-        Ok(())
-    }
-
-    fn note_index(&self) {
-        *lock(&self.learned) = Some(Instant::now());
-    }
-
-    fn request(&self, attempt: &Attempt) -> wire::GroupRequest {
-        let (cluster_id, timeout_ms) = (attempt.node.cluster_id.clone(), attempt.timeout_ms);
-        wire::GroupRequest { group: self.calls.group(), cluster_id, timeout_ms }
-    }
-
-    /// The calls with what is left of a timeout that began then.
-    fn rest(&self, began: Instant) -> Calls {
-        self.calls.with_timeout(self.calls.timeout.saturating_sub(began.elapsed()))
     }
 }

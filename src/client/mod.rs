@@ -12,25 +12,31 @@ mod serve;
 
 use std::fmt;
 use std::marker::PhantomData;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::stream::{self, Stream};
+use futures::Stream;
 use prost::Message;
+use tokio::time::Instant;
 
 use crate::base::client_wire as wire;
+use crate::base::lock::lock;
 use crate::base::system;
 use crate::config::{LONGEST_TIMEOUT, Tls};
 use crate::error::{Error, Result};
-use crate::mailbox::Consistency;
-use crate::state::typed::remote::{self, Encoded};
-use crate::state::typed::{Change, Codec, MessagePack, Queryable, Replicated};
+use crate::mailbox::{Answer, Consistency};
+use crate::state::typed::calls::own_methods;
+use crate::state::typed::changes::{decoded, foreign};
+use crate::state::typed::remote::{self, Encoded, Replies};
+use crate::state::typed::{
+    Change, Codec, Locator, MessagePack, Queryable, Replicated, TypedHandle,
+};
 use crate::store::cursor::Cursor;
+use crate::store::feed::{ChangesError, batch};
 use crate::transport::grpc::outside::{self, Dialer};
 use crate::types::{Index, NodeId};
-pub use changes::ChangesError;
 use changes::Follower;
 use failure::Failure;
 use nodes::{Node, Nodes};
@@ -38,6 +44,10 @@ use retries::{Attempt, Effect};
 pub use serve::ServeOptions;
 
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
+/// A command for one of many groups first asks for the index of that group, unless the handle has
+/// learned one within this time. With an older one, the group may have forgotten keys since, and
+/// would refuse a retry (R39).
+const MAX_INDEX_AGE: Duration = Duration::from_secs(1);
 
 /// Calls a cluster from a program that is not a member. The nodes must call
 /// [`Handle::serve_clients`](crate::typed::Handle::serve_clients). See `docs/clients.md`.
@@ -128,7 +138,27 @@ impl<M: Replicated, C: Codec> Client<M, C> {
     /// # Cancel safety
     /// Dropping the future abandons the reply; the command may still be applied.
     pub async fn propose(&self, command: M::Command) -> Result<M::Reply> {
-        self.propose_once(random_key()?, command).await
+        Ok(self.propose_indexed(command).await?.0)
+    }
+
+    /// Like [`Client::propose`], and also returns an index at which a query sees the command.
+    ///
+    /// # Errors
+    /// As [`Client::propose`].
+    pub async fn propose_indexed(&self, command: M::Command) -> Result<(M::Reply, Index)> {
+        let command = remote::encode_command::<M, C>(command)?;
+        let answer = self.calls.propose(&random_key()?, command).await?;
+        Ok((remote::decode_reply::<M, C>(&answer.data)?, answer.index))
+    }
+
+    /// Replicates many commands in order, each exactly once and with an outcome of its own. Each
+    /// takes a round trip, and the timeout holds for all together. After an unknown outcome, the
+    /// rest fail with `Dropped`.
+    pub async fn propose_many(
+        &self,
+        commands: impl IntoIterator<Item = M::Command>,
+    ) -> Vec<Result<M::Reply>> {
+        remote::propose_many::<M, C, _>(commands, |all| self.calls.propose_many(all)).await
     }
 
     /// Like [`Client::propose`], with your own key of 1 to 1024 bytes, so that you can repeat the
@@ -144,8 +174,7 @@ impl<M: Replicated, C: Codec> Client<M, C> {
         command: M::Command,
     ) -> Result<M::Reply> {
         let command = remote::encode_command::<M, C>(command)?;
-        let reply = self.calls.propose(Bytes::copy_from_slice(key.as_ref()), command).await?;
-        remote::decode_reply::<M, C>(&reply)
+        remote::decode_reply::<M, C>(&self.calls.propose(key.as_ref(), command).await?.data)
     }
 
     /// The highest log index of a reply or an answer to this client or its clones. A query with
@@ -163,17 +192,7 @@ impl<M: Replicated, C: Codec> Client<M, C> {
         &self,
         after: P,
     ) -> impl Stream<Item = Result<Change<M>, ChangesError>> + Send + Unpin + use<M, C, P> {
-        let follower = Follower::new(self.calls.nodes.clone(), self.calls.timeout, after.into());
-        Box::pin(stream::unfold(Some(follower), |follower| async move {
-            let mut follower = follower?;
-            let record = follower.next().await;
-            let change = record.and_then(|record| {
-                let undecodable = |e| Error::Invalid(format!("a change cannot be decoded: {e}"));
-                Ok(Change::decode::<C>(record).map_err(undecodable)?)
-            });
-            let follower = change.is_ok().then_some(follower);
-            Some((change, follower))
-        }))
+        decoded::<M, C, _, _>(self.calls.records(after.into()), foreign)
     }
 }
 
@@ -198,7 +217,19 @@ impl<M: Queryable, C: Codec> Client<M, C> {
     ) -> Result<(M::Answer, Index)> {
         let query = remote::encode_value::<_, C>("query", query)?;
         let response = self.calls.query(query.into(), consistency).await?;
-        Ok((remote::decode_value::<_, C>("answer", &response.answer)?, response.index))
+        Ok((remote::decode_value::<_, C>("answer", &response.data)?, response.index))
+    }
+}
+
+impl<M: Queryable<Command: Send, Reply: Send>, C: Codec> TypedHandle for Client<M, C> {
+    own_methods!();
+}
+
+impl<M: Queryable<Command: Send, Reply: Send>, C: Codec> Locator for Client<M, C> {
+    type Handle = Self;
+
+    async fn open(&self, _: &str) -> Result<Self> {
+        Ok(self.clone())
     }
 }
 
@@ -211,6 +242,8 @@ struct Calls {
     group: Option<Arc<wire::Group>>,
     /// An index of that group, or of the only one.
     last_index: Arc<AtomicU64>,
+    /// When the last response with an index of that group arrived.
+    learned: Arc<Mutex<Option<Instant>>>,
 }
 
 impl Calls {
@@ -221,7 +254,8 @@ impl Calls {
         }
         let seeds: Result<_, _> = addrs.iter().map(|addr| outside::normalize(addr)).collect();
         let nodes = Arc::new(Nodes::new(seeds.map_err(invalid)?, Dialer::new(tls)?));
-        Ok(Self { nodes, timeout: DEFAULT_TIMEOUT, group: None, last_index: Arc::default() })
+        let (group, last_index, learned) = Default::default();
+        Ok(Self { nodes, timeout: DEFAULT_TIMEOUT, group, last_index, learned })
     }
 
     fn with_timeout(&self, timeout: Duration) -> Self {
@@ -232,7 +266,51 @@ impl Calls {
         self.group.as_deref().cloned()
     }
 
-    async fn propose(&self, key: Bytes, command: Encoded) -> Result<Bytes> {
+    /// The calls with what is left of a timeout that began then.
+    fn rest(&self, began: Instant) -> Self {
+        self.with_timeout(self.timeout.saturating_sub(began.elapsed()))
+    }
+
+    fn group_request(&self, attempt: &Attempt) -> wire::GroupRequest {
+        let (cluster_id, timeout_ms) = (attempt.node.cluster_id.clone(), attempt.timeout_ms);
+        wire::GroupRequest { group: self.group(), cluster_id, timeout_ms }
+    }
+
+    fn records(&self, after: Cursor) -> batch::Records {
+        batch::follow(Follower::new(self.nodes.clone(), self.timeout, self.group()), after)
+    }
+
+    async fn propose_many(&self, commands: Vec<Encoded>) -> Replies {
+        let (began, mut replies, mut in_doubt) = (Instant::now(), Vec::new(), false);
+        for command in commands {
+            let reply = match self.rest(began) {
+                // That command may still be applied, and must not follow a later one.
+                _ if in_doubt => Err(Error::Dropped),
+                rest if rest.timeout.is_zero() => Err(Error::Timeout),
+                rest => async { Ok(rest.propose(&random_key()?, command).await?.data) }.await,
+            };
+            in_doubt |= reply.as_ref().is_err_and(Error::outcome_unknown);
+            replies.push(reply);
+        }
+        replies
+    }
+
+    async fn propose(&self, key: &[u8], command: Encoded) -> Result<Answer> {
+        let (began, key) = (Instant::now(), Bytes::copy_from_slice(key));
+        if self.group.is_none()
+            || lock(&self.learned).is_some_and(|at| at.elapsed() <= MAX_INDEX_AGE)
+        {
+            return self.send_command(key, command).await;
+        }
+        let send = |attempt: Attempt| async move {
+            let (request, node) = (self.group_request(&attempt), attempt.node);
+            node.service().read_index(request).await.map_err(|status| node.failure(&status))
+        };
+        self.learn(self.call(Effect::Reads, send).await?.into_inner().index);
+        self.rest(began).send_command(key, command).await
+    }
+
+    async fn send_command(&self, key: Bytes, command: Encoded) -> Result<Answer> {
         let (required_version, command) = (command.program, Bytes::from(command.bytes));
         let send = |Attempt { node, timeout_ms, since }| {
             let request = wire::ProposeRequest {
@@ -251,11 +329,11 @@ impl Calls {
             }
         };
         let response = self.call(Effect::Writes, send).await?.into_inner();
-        self.saw(response.index);
-        Ok(response.reply)
+        self.learn(response.index);
+        Ok(Answer { data: response.reply.into(), index: response.index })
     }
 
-    async fn query(&self, query: Bytes, consistency: Consistency) -> Result<wire::QueryResponse> {
+    async fn query(&self, query: Bytes, consistency: Consistency) -> Result<Answer> {
         let at_least = match consistency {
             Consistency::Linearizable => None,
             Consistency::AtLeast(index) => Some(index),
@@ -270,8 +348,11 @@ impl Calls {
             }
         };
         let response = self.call(Effect::Reads, send).await?.into_inner();
-        self.saw(response.index);
-        Ok(response)
+        match consistency {
+            Consistency::Linearizable => self.learn(response.index),
+            Consistency::AtLeast(_) | Consistency::Stale => self.saw(response.index),
+        }
+        Ok(Answer { data: response.answer.into(), index: response.index })
     }
 
     async fn members(&self) -> Result<Vec<(NodeId, String)>> {
@@ -292,6 +373,14 @@ impl Calls {
             self.saw(*index);
         }
         Ok(result?)
+    }
+
+    /// Notes an index that was current a moment ago.
+    fn learn(&self, index: Index) {
+        self.saw(index);
+        if self.group.is_some() {
+            *lock(&self.learned) = Some(Instant::now());
+        }
     }
 
     fn saw(&self, index: Index) {

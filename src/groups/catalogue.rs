@@ -15,6 +15,8 @@ use crate::error::{Error, Result};
 use crate::mailbox::Mailbox;
 use crate::storage::log::shared::GroupId;
 use crate::store::Store;
+use crate::store::digest::DigestView;
+use crate::store::stream::Capture;
 use crate::types::Member;
 
 /// Precedes every command, so that the bytes of a program are never taken for one.
@@ -54,7 +56,7 @@ impl LocalCatalogue {
 
     /// Records the members of group 0 in the catalogue, unless it knows them.
     pub(super) async fn record_nodes(&self, root: &Mailbox) -> Result<()> {
-        let view = root.group.host.view();
+        let view = root.group.view();
         let known = self.read().membership();
         // While a directory is being replaced, both the old and the new one are members.
         let Some(m) = view.membership.as_ref().filter(|m| m.index > known && !m.is_joint()) else {
@@ -118,6 +120,10 @@ impl Store for CatalogueStore {
             *catalogue = restored;
         });
         Ok(())
+    }
+
+    async fn digest(&self) -> Result<Option<DigestView>> {
+        Ok(Some(Capture::from(self.snapshot().await?).into()))
     }
 
     fn replies_are_comparable(&self) -> bool {

@@ -11,15 +11,18 @@ use tokio::task::JoinSet;
 
 use crate::base::protocol::OLDEST;
 use crate::call::reply::clock;
-use crate::consensus::node::event::Applied;
+use crate::consensus::node::event::{Applied, Freshness};
 use crate::error::{Error, Result};
-use crate::mailbox::{Consistency, Mailbox};
+use crate::mailbox::Mailbox;
 use crate::runtime::driver::multi_raft_io::hosted::Service;
 use crate::runtime::driver::replica_handle::Check;
 #[cfg(feature = "client")]
 use crate::state::typed::remote;
 use crate::state::typed::remote::{decode_value, encode_value};
 use crate::state::typed::{Handle, Machine, MessagePack, Queries, Queryable};
+use crate::store::cursor::Cursor;
+use crate::store::feed::ChangesError;
+use crate::store::feed::batch::Batch;
 use crate::store::idempotency::snapshot_check;
 use crate::store::{SnapshotCheck, Store};
 use crate::types::Incarnation;
@@ -116,7 +119,7 @@ pub(super) trait Opener: Send + Sync {
     /// Encodes the command of a client for the log.
     #[cfg(feature = "client")]
     fn transcode(&self, command: &[u8]) -> Result<remote::Encoded> {
-        Ok(remote::Encoded { bytes: command.to_vec(), protocol: 0, program: 0 })
+        Ok(remote::Encoded::plain(command))
     }
 
     /// Why none of its Stores can work, although they may not have noticed.
@@ -206,13 +209,16 @@ struct Bytewise(Mailbox);
 
 #[async_trait]
 impl Service for Bytewise {
-    async fn query(&self, query: Vec<u8>) -> Result<Applied> {
-        let answer = self.0.query_with(query, Consistency::Linearizable).await?;
-        Ok(Applied { index: answer.index, data: answer.data })
+    async fn query(&self, query: Vec<u8>, freshness: Freshness) -> Result<Applied> {
+        self.0.read(Some(query), freshness).await
     }
 
-    async fn await_program(&self, program: u32, has_key: bool) -> Result<()> {
-        await_program(&self.0, program, has_key).await
+    async fn changes(&self, after: Cursor) -> Result<Batch, ChangesError> {
+        self.0.poll_changes(after).await
+    }
+
+    async fn await_program(&self, program: u32, has_key: bool, limit: Duration) -> Result<()> {
+        await_program(&self.0.with_timeout(limit), program, has_key).await
     }
 }
 
@@ -226,28 +232,33 @@ pub(super) struct InTypes<M> {
 
 #[async_trait]
 impl<M: Queryable> Service for InTypes<M> {
-    async fn query(&self, query: Vec<u8>) -> Result<Applied> {
-        let (index, handle) = (self.handle.mailbox().read_index().await?, self.handle.clone());
+    async fn changes(&self, after: Cursor) -> Result<Batch, ChangesError> {
+        self.handle.mailbox().poll_changes(after).await
+    }
+
+    async fn query(&self, query: Vec<u8>, freshness: Freshness) -> Result<Applied> {
+        let handle = self.handle.clone();
+        let least = handle.mailbox().read(None, freshness).await?.index;
         let (admission, limit) = (&handle.mailbox().group.admission, handle.mailbox().timeout());
         let _permit = admission.admit(query.len() as u64)?;
         let answer = async move {
             let query = decode_value::<M::Query, MessagePack>("query", &query)?;
-            encode_value::<_, MessagePack>("answer", M::answer_locally(&handle, query).await?.0)
+            let (answer, index) = handle.answer_from(least, query).await?;
+            Ok(Applied { index, data: encode_value::<_, MessagePack>("answer", answer)? })
         };
         // Dropping the set ends the task, so the queries of callers that are gone do not pile up.
         let mut task = JoinSet::new();
         task.spawn_on(answer, &self.runtime);
         let ended =
             clock::timeout(limit, task.join_next()).await.flatten().ok_or(Error::Timeout)?;
-        let data = ended.map_err(|end| match end.is_panic() {
+        ended.map_err(|end| match end.is_panic() {
             true => Error::Invalid(format!("the query has failed: {end}")),
             false => Error::ShuttingDown,
-        })??;
-        Ok(Applied { index, data })
+        })?
     }
 
-    async fn await_program(&self, program: u32, has_key: bool) -> Result<()> {
-        let mailbox = self.handle.mailbox();
+    async fn await_program(&self, program: u32, has_key: bool, limit: Duration) -> Result<()> {
+        let mailbox = &self.handle.mailbox().with_timeout(limit);
         if let Some(migration) = self.migration(mailbox.timeout()) {
             // After the gate, so that a command follows the migration that it needs. The first
             // migration has a key, so it also opens the gate for keys.

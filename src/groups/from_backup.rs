@@ -151,7 +151,7 @@ impl Untyped {
         loop {
             // Before the reads, so that one which hangs does not use up the time of a later voter.
             let now = began.elapsed();
-            let members = founder.group.host.view().membership.clone();
+            let members = founder.group.view().membership.clone();
             let mut voters = members.map(|m| m.conf_state.voters).unwrap_or_default();
             voters.retain(|id| !ready.contains(id));
             // A replica votes once it has stored the snapshot, which its Store may still refuse.

@@ -56,6 +56,7 @@ mod from_backup;
 mod group;
 mod kind;
 mod life;
+mod locator;
 pub(crate) mod names;
 mod operations;
 mod reconcile;
@@ -300,7 +301,8 @@ impl Groups {
         peers: Vec<String>,
     ) -> futures::future::BoxFuture<'static, Result<()>> {
         let Self { raft, shared, mut settings, databases, mistake } = self;
-        // Group 0 verifies the files of the log for all.
+        // Group 0 verifies the log for all. A sleeping replica has no ticks that could time a check
+        // of its snapshots, and each would have a rate of its own.
         settings.checks = lock(&shared.root.group.checks).scrub_every(None);
         let node = async move {
             if let Some(mistake) = mistake {

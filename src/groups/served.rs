@@ -6,14 +6,15 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::factory::Opener;
-use super::group::Target;
+use super::group::{Poller, Target};
 use super::{Group, Groups, Kind, Raw, invalid, names};
 use crate::base::lock::lock;
 use crate::call::reply::clock::Time;
 use crate::error::{Error, Result};
-use crate::mailbox::Answer;
+use crate::mailbox::{Answer, Consistency};
 use crate::state::typed::remote::Encoded;
 use crate::storage::log::shared::GroupId;
+use crate::store::cursor::Cursor;
 use crate::types::Index;
 
 /// A kind that clients may call, whatever the type of its state.
@@ -105,8 +106,16 @@ impl ServedGroup {
         self.0.propose(Some((key, since)), command).await
     }
 
-    /// Answers a query linearizably. Without one, it returns only the index of such a read.
-    pub(crate) async fn read(&self, query: Option<Bytes>) -> Result<Answer> {
-        self.0.read(query).await
+    /// Answers a query. Without one, it returns only the index of a linearizable read.
+    pub(crate) async fn read(
+        &self,
+        query: Option<Bytes>,
+        consistency: Consistency,
+    ) -> Result<Answer> {
+        self.0.read(query, consistency).await
+    }
+
+    pub(crate) fn changes(self, after: Cursor) -> Poller {
+        Poller::new(self.0, after)
     }
 }

@@ -61,7 +61,7 @@ pub(super) struct GroupsState {
     pub(super) root: Mailbox,
     pub(super) catalogue: Arc<LocalCatalogue>,
     /// The settings of each further group.
-    pub(super) config: Config,
+    pub(super) config: Arc<Config>,
     /// None until the node starts.
     pub(super) settings: OnceLock<Settings>,
     /// A random number for this run.
@@ -88,7 +88,7 @@ impl GroupsState {
     ) -> Self {
         let (data_dir, advertise_addr, peers, tls, bootstrap_expect) = Default::default();
         let of_node = Config { data_dir, advertise_addr, peers, tls, bootstrap_expect, ..config };
-        let config = Config { min_members: 0, ..of_node }.effective();
+        let config = Arc::new(Config { min_members: 0, ..of_node }.effective());
         let (settings, shard_counts, routes, drafts, arrivals) = Default::default();
         let ((conditions, tallies), transfers) =
             (Default::default(), Transfers::new(MAX_TRANSFERS));

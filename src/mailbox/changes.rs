@@ -10,6 +10,8 @@ use crate::call::retry::Retry;
 use crate::consensus::node::event::{Applied, Event, Freshness};
 use crate::error::Result;
 use crate::store::cursor::Cursor;
+#[cfg(feature = "groups")]
+use crate::store::feed::batch;
 use crate::store::feed::{Change, Missed, Record};
 use crate::types::Index;
 
@@ -37,7 +39,13 @@ impl Mailbox {
     /// Keeps the last 16 MiB of changes from now on, although nobody has subscribed yet. Call it
     /// before the node starts, so that a consumer can resume on this node, and misses nothing
     /// between its read and its subscription.
+    ///
+    /// On the Mailbox of a node with many groups it covers all of them, and they share the 16 MiB.
     pub fn keep_changes(&self) {
+        #[cfg(feature = "groups")]
+        if self.group.is_catalogue() {
+            self.group.feed.enable_groups();
+        }
         self.group.feed.enable();
     }
 
@@ -50,7 +58,9 @@ impl Mailbox {
         let after = after.index();
         // Start the read barrier now, not at the first poll. It detects an `after` that the cluster
         // has not reached, and by the first poll the log may have grown past `after`.
-        let barrier = (after > self.group.status.borrow().commit).then(|| self.post_barrier());
+        let commit = self.group.status.borrow().commit;
+        let is_reached = after <= commit || self.group.feed.has_reached(after);
+        let barrier = (!is_reached).then(|| self.post_barrier());
         let checked = async move {
             let unreached =
                 async { mailbox.reached(barrier?).await.filter(|index| *index < after) };
@@ -89,19 +99,58 @@ impl Mailbox {
         }))
     }
 
-    /// Whether this node surely has applied no change after the position. That a stream of
-    /// [`Mailbox::records`] is pending does not show it: the stream may be examining a gap.
-    #[cfg(feature = "client")]
-    pub(crate) async fn is_unchanged_since(&self, mut after: Cursor) -> bool {
-        loop {
+    /// Waits for the next changes, for an election timeout at most. It wakes no sleeping group.
+    ///
+    /// # Errors
+    /// `NoLeader` if there are none, and this replica may not learn of any.
+    #[cfg(feature = "groups")]
+    pub(crate) async fn poll_changes(
+        &self,
+        after: Cursor,
+    ) -> Result<batch::Batch, crate::store::feed::ChangesError> {
+        use crate::call::reply::clock;
+        use crate::error::Error;
+        use futures::FutureExt;
+
+        let (mut records, wait) = (self.records(after), self.group.config.election_timeout());
+        let Some(first) = clock::timeout(wait, records.next()).await else {
+            if !self.group.status.borrow().has_leader() {
+                return Err(Error::NoLeader.into());
+            }
+            let position = self.skip_idle_entries(after).await.to_string();
+            return Ok(batch::Batch { changes: Vec::new(), position });
+        };
+        let first = first.ok_or(Error::ShuttingDown)??;
+        let (mut position, mut bytes, mut changes) =
+            (first.position, first.size(), vec![first.into()]);
+        while let Some(Some(Ok(record))) = records.next().now_or_never() {
+            bytes += record.size();
+            if bytes > batch::BATCH_BYTES {
+                break;
+            }
+            position = record.position;
+            changes.push(record.into());
+        }
+        Ok(batch::Batch { changes, position: position.to_string() })
+    }
+
+    /// Moves a position over the entries without changes. A new member has none from before its
+    /// snapshot, and could not serve an older position. That a stream of [`Mailbox::records`] is
+    /// pending does not show that there are none: the stream may be examining a gap.
+    #[cfg(any(feature = "client", feature = "groups"))]
+    pub(crate) async fn skip_idle_entries(&self, position: Cursor) -> Cursor {
+        // Read before the feed, which then holds every change up to this index.
+        let (applied, mut after) = (self.group.status.borrow().applied, position);
+        while applied > position.index() {
             match self.group.feed.has_changes(after) {
-                Ok(has_changes) => return !has_changes,
+                Ok(false) => return applied.into(),
                 Err(Missed { through }) if self.is_empty_gap(after, through).await => {
                     after = through.into();
                 }
-                Err(_) => return false,
+                Ok(true) | Err(_) => break,
             }
         }
+        position
     }
 
     /// False also if the node does not answer: the subscriber then begins again, which is safe.
@@ -117,7 +166,7 @@ impl Mailbox {
     /// Waits for the read barrier, with retries, and returns its index. No index that the cluster
     /// returned to a caller before the barrier is higher. None if the node has stopped.
     async fn reached(&self, mut barrier: Result<Waiter<Applied>>) -> Option<Index> {
-        let mut retry = Retry::on_any_executor(self.group.host.config.heartbeat);
+        let mut retry = Retry::on_any_executor(self.group.config.heartbeat);
         loop {
             match async { barrier?.wait(self.timeout).await }.await {
                 Ok(applied) => return Some(applied.index),

@@ -6,6 +6,7 @@
 //! - a call always ends by its deadline;
 //! - dropping the future of a call abandons its answer, never the node.
 
+mod answer;
 mod changes;
 mod leading;
 pub(crate) mod listing;
@@ -37,42 +38,13 @@ use crate::runtime::driver::replica_handle::{KeyTracking, ReplicaHandle};
 use crate::runtime::driver::spans;
 use crate::runtime::host::Phase;
 use crate::status::alarm::Kind;
-use crate::status::{LeaderChange, Role, Status};
+use crate::status::{Audience, HealthReport, LeaderChange, Role, Status};
 use crate::types::{Index, NodeId};
+pub use answer::{Answer, Consistency};
 
 /// A call that is not on a hot path. A program compiles every `async fn` that it awaits, with all
 /// that this awaits in turn; a boxed future is compiled once, with the library.
 pub(crate) type Call<'a, T> = Pin<Box<dyn Future<Output = Result<T>> + Send + Sync + 'a>>;
-
-/// How fresh the answer of a query must be.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Consistency {
-    /// It sees every write that was acknowledged, by any node, before the call began. Costs one
-    /// round of heartbeats, shared by all reads of the moment. The default.
-    #[default]
-    Linearizable,
-    /// It sees at least this log index, such as that of one's own write. Waits until the local
-    /// Store has applied it, and contacts no other node.
-    AtLeast(Index),
-    /// Whatever the local Store holds. Contacts no other node, and waits for no index.
-    Stale,
-}
-
-/// An answer of the Store, and the log index that it belongs to.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Answer {
-    /// The bytes that the Store returned.
-    pub data: Vec<u8>,
-    /// Of a proposal: the index of its entry; many proposals can share one. Of a query: every
-    /// write up to this index is in the answer.
-    pub index: Index,
-}
-
-impl From<Applied> for Answer {
-    fn from(a: Applied) -> Self {
-        Self { data: a.data, index: a.index }
-    }
-}
 
 /// The handle of a node; cheap to clone, usable from any thread and on any executor: in a tokio
 /// runtime, with or without its timers, or outside of tokio.
@@ -97,7 +69,7 @@ pub struct Mailbox {
 
 impl Mailbox {
     pub(crate) fn new(group: Arc<ReplicaHandle>) -> Self {
-        let timeout = group.host.config.request_timeout;
+        let timeout = group.config.request_timeout;
         Self { group, timeout, share: None }
     }
 
@@ -187,7 +159,7 @@ impl Mailbox {
     pub(crate) fn program_for_keys(&self) -> u32 {
         let is_first = matches!(self.group.key_tracking, KeyTracking::Store)
             && !self.group.status.borrow().uses_keys;
-        if is_first { self.group.host.config.program_version } else { 0 }
+        if is_first { self.group.config.program_version } else { 0 }
     }
 
     /// [`Status::program_version`], without a call to the event loop.
@@ -260,12 +232,7 @@ impl Mailbox {
     /// # Errors
     /// As [`Mailbox::query`].
     pub async fn query_with(&self, query: Vec<u8>, consistency: Consistency) -> Result<Answer> {
-        let freshness = match consistency {
-            Consistency::Linearizable => Freshness::Linearizable,
-            Consistency::AtLeast(index) => Freshness::AtLeast(index),
-            Consistency::Stale => Freshness::Stale,
-        };
-        Ok(self.read(Some(query), freshness).await?.into())
+        Ok(self.read(Some(query), consistency.into()).await?.into())
     }
 
     /// Performs only the barrier of a linearizable read, without a query: once it returns, the
@@ -289,9 +256,13 @@ impl Mailbox {
         if self.group.status.borrow().role == Role::Starting {
             return Ok(self.group.status.borrow().clone());
         }
-        let mut status = self.ask(|reply| Event::Status { reply }).await?;
-        self.group.complete(&mut status);
-        Ok(status)
+        Ok(self.group.status_of(self.ask(|reply| Event::Status { reply }).await?))
+    }
+
+    /// The health of the cluster as far as this node knows, with the cause of each problem. It is
+    /// that of the newest status of [`Mailbox::watch`], so it also answers while the disk hangs.
+    pub fn health(&self) -> HealthReport {
+        self.group.health(Audience::Program)
     }
 
     /// Subscribes to the status of this node. The receiver always holds the newest one.
@@ -363,7 +334,7 @@ impl Mailbox {
     /// # Errors
     /// Currently none. An error that stopped the node is returned by `start`, `lead` or `join`.
     pub async fn shutdown(&self) -> Result<()> {
-        let host = self.group.host.whole.get().unwrap_or(&self.group.host);
+        let host = &self.group.host;
         let idle = host.phase() == Phase::Idle;
         host.enter(Phase::Stopping);
         if idle {
@@ -460,7 +431,7 @@ impl Mailbox {
 
     /// Replaces `Timeout` by a more specific error, if the status shows the cause.
     pub(crate) fn explain<T>(&self, result: Result<T>) -> Result<T> {
-        let Err(Error::Timeout) = result else { return result };
+        let Err(Error::Timeout) = result else { return self.located(result) };
         let status = self.group.status.borrow();
         let not_ready = |reason| Error::NotReady { reason };
         Err(match status.role {
@@ -474,7 +445,15 @@ impl Mailbox {
 
     pub(crate) async fn ask<T>(&self, event: impl FnOnce(Reply<T>) -> Event) -> Result<T> {
         let share = self.admit_to_share(0)?;
-        self.group.ask(self.timeout, |reply| event(reply.holding(share))).await
+        self.located(self.group.ask(self.timeout, |reply| event(reply.holding(share))).await)
+    }
+
+    /// Gives the leader in an error the address of its node.
+    fn located<T>(&self, mut result: Result<T>) -> Result<T> {
+        if let Err(Error::NotLeader { leader: Some(leader) }) = &mut result {
+            self.group.locate(leader.id, &mut leader.addr);
+        }
+        result
     }
 }
 

@@ -31,7 +31,7 @@ impl Mailbox {
         let request = pb::Request { order: RESET_TIME.into(), ..pb::Request::default() };
         match self.group.send(&leader, request, left).await? {
             Answer::Done(_) => Ok(()),
-            Answer::Refused(refused) => Err(outcomes::error(&refused, 0, 0)),
+            Answer::Refused(refused) => self.located(Err(outcomes::error(&refused, 0, 0))),
             _ => Err(Error::unknown("the leader sent an unexpected response")),
         }
     }

@@ -1,6 +1,6 @@
 //! Backups: reads and verifies them, and bootstraps a new cluster from one.
 //!
-//! A backup is a snapshot file outside of a data directory; `docs/snapshot-format.md` describes it.
+//! A backup is a snapshot file outside of a data directory; `docs/internals/snapshot-format.md` describes it.
 //!
 //! Invariants:
 //! - A file is verified before anything is written. A stream is verified before the snapshot gets
@@ -49,7 +49,12 @@ pub struct Backup {
 
 impl Backup {
     pub(crate) fn of(meta: &SnapshotMeta) -> Self {
-        let Membership { cluster_id: cluster, members, .. } = meta.membership.clone();
+        let Membership { cluster_id: cluster, mut members, next_raft_id, .. } =
+            meta.membership.clone();
+        // Only one of many groups has such ids. Its members have no addresses of their own.
+        if next_raft_id > u64::from(u32::MAX) {
+            members.iter_mut().for_each(|member| member.addr.clear());
+        }
         Self { cluster, position: meta.position, members, size: meta.size }
     }
 }

@@ -117,7 +117,7 @@ impl LogEntry {
         Self { index, term, kind, time, is_committed: index <= commit, commands }
     }
 
-    /// The entry as a JSON object on one line. `docs/recovery.md` lists its fields.
+    /// The entry as a JSON object on one line. `docs/internals/repair.md` lists its fields.
     pub fn to_json(&self) -> String {
         let Self { index, term, kind, is_committed, .. } = self;
         let time = self.millis().map_or_else(|| "null".to_owned(), |millis| millis.to_string());

@@ -8,6 +8,7 @@
 pub(crate) mod kept_state;
 mod late_log;
 mod opening;
+pub(crate) mod start;
 mod unstarted;
 
 use std::fmt;

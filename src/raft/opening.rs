@@ -7,7 +7,6 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use slog::warn;
 use tokio::net::lookup_host;
 use tokio::time::timeout;
 
@@ -151,12 +150,7 @@ pub(super) fn open(
     let mut opened = Opened::read(Storage { log, snapshots, dir: dir.clone() }, id)?;
     opened.lifetime = lifetime.cloned();
     opened.first = rejoin::first(&*vfs, &dir)?;
-    if let Some((damage, instead)) = opened.check(given.store_applied)? {
-        warn!(host.logger, "a snapshot is damaged or missing: the node starts from what is \
-            intact, loses nothing, and takes a new snapshot now. If this happens again, check the \
-            disk";
-            "damage" => %damage, "starts_from" => instead);
-    }
+    super::start::check(&mut opened, given.store_applied, host)?;
     let membership = opened.membership()?;
     if let Some((cluster, _)) = opened.identity.cluster.filter(|_| membership.is_none())
         && !given.others

@@ -11,10 +11,11 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use slog::{Logger, error, info, warn};
 
-use super::kept_state::{Start, initial_state, prepare};
+use super::kept_state::{Start, initial_state};
 use super::opening::{
     self, Given, canonical, listed, may_hold_data, open, own_addr, require_runtime,
 };
+use super::start;
 use crate::admin::remote::Remote;
 use crate::base::lock::lock;
 use crate::base::logger;
@@ -28,11 +29,10 @@ use crate::runtime::cluster::bootstrap::InitialState;
 use crate::runtime::cluster::context::Context;
 use crate::runtime::cluster::enter::{StartMode, enter};
 use crate::runtime::cluster::{discovery, join, leave, rejoin};
-use crate::runtime::driver::applier::notes::Notes;
+use crate::runtime::driver::applier::reentry;
 use crate::runtime::driver::applier::thread::lend;
-use crate::runtime::driver::applier::{Origin, reentry};
 use crate::runtime::driver::data_dir::{Opened, blocking};
-use crate::runtime::driver::replica_handle::{KeyTracking, ReplicaHandle};
+use crate::runtime::driver::replica_handle::ReplicaHandle;
 use crate::runtime::driver::requests::handler::PeerHandler;
 use crate::runtime::driver::{self, AbortOnDrop, Driver};
 use crate::runtime::host::{Host, Phase};
@@ -143,16 +143,11 @@ impl Unstarted {
         program: Program,
     ) -> Self {
         let Program { store, check, check_snapshot, logger, config } = program;
-        let mut group =
-            ReplicaHandle::new(Host::new(config.effective(), logger::harmless(logger)), check);
-        group.check_snapshot = check_snapshot;
-        let store = IdempotentStore::new(store, group.feed.clone());
-        group.key_tracking = KeyTracking::of(&store);
-        group.staging.store_takes_it = store.restores_at_any_index();
-        let group = Arc::new(group);
+        let host = Host::new(config.effective(), logger::harmless(logger));
+        let (group, store) = ReplicaHandle::new(host, check).with_store(store, check_snapshot);
         let mut handler = PeerHandler::new(group.clone());
         handler.orders = Some(Box::new(Remote::new(Mailbox::new(group.clone()), own_listener)));
-        let vfs = opening::file_layer(&group.host.config);
+        let vfs = opening::file_layer(&group.config);
         let driver = Driver::new(group, transport, handler);
         Self { store, driver, listen, is_known: false, log: None, vfs, asked: Mutex::default() }
     }
@@ -201,7 +196,7 @@ impl Unstarted {
         mode: StartMode,
     ) -> BoxFuture<'static, Result<()>> {
         Box::pin(async move {
-            let logger = self.driver.group.host.logger.clone();
+            let logger = self.driver.group.logger.clone();
             let ended = self.run_to_end(id, addr, mode).await;
             match &ended {
                 Ok(()) => info!(logger, "ended"; "node" => id),
@@ -218,7 +213,7 @@ impl Unstarted {
         let Self { store, driver, listen, is_known, log, vfs, asked } = self;
         let group = driver.group.clone();
         let _abort = AbortOnDrop(group.clone());
-        if group.host.phase() >= Phase::Stopping {
+        if group.phase() >= Phase::Stopping {
             return Ok(());
         }
         group.start();
@@ -229,8 +224,8 @@ impl Unstarted {
         group.metrics.get_or_init(|| driver::metrics::Metrics::register(id));
         let transport = driver.transport.clone();
         let mode = mode.map(|addr| canonical(&*transport, addr));
-        let addr = own_addr(&*transport, &group.host.config, (addr, listen), mode.given()).await?;
-        let peers = listed(&*transport, group.host.config.peers.clone());
+        let addr = own_addr(&*transport, &group.config, (addr, listen), mode.given()).await?;
+        let peers = listed(&*transport, group.config.peers.clone());
         let known = [lock(&asked).peers.clone(), peers].concat();
         let seeds = [mode.given(), &known].concat();
         let others = seeds.iter().any(|other| *other != addr);
@@ -240,19 +235,19 @@ impl Unstarted {
         let (opening, files, lifetime) = (group.host.clone(), vfs.clone(), driver.lifetime.clone());
         let opened = blocking(move || open(&opening, log, files, given, Some(&lifetime))).await?;
         group.status.send_modify(|s| s.id = id);
-        group.host.update_view(|view| {
+        group.update_view(|view| {
             view.addr.clone_from(&addr);
             view.is_known = is_known;
-            view.may_rejoin = group.host.config.rejoin;
+            view.may_rejoin = group.config.rejoin;
             view.seeds = if zoo::has(Bug::AskedForgotten) { mode.given().to_vec() } else { seeds };
         });
-        group.host.set_identity(opened.identity, opened.membership()?);
+        group.set_identity(opened.identity, opened.membership()?);
         let cx = Context { caller: driver.serve(&format!("raftline-{id}"))?, group: group.clone() };
         let entering = async {
             let may_bootstrap = opened.identity.cluster.is_none()
                 && matches!(&mode, StartMode::Start { given } if !given.is_empty());
             let (store, state) = state_to_compare(&driver, store, may_bootstrap).await?;
-            let opened = match group.host.config.rejoin {
+            let opened = match group.config.rejoin {
                 true => {
                     let reopen = opening::reopen(group.clone(), vfs.clone(), given);
                     rejoin::enter_again(&cx, opened, mode, known, state, reopen).await?
@@ -263,7 +258,7 @@ impl Unstarted {
         };
         let entered = tokio::select! {
             biased;
-            () = group.host.reached(Phase::Stopping) => Ok(None),
+            () = group.reached(Phase::Stopping) => Ok(None),
             entered = entering => entered.map(Some),
         };
         cx.caller.detach(leave::end_when_removed(group.clone()));
@@ -271,7 +266,7 @@ impl Unstarted {
             return driver.cancel().map(|()| entered.map(drop)).await;
         };
         let Identity { cluster, boot, .. } = start.boot.identity;
-        info!(group.host.logger, "starts"; "node" => id, "addr" => &addr,
+        info!(group.logger, "starts"; "node" => id, "addr" => &addr,
             "cluster" => cluster.map(|(c, _)| c.to_string()), "boot" => boot);
         tokio::join!(biased; driver.run(start), discovery::run(&group, &addr)).0
     }
@@ -288,7 +283,7 @@ async fn state_to_compare(
         return Ok((store, None));
     }
     let (inbox, lifetime) = (driver.group.inbox.clone(), driver.lifetime.clone());
-    let version = driver.group.host.config.program_version;
+    let version = driver.group.config.program_version;
     lend(store, lifetime, move |store| reentry::scope(inbox, initial_state(store, version)).boxed())
         .await
 }
@@ -298,26 +293,17 @@ async fn make_ready(
     driver: &Driver,
     opened: Opened,
     vfs: Arc<dyn Vfs>,
-    mut store: IdempotentStore<dyn Store>,
+    store: IdempotentStore<dyn Store>,
     store_applied: Option<Index>,
 ) -> Result<driver::Start> {
     let (directory, lifetime) = (opened.known_as(), driver.lifetime.clone());
-    let skip_apply = driver.group.host.config.skip_apply.clone();
-    let ready = move || {
-        let (boot, storage) = opened.into_boot(store_applied)?;
-        storage.snapshots.prepare()?;
-        let origin = Origin::read(&boot, Notes::new(vfs, storage.dir.clone()), &skip_apply)?;
-        // NB: `lifetime` comes last, so that if the start is cancelled, `storage` releases the
-        // directory lock before the node counts as stopped.
-        Ok((boot, storage, origin, lifetime))
-    };
-    let (boot, storage, origin, lifetime) = blocking(ready).await?;
-    store.skipped_keys = origin.notes.skipped_keys(&origin.found);
-    let start =
-        Start::new(&boot, (&storage.dir, &storage.snapshots), directory, &driver.group.host.logger);
-    let inbox = driver.group.inbox.clone();
-    let prepared =
-        lend(store, lifetime, |store| reentry::scope(inbox, prepare(store, start)).boxed());
-    let (store, prepared) = prepared.await?;
-    prepared.map(|()| driver::Start { store, boot, storage, origin })
+    let group = driver.group.clone();
+    // NB: `lifetime` comes last, so that if the start is cancelled, `storage` releases the
+    // directory lock before the node counts as stopped.
+    let read = move || Ok((start::read(opened, store_applied, vfs, &group)?, lifetime));
+    let ((boot, storage, origin), lifetime) = blocking(read).await?;
+    let kept =
+        Start::new(&boot, (&storage.dir, &storage.snapshots), directory, &driver.group.logger);
+    let store = start::prepare(&driver.group, store, &origin, Some(kept), lifetime).await?;
+    Ok(driver::Start { store, boot, storage, origin })
 }

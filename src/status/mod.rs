@@ -4,16 +4,20 @@ pub(crate) mod alarm;
 pub(crate) mod comparison;
 mod health;
 mod remedy;
+mod report;
 
 use std::fmt;
 
 use serde::Serialize;
 
 use crate::types::{Index, NodeId, Term};
-use alarm::{Alarm, Kind};
+use alarm::Alarm;
+pub use alarm::Kind as AlarmKind;
 pub use health::{Health, Level, Problem};
-pub(crate) use health::{NO_FIRST_SNAPSHOT, time as span};
+pub(crate) use health::{NO_FIRST_SNAPSHOT, lacks_quorum, time as span};
 pub(crate) use remedy::Audience;
+pub(crate) use report::Condition;
+pub use report::{Cause, Finding, HealthReport};
 
 /// The current role of this node (raft-rs `StateRole`, plus learner).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize)]
@@ -282,44 +286,25 @@ impl Status {
 
     /// The health of the cluster, as far as this node knows: which members are unreachable and
     /// since when, how many more failures it tolerates, and what to do. The leader knows the most.
+    /// [`Mailbox::health`](crate::Mailbox::health) also gives the cause of each problem as a value.
     pub fn health(&self) -> Health {
-        self.health_for(Audience::Program, &self.alarms())
+        // A program may have built or changed this value, so the text is the only source.
+        self.health_for(Audience::Program, &alarm::parse(&self.health)).into()
     }
 
-    /// Computes the health from the other fields and `alarms`. `audience` selects whether remedies
-    /// name API calls or `raftctl` commands.
-    pub(crate) fn health_for(&self, audience: Audience, alarms: &[Alarm]) -> Health {
+    /// Computes the health from the fields and `alarms`. `audience` selects whether remedies name
+    /// API calls or `raftctl` commands.
+    pub(crate) fn health_for(&self, audience: Audience, alarms: &[Alarm]) -> HealthReport {
         let instead = alarms.iter().map(|alarm| alarm.kind).find(|kind| kind.replaces_recovery());
         let mut health = health::evaluate(self, audience, instead);
-        alarm::add(if self.role == Role::Stopped { &[] } else { alarms }, audience, &mut health);
+        let alarms = if self.role == Role::Stopped { &[] } else { alarms };
+        alarm::add(alarms, audience, &mut health);
         health
     }
 
-    pub(crate) fn alarms(&self) -> Vec<Alarm> {
-        alarm::parse(&self.health)
-    }
-
-    /// Replaces the alarms, and updates the health text.
-    pub(crate) fn set_alarms(&mut self, alarms: &[Alarm]) {
-        self.health = self.health_for(Audience::Program, alarms).to_string();
-    }
-
-    /// While this node lacks a quorum, raises an alarm that [replaces](Kind::replaces_recovery) the
-    /// advice to recover from a data directory. Otherwise clears it.
-    pub(crate) fn replace_recovery(&mut self, kind: Kind, detail: &str) {
-        let (mut alarms, lacks_quorum) = (self.alarms(), health::lacks_quorum(self));
-        let was_raised = alarms.extract_if(.., |alarm| alarm.kind.replaces_recovery()).count() > 0;
-        if lacks_quorum {
-            alarms.push(Alarm { kind, node: self.id, detail: detail.to_owned() });
-        }
-        if lacks_quorum || was_raised {
-            self.set_alarms(&alarms);
-        }
-    }
-
-    /// Updates the health text. Must follow every change of another field.
-    pub(crate) fn update_health(&mut self) {
-        self.health = self.health().to_string();
+    /// Writes the health text. Must follow every change of another field.
+    pub(crate) fn describe(&mut self, alarms: &[Alarm]) {
+        self.health = Health::from(self.health_for(Audience::Program, alarms)).to_string();
     }
 }
 

@@ -6,8 +6,9 @@
 //! - Sending never blocks. A full queue drops messages and reports that to the handler.
 //! - The receiver verifies the sender's hello before it delivers the first message.
 //!
-//! [`grpc`] is the default, and [`memory`] is for tests. To write your own, see [`wire`] and
-//! `docs/transport.md`, and check it with `testing::transport_suite`.
+//! [`grpc`] is the default, and [`memory`] is for tests.
+//!
+#![doc = include_str!("protocol.md")]
 
 use std::fmt;
 use std::sync::Arc;

@@ -33,10 +33,9 @@ pub(crate) fn srv_name(seed: &str) -> Option<&str> {
         .filter(|name| name.contains(char::is_alphabetic) && !name.contains(':'))
 }
 
-/// Names a node with its address. A member of one of many groups has a placeholder without a port,
-/// which is left out.
+/// Names a node, with its address if that is known.
 pub(crate) fn node_name(id: super::NodeId, addr: &str) -> String {
-    if addr.contains(':') { format!("node {id} at {addr}") } else { format!("node {id}") }
+    if addr.is_empty() { format!("node {id}") } else { format!("node {id} at {addr}") }
 }
 
 #[cfg(test)]

@@ -136,7 +136,7 @@ async fn run_one(
     Ok(())
 }
 
-/// Whether the node's identity file records that it belongs to a cluster (docs/wal-format.md).
+/// Whether the node's identity file records that it belongs to a cluster (docs/internals/wal-format.md).
 fn belongs(cluster: &Cluster, id: u64) -> bool {
     let node = cluster.nodes.iter().find(|n| n.place.id == id);
     let bytes = node.and_then(|n| std::fs::read(n.place.data.join("identity")).ok());

@@ -121,7 +121,7 @@ impl Released {
     }
 
     /// The protocol version needed to read this node's log, according to its segment headers
-    /// (docs/wal-format.md).
+    /// (docs/internals/wal-format.md).
     fn needs(&self, id: u64) -> u32 {
         let files = fs::read_dir(&self.dirs[&id]).unwrap().map(|entry| entry.unwrap().path());
         let segments = files.filter(|path| path.extension().is_some_and(|end| end == "seg"));

@@ -17,7 +17,7 @@ from spelling import Spelling, Uncovered, angled, tagged
 # Traits of the compiler, which a program cannot name.
 UNSTABLE = {"Freeze", "StructuralPartialEq", "TrivialClone", "UnsafeUnpin"}
 # rustdoc lists the types of these files, although only a `#[doc(hidden)]` module exports them.
-HIDDEN = {"src/base/zoo.rs"}
+HIDDEN = {"src/base/zoo.rs", "src/admin/wire/commands.rs", "src/admin/wire/answers.rs"}
 # It also lists these items and their members, which are hidden or have no public path.
 UNNAMED = {"Internals", "Journal", "Kind", "ReplyDigests", "advance_wall_clock"}
 # Futures that were not Send, and traits that rustdoc lists wrongly: the release itself fails these checks.

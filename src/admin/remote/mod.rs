@@ -14,7 +14,7 @@ use bytes::Bytes;
 use slog::info;
 
 use super::overview::json;
-use super::wire::{Action, Command, NOT_UNDERSTOOD};
+use super::wire::{Action, Command, NOT_UNDERSTOOD, OnState};
 use crate::base::logger::ALWAYS;
 use crate::base::pb::{self, outcome, refused::Code, response};
 use crate::error::{Error, Result};
@@ -42,7 +42,7 @@ impl Remote {
     /// Creates the handler. `own_listener` means that the library accepts the connections, so that
     /// it knows whether they use TLS.
     pub(crate) fn new(mailbox: Mailbox, own_listener: bool) -> Self {
-        let config = &mailbox.group.host.config;
+        let config = &mailbox.group.config;
         let certified = own_listener && config.tls.as_ref().is_some_and(|tls| !tls.allow_plain);
         let may_act = certified || config.admin_without_tls;
         let (download, upload, resyncs) =
@@ -57,7 +57,7 @@ impl Remote {
         }
         if !command.only_shows() && !command.moves_chunk() {
             let shown = String::from_utf8_lossy(order.get(..LOGGED).unwrap_or(order));
-            info!(node.group.host.logger, #ALWAYS, "executing a raftctl command"; "order" => ?shown.trim_end());
+            info!(node.group.logger, #ALWAYS, "executing a raftctl command"; "order" => ?shown.trim_end());
         }
         let limit = |seconds: u32| Duration::from_secs(seconds.into());
         match command {
@@ -92,6 +92,11 @@ impl Remote {
                 let restore =
                     move |file| async move { mailbox.restore_stream(file, foreign).await };
                 return Ok(json(&self.upload.begin(node, |requests| upload(restore, requests))?));
+            }
+            Action::State(OnState::Compare) if node.group.is_catalogue() => {
+                let reason = "this raftctl would compare only the catalogue of the groups: name a \
+                    group with --group, or upgrade raftctl, which then compares all";
+                return Err(Error::Invalid(reason.to_owned()));
             }
             Action::State(command) => {
                 return state::execute(command, node.clone(), limit, node, &self.download).await;

@@ -43,7 +43,7 @@ impl Restore {
     /// # Errors
     /// `Membership` if a member has no data directory yet.
     pub(crate) fn new(group: Arc<ReplicaHandle>) -> Result<Self> {
-        let membership = group.host.view().membership.clone().ok_or(Error::NoLeader)?;
+        let membership = group.view().membership.clone().ok_or(Error::NoLeader)?;
         if let Some(Member { node_id, .. }) = membership.members.iter().find(|m| !m.has_joined()) {
             return Err(Error::Membership(format!(
                 "every member needs the backup, and node {node_id} has not joined: start it or \
@@ -65,7 +65,7 @@ impl Restore {
         body: Chunks,
         given_up: impl Fn() -> bool + Sync,
     ) -> Result<Index> {
-        info!(self.group.host.logger, "sending a backup to all members"; "bytes" => meta.size);
+        info!(self.group.logger, "sending a backup to all members"; "bytes" => meta.size);
         let mut finishes = false;
         let steps = async {
             self.ask_all(Step::Begin(meta.to_pb()), &given_up).await?;
@@ -93,7 +93,7 @@ impl Restore {
         match self.ask_leader(0, &|| false).await {
             Ok(_) | Err(Error::Membership(_)) => {}
             Err(error) => {
-                warn!(self.group.host.logger, "could not make the members delete the backup file: \
+                warn!(self.group.logger, "could not make the members delete the backup file: \
                     it stays until the next restore or membership change"; "reason" => %error)
             }
         }
@@ -116,7 +116,7 @@ impl Restore {
     /// Runs one step on every member. Steps are idempotent, so they are retried after a lost
     /// answer.
     async fn ask_all(&self, step: Step, given_up: GivenUp<'_>) -> Result<()> {
-        let (config, step) = (&self.group.host.config, &step);
+        let (config, step) = (&self.group.config, &step);
         let insist = |member| async move {
             let (timeout, mut retry) = (config.request_timeout, Retry::every(config.heartbeat));
             loop {
@@ -146,7 +146,7 @@ impl Restore {
     }
 
     async fn ask_leader(&self, number: u64, given_up: GivenUp<'_>) -> Result<Index> {
-        let config = &self.group.host.config;
+        let config = &self.group.config;
         let limit = config.request_timeout + config.election_timeout() * ELECTIONS;
         let mut retry = Retry::every(config.heartbeat).within(limit);
         loop {
@@ -167,7 +167,7 @@ impl Restore {
         let begins = matches!(step, Step::Begin(_));
         let (membership, number, to) = (self.membership.index, self.number, member.raft_id);
         let request = pb::Restore { membership, number, to, step: Some(step) };
-        let view = self.group.host.view();
+        let view = self.group.view();
         if view.cluster().is_some_and(|(_, me)| me == to) {
             return match member::serve(&self.group, request).await {
                 Err(Error::DiskFull { reserve, .. }) if begins => {
@@ -179,7 +179,7 @@ impl Restore {
         }
         let peer = view.reach(Leader { id: member.node_id, addr: member.addr.clone() });
         let request = pb::Request { restore: Some(Box::new(request)), ..pb::Request::default() };
-        match self.group.send(&peer, request, self.group.host.config.request_timeout).await? {
+        match self.group.send(&peer, request, self.group.config.request_timeout).await? {
             Answer::Done(done) => Ok(done.index),
             Answer::Refused(refused) if refused.code() == Code::Invalid => {
                 Err(Error::Invalid(refused.message))

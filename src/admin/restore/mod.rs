@@ -96,6 +96,11 @@ impl Mailbox {
         foreign: bool,
     ) -> Result<Index> {
         self.check_caller()?;
+        if self.group.is_further() {
+            let reason = "a group cannot be restored in place: delete it and call \
+                Kind::create_from, or create it under another name";
+            return Err(Error::Invalid(reason.to_owned()));
+        }
         let unreadable = |error| Error::Invalid(format!("the backup cannot be read: {error}"));
         let reader = on_thread("read", open).await?.map_err(unreadable)?;
         let meta = reader.meta().clone();
@@ -110,7 +115,7 @@ impl Mailbox {
             self.await_versions(V2.max(meta.membership.protocol), 0).await?;
             let caller = self.group.host.caller().ok_or(Error::ShuttingDown)?;
             let theirs = meta.membership.cluster_id;
-            let ours = self.group.host.view().cluster().ok_or(Error::NoLeader)?.0;
+            let ours = self.group.view().cluster().ok_or(Error::NoLeader)?.0;
             if theirs != ours && !foreign {
                 return Err(Error::Invalid(format!(
                     "the backup is of cluster {theirs}, and this is cluster {ours}: if both run \

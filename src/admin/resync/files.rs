@@ -37,7 +37,7 @@ pub(super) async fn on_disk<T: Send + 'static>(
     blocking(move || {
         // The node waits for this lock before it releases its data directory.
         let _running = group.staging.lock();
-        let dir = group.snapshots.get().filter(|_| group.host.phase() < Phase::Stopping);
+        let dir = group.snapshots.get().filter(|_| group.phase() < Phase::Stopping);
         Ok(work(dir.ok_or(Error::ShuttingDown)?)?)
     })
     .await
@@ -45,7 +45,7 @@ pub(super) async fn on_disk<T: Send + 'static>(
 
 /// Checks that `needed` bytes are free beside the reserve of the log.
 pub(super) async fn require_space(group: &Arc<ReplicaHandle>, needed: u64) -> Result<()> {
-    let needed = needed.saturating_add(group.host.config.disk_reserve);
+    let needed = needed.saturating_add(group.config.disk_reserve);
     match on_disk(group, |dir| Ok(dir.free_space())).await? {
         Some(free) if free < needed => Err(Error::NotReady {
             reason: format!("its disk has {free} bytes free, and needs {needed}: free some space"),

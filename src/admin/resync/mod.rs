@@ -50,8 +50,9 @@ impl Mailbox {
     /// used. Returns when the Store of `node` has restored it. It is safe to repeat.
     ///
     /// `node` first keeps its old state as a backup file in its data directory, which is never
-    /// deleted automatically. If it leads, it hands leadership over. It keeps voting and replicating
-    /// the log, but its reads wait until the new state is restored.
+    /// deleted automatically. In a group, the file goes when that replica is moved or deleted. If it
+    /// leads, it hands leadership over. It keeps voting and replicating the log, but its reads wait
+    /// until the new state is restored.
     ///
     /// The deadline limits only how long `node` may be unreachable. It does not run while snapshots
     /// are written, sent and restored.
@@ -129,7 +130,7 @@ async fn coordinate(
         response => response?,
     };
     while !response.is_done {
-        tokio::time::sleep(mailbox.group.host.config.heartbeat).await;
+        tokio::time::sleep(mailbox.group.config.heartbeat).await;
         response = match wire::ask(mailbox, node, number, Step::Poll(true)).await {
             Ok(response) => response,
             Err(error @ (Error::Invalid(_) | Error::NotReady { .. })) => return Err(error),
@@ -230,7 +231,7 @@ async fn serve_resync(mailbox: Mailbox, source: Option<NodeId>, mut polls: Polls
 /// # Errors
 /// `NotReady` at the deadline of `mailbox`.
 async fn await_applied(mailbox: &Mailbox, index: Index) -> Result<()> {
-    let mut retry = Retry::every(mailbox.group.host.config.heartbeat).within(mailbox.timeout());
+    let mut retry = Retry::every(mailbox.group.config.heartbeat).within(mailbox.timeout());
     loop {
         let Status { id, applied, .. } = mailbox.status().await?;
         if applied >= index {

@@ -23,7 +23,7 @@ pub(super) async fn serve(mailbox: Mailbox, open: Open, mut polls: Polls) {
         Some(Err(error)) => return polls.finish(Err(error)).await,
         Some(Ok(prepared)) => prepared,
     };
-    let pace = Pace::new(mailbox.group.host.config.snapshot_rate);
+    let pace = Pace::new(mailbox.group.config.snapshot_rate);
     let mut body = pace.limit(files::chunks(reader, pace.chunk(CHUNK))).fuse();
     // The last chunk is kept, because its response may get lost.
     let (mut end, mut last) = (0, Bytes::new());

@@ -67,7 +67,7 @@ async fn replace(
     named: Option<NodeId>,
     cancelled: oneshot::Receiver<()>,
 ) -> Result<Resynced> {
-    let (id, logger) = (mailbox.watch().borrow().id, mailbox.group.host.logger.clone());
+    let (id, logger) = (mailbox.watch().borrow().id, mailbox.group.logger.clone());
     let mailbox = Mailbox::new(mailbox.group);
     let mut target = Target { mailbox, id, named, backup: None, cancelled: cancelled.shared() };
     let (index, source) = match target.retry().await {
@@ -107,9 +107,9 @@ impl Target {
             if is_final || attempts == MAX_ATTEMPTS || self.is_cancelled() {
                 return Err(error);
             }
-            let host = &self.mailbox.group.host;
-            info!(host.logger, "a resync will be tried again"; "reason" => %error);
-            sleep(host.config.election_timeout()).await;
+            let group = &self.mailbox.group;
+            info!(group.logger, "a resync will be tried again"; "reason" => %error);
+            sleep(group.config.election_timeout()).await;
         }
     }
 
@@ -145,7 +145,7 @@ impl Target {
 
     async fn attempt(&mut self, attempts: usize) -> Result<(Index, NodeId)> {
         self.unless_cancelled(self.step_down(attempts)).await?;
-        if self.backup.is_none() && self.mailbox.group.host.config.durability == Durability::Fsync {
+        if self.backup.is_none() && self.mailbox.group.config.durability == Durability::Fsync {
             let copy = async { self.copy_state().await.map_err(no_backup) };
             let (mut file, number) = (self.unless_cancelled(copy).await?, random_number()? as u32);
             let kept = file.take(move |dir, writer| dir.keep_replaced_state(writer, number));
@@ -207,7 +207,7 @@ impl Target {
     /// Returns an index above `above` that the leader's log has reached.
     async fn advance(&self, above: Index) -> Result<Index> {
         let group = &self.mailbox.group;
-        let mut retry = Retry::every(group.host.config.heartbeat).within(self.mailbox.timeout());
+        let mut retry = Retry::every(group.config.heartbeat).within(self.mailbox.timeout());
         loop {
             let answer = match group.leader() {
                 None => Err(Error::NoLeader),
@@ -242,7 +242,7 @@ impl Target {
     async fn remove_backup(&mut self) {
         let (Some(path), group) = (self.backup.take(), &self.mailbox.group) else { return };
         if let Err(error) = files::on_disk(group, move |dir| dir.drop_replaced_state(&path)).await {
-            warn!(group.host.logger, "the backup of a failed resync could not be removed";
+            warn!(group.logger, "the backup of a failed resync could not be removed";
                 "error" => %error);
         }
     }
@@ -255,7 +255,7 @@ impl Target {
             let response = wire::ask(mailbox, source, ticket, open).await?;
             match response.header {
                 Some(header) => break (header, response.data),
-                None => sleep(group.host.config.heartbeat).await,
+                None => sleep(group.config.heartbeat).await,
             }
         };
         let not_ready = |reason| Error::NotReady { reason };
@@ -267,7 +267,7 @@ impl Target {
         let (index, size) = (meta.position.index, meta.size);
         let sessions = Box::new(sessions::recorded(record, index).map_err(not_ready)?);
         files::require_space(group, size.saturating_mul(2)).await?;
-        info!(group.host.logger, "receiving the snapshot of a resync"; "from" => source,
+        info!(group.logger, "receiving the snapshot of a resync"; "from" => source,
             "index" => index, "bytes" => size);
         let (mut file, mut offset) = (Partial::create(group, meta.clone()).await?, 0);
         loop {

@@ -136,6 +136,8 @@ commands! {
         Restore(group: Name) = "restore",
         /// Answers with the nodes whose replicas start again.
         Retry(skip: Vec<Index>, group: Name) = "retry",
+        /// An older raftctl would take the answer to `Action::State` for that of all groups.
+        CompareCatalogue = "compare-catalogue",
         /// The node must have a replica. Release 0.3.0 knows only `Compare` and `Snapshot`.
         State(command: OnState, group: Name) = "",
     }

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use raftline::admin_wire::{Action, Command, NodeStatus, OnGroups, OnState};
+use raftline::admin_wire::{Action, Command, NOT_UNDERSTOOD, NodeStatus, OnGroups, OnState};
 use raftline::pb::{self, outcome, refused::Code, response};
 use raftline::transport::grpc::{GrpcOptions, GrpcTransport};
 use raftline::transport::{Transport, TransportError};
@@ -234,8 +234,11 @@ impl Connection {
         &self,
         ask: OnGroups,
     ) -> Result<T, BoxError> {
-        use OnGroups::{Move, State};
-        let is_slow = matches!(ask, Move(..) | State(OnState::Compare | OnState::Resync(..), _));
+        use OnGroups::{CompareCatalogue, Move, State};
+        let is_slow = matches!(
+            ask,
+            Move(..) | CompareCatalogue | State(OnState::Compare | OnState::Resync(..), _)
+        );
         let seconds = self.timeout.unwrap_or(if is_slow { SLOW_TIMEOUT } else { TIMEOUT });
         self.ask(&Command::Groups(seconds, ask)).await
     }
@@ -253,6 +256,13 @@ impl Connection {
         // The node would wait for a leader until the long timeout has passed.
         if is_slow && self.fitness() == Fitness::NoLeader {
             return refuse("reaches no leader: see `raftctl status`");
+        }
+        if action == Action::State(OnState::Compare) && self.has_groups() {
+            match self.on_groups(OnGroups::CompareCatalogue).await {
+                // Release 0.3.0 has only the general command.
+                Err(error) if error.to_string().ends_with(NOT_UNDERSTOOD) => {}
+                answer => return answer,
+            }
         }
         let seconds = self.timeout.unwrap_or(if is_slow { SLOW_TIMEOUT } else { TIMEOUT });
         self.ask(&Command::Within(seconds, action)).await

@@ -78,7 +78,8 @@ async fn execute(
                 send(OnState::Resync(id, from), node, group).await?;
             let old = match backup.map(tables::text) {
                 Some(path) => format!(
-                    "is kept on its machine, in the backup {path}, until you delete that file"
+                    "is kept on its machine, in the backup {path}, until you delete that file{}",
+                    if group.is_some() { ", or the replica moves" } else { "" }
                 ),
                 None => "was not kept, because it has no data directory".to_owned(),
             };

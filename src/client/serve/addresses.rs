@@ -13,8 +13,9 @@ use crate::base::pb::{self, response::Kind as Answer};
 use crate::base::sort::Sort;
 use crate::base::tasks::join_all;
 use crate::client::wire;
+use crate::error::Leader;
+use crate::runtime::driver::replica_handle::ReplicaHandle;
 use crate::runtime::driver::requests::handler::CLIENT_ADDR;
-use crate::runtime::host::Host;
 use crate::transport::Peer;
 use crate::types::RaftId;
 
@@ -28,41 +29,41 @@ pub(super) struct Addresses(Mutex<BTreeMap<RaftId, String>>);
 
 impl Addresses {
     /// The members, by node id.
-    pub(super) fn members(&self, host: &Host) -> Vec<wire::Member> {
-        let Some(peers) = host.view().peers() else { return Vec::new() };
+    pub(super) fn members(&self, replica: &ReplicaHandle) -> Vec<wire::Member> {
+        let Some(peers) = replica.view().peers() else { return Vec::new() };
         let known = lock(&self.0);
         let others = peers.others.iter().map(|peer| wire::Member {
             id: peer.node_id,
             addr: known.get(&peer.raft_id).cloned().unwrap_or_default(),
         });
-        let own = wire::Member { id: peers.identity.node_id, addr: host.client_addr() };
+        let own = wire::Member { id: peers.identity.node_id, addr: replica.client_addr() };
         let mut all: Vec<_> = others.chain([own]).collect();
         all.order_by_key(|member| member.id);
         all
     }
 
-    pub(super) async fn follow(&self, host: &Host) -> Infallible {
+    pub(super) async fn follow(&self, replica: &ReplicaHandle) -> Infallible {
         let mut round = 0_u64;
         loop {
-            let peers = host.view().peers().map(|peers| peers.others).unwrap_or_default();
+            let peers = replica.view().peers().map(|peers| peers.others).unwrap_or_default();
             lock(&self.0).retain(|id, _| peers.iter().any(|peer| peer.raft_id == *id));
             let is_due = |peer: &&Peer| {
                 round.is_multiple_of(REFRESH_ROUNDS) || !lock(&self.0).contains_key(&peer.raft_id)
             };
             let asked: Vec<_> =
-                peers.iter().filter(is_due).map(|peer| self.ask(host, peer)).collect();
-            tokio::join!(join_all(asked), sleep(host.config.election_timeout()));
+                peers.iter().filter(is_due).map(|peer| self.ask(replica, peer)).collect();
+            tokio::join!(join_all(asked), sleep(replica.config.election_timeout()));
             round += 1;
         }
     }
 
     /// Keeps the last address if the peer does not answer.
-    async fn ask(&self, host: &Host, peer: &Peer) {
-        let Some((caller, (cluster, _))) = host.caller().zip(host.view().cluster()) else { return };
+    async fn ask(&self, replica: &ReplicaHandle, peer: &Peer) {
+        let to = Leader { id: peer.node_id, addr: peer.addr.clone() };
         let request = pb::Request { order: CLIENT_ADDR.into(), ..pb::Request::default() };
-        let timeout = host.config.election_timeout();
-        let addr = match caller.send(&peer.addr, Some(cluster), request, timeout).await {
-            Ok(Some(Answer::Info(info))) if info.node_id == peer.node_id => info.addr,
+        let timeout = replica.config.election_timeout();
+        let addr = match replica.send(&to, request, timeout).await {
+            Ok(Answer::Info(info)) if info.node_id == peer.node_id => info.addr,
             // It runs an earlier release, or has not joined yet.
             Ok(_) | Err(_) => return,
         };

@@ -7,20 +7,23 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
 use tokio::time::Instant;
+use tonic::codegen::BoxStream;
 
-use super::limits::Call;
+use super::limits::{Call, Limits};
 use super::service::{Kinds, State, transcode};
-use super::{ServeOptions, start};
+use super::{ServeOptions, start, watch};
 use crate::client::failure::Failure;
 use crate::client::wire::{self, find_group_request::Find};
 use crate::error::{Error, Result};
 use crate::groups::Groups;
 use crate::groups::served::{ServedGroup, ServedKind};
-use crate::mailbox::Answer;
+use crate::mailbox::{Answer, Consistency};
+use crate::store::cursor::Cursor;
 use crate::store::idempotency::horizon::KEY_FORGOTTEN;
 use crate::types::Index;
 
@@ -29,8 +32,8 @@ impl Groups {
     /// `host:port`, until the node shuts down. Returns the address that was bound. Call it once on
     /// every node, with the same kinds, after they are registered.
     ///
-    /// Every client can create, list and delete the groups of these kinds, propose every command and
-    /// ask every query. Other kinds are out of its reach. TLS and the limits are as for
+    /// Every client can create, list and delete the groups of these kinds, propose every command, ask
+    /// every query and watch the changes, which the node then keeps. Other kinds are out of its reach. TLS and the limits are as for
     /// [`Handle::serve_clients`](crate::typed::Handle::serve_clients). See `docs/clients.md`.
     ///
     /// # Errors
@@ -103,7 +106,7 @@ impl Kinds for Offered {
     }
 
     async fn read_index(&self, group: &wire::Group, deadline: Instant) -> Result<Index> {
-        Ok(self.group(group, deadline).await?.read(None).await?.index)
+        Ok(self.group(group, deadline).await?.read(None, Consistency::Linearizable).await?.index)
     }
 
     async fn propose(
@@ -138,7 +141,22 @@ impl Kinds for Offered {
         }
     }
 
-    async fn query(&self, group: &wire::Group, query: Bytes, deadline: Instant) -> Result<Answer> {
-        self.group(group, deadline).await?.read(Some(query)).await
+    async fn query(
+        &self,
+        group: &wire::Group,
+        (query, consistency): (Bytes, Consistency),
+        deadline: Instant,
+    ) -> Result<Answer> {
+        self.group(group, deadline).await?.read(Some(query), consistency).await
+    }
+
+    async fn watch(
+        &self,
+        group: &wire::Group,
+        after: Cursor,
+        limits: Arc<Limits>,
+        deadline: Instant,
+    ) -> Result<BoxStream<wire::WatchResponse>> {
+        watch::of_group(self.group(group, deadline).await?.changes(after), limits, after)
     }
 }

@@ -82,18 +82,18 @@ impl Limits {
     }
 
     fn max_calls(&self) -> usize {
-        self.options.max_calls.min(self.share(self.mailbox.group.host.config.max_pending_requests))
+        self.options.max_calls.min(self.share(self.mailbox.group.config.max_pending_requests))
     }
 
     fn max_request_bytes(&self) -> usize {
-        let share = self.share(self.mailbox.group.host.config.max_uncommitted_size);
+        let share = self.share(self.mailbox.group.config.max_uncommitted_size);
         self.options.max_request_bytes.min(share)
     }
 
     fn note(&self, limit: Limit, bound: usize) {
         self.metrics.refused(limit);
         let Some(suppressed) = lock(&self.throttle).admit() else { return };
-        warn!(self.mailbox.group.host.logger, "refusing clients at a limit of ServeOptions";
+        warn!(self.mailbox.group.logger, "refusing clients at a limit of ServeOptions";
             "limit" => limit.name(), "bound" => bound, "left_out_before" => suppressed);
     }
 

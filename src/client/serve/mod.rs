@@ -135,24 +135,22 @@ fn start(
     options: ServeOptions,
 ) -> Result<SocketAddr> {
     options.validate()?;
-    let host = mailbox.group.host.clone();
+    let replica = mailbox.group.clone();
     let advertised = options.advertise_addr.as_deref().map(outside::normalize).transpose();
     let advertised =
         advertised.map_err(|reason| Error::Config { field: "advertise_addr", reason })?;
-    let mut grpc = GrpcOptions::from(&host.config);
-    grpc.logger = host.logger.clone();
+    let mut grpc = GrpcOptions::from(&*replica.config);
+    grpc.logger = replica.logger.clone();
     (grpc.handshake_timeout, grpc.idle_timeout) = (options.handshake_timeout, options.idle_timeout);
     let (listener, bound) = bind(listen, &grpc)?;
     let name = listen.rsplit_once(':').filter(|_| !bound.ip().is_unspecified());
     let default = || format!("{}:{}", name.map_or("", |(name, _)| name), bound.port());
-    if host.client_port.set(advertised.unwrap_or_else(default)).is_err() {
+    if replica.client_port.set(advertised.unwrap_or_else(default)).is_err() {
         let reason = "this node serves clients already: call it once".to_owned();
         return Err(Error::Config { field: "serve_clients", reason });
     }
     // A watcher that fails over to this node needs the changes from before it arrived.
-    if matches!(state, State::One(_)) {
-        mailbox.keep_changes();
-    }
+    mailbox.keep_changes();
     let (failed, failure) = mpsc::channel();
     let work = move || {
         let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
@@ -164,8 +162,8 @@ fn start(
         // A node that has silently stopped serving its clients would look healthy.
         match catch_unwind(AssertUnwindSafe(serve)) {
             Ok(Ok(())) => {}
-            Ok(Err(error)) => host.fatal.report(internal(error)),
-            Err(panic) => host.fatal.report(internal(panic_text(&*panic))),
+            Ok(Err(error)) => replica.fatal.report(internal(error)),
+            Err(panic) => replica.fatal.report(internal(panic_text(&*panic))),
         }
         runtime.shutdown_background();
     };
@@ -197,12 +195,12 @@ async fn run(
     listener: Listener,
     options: ServeOptions,
 ) -> io::Result<()> {
-    let host = mailbox.group.host.clone();
+    let replica = mailbox.group.clone();
     let serving = async {
         let mut status = mailbox.watch();
         let id = status.wait_for(|status| status.id != 0).await.map_err(io::Error::other)?.id;
         let limits = Arc::new(Limits::new(options, mailbox.clone(), id));
-        info!(host.logger, "serving clients"; "addr" => host.client_addr(),
+        info!(replica.logger, "serving clients"; "addr" => replica.client_addr(),
             "max_connections" => limits.options.max_connections);
         let service = Service::new(mailbox.clone(), state, limits.clone());
         let addresses = service.addresses();
@@ -212,14 +210,14 @@ async fn run(
         let refused = || limits.refuse_connection();
         tokio::select! {
             biased;
-            never = addresses.follow(&host) => match never {},
+            never = addresses.follow(&replica) => match never {},
             never = limits.publish() => match never {},
             ended = listener.serve(server, limits.connections.clone(), refused) => ended,
         }
     };
     tokio::select! {
         biased;
-        () = host.reached(Phase::Stopping) => Ok(()),
+        () = replica.reached(Phase::Stopping) => Ok(()),
         ended = serving => ended,
     }
 }

@@ -27,11 +27,11 @@ use super::watch;
 use crate::client::failure::Failure;
 use crate::client::wire::find_group_request::Find;
 use crate::client::wire::{self, cluster_server::Cluster, watch_request::After};
-use crate::consensus::node::event::Freshness;
 use crate::error::{Error, Outcome, Result};
-use crate::mailbox::{Answer, Mailbox};
+use crate::mailbox::{Answer, Consistency, Mailbox};
 use crate::state::typed::remote::{self, Encoded};
 use crate::state::typed::{Codec, Handle, Queryable};
+use crate::store::cursor::Cursor;
 use crate::store::idempotency::horizon::KEY_FORGOTTEN;
 use crate::store::panic_text;
 use crate::types::Index;
@@ -90,8 +90,20 @@ pub(super) trait Kinds: Send + Sync {
         deadline: Instant,
     ) -> Result<Answer, Failure>;
 
-    /// Answers linearizably.
-    async fn query(&self, group: &wire::Group, query: Bytes, deadline: Instant) -> Result<Answer>;
+    async fn query(
+        &self,
+        group: &wire::Group,
+        query: (Bytes, Consistency),
+        deadline: Instant,
+    ) -> Result<Answer>;
+
+    async fn watch(
+        &self,
+        group: &wire::Group,
+        after: Cursor,
+        limits: Arc<Limits>,
+        deadline: Instant,
+    ) -> Result<BoxStream<wire::WatchResponse>>;
 }
 
 /// What the node runs.
@@ -103,8 +115,8 @@ pub(super) enum State {
 
 const ONE_GROUP: &str = "this cluster runs one group, and no kinds of groups: call it with the \
     Client of its state";
-const MANY_GROUPS: &str = "this cluster runs many groups, and serves only commands and \
-    linearizable queries that name one: use Client::<Groups> and open a group";
+const MANY_GROUPS: &str = "this cluster runs many groups, and serves only calls that name \
+    one: use Client::<Groups> and open a group";
 
 impl State {
     fn one(&self) -> Result<&dyn Typed> {
@@ -261,8 +273,14 @@ impl Served {
     ) -> Result<wire::QueryResponse, Failure> {
         self.cluster(&request.cluster_id)?;
         let deadline = self.deadline(request.timeout_ms);
-        if let (Some(group), None) = (&request.group, request.at_least) {
-            let answered = self.kinds_for(group, call)?.query(group, request.query, deadline);
+        let consistency = match request.at_least {
+            None => Consistency::Linearizable,
+            Some(0) => Consistency::Stale,
+            Some(index) => Consistency::AtLeast(index),
+        };
+        if let Some(group) = &request.group {
+            let query = (request.query, consistency);
+            let answered = self.kinds_for(group, call)?.query(group, query, deadline);
             let Answer { data, index } = answered.await?;
             self.limits.check_responses()?;
             return Ok(wire::QueryResponse {
@@ -271,17 +289,12 @@ impl Served {
             });
         }
         let typed = self.state.one()?;
-        if request.group.is_some() {
-            return Err(Error::Invalid(ONE_GROUP.to_owned()).into());
-        }
-        let least = match request.at_least {
-            Some(0) => self.until(deadline).read(None, Freshness::Stale).await?.index,
-            Some(index) => self.until(deadline).read(None, Freshness::AtLeast(index)).await?.index,
-            None => {
-                let index = self.read_index(deadline).await?;
-                self.migrate(deadline).await?;
-                index
-            }
+        let least = if consistency == Consistency::Linearizable {
+            let index = self.read_index(deadline).await?;
+            self.migrate(deadline).await?;
+            index
+        } else {
+            self.until(deadline).read(None, consistency.into()).await?.index
         };
         let turn = timeout_at(deadline, self.queries.acquire()).await;
         let _turn = turn.map_err(|_| Error::Timeout)?.map_err(|_| Error::ShuttingDown)?;
@@ -313,14 +326,20 @@ impl Served {
         self.cluster(cluster_id).map(|_| self.deadline(timeout_ms))
     }
 
-    fn watch(&self, request: wire::WatchRequest) -> Result<BoxStream<wire::WatchResponse>> {
+    async fn watch(&self, request: wire::WatchRequest) -> Result<BoxStream<wire::WatchResponse>> {
         self.cluster(&request.cluster_id)?;
-        self.state.one()?;
+        if request.group.is_none() {
+            self.state.one()?;
+        }
         let after = match request.after {
             Some(After::Index(index)) => index.into(),
             Some(After::Position(position)) => position.parse()?,
             None => return Err(Error::Invalid("a watch needs an index or a position".to_owned())),
         };
+        if let Some(group) = &request.group {
+            let (kinds, limits) = (self.state.many()?, self.limits.clone());
+            return kinds.watch(group, after, limits, self.deadline(0)).await;
+        }
         watch::start(self.mailbox.clone(), self.limits.clone(), self.barrier.clone(), after)
     }
 }
@@ -354,7 +373,7 @@ impl Cluster for Service {
     ) -> Result<Response<wire::DescribeResponse>, Status> {
         let Served { mailbox, limits, addresses, .. } = &*self.0;
         let cluster_id = self.0.cluster("").map_err(Failure::from)?;
-        let (host, status) = (&mailbox.group.host, &mailbox.group.status);
+        let (replica, status) = (&mailbox.group, &mailbox.group.status);
         let (leader_id, index) = {
             let status = status.borrow();
             (status.leader_id, status.applied)
@@ -362,10 +381,10 @@ impl Cluster for Service {
         Ok(Response::new(wire::DescribeResponse {
             cluster_id,
             leader_id,
-            members: addresses.members(host),
+            members: addresses.members(replica),
             index,
             max_message_size: limits.options.max_message_size as u64,
-            interval_ms: host.config.election_timeout().as_millis() as u64,
+            interval_ms: replica.config.election_timeout().as_millis() as u64,
         }))
     }
 
@@ -393,7 +412,7 @@ impl Cluster for Service {
         &self,
         request: Request<wire::WatchRequest>,
     ) -> Result<Response<Self::WatchStream>, Status> {
-        let stream = self.0.watch(request.into_inner());
+        let stream = self.0.watch(request.into_inner()).await;
         self.0.limits.metrics.ended(Method::Watch, stream.is_err());
         Ok(Response::new(stream.map_err(Failure::from)?))
     }

@@ -17,14 +17,13 @@ use tokio::time::{Instant, timeout_at};
 use super::barrier::Barrier;
 use super::limits::Limits;
 use crate::client::failure::Failure;
-use crate::client::wire::{self, change};
+use crate::client::wire;
 use crate::error::{Error, Result};
 use crate::mailbox::Mailbox;
 use crate::store::cursor::Cursor;
+use crate::store::feed::batch::BATCH_BYTES;
 use crate::store::feed::{Missed, Record};
 
-/// A response takes no further change once it has this many bytes.
-const BATCH_BYTES: usize = 64 << 10;
 /// An idle stream waits an election timeout for a read barrier, but at least this long.
 const MIN_BARRIER_TIMEOUT: Duration = Duration::from_millis(500);
 
@@ -72,14 +71,14 @@ impl Watcher {
             self.skip_idle_entries().await?;
         }
         self.limits.check_responses()?;
-        self.due = Instant::now() + self.mailbox.group.host.config.election_timeout();
+        self.due = Instant::now() + self.mailbox.group.config.election_timeout();
         let (mut changes, mut bytes) = (Vec::new(), 0);
         while bytes < BATCH_BYTES && self.end.is_none() {
             // Without `unconstrained`, tokio's budget would end the batch early.
             match next.take().or_else(|| unconstrained(self.records.next()).now_or_never()) {
                 Some(Some(Ok(record))) => {
                     self.position = record.position;
-                    let change = to_wire(record);
+                    let change = wire::Change::from(record);
                     bytes += prost::Message::encoded_len(&change);
                     changes.push(change);
                 }
@@ -94,32 +93,33 @@ impl Watcher {
         }
     }
 
-    /// Moves the position over entries without changes. A new member has none from before its
-    /// snapshot, and could not serve an older position. Fails if this node does not follow the
+    /// Moves the position over entries without changes. Fails if this node does not follow the
     /// cluster.
     async fn skip_idle_entries(&mut self) -> Result<()> {
-        let timeout = self.mailbox.group.host.config.election_timeout().max(MIN_BARRIER_TIMEOUT);
+        let timeout = self.mailbox.group.config.election_timeout().max(MIN_BARRIER_TIMEOUT);
         let mailbox = self.mailbox.with_timeout(timeout);
         self.barrier.check_current(&mailbox).await?;
-        // Read before the feed, which then holds every change up to this index.
-        let applied = mailbox.group.status.borrow().applied;
-        if applied > self.position.index() && mailbox.is_unchanged_since(self.position).await {
-            self.position = applied.into();
-        }
+        self.position = mailbox.skip_idle_entries(self.position).await;
         Ok(())
     }
 }
 
-fn to_wire(Record { change, is_wake, position }: Record) -> wire::Change {
-    wire::Change {
-        command: (!is_wake).then(|| change.command.into()),
-        result: Some(match change.answer {
-            Ok(reply) => change::Result::Reply(reply.into()),
-            Err(reason) => change::Result::Rejected(reason),
-        }),
-        key: change.key.map(Into::into),
-        token: change.context.token().to_string(),
-        time_ms: change.context.millis(),
-        position: position.to_string(),
-    }
+/// Streams the changes of one of many groups, which may have no replica on this node.
+#[cfg(feature = "groups")]
+pub(super) fn of_group(
+    source: impl crate::store::feed::batch::Source,
+    limits: Arc<Limits>,
+    after: Cursor,
+) -> Result<tonic::codegen::BoxStream<wire::WatchResponse>> {
+    use crate::store::feed::ChangesError;
+
+    let state = (source, after, limits.admit_watcher()?, limits);
+    Ok(Box::pin(stream::try_unfold(state, |(mut source, after, permit, limits)| async move {
+        let batch = source.poll(after).await.map_err(|error| match error {
+            ChangesError::Missed(missed) => Failure::Missed(missed),
+            ChangesError::Failed(error) => error.into(),
+        })?;
+        let after = limits.check_responses().and(batch.position.parse()).map_err(Failure::from)?;
+        Ok(Some((batch, (source, after, permit, limits))))
+    })))
 }

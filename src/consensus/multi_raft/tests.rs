@@ -52,7 +52,7 @@ impl Port for TestPort {
         assert!(!matches!(effect, Effect::Fatal(_)), "{effect:?}");
         seen.snapshots += usize::from(matches!(effect, Effect::Store(Job::Capture { .. })));
         if let Effect::Publish(status) = &effect {
-            let silent = status.members.iter().filter(|m| m.reachable == Some(false));
+            let silent = status.facts.members.iter().filter(|m| m.reachable == Some(false));
             seen.silent = silent.map(|m| m.id).collect();
         }
         let Effect::Store(Job::Apply(entries)) = effect else { return };

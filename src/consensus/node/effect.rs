@@ -6,7 +6,7 @@ use smallvec::SmallVec;
 use super::event::{Applied, Change, Changed, Proposal, Read};
 use crate::call::reply::Reply;
 use crate::error::Leader;
-use crate::status::Status;
+use crate::status::Condition;
 use crate::status::comparison::{Comparison, Replicas};
 use crate::storage::log::LogBatch;
 use crate::types::digest::RoundId;
@@ -43,7 +43,7 @@ pub(crate) enum Effect {
     /// The membership changed and its record is durable: connect to these members.
     SetPeers(Box<Membership>),
     /// The status changed.
-    Publish(Box<Status>),
+    Publish(Box<Condition>),
     /// What the node knows about the replicas has changed.
     PublishReplicas(Box<Replicas>),
     /// A comparison has ended. Its caller gets the result after the status that shows it.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::call::reply::Reply;
-use crate::status::Status;
+use crate::status::Condition;
 use crate::status::comparison::Comparison;
 use crate::storage::log::FreeSpace;
 use crate::types::digest::{ReplyDigest, RoundId};
@@ -109,7 +109,7 @@ pub(crate) enum Event {
     /// A result of the verification of files.
     Scrub(super::scrub_io::Report),
     /// Asks for the current status.
-    Status { reply: Reply<Status> },
+    Status { reply: Reply<Condition> },
     /// The node will stop: it takes no new requests.
     Stop,
 }

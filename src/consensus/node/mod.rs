@@ -181,7 +181,7 @@ impl Node {
             E::Resync(step) => self.on_resync(step),
             E::RaiseTerm { term } => core.raise_term(term),
             E::ResetTime { reply } => self.reset_time(reply),
-            E::Status { reply } => reply.send(Ok(self.status())),
+            E::Status { reply } => reply.send(Ok(self.condition())),
             E::Stop => self.on_stop(),
         }
         self.observe_role();

@@ -7,13 +7,15 @@ use super::effect::Effect;
 use super::{Node, versions};
 use crate::base::zoo::{self, Bug};
 use crate::status::comparison::Replicas;
-use crate::status::{Audience, Level, MemberStatus, Replication, Role, Status, VotingRole};
+use crate::status::{
+    Audience, Condition, Level, MemberStatus, Replication, Role, Status, VotingRole,
+};
 use crate::types::{Index, Member, MemberRole, Membership, RaftId};
 
 /// What this node has last reported about itself.
 #[derive(Debug, Default)]
 pub(super) struct Published {
-    status: Status,
+    condition: Condition,
     replicas: Replicas,
     /// Commit index, last index, applied index and rejected messages at the last tick.
     counters: (Index, Index, Index, u64),
@@ -53,8 +55,8 @@ impl Node {
             self.published.replicas.clone_from(&replicas);
             self.core.out.push(Effect::PublishReplicas(Box::new(replicas)));
         }
-        let mut status = self.status();
-        let last = &mut self.published.status;
+        let mut now = self.condition();
+        let (status, last) = (&mut now.facts, &self.published.condition.facts);
         if zoo::has(Bug::StaleHint) && last.leader_id != 0 {
             (status.leader_id, status.leader_addr) = (last.leader_id, last.leader_addr.clone());
         }
@@ -62,22 +64,24 @@ impl Node {
             status.role = last.role;
         }
         if self.core.hosting.is_hosted() {
-            self.core.out.push(Effect::Publish(Box::new(status)));
-        } else if status != *last {
-            *last = status.clone();
-            self.core.out.push(Effect::Publish(Box::new(status)));
+            self.core.out.push(Effect::Publish(Box::new(now)));
+        } else if now != self.published.condition {
+            self.published.condition.clone_from(&now);
+            self.core.out.push(Effect::Publish(Box::new(now)));
         }
     }
 
-    /// The current status.
-    pub(crate) fn status(&self) -> Status {
-        let mut status = self.facts();
+    pub(super) fn condition(&self) -> Condition {
         let alarms = [self.vitals.alarms(&self.core), self.comparer.alarms(&self.core)];
         let mut alarms = alarms.concat();
         alarms.extend(self.scrub.alarm(&self.core));
         alarms.extend(self.timers.alarm());
-        status.set_alarms(&alarms);
-        status
+        Condition { facts: self.facts(), alarms }
+    }
+
+    #[cfg(any(test, feature = "internal"))]
+    pub(crate) fn status(&self) -> Status {
+        self.condition().into_status()
     }
 
     /// The health level of the cluster, for this leader's heartbeats. Cached for one tick.

@@ -147,6 +147,9 @@ pub(crate) fn applied(outcome: pb::Outcome, size: u64, limit: u64) -> Result<App
         Some(Kind::Refused(r)) if r.code() == Code::Membership => {
             Err(Error::NotReady { reason: format!("{}: ask another node", r.message) })
         }
+        Some(Kind::Refused(r)) if r.code == i32::from(Code::Invalid) => {
+            Err(Error::Invalid(format!("the peer refused: {}", r.message)))
+        }
         Some(Kind::Refused(r)) => Err(error(&r, size, limit)),
         None => Err(Error::unknown("the leader's answer holds no outcome")),
     }

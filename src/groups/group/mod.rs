@@ -1,31 +1,34 @@
 //! The handle of one group. Each call goes to the replica on this node if one runs, and otherwise
 //! to the nodes that have one.
 
+mod changes;
 mod router;
+mod target;
 
 use std::any::Any;
 use std::fmt;
 use std::marker::PhantomData;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use bytes::Bytes;
+use futures::{Stream, TryStreamExt};
 
 use super::factory::InTypes;
-use super::names;
-use super::shared::GroupsState;
 use crate::config::LONGEST_TIMEOUT;
-use crate::error::{Error, Outcome, Result};
-use crate::mailbox::{Answer, Mailbox};
+use crate::error::{Error, Result};
+use crate::mailbox::{Answer, Consistency, Mailbox};
 use crate::runtime::driver::multi_raft_io::hosted::Hosted;
-use crate::runtime::driver::replica_handle::Check;
+use crate::state::typed::calls::own_methods;
+use crate::state::typed::changes::{decoded, foreign};
 use crate::state::typed::remote::{
-    Encoded, decode_reply, decode_value, encode_command, encode_value,
+    self, Encoded, decode_reply, decode_value, encode_command, encode_value,
 };
-use crate::state::typed::{Handle, MessagePack, Queryable};
-use crate::storage::log::shared::GroupId;
-use crate::types::{Index, RaftId};
+use crate::state::typed::{Change, Handle, MessagePack, Queryable, TypedHandle};
+use crate::store::cursor::Cursor;
+use crate::store::feed::{self, ChangesError, batch};
+use crate::types::Index;
+pub(crate) use changes::Poller;
+pub(super) use target::Target;
 
 /// The state of a [`Group`] whose commands, queries and replies are bytes.
 #[derive(Debug)]
@@ -74,8 +77,12 @@ impl<T> Group<T> {
         Self::new(Target { timeout: timeout.min(LONGEST_TIMEOUT), ..self.target.clone() })
     }
 
-    /// The Mailbox of the replica on this node, for its status, its changes, snapshots, backups,
-    /// comparisons and leadership. It refuses to change the members. Its `shutdown` stops the node.
+    fn records(&self, after: Cursor) -> batch::Records {
+        batch::follow(Poller::new(self.target.clone(), after), after)
+    }
+
+    /// The Mailbox of the replica on this node, for its status, snapshots, backups, comparisons,
+    /// resyncs and leadership. It refuses to change the members. Its `shutdown` stops the node.
     ///
     /// # Errors
     /// `NotHere` if no replica runs on this node; `NoSuchGroup`.
@@ -92,8 +99,26 @@ impl<M: Queryable> Group<M> {
     /// As [`Handle::propose`]; `NoSuchGroup`. On a node without a replica, a failover can end in
     /// `ReplyLost`, which [`Group::propose_once`] avoids.
     pub async fn propose(&self, command: M::Command) -> Result<M::Reply> {
+        Ok(self.propose_indexed(command).await?.0)
+    }
+
+    /// As [`Handle::propose_indexed`]. Each group has its own log indices.
+    ///
+    /// # Errors
+    /// As [`Group::propose`].
+    pub async fn propose_indexed(&self, command: M::Command) -> Result<(M::Reply, Index)> {
         let command = encode_command::<M, MessagePack>(command)?;
-        decode_reply::<M, MessagePack>(&self.target.propose(None, command).await?.data)
+        let answer = self.target.propose(None, command).await?;
+        Ok((decode_reply::<M, MessagePack>(&answer.data)?, answer.index))
+    }
+
+    /// Replicates many commands in order: see [`Handle::propose_many`].
+    pub async fn propose_many(
+        &self,
+        commands: impl IntoIterator<Item = M::Command>,
+    ) -> Vec<Result<M::Reply>> {
+        let send = |commands| self.target.propose_many(commands);
+        remote::propose_many::<M, MessagePack, _>(commands, send).await
     }
 
     /// As [`Group::propose`], with an idempotency key: see [`Handle::propose_once`]. Each group
@@ -116,21 +141,48 @@ impl<M: Queryable> Group<M> {
     /// # Errors
     /// As [`Handle::query`]; `NoSuchGroup`.
     pub async fn query(&self, query: M::Query) -> Result<M::Answer> {
-        if let Some(handle) = self.typed(self.target.serving())
-            && self.target.settle(handle.mailbox().read_index().await)?.is_some()
-        {
-            let answer = self.target.settle(M::answer_locally(&handle, query).await)?;
-            return Ok(answer.ok_or(Error::ShuttingDown)?.0);
-        }
-        let query = encode_value::<_, MessagePack>("query", query)?;
-        decode_value::<_, MessagePack>(
-            "answer",
-            &Box::pin(router::query(&self.target, Some(query.into()))).await?.data,
-        )
+        Ok(self.query_with(query, Consistency::Linearizable).await?.0)
     }
 
-    /// The handle of the replica on this node, for [`Handle::read`], [`Handle::peek`] and
-    /// [`Handle::changes`], which cannot be sent to another node. It ends with that replica: after a
+    /// As [`Handle::query_with`]. On a node without a replica, every consistency takes a request to
+    /// a node with one.
+    ///
+    /// # Errors
+    /// As [`Group::query`].
+    pub async fn query_with(
+        &self,
+        query: M::Query,
+        consistency: Consistency,
+    ) -> Result<(M::Answer, Index)> {
+        let (target, freshness) = (&self.target, consistency.into());
+        if let Some(handle) = self.typed(target.serving())
+            && let Some(least) = target.settle(handle.mailbox().read(None, freshness).await)?
+        {
+            let answer = target.settle(handle.answer_from(least.index, query).await)?;
+            return answer.ok_or(Error::ShuttingDown);
+        }
+        let query = encode_value::<_, MessagePack>("query", query)?;
+        let answer = Box::pin(router::query(target, Some(query.into()), freshness)).await?;
+        Ok((decode_value::<_, MessagePack>("answer", &answer.data)?, answer.index))
+    }
+
+    /// Returns what the group applies after a position, each change once and in order, on any node
+    /// and while replicas fail or move. `after` is the [`Change::position`] of the last change that
+    /// you have handled, or the index that [`Group::query_with`] has returned. The stream ends only
+    /// after an error, and keeps no group awake.
+    ///
+    /// The replicas keep changes from this call on. To resume at an earlier position, call
+    /// [`Mailbox::keep_changes`] on every node before its start.
+    #[doc(alias = "watch", alias = "subscribe")]
+    pub fn changes<P: Into<Cursor>>(
+        &self,
+        after: P,
+    ) -> impl Stream<Item = Result<Change<M>, ChangesError>> + Send + Unpin + use<M, P> {
+        decoded::<M, MessagePack, _, _>(self.records(after.into()), foreign)
+    }
+
+    /// The handle of the replica on this node, for [`Handle::read`] and [`Handle::peek`], whose
+    /// closures cannot be sent to another node. It ends with that replica: after a
     /// move or a delete its calls fail with `ShuttingDown`, and `peek` shows the last state. So do not keep it.
     ///
     /// # Errors
@@ -146,6 +198,10 @@ impl<M: Queryable> Group<M> {
     }
 }
 
+impl<M: Queryable<Command: Send, Reply: Send>> TypedHandle for Group<M> {
+    own_methods!();
+}
+
 impl Group<Raw> {
     /// Replicates a command, and returns the reply of `Store::apply`.
     ///
@@ -153,7 +209,24 @@ impl Group<Raw> {
     /// As [`Mailbox::propose`]; `NoSuchGroup`. On a node without a replica, a failover can end in
     /// `ReplyLost`, which `propose_once` avoids.
     pub async fn propose(&self, command: impl Into<Vec<u8>>) -> Result<Vec<u8>> {
-        Ok(self.target.propose(None, plain(command.into())).await?.data)
+        Ok(self.propose_indexed(command).await?.data)
+    }
+
+    /// As `propose`, and also returns the index of the log entry.
+    ///
+    /// # Errors
+    /// As `propose`.
+    pub async fn propose_indexed(&self, command: impl Into<Vec<u8>>) -> Result<Answer> {
+        self.target.propose(None, Encoded::plain(command)).await
+    }
+
+    /// Replicates many commands in order: see [`Mailbox::propose_many`].
+    pub async fn propose_many(
+        &self,
+        commands: impl IntoIterator<Item = impl Into<Vec<u8>>>,
+    ) -> Vec<Result<Vec<u8>>> {
+        let commands = commands.into_iter().map(Encoded::plain).collect();
+        self.target.propose_many(commands).await
     }
 
     /// As `propose`, with an idempotency key: see [`Mailbox::propose_once`].
@@ -165,7 +238,7 @@ impl Group<Raw> {
         key: impl AsRef<[u8]>,
         command: impl Into<Vec<u8>>,
     ) -> Result<Vec<u8>> {
-        Ok(self.target.propose(Some((key.as_ref(), 0)), plain(command.into())).await?.data)
+        Ok(self.target.propose(Some((key.as_ref(), 0)), Encoded::plain(command)).await?.data)
     }
 
     /// Returns the answer of `Store::query`, linearizably.
@@ -173,113 +246,34 @@ impl Group<Raw> {
     /// # Errors
     /// As [`Mailbox::query`]; `NoSuchGroup`.
     pub async fn query(&self, query: impl Into<Vec<u8>>) -> Result<Vec<u8>> {
-        let query = query.into();
-        if let Some(mailbox) = self.target.mailbox(self.target.serving())
-            && let Some(answer) = self.target.settle(mailbox.query(query.clone()).await)?
+        Ok(self.query_with(query, Consistency::Linearizable).await?.data)
+    }
+
+    /// Returns the answer of `Store::query` with this consistency, and its index.
+    ///
+    /// # Errors
+    /// As `query`.
+    pub async fn query_with(
+        &self,
+        query: impl Into<Vec<u8>>,
+        consistency: Consistency,
+    ) -> Result<Answer> {
+        let (target, query) = (&self.target, query.into());
+        if let Some(mailbox) = target.mailbox(target.serving())
+            && let Some(answer) =
+                target.settle(mailbox.query_with(query.clone(), consistency).await)?
         {
             return Ok(answer);
         }
-        Ok(Box::pin(router::query(&self.target, Some(query.into()))).await?.data)
-    }
-}
-
-fn plain(bytes: Vec<u8>) -> Encoded {
-    Encoded { bytes, protocol: 0, program: 0 }
-}
-
-/// A group without the type of its state, so that its code is built only once.
-#[derive(Clone)]
-pub(super) struct Target {
-    pub(super) shared: Arc<GroupsState>,
-    pub(super) id: GroupId,
-    pub(super) kind: Arc<str>,
-    pub(super) name: Arc<str>,
-    pub(super) check: Check,
-    pub(super) timeout: Duration,
-}
-
-impl Target {
-    /// The replica on this node, unless it still waits for its first snapshot.
-    fn hosted(&self) -> Option<Arc<Hosted>> {
-        let hosted = self.shared.hub.hosted(self.id)?;
-        hosted.group.host.view().membership.is_some().then_some(hosted)
+        Ok(Box::pin(router::query(target, Some(query.into()), consistency.into())).await?.into())
     }
 
-    /// That replica, unless a move may remove it before a call has its answer.
-    fn serving(&self) -> Option<Arc<Hosted>> {
-        self.hosted().filter(|hosted| !hosted.is_moving.load(Ordering::Relaxed))
-    }
-
-    fn mailbox(&self, hosted: Option<Arc<Hosted>>) -> Option<Mailbox> {
-        let mut mailbox = Mailbox::new(hosted?.group.clone());
-        mailbox.timeout = self.timeout;
-        Some(mailbox)
-    }
-
-    pub(super) fn no_such_group(&self) -> Error {
-        Error::NoSuchGroup { name: names::full(&self.kind, &self.name) }
-    }
-
-    fn not_here(&self) -> Error {
-        match self.shared.exists(self.id) {
-            true => Error::NotHere { name: names::full(&self.kind, &self.name) },
-            false => self.no_such_group(),
-        }
-    }
-
-    /// Takes the result of a call to the replica on this node. None if the call had no effect
-    /// because that replica has stopped, so that another one should be asked.
-    fn settle<T>(&self, result: Result<T>) -> Result<Option<T>> {
-        match result {
-            Err(e) if e.outcome() == Outcome::NotApplied && !self.shared.exists(self.id) => {
-                Err(self.no_such_group())
-            }
-            Err(Error::ShuttingDown) => Ok(None),
-            other => other.map(Some),
-        }
-    }
-
-    /// Answers a query in bytes linearizably. Without one, it returns only the index of such a read.
-    #[cfg(feature = "client")]
-    pub(super) async fn read(&self, query: Option<Bytes>) -> Result<Answer> {
-        if let Some(hosted) = self.serving() {
-            let read =
-                crate::call::reply::clock::timeout(self.timeout, hosted.read(query.clone())).await;
-            if let Some(answer) = self.settle(read.unwrap_or(Err(Error::Timeout)))? {
-                return Ok(answer.into());
-            }
-        }
-        router::query(self, query).await.map(Answer::from)
-    }
-
-    /// Whether the replica on that other node answers a read in time, so that its Store works.
-    pub(super) async fn is_served_by(&self, node: RaftId) -> bool {
-        router::probe(self, node).await
-    }
-
-    /// A key comes with the `since` of [`Mailbox::propose_since`].
-    pub(super) async fn propose(
+    /// The commands that the group applies above this index, on any node: see [`Mailbox::changes`].
+    /// The stream ends only after an error.
+    pub fn changes(
         &self,
-        key: Option<(&[u8], Index)>,
-        command: Encoded,
-    ) -> Result<Answer> {
-        let (data, program) = (Bytes::from(command.bytes), command.program);
-        if let Some(mut mailbox) = self.mailbox(self.serving()) {
-            let proposed = async {
-                mailbox.timeout = mailbox.await_versions(command.protocol, program).await?;
-                let hosted = self.shared.hub.hosted(self.id);
-                if let Some(migration) = hosted.and_then(|h| h.service.migration(mailbox.timeout)) {
-                    migration.await?;
-                }
-                match key {
-                    Some((key, since)) => mailbox.propose_since(key, since, data.clone()).await,
-                    None => mailbox.propose_indexed(data.clone()).await,
-                }
-            };
-            if let Some(reply) = self.settle(proposed.await)? {
-                return Ok(reply);
-            }
-        }
-        Box::pin(router::propose(self, key, data, program)).await.map(Answer::from)
+        after: Index,
+    ) -> impl Stream<Item = Result<feed::Change, ChangesError>> + Send + Unpin + use<> {
+        self.records(after.into()).map_ok(|record| record.change)
     }
 }

@@ -1,7 +1,8 @@
 //! Calls of a group on a node that runs no replica of it.
 //!
 //! A command goes to the last known leader, and follows its hints. It has a sequence number in a
-//! session of this node, so a retry is applied once at most (R23). A query goes to any replica.
+//! session of this node, so a retry is applied once at most (R23). Commands that must keep their order
+//! have none, and are not sent again after an unknown outcome. A query goes to any replica.
 
 use std::convert::Infallible;
 use std::future::pending;
@@ -11,18 +12,18 @@ use bytes::Bytes;
 
 use super::Target;
 use crate::base::lock::lock;
-use crate::base::pb::{self, refused::Code, response::Kind as Answer};
-use crate::call::reply::{clock, reply};
+use crate::base::pb::{self, response::Kind as Answer};
+use crate::call::reply::{Reply, Waiter, clock, reply};
 use crate::consensus::multi_raft::node_of;
 use crate::consensus::node::envelope;
-use crate::consensus::node::event::{Again, Applied, Proposal};
+use crate::consensus::node::event::{Again, Applied, Freshness, Proposal};
 use crate::consensus::replica::forward::{self, commands};
 use crate::consensus::replica::outcomes;
 use crate::error::{Error, Leader, Result, legacy};
 use crate::groups::route::Route;
-use crate::runtime::driver::multi_raft_io::calls::Call;
+use crate::runtime::driver::multi_raft_io::calls::{Call, Gate};
 use crate::runtime::host::Phase;
-use crate::transport::TransportError;
+use crate::state::typed::remote::Replies;
 use crate::transport::wire::Frame;
 use crate::types::sessions::{Sender, SessionId};
 use crate::types::{Index, NodeId, RaftId};
@@ -30,6 +31,9 @@ use crate::types::{Index, NodeId, RaftId};
 /// Added to the raft id of a node in group 0, it is the origin of that node's session. No replica
 /// has such an id.
 const OF_NODE: RaftId = 1 << 61;
+
+/// An upper bound for the bytes of a command besides its data, in a request and in the response.
+const COMMAND_OVERHEAD: u64 = 64;
 
 /// A sequence number, which is settled when this is dropped.
 struct Number<'a>(&'a Route, u64);
@@ -54,6 +58,14 @@ impl Route {
             state: Mutex::default(),
         };
         Ok(routes.entry(target.id).or_insert_with(|| Arc::new(new())).clone())
+    }
+
+    fn admit(&self, target: &Target, data: &[u8]) -> Result<(Reply<Applied>, Waiter<Applied>)> {
+        let (size, limit) = (data.len() as u64, target.shared.config.max_entry_size);
+        if size > limit {
+            return Err(Error::TooLarge { size, limit });
+        }
+        Ok(reply(Some(self.admission.admit(size)?)))
     }
 
     fn number(&self) -> Number<'_> {
@@ -124,63 +136,115 @@ async fn propose_numbered(
     keyed: bool,
     program: u32,
 ) -> Result<Applied> {
-    let (size, limit) = (data.len() as u64, target.shared.config.max_entry_size);
-    if size > limit {
-        return Err(Error::TooLarge { size, limit });
-    }
     let route = Route::of(target)?;
-    let (reply, waiter) = reply(Some(route.admission.admit(size)?));
-    let number = route.number();
-    let proposal = Proposal { data, keyed, reply, again: Again::Never };
-    let sending = async {
-        send(target, &number, proposal, program).await;
-        pending::<Infallible>().await
-    };
-    let result = tokio::select! {
-        biased;
-        never = sending => match never {},
-        result = waiter.wait(target.timeout) => result,
-    };
-    // That is how another node's refusal arrives: a failed migration, or a Store without keys.
-    let result =
-        result.map_err(|e| if let Error::Membership(why) = e { Error::Invalid(why) } else { e });
+    let (reply, waiter) = route.admit(target, &data)?;
+    let (number, proposal) = (route.number(), Proposal { data, keyed, reply, again: Again::Never });
+    let sending = send(target, &route, Some(number.1), vec![proposal], program);
+    let result = beside(sending, waiter.wait(target.timeout)).await;
     route.tally.metrics.proposal_ended(result.as_ref().err());
     result
 }
 
-/// Sends a proposal until its caller has an answer.
-async fn send(target: &Target, number: &Number<'_>, mut proposal: Proposal, program: u32) {
-    let (shared, &Number(route, number)) = (&target.shared, number);
-    let view = shared.hub.host.view();
+/// Proposes commands in order, as `Mailbox::propose_many` does, with few requests.
+pub(super) async fn propose_many(target: &Target, commands: &[Bytes], program: u32) -> Replies {
+    let (began, mut replies, mut in_doubt) = (clock::Time::now(), Vec::new(), false);
+    let left = || target.timeout.saturating_sub(began.elapsed());
+    while let Some(rest) = commands.get(replies.len()..).filter(|rest| !rest.is_empty()) {
+        let route = match Route::of(target) {
+            // A command of unknown outcome may still be applied, and must not follow a later one.
+            _ if in_doubt => Err(Error::Dropped),
+            _ if left().is_zero() => Err(Error::Timeout),
+            route => route,
+        };
+        let route = match route {
+            Ok(route) => route,
+            Err(error) => {
+                replies.push(Err(error));
+                continue;
+            }
+        };
+        let (mut proposals, mut waiters, mut bytes) = (Vec::new(), Vec::new(), 0);
+        for data in rest {
+            bytes += data.len() as u64 + COMMAND_OVERHEAD;
+            if bytes > target.shared.config.max_entry_size && !proposals.is_empty() {
+                break;
+            }
+            let checked = (target.check)(data).map_err(Error::into_invalid);
+            match checked.and_then(|()| route.admit(target, data)) {
+                Ok((reply, waiter)) => {
+                    let data = data.clone();
+                    proposals.push(Proposal { data, keyed: false, reply, again: Again::Never });
+                    waiters.push(Ok(waiter));
+                }
+                Err(Error::Overloaded { .. }) if !proposals.is_empty() => break,
+                Err(error) => waiters.push(Err(error)),
+            }
+        }
+        let waiting = async {
+            for waiter in waiters {
+                let result = async { waiter?.wait(left()).await }.await;
+                route.tally.metrics.proposal_ended(result.as_ref().err());
+                in_doubt |= result.as_ref().is_err_and(Error::outcome_unknown);
+                replies.push(result.map(|applied| applied.data));
+            }
+        };
+        let rest = Target { timeout: left(), ..target.clone() };
+        beside(send(&rest, &route, None, proposals, program), waiting).await;
+    }
+    replies
+}
+
+/// Runs `sending` until `waiting` has its result.
+async fn beside<T>(sending: impl Future<Output = ()>, waiting: impl Future<Output = T>) -> T {
+    tokio::select! {
+        biased;
+        never = async { sending.await; pending::<Infallible>().await } => match never {},
+        result = waiting => result,
+    }
+}
+
+/// Sends proposals until their callers have answers: one with its sequence number, or many in order.
+async fn send(
+    target: &Target,
+    route: &Route,
+    number: Option<u64>,
+    mut proposals: Vec<Proposal>,
+    program: u32,
+) {
+    let (shared, view) = (&target.shared, target.shared.hub.host.view());
     let Some((identity, (cluster, own))) = view.identity.zip(view.cluster()) else { return };
     let session = SessionId { origin: OF_NODE | own, start: identity.boot, token: shared.token };
-    let mut followed_hint = false;
-    loop {
-        let node = match route.choose(target) {
-            Ok(node) => node,
-            // Dropping it tells the caller that an earlier attempt may have been applied.
-            Err(_) if proposal.reply.is_in_doubt() => return,
-            Err(error) => return proposal.reply.send(Err(error)),
+    let (began, mut followed_hint) = (clock::Time::now(), false);
+    while !proposals.is_empty() {
+        let Ok(node) = route.choose(target) else {
+            return fail(proposals, || route.choose(target).err().unwrap_or(Error::Dropped));
         };
-        if let Some(node) = node.filter(|_| proposal.reply.begin()) {
-            let settled = lock(&route.state).open.first().copied().unwrap_or(number);
-            proposal.again = Again::Of(Arc::new(Sender { session, settled }), number);
+        if let Some(node) = node {
+            proposals.retain(|proposal| proposal.reply.begin());
+            let Some(first) = proposals.first_mut() else { return };
+            if let Some(number) = number {
+                let settled = lock(&route.state).open.first().copied().unwrap_or(number);
+                first.again = Again::Of(Arc::new(Sender { session, settled }), number);
+            }
             let request = pb::Request {
                 cluster_id: Bytes::copy_from_slice(&cluster.to_bytes()),
-                kind: Some(pb::request::Kind::Propose(commands::pack(std::slice::from_ref(
-                    &proposal,
-                )))),
+                kind: Some(pb::request::Kind::Propose(commands::pack(&proposals))),
                 ..pb::Request::default()
             };
-            let call = Call { number: u64::from(program) + 1, ..Call::of(Frame::Request(request)) };
+            // The reason for a closed gate must arrive before the deadline.
+            let patience = Some(target.timeout.saturating_sub(began.elapsed()) * 3 / 4);
+            let call = Call::Request(request, Some(Gate { program, patience }));
             let response = ask(target, node, call).await;
+            if let Err(Error::NotReady { reason }) = &response {
+                proposals.iter().for_each(|proposal| proposal.reply.retract());
+                return fail(proposals, || Error::NotReady { reason: reason.clone() });
+            }
             let hint = if let Ok(Answer::Refused(r)) = &response { r.leader_id } else { 0 };
-            let answer =
-                commands::answers(vec![proposal], response, shared.config.max_entry_size).pop();
-            let Some(again) = answer.and_then(|(p, answer)| outcomes::resolve(p, answer)) else {
+            proposals =
+                resolve(commands::answers(proposals, response, shared.config.max_entry_size));
+            if proposals.is_empty() {
                 return;
-            };
-            proposal = again;
+            }
             // Two nodes may name each other, so only every second hint is followed without a pause.
             followed_hint = route.move_on(target, node, hint) && !followed_hint;
             if followed_hint {
@@ -191,8 +255,37 @@ async fn send(target: &Target, number: &Number<'_>, mut proposal: Proposal, prog
     }
 }
 
-/// Answers a query linearizably. Without one, it returns only the index of such a read.
-pub(super) async fn query(target: &Target, query: Option<Bytes>) -> Result<Applied> {
+/// Ends proposals whose last attempt had no effect.
+fn fail(proposals: Vec<Proposal>, error: impl Fn() -> Error) {
+    // Dropping one tells its caller that an earlier attempt may have been applied.
+    let certain = proposals.into_iter().filter(|proposal| !proposal.reply.is_in_doubt());
+    certain.for_each(|proposal| proposal.reply.send(Err(error())));
+}
+
+/// Answers the callers whose outcome is final. Returns the proposals that can be sent again without
+/// overtaking another one, or being overtaken.
+fn resolve(answers: Vec<(Proposal, Result<Applied>)>) -> Vec<Proposal> {
+    let (mut again, mut in_doubt) = (Vec::<Proposal>::new(), false);
+    for (proposal, answer) in answers {
+        let is_unknown = answer.as_ref().is_err_and(Error::outcome_unknown);
+        match outcomes::resolve(proposal, answer) {
+            Some(proposal) if in_doubt => proposal.reply.send(Err(Error::Dropped)),
+            Some(proposal) => again.push(proposal),
+            None => {
+                again.drain(..).for_each(|earlier| earlier.reply.send(Err(Error::Dropped)));
+                in_doubt |= is_unknown;
+            }
+        }
+    }
+    again
+}
+
+/// Answers a query. Without one, it returns only the index of a linearizable read.
+pub(super) async fn query(
+    target: &Target,
+    query: Option<Bytes>,
+    freshness: Freshness,
+) -> Result<Applied> {
     let size = query.as_ref().map_or(0, Bytes::len) as u64;
     let limit = target.shared.config.max_entry_size;
     if size > limit {
@@ -203,7 +296,8 @@ pub(super) async fn query(target: &Target, query: Option<Bytes>) -> Result<Appli
     let attempts = async {
         loop {
             if let Some(node) = route.choose(target)? {
-                match ask(target, node, read(query.clone())).await.and_then(answer_of) {
+                let call = query.clone().map_or(Call::ReadIndex, |q| Call::Query(q, freshness));
+                match ask(target, node, call).await.and_then(answer_of) {
                     Err(error) if is_passing(&error) => route.move_on(target, node, 0),
                     result => return result,
                 };
@@ -218,12 +312,8 @@ pub(super) async fn query(target: &Target, query: Option<Bytes>) -> Result<Appli
 
 /// Whether the replica on this node answers a read before the deadline.
 pub(super) async fn probe(target: &Target, node: RaftId) -> bool {
-    let response = clock::timeout(target.timeout, ask(target, node, read(None))).await;
+    let response = clock::timeout(target.timeout, ask(target, node, Call::ReadIndex)).await;
     response.is_some_and(|response| response.and_then(answer_of).is_ok())
-}
-
-fn read(query: Option<Bytes>) -> Call {
-    Call { number: query.is_none().into(), ..Call::of(Frame::Chunk(query.unwrap_or_default())) }
 }
 
 /// Whether another replica may answer a query that has failed with this error.
@@ -237,27 +327,50 @@ fn answer_of(response: Answer) -> Result<Applied> {
         Answer::Refused(r) => pb::Outcome { index: 0, kind: Some(pb::outcome::Kind::Refused(r)) },
         Answer::Info(_) | Answer::Joined(_) | Answer::Done(_) => pb::Outcome::default(),
     };
-    match outcome.kind {
-        Some(pb::outcome::Kind::Refused(r)) if r.code() == Code::Invalid => {
-            Err(Error::Invalid(format!("another node has refused the query: {}", r.message)))
-        }
-        _ => outcomes::applied(outcome, 0, 0),
-    }
+    outcomes::applied(outcome, 0, 0)
 }
 
 async fn ask(target: &Target, node: RaftId, call: Call) -> Result<Answer> {
     let leader = Leader { id: 0, addr: String::new() };
-    let response =
-        target.shared.hub.call(node, target.id, call).await.and_then(|frame| match frame {
-            Frame::Response(response) => Ok(response),
-            _ => Err(TransportError::Lost {
-                addr: String::new(),
-                reason: "an unknown response".to_owned(),
-            }),
-        });
+    let response = match target.shared.hub.call(node, target.id, call).await {
+        Ok(Frame::Response(response)) => Ok(response),
+        Ok(Frame::Chunk(closed)) => {
+            return Err(Error::NotReady { reason: String::from_utf8_lossy(&closed).into_owned() });
+        }
+        Ok(_) => return Err(Error::unknown("an unknown response")),
+        Err(error) => Err(error),
+    };
     forward::response(&leader, response)
 }
 
 async fn pause(target: &Target) {
     clock::sleep(target.shared.config.heartbeat / 4).await;
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// For commands that get these answers: which are sent again, and which are dropped.
+    fn resolved(answers: Vec<Result<Applied>>) -> (Vec<u8>, Vec<u8>) {
+        let mut waiters = Vec::new();
+        let answers = (0..).zip(answers).map(|(place, answer)| {
+            let ((reply, waiter), data) = (reply(None), vec![place].into());
+            waiters.push(waiter);
+            (Proposal { data, keyed: false, reply, again: Again::Never }, answer)
+        });
+        let again = resolve(answers.collect());
+        let is_dropped = |w: &mut Waiter<_>| matches!(w.answer(), Some(Err(Error::Dropped)));
+        let dropped = (0..).zip(&mut waiters).filter_map(|(at, w)| is_dropped(w).then_some(at));
+        (again.iter().map(|proposal| proposal.data[0]).collect(), dropped.collect())
+    }
+
+    #[test]
+    fn a_command_is_sent_again_only_if_that_keeps_the_order() {
+        let (done, later) =
+            (|| Ok(Applied { index: 1, data: Vec::new() }), || Err(Error::NoLeader));
+        assert_eq!(resolved(vec![done(), later(), later()]), (vec![1, 2], vec![]));
+        assert_eq!(resolved(vec![later(), done(), later()]), (vec![2], vec![0]));
+        assert_eq!(resolved(vec![Err(Error::unknown("lost")), later()]), (vec![], vec![1]));
+    }
 }

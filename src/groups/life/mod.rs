@@ -125,7 +125,7 @@ struct Remains {
 
 impl Remains {
     fn of(running: Option<Running>) -> Self {
-        let members = running.as_ref().and_then(|r| r.group.host.view().membership.clone());
+        let members = running.as_ref().and_then(|r| r.group.view().membership.clone());
         let voters =
             members.filter(|m| !m.is_joint()).map_or_else(Vec::new, |m| m.conf_state.voters);
         let closed = running.map_or(MaybeDone::Done(()), |r| maybe_done(r.close().boxed()));

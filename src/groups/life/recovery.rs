@@ -21,7 +21,7 @@ pub(super) fn wanted(wanted: &Wanted) -> RaftId {
 }
 
 pub(super) fn is_due(replica: &ReplicaHandle, next_raft_id: RaftId) -> bool {
-    replica.host.view().membership.as_ref().is_some_and(|m| m.next_raft_id < next_raft_id)
+    replica.view().membership.as_ref().is_some_and(|m| m.next_raft_id < next_raft_id)
 }
 
 /// Writes the recovery unless it is done, and returns the state after it.

@@ -7,10 +7,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::FutureExt;
-use slog::warn;
 use tokio::time::timeout;
 
 use super::{Life, founder, recovery};
+use crate::admin::remote::Remote;
 use crate::base::lock::lock;
 use crate::base::logger;
 use crate::consensus::node::Boot;
@@ -18,15 +18,15 @@ use crate::consensus::replica::batch::panicked;
 use crate::error::{Error, Result, StorageError};
 use crate::groups::factory::Opened as OpenedStore;
 use crate::mailbox::Mailbox;
-use crate::raft::kept_state;
-use crate::runtime::driver::applier::notes::Notes;
+use crate::raft::{kept_state, start};
+use crate::runtime::driver::Start;
+use crate::runtime::driver::applier::Origin;
 use crate::runtime::driver::applier::thread::lend;
-use crate::runtime::driver::applier::{Origin, reentry};
 use crate::runtime::driver::data_dir::{Opened, Storage, blocking};
 use crate::runtime::driver::multi_raft_io::files::Files;
-use crate::runtime::driver::multi_raft_io::hosted::{Running, Start};
-use crate::runtime::driver::replica_handle::{KeyTracking, ReplicaHandle};
-use crate::runtime::host::Host;
+use crate::runtime::driver::multi_raft_io::hosted::{Placed, Running};
+use crate::runtime::driver::replica_handle::ReplicaHandle;
+use crate::runtime::host::Scope;
 use crate::storage::log::memory::MemoryLog;
 use crate::storage::log::shared::Loaded;
 use crate::storage::snapshot::dir::SnapshotDir;
@@ -62,50 +62,42 @@ async fn start_now(life: &Life, recovery: RaftId) -> Result<Running> {
     let (mut config, tally) = (shared.config.clone(), shared.tally(&life.about.kind));
     // A replica that has got its state after a skip never sees that entry.
     let is_ahead = |index: &Index| *index > loaded.recovered.compacted.index;
-    config.skip_apply = life.skip.iter().copied().filter(is_ahead).collect();
-    config.program_version = config.program_version.max(opener.program_version());
-    let host = Host::new(config, logger::for_group(&shared.hub.host.logger, life.name()));
-    host.whole.get_or_init(|| shared.hub.host.clone());
-    let mut group = ReplicaHandle::new(host, opener.check());
-    let mut store = IdempotentStore::new(store, group.feed.clone());
-    group.admission = shared.hub.admission.for_group();
-    (group.check_snapshot, group.key_tracking) = (check_snapshot, KeyTracking::of(&store));
+    if !life.skip.is_empty() || opener.program_version() > config.program_version {
+        let config = Arc::make_mut(&mut config);
+        config.skip_apply = life.skip.iter().copied().filter(is_ahead).collect();
+        config.program_version = config.program_version.max(opener.program_version());
+    }
+    let (host, admission) = (shared.hub.host.clone(), shared.hub.admission.for_group());
+    let scope = Scope::new(config, logger::for_group(&host.logger, life.name()));
+    let mut group = ReplicaHandle::of(id.group, scope, host, admission, opener.check());
+    group.feed = shared.root.group.feed.for_group();
+    let (group, store) = group.with_store(store, check_snapshot);
     *lock(&group.checks) = life.settings()?.checks;
     group.metrics.get_or_init(|| tally.metrics.clone());
-    let group = Arc::new(group);
 
     let node = shared.hub.host.view().identity.ok_or(Error::ShuttingDown)?;
     let cluster = node.cluster.map(|(cluster, _)| (cluster, id.raft_id));
     let identity = Identity { cluster, boot: (node.boot << START_BITS) + life.starts, ..node };
-    let (applied, of_replica, host) = (store.applied(), files.clone(), group.host.clone());
+    let (applied, of_replica, handle) = (store.applied(), files.clone(), group.clone());
     let (last, directory) = (loaded.recovered.last_position().index, life.replica().directory);
-    let read = move || read_state(&host, &of_replica, loaded, identity, applied);
+    let read = move || read_state(&handle, of_replica, loaded, identity, applied);
     let state = if files.has_directory() { blocking(read).await } else { read() };
-    let (boot, snapshots, origin) = match state {
+    let (boot, storage, origin) = match state {
         Err(error) if last > 0 && applied > Some(last) => {
             return Err(explain_ahead(store, directory, error).await);
         }
         state => state?,
     };
-    store.skipped_keys = origin.notes.skipped_keys(&origin.found);
-    if opener.may_keep_state() {
-        // The snapshot of the initial state has no record in the log, so it must be a real file.
-        let on_disk = SnapshotDir::peek(life.settings()?.vfs.clone(), files.path());
-        let start =
-            kept_state::Start::new(&boot, (files.path(), &on_disk), directory, &group.host.logger);
-        let inbox = group.inbox.clone();
-        let prepared;
-        (store, prepared) = lend(store, (), |store| {
-            reentry::scope(inbox, kept_state::prepare(store, start)).boxed()
-        })
-        .await?;
-        prepared?;
-    }
-    let (service, first) = (serve(Mailbox::new(group.clone())), life.about.first);
-    let (lane, counts) = (shared.hub.lane(&life.place.attached, id), tally.counts.clone());
-    let start =
-        Start { id, first, lane, group, service, store, boot, origin, files, snapshots, counts };
-    shared.hub.start(&life.place.attached, start)
+    // The snapshot of the initial state has no record in the log, so it must be a real file.
+    let on_disk = SnapshotDir::peek(life.settings()?.vfs.clone(), files.path());
+    let kept = || kept_state::Start::new(&boot, (files.path(), &on_disk), directory, &group.logger);
+    let store =
+        start::prepare(&group, store, &origin, opener.may_keep_state().then(kept), ()).await?;
+    let mailbox = Mailbox::new(group.clone());
+    let (service, orders) = (serve(mailbox.clone()), Box::new(Remote::new(mailbox, false)));
+    let (first, counts) = (life.about.first, tally.counts.clone());
+    let placed = Placed { id, first, group, service, orders, files, counts };
+    shared.hub.start(&life.place.attached, placed, Start { store, boot, storage, origin })
 }
 
 /// Reads the replica from the log, and looks for its directory.
@@ -134,30 +126,24 @@ async fn open_store(life: &Life, files: &Arc<Files>) -> Result<OpenedStore> {
     opened.map_err(|panic| Error::fatal(panicked("open", &*panic)))?
 }
 
-/// Checks the log against the snapshots and the Store, as the start of a node with one group does.
+/// Presents what the shared log holds as an opened directory, and reads that.
 fn read_state(
-    host: &Host,
-    files: &Arc<Files>,
+    scope: &Scope,
+    files: Arc<Files>,
     Loaded { recovered, file }: Loaded,
     identity: Identity,
     store_applied: Option<Index>,
-) -> Result<(Boot, SnapshotDir, Origin)> {
+) -> Result<(Boot, Storage, Origin)> {
     let dir = files.path().to_owned();
-    let snapshots = SnapshotDir::peek(files.clone(), &dir).with_reserve(host.config.disk_reserve);
+    let snapshots = SnapshotDir::peek(files.clone(), &dir).with_reserve(scope.config.disk_reserve);
     if let Some((record, file)) = recovered.snapshot.zip(file) {
         files.put(snapshots.path(record.position), file);
     }
     // The log has been read, and is written through the hub.
-    let storage = Storage { log: Box::new(MemoryLog::new()), snapshots, dir: dir.clone() };
+    let storage = Storage { log: Box::new(MemoryLog::new()), snapshots, dir };
     let mut opened = Opened::of(storage, recovered, identity);
-    if let Some((damage, instead)) = opened.check(store_applied)? {
-        warn!(host.logger, "a snapshot is damaged or missing: the replica starts from what is \
-            intact. Check the disk"; "damage" => %damage, "starts_from" => instead);
-    }
-    let (boot, Storage { snapshots, .. }) = opened.into_boot(store_applied)?;
-    snapshots.prepare()?;
-    let origin = Origin::read(&boot, Notes::new(files.clone(), dir), &host.config.skip_apply)?;
-    Ok((boot, snapshots, origin))
+    start::check(&mut opened, store_applied, scope)?;
+    start::read(opened, store_applied, files, scope)
 }
 
 /// The error of a Store that has applied more than the log holds. If the two belong together, the

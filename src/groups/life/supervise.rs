@@ -98,7 +98,7 @@ impl Life {
         let (&Placement { from, to, .. }, ReplicaId { group, raft_id }) = (placement, self.id);
         let outcome = || {
             // The view has a membership only once that is durable (R7).
-            let view = replica.host.view();
+            let view = replica.view();
             let members =
                 view.membership.as_ref().filter(|m| m.conf_state.voters.contains(&raft_id));
             placement.outcome(members?)
@@ -121,7 +121,7 @@ impl Life {
         let (GroupsState { catalogue, config, .. }, group) = (self.shared(), self.id.group);
         let lost = catalogue.read().group(group).map(|entry| entry.lost.clone());
         for id in lost.unwrap_or_default() {
-            while !replica.host.view().membership.as_ref().is_some_and(|m| m.was_removed(id)) {
+            while !replica.view().membership.as_ref().is_some_and(|m| m.was_removed(id)) {
                 sleep(config.election_timeout()).await;
             }
             self.insist(Command::Purged(Choice { group, replica: id }), |e| e.lost.contains(&id))

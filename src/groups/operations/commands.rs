@@ -92,6 +92,7 @@ pub(super) async fn execute(cluster: &Cluster, command: OnGroups) -> Result<Byte
         }
         C::Restore(group) => json(&begin_restore(cluster, &group)?),
         C::Retry(skip, group) => json(&cluster.retry(&group, &skip).await?),
+        C::CompareCatalogue => on_state(OnState::Compare, shared.root.clone()).await?,
         C::State(command, group) => {
             on_state(command, replica(cluster, cluster.entry(&group)?.id)?).await?
         }

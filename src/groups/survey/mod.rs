@@ -15,6 +15,7 @@ pub(super) use crate::base::internal::groups::{Question, Report, Row};
 use crate::base::lock::lock;
 use crate::base::tasks::join_all;
 use crate::call::reply::clock;
+use crate::consensus::node::event::Freshness;
 use crate::error::{Error, Result};
 use crate::runtime::driver::multi_raft_io::calls::Call;
 use crate::status::Level;
@@ -38,7 +39,7 @@ pub(super) async fn ask(shared: &GroupsState, question: &Question, limit: Durati
     let nodes: Vec<RaftId> = shared.catalogue.read().nodes().map(|node| node.raft_id).collect();
     let question = Bytes::from(question.encode_to_vec());
     let ask = async |node: RaftId| {
-        let call = shared.hub.call(node, 0, Call::of(Frame::Chunk(question.clone())));
+        let call = shared.hub.call(node, 0, Call::Query(question.clone(), Freshness::Linearizable));
         let Frame::Chunk(report) = clock::timeout(limit, call).await?.ok()? else { return None };
         Some((node, Report::decode(report).ok()?))
     };
@@ -98,7 +99,7 @@ fn row(shared: &GroupsState, group: GroupId, grace: Duration) -> Option<Row> {
     let (level, cause) = problem.unwrap_or((Level::Healthy, String::new()));
     let row = Row { has_failed, level: level as u32, cause, ..Row::default() };
     let Some(hosted) = hosted else { return Some(row) };
-    let conf = hosted.group.host.view().membership.as_ref().map(|m| m.conf_state.clone());
+    let conf = hosted.group.view().membership.as_ref().map(|m| m.conf_state.clone());
     let (conf, status) = (conf.unwrap_or_default(), hosted.group.status.borrow());
     Some(Row {
         replica: hosted.raft_id,

@@ -101,7 +101,7 @@ impl Mailbox {
     /// `Membership` when it is the last voter, or when a majority of the voters that are left is
     /// not reachable: the cluster would be lost.
     pub async fn remove(&self, node_id: NodeId) -> Result<()> {
-        if self.group.host.view().identity.is_some_and(|i| i.node_id == node_id) {
+        if self.group.view().identity.is_some_and(|i| i.node_id == node_id) {
             return self.leave().await;
         }
         self.vacated(node_id).await?.change(Change::Remove { node_id }).await
@@ -120,7 +120,7 @@ impl Mailbox {
     /// reachable.
     pub async fn replace(&self, old: NodeId, new: NodeId) -> Result<()> {
         // A replacement that will be refused must not move any replica.
-        let is_member = self.group.host.view().membership.iter().any(|m| m.by_node(new).is_some());
+        let is_member = self.group.view().membership.iter().any(|m| m.by_node(new).is_some());
         let rest = if is_member && old != new { self.vacated(old).await? } else { self.clone() };
         rest.change(Change::Replace { old, new }).await
     }
@@ -189,11 +189,16 @@ impl Mailbox {
     /// `Membership` when it is the last voter; otherwise the leader's error. The node then keeps
     /// running.
     pub async fn leave(&self) -> Result<()> {
+        if self.group.is_further() {
+            let reason = "the catalogue chooses the members of a group: call leave on the Mailbox \
+                of the node, or Cluster::move_replica";
+            return Err(Error::Membership(reason.to_owned()));
+        }
         // A node that is stopping cannot learn of its removal, so wait only one heartbeat interval.
-        let stopped = self.group.host.phase() >= Phase::Stopping;
-        let identity = self.group.host.view().identity;
+        let stopped = self.group.phase() >= Phase::Stopping;
+        let identity = self.group.view().identity;
         let most = match identity {
-            _ if stopped => self.group.host.config.heartbeat,
+            _ if stopped => self.group.config.heartbeat,
             Some(own) => self.vacated(own.node_id).await?.timeout,
             None => self.timeout,
         };
@@ -220,7 +225,7 @@ impl Mailbox {
     ) -> Result<()> {
         changes::check(&change)?;
         let mut call = ChangeCall::new(self.group.host.normalize_addr(change)?);
-        let pause = self.group.host.config.heartbeat.max(MIN_PAUSE);
+        let pause = self.group.config.heartbeat.max(MIN_PAUSE);
         let mut retry = Retry::on_any_executor(pause).within(self.timeout);
         let mut timeout = self.timeout;
         while let Some(change) = call.request().cloned() {
@@ -240,9 +245,9 @@ impl Mailbox {
     /// Polls whether a change is in effect, after its answer was lost. That happens, for example,
     /// if the change removes the leader.
     async fn poll_until_in_effect(&self, call: &ChangeCall, mut retry: Retry) -> bool {
-        while self.group.host.phase() < Phase::Stopping {
+        while self.group.phase() < Phase::Stopping {
             let is_current = self.with_timeout(retry.remaining()).read_index().await.is_ok();
-            let view = self.group.host.view();
+            let view = self.group.view();
             if is_current && view.membership.as_ref().is_some_and(|m| call.is_in_effect(m)) {
                 return true;
             }
@@ -252,7 +257,7 @@ impl Mailbox {
         }
         // A removed node keeps running until a quorum knows of its removal, so every membership
         // change that it has applied by then is in effect.
-        let view = self.group.host.view();
+        let view = self.group.view();
         view.membership.as_ref().zip(view.cluster()).is_some_and(|(m, (_, me))| {
             self.group.host.was_removed() && m.was_removed(me) && call.is_in_effect(m)
         })

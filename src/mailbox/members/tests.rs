@@ -68,7 +68,7 @@ enum Call {
 
 async fn outcome(call: Call, answers: &[Says]) -> Result<()> {
     let group = group(Config::default());
-    group.host.update_view(|view| view.membership = Some(members()));
+    group.update_view(|view| view.membership = Some(members()));
     let mailbox = Mailbox::new(group.clone()).with_timeout(Duration::from_secs(2));
     let leader = tokio::spawn(answer(group, answers.to_vec()));
     let told = match call {
@@ -103,7 +103,7 @@ async fn what_was_lost_sight_of_stays_unknown_whatever_is_answered_later() {
 #[tokio::test]
 async fn no_deadline_is_too_late() {
     let group = group(Config::default());
-    group.host.update_view(|view| view.membership = Some(members()));
+    group.update_view(|view| view.membership = Some(members()));
     let mailbox = Mailbox::new(group).with_timeout(Duration::MAX);
     assert!(mailbox.propose_many(["a"]).now_or_never().is_none());
     assert!(mailbox.query(Vec::new()).now_or_never().is_none());

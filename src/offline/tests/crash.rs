@@ -31,7 +31,7 @@ fn start(disk: &FaultyVfs, id: NodeId) -> (u64, Membership, crate::storage::log:
     node.poll(&mut effects);
     // The members after everything that is committed was applied.
     let told = effects.into_iter().filter_map(|e| match e {
-        Effect::Publish(status) => Some(status.members),
+        Effect::Publish(status) => Some(status.facts.members),
         _ => None,
     });
     let counted = told.last().unwrap().into_iter().map(|m| (m.id, m.voter));

@@ -82,12 +82,12 @@ fn misses(status: &Status) -> bool {
 /// Announces this node's address and searches for missing members, once per election timeout.
 /// Returns when the node stops.
 pub(crate) async fn run(group: &Arc<ReplicaHandle>, addr: &str) {
-    let period = group.host.config.election_timeout();
+    let period = group.config.election_timeout();
     let mut pace = interval_at(Instant::now() + period, period);
     pace.set_missed_tick_behavior(MissedTickBehavior::Skip);
     tokio::select! {
         biased;
-        () = group.host.reached(Phase::Stopping) => {}
+        () = group.reached(Phase::Stopping) => {}
         () = run_at(group, addr, pace) => {}
     }
 }
@@ -99,18 +99,18 @@ async fn run_at(group: &Arc<ReplicaHandle>, addr: &str, mut pace: Interval) {
     let mut last_error = None;
     loop {
         let begun = Instant::now();
-        let view = group.host.view();
+        let view = group.view();
         let due = search.is_due(&group.status.borrow());
         if !announced && moved(&view, addr).is_none() {
             let recorded = is_recorded(group, &view, addr).await;
-            announced = recorded && moved(&group.host.view(), addr).is_none();
+            announced = recorded && moved(&group.view(), addr).is_none();
         }
-        let moved = moved(&group.host.view(), addr).filter(|_| !announced);
+        let moved = moved(&group.view(), addr).filter(|_| !announced);
         if due || moved.is_some() {
             let answers = probe_addresses(group, &view, addr).await;
             if let Some(identity) = moved {
                 let result = announce(group, identity, addr, &answers).await;
-                let (logger, error) = (&group.host.logger, result.err().map(|e| e.to_string()));
+                let (logger, error) = (&group.logger, result.err().map(|e| e.to_string()));
                 match &error {
                     None => info!(logger, "announced a new address"; "addr" => addr),
                     Some(_) if error == last_error => {}
@@ -139,7 +139,7 @@ async fn is_recorded(group: &Arc<ReplicaHandle>, view: &View, addr: &str) -> boo
     else {
         return false;
     };
-    let answers = caller.infos(&[leader.addr], group.host.config.election_timeout()).await;
+    let answers = caller.infos(&[leader.addr], group.config.election_timeout()).await;
     let leads = |info: &&InfoAnswer| info.leader_id == info.node_id;
     let recorded =
         answers.iter().map(|(_, info)| info).find(leads).and_then(|info| info.membership.as_ref());
@@ -151,7 +151,7 @@ async fn is_recorded(group: &Arc<ReplicaHandle>, view: &View, addr: &str) -> boo
 async fn probe_addresses(group: &Arc<ReplicaHandle>, view: &View, addr: &str) -> Answers {
     let Some((cluster, me)) = view.cluster() else { return Vec::new() };
     let Some(caller) = group.host.caller() else { return Vec::new() };
-    let timeout = group.host.config.election_timeout() / 2;
+    let timeout = group.config.election_timeout() / 2;
     let known = known(view, addr);
     let mut answers = ask(&caller, cluster, &known, timeout).await;
     let named = named(&answers, |at| at != addr && !known.contains(at));
@@ -163,13 +163,13 @@ async fn probe_addresses(group: &Arc<ReplicaHandle>, view: &View, addr: &str) ->
     if !group.host.was_removed() && running().any(|(_, info)| removes(info, me)) {
         // The leader may not know this node's address, so no peer would report the removal in a
         // handshake.
-        info!(group.host.logger, "this node was removed from the cluster");
+        info!(group.logger, "this node was removed from the cluster");
         group.note_removal();
         group.host.departure.notify_one();
     }
     let there = running().map(|(at, info)| (info.raft_id, at.clone())).collect();
     let mut news = false;
-    group.host.update_view(|View { membership, addresses, generation, .. }| {
+    group.update_view(|View { membership, addresses, generation, .. }| {
         // Discard the answers if the view has changed meanwhile: a peer's handshake may have
         // reported a newer address.
         let same = *generation == view.generation;
@@ -181,8 +181,8 @@ async fn probe_addresses(group: &Arc<ReplicaHandle>, view: &View, addr: &str) ->
     });
     drop(boot_counters);
     if news {
-        info!(group.host.logger, "the discovered addresses of members have changed";
-            "places" => group.host.view().addresses.beside().collect::<Vec<_>>().join(" "));
+        info!(group.logger, "the discovered addresses of members have changed";
+            "places" => group.view().addresses.beside().collect::<Vec<_>>().join(" "));
         group.host.set_peers(&caller);
     }
     answers
@@ -253,7 +253,7 @@ async fn announce(
     answers: &Answers,
 ) -> Result<()> {
     let change = Change::Announce { node_id, incarnation, addr: addr.to_owned() };
-    let timeout = group.host.config.election_timeout();
+    let timeout = group.config.election_timeout();
     if group.leads() {
         group.ask(timeout, |reply| Event::Change { change, reply }).await?;
         return Ok(());
@@ -337,14 +337,14 @@ mod tests {
         let Member { node_id, incarnation, .. } = Member::numbered(1);
         let cluster = Some((ClusterId::from_u128(9), 1));
         let identity = Some(Identity { node_id, incarnation, cluster, boot: 1 });
-        group.host.update_view(|now| *now = View { identity, ..view() });
+        group.update_view(|now| *now = View { identity, ..view() });
         let status = Status { role: Role::Leader, leader_id: 1, ..Status::default() };
         group.status.send_replace(status);
         group
     }
 
     fn is_recorded_at(group: &ReplicaHandle, addr: &str) {
-        group.host.update_view(|view| {
+        group.update_view(|view| {
             addr.clone_into(&mut view.membership.as_mut().unwrap().members[0].addr);
         });
     }

@@ -40,17 +40,17 @@ pub(crate) fn leave(group: &Arc<ReplicaHandle>, timeout: Duration) -> BoxFuture<
             }
             return Err(e);
         }
-        let until = deadline.max(Instant::now() + group.host.config.election_timeout() * 4);
+        let until = deadline.max(Instant::now() + group.config.election_timeout() * 4);
         if timeout_at(until, linger(&group.host)).await.is_err() {
             return Err(Error::unknown(
                 "this node was removed, but no quorum of the voters knows that yet; it keeps \
                  running until one does",
             ));
         }
-        group.host.enter(Phase::Stopping);
+        group.enter(Phase::Stopping);
         // The node ends only after its Store has, so a call from the Store must not wait for it.
         if !reentry::is_store(&group.inbox) {
-            group.host.reached(Phase::Ended).await;
+            group.reached(Phase::Ended).await;
         }
         Ok(())
     })
@@ -62,16 +62,16 @@ pub(crate) async fn end_when_removed(group: Arc<ReplicaHandle>) {
     group.host.departure.notified().await;
     linger(&group.host).await;
     // A shutdown that began meanwhile is not reported as a failure.
-    if group.host.phase() < Phase::Stopping {
+    if group.phase() < Phase::Stopping {
         group.end_removed();
     }
 }
 
 async fn remove_self(group: &Arc<ReplicaHandle>, deadline: Instant) -> Result<()> {
     // A new leader may refuse the change until it has heard from all voters.
-    let warm_up = group.host.config.election_timeout() * 2;
+    let warm_up = group.config.election_timeout() * 2;
     let limit = deadline.saturating_duration_since(Instant::now());
-    let mut retry = Retry::every(group.host.config.heartbeat).within(limit);
+    let mut retry = Retry::every(group.config.heartbeat).within(limit);
     let mut last = Error::Timeout;
     let mut lost = None;
     while Instant::now() < deadline {
@@ -79,7 +79,7 @@ async fn remove_self(group: &Arc<ReplicaHandle>, deadline: Instant) -> Result<()
         if group.host.was_removed() {
             return Ok(());
         }
-        let view = group.host.view();
+        let view = group.view();
         let (Some(identity), Some(membership)) = (view.identity, view.membership.as_ref()) else {
             if retry.wait().await {
                 continue;
@@ -289,7 +289,7 @@ mod tests {
     fn member_of_two() -> Arc<ReplicaHandle> {
         let group = Arc::new(ReplicaHandle::for_tests(Config::default()));
         let cluster_id = ClusterId::from_u128(9);
-        group.host.update_view(|view| {
+        group.update_view(|view| {
             *view = View {
                 identity: Some(Identity {
                     node_id: 1,
@@ -365,7 +365,7 @@ mod tests {
     #[test]
     fn who_must_know_is_told_by_the_newest_membership() {
         let group = member_of_two();
-        let membership = group.host.view().membership.clone().unwrap();
+        let membership = group.view().membership.clone().unwrap();
         let none = BTreeSet::new();
         assert!(!Awareness::of(&membership, 1, &none).is_enough(true), "node 2 may need its vote");
         let told = BTreeSet::from([2]);
@@ -380,7 +380,7 @@ mod tests {
     #[test]
     fn both_halves_of_a_joint_configuration_must_know() {
         let group = member_of_two();
-        let mut joint = group.host.view().membership.clone().unwrap();
+        let mut joint = group.view().membership.clone().unwrap();
         let third = Member { node_id: 3, raft_id: 3, ..joint.members[1].clone() };
         let fourth = Member { node_id: 4, raft_id: 4, ..joint.members[1].clone() };
         joint.members.extend([third, fourth]);

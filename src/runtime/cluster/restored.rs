@@ -34,18 +34,18 @@ const WAITING: &str =
 /// term of the node's log.
 pub(super) async fn guard(cx: &Context, addrs: Vec<String>, term: Term) {
     let group = cx.group.clone();
-    if !numbering::is_raised(term) || addrs.is_empty() || !is_alone(&group.host.view()) {
+    if !numbering::is_raised(term) || addrs.is_empty() || !is_alone(&group.view()) {
         return;
     }
     let mut guard = Guard { cx: cx.clone(), addrs, rounds_left: 0 };
-    let period = group.host.config.election_timeout();
+    let period = group.config.election_timeout();
     while guard.round().await && !zoo::has(Bug::RecoveredServes) {
         group.set_waiting(WAITING);
         sleep(period).await;
     }
     tasks::spawn(async move {
-        while timeout(period, group.host.reached(Phase::Stopping)).await.is_err() {
-            if !is_alone(&group.host.view()) {
+        while timeout(period, group.reached(Phase::Stopping)).await.is_err() {
+            if !is_alone(&group.view()) {
                 return group.set_alarm(Kind::RestoredAlone, None);
             }
             guard.round().await;
@@ -75,12 +75,12 @@ impl Guard {
     /// set.
     async fn round(&mut self) -> bool {
         let Self { cx: Context { group, caller }, addrs, rounds_left } = self;
-        let Some((own, _)) = group.host.view().cluster() else { return false };
+        let Some((own, _)) = group.view().cluster() else { return false };
         let answers = caller.infos(addrs, INFO_TIMEOUT).await;
         let others = answers.iter().filter_map(|(addr, info)| {
             Some((addr, ClusterId::from_slice(&info.cluster_id).filter(|theirs| *theirs != own)?))
         });
-        match others.min_by_key(|(addr, _)| *addr).filter(|_| is_alone(&group.host.view())) {
+        match others.min_by_key(|(addr, _)| *addr).filter(|_| is_alone(&group.view())) {
             Some((addr, theirs)) => {
                 let served = match group.status.borrow().role {
                     Role::Starting => "",

@@ -24,6 +24,7 @@ pub(crate) mod metrics;
 #[cfg(feature = "groups")]
 pub(crate) mod multi_raft_io;
 pub(crate) mod pace;
+mod parts;
 pub(crate) mod reachability;
 pub(crate) mod replica_handle;
 pub(crate) mod requests;
@@ -49,24 +50,23 @@ use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at, timeout};
 use crate::base::lock::lock;
 use crate::call::reply::reply;
 use crate::consensus::node::event::Event;
-use crate::consensus::node::{Boot, Node};
 use crate::consensus::replica::input::Stop;
 use crate::error::{Error, Result};
 use crate::runtime::host::caller::Caller;
 use crate::runtime::host::{Host, Phase};
-use crate::store::idempotency::{IdempotentStore, OldestKey};
-use crate::store::{Store, digest};
+use crate::status::Audience;
+use crate::store::idempotency::OldestKey;
 use crate::transport::Transport;
-use applier::{Applier, Origin};
 use data_dir::Storage;
 use event_loop::{EventLoop, Ports};
 use host_thread::{HostThread, Launch};
 use log_writer::LogQueue;
-use replica_handle::{Lifetime, ReplicaHandle};
-use requests::forwarder::Forwarder;
+use parts::Parts;
+pub(crate) use parts::Start;
+use replica_handle::{Lifetime, ReplicaHandle, link};
 use requests::handler::PeerHandler;
 use resources::{Monitor, StoreDisk};
-use snapshot_transfer::Snapshotter;
+use snapshot_transfer::Turns;
 
 /// How long a component that hangs may delay the shutdown, beyond `Config::request_timeout`.
 const GRACE: Duration = Duration::from_secs(5);
@@ -82,14 +82,6 @@ impl Drop for AbortOnDrop {
     fn drop(&mut self) {
         self.0.abort();
     }
-}
-
-/// What a node is started from.
-pub(crate) struct Start {
-    pub(crate) store: IdempotentStore<dyn Store>,
-    pub(crate) boot: Boot,
-    pub(crate) storage: Storage,
-    pub(crate) origin: Origin,
 }
 
 /// The parts of a node that serve peers, also before the node starts.
@@ -167,14 +159,10 @@ impl Driver {
         #[cfg(feature = "groups")]
         let dir = start.storage.dir.clone();
         let Start { store, boot, storage: Storage { log, snapshots, .. }, origin } = start;
-        let (group, transport) = (self.group.clone(), self.transport.clone());
-        let mut config = group.host.config.clone();
-        config.skip_apply.extend(applier::notes::skipped(&origin.found));
-        let seed = config.seed.map_or_else(data_dir::random_number, Ok)?;
-        let (checks, program) =
-            (*lock(&group.checks), digest::program(config.program_version, &store));
-        let window = log.reads_back().then_some(WINDOW.max(config.snapshot_trailing_bytes));
-        let disk = StoreDisk::of(&store, &snapshots, config.disk_reserve);
+        let (group, transport) = (&self.group, self.transport.clone());
+        let window = log.reads_back().then_some(WINDOW.max(group.config.snapshot_trailing_bytes));
+        let node = parts::node(group, (boot, &store, &origin), window, |_| ())?;
+        let disk = StoreDisk::of(&store, &snapshots, group.config.disk_reserve);
         let monitor = Monitor::new(group.clone(), snapshots.clone(), disk.clone());
         let log = Arc::new(LogQueue::new(log, group.clone(), Some(monitor)));
         let log_thread = log_writer::spawn(log.clone())
@@ -182,28 +170,23 @@ impl Driver {
         // If the supervisor is dropped, nothing awaits the apply task. This channel lets the host
         // wait for it anyway.
         let (holds, store_gone) = mpsc::channel();
-        let apply = Applier::new(group.clone(), snapshots.clone(), disk);
-        let applying = apply.start(store, origin, holds.clone());
+        let link = link::direct(transport.clone());
+        let parts = Parts::new(group, (snapshots, disk), link, Turns::new(0, 0));
+        let applying = parts.apply.start(store, origin, holds.clone());
         let held = holds.clone();
         let applying = tokio::spawn(applying.map(move |store| drop((store, held))).boxed());
-        group.snapshots.get_or_init(|| snapshots.clone());
-        let snapshotter = Snapshotter::new(group.clone(), snapshots, transport.clone());
-        self.handler.snapshots.get_or_init(|| snapshotter.clone());
-        let forwarder = Forwarder { group: group.clone(), transport: transport.clone() };
-        let ports = Ports { transport, log: log.clone(), apply, forwarder, snapshotter };
+        self.handler.snapshots.get_or_init(|| parts.snapshotter.clone());
         #[cfg(feature = "groups")]
         let others = multi_raft_io::turn::Others::attach(
-            &group,
-            (&ports.transport, &log),
+            group,
+            (&transport, &log),
             dir,
             window.is_some(),
             &holds,
         );
+        let ports = Ports { transport, log: log.clone(), parts };
         let main = Box::pin(async move {
-            let node = Node::new(&config, boot, seed, &group.host.logger)?
-                .with_window(window)
-                .with_checks(checks, program);
-            let event_loop = EventLoop::new(node, group, ports);
+            let event_loop = EventLoop::new(node, ports);
             #[cfg(feature = "groups")]
             let event_loop = event_loop.with_others(others);
             event_loop.run().await;
@@ -214,7 +197,7 @@ impl Driver {
 
     /// Runs the periodic checks until a fatal error or a request to stop.
     async fn watch(&self, log: &LogQueue, oldest_key: &OldestKey) -> Result<()> {
-        let period = self.group.host.config.election_timeout();
+        let period = self.group.config.election_timeout();
         // Both intervals share their phase, so that the user's runtime wakes up once for both.
         let start = Instant::now() + period;
         let pace = || {
@@ -224,8 +207,8 @@ impl Driver {
         };
         tokio::select! {
             biased;
-            error = self.group.host.fatal.wait() => Err(error),
-            () = self.group.host.reached(Phase::Stopping) => Ok(()),
+            error = self.group.fatal.wait() => Err(error),
+            () = self.group.reached(Phase::Stopping) => Ok(()),
             never = self.monitor(log, oldest_key, pace()) => match never {},
             never = reachability::watch(&self.group, pace()) => match never {},
         }
@@ -249,7 +232,7 @@ impl Driver {
             group.host.set_tls_status(notice, transport.plain_is_unneeded());
             group.refresh_status();
             group.staging.expire();
-            let hangs = log.is_stuck_inline(group.host.config.heartbeat);
+            let hangs = log.is_stuck_inline(group.config.heartbeat);
             if hangs != reported {
                 reported = hangs;
                 group.set_status(|status| status.disk_stalled = hangs);
@@ -257,7 +240,13 @@ impl Driver {
             // Copy the status, so that its lock is not held while the metrics recorder runs, which
             // could block the event loop.
             let status = group.status.borrow().clone();
-            gauges.show(&status, group.admission.in_flight(), oldest_key.age(SystemTime::now()));
+            let level = group.health(Audience::Program).level;
+            gauges.show(
+                &status,
+                level,
+                group.admission.in_flight(),
+                oldest_key.age(SystemTime::now()),
+            );
             let replicas = lock(&group.replicas).clone();
             gauges.show_replicas(&status, &replicas);
         }
@@ -272,12 +261,12 @@ async fn drain(group: &Arc<ReplicaHandle>) {
     if let Some(further) = group.further.get() {
         further.hand_over().await;
     }
-    let voters = group.host.view().membership.as_ref().map_or(0, |m| m.conf_state.voters.len());
+    let voters = group.view().membership.as_ref().map_or(0, |m| m.conf_state.voters.len());
     if group.leads() && voters > 1 {
         let (reply, waiter) = reply(None);
         group.inbox.complete(Event::HandOver { reply });
-        if let Err(e) = waiter.wait(group.host.config.election_timeout() * 2).await {
-            warn!(group.host.logger, "leadership could not be handed over"; "reason" => %e);
+        if let Err(e) = waiter.wait(group.config.election_timeout() * 2).await {
+            warn!(group.logger, "leadership could not be handed over"; "reason" => %e);
         }
     }
     group.inbox.stop(Stop::Drain);

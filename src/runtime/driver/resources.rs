@@ -141,7 +141,7 @@ impl Monitor {
 
     /// Measures the disks. `files` is the error of a call that found no free file descriptor.
     pub(super) fn report(&self, files: Option<String>) {
-        let (logger, inbox) = (&self.group.host.logger, &self.group.inbox);
+        let (logger, inbox) = (&self.group.logger, &self.group.inbox);
         let mut reported = lock(&self.reported);
         let (disk_free, store) = (self.snapshots.free_space(), self.store.room());
         let resources = Resources { disk_free, store, out_of_files: files.is_some() };

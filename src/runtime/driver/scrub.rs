@@ -98,7 +98,7 @@ impl Reading {
                 Err(reason) => self.skip(&reason),
             }
         }
-        info!(self.group.host.logger, "files verified"; "bytes" => self.bytes,
+        info!(self.group.logger, "files verified"; "bytes" => self.bytes,
             "complete" => self.complete);
         self.group.inbox.complete(Event::Scrub(Report::Finished { complete: self.complete }));
     }
@@ -151,7 +151,7 @@ impl Reading {
     fn skip(&mut self, reason: &str) {
         // One line for each pass: without file descriptors, every file fails.
         if std::mem::replace(&mut self.complete, false) {
-            warn!(self.group.host.logger, "a file could not be verified; it will be tried again";
+            warn!(self.group.logger, "a file could not be verified; it will be tried again";
                 "error" => reason);
         }
     }

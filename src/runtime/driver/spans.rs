@@ -25,7 +25,7 @@ pub(crate) fn lead(group: &ReplicaHandle, origin: RaftId) -> Span {
     if !enabled!(target: TARGET, Level::TRACE) {
         return Span::none();
     }
-    let from = || Some(group.host.view().membership.as_ref()?.by_raft(origin)?.node_id);
+    let from = || Some(group.view().membership.as_ref()?.by_raft(origin)?.node_id);
     trace_span!(target: TARGET, "lead", node = own_id(group), from = from())
 }
 

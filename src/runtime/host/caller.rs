@@ -36,13 +36,8 @@ impl Caller {
         Self { spawner, transport, mark }
     }
 
-    /// A caller in the same runtime, over another transport.
-    #[cfg(feature = "groups")]
-    pub(crate) fn over(&self, transport: Arc<dyn Transport>) -> Self {
-        Self::new(self.spawner.clone(), transport, 0)
-    }
-
-    fn spawn<T: Send + 'static>(
+    /// Starts work in the node's runtime. The receiver closes if the node ends first.
+    pub(crate) fn spawn<T: Send + 'static>(
         &self,
         work: impl Future<Output = T> + Send + 'static,
     ) -> oneshot::Receiver<T> {

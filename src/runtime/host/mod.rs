@@ -1,9 +1,8 @@
 //! The state that belongs to the process rather than to a Raft group: settings, identity, peer
 //! addresses, connections and the lifecycle phase.
 //!
-//! A node is a host with one group (`driver::group`). The host never knows its group: the group
-//! reads the host, and adds what the host knows to its status. Each further group of a node gets a
-//! `Host` of its own, with its own members, phase and fatal error, over the node's connections.
+//! There is one host in a node, however many replicas it runs. The host never knows them: each
+//! replica reads the host, and adds what the host knows to its status.
 
 pub(crate) mod addresses;
 pub(crate) mod boot_counters;
@@ -12,14 +11,16 @@ pub(crate) mod caller;
 pub(crate) mod fatal;
 pub(crate) mod introduction;
 pub(crate) mod peer_reports;
+mod scope;
 mod view;
 
 use std::fmt;
+use std::ops::Deref;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 
 use slog::{Logger, info, warn};
-use tokio::sync::{Notify, watch};
+use tokio::sync::Notify;
 
 use crate::base::lock::lock;
 use crate::config::Config;
@@ -29,48 +30,26 @@ use crate::error::{Error, Result};
 use crate::offline::Moved;
 use crate::status::Status;
 use crate::transport::Peer;
-use crate::types::{Identity, Member, Membership};
+use crate::types::{Member, Membership};
 use boot_counters::BootCounters;
 use bootstrap_inbox::BootstrapInbox;
 use caller::Caller;
-use fatal::FatalSink;
 use peer_reports::PeerReports;
+pub(crate) use scope::{Phase, Scope};
 pub(crate) use view::View;
 
 /// In a request to bootstrap or join a cluster: the sender runs many groups. Every release refuses
 /// a group that it does not have.
 pub(crate) const MANY_GROUPS: u64 = u64::MAX;
 
-/// The lifecycle phase of a node.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Phase {
-    /// None of `start`, `lead` and `join` has been called.
-    Idle,
-    /// The node is running, or is about to.
-    Running,
-    /// A shutdown has begun.
-    Stopping,
-    /// All of the node's threads have ended, and its listener and directory lock are released.
-    Ended,
-}
-
 /// The state that all Raft groups of one node share.
 pub(crate) struct Host {
-    pub(crate) config: Config,
-    pub(crate) logger: Logger,
-    /// Receives the errors that stop the node.
-    pub(crate) fatal: FatalSink,
+    /// That of group 0, whose members are the nodes.
+    pub(crate) scope: Arc<Scope>,
     /// Receives the requests of peers during a bootstrap.
     pub(crate) bootstrap: BootstrapInbox,
-    /// The address at which this node serves clients, if it does. `:port` stands for the host of
-    /// the node's own address.
-    pub(crate) client_port: OnceLock<String>,
     /// Whether this node is one of `Groups`, which shares no cluster and no directory with a `Raft`.
     pub(crate) has_groups: AtomicBool,
-    /// Set if this is the part of a node that one of its further groups sees: the whole node.
-    pub(crate) whole: OnceLock<Arc<Host>>,
-    phase: watch::Sender<Phase>,
-    view: RwLock<Arc<View>>,
     caller: RwLock<Option<Caller>>,
     reports: Mutex<PeerReports>,
     boot_counters: Mutex<BootCounters>,
@@ -87,15 +66,9 @@ pub(crate) struct Host {
 impl Host {
     pub(crate) fn new(config: Config, logger: Logger) -> Arc<Self> {
         Arc::new(Self {
-            config,
-            logger,
-            fatal: FatalSink::default(),
+            scope: Scope::new(Arc::new(config), logger),
             bootstrap: BootstrapInbox::default(),
-            client_port: OnceLock::new(),
             has_groups: AtomicBool::new(false),
-            whole: OnceLock::new(),
-            phase: watch::Sender::new(Phase::Idle),
-            view: RwLock::default(),
             caller: RwLock::default(),
             reports: Mutex::default(),
             boot_counters: Mutex::default(),
@@ -109,29 +82,6 @@ impl Host {
     /// The `group` of this node's requests to bootstrap or join a cluster.
     pub(crate) fn mark(&self) -> u64 {
         if self.has_groups.load(Ordering::Relaxed) { MANY_GROUPS } else { 0 }
-    }
-
-    /// The current identity, membership and peer addresses of this node.
-    pub(crate) fn view(&self) -> Arc<View> {
-        self.view.read().unwrap_or_else(PoisonError::into_inner).clone()
-    }
-
-    /// The address at which clients reach this node. Empty if it serves none.
-    pub(crate) fn client_addr(&self) -> String {
-        let Some(addr) = self.client_port.get() else { return String::new() };
-        if !addr.starts_with(':') {
-            return addr.clone();
-        }
-        let own = &self.view().addr;
-        format!("{}{addr}", own.rsplit_once(':').map_or(own.as_str(), |(host, _)| host))
-    }
-
-    /// Sets the identity and the membership of the view.
-    pub(crate) fn set_identity(&self, identity: Identity, membership: Option<Membership>) {
-        self.update_view(|view| {
-            view.identity = Some(identity);
-            view.membership = membership;
-        });
     }
 
     /// Uses the addresses that an operator recorded offline, until a member's hello or the
@@ -149,12 +99,6 @@ impl Host {
         }
     }
 
-    /// Changes the view.
-    pub(crate) fn update_view(&self, change: impl FnOnce(&mut View)) {
-        let mut view = self.view.write().unwrap_or_else(PoisonError::into_inner);
-        change(Arc::make_mut(&mut view));
-    }
-
     /// The refusals and connection errors of the peers.
     pub(crate) fn reports(&self) -> MutexGuard<'_, PeerReports> {
         lock(&self.reports)
@@ -163,25 +107,6 @@ impl Host {
     /// The latest boot counter of each peer.
     pub(crate) fn boot_counters(&self) -> MutexGuard<'_, BootCounters> {
         lock(&self.boot_counters)
-    }
-
-    pub(crate) fn phase(&self) -> Phase {
-        *self.phase.borrow()
-    }
-
-    /// Advances to this phase. Does nothing if the node is already past it.
-    pub(crate) fn enter(&self, phase: Phase) {
-        self.phase.send_if_modified(|p| {
-            let later = phase > *p;
-            *p = (*p).max(phase);
-            later
-        });
-    }
-
-    /// Waits for a phase, or a later one.
-    pub(crate) async fn reached(&self, phase: Phase) {
-        // The sender lives in `self`, so the wait cannot fail.
-        let _ = self.phase.subscribe().wait_for(|p| *p >= phase).await;
     }
 
     /// Whether this node asked to be removed, so that its removal is no failure.
@@ -262,15 +187,20 @@ impl Host {
             || (self.was_removed() && !status.removed)
     }
 
-    /// Adds what only the host knows to a status.
+    /// Adds what only the host knows to the status of group 0.
     pub(crate) fn complete(&self, status: &mut Status) {
-        let has_reports = self.reports().complete(status, &self.view());
-        if has_reports || self.outdates(status) {
-            (status.certificate, status.plain_unneeded) = lock(&self.tls).clone();
-            status.elsewhere = self.other_cluster();
-            status.removed |= self.was_removed();
-            status.update_health();
-        }
+        self.reports().complete(status, &self.view());
+        (status.certificate, status.plain_unneeded) = lock(&self.tls).clone();
+        status.elsewhere = self.other_cluster();
+        status.removed |= self.was_removed();
+    }
+}
+
+impl Deref for Host {
+    type Target = Scope;
+
+    fn deref(&self) -> &Scope {
+        &self.scope
     }
 }
 

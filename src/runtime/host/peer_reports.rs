@@ -148,9 +148,9 @@ impl PeerReports {
     }
 
     /// Adds refusals and connection errors to the status. Returns false if there are none.
-    pub(crate) fn complete(&self, status: &mut Status, view: &View) -> bool {
+    pub(crate) fn complete(&self, status: &mut Status, view: &View) {
         if self.refusals.is_empty() && self.failures.is_empty() {
-            return false;
+            return;
         }
         for member in view.membership.iter().flat_map(|m| &m.members) {
             let Some(m) = status.members.iter_mut().find(|m| is_same_member(m, member)) else {
@@ -167,7 +167,6 @@ impl PeerReports {
                 m.refusal = format!("{} says: {}", record.addr, record.reason);
             }
         }
-        true
     }
 }
 

@@ -46,6 +46,12 @@ impl View {
         self.addresses.reach(self.membership.as_ref(), leader)
     }
 
+    /// The current address of this node id. Empty if it is no member.
+    pub(crate) fn addr_of(&self, node: NodeId) -> String {
+        let member = self.membership.as_ref().and_then(|m| m.by_node(node));
+        member.map_or("", |member| self.addresses.addr(member)).to_owned()
+    }
+
     /// The address of this member in the membership, if `reached` has a hint in its place.
     pub(crate) fn overridden_addr(&self, reached: &Leader) -> Option<&str> {
         let member = self.membership.as_ref()?.by_node(reached.id)?;

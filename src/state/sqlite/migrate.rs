@@ -89,7 +89,7 @@ impl Migrator<'_> {
         self.await_agreement().await?;
         let Some(next) = self.due() else { return Ok(()) };
         self.progress.check()?;
-        let own = self.mailbox.group.host.config.program_version;
+        let own = self.mailbox.group.config.program_version;
         let is_agreed = self.mailbox.program_version() > 0;
         let proposed = if !is_agreed && self.progress.count() == 0 && own >= next {
             database::propose_first(&self.bounded(), &self.payload(own)?, index).await
@@ -108,7 +108,7 @@ impl Migrator<'_> {
     /// A new cluster agrees on its program version shortly after its start, unless a member is
     /// silent. Only the calls of the first election timeout wait for that.
     async fn await_agreement(&self) -> Result<()> {
-        let patience = self.mailbox.group.host.config.election_timeout();
+        let patience = self.mailbox.group.config.election_timeout();
         let end = *self.progress.patience.get_or_init(|| Time::now() + patience);
         let left = end.min(self.deadline).saturating_duration_since(Time::now());
         match self.mailbox.with_timeout(left).wait_for(|status| status.program_version > 0).await {

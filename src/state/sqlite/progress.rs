@@ -57,7 +57,7 @@ impl Progress {
 
     pub(super) fn log_migration(&self, before: u32, version: u32) {
         if let Some(mailbox) = self.mailbox.get() {
-            slog::info!(mailbox.group.host.logger, "the schema was migrated";
+            slog::info!(mailbox.group.logger, "the schema was migrated";
                 "version" => version, "before" => before);
         }
     }

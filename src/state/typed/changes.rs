@@ -10,6 +10,7 @@ use super::{Codec, Handle, Replicated};
 use crate::store::Context;
 use crate::store::cursor::Cursor;
 use crate::store::feed::{Missed, Record};
+use crate::types::Index;
 
 /// A command that was applied, or a wake that has replied. [`Handle::changes`] returns them.
 #[non_exhaustive]
@@ -30,7 +31,7 @@ pub struct Change<M: Replicated> {
 impl<M: Replicated> Change<M> {
     /// # Errors
     /// If the command does not decode.
-    pub(crate) fn decode<C: Codec>(record: Record) -> Result<Self, String> {
+    fn decode<C: Codec>(record: Record) -> Result<Self, String> {
         let Record { change, is_wake, position } = record;
         let command = (!is_wake).then(|| decode_stored::<_, C>(&change.command)).transpose()?;
         let reply = change.answer.and_then(|reply| {
@@ -66,20 +67,37 @@ impl<M: Replicated, C: Codec> Handle<M, C> {
         &self,
         after: P,
     ) -> impl Stream<Item = Result<Change<M>, Missed>> + Send + Unpin + use<M, C, P> {
-        let decode = |record: Record| {
-            // The Store has decoded these bytes, so only a codec that is not deterministic fails.
-            let missed = Missed { through: record.position.index() };
-            Change::decode::<C>(record).map_err(|_| missed)
-        };
-        let mut records = self.mailbox().records(after.into());
-        let mut has_ended = false;
-        stream::poll_fn(move |cx| {
-            if has_ended {
-                return Poll::Ready(None);
-            }
-            let next = ready!(records.poll_next_unpin(cx)).map(|r| r.and_then(decode));
-            has_ended = !matches!(next, Some(Ok(_)));
-            Poll::Ready(next)
-        })
+        // The Store has decoded these bytes, so only a codec that is not deterministic fails.
+        decoded::<M, C, _, _>(self.mailbox().records(after.into()), |through, _| Missed { through })
     }
+}
+
+/// Decodes the records of a feed, and ends after the first error. `undecodable` gets the index of a
+/// record, and the reason.
+pub(crate) fn decoded<M: Replicated, C: Codec, E, S>(
+    mut records: S,
+    undecodable: fn(Index, String) -> E,
+) -> impl Stream<Item = Result<Change<M>, E>> + Send + Unpin + use<M, C, E, S>
+where
+    S: Stream<Item = Result<Record, E>> + Send + Unpin,
+{
+    let mut has_ended = false;
+    stream::poll_fn(move |cx| {
+        if has_ended {
+            return Poll::Ready(None);
+        }
+        let decode = |record: Record| {
+            let index = record.position.index();
+            Change::decode::<C>(record).map_err(|reason| undecodable(index, reason))
+        };
+        let next = ready!(records.poll_next_unpin(cx)).map(|r| r.and_then(decode));
+        has_ended = !matches!(next, Some(Ok(_)));
+        Poll::Ready(next)
+    })
+}
+
+/// For [`decoded`], if another program may have written the record.
+#[cfg(any(feature = "client", feature = "groups"))]
+pub(crate) fn foreign(_: Index, reason: String) -> crate::store::feed::ChangesError {
+    crate::error::Error::Invalid(format!("a change cannot be decoded: {reason}")).into()
 }

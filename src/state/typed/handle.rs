@@ -2,9 +2,10 @@
 
 use std::fmt;
 use std::sync::TryLockError;
+use std::time::Duration;
 
-use super::codec::{Checked, decode_stored, encode_checked};
-use super::{Codec, Machine, MessagePack, Replicated, StateMachine, depth, lost_reply};
+use super::remote::{self, Encoded, decode_reply, encode_command};
+use super::{Codec, Machine, MessagePack, Replicated, StateMachine};
 use crate::error::{Error, Result};
 use crate::mailbox::Mailbox;
 use crate::types::Index;
@@ -36,8 +37,35 @@ impl<M: Replicated, C: Codec> Handle<M, C> {
     /// ([`StateMachine::needs`]), or a release that cannot decode it. `Invalid` if the command
     /// changes when it is encoded and decoded again.
     pub async fn propose(&self, command: M::Command) -> Result<M::Reply> {
-        let (mailbox, command) = self.prepare(command).await?;
-        Self::decode(&mailbox.propose(command).await?)
+        Ok(self.propose_indexed(command).await?.0)
+    }
+
+    /// Like [`Handle::propose`], and also returns the index of the log entry. A query with
+    /// [`Consistency::AtLeast`](crate::Consistency::AtLeast) that index sees the command.
+    ///
+    /// # Errors
+    /// As [`Handle::propose`].
+    pub async fn propose_indexed(&self, command: M::Command) -> Result<(M::Reply, Index)> {
+        let Encoded { bytes, protocol, program } = encode_command::<M, C>(command)?;
+        let answer = self.gated(protocol, program).await?.propose_indexed(bytes).await?;
+        Ok((decode_reply::<M, C>(&answer.data)?, answer.index))
+    }
+
+    /// Replicates many commands in order; each has an outcome of its own. See
+    /// [`Mailbox::propose_many`]. If a member's program is too old for one of them, none is sent:
+    /// that one fails with `NotReady`, and the others with `Dropped`.
+    pub async fn propose_many(
+        &self,
+        commands: impl IntoIterator<Item = M::Command>,
+    ) -> Vec<Result<M::Reply>> {
+        let send = |commands: Vec<Encoded>| async move {
+            let (protocol, program) = remote::versions(&commands);
+            match self.gated(protocol, program).await {
+                Ok(mailbox) => mailbox.propose_many(commands).await,
+                Err(error) => remote::none_sent(&commands, error),
+            }
+        };
+        remote::propose_many::<M, C, _>(commands, send).await
     }
 
     /// Like [`Handle::propose`], with an idempotency key that makes retries safe: see
@@ -52,30 +80,18 @@ impl<M: Replicated, C: Codec> Handle<M, C> {
         key: impl AsRef<[u8]>,
         command: M::Command,
     ) -> Result<M::Reply> {
-        let (mailbox, command) = self.prepare(command).await?;
-        Self::decode(&mailbox.propose_once(key, command).await?.data)
+        let Encoded { bytes, protocol, program } = encode_command::<M, C>(command)?;
+        let answer = self.gated(protocol, program).await?.propose_once(key, bytes).await?;
+        decode_reply::<M, C>(&answer.data)
     }
 
-    /// Encodes a command, and waits until every member can read it. Returns a mailbox with the rest
-    /// of the deadline.
-    async fn prepare(&self, command: M::Command) -> Result<(Mailbox, Vec<u8>)> {
-        let program = M::required_version(&command);
-        let Checked { bytes, protocol } = match encode_checked::<_, C>(&command) {
-            Ok(checked) => checked,
-            Err(reason) => {
-                // Dropping a deeply nested value also recurses, and needs the larger stack.
-                depth::with_stack(depth::MAX_STORED_DEPTH, || drop(command));
-                return Err(Error::Invalid(format!("the command cannot be encoded: {reason}")));
-            }
-        };
+    /// Waits until every member can read a command that needs these versions. Returns a mailbox with
+    /// the rest of the deadline.
+    async fn gated(&self, protocol: u32, program: u32) -> Result<Mailbox> {
         let left = self.mailbox.await_versions(protocol, program).await?;
         // After the gate, so that a command follows the migration that it needs.
         M::migrate(self).await?;
-        Ok((self.mailbox.with_timeout(left), bytes))
-    }
-
-    fn decode(reply: &[u8]) -> Result<M::Reply> {
-        decode_stored::<_, C>(reply).map_err(|reason| lost_reply("decoded", &reason))
+        Ok(self.mailbox.with_timeout(left))
     }
 
     /// The mailbox of the node, for status, membership, leadership and shutdown.
@@ -83,9 +99,9 @@ impl<M: Replicated, C: Codec> Handle<M, C> {
         &self.mailbox
     }
 
-    /// As [`Mailbox::with_timeout`].
-    #[cfg(feature = "groups")]
-    pub(crate) fn with_timeout(&self, timeout: std::time::Duration) -> Self {
+    /// The same handle with another timeout than `Config::request_timeout`.
+    #[must_use]
+    pub fn with_timeout(&self, timeout: Duration) -> Self {
         Self { mailbox: self.mailbox.with_timeout(timeout), shared: self.shared.clone() }
     }
 

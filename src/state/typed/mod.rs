@@ -8,7 +8,8 @@
 //! - Equal states and equal replies have equal digests, in whatever order their hashed collections
 //!   iterate.
 
-mod changes;
+pub(crate) mod calls;
+pub(crate) mod changes;
 mod codec;
 #[cfg(any(feature = "redb", feature = "sqlite"))]
 pub(crate) mod database;
@@ -18,7 +19,6 @@ mod dropped;
 mod extent;
 mod handle;
 mod narrow;
-#[cfg(any(feature = "client", feature = "groups"))]
 pub(crate) mod remote;
 mod replicated;
 mod scalar;
@@ -50,6 +50,7 @@ use crate::store::wake::Journal;
 use crate::store::{self, Context, Store};
 use crate::types::Index;
 use crate::types::digest::mix;
+pub use calls::{Locator, TypedHandle};
 pub use changes::Change;
 pub use codec::MessagePack;
 use codec::{Subject, Unchecked, decode_as, decode_noting, decode_stored};

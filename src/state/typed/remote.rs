@@ -1,4 +1,4 @@
-//! The bytes that clients and nodes exchange, encoded as those of a [`Handle`](super::Handle) are.
+//! Turns the values in the calls of every typed handle into bytes, and back.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -15,6 +15,48 @@ pub(crate) struct Encoded {
     pub(crate) program: u32,
 }
 
+impl Encoded {
+    /// The command of a Store of bytes.
+    #[cfg(feature = "groups")]
+    pub(crate) fn plain(bytes: impl Into<Vec<u8>>) -> Self {
+        Self { bytes: bytes.into(), protocol: 0, program: 0 }
+    }
+}
+
+impl From<Encoded> for bytes::Bytes {
+    fn from(command: Encoded) -> Self {
+        command.bytes.into()
+    }
+}
+
+/// The outcome of each of many commands, in bytes.
+pub(crate) type Replies = Vec<Result<Vec<u8>>>;
+
+/// Has `send` propose those of the commands that can be encoded, and decodes the replies.
+pub(crate) async fn propose_many<M: Replicated, C: Codec, F: Future<Output = Replies>>(
+    commands: impl IntoIterator<Item = M::Command>,
+    send: impl FnOnce(Vec<Encoded>) -> F,
+) -> Vec<Result<M::Reply>> {
+    let mut encoded = Vec::new();
+    let encode = |command| encode_command::<M, C>(command).map(|command| encoded.push(command));
+    let taken: Vec<Result<()>> = commands.into_iter().map(encode).collect();
+    let mut replies = send(encoded).await.into_iter();
+    let mut next = || decode_reply::<M, C>(&replies.next().unwrap_or(Err(Error::Dropped))?);
+    taken.into_iter().map(|taken| taken.and_then(|()| next())).collect()
+}
+
+/// The versions of the protocol and of the program that all of these commands need.
+pub(crate) fn versions(commands: &[Encoded]) -> (u32, u32) {
+    commands.iter().fold((0, 0), |(a, b), c| (c.protocol.max(a), c.program.max(b)))
+}
+
+/// The outcomes if no command is sent. The first one that needs the newest version gets the error.
+pub(crate) fn none_sent(commands: &[Encoded], error: Error) -> Replies {
+    let (mut error, (_, program)) = (Some(error), versions(commands));
+    let outcome = |c: &Encoded| error.take_if(|_| c.program == program).unwrap_or(Error::Dropped);
+    commands.iter().map(outcome).map(Err).collect()
+}
+
 pub(crate) fn encode_command<M: Replicated, C: Codec>(command: M::Command) -> Result<Encoded> {
     let program = M::required_version(&command);
     let Checked { bytes, protocol } = encode::<_, C>("command", command)?;
@@ -28,6 +70,7 @@ pub(crate) fn transcode<M: Replicated, C: Codec>(command: &[u8]) -> Result<Encod
 }
 
 /// Encodes a query or an answer. `what` names it in the error.
+#[cfg(any(feature = "client", feature = "groups"))]
 pub(crate) fn encode_value<T: Serialize + DeserializeOwned, C: Codec>(
     what: &str,
     value: T,
@@ -44,6 +87,7 @@ fn encode<T: Serialize + DeserializeOwned, C: Codec>(what: &str, value: T) -> Re
 }
 
 /// Decodes a command, a query or an answer. `what` names it in the error.
+#[cfg(any(feature = "client", feature = "groups"))]
 pub(crate) fn decode_value<T: DeserializeOwned, C: Codec>(what: &str, bytes: &[u8]) -> Result<T> {
     codec::decode_as::<T, C>(Subject::Message, bytes)
         .map_err(|reason| Error::Invalid(format!("the {what} cannot be decoded: {reason}")))

@@ -7,6 +7,7 @@ use serde::de::DeserializeOwned;
 
 use super::{Codec, Handle, StateMachine};
 use crate::error::{Error, Result};
+use crate::mailbox::Consistency;
 use crate::types::Index;
 
 /// A typed state, in memory or in a database. The library implements it for every [`StateMachine`];
@@ -88,7 +89,31 @@ impl<M: Queryable, C: Codec> Handle<M, C> {
     /// # Errors
     /// As [`Mailbox::read_index`](crate::Mailbox::read_index).
     pub async fn query(&self, query: M::Query) -> Result<M::Answer> {
-        self.mailbox.read_index().await?;
-        Ok(M::answer_locally(self, query).await?.0)
+        Ok(self.query_with(query, Consistency::Linearizable).await?.0)
+    }
+
+    /// Answers a query with this consistency. Also returns the log index of the state that the
+    /// answer shows, at which [`Handle::changes`] can begin.
+    ///
+    /// # Errors
+    /// As [`Handle::query`].
+    pub async fn query_with(
+        &self,
+        query: M::Query,
+        consistency: Consistency,
+    ) -> Result<(M::Answer, Index)> {
+        let least = self.mailbox.read(None, consistency.into()).await?.index;
+        self.answer_from(least, query).await
+    }
+
+    /// Answers from this node's state, which has applied `least`. The state itself knows only the
+    /// index of its last command.
+    pub(crate) async fn answer_from(
+        &self,
+        least: Index,
+        query: M::Query,
+    ) -> Result<(M::Answer, Index)> {
+        let (answer, index) = M::answer_locally(self, query).await?;
+        Ok((answer, index.max(least)))
     }
 }

@@ -7,7 +7,7 @@
 //! - the items of a stored collection that iterates over itself and yields references.
 //!
 //! A cached list, or one behind a temporary `Box`, that a hand-written `Serialize` passes as a field
-//! cannot be told from a stored one, so its order counts. `docs/encoding.md` has the remedy.
+//! cannot be told from a stored one, so its order counts. `docs/internals/encoding.md` has the remedy.
 //!
 //! Invariants:
 //! - Any other value in doubt is not stored. The digest then ignores its order, which can hide a difference

@@ -1,10 +1,8 @@
 //! Health problems for which [`Status`](super::Status) has no field.
 //!
-//! Programs build `Status` by literal, so it cannot get new fields, and the public `Status::health`
-//! must compute the alarms from the fields alone. An alarm is therefore stored in the field
-//! `health`, as the problem `[code node] detail (remedy)`, and parsed from there. Only the code and
-//! this punctuation are matched, so summaries and remedies can be reworded freely. Code that has
-//! the alarms at hand passes them to `Status::health_for` instead.
+//! Inside the library an alarm is a value. The released `Status::health` must compute the health
+//! from the fields alone, so the text in `health` lists each alarm as `[code node] detail (remedy)`,
+//! and that method parses it. Nothing else does.
 //!
 //! Invariants:
 //! - No other text of a `Health` contains [`START`], so a message of a Store or of a peer never
@@ -13,16 +11,21 @@
 
 mod wording;
 
-use super::{Audience, Health, Level, Problem};
+use serde::Serialize;
+
+use super::{Audience, Cause, Finding, HealthReport, Level};
 use crate::types::NodeId;
 use wording::{WORDINGS, Wording};
 
 /// What precedes the code of an alarm in the text of a `Health`.
 const START: &str = "; [";
 
-/// The cause of an alarm.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Kind {
+/// A health problem that no field of [`Status`](crate::Status) shows. It serializes as its code in
+/// the health text, such as `clock-skew`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum Kind {
     /// Writes or reads through this node do not reach the leader.
     CallsFail,
     /// A member reports that its calls do not reach this leader.
@@ -115,7 +118,7 @@ pub(super) fn parse(health: &str) -> Vec<Alarm> {
 }
 
 /// Adds the alarms to `health`, which was computed from the fields of a status.
-pub(super) fn add(alarms: &[Alarm], audience: Audience, health: &mut Health) {
+pub(super) fn add(alarms: &[Alarm], audience: Audience, health: &mut HealthReport) {
     escape(&mut health.summary);
     for problem in &mut health.problems {
         escape(&mut problem.what);
@@ -127,7 +130,7 @@ pub(super) fn add(alarms: &[Alarm], audience: Audience, health: &mut Health) {
         let mut detail = detail.clone();
         escape(&mut detail);
         let what = format!("[{code} {node}] {detail}");
-        health.problems.push(Problem { node: *node, what, remedy: remedy.to_owned() });
+        health.problems.push(Finding::new(Cause::Alarm(*kind), *node, what, remedy));
         health.worsen(level, summary);
     }
 }
@@ -156,15 +159,17 @@ mod tests {
             assert_eq!(kind.wording().code, code, "the rows are in the order of the variants");
             let alarms = vec![Alarm { kind, node: 3, detail: "a (b); c".to_owned() }];
             let mut status = follower();
-            status.set_alarms(&alarms);
+            status.describe(&alarms);
             assert_eq!(status.health().level, level);
             status.snapshot_failure = "no space".to_owned();
-            status.update_health();
-            assert_eq!(status.alarms(), alarms);
+            assert_eq!(parse(&status.health), alarms);
+            status.describe(&alarms);
+            let cause = serde_json::to_value(Cause::Alarm(kind)).expect("a string");
+            assert_eq!(cause, code);
             assert_eq!(status.health().level, level.max(Level::Degraded));
             assert_eq!(status.health().to_string(), status.health);
-            status.set_alarms(&[]);
-            assert_eq!(status.alarms(), []);
+            status.describe(&[]);
+            assert_eq!(parse(&status.health), []);
         }
     }
 
@@ -177,12 +182,12 @@ mod tests {
     #[test]
     fn the_text_of_a_store_is_no_alarm() {
         let mut real = follower();
-        real.set_alarms(&[Alarm { kind: Kind::CallsFail, node: 1, detail: String::new() }]);
+        real.describe(&[Alarm { kind: Kind::CallsFail, node: 1, detail: String::new() }]);
         let start = real.health.find('[').expect("it has an alarm");
         let mut status = follower();
         status.snapshot_failure = real.health.clone();
         status.certificate = real.health[start..].to_owned();
-        status.update_health();
-        assert_eq!((status.alarms(), status.health().level), (vec![], Level::Degraded));
+        status.describe(&[]);
+        assert_eq!((parse(&status.health), status.health().level), (vec![], Level::Degraded));
     }
 }

@@ -1,6 +1,6 @@
 //! The problems of single members, and their remedies.
 
-use super::{Problem, time};
+use super::{Cause, Finding, time};
 use crate::status::remedy::Action;
 use crate::status::{Audience, MemberStatus, Replication, Role, Status, VotingRole};
 use crate::types::node_name;
@@ -11,44 +11,42 @@ pub(super) fn member_problem(
     to: Audience,
     m: &MemberStatus,
     spare: i64,
-) -> Option<Problem> {
+) -> Option<Finding> {
     let (id, node) = (m.id, node_name(m.id, &m.addr));
     if m.incarnation.is_empty() {
         let what = format!("{node} was added, and its data directory has not joined yet");
-        return Some(Problem::new(
-            id,
-            what,
-            format!("start it, or {}", to.name(Action::Remove(id))),
-        ));
+        let remedy = format!("start it, or {}", to.name(Action::Remove(id)));
+        return Some(Finding::new(Cause::MemberJoining, id, what, remedy));
     }
-    let (what, remedy) = if m.reachable == Some(false) && is_superseded(s, m) {
+    let (cause, (what, remedy)) = if m.reachable == Some(false) && is_superseded(s, m) {
         let what = format!("the data directory that node {id} had before is lost");
-        (what, "the new data directory takes its place automatically once it has caught up")
+        let remedy = "the new data directory takes its place automatically once it has caught up";
+        (Cause::MemberJoining, (what, remedy))
     } else if m.reachable == Some(false) {
-        return Some(Problem::new(id, silence(s, m), remedy_for_silence(to, m, spare)));
+        return Some(silent_member(s, m, remedy_for_silence(to, m, spare)));
     } else if refuses(s, m) {
-        (silence(s, m), "")
+        return Some(silent_member(s, m, String::new()));
     } else if m.voter && m.replication == Some(Replication::Snapshot) {
         let percent = m.snapshot_percent.map_or(String::new(), |p| format!(", {p} % sent"));
         let what = format!("{node} is behind the log and receives a snapshot{percent}");
-        (what, "it counts towards the quorum again once it has the snapshot")
+        (Cause::MemberBehind, (what, "it counts towards the quorum again once it has the snapshot"))
     } else if m.voter && m.acknowledges.is_none() {
         let since = format!("since this node became leader, for {}", time(s.leader_ms));
-        (format!("{node} has not answered yet {since}"), "check again in a moment")
+        let what = format!("{node} has not answered yet {since}");
+        (Cause::MemberSilent, (what, "check again in a moment"))
     } else if m.voter && m.acknowledges == Some(false) {
-        unacknowledged(m)
+        (Cause::MemberBehind, unacknowledged(m))
     } else if m.store_lags && id != s.id {
         let applied =
             m.applied.map_or(String::new(), |a| format!(": {a} of {} are applied", s.commit));
         let what = format!("the Store of {node} does not keep up with what is committed{applied}");
-        (
-            what,
-            "ask that node for its status, and do not restart another node until it has caught up",
-        )
+        let remedy =
+            "ask that node for its status, and do not restart another node until it has caught up";
+        (Cause::StoreBehind, (what, remedy))
     } else {
         return None;
     };
-    Some(Problem::new(id, what, remedy))
+    Some(Finding::new(cause, id, what, remedy))
 }
 
 /// What to do about an unreachable member. Without a quorum, a voter cannot be removed or replaced.
@@ -93,8 +91,13 @@ fn is_superseded(s: &Status, m: &MemberStatus) -> bool {
     newest.is_some_and(|newest| newest.incarnation != m.incarnation)
 }
 
-/// Describes a member that is silent, or that rejects this node.
-pub(super) fn silence(s: &Status, m: &MemberStatus) -> String {
+/// The problem of a member that is silent, or that rejects this node.
+pub(super) fn silent_member(s: &Status, m: &MemberStatus, remedy: String) -> Finding {
+    let cause = if refuses(s, m) { Cause::MemberRejects } else { Cause::MemberSilent };
+    Finding::new(cause, m.id, silence(s, m), remedy)
+}
+
+fn silence(s: &Status, m: &MemberStatus) -> String {
     let (id, node, refusal) = (m.id, node_name(m.id, &m.addr), &m.refusal);
     if refuses(s, m) {
         return format!("this node is rejected at the address of node {id}: {refusal}");
@@ -127,7 +130,7 @@ pub(super) fn refuses(s: &Status, m: &MemberStatus) -> bool {
 }
 
 /// Members that reject this node.
-pub(super) fn refusals(s: &Status) -> impl Iterator<Item = Problem> + '_ {
+pub(super) fn refusals(s: &Status) -> impl Iterator<Item = Finding> + '_ {
     let refusing = s.members.iter().filter(|m| refuses(s, m));
-    refusing.map(|m| Problem { node: m.id, what: silence(s, m), remedy: String::new() })
+    refusing.map(|m| silent_member(s, m, String::new()))
 }

@@ -13,9 +13,11 @@ use serde::Serialize;
 
 use super::alarm::Kind;
 use super::remedy::Action;
-use super::{Audience, MemberStatus, Replication, Role, Status, VotingRole};
+use super::{
+    Audience, Cause, Finding, HealthReport, MemberStatus, Replication, Role, Status, VotingRole,
+};
 use crate::types::{NodeId, node_name};
-use members::{member_problem, refusals, refuses, silence};
+use members::{member_problem, refusals, refuses, silent_member};
 
 /// What to do if a node has joined and no snapshot arrives.
 pub(crate) const NO_FIRST_SNAPSHOT: &str = "check that the leader can connect to the address of \
@@ -63,12 +65,6 @@ pub struct Problem {
     pub remedy: String,
 }
 
-impl Problem {
-    pub(super) fn new(node: NodeId, what: impl Into<String>, remedy: impl Into<String>) -> Self {
-        Self { node, what: what.into(), remedy: remedy.into() }
-    }
-}
-
 impl fmt::Display for Problem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.what)?;
@@ -95,21 +91,6 @@ pub struct Health {
     pub problems: Vec<Problem>,
 }
 
-impl Health {
-    /// Replaces the level and the summary, if `level` is worse than the current one.
-    pub(crate) fn worsen(&mut self, level: Level, summary: &str) {
-        if self.level < level {
-            self.level = level;
-            summary.clone_into(&mut self.summary);
-        }
-    }
-
-    fn with(mut self, problems: impl IntoIterator<Item = Problem>) -> Self {
-        self.problems.extend(problems);
-        self
-    }
-}
-
 impl fmt::Display for Health {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: {}", self.level, self.summary)?;
@@ -119,7 +100,7 @@ impl fmt::Display for Health {
 
 /// Computes the health from a status. `instead` is the alarm that replaces the advice to recover
 /// from a data directory.
-pub(super) fn evaluate(s: &Status, to: Audience, instead: Option<Kind>) -> Health {
+pub(super) fn evaluate(s: &Status, to: Audience, instead: Option<Kind>) -> HealthReport {
     let mut health = match s.role {
         Role::Stopped => summary_only(Level::Unavailable, "stopped"),
         _ if s.removed => removed(s),
@@ -133,11 +114,11 @@ pub(super) fn evaluate(s: &Status, to: Audience, instead: Option<Kind>) -> Healt
     health
 }
 
-fn summary_only(level: Level, summary: impl Into<String>) -> Health {
-    Health { level, spare: None, summary: summary.into(), problems: Vec::new() }
+fn summary_only(level: Level, summary: impl Into<String>) -> HealthReport {
+    HealthReport { level, spare: None, summary: summary.into(), problems: Vec::new() }
 }
 
-fn starting(s: &Status) -> Health {
+fn starting(s: &Status) -> HealthReport {
     if !s.waiting.is_empty() {
         return summary_only(Level::Unavailable, s.waiting.clone());
     }
@@ -155,11 +136,15 @@ fn starting(s: &Status) -> Health {
     removed(s)
 }
 
-fn removed(s: &Status) -> Health {
+fn removed(s: &Status) -> HealthReport {
     let what = "it stops once a quorum of the remaining voters knows of the removal";
     let remedy = "to rejoin, start it with an empty data directory, or with Config::rejoin";
-    summary_only(Level::Unavailable, "this node was removed from its cluster")
-        .with([Problem::new(s.id, what, remedy)])
+    summary_only(Level::Unavailable, "this node was removed from its cluster").with([Finding::new(
+        Cause::Removed,
+        s.id,
+        what,
+        remedy,
+    )])
 }
 
 /// The sets of voters that each need a quorum: one, or two while the configuration is joint.
@@ -189,7 +174,7 @@ fn spare(s: &Status, counts: impl Fn(&MemberStatus) -> bool) -> i64 {
 }
 
 /// Whether this node cannot reach a quorum. Always false for a follower that knows a leader.
-pub(super) fn lacks_quorum(s: &Status) -> bool {
+pub(crate) fn lacks_quorum(s: &Status) -> bool {
     let is_member = !matches!(s.role, Role::Starting | Role::Stopped) && !s.removed;
     is_member
         && match s.is_leader() {
@@ -207,7 +192,7 @@ fn may_acknowledge(m: &MemberStatus) -> bool {
     takes_entries(m) && m.acknowledges != Some(false)
 }
 
-fn leading(s: &Status, to: Audience, instead: Option<Kind>) -> Health {
+fn leading(s: &Status, to: Audience, instead: Option<Kind>) -> HealthReport {
     let sure = spare(s, |m| takes_entries(m) && m.acknowledges == Some(true));
     let hoped = spare(s, may_acknowledge);
     // A voter that has not yet answered a new leader does not count as a lost quorum.
@@ -216,7 +201,7 @@ fn leading(s: &Status, to: Audience, instead: Option<Kind>) -> Health {
     // voter whose Store keeps up must remain after the failures.
     let keep_up = s.members.iter().filter(|m| m.voter && takes_entries(m) && !m.store_lags).count();
     let spare = spare.min((keep_up as i64 - 1).max(0));
-    let mut problems: Vec<Problem> =
+    let mut problems: Vec<Finding> =
         s.members.iter().filter_map(|m| member_problem(s, to, m, spare)).collect();
     problems.extend(shrunk_cluster(s, to));
     let level = match spare {
@@ -241,14 +226,14 @@ fn leading(s: &Status, to: Audience, instead: Option<Kind>) -> Health {
     }
     if spare < 0 {
         let what = format!("no quorum of the voters is reachable: {} more needed", -spare);
-        problems.insert(0, Problem::new(0, what, restore_quorum(to, instead)));
+        problems.insert(0, Finding::new(Cause::NoQuorum, 0, what, restore_quorum(to, instead)));
     }
-    Health { level, spare: Some(usize::try_from(spare).unwrap_or(0)), summary, problems }
+    HealthReport { level, spare: Some(usize::try_from(spare).unwrap_or(0)), summary, problems }
 }
 
 /// With one or two voters, none may fail. That is a problem only if the cluster was larger before:
 /// an operator who restarts the next node would not expect an outage.
-fn shrunk_cluster(s: &Status, to: Audience) -> Option<Problem> {
+fn shrunk_cluster(s: &Status, to: Audience) -> Option<Finding> {
     let voters = s.members.iter().filter(|m| m.voter).count();
     let what = match voters {
         1 => "one voter is left of a cluster that had more members: it must not fail",
@@ -256,12 +241,12 @@ fn shrunk_cluster(s: &Status, to: Audience) -> Option<Problem> {
         _ => return None,
     };
     let remedy = format!("three voters tolerate one failure: {}", to.name(Action::AddVoter));
-    (s.departed > 0).then(|| Problem::new(0, what, remedy))
+    (s.departed > 0).then(|| Finding::new(Cause::FewVoters, 0, what, remedy))
 }
 
 /// Too few voters answer the vote requests of this node. That does not prove that they are down: a
 /// voter that hears a leader ignores them.
-fn unanswered(lacking: i64, to: Audience, instead: Option<Kind>) -> Problem {
+fn unanswered(lacking: i64, to: Audience, instead: Option<Kind>) -> Finding {
     let what = format!(
         "too few voters answer this node, {lacking} more needed: they are down, unreachable, or \
          follow a leader that this node cannot hear"
@@ -271,7 +256,7 @@ fn unanswered(lacking: i64, to: Audience, instead: Option<Kind>) -> Problem {
          otherwise, {}",
         restore_quorum(to, instead)
     );
-    Problem { node: 0, what, remedy }
+    Finding::new(Cause::NoQuorum, 0, what, remedy)
 }
 
 fn restore_quorum(to: Audience, instead: Option<Kind>) -> String {
@@ -293,11 +278,11 @@ fn restore_quorum(to: Audience, instead: Option<Kind>) -> String {
     remedy
 }
 
-fn following(s: &Status) -> Health {
+fn following(s: &Status) -> HealthReport {
     let leader = s.members.iter().rfind(|m| m.id == s.leader_id);
     if let Some(leader) = leader.filter(|m| m.reachable == Some(false)) {
         let remedy = "check that it is running, and the network to it";
-        let problem = Problem::new(leader.id, silence(s, leader), remedy);
+        let problem = silent_member(s, leader, remedy.to_owned());
         return summary_only(Level::Degraded, "the leader is silent").with([problem]);
     }
     let (id, node) = (s.leader_id, node_name(s.leader_id, &s.leader_addr));
@@ -315,7 +300,7 @@ fn following(s: &Status) -> Health {
     summary_only(level, summary).with(refusals(s))
 }
 
-fn leaderless(s: &Status, to: Audience, instead: Option<Kind>) -> Health {
+fn leaderless(s: &Status, to: Audience, instead: Option<Kind>) -> HealthReport {
     // Say "since this node started", because the cluster may have had no leader for longer.
     let since = if s.leader_ms >= s.up_ms { " since this node started," } else { "" };
     let none = format!("no leader is known{since} for {}", time(s.leader_ms));
@@ -328,22 +313,22 @@ fn leaderless(s: &Status, to: Audience, instead: Option<Kind>) -> Health {
         );
         let remedy =
             "lower it, or bootstrap again with more nodes, all with empty data directories";
-        return health.with([Problem::new(0, what, remedy)]);
+        return health.with([Finding::new(Cause::NoLeader, 0, what, remedy)]);
     }
     let lacking = -spare(s, |m| m.reachable != Some(false));
     health.problems.push(if lacking > 0 {
         unanswered(lacking, to, instead)
     } else if s.role == Role::Learner {
         let what = "a learner takes no part in elections, so it does not know the reason";
-        Problem::new(0, what, "ask a voter for its status")
+        Finding::new(Cause::NoLeader, 0, what, "ask a voter for its status")
     } else {
         let remedy = "if this persists, check that the voters can reach each other";
-        Problem::new(0, "an election is under way", remedy)
+        Finding::new(Cause::NoLeader, 0, "an election is under way", remedy)
     });
     let silent = s.members.iter().filter(|m| {
         m.voter && (m.reachable == Some(false) || !m.unreachable.is_empty()) || refuses(s, m)
     });
-    health.with(silent.map(|m| Problem::new(m.id, silence(s, m), "")))
+    health.with(silent.map(|m| silent_member(s, m, String::new())))
 }
 
 /// Formats a duration for people.

@@ -1,11 +1,11 @@
 //! Problems of the reporting node itself: its Store, disk, snapshots and directory. They are added
 //! to the problems of the cluster.
 
-use super::{Health, Level, Problem, time};
+use super::{Cause, Finding, HealthReport, Level, time};
 use crate::status::remedy::Action;
 use crate::status::{Audience, MemberStatus, Role, Status, StoreState};
 
-pub(super) fn add(s: &Status, to: Audience, health: &mut Health) {
+pub(super) fn add(s: &Status, to: Audience, health: &mut HealthReport) {
     let runs = !matches!(s.role, Role::Stopped | Role::Starting);
     if runs {
         store(s, health);
@@ -16,7 +16,7 @@ pub(super) fn add(s: &Status, to: Audience, health: &mut Health) {
         let what = "every member speaks TLS, and this node still accepts connections without it";
         let remedy =
             "to finish the change to TLS, restart it with allow_plain: false in Config::tls";
-        health.problems.push(Problem::new(s.id, what, remedy));
+        health.problems.push(Finding::new(Cause::Tls, s.id, what, remedy));
     }
     if !s.elsewhere.is_empty() {
         let remedy = "if this node is in the wrong cluster, back it up and start it on the right \
@@ -28,7 +28,7 @@ pub(super) fn add(s: &Status, to: Audience, health: &mut Health) {
             true => s.elsewhere.clone(),
             false => format!("{summary}: {}", s.elsewhere),
         };
-        health.problems.insert(0, Problem::new(s.id, what, remedy));
+        health.problems.insert(0, Finding::new(Cause::SecondCluster, s.id, what, remedy));
     }
     shared_addr(s, health);
     disk(s, to, health);
@@ -36,20 +36,20 @@ pub(super) fn add(s: &Status, to: Audience, health: &mut Health) {
         let what = format!("no snapshot could be taken: {}", s.snapshot_failure);
         let remedy = "the log grows until a snapshot succeeds: fix the cause; the node retries \
             automatically";
-        health.problems.push(Problem::new(s.id, what, remedy));
+        health.problems.push(Finding::new(Cause::SnapshotFailed, s.id, what, remedy));
         health.worsen(Level::Degraded, "this node cannot take a snapshot");
     }
     if !s.certificate.is_empty() {
         let remedy =
             "replace the files that Config::tls names: they are read again while the node runs";
-        health.problems.push(Problem::new(s.id, &s.certificate, remedy));
+        health.problems.push(Finding::new(Cause::Tls, s.id, &s.certificate, remedy));
         health.worsen(Level::Degraded, "the certificate of this node has to be renewed");
     }
 }
 
 /// A member with data may restart at the address of another one. No leader can refuse that, because
 /// members may exchange their addresses.
-fn shared_addr(s: &Status, health: &mut Health) {
+fn shared_addr(s: &Status, health: &mut HealthReport) {
     // A new leader counts every member as reachable, also one that another node has replaced.
     let runs = |m: &&MemberStatus| {
         m.reachable == Some(true) && (m.id == s.id || m.last_contact_ms.is_some_and(|ms| ms < 1000))
@@ -59,11 +59,11 @@ fn shared_addr(s: &Status, health: &mut Health) {
     let Some((a, b)) = running().find_map(|a| Some((a, twin(a)?))) else { return };
     let what = format!("nodes {} and {} both run at {}", a.id, b.id, a.addr);
     let remedy = "restart one of them at an address of its own";
-    health.problems.push(Problem::new(b.id, what, remedy));
+    health.problems.push(Finding::new(Cause::SharedAddress, b.id, what, remedy));
     health.worsen(Level::Degraded, "two members have the same address");
 }
 
-fn store(s: &Status, health: &mut Health) {
+fn store(s: &Status, health: &mut HealthReport) {
     let (since, applied, commit) = (time(s.store_ms), s.applied, s.commit);
     let (level, summary, what, remedy) = match s.store {
         StoreState::Current => return,
@@ -102,20 +102,20 @@ fn store(s: &Status, health: &mut Health) {
              if it stays blocked, restart the process",
         ),
     };
-    health.problems.insert(0, Problem::new(s.id, what, remedy));
+    health.problems.insert(0, Finding::new(Cause::StoreBehind, s.id, what, remedy));
     health.worsen(level, summary);
 }
 
-fn incoming(s: &Status, health: &mut Health) {
+fn incoming(s: &Status, health: &mut HealthReport) {
     let Some(percent) = s.receives_percent else { return };
     let what = format!("a snapshot is on its way to this node, {percent} % received");
     let remedy = "wait until the snapshot has been received and restored";
-    health.problems.insert(0, Problem::new(s.id, what, remedy));
+    health.problems.insert(0, Finding::new(Cause::StoreBehind, s.id, what, remedy));
     let summary = "this node cannot answer yet: it is behind the log and receives a snapshot";
     health.worsen(Level::Unavailable, summary);
 }
 
-fn disk(s: &Status, to: Audience, health: &mut Health) {
+fn disk(s: &Status, to: Audience, health: &mut HealthReport) {
     if s.disk_short || s.disk_lacks > 0 {
         let (free, lacks) = (s.disk_free.map_or(0, |free| free >> 10), s.disk_lacks >> 10);
         let limit = match s.disk_short {
@@ -128,7 +128,7 @@ fn disk(s: &Status, to: Audience, health: &mut Health) {
              leader, move leadership to a node with free space: {}",
             to.name(Action::Transfer)
         );
-        health.problems.insert(0, Problem::new(s.id, what, remedy));
+        health.problems.insert(0, Finding::new(Cause::DiskFull, s.id, what, remedy));
         let refused = if s.disk_short { "proposals" } else { "large proposals" };
         let refuses_all = s.is_leader() && s.disk_short;
         health.level =
@@ -144,7 +144,7 @@ fn disk(s: &Status, to: Audience, health: &mut Health) {
         let what = "the disk has not finished a write for longer than a heartbeat".to_owned();
         let remedy = "check the disk of this machine; if this node is the leader, another one \
             takes over meanwhile";
-        health.problems.insert(0, Problem::new(s.id, what, remedy));
+        health.problems.insert(0, Finding::new(Cause::DiskStalled, s.id, what, remedy));
         health.level = health.level.max(Level::AtRisk);
         if health.problems.len() == 1 {
             health.summary = "this node is blocked by its disk".to_owned();

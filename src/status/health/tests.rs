@@ -317,17 +317,15 @@ fn an_alarm_replaces_the_advice_to_recover_wherever_that_is_given() {
         for mut status in lacking.clone() {
             let before = status.health();
             assert!(before.to_string().contains("offline::recover"), "{before}");
-            status.replace_recovery(kind, "a detail");
-            status.replace_recovery(kind, "a detail");
+            assert!(lacks_quorum(&status));
+            status.describe(&[crate::status::Alarm { kind, node: 1, detail: "a detail".into() }]);
             assert!(!status.health.contains("offline::recover"), "{}", status.health);
-            assert_eq!((status.alarms().len(), status.health().summary), (1, before.summary));
+            assert_eq!(status.health().summary, before.summary);
             status.removed = true;
-            status.replace_recovery(kind, "a detail");
-            assert_eq!(status.alarms(), []);
+            assert!(!lacks_quorum(&status));
         }
-        for mut status in [leads([member(1), member(2), silent(3, 2000)]), knows_none(voters(3))] {
-            status.replace_recovery(kind, "a detail");
-            assert_eq!(status.alarms(), []);
-        }
+    }
+    for status in [leads([member(1), member(2), silent(3, 2000)]), knows_none(voters(3))] {
+        assert!(!lacks_quorum(&status));
     }
 }

@@ -1,7 +1,7 @@
 //! The format of a snapshot file. [`reader`] reads and checks it.
 //!
 //! A file holds the data of the Store, and the position and the membership that belong to it. All
-//! three are from the same moment. `docs/snapshot-format.md` describes the bytes. [`dir`] manages
+//! three are from the same moment. `docs/internals/snapshot-format.md` describes the bytes. [`dir`] manages
 //! the files.
 //!
 //! Invariants:

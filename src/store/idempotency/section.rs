@@ -1,4 +1,4 @@
-//! The idempotency section of a snapshot, which precedes the state. `docs/snapshot-format.md`
+//! The idempotency section of a snapshot, which precedes the state. `docs/internals/snapshot-format.md`
 //! describes the bytes.
 //!
 //! Invariant: without cached keys and a horizon, a snapshot is exactly what the Store wrote, so every

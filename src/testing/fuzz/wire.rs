@@ -206,7 +206,7 @@ fn handler(role: Role) -> PeerHandler {
         boot: 4,
     };
     let conf_state = ConfState { voters: vec![1, 2, 3], ..ConfState::default() };
-    group.host.update_view(|view| {
+    group.update_view(|view| {
         view.identity = Some(identity);
         view.membership = Some(membership_of(3, conf_state, ""));
     });

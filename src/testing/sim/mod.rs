@@ -71,7 +71,7 @@
 //! | I14 | every caller whose proposal is decided is answered |
 //! | I15 | a healed majority has a leader within ten election timeouts and a new write within twenty |
 //! | I16 | a peer that waits for a snapshot is sent one |
-//! | R.., H.. | the ordering rules and engine hazards in `docs/rules.md` |
+//! | R.., H.. | the ordering rules and engine hazards in `docs/internals/rules.md` |
 //! | gate | no message of a correct member is refused as hostile |
 //!
 //! With your own Store, an error in it breaks I5 or I12: replicas differ, because `apply` is not

@@ -364,7 +364,7 @@ impl World {
             Effect::SendSnapshot { to, message } => self.send_snapshot(id, to, *message),
             Effect::Forward { leader, work } => self.forward(id, leader, work),
             Effect::SetPeers(membership) => self.set_peers(id, epoch, *membership),
-            Effect::Publish(status) => self.publish(id, *status),
+            Effect::Publish(status) => self.publish(id, status.into_status()),
             Effect::PublishReplicas(replicas) => self.publish_replicas(id, *replicas),
             Effect::Compared(reply, comparison) => reply.send(Ok(*comparison)),
             Effect::Fatal(error) => self.stopped(id, &Cause::Node(error)),

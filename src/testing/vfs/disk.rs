@@ -6,7 +6,7 @@
 //!
 //! Invariants:
 //! - Bytes next to an unsynced write stay unchanged, even in the same sector (power-safe overwrite,
-//!   as `docs/wal-format.md` assumes).
+//!   as `docs/internals/wal-format.md` assumes).
 //! - Data that a failed sync covered becomes durable only after it is written and synced again.
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use raftline::groups::cluster::{GroupStatus, ReplicaState, Selection};
-use raftline::{Error, Level, Mailbox, StatusPage};
+use raftline::transport::Transport;
+use raftline::transport::grpc::{GrpcOptions, GrpcTransport};
+use raftline::{Error, Level, Mailbox, StatusPage, pb};
 use serde_json::Value;
 
 use super::nodes::{Node, Site, stop};
@@ -210,6 +212,11 @@ async fn a_command_about_the_state_covers_every_group_or_names_those_that_it_mis
     for line in ["reset-time --group journal/g0", "snapshot --group catalogue"] {
         assert_eq!(ctl(&site, &nodes[0], line, 0).await["covered"], Value::Null);
     }
+    // What release 0.3.0 sends would compare the catalogue alone.
+    let request = pb::Request { order: "within 5 compare".into(), ..pb::Request::default() };
+    let transport = GrpcTransport::mounted(GrpcOptions::default());
+    let answer = transport.call(&nodes[0].running.addr, request, Duration::from_secs(60)).await;
+    assert_contains(format!("{answer:?}"), &["Refused", "only the catalogue"]);
     // A journal has no digest.
     let compared = ctl(&site, &nodes[0], "compare", 4).await;
     assert_eq!(problem(&compared, "journal/g2")["result"], "incomplete");

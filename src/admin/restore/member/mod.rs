@@ -53,7 +53,7 @@ pub(crate) fn no_space(needed: u64) -> Error {
 pub(crate) async fn serve(group: &Arc<ReplicaHandle>, request: pb::Restore) -> Result<Index> {
     let pb::Restore { membership, number, to, step } = request;
     let refuse = |reason: &str| Err(Error::Membership(reason.to_owned()));
-    if group.host.view().cluster().is_none_or(|(_, me)| me != to) {
+    if group.view().cluster().is_none_or(|(_, me)| me != to) {
         return Err(wrong_receiver());
     }
     let Some(step) = step else {
@@ -79,15 +79,15 @@ pub(crate) async fn serve(group: &Arc<ReplicaHandle>, request: pb::Restore) -> R
     let finishes = matches!(step, Step::Finish(_));
     let finished = blocking(move || {
         let mut state = held.staging.lock();
-        if held.host.phase() >= Phase::Stopping {
+        if held.phase() >= Phase::Stopping {
             return Err(Error::Membership("that node is shutting down".to_owned()));
         }
         if let Step::Begin(header) = &step
-            && state.make_way(backup, takeover(&held.host.config))?
+            && state.make_way(backup, takeover(&held.config))?
         {
             check_space(&held, &dir, header.size)?;
         }
-        let taken = state.take(&held.host, held.check_snapshot, &dir, backup, step);
+        let taken = state.take(&held, held.check_snapshot, &dir, backup, step);
         taken.map_err(|e| Error::Membership(e.to_string()))?;
         Ok(state.finished.clone())
     });
@@ -95,7 +95,7 @@ pub(crate) async fn serve(group: &Arc<ReplicaHandle>, request: pb::Restore) -> R
         // Wait for the Store's check of the backup for only half the request timeout, so that the
         // response arrives before the coordinator gives up.
         Some(Finished { trial, .. }) => {
-            trial.passed(group.host.config.request_timeout / 2).await.map(|()| 0)
+            trial.passed(group.config.request_timeout / 2).await.map(|()| 0)
         }
         None => Ok(0),
     }
@@ -113,7 +113,7 @@ fn check_space(group: &ReplicaHandle, dir: &SnapshotDir, size: u64) -> Result<()
 
 /// Appends the log entry that restores this backup, if this node is the leader.
 async fn commit(group: &Arc<ReplicaHandle>, backup: BackupId) -> Result<Index> {
-    let timeout = group.host.config.request_timeout;
+    let timeout = group.config.request_timeout;
     if backup.names_a_file() {
         let held = group.clone();
         let finished = blocking(move || Ok(held.staging.lock().finished.clone())).await?;

@@ -10,7 +10,7 @@ use crate::store::stream::Snapshot;
 
 const BODY: &[u8] = b"abcdef";
 
-struct Rig(Arc<Group>, FakeDisk);
+struct Rig(Arc<ReplicaHandle>, FakeDisk);
 
 fn begin() -> Step {
     Step::Begin(meta_of(3, BODY).to_pb())
@@ -26,7 +26,8 @@ impl Rig {
     }
 
     fn checking(config: Config, check: fn(&mut Snapshot) -> Result<()>) -> Self {
-        let (mut group, (disk, snapshots)) = (Group::for_tests(config), FakeDisk::with_snapshots());
+        let (mut group, (disk, snapshots)) =
+            (ReplicaHandle::for_tests(config), FakeDisk::with_snapshots());
         (group.staging.store_takes_it, group.check_snapshot) = (true, check);
         group.snapshots.set(snapshots).unwrap();
         Self(group.joined(membership(5, &[1])), disk)
@@ -73,7 +74,7 @@ async fn a_backup_that_is_not_whole_leaves_no_file_and_gets_no_entry() {
 async fn a_backup_is_refused_without_room_or_after_a_change_of_the_members() {
     let rig = Rig::new();
     assert_eq!(rig.take(7, [begin(), piece(0, BODY)]).await, "");
-    rig.0.host.update_view(|view| view.membership = Some(membership(6, &[1])));
+    rig.0.update_view(|view| view.membership = Some(membership(6, &[1])));
     let refusal = rig.take(7, [Step::Finish(true)]).await;
     assert!(refusal.contains("members have changed") && rig.1.names().is_empty(), "{refusal}");
     rig.1.leave_room(Some(11));

@@ -35,7 +35,7 @@ const PROMPT: Duration = Duration::from_secs(3);
 /// # Errors
 /// `Membership` if this node id is not in the membership, or that member has not joined yet.
 pub(super) fn member(group: &ReplicaHandle, node: NodeId) -> Result<Member> {
-    let view = group.host.view();
+    let view = group.view();
     let member = view.membership.as_ref().and_then(|m| m.by_node(node));
     let unknown = || Error::Membership(format!("node {node} is not a member, or has not joined"));
     member.filter(|member| member.has_joined()).cloned().ok_or_else(unknown)
@@ -52,7 +52,7 @@ pub(super) async fn ask(
     number: u64,
     step: Step,
 ) -> Result<Response> {
-    let mut retry = Retry::every(mailbox.group.host.config.heartbeat).within(mailbox.timeout());
+    let mut retry = Retry::every(mailbox.group.config.heartbeat).within(mailbox.timeout());
     let mut may_have_arrived = false;
     loop {
         let reason = match send(&mailbox.group, node, number, step).await {
@@ -79,13 +79,13 @@ pub(super) async fn send(
     number: u64,
     step: Step,
 ) -> Result<Answer> {
-    let (Member { raft_id, addr, .. }, view) = (member(group, node)?, group.host.view());
+    let (Member { raft_id, addr, .. }, view) = (member(group, node)?, group.view());
     let (cluster, _) = view.cluster().ok_or(Error::NoLeader)?;
     let cluster = Bytes::copy_from_slice(&cluster.to_bytes());
     let request = Request { cluster, to: raft_id, number, step: Some(step) };
     let order = [ORDER, &request.encode_to_vec()].concat().into();
     let request = pb::Request { order, ..pb::Request::default() };
-    let config = &group.host.config;
+    let config = &group.config;
     let timeout = match step {
         Step::Probe(_) | Step::Cancel(_) => config.request_timeout.min(PROMPT),
         _ => config.request_timeout,
@@ -100,7 +100,7 @@ pub(super) fn decode_request(group: &ReplicaHandle, order: &[u8]) -> Result<Requ
     let is_ours = |(cluster, me): (crate::types::ClusterId, u64)| {
         request.cluster[..] == cluster.to_bytes() && request.to == me
     };
-    if !group.host.view().cluster().is_some_and(is_ours) {
+    if !group.view().cluster().is_some_and(is_ours) {
         return Err(wrong_receiver());
     }
     Ok(request)
@@ -171,7 +171,7 @@ impl Session {
         serve: impl FnOnce(Polls) -> F,
     ) -> Result<Self> {
         let (polls, receiver) = mpsc::channel(1);
-        let idle = IDLE + 2 * group.host.config.request_timeout;
+        let idle = IDLE + 2 * group.config.request_timeout;
         group.host.caller().ok_or(Error::ShuttingDown)?.detach(serve(Polls { receiver, idle }));
         Ok(Self { number, polls })
     }

@@ -29,14 +29,10 @@ use records::{
     Choice, Command, Count, Create, Entry, NodeRecord, Refusal, State, Stopped, Voting, Zone,
 };
 
-/// The address of a member of a group. Its messages travel between the nodes, wherever those are.
+/// What the membership of a group stores in place of an address. Only release 0.3 reads it: messages
+/// are routed by node id, and users see the address of the node.
 pub(crate) fn addr_of(node: NodeId) -> String {
     format!("node-{node}")
-}
-
-/// The node that [`addr_of`] has named.
-pub(crate) fn node_at(addr: &str) -> Option<NodeId> {
-    addr.strip_prefix("node-")?.parse().ok()
 }
 
 /// The replicated state, and the indices that are derived from it.

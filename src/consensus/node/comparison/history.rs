@@ -9,7 +9,7 @@ use crate::base::internal::Range;
 use crate::types::Index;
 use crate::types::digest::ReplyDigest;
 
-/// The most entries with commands that are kept, in 1 MiB. Documented in docs/comparing.md.
+/// The most entries with commands that are kept, in 1 MiB. Documented in docs/internals/repair.md.
 const CAPACITY: usize = 1 << 16;
 /// A range is split into at most this many parts, so three questions narrow the whole history down
 /// to one entry.

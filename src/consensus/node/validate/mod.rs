@@ -1,4 +1,4 @@
-//! Message validation, "the gate" in docs/rules.md: checks every message of a peer before
+//! Message validation, "the gate" in docs/internals/rules.md: checks every message of a peer before
 //! `RawNode::step` gets it.
 //!
 //! The engine (raft-rs 0.7.0) trusts its messages. A dozen kinds of malformed messages make it

@@ -63,13 +63,13 @@ pub(super) async fn no_leader(cx: &Context, target: &str) -> Option<Attempt> {
 /// Logs a warning if this node has joined and then receives nothing: it can reach the leader, but
 /// probably the leader cannot reach it.
 pub(super) async fn warn_without_snapshot(group: Arc<ReplicaHandle>) {
-    let overdue = group.host.config.election_timeout() * SNAPSHOT_OVERDUE;
-    if timeout(overdue, group.host.reached(Phase::Stopping)).await.is_ok() {
+    let overdue = group.config.election_timeout() * SNAPSHOT_OVERDUE;
+    if timeout(overdue, group.reached(Phase::Stopping)).await.is_ok() {
         return;
     }
     let status = group.status.borrow().clone();
     if status.role == Role::Starting && status.receives_percent.is_none() {
-        warn!(group.host.logger, "joined the cluster, but no snapshot has arrived";
-            "addr" => &group.host.view().addr, "remedy" => NO_FIRST_SNAPSHOT);
+        warn!(group.logger, "joined the cluster, but no snapshot has arrived";
+            "addr" => &group.view().addr, "remedy" => NO_FIRST_SNAPSHOT);
     }
 }

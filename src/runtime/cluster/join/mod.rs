@@ -109,7 +109,7 @@ pub(super) async fn find_membership(
             addrs.join(", ")
         );
         if group.status.borrow().waiting != reason {
-            warn!(group.host.logger, "waiting for a member of the cluster"; "reason" => &reason);
+            warn!(group.logger, "waiting for a member of the cluster"; "reason" => &reason);
             group.set_waiting(&reason);
         }
         retry.wait().await;
@@ -251,7 +251,7 @@ impl Attempts {
         let no_leader = matches!(answer, Ok(Attempt::NoLeader(_)));
         let reason = match answer {
             Ok(Attempt::Joined(joined)) => {
-                info!(group.host.logger, "joined the cluster"; "through" => target,
+                info!(group.logger, "joined the cluster"; "through" => target,
                     "cluster" => %joined.1.cluster_id);
                 group.set_waiting("");
                 tasks::spawn(advice::warn_without_snapshot(group.clone()));
@@ -261,7 +261,7 @@ impl Attempts {
             Ok(Attempt::Later(reason) | Attempt::NoLeader(reason)) => reason,
             Err(e @ Error::Membership(_)) => {
                 let since = *self.refused_since.get_or_insert_with(Instant::now);
-                if since.elapsed() >= group.host.config.election_timeout() * FINAL_REFUSAL {
+                if since.elapsed() >= group.config.election_timeout() * FINAL_REFUSAL {
                     return Err(e);
                 }
                 e.to_string()
@@ -270,7 +270,7 @@ impl Attempts {
         };
         let current = (no_leader, format!("cannot join through {target} yet: {reason}"));
         if self.reasons.insert(first, current.clone()).as_ref() != Some(&current) {
-            warn!(group.host.logger, "cannot join yet"; "peer" => &target, "reason" => &reason);
+            warn!(group.logger, "cannot join yet"; "peer" => &target, "reason" => &reason);
         }
         // Prefer to report "no leader": it explains more than an address that is down or has no
         // cluster.

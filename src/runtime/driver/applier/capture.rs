@@ -49,12 +49,12 @@ impl Drop for Pending {
         let Position { index, term } = self.position;
         self.group.inbox.complete(match self.written.clone() {
             Ok(meta) => {
-                info!(self.group.host.logger, "snapshot taken"; "index" => index, "term" => term,
+                info!(self.group.logger, "snapshot taken"; "index" => index, "term" => term,
                     "bytes" => meta.size);
                 Event::SnapshotBuilt { meta: Box::new(meta) }
             }
             Err(reason) => {
-                warn!(self.group.host.logger, "the snapshot could not be written; it will be tried again";
+                warn!(self.group.logger, "the snapshot could not be written; it will be tried again";
                     "index" => index, "error" => &reason);
                 Event::SnapshotFailed { reason }
             }
@@ -166,7 +166,7 @@ impl SlotGuard {
         let Some(position) = lock(&self.0.state).pending.as_ref().map(|p| p.position) else {
             return;
         };
-        info!(group.host.logger, "writing a snapshot"; "index" => position.index);
+        info!(group.logger, "writing a snapshot"; "index" => position.index);
         let write = || {
             let is_checked = capture.is_checked();
             let writer =

@@ -123,8 +123,8 @@ impl Applier {
         snapshots: SnapshotDir,
         disk: StoreDisk,
     ) -> Arc<Self> {
-        let config = &group.host.config;
-        let slow_calls = SlowCallMonitor::new(config.slow_apply, group.host.logger.clone());
+        let config = &group.config;
+        let slow_calls = SlowCallMonitor::new(config.slow_apply, group.logger.clone());
         let slot = Arc::new(SnapshotSlot::new(config.capture_rate));
         let (queue, is_pooled) = Default::default();
         Arc::new(Self { group, snapshots, disk, queue, slow_calls, slot, is_pooled })
@@ -143,7 +143,7 @@ impl Applier {
     ) -> JoinHandle<Option<S>> {
         let blocks = store.blocks();
         let task = self.task(store, origin, holds.clone());
-        if blocks { thread::spawn(task, &self.group.host.fatal, holds) } else { tokio::spawn(task) }
+        if blocks { thread::spawn(task, &self.group.fatal, holds) } else { tokio::spawn(task) }
     }
 
     fn task<S: Store>(
@@ -152,10 +152,10 @@ impl Applier {
         origin: Origin,
         holds: mpsc::Sender<()>,
     ) -> BoxFuture<'static, Option<S>> {
-        let (Origin { applied, last, notes, found, held }, host) = (origin, &self.group.host);
+        let (Origin { applied, last, notes, found, held }, group) = (origin, &self.group);
         // With many groups, the notes of a replay would cost each replica a directory and a sync.
         let suspects = match Suspects::new(&found, last) {
-            suspects if host.whole.get().is_some() => suspects.without_replay_notes(),
+            suspects if group.is_further() => suspects.without_replay_notes(),
             suspects => suspects,
         };
         // Created outside the task, so that it also reports a runtime that never polls the task.
@@ -167,7 +167,7 @@ impl Applier {
             blocks,
             applied,
             deadline: None,
-            skips: Skips::new(&host.config.skip_apply, &found, held),
+            skips: Skips::new(&group.config.skip_apply, &found, held),
             suspects,
             notes,
             note_warnings: Throttle::default(),
@@ -234,7 +234,7 @@ impl Drop for ExitGuard {
                 "the runtime that the node was started in was shut down while the node was \
                  running; shut the node down first"
             };
-            group.host.fatal.report(Error::Internal { part: "applier", reason: reason.to_owned() });
+            group.fatal.report(Error::Internal { part: "applier", reason: reason.to_owned() });
         }
         drop(queue.close_and_clear());
         slot.cancel("the node has ended");
@@ -242,7 +242,7 @@ impl Drop for ExitGuard {
 }
 
 async fn supervise<S: Store>(mut task: Task<S>, mut exit: ExitGuard) -> Option<S> {
-    let fatal = exit.applier.group.host.fatal.clone();
+    let fatal = exit.applier.group.fatal.clone();
     let ran = match task.run().await {
         // The node was stopped while it waited for the verdict on a skip.
         Ok(()) | Err(Error::ShuttingDown) => Ok(()),
@@ -422,7 +422,7 @@ impl<S: Store> Task<S> {
         }
         let shared = self.shared.clone();
         let query = async move {
-            let limit = shared.group.host.config.request_timeout;
+            let limit = shared.group.config.request_timeout;
             match tokio::time::timeout(limit, call).await {
                 Ok(answer) => send_query_answer(reply, index, answer),
                 Err(_) => {

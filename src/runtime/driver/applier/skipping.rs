@@ -34,7 +34,7 @@ const PATIENCE: u32 = 3;
 /// started yet.
 pub(crate) fn answer(group: &ReplicaHandle, order: &[u8]) -> Option<response::Kind> {
     let (index, to) = order.strip_prefix(QUESTION)?.split_first_chunk()?;
-    let (index, (_, me)) = (Index::from_le_bytes(*index), group.host.view().cluster()?);
+    let (index, (_, me)) = (Index::from_le_bytes(*index), group.view().cluster()?);
     if to != me.to_le_bytes() {
         return Some(response::Kind::Refused(outcomes::refuse(&wrong_receiver(), None)));
     }
@@ -55,7 +55,7 @@ async fn ask(
 ) -> Option<Standing> {
     let to = member.raft_id.to_le_bytes();
     let order = Bytes::from([QUESTION, &index.to_le_bytes(), &to].concat());
-    let member = group.host.view().reach(Leader { id: member.node_id, addr: member.addr.clone() });
+    let member = group.view().reach(Leader { id: member.node_id, addr: member.addr.clone() });
     let request = pb::Request { order, ..pb::Request::default() };
     let answer = group.send(&member, request, timeout).await;
     let response::Kind::Proposed(mut answer) = answer.ok()? else { return None };
@@ -65,7 +65,7 @@ async fn ask(
 
 /// Asks all other members at once.
 async fn poll(group: &ReplicaHandle, skips: &Skips, index: Index, is_patient: bool) -> Poll {
-    let view = group.host.view();
+    let view = group.view();
     let own = view.identity.map_or(0, |identity| identity.node_id);
     let Some(membership) = &view.membership else {
         return Poll { own, voters: vec![own], ..Poll::default() };
@@ -76,8 +76,8 @@ async fn poll(group: &ReplicaHandle, skips: &Skips, index: Index, is_patient: bo
         membership.members.iter().filter(|m| m.node_id != own && m.has_joined()).collect();
     // A member that is down must not delay each entry of a batch by an election timeout.
     let timeout = |other: &Member| match skips.awaits(index, other.node_id) {
-        true => group.host.config.election_timeout(),
-        false => group.host.config.heartbeat,
+        true => group.config.election_timeout(),
+        false => group.config.heartbeat,
     };
     let asked: Vec<_> = others.iter().map(|m| ask(group, m, index, timeout(m))).collect();
     let mut poll = Poll { own, voters, ..Poll::default() };
@@ -123,7 +123,7 @@ impl<S: Store> Task<S> {
         }
         for position in positions {
             let command = if position == ALL { "all".to_owned() } else { position.to_string() };
-            warn!(self.shared.group.host.logger, "a command is skipped by Config::skip_apply, now and at every later start";
+            warn!(self.shared.group.logger, "a command is skipped by Config::skip_apply, now and at every later start";
                 "index" => index, "command" => command);
         }
         Ok(true)
@@ -134,7 +134,7 @@ impl<S: Store> Task<S> {
             return Ok(Some(positions));
         }
         let Applier { group, queue, .. } = &*self.shared;
-        let config = &group.host.config;
+        let config = &group.config;
         let (deadline, mut logged) = (Instant::now() + config.election_timeout() * PATIENCE, None);
         while !queue.covers(index) {
             let poll = poll(group, &self.skips, index, Instant::now() < deadline).await;
@@ -147,7 +147,7 @@ impl<S: Store> Task<S> {
                 Verdict::Wait(reason) => reason,
             };
             if logged.as_ref() != Some(&reason) {
-                warn!(group.host.logger, "waiting for the other members before an entry in Config::skip_apply is skipped. Start \
+                warn!(group.logger, "waiting for the other members before an entry in Config::skip_apply is skipped. Start \
                     every member with the setting"; "index" => index, "reason" => &reason);
                 logged = Some(reason);
             }

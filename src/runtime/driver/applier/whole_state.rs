@@ -112,7 +112,7 @@ impl<S: Store> Task<S> {
         self.in_background(move |dir, group| match dir.mark_in_store() {
             Ok(()) => group.inbox.complete(Event::Synced { position }),
             Err(error) => {
-                warn!(group.host.logger, "the log cannot be compacted; it will be tried again"; "error" => %error);
+                warn!(group.logger, "the log cannot be compacted; it will be tried again"; "error" => %error);
                 group.inbox.complete(Event::SnapshotFailed { reason: error.to_string() });
             }
         });
@@ -121,7 +121,7 @@ impl<S: Store> Task<S> {
     pub(super) fn drop_backups(&mut self, below: Index) {
         let remove = move |dir: &SnapshotDir, group: &ReplicaHandle| {
             if let Err(error) = dir.drop_backups(below) {
-                warn!(group.host.logger, "old backups could not be removed; the next start tries again"; "error" => %error);
+                warn!(group.logger, "old backups could not be removed; the next start tries again"; "error" => %error);
             }
         };
         match self.shared.snapshots.is_in_memory() {
@@ -147,7 +147,7 @@ impl<S: Store> Task<S> {
         let open = move |dir: &SnapshotDir| dir.open_snapshot(position)?.verified();
         match self.restore(index, open, Snapshot::of_replica).await? {
             Restored::Whole(size) => {
-                info!(self.shared.group.host.logger, "snapshot restored"; "index" => index,
+                info!(self.shared.group.logger, "snapshot restored"; "index" => index,
                     "term" => term, "bytes" => size);
                 self.shared.group.inbox.complete(Event::Installed { index });
             }
@@ -163,7 +163,7 @@ impl<S: Store> Task<S> {
         }
         self.note_call(index, index).await;
         if self.skips.whole.contains(&index) {
-            warn!(self.shared.group.host.logger, "Config::skip_apply skips the restore of a backup, so the \
+            warn!(self.shared.group.logger, "Config::skip_apply skips the restore of a backup, so the \
                 old state stays. Any node that has already restored the backup now has a different \
                 state: delete that node's data directory and Store"; "index" => index);
         } else {
@@ -182,7 +182,7 @@ impl<S: Store> Task<S> {
                 }
             };
             check_backup_index(index, self.store.applied())?;
-            info!(self.shared.group.host.logger, "the state was replaced by a backup"; "index" => index, "bytes" => size);
+            info!(self.shared.group.logger, "the state was replaced by a backup"; "index" => index, "bytes" => size);
         }
         self.applied = index;
         self.shared.group.inbox.applied(index, &[]);

@@ -15,16 +15,12 @@ use std::time::Duration;
 use slog::warn;
 use tokio::time::Instant;
 
-use super::applier::Applier;
 use super::log_writer::{Close, LogQueue};
 use super::metrics::observer::Observer;
 #[cfg(feature = "groups")]
 use super::multi_raft_io::turn::Others;
+use super::parts::Parts;
 use super::replica_handle::ReplicaHandle;
-use super::requests::forwarder::Forwarder;
-use super::scrub::Scrubber;
-use super::snapshot_transfer::Snapshotter;
-use crate::base::lock::lock;
 use crate::base::system;
 use crate::base::tasks;
 use crate::consensus::node::Node;
@@ -34,7 +30,6 @@ use crate::consensus::replica::input::{Input, Stop};
 use crate::consensus::replica::{Now, Replica, Uptime};
 use crate::error::Error;
 use crate::transport::Transport;
-use crate::types::Membership;
 use timer::Timer;
 
 /// The components that carry out effects. Dropping it stops the log writer and the apply task.
@@ -43,15 +38,12 @@ use timer::Timer;
 pub(crate) struct Ports {
     pub(super) transport: Arc<dyn Transport>,
     pub(super) log: Arc<LogQueue>,
-    pub(super) apply: Arc<Applier>,
-    pub(super) forwarder: Forwarder,
-    pub(super) snapshotter: Arc<Snapshotter>,
+    pub(super) parts: Parts,
 }
 
 impl Drop for Ports {
     fn drop(&mut self) {
         self.log.close(Close::Abandon);
-        self.apply.finish();
     }
 }
 
@@ -68,7 +60,6 @@ pub(crate) struct EventLoop {
     #[cfg(feature = "groups")]
     others: Option<Box<Others>>,
     observer: Observer,
-    scrubber: Scrubber,
     input: Input,
     effects: Vec<Effect>,
     /// Jobs for the Store, held until the network and the log have been given their work.
@@ -80,13 +71,13 @@ pub(crate) struct EventLoop {
 }
 
 impl EventLoop {
-    pub(crate) fn new(node: Node, group: Arc<ReplicaHandle>, ports: Ports) -> Self {
+    pub(crate) fn new(node: Node, ports: Ports) -> Self {
+        let group = ports.parts.group.clone();
         Self {
-            replica: Replica::new(node, &group.host.config),
+            replica: Replica::new(node, &group.config),
             started: Instant::now(),
-            patience: group.host.config.election_timeout() / 4,
+            patience: group.config.election_timeout() / 4,
             observer: Observer::new(group.metrics()),
-            scrubber: Scrubber::default(),
             group,
             ports,
             #[cfg(feature = "groups")]
@@ -112,9 +103,9 @@ impl EventLoop {
         drop(self.others.take());
         self.jobs.extend(self.replica.last_jobs());
         self.wake_store();
-        let end = end.map_err(|error| self.group.host.fatal.report(error));
+        let end = end.map_err(|error| self.group.fatal.report(error));
         // Snapshot transfers must end before the directory lock is released.
-        self.ports.snapshotter.close().await;
+        self.ports.parts.snapshotter.close().await;
         let group = self.group.clone();
         // If closing the staging area fails, the next start removes the partial backup.
         let _ = tasks::blocking(move || group.staging.close()).await;
@@ -125,7 +116,7 @@ impl EventLoop {
 
     /// Runs turns until the replica stops.
     async fn turns(&mut self) -> Result<Stop, Error> {
-        let mut timer = Timer::new(self.started, self.group.host.config.own_thread);
+        let mut timer = Timer::new(self.started, self.group.config.own_thread);
         let mut uptime = self.started.elapsed();
         loop {
             let mut now = read_clock(uptime);
@@ -170,7 +161,7 @@ impl EventLoop {
         self.input.completions.iter().for_each(|event| self.observer.completed(event));
         self.input.messages.iter().for_each(|(from, message)| self.observer.heard(*from, message));
         if self.replica.step(now, &mut self.input, &mut self.effects) {
-            self.ports.apply.check_progress();
+            self.ports.parts.apply.check_progress();
         }
         self.carry_out_effects()?;
         #[cfg(feature = "groups")]
@@ -217,7 +208,7 @@ impl EventLoop {
         let busy = until <= now;
         let is_crowded = self.group.admission.in_flight().0 > 1;
         self.group.inbox.turn(poll_fn(|cx| timer.poll(until, cx)), busy).await;
-        if self.group.host.config.own_thread {
+        if self.group.config.own_thread {
             return self.started.elapsed();
         }
         if is_crowded && !busy {
@@ -231,7 +222,7 @@ impl EventLoop {
     /// Warns if the user's runtime resumed the loop much later than it was due.
     fn warn_if_late(&self, late: Duration) {
         if late > self.patience {
-            warn!(self.group.host.logger, "the runtime was blocked or the process was paused, so heartbeats stopped: move \
+            warn!(self.group.logger, "the runtime was blocked or the process was paused, so heartbeats stopped: move \
                 code that blocks to spawn_blocking, or set Config::own_thread to true"; "elapsed" => ?late);
         }
     }
@@ -245,7 +236,7 @@ impl EventLoop {
         let sent = std::mem::take(&mut self.sent);
         let has_log = !self.ports.log.is_void;
         if sent && (!self.jobs.is_empty() || (has_log && self.ports.log.is_asleep())) {
-            let due = (!self.group.host.config.own_thread).then(Instant::now);
+            let due = (!self.group.config.own_thread).then(Instant::now);
             tasks::give_way().await;
             if let Some(due) = due {
                 self.warn_if_late(due.elapsed());
@@ -260,8 +251,7 @@ impl EventLoop {
             return Ok(false);
         }
         // A thread of the caller's runtime must not wait for a disk.
-        let may_wait =
-            self.group.host.config.own_thread && !sent && !self.replica.node().leads_others();
+        let may_wait = self.group.config.own_thread && !sent && !self.replica.node().leads_others();
         let wrote = self.ports.log.write_inline(may_wait)?;
         if !wrote {
             self.ports.log.wake();
@@ -274,14 +264,14 @@ impl EventLoop {
         if self.jobs.is_empty() {
             return;
         }
-        if let Some(keep_from) = self.ports.apply.push(self.jobs.drain(..)) {
-            self.ports.snapshotter.retain(keep_from);
+        if let Some(keep_from) = self.ports.parts.apply.push(self.jobs.drain(..)) {
+            self.ports.parts.retain_snapshots(keep_from);
         }
-        self.replica.spares().committed.put(self.ports.apply.spare());
+        self.replica.spares().committed.put(self.ports.parts.apply.spare());
     }
 
     fn carry_out(&mut self, effect: Effect) -> Result<(), Error> {
-        let ports = &self.ports;
+        let ports = &mut self.ports;
         match effect {
             Effect::Send(mut messages) => {
                 self.sent = true;
@@ -299,45 +289,33 @@ impl EventLoop {
             Effect::UseProtocol(version) => ports.log.use_protocol(version),
             Effect::ReadLog { from } => ports.log.read(from),
             Effect::Store(job) => self.jobs.push(job),
-            Effect::SendSnapshot { to, message } => {
-                self.sent = true;
-                ports.snapshotter.send(to, *message);
-            }
-            Effect::Compact { through, keep_snapshot } => {
+            Effect::Compact { through, .. } => {
                 ports.log.compact(through);
-                ports.snapshotter.retain(keep_snapshot);
+                ports.parts.carry_out(effect, &ports.log)?;
             }
-            Effect::DropSnapshots(obsolete) => ports.snapshotter.remove(obsolete),
-            Effect::Scrub(order) => self.scrubber.carry_out(order, &self.group, &ports.log),
-            Effect::Forward { leader, work } => {
-                self.sent = true;
-                let leader = self.group.host.view().reach(leader);
-                ports.forwarder.forward(&leader, work);
+            Effect::SetPeers(_) => {
+                ports.parts.carry_out(effect, &ports.log)?;
+                self.set_peers();
             }
-            Effect::SetPeers(membership) => self.set_peers(*membership),
-            // The status is completed under the lock, so that concurrent updates by other tasks are
-            // not lost.
-            Effect::Publish(status) => self.group.status.send_modify(|s| {
-                *s = *status;
-                self.group.complete(s);
-            }),
-            Effect::PublishReplicas(replicas) => *lock(&self.group.replicas) = *replicas,
-            Effect::Compared(reply, comparison) => reply.send(Ok(*comparison)),
-            Effect::Fatal(error) => return Err(error),
+            effect => {
+                self.sent |= matches!(effect, Effect::SendSnapshot { .. } | Effect::Forward { .. });
+                ports.parts.carry_out(effect, &ports.log)?;
+            }
         }
         Ok(())
     }
 
-    fn set_peers(&mut self, membership: Membership) {
-        if self.group.host.view().cluster().is_some_and(|(_, me)| membership.was_removed(me)) {
+    /// The members of group 0 are the nodes.
+    fn set_peers(&self) {
+        let view = self.group.view();
+        if view
+            .cluster()
+            .zip(view.membership.as_ref())
+            .is_some_and(|((_, me), m)| m.was_removed(me))
+        {
             self.group.host.departure.notify_one();
         }
-        self.group.host.update_view(|view| {
-            view.generation += 1;
-            view.addresses.prune(&membership);
-            view.membership = Some(membership);
-        });
-        if let Some(peers) = self.group.host.view().peers() {
+        if let Some(peers) = view.peers() {
             self.ports.transport.set_peers(peers);
         }
     }

@@ -63,13 +63,12 @@ fn node(ReplicaHandle { host, .. }: &ReplicaHandle) -> (Node, Storage) {
 /// Runs the loop of that node without a log thread, so it writes the log itself.
 fn run(group: &Arc<ReplicaHandle>, transport: Arc<FakeTransport>) -> JoinHandle<()> {
     let (node, Storage { log, snapshots, .. }) = node(group);
-    let apply = Applier::new(group.clone(), snapshots.clone(), Default::default());
-    apply.start((), origin(0, &new_notes()), std::sync::mpsc::channel().0);
-    let forwarder = Forwarder { group: group.clone(), transport: transport.clone() };
-    let snapshotter = Snapshotter::new(group.clone(), snapshots, transport.clone());
+    let link = super::super::replica_handle::link::direct(transport.clone());
+    let turns = super::super::snapshot_transfer::Turns::new(0, 0);
+    let parts = Parts::new(group, (snapshots, Default::default()), link, turns);
+    parts.apply.start((), origin(0, &new_notes()), std::sync::mpsc::channel().0);
     let log = Arc::new(LogQueue::new(log, group.clone(), None));
-    let ports = Ports { transport, log, apply, forwarder, snapshotter };
-    tokio::spawn(EventLoop::new(node, group.clone(), ports).run())
+    tokio::spawn(EventLoop::new(node, Ports { transport, log, parts }).run())
 }
 
 /// A tick that a follower has left to the next message counts before that message, or it would
@@ -107,6 +106,6 @@ async fn a_drain_ends_in_time_between_two_ticks() {
     group.inbox.stop(Stop::Drain);
     running.await.unwrap();
     let took = start.elapsed();
-    let most = group.host.config.request_timeout;
+    let most = group.config.request_timeout;
     assert!(took >= most && took < most + MS * 10, "{took:?}");
 }

@@ -184,7 +184,7 @@ impl LogQueue {
         group: Arc<ReplicaHandle>,
         monitor: Option<Monitor>,
     ) -> Self {
-        let config = &group.host.config;
+        let config = &group.config;
         let has_store = monitor.as_ref().is_some_and(Monitor::watches_store);
         if has_store {
             log.leave_free(config.disk_reserve);
@@ -450,7 +450,7 @@ pub(crate) fn spawn(queue: Arc<LogQueue>) -> std::io::Result<JoinHandle<()>> {
             Ok(())
         });
         if let Err(error) = ran.and(gone) {
-            queue.group.host.fatal.report(error);
+            queue.group.fatal.report(error);
         }
     })
 }

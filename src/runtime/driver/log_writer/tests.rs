@@ -84,7 +84,7 @@ impl World {
     fn close(self, how: Close) -> (Vec<String>, Vec<u64>) {
         self.queue.close(how);
         spawn(self.queue.clone()).unwrap().join().unwrap();
-        assert!(!self.queue.group.host.fatal.is_reported());
+        assert!(!self.queue.group.fatal.is_reported());
         (self.calls.lock().unwrap().clone(), self.persisted())
     }
 

@@ -82,10 +82,11 @@ impl Gauges {
     pub(crate) fn show(
         &mut self,
         status: &Status,
+        level: Level,
         (requests, bytes): (u64, u64),
         key_age: Duration,
     ) {
-        self.metrics.health.set(match status.health().level {
+        self.metrics.health.set(match level {
             Level::Healthy => 0,
             Level::Degraded => 1,
             Level::AtRisk => 2,
@@ -128,7 +129,12 @@ impl Drop for Gauges {
         // Do not reset the gauges while unwinding: if the metrics recorder caused the panic, a
         // second one would abort the program.
         if !std::thread::panicking() {
-            self.show(&Status { role: Role::Stopped, ..Status::default() }, (0, 0), Duration::ZERO);
+            self.show(
+                &Status { role: Role::Stopped, ..Status::default() },
+                Level::Unavailable,
+                (0, 0),
+                Duration::ZERO,
+            );
         }
     }
 }

@@ -87,7 +87,7 @@ impl Observer {
                 }
             }
             Effect::Store(Job::Replace { .. }) => self.appended.clear(),
-            Effect::Publish(status) => self.published(status, node),
+            Effect::Publish(status) => self.published(&status.facts, node),
             // No other effect is timed.
             _ => {}
         }

@@ -12,8 +12,8 @@ use tokio::time::Instant;
 
 use crate::base::lock::lock;
 use crate::base::sort::Sort;
-use crate::status::alarm::Kind;
-use crate::status::{Health, Level, Status};
+use crate::status::alarm::{Alarm, Kind};
+use crate::status::{Audience, Cause, HealthReport, Level, Status};
 use crate::storage::log::shared::GroupId;
 
 /// Stands for all groups of the node.
@@ -24,9 +24,6 @@ const NAMED: usize = 3;
 
 /// A replica that a move has removed has no leader until it is dropped, so it gets more time.
 const LEAVING_GRACES: u32 = 10;
-
-/// How a leader reports a silent member, if it was elected before the silence began, or after.
-const SILENCES: [&str; 2] = ["not heard from node", "has not answered yet"];
 
 /// The alarm of each level of health.
 const ALARMS: [(Level, Kind); 3] = [
@@ -58,14 +55,22 @@ pub(crate) struct Census {
 
 impl Census {
     /// Records the status that a replica has published, and whether it is still catching up.
-    pub(super) fn on_status(&self, group: GroupId, status: &Status, is_catching_up: bool) {
+    pub(super) fn on_status(
+        &self,
+        group: GroupId,
+        status: &Status,
+        alarms: &[Alarm],
+        is_catching_up: bool,
+    ) {
         // Group 0 reports the disk. A sleeping replica would not notice that it has recovered.
-        let mut health = if status.disk_stalled || status.disk_short {
-            Status { disk_stalled: false, disk_short: false, disk_lacks: 0, ..status.clone() }
-                .health()
-        } else {
-            status.health()
-        };
+        let without_disk = (status.disk_stalled || status.disk_short).then(|| Status {
+            disk_stalled: false,
+            disk_short: false,
+            disk_lacks: 0,
+            ..status.clone()
+        });
+        let mut health =
+            without_disk.as_ref().unwrap_or(status).health_for(Audience::Program, alarms);
         if is_catching_up {
             health.worsen(Level::AtRisk, "its replica on this node has not caught up yet");
         }
@@ -170,17 +175,22 @@ fn replace(problems: &mut BTreeMap<GroupId, Problem>, group: GroupId, problem: P
 }
 
 /// What is wrong, without the duration, so that groups with the same problem have the same text.
-fn cause_of(health: &Health) -> String {
+fn cause_of(health: &HealthReport) -> String {
     // The summary of a leader that can commit only counts the voters.
     let is_count = health.spare.is_some() && health.level < Level::Unavailable;
-    let problem = health.problems.first().filter(|_| is_count);
-    if let Some(problem) = problem.filter(|p| SILENCES.iter().any(|words| p.what.contains(words))) {
-        return format!("not heard from node {}", problem.node);
+    let lacks_leader = || {
+        let mut causes = health.problems.iter().map(|problem| problem.cause);
+        health.spare.is_none() && causes.any(|c| matches!(c, Cause::NoLeader | Cause::NoQuorum))
+    };
+    match health.problems.first().filter(|_| is_count) {
+        Some(p) if p.cause == Cause::MemberSilent => format!("not heard from node {}", p.node),
+        Some(p) if p.cause == Cause::StoreBehind => {
+            format!("the Store of node {} does not keep up", p.node)
+        }
+        Some(problem) => problem.what.clone(),
+        None if lacks_leader() => "no leader is known".to_owned(),
+        None => health.summary.clone(),
     }
-    let text = problem.map_or(&health.summary, |problem| &problem.what);
-    let end = [" since this ", " for "].iter().filter_map(|part| text.find(part)).min();
-    let is_timed = |end: &usize| text[*end..].ends_with(" s") || text[*end..].contains(" s: ");
-    text[..end.filter(is_timed).unwrap_or(text.len())].to_owned()
 }
 
 fn describe(
@@ -211,7 +221,7 @@ fn groups_with_one_cause_are_counted_together_however_long_they_have_had_it() {
             leader_ms: 100 * group,
             ..Status::default()
         };
-        census.on_status(group, &status, false);
+        census.on_status(group, &status, &[], false);
     }
     let [.., (_, unavailable)] = census.alarms(Duration::ZERO, &[], |group| format!("g{group}"));
     assert_eq!(unavailable.as_deref(), Some("5 groups, such as g1, g2, g3: no leader is known"));
@@ -230,7 +240,7 @@ fn a_silent_node_is_one_cause_for_old_and_new_leaders() {
     };
     let member = |id| MemberStatus {
         id,
-        addr: format!("node-{id}"),
+        addr: format!("n{id}:1"),
         incarnation: id.to_string(),
         ..voter.clone()
     };
@@ -239,7 +249,7 @@ fn a_silent_node_is_one_cause_for_old_and_new_leaders() {
         let members = vec![member(1), member(2), silent];
         let status =
             Status { id: 1, role: Role::Leader, leader_id: 1, members, ..Status::default() };
-        assert_eq!(cause_of(&status.health()), "not heard from node 3");
+        assert_eq!(cause_of(&status.health_for(Audience::Program, &[])), "not heard from node 3");
     }
 }
 
@@ -251,13 +261,13 @@ async fn a_change_is_news_until_its_problem_counts_and_a_repeated_status_is_none
     for (moving, graces) in [(None, 1), (Some(false), LEAVING_GRACES)] {
         census.forget(7);
         census.set_moving(7, moving);
-        census.on_status(7, &status, false);
+        census.on_status(7, &status, &[], false);
         for _ in 0..graces {
             assert!(census.take_news(grace) && census.unhealthy(grace).is_empty());
             tokio::time::advance(grace).await;
         }
         assert!(census.take_news(grace) && census.unhealthy(grace) == [7]);
-        census.on_status(7, &status, false);
+        census.on_status(7, &status, &[], false);
         census.set_unreported(Vec::new());
         assert!(!census.take_news(grace));
     }
@@ -267,7 +277,7 @@ async fn a_change_is_news_until_its_problem_counts_and_a_repeated_status_is_none
         &|| census.set_moving(7, None),
         &|| census.report(9, Level::AtRisk, cause.to_owned()),
         &|| census.forget(9),
-        &|| census.on_status(7, &healthy, false),
+        &|| census.on_status(7, &healthy, &[], false),
     ];
     for (number, change) in changes.iter().enumerate() {
         change();

@@ -14,6 +14,7 @@ use bytes::Bytes;
 use crate::base::lock::lock;
 use crate::base::sort::Sort;
 use crate::storage::log::shared::{MAX_SMALL_SNAPSHOT, ReplicaId};
+use crate::storage::snapshot::dir::SnapshotDir;
 use crate::storage::snapshot::dir::is_snapshot_name;
 use crate::storage::vfs::{self, OpenMode, Vfs, VfsFile, VfsLock};
 
@@ -172,6 +173,15 @@ impl Vfs for Files {
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
         match self.0.take(from) {
+            // No record of the log holds this file, and an operator must find it.
+            Some(content) if SnapshotDir::is_replaced_state(to) => {
+                let mut file =
+                    self.create().and_then(|()| self.0.disk.open(from, OpenMode::Create))?;
+                self.0.changed(file.write_all_at(&lock(&content), 0))?;
+                file.sync_data()?;
+                drop(file);
+                self.0.changed(self.0.disk.rename(from, to))?;
+            }
             Some(content) => {
                 lock(&content).shrink_to_fit();
                 self.0.put(to.to_owned(), content);
@@ -290,7 +300,6 @@ impl VfsFile for SmallFile {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::storage::snapshot::dir::SnapshotDir;
     use crate::testing::vfs::FaultyVfs;
     use crate::types::Position;
 
@@ -320,6 +329,20 @@ mod tests {
         assert!(syncs()?);
         files.open(&files.path().join("skipped-7"), OpenMode::Create)?;
         assert!(syncs()?);
+        Ok(())
+    }
+
+    #[test]
+    fn the_small_state_that_a_resync_replaces_reaches_the_disk() -> io::Result<()> {
+        let (disk, id) = (FaultyVfs::new(), ReplicaId { group: 1, raft_id: 1 });
+        let files = Arc::new(Files::open(Arc::new(disk.clone()), Path::new("/data"), id)?);
+        let small =
+            SnapshotDir::peek(files.clone(), files.path()).path(Position { index: 2, term: 1 });
+        files.open(&small, OpenMode::Create)?.write_all_at(b"small", 0)?;
+        assert!(files.is_in_memory());
+        let kept = files.path().join("before-resync-2-00000001.snap");
+        files.rename(&small, &kept)?;
+        assert_eq!(disk.open(&kept, OpenMode::Read)?.len()?, 5);
         Ok(())
     }
 }

@@ -2,7 +2,6 @@
 
 use std::any::Any;
 use std::fmt;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
@@ -16,40 +15,43 @@ use tokio::task::JoinHandle;
 use super::files::Files;
 use super::{Attached, Hub, Order};
 use crate::base::lock::lock;
+use crate::base::tasks;
 use crate::consensus::multi_raft::node_of;
-use crate::consensus::node::event::Applied;
-use crate::consensus::node::{Boot, Node};
+use crate::consensus::node::Node;
+use crate::consensus::node::event::{Applied, Freshness};
 use crate::consensus::replica::Replica;
 use crate::error::{Error, Result};
 use crate::runtime::driver::WINDOW;
-use crate::runtime::driver::applier::{Applier, Origin, notes};
-use crate::runtime::driver::data_dir::random_number;
+use crate::runtime::driver::data_dir::Storage;
 use crate::runtime::driver::metrics::groups::KindCounts;
+use crate::runtime::driver::parts::{self, Parts, Start};
 use crate::runtime::driver::replica_handle::{Lifetime, ReplicaHandle};
-use crate::runtime::driver::requests::forwarder::Forwarder;
-use crate::runtime::driver::requests::handler::PeerHandler;
+use crate::runtime::driver::requests::handler::{Orders, PeerHandler};
 use crate::runtime::driver::resources::StoreDisk;
 use crate::runtime::driver::snapshot_transfer::Snapshotter;
 use crate::runtime::host::Phase;
 use crate::storage::log::shared::ReplicaId;
-use crate::storage::snapshot::dir::SnapshotDir;
-use crate::store::idempotency::IdempotentStore;
-use crate::store::{Store, digest, panic_text};
-use crate::transport::{Handler, Refusal, SnapshotStream, Transport};
+use crate::store::cursor::Cursor;
+use crate::store::feed::ChangesError;
+use crate::store::feed::batch::Batch;
+use crate::transport::{Handler, Refusal, SnapshotStream};
 use crate::types::{Message, RaftId};
 
 /// What a replica does for callers on nodes that have none. The layers above the driver provide it.
 #[async_trait]
 pub(crate) trait Service: Any + Send + Sync {
-    /// Answers a query linearizably.
-    async fn query(&self, query: Vec<u8>) -> Result<Applied>;
+    /// Answers a query, with the index of the state that the answer shows.
+    async fn query(&self, query: Vec<u8>, freshness: Freshness) -> Result<Applied>;
+
+    /// As `Mailbox::poll_changes`.
+    async fn changes(&self, after: Cursor) -> Result<Batch, ChangesError>;
 
     /// Waits until every member can apply a command that needs this version of the program, and
     /// runs the migrations that are due.
     ///
     /// # Errors
     /// `Invalid` if a migration has failed, so that a retry is useless.
-    async fn await_program(&self, program: u32, has_key: bool) -> Result<()>;
+    async fn await_program(&self, program: u32, has_key: bool, limit: Duration) -> Result<()>;
 
     /// Runs the migrations that are due. None if the state has no schema.
     fn migration(&self, _timeout: Duration) -> Option<BoxFuture<'static, Result<()>>> {
@@ -81,22 +83,14 @@ impl Hosted {
     }
 }
 
-/// What carries out the effects of a replica. Dropping it fails the callers, and ends the apply
-/// task after the jobs that it has.
+/// Fails the callers of a replica when it leaves the event loop.
 #[derive(Debug)]
-pub(super) struct Parts {
-    pub(super) group: Arc<ReplicaHandle>,
-    pub(super) apply: Arc<Applier>,
-    pub(super) forwarder: Forwarder,
-    pub(super) snapshotter: Arc<Snapshotter>,
-    pub(super) files: Arc<Files>,
-}
+pub(super) struct Stopper(Arc<ReplicaHandle>);
 
-impl Drop for Parts {
+impl Drop for Stopper {
     fn drop(&mut self) {
-        self.group.host.enter(Phase::Stopping);
-        self.group.inbox.close();
-        self.apply.finish();
+        self.0.enter(Phase::Stopping);
+        self.0.inbox.close();
     }
 }
 
@@ -104,24 +98,21 @@ impl Drop for Parts {
 pub(super) struct Launch {
     pub(super) id: ReplicaId,
     pub(super) replica: Replica,
+    pub(super) _stopper: Stopper,
     pub(super) parts: Parts,
+    pub(super) files: Arc<Files>,
     pub(super) counts: Arc<KindCounts>,
 }
 
-/// What a replica is started from.
-pub(crate) struct Start {
+/// What the replica of a further group needs beside its [`Start`].
+pub(crate) struct Placed {
     pub(crate) id: ReplicaId,
     /// The voter that campaigns first.
     pub(crate) first: RaftId,
-    /// Carries its requests and its snapshots.
-    pub(crate) lane: Arc<dyn Transport>,
     pub(crate) group: Arc<ReplicaHandle>,
     pub(crate) service: Box<dyn Service>,
-    pub(crate) store: IdempotentStore<dyn Store>,
-    pub(crate) boot: Boot,
-    pub(crate) origin: Origin,
+    pub(crate) orders: Box<dyn Orders>,
     pub(crate) files: Arc<Files>,
-    pub(crate) snapshots: SnapshotDir,
     pub(crate) counts: Arc<KindCounts>,
 }
 
@@ -147,54 +138,35 @@ impl Hub {
     ///
     /// # Errors
     /// If its state is inconsistent; `ShuttingDown`.
-    pub(crate) fn start(self: &Arc<Self>, attached: &Attached, start: Start) -> Result<Running> {
-        let Start {
-            id,
-            first,
-            lane,
-            group,
-            service,
-            store,
-            boot,
-            origin,
-            files,
-            snapshots,
-            counts,
-        } = start;
+    pub(crate) fn start(
+        self: &Arc<Self>,
+        attached: &Attached,
+        Placed { id, first, group, service, orders, files, counts }: Placed,
+        Start { store, boot, storage: Storage { snapshots, .. }, origin }: Start,
+    ) -> Result<Running> {
         let lifetime = Lifetime { group: group.clone() };
-        let (host, caller) = (&group.host, self.host.caller().ok_or(Error::ShuttingDown)?);
-        let seed = host.config.seed.map_or_else(random_number, |seed| Ok(seed ^ id.group))?;
-        host.set_identity(boot.identity, boot.membership.clone());
-        let mut config = host.config.clone();
-        config.skip_apply.extend(notes::skipped(&origin.found));
-        let node = catch_unwind(AssertUnwindSafe(|| Node::new(&config, boot, seed, &host.logger)));
-        let mut node =
-            node.map_err(|e| Error::Internal { part: "node", reason: panic_text(&*e) })??;
-        let program = digest::program(host.config.program_version, &store);
-        node.set_hosted(first, id.group);
-        let node = node.with_window(attached.reads_back.then_some(WINDOW));
-        let replica = Replica::new(node.with_checks(*lock(&group.checks), program), &host.config);
+        self.host.caller().ok_or(Error::ShuttingDown)?;
+        group.set_identity(boot.identity, boot.membership.clone());
+        let (window, host) = (attached.reads_back.then_some(WINDOW), |node: &mut Node| {
+            node.set_hosted(first, id.group)
+        });
+        let node = parts::node(&group, (boot, &store, &origin), window, host)?;
+        let replica = Replica::new(node, &group.config);
 
-        host.set_caller(Some(caller.over(lane.clone())));
-        group.snapshots.get_or_init(|| snapshots.clone());
-        let disk = StoreDisk::of(&store, &snapshots, host.config.disk_reserve);
-        let apply = Applier::new(group.clone(), snapshots.clone(), disk);
-        let applying = apply.start_in(&self.stores, store, origin, attached.holds.clone());
-        let snapshotter =
-            Snapshotter::sharing(group.clone(), snapshots, lane.clone(), self.turns.clone());
-        let handler = PeerHandler::new(group.clone());
+        let lane = self.lane(attached, id);
+        *lock(&group.lane) = Some(lane.clone());
+        let disk = StoreDisk::of(&store, &snapshots, group.config.disk_reserve);
+        let mut parts = Parts::new(&group, (snapshots, disk), lane, self.turns.clone());
+        parts.files = Some(files.clone());
+        let applying = parts.apply.start_in(&self.stores, store, origin, attached.holds.clone());
+        let (mut handler, snapshotter) =
+            (PeerHandler::new(group.clone()), parts.snapshotter.clone());
         handler.snapshots.get_or_init(|| snapshotter.clone());
-        let forwarder = Forwarder { group: group.clone(), transport: lane };
+        handler.orders = Some(orders);
         group.start();
 
-        let parts = Parts {
-            group: group.clone(),
-            apply,
-            forwarder,
-            snapshotter: snapshotter.clone(),
-            files,
-        };
-        self.order(Order::Start(Box::new(Launch { id, replica, parts, counts })));
+        let _stopper = Stopper(group.clone());
+        self.order(Order::Start(Box::new(Launch { id, replica, _stopper, parts, files, counts })));
         let (raft_id, is_moving) = (id.raft_id, AtomicBool::new(false));
         let hosted = Hosted { group: group.clone(), service, raft_id, is_moving, handler };
         self.hosted.write().unwrap_or_else(PoisonError::into_inner).insert(id.group, hosted.into());
@@ -209,7 +181,7 @@ impl Running {
     /// # Cancel safety
     /// Nothing is lost when the future is dropped.
     pub(crate) async fn ended(&mut self) -> Option<Error> {
-        let fatal = &self.group.host.fatal;
+        let fatal = &self.group.fatal;
         if let Some(applying) = &mut self.applying {
             tokio::select! {
                 biased;
@@ -233,6 +205,11 @@ impl Running {
     /// After [`Running::stop`], waits until the Store is dropped and no file is being written.
     pub(crate) async fn close(mut self) {
         self.snapshotter.close().await;
+        if self.group.staging.is_busy() {
+            let group = self.group.clone();
+            // The lock ends with the last operation of a resync.
+            let _ = tasks::blocking(move || drop(group.staging.lock())).await;
+        }
         if let Some(applying) = self.applying.take() {
             // The apply task reports its own panic.
             let _ = applying.await;
@@ -251,6 +228,6 @@ impl Running {
 impl Drop for Running {
     fn drop(&mut self) {
         self.hide();
-        self.group.host.set_caller(None);
+        lock(&self.group.lane).take();
     }
 }

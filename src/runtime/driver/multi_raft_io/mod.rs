@@ -1,9 +1,8 @@
 //! The IO of a node's further groups (R42). They share the event loop, the log's thread and the
 //! connections with group 0.
 //!
-//! Each replica has the parts that group 0 has, except for those that the node has once: a
-//! [`ReplicaHandle`](super::replica_handle::ReplicaHandle), an apply task, a snapshotter, and a transport that is only a way into the node's
-//! lanes. The [`Hub`] is what other tasks share with the event loop.
+//! Each replica has the same handle and the same [`Parts`](super::parts::Parts) as that of group 0.
+//! The [`Hub`] is what other tasks share with the event loop.
 //!
 //! Invariant: only the event loop touches the replicas and the queue of the log. Every other task
 //! posts an [`Order`], so a replica writes nothing after the order to stop it has been answered.
@@ -141,7 +140,7 @@ impl Hub {
             counts: Counts::default(),
             turns: Turns::new(MAX_SMALL_SNAPSHOT as u64, MAX_SMALL_TRANSFERS),
             reads: Semaphore::new(MAX_READS),
-            stores: Pool::new(root.host.config.slow_apply),
+            stores: Pool::new(root.config.slow_apply),
             stores_to_wake: Mutex::default(),
         });
         root.further.get_or_init(|| hub.clone());

@@ -7,18 +7,20 @@ use bytes::Bytes;
 use tokio::sync::oneshot;
 
 use super::Hub;
-use super::hosted::{Launch, Parts};
+use super::files::Files;
+use super::hosted::{Launch, Stopper};
 use crate::base::lock::lock;
 use crate::base::tasks;
 use crate::consensus::multi_raft::slot::Port;
 use crate::consensus::node::Node;
-use crate::consensus::node::effect::{Effect, Obsolete};
+use crate::consensus::node::effect::Effect;
 use crate::consensus::node::event::Event;
 use crate::consensus::replica::Replica;
 use crate::consensus::replica::input::Input;
 use crate::runtime::driver::log_writer::LogQueue;
 use crate::runtime::driver::log_writer::shared::Job;
 use crate::runtime::driver::metrics::groups::Share;
+use crate::runtime::driver::parts::Parts;
 use crate::storage::log::shared::{GroupId, ReplicaId};
 use crate::types::{Index, Position};
 
@@ -37,7 +39,9 @@ impl Wake for Bell {
 #[derive(Debug)]
 pub(super) struct ReplicaPort {
     id: ReplicaId,
+    _stopper: Stopper,
     parts: Parts,
+    files: Arc<Files>,
     bell: Waker,
     hub: Arc<Hub>,
     log: Arc<LogQueue>,
@@ -48,26 +52,13 @@ pub(super) struct ReplicaPort {
 
 impl ReplicaPort {
     pub(super) fn new(
-        Launch { id, replica, parts, counts }: Launch,
+        Launch { id, replica, _stopper, parts, files, counts }: Launch,
         hub: &Arc<Hub>,
         log: &Arc<LogQueue>,
     ) -> (ReplicaId, Replica, Self) {
         let bell = Arc::new(Bell { hub: hub.clone(), group: id.group }).into();
         let (hub, log, share) = (hub.clone(), log.clone(), Share::new(counts));
-        (id, replica, Self { id, parts, bell, hub, log, counted: None, share })
-    }
-
-    fn remove_snapshots(&self, obsolete: Obsolete) {
-        let Parts { snapshotter, files, .. } = &self.parts;
-        match files.has_directory() {
-            true => snapshotter.remove(obsolete),
-            // A small snapshot is in the log, so no older one is needed as a fallback.
-            false => snapshotter.removal(Obsolete { spare: false, ..obsolete })(),
-        }
-    }
-
-    fn retain_snapshots(&self, below: Index) {
-        self.remove_snapshots(Obsolete { below, kept: Vec::new(), spare: false });
+        (id, replica, Self { id, _stopper, parts, files, bell, hub, log, counted: None, share })
     }
 
     fn read_log(&self, from: Index) {
@@ -97,37 +88,23 @@ impl Port for ReplicaPort {
     }
 
     fn small_snapshot(&self, position: Position) -> Option<Bytes> {
-        self.parts.files.in_memory(&self.parts.group.snapshots.get()?.path(position))
+        self.files.in_memory(&self.parts.group.snapshots.get()?.path(position))
     }
 
     fn carry_out(&mut self, effect: Effect) {
-        let Parts { group, apply, forwarder, snapshotter, .. } = &self.parts;
         match effect {
             Effect::Store(job) => {
-                let (superseded, waker) = apply.push_quietly(job);
+                let (superseded, waker) = self.parts.apply.push_quietly(job);
                 lock(&self.hub.stores_to_wake).extend(waker);
-                superseded.into_iter().for_each(|index| self.retain_snapshots(index));
+                superseded.into_iter().for_each(|index| self.parts.retain_snapshots(index));
             }
             Effect::ReadLog { from } => self.read_log(from),
-            Effect::SendSnapshot { to, message } => snapshotter.send(to, *message),
-            Effect::Compact { keep_snapshot, .. } => self.retain_snapshots(keep_snapshot),
-            Effect::DropSnapshots(obsolete) => self.remove_snapshots(obsolete),
-            Effect::Forward { leader, work } => forwarder.forward(&leader, work),
-            Effect::SetPeers(members) => group.host.update_view(|v| v.membership = Some(*members)),
-            Effect::Publish(status) => group.status.send_modify(|s| {
-                *s = *status;
-                group.complete(s);
-                self.counted = None;
-            }),
-            Effect::PublishReplicas(replicas) => *lock(&group.replicas) = *replicas,
-            Effect::Compared(reply, comparison) => reply.send(Ok(*comparison)),
-            Effect::Fatal(error) => group.host.fatal.report(error),
-            // The lanes and the log's writes take the first three. Group 0 verifies the log, and a
-            // further group orders no verification.
-            Effect::Send(_)
-            | Effect::Persist { .. }
-            | Effect::UseProtocol(_)
-            | Effect::Scrub(_) => {}
+            effect => {
+                self.counted.take_if(|_| matches!(effect, Effect::Publish(_)));
+                if let Err(error) = self.parts.carry_out(effect, &self.log) {
+                    self.parts.group.fatal.report(error);
+                }
+            }
         }
     }
 
@@ -139,7 +116,8 @@ impl Port for ReplicaPort {
         let is_catching_up = node.is_catching_up();
         if self.counted.replace(is_catching_up) != Some(is_catching_up) {
             let status = self.parts.group.status.borrow();
-            self.hub.census.on_status(self.id.group, &status, is_catching_up);
+            let alarms = self.parts.group.alarms(&status);
+            self.hub.census.on_status(self.id.group, &status, &alarms, is_catching_up);
         }
         if ticked {
             self.parts.apply.check_progress();

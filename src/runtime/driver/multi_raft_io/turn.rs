@@ -64,11 +64,11 @@ impl Others {
         reads_back: bool,
         holds: &mpsc::Sender<()>,
     ) -> Option<Box<Self>> {
-        let (hub, identity) = (Hub::of(root)?, root.host.view().identity?);
+        let (hub, identity) = (Hub::of(root)?, root.view().identity?);
         let (_, node) = identity.cluster?;
         // The simulator has few groups, and must overload a node with them.
         let calls_per_turn = if system::is_simulated() { 1 } else { CALLS_PER_TURN };
-        let multi = MultiRaft::new(&root.host.config, node, identity.boot, calls_per_turn);
+        let multi = MultiRaft::new(&root.config, node, identity.boot, calls_per_turn);
         *hub.heard.write().unwrap_or_else(PoisonError::into_inner) = vec![(node, Readiness::Ready)];
         let (transport, holds) = (transport.clone(), holds.clone());
         let attached = Attached { dir, transport: transport.clone(), reads_back, holds };

@@ -1,4 +1,4 @@
-//! The alarms that the driver raises, on top of those of the node.
+//! The alarms of a replica: those of its node, and those that the driver raises.
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -11,50 +11,54 @@ use crate::base::lock::lock;
 use crate::config::Durability;
 use crate::error::{Error, Result};
 use crate::status::alarm::{Alarm, Kind};
-use crate::status::{Level, Status};
+use crate::status::{Audience, HealthReport, Level, Status, lacks_quorum};
 
-/// The detail of each alarm that is raised.
 #[derive(Debug, Default)]
 pub(super) struct Alarms {
+    /// Those in the last status of the node.
+    pub(super) of_node: Mutex<Vec<Alarm>>,
+    /// The detail of each alarm that the driver has raised.
     raised: Mutex<LiteMap<Kind, String>>,
     /// Whether [`Kind::RestoredAlone`] is raised. Every call checks it, so it takes no lock.
     refuses_calls: AtomicBool,
 }
 
-impl Alarms {
-    /// Adds the raised alarms to a status of the node.
-    pub(super) fn complete(&self, status: &mut Status) {
-        let raised = lock(&self.raised);
-        if raised.is_empty() {
-            return;
-        }
-        let mut all = status.alarms();
-        all.retain(|alarm| !raised.contains_key(&alarm.kind));
-        let node = status.id;
-        all.extend(raised.iter().map(|(kind, d)| Alarm { kind: *kind, node, detail: d.clone() }));
-        status.set_alarms(&all);
-    }
-}
-
 impl ReplicaHandle {
+    /// The health in the published status.
+    pub(crate) fn health(&self, audience: Audience) -> HealthReport {
+        let status = self.status.borrow();
+        status.health_for(audience, &self.alarms(&status))
+    }
+
+    /// All alarms that go with the published status.
+    pub(crate) fn alarms(&self, status: &Status) -> Vec<Alarm> {
+        let of_node = lock(&self.alarms.of_node).clone();
+        self.with_raised(status, of_node)
+    }
+
+    pub(super) fn with_raised(&self, status: &Status, mut all: Vec<Alarm>) -> Vec<Alarm> {
+        let alarm = |kind, detail: &str| Alarm { kind, node: status.id, detail: detail.to_owned() };
+        let raised = lock(&self.alarms.raised);
+        all.retain(|alarm| !raised.contains_key(&alarm.kind));
+        all.extend(raised.iter().map(|(kind, detail)| alarm(*kind, detail)));
+        let no_quorum = self.instead_of_recovery().filter(|_| lacks_quorum(status));
+        all.extend(no_quorum.map(|(kind, detail)| alarm(kind, detail)));
+        all
+    }
+
     /// The alarm for a lost quorum and its detail, if `offline::recover` is not for this group.
-    pub(super) fn instead_of_recovery(&self) -> Option<(Kind, &'static str)> {
-        if self.host.config.durability == Durability::Volatile {
+    fn instead_of_recovery(&self) -> Option<(Kind, &'static str)> {
+        if self.config.durability == Durability::Volatile {
             let detail = "with Durability::Volatile, a voter that restarts loses its state, and \
                 cannot rejoin without a quorum of the others";
             Some((Kind::VolatileNoQuorum, detail))
-        } else if self.host.whole.get().is_some() {
-            Some((
-                Kind::GroupNoQuorum,
-                "this group takes no write without a quorum of its replicas",
-            ))
+        } else if self.is_further() {
+            let detail = "this group takes no write without a quorum of its replicas";
+            Some((Kind::GroupNoQuorum, detail))
         } else {
             let detail =
                 "without a quorum of the catalogue, no group is created, moved or repaired";
-            self.host
-                .has_groups
-                .load(Ordering::Relaxed)
-                .then_some((Kind::CatalogueNoQuorum, detail))
+            self.is_catalogue().then_some((Kind::CatalogueNoQuorum, detail))
         }
     }
 
@@ -70,23 +74,18 @@ impl ReplicaHandle {
         match (&before, &detail) {
             _ if before == detail => return,
             (None, Some(reason)) if kind.level() != Level::Unavailable => {
-                warn!(self.host.logger, "this node has a health problem: {}", kind.summary();
+                warn!(self.logger, "this node has a health problem: {}", kind.summary();
                     "reason" => reason)
             }
             (None, Some(reason)) => {
-                warn!(self.host.logger, "this node is unavailable"; "reason" => reason)
+                warn!(self.logger, "this node is unavailable"; "reason" => reason)
             }
             (Some(reason), None) => {
-                info!(self.host.logger, "a health alarm has cleared"; "problem" => reason)
+                info!(self.logger, "a health alarm has cleared"; "problem" => reason)
             }
             _ => {}
         }
-        self.status.send_modify(|status| {
-            let mut others = status.alarms();
-            others.retain(|alarm| alarm.kind != kind);
-            status.set_alarms(&others);
-            self.alarms.complete(status);
-        });
+        self.set_status(|_| ());
     }
 
     /// Raises an alarm that every start goes through, so it is not logged.

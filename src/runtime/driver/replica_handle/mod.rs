@@ -1,16 +1,18 @@
-//! The state that the components of one Raft group share: its inbox, admission control, status,
-//! and what they need to know about its Store.
+//! The handle of one replica, which its tasks and its callers share: inbox, admission control,
+//! status, and what they need to know about its Store.
 //!
-//! It exists before the node starts, so that a `Mailbox` works early: its requests wait in the
+//! It exists before the replica starts, so that a `Mailbox` works early: its requests wait in the
 //! inbox. Everything that belongs to the process is in the [`Host`].
 
 mod alarms;
 pub(crate) mod further;
 mod idempotency;
+pub(crate) mod link;
 pub(crate) mod outcomes;
 
 use std::fmt;
-use std::sync::atomic::AtomicBool;
+use std::ops::Deref;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
@@ -19,6 +21,7 @@ use tokio::sync::watch;
 use super::inbox::Inbox;
 use super::metrics::Metrics;
 use super::staging::Staging;
+use crate::base::lock::lock;
 use crate::base::pb::{self, refused::Code, response::Kind as Answer};
 use crate::call::reply::{Admission, Reply, Waiter, reply};
 use crate::config::Checks;
@@ -27,13 +30,15 @@ use crate::consensus::replica::forward;
 use crate::consensus::replica::input::Stop;
 use crate::consensus::replica::skip::Skips;
 use crate::error::{Error, Leader, Result};
-use crate::runtime::host::{Host, Phase};
+use crate::runtime::host::{Host, Phase, Scope};
 use crate::status::comparison::Replicas;
-use crate::status::{Role, Status};
+use crate::status::{Condition, Role, Status};
 use crate::storage::snapshot::dir::SnapshotDir;
 use crate::store::feed::Feed;
-use crate::store::stream::Snapshot;
+use crate::store::idempotency::IdempotentStore;
+use crate::store::{SnapshotCheck, Store};
 use crate::transport::TransportError;
+use crate::types::NodeId;
 pub(crate) use idempotency::KeyTracking;
 use outcomes::Outcomes;
 
@@ -44,14 +49,19 @@ pub(crate) type Check = fn(&[u8]) -> Result<()>;
 const NOT_STARTED: &str = "this node was not started yet: call start, lead or join";
 const JUST_STARTED: &str = "this node has just started, and is opening its data directory";
 
-/// One Raft group on its host.
+/// The replica of one Raft group on its host. It dereferences to its own [`Scope`].
 pub(crate) struct ReplicaHandle {
     pub(crate) host: Arc<Host>,
+    scope: Arc<Scope>,
+    /// 0: the only group of a `Raft`, or the catalogue.
+    pub(crate) group_id: u64,
+    /// How a further group reaches its members, while it runs.
+    pub(crate) lane: Mutex<Option<Arc<dyn link::Link>>>,
     pub(crate) inbox: Arc<Inbox>,
     pub(crate) admission: Admission,
     pub(crate) check: Check,
     /// `Store::check_snapshot` of the user's Store.
-    pub(crate) check_snapshot: fn(&mut Snapshot) -> Result<()>,
+    pub(crate) check_snapshot: SnapshotCheck,
     alarms: alarms::Alarms,
     /// The recent outcomes of calls through this node.
     pub(crate) calls: Outcomes,
@@ -79,13 +89,27 @@ pub(crate) struct ReplicaHandle {
 }
 
 impl ReplicaHandle {
+    /// The replica of group 0.
     pub(crate) fn new(host: Arc<Host>, check: Check) -> Self {
         let config = &host.config;
         let admission = Admission::new(config.max_pending_requests, config.max_uncommitted_size);
+        Self::of(0, host.scope.clone(), host, admission, check)
+    }
+
+    pub(crate) fn of(
+        group_id: u64,
+        scope: Arc<Scope>,
+        host: Arc<Host>,
+        admission: Admission,
+        check: Check,
+    ) -> Self {
         let mut status = Status { waiting: NOT_STARTED.to_owned(), ..Status::default() };
-        status.update_health();
+        status.describe(&[]);
         Self {
             host,
+            scope,
+            group_id,
+            lane: Mutex::default(),
             inbox: Arc::default(),
             admission,
             check,
@@ -107,6 +131,28 @@ impl ReplicaHandle {
         }
     }
 
+    /// Connects the handle with its Store.
+    pub(crate) fn with_store(
+        mut self,
+        store: Box<dyn Store>,
+        check_snapshot: SnapshotCheck,
+    ) -> (Arc<Self>, IdempotentStore<dyn Store>) {
+        let store = IdempotentStore::new(store, self.feed.clone());
+        (self.check_snapshot, self.key_tracking) = (check_snapshot, KeyTracking::of(&store));
+        // A further group keeps a small file in memory, where a staged backup would not last.
+        self.staging.store_takes_it = store.restores_at_any_index() && !self.is_further();
+        (Arc::new(self), store)
+    }
+
+    /// Whether this is one of many groups, other than their catalogue.
+    pub(crate) fn is_further(&self) -> bool {
+        self.group_id != 0
+    }
+
+    pub(crate) fn is_catalogue(&self) -> bool {
+        !self.is_further() && self.host.has_groups.load(Ordering::Relaxed)
+    }
+
     /// A group on a host of its own, without a log output or checks of a Store.
     #[cfg(any(test, feature = "internal"))]
     pub(crate) fn for_tests(config: crate::config::Config) -> Self {
@@ -116,7 +162,7 @@ impl ReplicaHandle {
     /// Enters [`Phase::Running`].
     pub(crate) fn start(&self) {
         self.set_waiting(JUST_STARTED);
-        self.host.enter(Phase::Running);
+        self.enter(Phase::Running);
     }
 
     pub(crate) fn metrics(&self) -> &Metrics {
@@ -126,7 +172,24 @@ impl ReplicaHandle {
     /// The leader and its current address, if both are known.
     pub(crate) fn leader(&self) -> Option<Leader> {
         let known = leader_of(&self.status.borrow());
-        known.map(|leader| self.host.view().reach(leader))
+        known.map(|leader| self.view().reach(leader))
+    }
+
+    /// The leader as a refusal names it. Release 0.3 routes the requests of a further group by the
+    /// text that its membership stores.
+    pub(crate) fn hint(&self) -> Option<Leader> {
+        let mut leader = self.leader()?;
+        if self.is_further() {
+            leader.addr.clone_from(&self.view().membership.as_ref()?.by_node(leader.id)?.addr);
+        }
+        Some(leader)
+    }
+
+    /// Gives a member of a further group the address of its node: its membership has none.
+    pub(crate) fn locate(&self, node: NodeId, addr: &mut String) {
+        if self.is_further() {
+            *addr = self.host.view().addr_of(node);
+        }
     }
 
     pub(crate) fn leads(&self) -> bool {
@@ -142,23 +205,40 @@ impl ReplicaHandle {
     pub(crate) fn set_status(&self, change: impl FnOnce(&mut Status)) {
         self.status.send_modify(|status| {
             change(status);
-            status.update_health();
+            status.describe(&self.alarms(status));
         });
     }
 
-    /// Adds what the host and the driver know to a status from the node.
+    /// Publishes what the node has reported. The status is completed under its lock, so that
+    /// concurrent updates by other tasks are not lost.
+    pub(crate) fn publish(&self, Condition { facts, alarms }: Condition) {
+        self.status.send_modify(|status| {
+            (*status, *lock(&self.alarms.of_node)) = (facts, alarms);
+            self.complete(status);
+            status.describe(&self.alarms(status));
+        });
+    }
+
+    /// The public view of what the node has reported.
+    pub(crate) fn status_of(&self, Condition { mut facts, alarms }: Condition) -> Status {
+        self.complete(&mut facts);
+        facts.describe(&self.with_raised(&facts, alarms));
+        facts
+    }
+
+    /// Adds what the host knows. Group 0 reports the connections and the certificate for all.
     pub(crate) fn complete(&self, status: &mut Status) {
-        self.host.complete(status);
-        self.alarms.complete(status);
-        if let Some((kind, detail)) = self.instead_of_recovery() {
-            status.replace_recovery(kind, detail);
+        if !self.is_further() {
+            return self.host.complete(status);
         }
+        self.locate(status.leader_id, &mut status.leader_addr);
+        status.members.iter_mut().for_each(|member| self.locate(member.id, &mut member.addr));
     }
 
     /// Publishes the status again if the host has newer information.
     pub(crate) fn refresh_status(&self) {
         if self.host.outdates(&self.status.borrow()) {
-            self.status.send_modify(|s| self.complete(s));
+            self.set_status(|status| self.complete(status));
         }
     }
 
@@ -171,8 +251,8 @@ impl ReplicaHandle {
     /// Stops the node with [`Error::Removed`].
     pub(crate) fn end_removed(&self) {
         self.note_removal();
-        let node = self.host.view().identity.map_or(0, |i| i.node_id);
-        self.host.fatal.report(Error::Removed { node });
+        let node = self.view().identity.map_or(0, |i| i.node_id);
+        self.fatal.report(Error::Removed { node });
     }
 
     /// Submits a read to the event loop. Without a query, it only waits until the local Store is up
@@ -195,7 +275,7 @@ impl ReplicaHandle {
     /// # Errors
     /// `TooLarge`, or those of [`ReplicaHandle::read`].
     pub(crate) fn admit_command(&self, data: &[u8]) -> Result<(Reply<Applied>, Waiter<Applied>)> {
-        let (size, limit) = (data.len() as u64, self.host.config.max_entry_size);
+        let (size, limit) = (data.len() as u64, self.config.max_entry_size);
         if size > limit { Err(Error::TooLarge { size, limit }) } else { self.admit(size) }
     }
 
@@ -215,8 +295,18 @@ impl ReplicaHandle {
         timeout: Duration,
     ) -> Result<Answer> {
         let caller = self.host.caller().ok_or(Error::ShuttingDown)?;
-        let view = self.host.view();
+        let view = self.view();
         let cluster = view.cluster().map(|(cluster, _)| cluster);
+        if self.is_further() {
+            let lane = lock(&self.lane).clone().ok_or(Error::ShuttingDown)?;
+            let cluster_id = cluster.map(|id| id.to_bytes().to_vec()).unwrap_or_default().into();
+            let (request, mut to) = (pb::Request { cluster_id, ..request }, to.clone());
+            self.locate(to.id, &mut to.addr);
+            let call = caller.spawn(async move {
+                forward::response(&to, lane.call(&to, request, timeout).await)
+            });
+            return call.await.map_err(|_| Error::unknown("this node has stopped"))?;
+        }
         let mut answer = caller.send(&to.addr, cluster, request.clone(), timeout).await;
         let is_elsewhere = match &answer {
             Ok(Some(Answer::Refused(refused))) => refused.code() == Code::WrongCluster,
@@ -246,7 +336,7 @@ impl ReplicaHandle {
 
     /// Stops the event loop immediately, and fails all waiting and future requests.
     pub(crate) fn abort(&self) {
-        self.host.enter(Phase::Stopping);
+        self.enter(Phase::Stopping);
         self.inbox.close();
         self.inbox.stop(Stop::Now);
     }
@@ -262,6 +352,14 @@ pub(crate) fn wrong_receiver() -> Error {
 pub(crate) fn leader_of(status: &Status) -> Option<Leader> {
     (status.leader_id != 0 && !status.leader_addr.is_empty())
         .then(|| Leader { id: status.leader_id, addr: status.leader_addr.clone() })
+}
+
+impl Deref for ReplicaHandle {
+    type Target = Scope;
+
+    fn deref(&self) -> &Scope {
+        &self.scope
+    }
 }
 
 impl fmt::Debug for ReplicaHandle {
@@ -282,6 +380,6 @@ impl Drop for Lifetime {
         self.group.set_status(|s| {
             (s.role, s.leader_id, s.leader_addr) = (Role::Stopped, 0, String::new())
         });
-        self.group.host.enter(Phase::Ended);
+        self.group.enter(Phase::Ended);
     }
 }

@@ -25,6 +25,7 @@ use tokio::task::JoinSet;
 
 use super::pace::Pace;
 use super::replica_handle::ReplicaHandle;
+use super::replica_handle::link::Link;
 use crate::base::lock::lock;
 use crate::base::tasks;
 use crate::consensus::node::effect::Obsolete;
@@ -33,7 +34,7 @@ use crate::consensus::replica::transfer;
 use crate::error::StorageError;
 use crate::storage::snapshot::dir::SnapshotDir;
 use crate::storage::snapshot::{CHUNK, SnapshotReader};
-use crate::transport::{Held, Refusal, SnapshotStream, Transport};
+use crate::transport::{Held, Refusal, SnapshotStream};
 use crate::types::{Index, Message, NodeId, Position, RaftId, SnapshotMeta};
 use incoming::{Incoming, Slot};
 
@@ -68,7 +69,7 @@ impl Turns {
 pub(crate) struct Snapshotter {
     group: Arc<ReplicaHandle>,
     snapshots: SnapshotDir,
-    transport: Arc<dyn Transport>,
+    link: Arc<dyn Link>,
     turns: Arc<Turns>,
     /// The snapshot index of each outgoing transfer.
     in_use: Mutex<Vec<Index>>,
@@ -80,31 +81,23 @@ pub(crate) struct Snapshotter {
 }
 
 impl Snapshotter {
+    /// Its transfers take `turns` with those of other groups.
     pub(crate) fn new(
         group: Arc<ReplicaHandle>,
         snapshots: SnapshotDir,
-        transport: Arc<dyn Transport>,
-    ) -> Arc<Self> {
-        Self::sharing(group, snapshots, transport, Turns::new(0, 0))
-    }
-
-    /// One whose transfers take turns with those of other groups.
-    pub(crate) fn sharing(
-        group: Arc<ReplicaHandle>,
-        snapshots: SnapshotDir,
-        transport: Arc<dyn Transport>,
+        link: Arc<dyn Link>,
         turns: Arc<Turns>,
     ) -> Arc<Self> {
-        let pace = Pace::new(group.host.config.snapshot_rate);
+        let pace = Pace::new(group.config.snapshot_rate);
         let ((in_use, incoming, tasks), expiry) = (Default::default(), Once::new());
-        Arc::new(Self { group, snapshots, transport, turns, in_use, pace, incoming, expiry, tasks })
+        Arc::new(Self { group, snapshots, link, turns, in_use, pace, incoming, expiry, tasks })
     }
 
     /// Streams a `MsgSnapshot` and the file it names to a peer, then posts `SnapshotSent`. Never
     /// blocks; must be called in the node's runtime.
     pub(crate) fn send(self: &Arc<Self>, to: RaftId, message: Message) {
         let Some(meta) = message.snapshot.as_deref() else {
-            warn!(self.group.host.logger, "dropped a snapshot message that names no snapshot");
+            warn!(self.group.logger, "dropped a snapshot message that names no snapshot");
             return self.group.inbox.complete(Event::SnapshotSent { to, how: Transferred::Broken });
         };
         lock(&self.in_use).push(meta.position.index);
@@ -145,27 +138,22 @@ impl Snapshotter {
         let is_long = size >= 100 * CHUNK as u64;
         let body = with_progress(body, offset, size, |percent| {
             if is_long && percent.is_multiple_of(10) {
-                info!(self.group.host.logger, "receiving snapshot"; "from" => sender, "percent" => percent);
+                info!(self.group.logger, "receiving snapshot"; "from" => sender, "percent" => percent);
             }
             self.group.inbox.complete(Event::SnapshotReceiving { from, percent: Some(percent) });
         });
         let stored = slot.store(self.snapshots.clone(), displaced, body).await;
         let message = stored.inspect_err(|refusal| {
-            warn!(self.group.host.logger, "failed to receive a snapshot"; "from" => sender,
+            warn!(self.group.logger, "failed to receive a snapshot"; "from" => sender,
                 "index" => position.index, "error" => %refusal);
         })?;
-        info!(self.group.host.logger, "snapshot received"; "from" => sender,
+        info!(self.group.logger, "snapshot received"; "from" => sender,
             "index" => position.index, "term" => position.term, "bytes" => size);
         if self.group.inbox.deliver(from, &mut vec![message]) {
             Ok(())
         } else {
             Err(Refusal::Busy("the receiver's message queue is full".to_owned()))
         }
-    }
-
-    /// Removes the snapshots below `keep`. Those that are being sent are left for the next call.
-    pub(crate) fn retain(self: &Arc<Self>, keep: Index) {
-        self.remove(Obsolete { below: keep, kept: Vec::new(), spare: false });
     }
 
     /// Removes these snapshots, except those that are being sent.
@@ -180,7 +168,7 @@ impl Snapshotter {
         move || {
             let needed = |index| kept.contains(&index) || lock(&this.in_use).contains(&index);
             if let Err(error) = removal.run(keep, spare, needed) {
-                warn!(this.group.host.logger, "old snapshots could not be removed; they will be tried again";
+                warn!(this.group.logger, "old snapshots could not be removed; they will be tried again";
                     "below" => keep, "error" => %error);
             }
         }
@@ -246,12 +234,12 @@ impl Sending {
         let reading = Arc::new(Reading::default());
         match self.send(message, &reading).await {
             Ok(bytes) => {
-                info!(group.host.logger, "snapshot sent"; "to" => self.node,
+                info!(group.logger, "snapshot sent"; "to" => self.node,
                     "index" => self.position.index, "term" => self.position.term, "bytes" => bytes);
                 self.how = Transferred::Arrived;
             }
             Err(reason) => {
-                warn!(group.host.logger, "snapshot not sent; it will be retried"; "to" => self.node,
+                warn!(group.logger, "snapshot not sent; it will be retried"; "to" => self.node,
                     "index" => self.position.index, "error" => reason);
                 self.how = reading.failure.get().copied().unwrap_or(self.how);
                 if let Transferred::Unreadable(position) = self.how {
@@ -264,16 +252,16 @@ impl Sending {
 
     /// Returns how many bytes it has sent.
     async fn send(&self, mut message: Message, reading: &Arc<Reading>) -> Result<u64, String> {
-        let Snapshotter { group, snapshots, transport, pace, .. } = &*self.snapshotter;
+        let Snapshotter { group, snapshots, link, pace, .. } = &*self.snapshotter;
         let (snapshots, position, to) = (snapshots.clone(), self.position, self.to);
         let opened = blocking(move || snapshots.open_numbered(position)).await?;
         let (mut reader, file) = opened.map_err(|e| reading.fail(position, &e))?;
         let (size, chunk) = (reader.meta().size, pace.chunk(CHUNK));
         let send = async {
             if transfer::offer(&mut message, reader.meta(), file, chunk as u64) {
-                let held = transport.snapshot_held(to, file).await?;
+                let held = link.snapshot_held(to, file).await?;
                 if transfer::resume(&mut message, held) {
-                    info!(group.host.logger, "resuming snapshot"; "to" => self.node,
+                    info!(group.logger, "resuming snapshot"; "to" => self.node,
                         "index" => position.index, "offset" => held.bytes);
                     reader.skip(held.bytes, held.crc32);
                 }
@@ -282,7 +270,7 @@ impl Sending {
             let report = move |percent| inbox.complete(Event::SnapshotProgress { to, percent });
             let body = pace.limit(body_of(reader, chunk, reading.clone()));
             let body = with_progress(body, offset, size, report).boxed();
-            transport.send_snapshot(message, body).await.map(|()| size - offset)
+            link.send_snapshot(message, body).await.map(|()| size - offset)
         };
         tokio::select! {
             biased;

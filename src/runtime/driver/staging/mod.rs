@@ -17,7 +17,7 @@ use crate::base::tasks;
 use crate::call::reply::clock::Time;
 use crate::error::{Error, Result};
 use crate::offline::numbering;
-use crate::runtime::host::Host;
+use crate::runtime::host::Scope;
 use crate::storage::snapshot::dir::{SnapshotDir, SnapshotWriter};
 use crate::store::SnapshotCheck;
 use crate::store::stream::BoxError;
@@ -75,7 +75,7 @@ impl State {
     /// Executes one step of the upload.
     pub(crate) fn take(
         &mut self,
-        host: &Host,
+        scope: &Scope,
         check: SnapshotCheck,
         dir: &SnapshotDir,
         backup: BackupId,
@@ -84,7 +84,7 @@ impl State {
         // A backup is valid only for the membership that it was sent to. After a membership change,
         // no log entry can restore it.
         let is_late =
-            || host.view().membership.as_ref().is_some_and(|m| m.index > backup.membership);
+            || scope.view().membership.as_ref().is_some_and(|m| m.index > backup.membership);
         let is_finished = self.finished.as_ref().is_some_and(|f| f.backup == backup);
         let own = self.partial.take_if(|(id, ..)| *id == backup).map(|(_, writer, _)| writer);
         let writer = match (step, own) {
@@ -104,7 +104,7 @@ impl State {
                     return Err(LATE.into());
                 }
                 let trial = Trial::begin(check, dir.clone(), backup)?;
-                self.finished = Some(Finished { backup, trial, term: least_term(host, &meta) });
+                self.finished = Some(Finished { backup, trial, term: least_term(scope, &meta) });
                 return Ok(());
             }
             (Step::Finish(_), None) if is_finished => return Ok(()),
@@ -118,14 +118,20 @@ impl State {
     }
 }
 
-fn least_term(host: &Host, backup: &SnapshotMeta) -> Term {
-    match host.view().cluster() {
+fn least_term(scope: &Scope, backup: &SnapshotMeta) -> Term {
+    match scope.view().cluster() {
         Some((own, _)) if own == backup.membership.cluster_id => 0,
         _ => numbering::term_above(backup.position.term, crate::base::system::wall_clock()),
     }
 }
 
 impl Staging {
+    /// Whether an operation on the snapshot directory is running.
+    #[cfg(feature = "groups")]
+    pub(crate) fn is_busy(&self) -> bool {
+        self.state.try_lock().is_err()
+    }
+
     pub(crate) fn lock(&self) -> MutexGuard<'_, State> {
         lock(&self.state)
     }

@@ -16,7 +16,7 @@ use crate::store::stream::BoxError;
 impl StateHasher<'_> {
     /// Adds a serde value in the way that the state of a [`StateMachine`] is hashed, in constant
     /// memory. The order of a stored `Vec` counts, and that of a map or a set does not;
-    /// `docs/encoding.md` has the details. Needs the feature `typed`.
+    /// `docs/internals/encoding.md` has the details. Needs the feature `typed`.
     ///
     /// When the type of the value changes, raise
     /// [`Config::program_version`](crate::Config::program_version).

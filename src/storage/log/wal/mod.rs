@@ -2,7 +2,7 @@
 //!
 //! One call of `append` is one write and one fdatasync. A batch that changes the term or the vote
 //! is followed by a sealing frame, which is synced, too. So a damaged vote is never mistaken for an
-//! unsynced tail. `docs/wal-format.md` describes the bytes.
+//! unsynced tail. `docs/internals/wal-format.md` describes the bytes.
 //!
 //! Invariants:
 //! - A write begins only after the previous one is synced.

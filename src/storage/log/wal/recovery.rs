@@ -1,6 +1,6 @@
 //! Recovery: reads the segments, and decides what an unclean shutdown has left behind.
 //!
-//! It only reads. The rule (see `docs/wal-format.md`) relies on this: a write begins only after the
+//! It only reads. The rule (see `docs/internals/wal-format.md`) relies on this: a write begins only after the
 //! previous one is synced. If write N is damaged and no valid frame of a later write exists, N was
 //! never synced, and its rest is dropped. If there is such a frame, acknowledged data is damaged,
 //! and the log is refused.

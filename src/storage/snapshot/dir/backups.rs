@@ -53,6 +53,12 @@ impl SnapshotDir {
         }
     }
 
+    /// Whether this is the path of a file of [`SnapshotDir::keep_replaced_state`].
+    #[cfg(feature = "groups")]
+    pub(crate) fn is_replaced_state(path: &Path) -> bool {
+        path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(REPLACED_PREFIX))
+    }
+
     /// Removes a file of [`SnapshotDir::keep_replaced_state`].
     ///
     /// # Errors

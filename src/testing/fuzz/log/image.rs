@@ -1,4 +1,4 @@
-//! The files of a log, and how the fuzzer changes them. The layout is that of `docs/wal-format.md`.
+//! The files of a log, and how the fuzzer changes them. The layout is that of `docs/internals/wal-format.md`.
 //! It is implemented a second time here on purpose.
 
 use std::collections::BTreeMap;

@@ -6,6 +6,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::world::World;
+use crate::status::Cause;
 use crate::status::alarm::Kind;
 use crate::storage::vfs::Vfs;
 use crate::testing::vfs::Fault;
@@ -67,7 +68,8 @@ impl World {
     }
 
     fn reports_damage(&mut self, id: NodeId) -> bool {
-        self.at(id).status().alarms().iter().any(|alarm| alarm.kind == Kind::FileDamaged)
+        let problems = self.at(id).mailbox().into_iter().flat_map(|node| node.health().problems);
+        problems.map(|p| p.cause).any(|cause| cause == Cause::Alarm(Kind::FileDamaged))
     }
 
     /// R36: no other fault is mistaken for damage.

@@ -170,7 +170,7 @@ impl<S: Store> Rig<S> {
     }
 
     fn sink(&self) -> &FatalSink {
-        &self.applier.group.host.fatal
+        &self.applier.group.fatal
     }
 
     /// Waits until the task has taken all jobs.

@@ -4,17 +4,19 @@
 //! Invariant: a request fails with `Unreachable` only if it was not sent. If its node goes silent,
 //! restarts or loses its connection, it fails with `Lost`.
 
+mod call;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use bytes::{Buf, BufMut, Bytes};
+use bytes::Bytes;
 use futures::{StreamExt, stream};
 use tokio::sync::oneshot;
 
 use super::hosted::Hosted;
 use super::{Hub, Order};
 use crate::base::lock::lock;
-use crate::base::pb::request::Kind;
+use crate::base::pb::{self, request::Kind};
 use crate::base::tasks;
 use crate::consensus::multi_raft::bundle::Rpc;
 use crate::consensus::multi_raft::node_of;
@@ -23,50 +25,13 @@ use crate::consensus::replica::outcomes;
 use crate::error::Error;
 use crate::runtime::driver::replica_handle::further::Further;
 use crate::storage::log::shared::GroupId;
+use crate::store::cursor::Cursor;
+use crate::store::feed::{ChangesError, Missed};
 use crate::transport::wire::Frame;
 use crate::transport::{Handler, Refusal, TransportError};
 use crate::types::RaftId;
-
-/// A request. On the wire: `number` and the length of the frame (u64 and u32, little endian), the
-/// frame, and `bytes`.
-///
-/// | frame | number | bytes | response |
-/// | --- | --- | --- | --- |
-/// | `Request` | the version of the program that its commands need, plus 1; or 0 from a replica | | `Response` |
-/// | `Chunk`, a query | 1 if only the index of a read is wanted | | `Response` with one outcome |
-/// | `Snapshot` | | its whole body | `End` or `Refused` |
-/// | `AskHeld` | the raft id of the sender | | `Held` or `Refused` |
-/// | `Chunk` for group 0, a question about the node's replicas | | | `Chunk` or `Refused` |
-#[derive(Debug)]
-pub(crate) struct Call {
-    pub(crate) frame: Frame,
-    pub(crate) number: u64,
-    pub(crate) bytes: Bytes,
-}
-
-impl Call {
-    pub(crate) fn of(frame: Frame) -> Self {
-        Self { frame, number: 0, bytes: Bytes::new() }
-    }
-
-    fn encode(self) -> Bytes {
-        let frame = self.frame.encode();
-        let mut body = Vec::with_capacity(12 + frame.len() + self.bytes.len());
-        body.put_u64_le(self.number);
-        body.put_u32_le(u32::try_from(frame.len()).unwrap_or(u32::MAX));
-        body.extend_from_slice(&frame);
-        body.extend_from_slice(&self.bytes);
-        body.into()
-    }
-
-    fn decode(mut body: Bytes) -> Result<Self, Refusal> {
-        let truncated = || Refusal::Malformed("a request about a group is truncated".to_owned());
-        let number = body.try_get_u64_le().map_err(|_| truncated())?;
-        let length = body.try_get_u32_le().map_err(|_| truncated())? as usize;
-        let frame = (length <= body.len()).then(|| body.split_to(length)).ok_or_else(truncated)?;
-        Ok(Self { frame: Frame::decode(frame)?, number, bytes: body })
-    }
-}
+pub(crate) use call::{Call, Gate, decode_changes};
+use call::{encode_changes, unknown_kind};
 
 /// The requests that wait for their responses, with the node that each was sent to.
 #[derive(Debug)]
@@ -104,6 +69,10 @@ impl Drop for Forget<'_> {
 }
 
 impl Hub {
+    fn fits(&self, response: &[u8]) -> bool {
+        response.len() as u64 <= self.host.config.message_size() - super::BUNDLE_OVERHEAD / 2
+    }
+
     /// Sends a request to another node, and waits for the response without a time limit. It works
     /// on any executor.
     ///
@@ -158,14 +127,19 @@ pub(super) fn receive(hub: &Arc<Hub>, node: RaftId, group: GroupId, rpc: Rpc) {
         Rpc::Call { id, body } => {
             let hub = hub.clone();
             tasks::spawn(async move {
-                let response = match group {
-                    0 => answer_for_node(&hub, body).await,
-                    _ => answer(hub.hosted(group), node, body).await,
+                let call = Call::decode(body);
+                let may_write = matches!(call, Ok(Call::Request(..)));
+                let response = match call {
+                    Err(malformed) => Err(malformed),
+                    Ok(call) if group == 0 => answer_for_node(&hub, call).await,
+                    Ok(call) => answer(&hub, group, node, call).await,
                 };
                 let mut body = response.unwrap_or_else(Frame::Refused).encode();
                 // The lane would drop it, and the caller would wait in vain.
-                if body.len() as u64 > hub.host.config.message_size() - super::BUNDLE_OVERHEAD / 2 {
-                    let error = Error::Invalid("the answer is too large for a message".to_owned());
+                if !hub.fits(&body) {
+                    let reason = "the answer is too large for a message".to_owned();
+                    let error =
+                        if may_write { Error::unknown(reason) } else { Error::Invalid(reason) };
                     body = Frame::Response(outcomes::refused(&error, None)).encode();
                 }
                 hub.order(Order::Send(node, group, Rpc::Return { id, body }));
@@ -174,66 +148,82 @@ pub(super) fn receive(hub: &Arc<Hub>, node: RaftId, group: GroupId, rpc: Rpc) {
     }
 }
 
-async fn answer_for_node(hub: &Hub, body: Bytes) -> Result<Frame, Refusal> {
-    let Frame::Chunk(question) = Call::decode(body)?.frame else { return Err(unknown_kind()) };
+async fn answer_for_node(hub: &Hub, call: Call) -> Result<Frame, Refusal> {
+    let Call::Query(question, _) = call else { return Err(unknown_kind()) };
     let answer = hub.operations().ok_or_else(no_replica)?.answer(question).await;
     answer.map(Frame::Chunk).map_err(|error| Refusal::Busy(error.to_string()))
 }
 
-fn unknown_kind() -> Refusal {
-    Refusal::Malformed("a request about a group is of an unknown kind".to_owned())
-}
-
-async fn answer(hosted: Option<Arc<Hosted>>, node: RaftId, body: Bytes) -> Result<Frame, Refusal> {
-    let Call { frame, number, bytes } = Call::decode(body)?;
+async fn answer(hub: &Hub, group: GroupId, node: RaftId, call: Call) -> Result<Frame, Refusal> {
     // An empty replica takes only a snapshot, and a removed one nothing. Callers must not wait.
-    let is_transfer = matches!(frame, Frame::Snapshot(_) | Frame::AskHeld(_));
+    let is_transfer = matches!(call, Call::Snapshot(..) | Call::AskHeld { .. });
     let serves = |hosted: &Arc<Hosted>| {
-        let members = &hosted.group.host.view().membership;
+        let members = &hosted.group.view().membership;
         is_transfer || members.as_ref().is_some_and(|m| !m.was_removed(hosted.raft_id))
     };
-    let hosted = hosted.filter(serves).ok_or_else(no_replica)?;
-    match frame {
-        Frame::Request(request) => {
-            if let (Some(program), Some(Kind::Propose(propose))) =
-                (number.checked_sub(1), &request.kind)
+    let hosted = hub.hosted(group).filter(serves).ok_or_else(no_replica)?;
+    match call {
+        Call::Request(request, gate) => {
+            if let (Some(Gate { program, patience }), Some(Kind::Propose(propose))) =
+                (gate, &request.kind)
             {
-                let program = u32::try_from(program).unwrap_or(u32::MAX);
-                let gate = hosted.service.await_program(program, !propose.keyed.is_empty());
-                match gate.await {
-                    Err(failed @ Error::Invalid(_)) => return Ok(only(Err(failed))),
+                let limit = patience.unwrap_or(hosted.group.config.request_timeout);
+                match hosted.service.await_program(program, !propose.keyed.is_empty(), limit).await
+                {
+                    Err(failed @ Error::Invalid(_)) => {
+                        return Ok(each(Err(failed), propose.commands.len()));
+                    }
+                    Err(Error::NotReady { reason }) if patience.is_some() => {
+                        return Ok(Frame::Chunk(reason.into()));
+                    }
                     gate => gate.map_err(|error| Refusal::Busy(error.to_string()))?,
                 }
             }
             Ok(Frame::Response(hosted.handler.call(request).await))
         }
-        Frame::Chunk(query) => Ok(only(hosted.read((number == 0).then_some(query)).await)),
-        Frame::Snapshot(message) => {
+        Call::Query(query, freshness) => Ok(each(hosted.read(Some(query), freshness).await, 1)),
+        Call::ReadIndex => Ok(each(hosted.read(None, Freshness::Linearizable).await, 1)),
+        Call::Changes(after) => changes(hub, &hosted, after).await.map(Frame::Chunk),
+        Call::Snapshot(message, bytes) => {
             let body = stream::iter([Ok(bytes)]).boxed();
             hosted.receive_snapshot(node, message, body).await.map(|()| Frame::End)
         }
-        Frame::AskHeld(file) if node_of(number) == node => {
-            hosted.handler.snapshot_held(number, file).map(Frame::Held)
+        Call::AskHeld { from, file } if node_of(from) == node => {
+            hosted.handler.snapshot_held(from, file).map(Frame::Held)
         }
-        _ => Err(unknown_kind()),
+        Call::AskHeld { .. } => Err(unknown_kind()),
     }
 }
 
-/// The response to one command or query.
-fn only(result: Result<Applied, Error>) -> Frame {
-    let outcomes = vec![outcomes::outcome(result, None)];
-    let answer = crate::base::pb::response::Kind::Proposed(crate::base::pb::Proposed { outcomes });
-    Frame::Response(outcomes::respond(answer))
+async fn changes(hub: &Hub, hosted: &Hosted, after: Cursor) -> Result<Bytes, Refusal> {
+    let batch = match hosted.service.changes(after).await {
+        Ok(batch) => batch,
+        Err(ChangesError::Missed(missed)) => return Ok(encode_changes(Err(missed))),
+        Err(ChangesError::Failed(error)) => return Err(Refusal::Busy(error.to_string())),
+    };
+    let through = batch.position.parse().map_or(0, Cursor::index);
+    // A change that fits into no message would end every stream at this position.
+    let body = Some(encode_changes(Ok(batch))).filter(|body| hub.fits(body));
+    Ok(body.unwrap_or_else(|| encode_changes(Err(Missed { through }))))
+}
+
+/// The response with this result for a query, or for each of `count` commands.
+fn each(result: Result<Applied, Error>, count: usize) -> Frame {
+    let outcomes = vec![outcomes::outcome(result, None); count];
+    Frame::Response(outcomes::respond(pb::response::Kind::Proposed(pb::Proposed { outcomes })))
 }
 
 impl Hosted {
-    /// Answers a query linearizably. Without one, it returns only the index of such a read.
-    pub(crate) async fn read(&self, query: Option<Bytes>) -> Result<Applied, Error> {
-        let Some(query) = query else {
-            let timeout = self.group.host.config.request_timeout;
-            return self.group.read(None, Freshness::Linearizable)?.wait(timeout).await;
-        };
-        self.service.query(query.into()).await
+    /// Answers a query. Without one, it returns only the index of such a read.
+    pub(crate) async fn read(
+        &self,
+        query: Option<Bytes>,
+        freshness: Freshness,
+    ) -> Result<Applied, Error> {
+        match query {
+            Some(query) => self.service.query(query.into(), freshness).await,
+            None => self.group.read(None, freshness)?.wait(self.group.config.request_timeout).await,
+        }
     }
 }
 

@@ -13,27 +13,29 @@ use crate::consensus::node::effect::Forward;
 use crate::consensus::replica::forward::{self, Forwarding, Next};
 use crate::error::{Error, Leader, Result};
 use crate::runtime::driver::replica_handle::ReplicaHandle;
+use crate::runtime::driver::replica_handle::link::Link;
 use crate::runtime::driver::replica_handle::outcomes::Path;
-use crate::transport::{Transport, TransportError};
+use crate::transport::TransportError;
 
 /// Sends requests to the leader.
 #[derive(Clone, Debug)]
 pub(crate) struct Forwarder {
     pub(crate) group: Arc<ReplicaHandle>,
-    pub(crate) transport: Arc<dyn Transport>,
+    pub(crate) link: Arc<dyn Link>,
 }
 
 impl Forwarder {
     /// Starts forwarding requests to the leader, and returns at once. Must be called inside the
     /// node's runtime.
     pub(crate) fn forward(&self, leader: &Leader, work: Forward) {
-        for forwarding in Forwarding::plan(leader, work, self.group.host.config.message_size()) {
+        for forwarding in Forwarding::plan(leader, work, self.group.config.message_size()) {
             tasks::spawn(self.clone().run(forwarding));
         }
     }
 
     async fn run(self, mut forwarding: Forwarding) {
         loop {
+            self.group.locate(forwarding.leader.id, &mut forwarding.leader.addr);
             let response = if self.connect(&forwarding.leader).await {
                 let Some(request) = forwarding.request() else { return };
                 tokio::select! {
@@ -46,7 +48,7 @@ impl Forwarder {
             } else {
                 Err(Error::NoLeader)
             };
-            let (view, limit) = (self.group.host.view(), self.group.host.config.max_entry_size);
+            let (view, limit) = (self.group.view(), self.group.config.max_entry_size);
             match forwarding.finish(response, view.membership.as_ref(), limit) {
                 Next::Done => return,
                 Next::Send(next) => forwarding = next,
@@ -57,7 +59,7 @@ impl Forwarder {
 
     async fn connect(&self, leader: &Leader) -> bool {
         let began = Instant::now();
-        let reached = self.transport.reach(&leader.addr, self.group.host.config.request_timeout);
+        let reached = self.link.reach(leader, self.group.config.request_timeout);
         tokio::select! {
             biased;
             reached = reached => reached.inspect_err(|e| self.note_failure(leader, began, e)).is_ok(),
@@ -66,14 +68,14 @@ impl Forwarder {
     }
 
     async fn call(&self, leader: &Leader, kind: Kind) -> Result<Answer> {
-        let Some((cluster, _)) = self.group.host.view().cluster() else {
+        let Some((cluster, _)) = self.group.view().cluster() else {
             return Err(Error::NoLeader);
         };
         let cluster_id = Bytes::copy_from_slice(&cluster.to_bytes());
         let request = pb::Request { cluster_id, kind: Some(kind), ..pb::Request::default() };
         let began = Instant::now();
-        let timeout = self.group.host.config.request_timeout;
-        let response = self.transport.call(&leader.addr, request, timeout).await;
+        let timeout = self.group.config.request_timeout;
+        let response = self.link.call(leader, request, timeout).await;
         match &response {
             // The health probe decides whether refusals are a problem.
             Ok(pb::Response { kind: Some(Answer::Refused(_)) }) => {}
@@ -87,7 +89,7 @@ impl Forwarder {
     async fn replaced(&self, leader: &Leader) {
         // Sleep first: nearly all forwarded requests are answered within a heartbeat, so their
         // tasks never have to wake for status changes.
-        tokio::time::sleep(self.group.host.config.heartbeat).await;
+        tokio::time::sleep(self.group.config.heartbeat).await;
         let mut status = self.group.status.subscribe();
         // The sender of the status lives in `group`, so the wait cannot fail.
         let _ = status.wait_for(|status| forward::is_replaced(leader, status.leader_id)).await;

@@ -13,7 +13,10 @@ use crate::types::sessions::{Sender, SessionId};
 fn setup(cut_off: bool) -> (Arc<ReplicaHandle>, Forwarder) {
     let group = ReplicaHandle::for_tests(Config::default()).joined(membership(1, &[1, 2]));
     let transport = Arc::new(FakeTransport::new(if cut_off { Wire::Hangs } else { Wire::Takes }));
-    (group.clone(), Forwarder { group, transport })
+    (
+        group.clone(),
+        Forwarder { group, link: crate::runtime::driver::replica_handle::link::direct(transport) },
+    )
 }
 
 fn leader() -> Leader {

@@ -25,7 +25,7 @@ impl PeerHandler {
     }
 
     fn describe(&self) -> pb::InfoAnswer {
-        let view = self.group.host.view();
+        let view = self.group.view();
         let (node_id, entering) = (view.identity.map_or(0, |i| i.node_id), &view.entering);
         let boot = view.identity.map_or(entering.may_hold_data.into(), |i| i.boot);
         let info = pb::InfoAnswer { node_id, boot, addr: view.addr.clone(), ..Default::default() };

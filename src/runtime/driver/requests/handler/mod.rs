@@ -83,7 +83,7 @@ impl PeerHandler {
         let mut news = false;
         // The address is usually unchanged, so try it on a copy first to avoid the write lock.
         if fresh || view.addresses.clone().heard(view.membership.as_ref(), peer.clone(), fresh) {
-            self.group.host.update_view(|view| {
+            self.group.update_view(|view| {
                 view.generation += u64::from(fresh);
                 news = view.addresses.heard(view.membership.as_ref(), peer, fresh);
             });
@@ -91,7 +91,7 @@ impl PeerHandler {
         if !news {
             return;
         }
-        info!(self.group.host.logger, "learned the address of a peer"; "peer" => hello.from_node,
+        info!(self.group.logger, "learned the address of a peer"; "peer" => hello.from_node,
             "addr" => &hello.from_addr);
         if let Some(caller) = self.group.host.caller() {
             self.group.host.set_peers(&caller);
@@ -100,12 +100,11 @@ impl PeerHandler {
 
     /// Posts a request of a peer and waits for its answer.
     async fn ask<T>(&self, event: impl FnOnce(Reply<T>) -> Event) -> Result<T> {
-        self.group.ask(self.group.host.config.request_timeout, event).await
+        self.group.ask(self.group.config.request_timeout, event).await
     }
 
     async fn join(&self, join: pb::Join) -> Result<Answer> {
-        let (spoken, used) =
-            (protocol::or_oldest(join.protocol), self.group.host.view().protocol());
+        let (spoken, used) = (protocol::or_oldest(join.protocol), self.group.view().protocol());
         if spoken < used {
             return Err(Error::Membership(protocol::too_old(spoken, used)));
         }
@@ -120,7 +119,7 @@ impl PeerHandler {
         let joined = self.ask(|reply| Event::Change { change, reply }).await;
         // A refusal would be final, but the address is free once that member has recorded its move.
         if let (Err(Error::Membership(_)), Some(moved)) =
-            (&joined, self.group.host.view().moved_from(&addr).filter(|id| *id != node_id))
+            (&joined, self.group.view().moved_from(&addr).filter(|id| *id != node_id))
         {
             let reason = format!("node {moved} has left {addr}, and has not recorded that yet");
             return Err(Error::NotReady { reason });
@@ -156,7 +155,7 @@ impl PeerHandler {
     /// Refuses an address change from a copy of a data directory that runs alongside the original.
     fn check_boot(&self, change: &Change, boot: u64) -> Result<()> {
         let Change::Announce { node_id, incarnation, addr } = change else { return Ok(()) };
-        let view = self.group.host.view();
+        let view = self.group.view();
         // A node records no boot counter for itself, and it knows its own address.
         let is_own = view.identity.is_some_and(|own| own.incarnation == *incarnation);
         if is_own && *addr != view.addr && !zoo::has(Bug::LeaderCopyAnnounces) {
@@ -199,14 +198,14 @@ impl PeerHandler {
     }
 
     async fn answer(&self, request: pb::Request) -> Result<Answer> {
-        self.check_request(&request, &self.group.host.view())?;
+        self.check_request(&request, &self.group.view())?;
         if request.order == RESET_TIME && !request.cluster_id.is_empty() {
             let Applied { index, .. } = self.ask(|reply| Event::ResetTime { reply }).await?;
             return Ok(Answer::Done(pb::Done { index, waits: None }));
         }
         if request.order == CLIENT_ADDR {
-            let node_id = self.group.host.view().identity.map_or(0, |i| i.node_id);
-            let addr = self.group.host.client_addr();
+            let node_id = self.group.view().identity.map_or(0, |i| i.node_id);
+            let addr = self.group.client_addr();
             return Ok(Answer::Info(pb::InfoAnswer { node_id, addr, ..pb::InfoAnswer::default() }));
         }
         if let Some(millis) = request.order.strip_prefix(COMPARE.as_bytes())
@@ -232,7 +231,7 @@ impl PeerHandler {
         match kind {
             Kind::Info(_) => Ok(Answer::Info(self.info(&request.order).await)),
             Kind::Found(found) => Ok(Answer::Info(self.found(*found).await)),
-            _ if !self.group.leads() => Err(Error::NotLeader { leader: self.group.leader() }),
+            _ if !self.group.leads() => Err(Error::NotLeader { leader: self.group.hint() }),
             Kind::Join(join) => self.join(join).await,
             Kind::Propose(propose) => Ok(self.propose(propose).await),
             Kind::Change(change) => self.change(change).await,
@@ -247,7 +246,7 @@ impl PeerHandler {
 #[async_trait]
 impl Handler for PeerHandler {
     fn admit(&self, hello: &pb::Hello) -> Result<pb::Hello, Refusal> {
-        let view = self.group.host.view();
+        let view = self.group.view();
         let back = validate_hello(&view, hello).inspect_err(|refusal| {
             if matches!(refusal, Refusal::Cluster { .. } | Refusal::Busy(_)) {
                 self.group.host.reports().called(hello);
@@ -266,7 +265,7 @@ impl Handler for PeerHandler {
     }
 
     fn hello(&self, peers: &Peers, to: &Peer) -> pb::Hello {
-        pb::Hello { protocol: self.group.host.view().protocol(), ..peers.hello(to) }
+        pb::Hello { protocol: self.group.view().protocol(), ..peers.hello(to) }
     }
 
     fn messages(&self, from: RaftId, mut messages: Vec<Message>) {
@@ -290,19 +289,19 @@ impl Handler for PeerHandler {
     fn connected(&self, peer: RaftId, failure: Option<String>) {
         let host = &self.group.host;
         if host.reports().connected(&host.view(), peer, failure) {
-            self.group.status.send_modify(|s| self.group.complete(s));
+            self.group.set_status(|status| self.group.complete(status));
         }
     }
 
     fn refused(&self, peer: RaftId, refusal: Refusal) {
-        let view = self.group.host.view();
+        let view = self.group.view();
         let node = view.membership.as_ref().and_then(|m| m.by_raft(peer)).map(|m| m.node_id);
         let Refusal::Removed(_) = refusal else {
             let news = self.group.host.reports().refused(&view, peer, &refusal);
             // Do not warn if this node refused its own connection. That happens after it has lost
             // its data directory, while its old identity is still a member at the same address.
             if news && node != view.identity.map(|own| own.node_id) {
-                warn!(self.group.host.logger, "a peer turns this node away";
+                warn!(self.group.logger, "a peer turns this node away";
                     "peer" => node.unwrap_or(0), "reason" => %refusal);
             }
             return self.unreachable(peer);
@@ -310,7 +309,7 @@ impl Handler for PeerHandler {
         // The peer says that this node was removed. That is final: the peer is a member of our
         // cluster, and raft ids are never reused.
         if view.cluster().is_some() {
-            info!(self.group.host.logger, "this node was removed from the cluster"; "told_by" => node);
+            info!(self.group.logger, "this node was removed from the cluster"; "told_by" => node);
             self.group.note_removal();
             self.group.host.departure.notify_one();
         }
@@ -340,7 +339,7 @@ impl Handler for PeerHandler {
 
     async fn call(&self, request: pb::Request) -> pb::Response {
         let answer = self.answer(request).await;
-        answer.map_or_else(|e| outcomes::refused(&e, self.group.leader()), outcomes::respond)
+        answer.map_or_else(|e| outcomes::refused(&e, self.group.hint()), outcomes::respond)
     }
 }
 

@@ -22,16 +22,16 @@ impl PeerHandler {
             return Answer::Proposed(pb::Proposed::default());
         }
         self.group.inbox.request(Event::ProposeAll(proposals));
-        let deadline = Instant::now() + self.group.host.config.request_timeout;
+        let deadline = Instant::now() + self.group.config.request_timeout;
         let mut outcomes = Vec::with_capacity(waiters.len());
         let span = spans::lead(&self.group, origin);
         for waiter in waiters {
             let left = deadline.saturating_duration_since(Instant::now());
             let result = async { waiter?.wait(left).await }.await;
             spans::ended(&span, &result);
-            outcomes.push(outcomes::outcome(result, self.group.leader()));
+            outcomes.push(outcomes::outcome(result, self.group.hint()));
         }
-        outcomes::proposed(outcomes, self.group.host.config.message_size())
+        outcomes::proposed(outcomes, self.group.config.message_size())
     }
 
     fn admit_command(&self, data: &[u8], keyed: bool) -> Result<(Reply<Applied>, Waiter<Applied>)> {

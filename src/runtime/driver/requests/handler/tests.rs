@@ -8,7 +8,7 @@ use crate::runtime::host::boot_counters::MAX_SENDERS;
 use crate::types::Member;
 
 fn view() -> View {
-    View::clone(&handler().group.host.view())
+    View::clone(&handler().group.view())
 }
 
 /// The bytes of a cluster id or an incarnation.
@@ -75,7 +75,7 @@ fn room_is_made_for_newcomers_where_removed_members_were_heard() {
     }
     let next = pb::Hello { from: last, from_node: last, ..hello() };
     assert!(matches!(handler.admit(&next), Err(Refusal::Busy(_))), "all of them may be members");
-    handler.group.host.update_view(|view| view.membership.as_mut().unwrap().next_raft_id = last);
+    handler.group.update_view(|view| view.membership.as_mut().unwrap().next_raft_id = last);
     handler.admit(&next).unwrap();
     handler.admit(&pb::Hello { from: last + 1, from_node: 7, ..hello() }).unwrap();
 }
@@ -109,14 +109,14 @@ fn what_a_copy_of_a_directory_announces_is_not_recorded() {
     let own =
         |addr: String| handler.check_boot(&Change::Announce { node_id, incarnation, addr }, 9);
     assert!(own("n9:1".to_owned()).is_err(), "a copy of the leader's own directory");
-    own(handler.group.host.view().addr.clone()).unwrap();
+    own(handler.group.view().addr.clone()).unwrap();
 }
 
 #[test]
 fn a_peer_that_moved_is_reached_where_its_newest_start_says() {
     let handler = handler();
     let reached = || {
-        let peers = handler.group.host.view().peers().unwrap();
+        let peers = handler.group.view().peers().unwrap();
         peers.others.into_iter().map(|p| (p.raft_id, p.addr)).collect::<Vec<_>>()
     };
     let moved = pb::Hello { from_boot: 2, from_addr: "n2:9".to_owned(), ..hello() };
@@ -234,15 +234,15 @@ async fn whoever_is_turned_away_is_told_the_remedy() {
 #[test]
 fn a_member_that_is_still_expected_here_is_let_in_and_spoken_to() {
     let handler = handler();
-    handler.group.host.update_view(|view| {
+    handler.group.update_view(|view| {
         view.membership.as_mut().unwrap().members[1].incarnation = Incarnation::from_u128(0);
     });
-    assert_eq!(handler.group.host.view().peers().unwrap().others, []);
+    assert_eq!(handler.group.view().peers().unwrap().others, []);
     let other = pb::Hello { from_node: 3, ..hello() };
     let text = handler.admit(&other).unwrap_err().to_string();
     assert!(text.contains("lists the sender as node 2"), "{text}");
     handler.admit(&hello()).unwrap();
-    let others = handler.group.host.view().peers().unwrap().others;
+    let others = handler.group.view().peers().unwrap().others;
     assert_eq!(others[0].incarnation, Incarnation::from_u128(2));
 }
 

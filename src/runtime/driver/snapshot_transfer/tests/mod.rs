@@ -32,7 +32,12 @@ impl Rig {
     fn with(transport: FakeTransport, snapshot_rate: u64) -> Self {
         let ((disk, snapshots), transport) = (FakeDisk::with_snapshots(), Arc::new(transport));
         let group = group(Config { snapshot_rate, ..Config::default() });
-        let snapshotter = Snapshotter::new(group, snapshots.clone(), transport.clone());
+        let snapshotter = Snapshotter::new(
+            group,
+            snapshots.clone(),
+            super::super::replica_handle::link::direct(transport.clone()),
+            Turns::new(0, 0),
+        );
         Self { snapshotter, transport, snapshots, disk, sent: VecDeque::new(), progress: vec![] }
     }
 
@@ -191,13 +196,13 @@ async fn a_file_that_is_being_sent_is_kept() {
         rig.write(index, b"state");
     }
     rig.snapshotter.send(3, message(meta));
-    rig.snapshotter.retain(9);
+    rig.snapshotter.remove(Obsolete { below: 9, kept: Vec::new(), spare: false });
     rig.files(2).await;
     assert_eq!(rig.snapshots.indices(), [9, 5], "kept from the moment of the send");
     rig.begun(1).await;
     rig.transport.proceed.notify_one();
     assert_eq!(rig.outcome().await, (3, Transferred::Arrived));
-    rig.snapshotter.retain(9);
+    rig.snapshotter.remove(Obsolete { below: 9, kept: Vec::new(), spare: false });
     rig.files(1).await;
     assert_eq!(rig.snapshots.indices(), [9]);
 }

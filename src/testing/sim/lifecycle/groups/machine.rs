@@ -95,7 +95,7 @@ impl Machine {
     /// The membership that the replica of this group has durably applied, if one runs here.
     pub(super) fn members(&self, group: GroupId) -> Option<(RaftId, Membership)> {
         let hosted = self.process.as_ref()?.hub.hosted(group)?;
-        Some((hosted.raft_id, hosted.group.host.view().membership.clone()?))
+        Some((hosted.raft_id, hosted.group.view().membership.clone()?))
     }
 
     /// The status of the replica of this group, if one runs here. Asking wakes nothing.

@@ -3,6 +3,11 @@
 //! Recent changes are buffered in memory once the feed is enabled. Invariant: a subscriber receives
 //! every change in order, or a [`Missed`] error with the last index that it may lack.
 
+#[cfg(any(feature = "client", feature = "groups"))]
+pub(crate) mod batch;
+#[cfg(feature = "groups")]
+mod budget;
+
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
 
@@ -16,8 +21,8 @@ use crate::base::lock::lock;
 use crate::error::{Error, Result};
 use crate::types::Index;
 
-/// Size limit of the buffer; above it, the oldest changes are evicted. Documented in
-/// docs/reference.md.
+/// Size limit of the buffer; above it, the oldest changes are evicted. It also holds for all groups
+/// of a node together. Documented in docs/watching.md.
 const MAX_BYTES: usize = 16 << 20;
 /// Memory overhead per change, in bytes.
 const OVERHEAD: usize = 192;
@@ -47,6 +52,21 @@ pub struct Missed {
     pub through: Index,
 }
 
+/// Why a stream of changes ends that follows them from one replica to the next.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum ChangesError {
+    /// No reachable replica has all changes after the position. Query the state, and continue from
+    /// the index of that answer.
+    #[error(transparent)]
+    Missed(#[from] Missed),
+    /// No replica has served the stream for the handle's timeout, the node or the group is gone, or
+    /// this program cannot decode a change. Nothing is lost yet: continue from the position of the
+    /// last change.
+    #[error(transparent)]
+    Failed(#[from] Error),
+}
+
 /// An item of the feed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Record {
@@ -73,12 +93,19 @@ pub(crate) struct Feed {
     buffer: Mutex<Buffer>,
     /// Wakes the subscribers. `None` once the node has stopped.
     notify: Mutex<Option<watch::Sender<()>>>,
+    #[cfg(feature = "groups")]
+    share: budget::Share,
 }
 
 impl Default for Feed {
     fn default() -> Self {
         let buffer = Mutex::new(Buffer::new(false, 0));
-        Self { buffer, notify: Mutex::new(Some(watch::Sender::new(()))) }
+        Self {
+            buffer,
+            notify: Mutex::new(Some(watch::Sender::new(()))),
+            #[cfg(feature = "groups")]
+            share: budget::Share::default(),
+        }
     }
 }
 
@@ -102,6 +129,10 @@ impl Feed {
         });
         let mut applied = applied.map(|(_, applied)| applied);
         let mut buffer = lock(&self.buffer);
+        #[cfg(feature = "groups")]
+        if self.share.keeps_all() {
+            buffer.is_enabled = true;
+        }
         if !buffer.is_enabled {
             let command = applied.next_back().map(|(command, _)| command.context.token());
             let last = command.max(wakes.map(|(context, _)| context.token()).max());
@@ -115,6 +146,8 @@ impl Feed {
         let commands = applied.map_while(|(command, answer)| Record::of(command, answer));
         let mut records: Vec<Record> = wakes.chain(commands).collect();
         records.sort_by_key(|record| record.position);
+        #[cfg(feature = "groups")]
+        let bytes = records.iter().map(Record::size).sum();
         let mut records = records.into_iter().peekable();
         while let Some(mut record) = records.next() {
             if records.peek().is_none_or(|next| next.position.index() > record.position.index()) {
@@ -124,6 +157,8 @@ impl Feed {
         }
         drop(buffer);
         self.wake();
+        #[cfg(feature = "groups")]
+        self.share.charge(last.context.index, bytes);
     }
 
     /// Clears the buffer, because the Store has restored a snapshot at `index`.
@@ -139,8 +174,14 @@ impl Feed {
         lock(&self.buffer).is_enabled = true;
     }
 
+    /// Whether the Store has applied a change at this index, or a later one.
+    pub(crate) fn has_reached(&self, index: Index) -> bool {
+        let buffer = lock(&self.buffer);
+        buffer.records.back().map_or(buffer.begin, |record| record.position).index() >= index
+    }
+
     /// Whether there is a change after the position.
-    #[cfg(feature = "client")]
+    #[cfg(any(feature = "client", feature = "groups"))]
     pub(crate) fn has_changes(&self, after: Cursor) -> Result<bool, Missed> {
         lock(&self.buffer).entry_after(after).map(|entry| !entry.is_empty())
     }
@@ -197,7 +238,7 @@ impl Record {
         Some(Self::new(Change { command: command.data.to_vec(), answer, context, key }, false))
     }
 
-    fn size(&self) -> usize {
+    pub(crate) fn size(&self) -> usize {
         let Change { command, answer, key, .. } = &self.change;
         let answer = answer.as_ref().map_or_else(String::len, Vec::len);
         command.len() + answer + key.as_ref().map_or(0, Vec::len) + OVERHEAD
@@ -218,10 +259,14 @@ impl Buffer {
         self.records.push_back(Arc::new(record));
         // Always keep the newest change, even if it exceeds the limit.
         while self.bytes > MAX_BYTES && self.records.len() > 1 {
-            let Some(oldest) = self.records.pop_front() else { return };
-            self.bytes -= oldest.size();
-            self.begin = oldest.position;
+            self.evict();
         }
+    }
+
+    fn evict(&mut self) {
+        let Some(oldest) = self.records.pop_front() else { return };
+        self.bytes -= oldest.size();
+        self.begin = oldest.position;
     }
 
     /// Returns the changes from `after` to the end of the first entry that has any.
@@ -291,7 +336,7 @@ mod tests {
     use futures::{FutureExt, StreamExt};
 
     /// Entries of two commands each.
-    fn push(feed: &Feed, indices: std::ops::RangeInclusive<Index>, size: usize) {
+    pub(super) fn push(feed: &Feed, indices: std::ops::RangeInclusive<Index>, size: usize) {
         let data = vec![7; size];
         let command =
             |index, offset| Command::new(&data, Context { offset, ..Context::at(index, 1, 0) });

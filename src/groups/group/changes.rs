@@ -1,0 +1,119 @@
+//! Follows the changes of a group from one replica to the next, on any node.
+//!
+//! Invariants:
+//! - Each poll names the position after the last one, so each change comes once.
+//! - A gap is reported only if no replica on a node that is heard has the changes.
+//! - After a poll without changes, the next replica is asked. So one that hangs or is cut off delays
+//!   the stream by one poll, and no read has to wake the group to find that out.
+//! - Every replica is asked again and again, so that a new or restarted one keeps changes too.
+
+use futures::FutureExt;
+
+use super::Target;
+use crate::base::sort::Sort;
+use crate::call::reply::clock::{self, Time};
+use crate::consensus::multi_raft::node_of;
+use crate::error::{Error, Result};
+use crate::runtime::driver::multi_raft_io::calls::{Call, decode_changes};
+use crate::runtime::host::Phase;
+use crate::store::cursor::Cursor;
+use crate::store::feed::batch::{Batch, Source};
+use crate::store::feed::{ChangesError, Missed};
+use crate::transport::wire::Frame;
+use crate::types::RaftId;
+
+/// A replica responds within one election timeout. It is left after this many.
+const PATIENCE: u32 = 3;
+
+pub(crate) struct Poller {
+    target: Target,
+    /// The first node to ask, or else the next higher one.
+    node: RaftId,
+    /// When all replicas were last asked to keep their changes.
+    reminded: Time,
+}
+
+impl Poller {
+    pub(in crate::groups) fn new(target: Target, after: Cursor) -> Self {
+        target.shared.hub.hosted(target.id).inspect(|hosted| hosted.group.feed.enable());
+        let mut poller = Self { node: target.shared.node(), target, reminded: Time::now() };
+        poller.remind(after);
+        poller
+    }
+
+    /// Has every replica keep its changes from now on, so that each can take over.
+    fn remind(&mut self, after: Cursor) {
+        let Target { shared, id, .. } = &self.target;
+        for node in self.nodes().unwrap_or_default() {
+            // The request leaves at its first poll. Its response does not matter.
+            drop(shared.hub.call(node, *id, Call::Changes(after)).now_or_never());
+        }
+        self.reminded = Time::now();
+    }
+
+    /// The nodes with a replica that are heard, in the order in which they are asked.
+    fn nodes(&self) -> Result<Vec<RaftId>> {
+        let shared = &self.target.shared;
+        if shared.hub.host.phase() >= Phase::Stopping {
+            return Err(Error::ShuttingDown);
+        }
+        let catalogue = shared.catalogue.read();
+        let entry = catalogue.group(self.target.id).filter(|entry| !entry.is_deleting);
+        let replicas = entry.ok_or_else(|| self.target.no_such_group())?.replicas.iter();
+        let mut nodes: Vec<_> = replicas.map(|id| node_of(*id)).collect();
+        nodes.retain(|node| shared.hub.hears(*node));
+        nodes.order_by_key(|node| (*node < self.node, *node));
+        Ok(nodes)
+    }
+
+    /// # Errors
+    /// Why that node has not served the poll.
+    async fn ask(&self, node: RaftId, after: Cursor) -> Result<Result<Batch, Missed>, String> {
+        let Target { shared, id, .. } = &self.target;
+        let call = shared.hub.call(node, *id, Call::Changes(after));
+        match clock::timeout(shared.config.election_timeout() * PATIENCE, call).await {
+            Some(Ok(Frame::Chunk(body))) => {
+                decode_changes(body).ok_or_else(|| "a malformed response".to_owned())
+            }
+            Some(Ok(_)) => Err("its node runs release 0.3, and must be upgraded".to_owned()),
+            Some(Err(error)) => Err(error.to_string()),
+            None => Err("no response in time".to_owned()),
+        }
+    }
+}
+
+impl Source for Poller {
+    async fn poll(&mut self, after: Cursor) -> Result<Batch, ChangesError> {
+        let (began, config) = (Time::now(), self.target.shared.config.clone());
+        loop {
+            let (mut missed, mut failure) = (None, None);
+            for node in self.nodes()? {
+                match self.ask(node, after).await {
+                    Ok(Ok(batch)) => {
+                        let is_idle = batch.changes.is_empty();
+                        self.node = node + RaftId::from(is_idle);
+                        if !is_idle && self.reminded.elapsed() >= config.election_timeout() {
+                            self.remind(after);
+                        }
+                        return Ok(batch);
+                    }
+                    Ok(Err(gap)) => missed = Some(gap),
+                    Err(reason) => failure = Some(reason),
+                }
+            }
+            // A replica that has not answered may be starting, and have the changes.
+            let grace = config.election_timeout() * PATIENCE;
+            match missed {
+                Some(gap) if failure.is_none() || began.elapsed() >= grace => {
+                    return Err(gap.into());
+                }
+                None if began.elapsed() >= self.target.timeout => {
+                    let why = failure.unwrap_or_else(|| "their nodes are silent".to_owned());
+                    let reason = format!("no replica of the group serves its changes: {why}");
+                    return Err(Error::NotReady { reason }.into());
+                }
+                Some(_) | None => clock::sleep(config.heartbeat).await,
+            }
+        }
+    }
+}

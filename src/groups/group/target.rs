@@ -1,0 +1,155 @@
+//! The calls of a group in bytes: to the replica on this node if one serves, otherwise to the router.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use bytes::Bytes;
+
+use super::router;
+use crate::error::{Error, Outcome, Result};
+use crate::groups::names;
+use crate::groups::shared::GroupsState;
+use crate::mailbox::{Answer, Mailbox};
+use crate::runtime::driver::multi_raft_io::hosted::Hosted;
+use crate::runtime::driver::replica_handle::Check;
+use crate::state::typed::remote::{self, Encoded, Replies};
+use crate::storage::log::shared::GroupId;
+use crate::types::{Index, RaftId};
+
+/// A group without the type of its state, so that its code is built only once.
+#[derive(Clone)]
+pub(in crate::groups) struct Target {
+    pub(in crate::groups) shared: Arc<GroupsState>,
+    pub(in crate::groups) id: GroupId,
+    pub(in crate::groups) kind: Arc<str>,
+    pub(in crate::groups) name: Arc<str>,
+    pub(in crate::groups) check: Check,
+    pub(in crate::groups) timeout: Duration,
+}
+
+impl Target {
+    /// The replica on this node, unless it still waits for its first snapshot.
+    pub(super) fn hosted(&self) -> Option<Arc<Hosted>> {
+        let hosted = self.shared.hub.hosted(self.id)?;
+        hosted.group.view().membership.is_some().then_some(hosted)
+    }
+
+    /// That replica, unless a move may remove it before a call has its answer.
+    pub(super) fn serving(&self) -> Option<Arc<Hosted>> {
+        self.hosted().filter(|hosted| !hosted.is_moving.load(Ordering::Relaxed))
+    }
+
+    pub(super) fn mailbox(&self, hosted: Option<Arc<Hosted>>) -> Option<Mailbox> {
+        let mut mailbox = Mailbox::new(hosted?.group.clone());
+        mailbox.timeout = self.timeout;
+        Some(mailbox)
+    }
+
+    pub(in crate::groups) fn no_such_group(&self) -> Error {
+        Error::NoSuchGroup { name: names::full(&self.kind, &self.name) }
+    }
+
+    pub(super) fn not_here(&self) -> Error {
+        match self.shared.exists(self.id) {
+            true => Error::NotHere { name: names::full(&self.kind, &self.name) },
+            false => self.no_such_group(),
+        }
+    }
+
+    /// Takes the result of a call to the replica on this node. None if the call had no effect
+    /// because that replica has stopped, so that another one should be asked.
+    pub(super) fn settle<T>(&self, result: Result<T>) -> Result<Option<T>> {
+        match result {
+            Err(e) if e.outcome() == Outcome::NotApplied && !self.shared.exists(self.id) => {
+                Err(self.no_such_group())
+            }
+            Err(Error::ShuttingDown) => Ok(None),
+            other => other.map(Some),
+        }
+    }
+
+    /// Answers a query in bytes. Without one, it returns only the index of a linearizable read.
+    #[cfg(feature = "client")]
+    pub(in crate::groups) async fn read(
+        &self,
+        query: Option<Bytes>,
+        consistency: crate::mailbox::Consistency,
+    ) -> Result<Answer> {
+        if let Some(hosted) = self.serving() {
+            let read = hosted.read(query.clone(), consistency.into());
+            let read = crate::call::reply::clock::timeout(self.timeout, read).await;
+            if let Some(answer) = self.settle(read.unwrap_or(Err(Error::Timeout)))? {
+                return Ok(answer.into());
+            }
+        }
+        router::query(self, query, consistency.into()).await.map(Answer::from)
+    }
+
+    /// Whether the replica on that other node answers a read in time, so that its Store works.
+    pub(in crate::groups) async fn is_served_by(&self, node: RaftId) -> bool {
+        router::probe(self, node).await
+    }
+
+    /// A key comes with the `since` of [`Mailbox::propose_since`].
+    pub(in crate::groups) async fn propose(
+        &self,
+        key: Option<(&[u8], Index)>,
+        command: Encoded,
+    ) -> Result<Answer> {
+        let (data, program) = (Bytes::from(command.bytes), command.program);
+        if let Some(mailbox) = self.mailbox(self.serving()) {
+            let proposed = async {
+                let mailbox = self.gated(mailbox, (command.protocol, program)).await?;
+                match key {
+                    Some((key, since)) => mailbox.propose_since(key, since, data.clone()).await,
+                    None => mailbox.propose_indexed(data.clone()).await,
+                }
+            };
+            if let Some(reply) = self.settle(proposed.await)? {
+                return Ok(reply);
+            }
+        }
+        Box::pin(router::propose(self, key, data, program)).await.map(Answer::from)
+    }
+
+    pub(super) async fn propose_many(&self, commands: Vec<Encoded>) -> Replies {
+        let (versions, count) = (remote::versions(&commands), commands.len());
+        let local = match self.mailbox(self.serving()) {
+            Some(mailbox) => self.settle(self.gated(mailbox, versions).await),
+            None => Ok(None),
+        };
+        let local = match local {
+            Ok(local) => local,
+            Err(error) => return remote::none_sent(&commands, error),
+        };
+        let commands: Vec<Bytes> = commands.into_iter().map(Bytes::from).collect();
+        let mut replies = Vec::with_capacity(count);
+        if let Some(mailbox) = local {
+            replies = mailbox.propose_many(commands.clone()).await;
+            // What a replica has refused because it stopped goes to the others, if the order allows.
+            let has_stopped = |r: &Result<_>| matches!(r, Err(Error::ShuttingDown));
+            if !replies.iter().any(|r| r.as_ref().is_err_and(Error::outcome_unknown)) {
+                while replies.pop_if(|reply| has_stopped(reply)).is_some() {}
+            }
+        }
+        let rest = commands.get(replies.len()..).unwrap_or_default();
+        replies.extend(Box::pin(router::propose_many(self, rest, versions.1)).await);
+        replies
+    }
+
+    /// Waits until every member can apply a command that needs these versions of the protocol and
+    /// the program. Returns the Mailbox with the rest of its timeout.
+    async fn gated(
+        &self,
+        mut mailbox: Mailbox,
+        (protocol, program): (u32, u32),
+    ) -> Result<Mailbox> {
+        mailbox.timeout = mailbox.await_versions(protocol, program).await?;
+        let hosted = self.shared.hub.hosted(self.id);
+        if let Some(migration) = hosted.and_then(|h| h.service.migration(mailbox.timeout)) {
+            migration.await?;
+        }
+        Ok(mailbox)
+    }
+}

@@ -1,0 +1,25 @@
+//! The handles of many groups as a [`Locator`].
+
+use super::{Group, Kind, Shards};
+use crate::error::Result;
+use crate::state::typed::{Locator, Queryable};
+
+impl<M: Queryable<Command: Send, Reply: Send>> Locator for Kind<M> {
+    type Handle = Group<M>;
+
+    async fn open(&self, name: &str) -> Result<Group<M>> {
+        Self::open(self, name).await
+    }
+
+    async fn get(&self, name: &str) -> Result<Option<Group<M>>> {
+        Self::get(self, name).await
+    }
+}
+
+impl<M: Queryable<Command: Send, Reply: Send>> Locator for Shards<M> {
+    type Handle = Group<M>;
+
+    async fn open(&self, name: &str) -> Result<Group<M>> {
+        self.of(name).await
+    }
+}

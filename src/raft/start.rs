@@ -1,0 +1,63 @@
+//! The steps of a start that are the same for every replica, from an opened directory to its
+//! driver.
+
+use std::sync::Arc;
+
+use futures::FutureExt;
+use slog::warn;
+
+use super::kept_state;
+use crate::consensus::node::Boot;
+use crate::error::Result;
+use crate::runtime::driver::applier::notes::Notes;
+use crate::runtime::driver::applier::thread::lend;
+use crate::runtime::driver::applier::{Origin, reentry};
+use crate::runtime::driver::data_dir::{Opened, Storage};
+use crate::runtime::driver::replica_handle::ReplicaHandle;
+use crate::runtime::host::Scope;
+use crate::storage::vfs::Vfs;
+use crate::store::Store;
+use crate::store::idempotency::IdempotentStore;
+use crate::types::Index;
+
+/// Checks the log against the snapshots and the Store. It blocks.
+pub(crate) fn check(opened: &mut Opened, applied: Option<Index>, scope: &Scope) -> Result<()> {
+    if let Some((damage, instead)) = opened.check(applied)? {
+        warn!(scope.logger, "a snapshot is damaged or missing: the node starts from what is \
+            intact, loses nothing, and takes a new snapshot now. If this happens again, check the \
+            disk";
+            "damage" => %damage, "starts_from" => instead);
+    }
+    Ok(())
+}
+
+/// Reads what the node and its apply task begin with. It blocks.
+pub(crate) fn read(
+    opened: Opened,
+    applied: Option<Index>,
+    vfs: Arc<dyn Vfs>,
+    scope: &Scope,
+) -> Result<(Boot, Storage, Origin)> {
+    let (boot, storage) = opened.into_boot(applied)?;
+    storage.snapshots.prepare()?;
+    let notes = Notes::new(vfs, storage.dir.clone());
+    let origin = Origin::read(&boot, notes, &scope.config.skip_apply)?;
+    Ok((boot, storage, origin))
+}
+
+/// Prepares the Store. `kept` is None if it cannot keep anything across a restart. `held` is
+/// dropped only after the Store, if this future is.
+pub(crate) async fn prepare(
+    group: &ReplicaHandle,
+    mut store: IdempotentStore<dyn Store>,
+    origin: &Origin,
+    kept: Option<kept_state::Start>,
+    held: impl Send + 'static,
+) -> Result<IdempotentStore<dyn Store>> {
+    store.skipped_keys = origin.notes.skipped_keys(&origin.found);
+    let (Some(kept), inbox) = (kept, group.inbox.clone()) else { return Ok(store) };
+    let prepared =
+        lend(store, held, |store| reentry::scope(inbox, kept_state::prepare(store, kept)).boxed());
+    let (store, prepared) = prepared.await?;
+    prepared.map(|()| store)
+}

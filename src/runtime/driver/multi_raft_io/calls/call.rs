@@ -1,0 +1,142 @@
+//! The requests about one group, and their bytes.
+//!
+//! On the wire: a number and the length of a frame (u64 and u32, little endian), that frame, and
+//! further bytes.
+
+use std::time::Duration;
+
+use bytes::{Buf, BufMut, Bytes};
+use prost::Message as _;
+
+use crate::base::pb;
+use crate::consensus::node::event::Freshness;
+use crate::store::cursor::Cursor;
+use crate::store::feed::Missed;
+use crate::store::feed::batch::Batch;
+use crate::transport::Refusal;
+use crate::transport::wire::Frame;
+use crate::types::{Message, RaftId};
+
+/// The number beside a chunk. Release 0.3 takes every other number than 0 for `READ_INDEX`.
+const QUERY: u64 = 0;
+const READ_INDEX: u64 = 1;
+const CHANGES: u64 = 2;
+
+/// What the commands of a request wait for before they are proposed.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) struct Gate {
+    /// The version of the program that every member must run.
+    pub(crate) program: u32,
+    /// If the gate stays closed for this long, the answer is a `Chunk` with the reason. Release 0.3
+    /// neither sends nor reads it.
+    pub(crate) patience: Option<Duration>,
+}
+
+#[derive(Debug, PartialEq)]
+pub(crate) enum Call {
+    /// Answered by `Response`. A replica sends no gate, because it has checked that itself.
+    Request(pb::Request, Option<Gate>),
+    /// Answered by a `Response` with one outcome. Release 0.3 answers every query linearizably. For
+    /// group 0 it is a question about the node's replicas, and is answered by `Chunk`.
+    Query(Bytes, Freshness),
+    /// As a linearizable query, but only its index is wanted.
+    ReadIndex,
+    /// Answered by a `Chunk` of [`encode_changes`].
+    Changes(Cursor),
+    /// With its whole body. Answered by `End`.
+    Snapshot(Message, Bytes),
+    /// Answered by `Held`.
+    AskHeld { from: RaftId, file: u64 },
+}
+
+impl Call {
+    pub(super) fn encode(self) -> Bytes {
+        let (number, frame, bytes) = match self {
+            Self::Request(request, gate) => {
+                let millis = gate.and_then(|gate| u64::try_from(gate.patience?.as_millis()).ok());
+                let patience = millis.into_iter().flat_map(u64::to_le_bytes).collect();
+                (gate.map_or(0, |g| u64::from(g.program) + 1), Frame::Request(request), patience)
+            }
+            Self::Query(query, freshness) => {
+                let least = match freshness {
+                    Freshness::Linearizable => Vec::new(),
+                    Freshness::AtLeast(index) => index.to_le_bytes().to_vec(),
+                    Freshness::Stale => vec![0; 8],
+                };
+                (QUERY, Frame::Chunk(query), least.into())
+            }
+            Self::ReadIndex => (READ_INDEX, Frame::Chunk(Bytes::new()), Bytes::new()),
+            Self::Changes(after) => {
+                (CHANGES, Frame::Chunk(Bytes::new()), after.to_bytes().to_vec().into())
+            }
+            Self::Snapshot(message, body) => (0, Frame::Snapshot(message), body),
+            Self::AskHeld { from, file } => (from, Frame::AskHeld(file), Bytes::new()),
+        };
+        join(number, frame, &bytes)
+    }
+
+    pub(super) fn decode(body: Bytes) -> Result<Self, Refusal> {
+        let (number, frame, mut bytes) = split(body)?;
+        Ok(match (frame, number) {
+            (Frame::Request(request), _) => {
+                let program = number.checked_sub(1).map(|v| u32::try_from(v).unwrap_or(u32::MAX));
+                let patience = bytes.try_get_u64_le().ok().map(Duration::from_millis);
+                Self::Request(request, program.map(|program| Gate { program, patience }))
+            }
+            (Frame::Chunk(query), QUERY) => {
+                let freshness = match bytes.try_get_u64_le() {
+                    Ok(0) => Freshness::Stale,
+                    Ok(index) => Freshness::AtLeast(index),
+                    Err(_) => Freshness::Linearizable,
+                };
+                Self::Query(query, freshness)
+            }
+            (Frame::Chunk(_), READ_INDEX) => Self::ReadIndex,
+            (Frame::Chunk(_), CHANGES) => {
+                Self::Changes(Cursor::from_bytes(bytes[..].try_into().map_err(|_| truncated())?))
+            }
+            (Frame::Snapshot(message), _) => Self::Snapshot(message, bytes),
+            (Frame::AskHeld(file), from) => Self::AskHeld { from, file },
+            _ => return Err(unknown_kind()),
+        })
+    }
+}
+
+pub(super) fn join(number: u64, frame: Frame, bytes: &[u8]) -> Bytes {
+    let frame = frame.encode();
+    let mut body = Vec::with_capacity(12 + frame.len() + bytes.len());
+    body.put_u64_le(number);
+    body.put_u32_le(u32::try_from(frame.len()).unwrap_or(u32::MAX));
+    body.extend_from_slice(&frame);
+    body.extend_from_slice(bytes);
+    body.into()
+}
+
+pub(super) fn split(mut body: Bytes) -> Result<(u64, Frame, Bytes), Refusal> {
+    let number = body.try_get_u64_le().map_err(|_| truncated())?;
+    let length = body.try_get_u32_le().map_err(|_| truncated())? as usize;
+    let frame = (length <= body.len()).then(|| body.split_to(length)).ok_or_else(truncated)?;
+    Ok((number, Frame::decode(frame)?, body))
+}
+
+/// The index through which changes are missed, plus 1, or else 0 (u64); then the batch.
+pub(super) fn encode_changes(changes: Result<Batch, Missed>) -> Bytes {
+    let missed = changes.as_ref().err().map_or(0, |missed| missed.through.saturating_add(1));
+    [&missed.to_le_bytes()[..], &changes.unwrap_or_default().encode_to_vec()].concat().into()
+}
+
+/// None if it is malformed.
+pub(crate) fn decode_changes(mut body: Bytes) -> Option<Result<Batch, Missed>> {
+    match body.try_get_u64_le().ok()?.checked_sub(1) {
+        Some(through) => Some(Err(Missed { through })),
+        None => Batch::decode(body).ok().map(Ok),
+    }
+}
+
+fn truncated() -> Refusal {
+    Refusal::Malformed("a request about a group is truncated".to_owned())
+}
+
+pub(super) fn unknown_kind() -> Refusal {
+    Refusal::Malformed("a request about a group is of an unknown kind".to_owned())
+}

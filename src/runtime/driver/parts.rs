@@ -1,0 +1,142 @@
+//! Builds a replica, and carries out its effects. It is the same for every group.
+//!
+//! The event loop takes the effects on what all groups share: the network, the log, and the order
+//! in which Stores are woken. [`Parts::carry_out`] takes every other one.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+
+use super::applier::{Applier, Origin, notes};
+use super::data_dir::{Storage, random_number};
+use super::log_writer::LogQueue;
+use super::replica_handle::ReplicaHandle;
+use super::replica_handle::link::Link;
+use super::requests::forwarder::Forwarder;
+use super::resources::StoreDisk;
+use super::scrub::Scrubber;
+use super::snapshot_transfer::{Snapshotter, Turns};
+use crate::base::lock::lock;
+use crate::config::Config;
+use crate::consensus::node::effect::{Effect, Obsolete};
+use crate::consensus::node::{Boot, Node};
+use crate::error::{Error, Result};
+use crate::storage::snapshot::dir::SnapshotDir;
+use crate::storage::vfs::Vfs;
+use crate::store::idempotency::IdempotentStore;
+use crate::store::{Store, digest, panic_text};
+use crate::types::Index;
+
+/// What a replica is started from.
+pub(crate) struct Start {
+    pub(crate) store: IdempotentStore<dyn Store>,
+    pub(crate) boot: Boot,
+    pub(crate) storage: Storage,
+    pub(crate) origin: Origin,
+}
+
+/// Builds the node of a replica. `window` is that of `Node::with_window`.
+///
+/// # Errors
+/// If its state is inconsistent, or too new for this program.
+pub(super) fn node(
+    group: &ReplicaHandle,
+    (boot, store, origin): (Boot, &IdempotentStore<dyn Store>, &Origin),
+    window: Option<u64>,
+    adapt: impl FnOnce(&mut Node),
+) -> Result<Node> {
+    let mut config = Config::clone(&group.config);
+    config.skip_apply.extend(notes::skipped(&origin.found));
+    let seed = config.seed.map_or_else(random_number, |seed| Ok(seed ^ group.group_id))?;
+    let node = catch_unwind(AssertUnwindSafe(|| Node::new(&config, boot, seed, &group.logger)));
+    let mut node =
+        node.map_err(|e| Error::Internal { part: "node", reason: panic_text(&*e) })??;
+    adapt(&mut node);
+    let program = digest::program(config.program_version, store);
+    Ok(node.with_window(window).with_checks(*lock(&group.checks), program))
+}
+
+/// What carries out the effects of a replica. Dropping it ends the apply task after the jobs that
+/// it has.
+#[derive(Debug)]
+pub(super) struct Parts {
+    pub(super) group: Arc<ReplicaHandle>,
+    pub(super) apply: Arc<Applier>,
+    pub(super) snapshotter: Arc<Snapshotter>,
+    forwarder: Forwarder,
+    scrubber: Scrubber,
+    /// Of a further group: its files, which are in memory while they are small.
+    pub(super) files: Option<Arc<dyn Vfs>>,
+}
+
+impl Parts {
+    pub(super) fn new(
+        group: &Arc<ReplicaHandle>,
+        (snapshots, disk): (SnapshotDir, StoreDisk),
+        link: Arc<dyn Link>,
+        turns: Arc<Turns>,
+    ) -> Self {
+        group.snapshots.get_or_init(|| snapshots.clone());
+        Self {
+            group: group.clone(),
+            apply: Applier::new(group.clone(), snapshots.clone(), disk),
+            snapshotter: Snapshotter::new(group.clone(), snapshots, link.clone(), turns),
+            forwarder: Forwarder { group: group.clone(), link },
+            scrubber: Scrubber::default(),
+            files: None,
+        }
+    }
+
+    /// Never blocks; must be called in the node's runtime.
+    ///
+    /// # Errors
+    /// The error that stops the replica.
+    pub(super) fn carry_out(&mut self, effect: Effect, log: &LogQueue) -> Result<()> {
+        let group = &self.group;
+        match effect {
+            Effect::SendSnapshot { to, message } => self.snapshotter.send(to, *message),
+            Effect::Compact { keep_snapshot, .. } => self.retain_snapshots(keep_snapshot),
+            Effect::DropSnapshots(obsolete) => self.remove_snapshots(obsolete),
+            Effect::Scrub(order) => self.scrubber.carry_out(order, group, log),
+            Effect::Forward { leader, work } => {
+                self.forwarder.forward(&group.view().reach(leader), work);
+            }
+            Effect::SetPeers(membership) => group.update_view(|view| {
+                view.generation += 1;
+                view.addresses.prune(&membership);
+                view.membership = Some(*membership);
+            }),
+            Effect::Publish(condition) => group.publish(*condition),
+            Effect::PublishReplicas(replicas) => *lock(&group.replicas) = *replicas,
+            Effect::Compared(reply, comparison) => reply.send(Ok(*comparison)),
+            Effect::Fatal(error) => return Err(error),
+            Effect::Send(_)
+            | Effect::Persist { .. }
+            | Effect::UseProtocol(_)
+            | Effect::ReadLog { .. }
+            | Effect::Store(_) => {
+                let reason = "an effect was not carried out".to_owned();
+                return Err(Error::Internal { part: "event loop", reason });
+            }
+        }
+        Ok(())
+    }
+
+    /// Removes the snapshots below an index.
+    pub(super) fn retain_snapshots(&self, below: Index) {
+        self.remove_snapshots(Obsolete { below, kept: Vec::new(), spare: false });
+    }
+
+    fn remove_snapshots(&self, obsolete: Obsolete) {
+        match self.files.as_ref().is_some_and(|files| files.is_in_memory()) {
+            // A small snapshot is in the log, so no older one is needed as a fallback.
+            true => self.snapshotter.removal(Obsolete { spare: false, ..obsolete })(),
+            false => self.snapshotter.remove(obsolete),
+        }
+    }
+}
+
+impl Drop for Parts {
+    fn drop(&mut self) {
+        self.apply.finish();
+    }
+}

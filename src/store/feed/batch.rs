@@ -1,0 +1,75 @@
+//! Changes on their way to a client, or to a node without a replica.
+
+use std::collections::VecDeque;
+
+use futures::stream::{self, Stream};
+
+use super::{Change, ChangesError, Record};
+use crate::base::client_wire::{self as wire, change};
+use crate::error::{Error, Result};
+use crate::store::Context;
+use crate::store::cursor::Cursor;
+
+/// The changes in one response, and the position after them.
+pub(crate) type Batch = wire::WatchResponse;
+
+/// A response takes no further change once it has this many bytes.
+pub(crate) const BATCH_BYTES: usize = 64 << 10;
+
+/// Gets the changes after a position from whichever replica has them.
+pub(crate) trait Source: Send + 'static {
+    /// The batch is empty if nothing was applied for an election timeout.
+    fn poll(&mut self, after: Cursor) -> impl Future<Output = Result<Batch, ChangesError>> + Send;
+}
+
+/// The changes of a source, each once and in order. The stream ends only after an error.
+pub(crate) fn follow<S: Source>(source: S, after: Cursor) -> Records {
+    let state = (source, after, VecDeque::new());
+    Box::pin(stream::try_unfold(state, |(mut source, mut after, mut received)| async move {
+        loop {
+            if let Some(change) = received.pop_front() {
+                return Ok(Some((Record::try_from(change)?, (source, after, received))));
+            }
+            let batch = source.poll(after).await?;
+            (after, received) = (batch.position.parse()?, batch.changes.into());
+        }
+    }))
+}
+
+pub(crate) type Records =
+    std::pin::Pin<Box<dyn Stream<Item = Result<Record, ChangesError>> + Send>>;
+
+impl From<Record> for wire::Change {
+    fn from(Record { change, is_wake, position }: Record) -> Self {
+        Self {
+            command: (!is_wake).then(|| change.command.into()),
+            result: Some(match change.answer {
+                Ok(reply) => change::Result::Reply(reply.into()),
+                Err(reason) => change::Result::Rejected(reason),
+            }),
+            key: change.key.map(Into::into),
+            token: change.context.token().to_string(),
+            time_ms: change.context.millis(),
+            position: position.to_string(),
+        }
+    }
+}
+
+impl TryFrom<wire::Change> for Record {
+    type Error = Error;
+
+    fn try_from(sent: wire::Change) -> Result<Self> {
+        let answer = match sent.result {
+            Some(change::Result::Reply(reply)) => Ok(reply.into()),
+            Some(change::Result::Rejected(reason)) => Err(reason),
+            None => {
+                return Err(Error::Invalid("the node sent a change without a result".to_owned()));
+            }
+        };
+        let is_wake = sent.command.is_none();
+        let (command, key) = (sent.command.unwrap_or_default().into(), sent.key.map(Into::into));
+        let context = Context::of(sent.token.parse()?, sent.time_ms);
+        let change = Change { command, answer, context, key };
+        Ok(Self { change, is_wake, position: sent.position.parse()? })
+    }
+}
