@@ -5,7 +5,7 @@
 //! | --- | --- |
 //! | [`store_suite`] | your `StateMachine` or `Store`: determinism, batches, snapshots, digests, keys, crashes between any two calls |
 //! | [`sim`] | your `StateMachine` or `Store` in simulated clusters: crashes, partitions, bad disks, membership changes |
-//! | [`cluster`] | your program on nodes in one process, with real threads and a network that can be cut |
+//! | [`cluster`] | your program on nodes in one process, with one group or many: typed handles, real threads, and a network that can be cut |
 //! | [`linearizability`] | the history of calls to any system |
 //! | [`Recording`] | a new version of your program against the log and the snapshots of the old one, and the reverse |
 //! | [`log_suite`] | your own `LogStorage` against its contract, with [`vfs`] to fail and crash it |

@@ -1,67 +1,85 @@
 //! A cluster in one process, over a network in memory. It is for the tests of programs that embed
 //! this crate. Nodes can be started, crashed, restarted and cut off from each other.
 //!
-//! The nodes are real, with event loop, log thread, apply task and real time. Only their disks and
-//! their network are in memory. A crashed node keeps what it had synced and finds that again when
-//! it is restarted. It then gets a new Store from the closure, which is filled from the snapshot
-//! and the log.
+//! | constructor | [`Cluster::handle`] returns | the disks are |
+//! | --- | --- | --- |
+//! | `Cluster::typed` | the `Handle` of a `StateMachine` | in memory |
+//! | `Cluster::sqlite`, `Cluster::redb` | the `Handle` of a database | directories |
+//! | `Cluster::groups` | what you have registered, such as a `Kind` | directories |
+//! | [`Cluster::new`] | the [`Mailbox`] of a [`Store`] | in memory |
+//!
+//! The nodes are real, with event loop, log thread, apply task and real time. A crashed node keeps
+//! what it had synced to a disk in memory, or written to a [directory](Cluster::on_disk), and finds
+//! that again when it is restarted. It then gets a new state from the closure, which is filled from
+//! the snapshot and the log.
 //!
 //! A fault lasts until it is ended: [`Cluster::partition`] until [`Cluster::heal`],
 //! [`Cluster::crash`] until [`Cluster::restart`]. Requests made before the fault are not cancelled:
 //! a proposal to a leader in the minority waits for its deadline, and its outcome is then unknown.
 
+mod disk;
+#[cfg(feature = "groups")]
+mod groups;
+mod launch;
+
 use std::collections::BTreeMap;
 use std::fmt;
+use std::marker::PhantomData;
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use slog::Logger;
 use tokio::task::JoinHandle;
 
-use crate::config::Config;
+use crate::config::{Checks, Config};
 use crate::error::{Error, Result};
 use crate::mailbox::Mailbox;
-use crate::raft::Raft;
 use crate::status::{Role, Status};
-use crate::storage::log::memory::MemoryLog;
-use crate::storage::vfs::MemVfs;
 use crate::store::Store;
 use crate::transport::memory::MemoryNetwork;
 use crate::types::NodeId;
-
-/// What remains of a crashed node.
-#[derive(Clone, Debug, Default)]
-struct Disk {
-    log: MemoryLog,
-    files: MemVfs,
-}
+use disk::{Disk, Root};
+use launch::{Launch, Unstarted};
 
 /// A node of a [`Cluster`], which may be stopped.
-#[derive(Debug)]
-struct Slot {
+struct Slot<H> {
     disk: Disk,
-    running: Option<Running>,
+    running: Option<Running<H>>,
 }
 
-#[derive(Debug)]
-struct Running {
+struct Running<H> {
     mailbox: Mailbox,
+    handle: H,
+    #[cfg(feature = "groups")]
+    groups: Option<crate::groups::Cluster>,
     task: JoinHandle<Result<()>>,
 }
 
-/// Nodes in one process, by node id.
-pub struct Cluster<S: Store> {
+type Build<H> = dyn Fn(Launch) -> Result<Unstarted<H>> + Send + Sync;
+type Setup<H> = dyn Fn(NodeId, &H) -> Result<()> + Send + Sync;
+
+/// Nodes in one process, by node id. `S` is their Store, or `Groups`. `H` is the handle through
+/// which a test calls a node.
+pub struct Cluster<S, H = Mailbox> {
     network: MemoryNetwork,
     config: Config,
+    checks: Checks,
     logger: Logger,
-    store: Box<dyn Fn(NodeId) -> S + Send + Sync>,
-    nodes: BTreeMap<NodeId, Slot>,
+    build: Box<Build<H>>,
+    setup: Option<Box<Setup<H>>>,
+    is_on_disk: bool,
+    /// Created for the first node that needs a directory.
+    root: Option<Arc<Root>>,
+    nodes: BTreeMap<NodeId, Slot<H>>,
+    state: PhantomData<fn() -> S>,
 }
 
-impl<S: Store> fmt::Debug for Cluster<S> {
+impl<S, H> fmt::Debug for Cluster<S, H> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Cluster")
             .field("network", &self.network)
-            .field("nodes", &self.nodes)
+            .field("nodes", &self.nodes.keys())
+            .field("running", &self.running())
             .finish_non_exhaustive()
     }
 }
@@ -74,12 +92,30 @@ impl<S: Store> Cluster<S> {
         config: Config,
         store: impl Fn(NodeId) -> S + Send + Sync + 'static,
     ) -> Self {
+        Self::of(seed, config, move |launch| {
+            let store = store(launch.id);
+            launch.raft(store, |mailbox| mailbox)
+        })
+    }
+}
+
+impl<S, H> Cluster<S, H> {
+    fn of(
+        seed: u64,
+        config: Config,
+        build: impl Fn(Launch) -> Result<Unstarted<H>> + Send + Sync + 'static,
+    ) -> Self {
         Self {
             network: MemoryNetwork::new(seed),
             config,
+            checks: Checks::default(),
             logger: Logger::root(slog::Discard, slog::o!()),
-            store: Box::new(store),
+            build: Box::new(build),
+            setup: None,
+            is_on_disk: false,
+            root: None,
             nodes: BTreeMap::new(),
+            state: PhantomData,
         }
     }
 
@@ -90,7 +126,41 @@ impl<S: Store> Cluster<S> {
         self
     }
 
-    /// Starts nodes 1 to `count` and waits until each of them knows that all are voters.
+    /// Sets the [`Checks`] of all nodes that are started later.
+    #[must_use]
+    pub fn with_checks(mut self, checks: Checks) -> Self {
+        self.checks = checks;
+        self
+    }
+
+    /// Calls `setup` before each start of a node, for calls such as [`Mailbox::keep_changes`] and
+    /// `Handle::serve_clients`. If it fails, the node is not started.
+    #[must_use]
+    pub fn with_setup(
+        mut self,
+        setup: impl Fn(NodeId, &H) -> Result<()> + Send + Sync + 'static,
+    ) -> Self {
+        self.setup = Some(Box::new(setup));
+        self
+    }
+
+    /// Gives each node a real directory in place of a disk in memory. Call it before the first
+    /// node is added. The directories are in `Config::data_dir`. Without one, they are in a temporary
+    /// directory, which is removed when the cluster is dropped and its nodes have ended.
+    #[must_use]
+    pub fn on_disk(mut self) -> Self {
+        self.is_on_disk = true;
+        self
+    }
+
+    /// The configuration of all nodes that are started later. For a rolling upgrade, raise its
+    /// `program_version`, and stop and restart each node.
+    pub fn config_mut(&mut self) -> &mut Config {
+        &mut self.config
+    }
+
+    /// Starts nodes 1 to `count` and waits until each of them knows that all are voters. With
+    /// `Groups`, a group that is opened next gets all its replicas at once.
     ///
     /// # Errors
     /// If that takes longer than `Config::request_timeout`.
@@ -105,6 +175,8 @@ impl<S: Store> Cluster<S> {
         for id in 1..=count {
             self.mailbox(id)?.wait_for(|s| voters(s) == count && s.leader_id != 0).await?;
         }
+        #[cfg(feature = "groups")]
+        self.await_catalogue(count).await?;
         Ok(())
     }
 
@@ -125,26 +197,44 @@ impl<S: Store> Cluster<S> {
     /// # Errors
     /// If the node is unknown or running, or the configuration is invalid.
     pub fn restart(&mut self, id: NodeId) -> Result<Mailbox> {
-        let first = self.nodes.keys().copied().find(|n| *n != id);
+        let others = self.nodes.keys().copied().filter(|n| *n != id).collect();
         let slot = self.nodes.get_mut(&id).ok_or_else(|| unknown(id))?;
         if slot.running.is_some() {
             return Err(Error::Membership(format!("node {id} runs already")));
         }
-        let raft = Raft::with_transport(
-            Arc::new(self.network.endpoint(addr(id))),
-            addr(id),
-            (self.store)(id),
-            self.logger.new(slog::o!("node" => id)),
-            self.config.clone(),
-        )?
-        .with_log(Box::new(slot.disk.log.clone()), Arc::new(slot.disk.files.clone()));
-        let mailbox = raft.mailbox();
-        let task = match first {
-            Some(first) => tokio::spawn(raft.join(id, addr(id), Some(first), addr(first))),
-            None => tokio::spawn(raft.lead(id)),
-        };
-        slot.running = Some(Running { mailbox: mailbox.clone(), task });
-        Ok(mailbox)
+        if self.is_on_disk && self.root.is_none() {
+            self.root = Some(Arc::new(Root::new(self.config.data_dir.clone())?));
+        }
+        let (root, mut config) = (self.root.clone(), self.config.clone());
+        if let Some(root) = &root {
+            config.data_dir = Some(root.dir(id, &slot.disk));
+        }
+        let node = (self.build)(Launch {
+            id,
+            others,
+            transport: Arc::new(self.network.endpoint(addr(id))),
+            logger: self.logger.new(slog::o!("node" => id)),
+            config,
+            checks: self.checks,
+            memory: root.is_none().then(|| slot.disk.clone()),
+        })?;
+        if let Some(setup) = &self.setup {
+            setup(id, &node.handle)?;
+        }
+        let run = node.run;
+        let task = tokio::spawn(async move {
+            // A node outlives a cluster that is dropped, and so must its directory.
+            let _root = root;
+            run.await
+        });
+        slot.running = Some(Running {
+            mailbox: node.mailbox.clone(),
+            handle: node.handle,
+            #[cfg(feature = "groups")]
+            groups: node.groups,
+            task,
+        });
+        Ok(node.mailbox)
     }
 
     /// Erases the disk of a stopped node, as if its machine were replaced. After a restart, the
@@ -157,11 +247,11 @@ impl<S: Store> Cluster<S> {
         if slot.running.is_some() {
             return Err(Error::Membership(format!("node {id} runs; crash or stop it first")));
         }
-        slot.disk = Disk::default();
+        slot.disk.wipe();
         Ok(())
     }
 
-    /// Crashes a node and waits until it has stopped. All unsynced data is lost.
+    /// Crashes a node and waits until it has stopped. A disk in memory loses all unsynced data.
     ///
     /// # Errors
     /// If the node is not running.
@@ -198,8 +288,24 @@ impl<S: Store> Cluster<S> {
     /// # Errors
     /// If the node is not running.
     pub fn mailbox(&self, id: NodeId) -> Result<Mailbox> {
-        let running = self.nodes.get(&id).and_then(|slot| slot.running.as_ref());
-        running.map(|r| r.mailbox.clone()).ok_or_else(|| unknown(id))
+        Ok(self.node(id)?.mailbox.clone())
+    }
+
+    /// The handle of a running node. After a restart, the node has a new one.
+    ///
+    /// # Errors
+    /// If the node is not running.
+    pub fn handle(&self, id: NodeId) -> Result<H>
+    where
+        H: Clone,
+    {
+        Ok(self.node(id)?.handle.clone())
+    }
+
+    /// The data directory of a node. None if the node is unknown, or its disk is in memory. A
+    /// wiped node has a new one.
+    pub fn dir(&self, id: NodeId) -> Option<PathBuf> {
+        Some(self.root.as_ref()?.dir(id, &self.nodes.get(&id)?.disk))
     }
 
     /// The ids of the running nodes.
@@ -207,7 +313,8 @@ impl<S: Store> Cluster<S> {
         self.nodes.iter().filter(|(_, slot)| slot.running.is_some()).map(|(id, _)| *id).collect()
     }
 
-    /// Waits until one of the running nodes is the leader. Returns its id.
+    /// Waits until one of the running nodes is the leader. Returns its id. With `Groups`, that is
+    /// the leader of the catalogue; `group_leader` finds that of a group.
     ///
     /// # Errors
     /// `NoLeader` if none leads within `Config::request_timeout`.
@@ -257,7 +364,11 @@ impl<S: Store> Cluster<S> {
         &self.network
     }
 
-    fn take(&mut self, id: NodeId) -> Result<Running> {
+    fn node(&self, id: NodeId) -> Result<&Running<H>> {
+        self.nodes.get(&id).and_then(|slot| slot.running.as_ref()).ok_or_else(|| unknown(id))
+    }
+
+    fn take(&mut self, id: NodeId) -> Result<Running<H>> {
         let slot = self.nodes.get_mut(&id).ok_or_else(|| unknown(id))?;
         slot.running.take().ok_or_else(|| unknown(id))
     }
