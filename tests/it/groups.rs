@@ -1,5 +1,6 @@
 //! Many groups in one process, over real sockets and files. `prove groups` covers faults and sleep.
 
+mod changes;
 mod nodes;
 mod operators;
 

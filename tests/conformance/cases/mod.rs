@@ -1,0 +1,90 @@
+//! The cases, and the cells in which each one runs.
+//!
+//! The cases of one state and way share a cluster. Each accepts the items that earlier ones have
+//! left, and ends with all nodes running and connected.
+
+mod changes;
+mod operations;
+mod outcomes;
+mod status;
+
+use std::time::Duration;
+
+use futures::future::LocalBoxFuture;
+use raftline::Checks;
+
+use crate::site::Site;
+use crate::{State, Way};
+
+pub(crate) struct Case {
+    pub(crate) name: &'static str,
+    pub(crate) scope: Scope,
+    pub(crate) run: fn(&mut Site) -> LocalBoxFuture<'_, ()>,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Scope {
+    All,
+    Typed,
+    Operation,
+    /// An operation, on nodes that verify their files all the time.
+    Files,
+    /// It does not depend on the sort of state, and runs for `StateMachine` in these ways.
+    Once(&'static [Way]),
+}
+
+macro_rules! cases {
+    ($($module:ident::$name:ident: $scope:expr,)*) => {
+        &[$(Case {
+            name: stringify!($name),
+            scope: $scope,
+            run: |site| Box::pin($module::$name(site)),
+        }),*]
+    };
+}
+
+/// In the order in which they run. Those that need a steady leader come first.
+pub(crate) const CASES: &[Case] = cases![
+    outcomes::outcomes: Scope::All,
+    outcomes::many: Scope::All,
+    outcomes::keys: Scope::All,
+    status::watched_group_sleeps: Scope::Once(&[Way::Routed]),
+    outcomes::reads: Scope::All,
+    changes::changes: Scope::All,
+    changes::reads_then_changes: Scope::All,
+    changes::unreached_index: Scope::All,
+    changes::timers: Scope::Typed,
+    operations::backup: Scope::Operation,
+    operations::compare: Scope::Operation,
+    operations::resync: Scope::Operation,
+    outcomes::no_quorum: Scope::All,
+    changes::changes_across_crashes: Scope::All,
+    outcomes::version_gates: Scope::Typed,
+    status::silent_member: Scope::Once(&[Way::Raft, Way::Local]),
+    status::no_placeholder_address: Scope::Once(&[Way::Local]),
+    operations::restore: Scope::Operation,
+    operations::damaged_snapshot: Scope::Files,
+];
+
+impl Scope {
+    pub(crate) fn has_cell(self, state: State, way: Way) -> bool {
+        let Self::Once(ways) = self else { return true };
+        state == State::Machine && ways.contains(&way)
+    }
+
+    /// Why the case does not apply, if so.
+    pub(crate) fn exemption(self, state: State, way: Way) -> Option<&'static str> {
+        match (self, state, way) {
+            (_, State::Store, Way::Client) => Some("a Store on one Raft has no Client"),
+            (Self::Typed, State::Store, _) => Some("a Store has neither timers nor `needs`"),
+            (Self::Operation | Self::Files, _, Way::Routed | Way::Client | Way::ClientGroup) => {
+                Some("operations are calls of the Mailbox of a replica")
+            }
+            _ => None,
+        }
+    }
+
+    pub(crate) fn checks(self) -> Checks {
+        Checks::default().scrub_every((self == Self::Files).then_some(Duration::ZERO))
+    }
+}

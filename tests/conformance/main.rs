@@ -1,0 +1,250 @@
+//! Runs the same cases for each sort of state and each way to reach it.
+//!
+//! A cell is named `state::way::case`, and `cargo test --test conformance -- sqlite::routed` runs
+//! those whose names contain that text. The cells of one state and way share a cluster, which the
+//! standard harness cannot arrange.
+#![allow(clippy::unwrap_used, clippy::print_stdout, clippy::print_stderr, reason = "a test")]
+
+mod calls;
+mod cases;
+mod model;
+mod nodes;
+mod site;
+
+use std::cell::RefCell;
+use std::panic::{self, AssertUnwindSafe};
+use std::process::ExitCode;
+use std::sync::Mutex;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use futures::FutureExt;
+
+use cases::{CASES, Case, Scope};
+use site::Site;
+
+/// The cells that must fail: the end of their names, a part of the failure, and its cause. A cell
+/// that passes fails the run until it is removed here.
+const KNOWN_FAILURES: &[(&str, &str, &str)] = &[
+    ("::local::restore", "cannot be restored in place", "groups have no restore in place"),
+    ("::local::damaged_snapshot", "has not found the damage", "groups do not verify their files"),
+];
+
+/// A cell that takes longer hangs.
+const LIMIT: Duration = Duration::from_secs(90);
+/// How many clusters run at a time. They mostly wait for their timers.
+const CLUSTERS: usize = 7;
+
+#[derive(Clone, Copy, PartialEq)]
+enum State {
+    Store,
+    Machine,
+    Sqlite,
+    Redb,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum Way {
+    /// A node with one group.
+    Raft,
+    /// A group, on a node with a replica.
+    Local,
+    /// A group, on a node without a replica.
+    Routed,
+    Client,
+    ClientGroup,
+}
+
+const STATES: [(State, &str); 4] = [
+    (State::Store, "store"),
+    (State::Machine, "machine"),
+    (State::Sqlite, "sqlite"),
+    (State::Redb, "redb"),
+];
+
+/// The slowest come first.
+const WAYS: [(Way, &str); 5] = [
+    (Way::Routed, "routed"),
+    (Way::Local, "local"),
+    (Way::ClientGroup, "client_group"),
+    (Way::Client, "client"),
+    (Way::Raft, "raft"),
+];
+
+impl Way {
+    fn has_groups(self) -> bool {
+        matches!(self, Self::Local | Self::Routed | Self::ClientGroup)
+    }
+
+    fn has_client(self) -> bool {
+        matches!(self, Self::Client | Self::ClientGroup)
+    }
+}
+
+/// The selected cells of one state and way, with their names.
+struct Row {
+    state: State,
+    way: Way,
+    cells: Vec<(String, &'static Case)>,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum Verdict {
+    Passed,
+    Failed,
+    KnownFailure,
+    NotApplicable,
+}
+
+/// The part of the standard harness's command line that selects tests.
+#[derive(Default)]
+struct Selection {
+    wanted: Vec<String>,
+    skipped: Vec<String>,
+    flags: Vec<String>,
+}
+
+impl Selection {
+    fn from_args() -> Self {
+        let (mut selection, mut args) = (Self::default(), std::env::args().skip(1));
+        while let Some(arg) = args.next() {
+            match &*arg {
+                "--skip" => selection.skipped.extend(args.next()),
+                "--test-threads" | "--format" | "--color" => drop(args.next()),
+                _ if arg.starts_with('-') => selection.flags.push(arg),
+                _ => selection.wanted.push(arg),
+            }
+        }
+        selection
+    }
+
+    fn has(&self, flag: &str) -> bool {
+        self.flags.iter().any(|given| given == flag)
+    }
+
+    fn selects(&self, name: &str) -> bool {
+        let fits = |text: &String| name == text || (!self.has("--exact") && name.contains(text));
+        let is_wanted = self.wanted.is_empty() || self.wanted.iter().any(fits);
+        is_wanted && !self.skipped.iter().any(fits) && !self.has("--ignored")
+    }
+
+    fn rows(&self) -> Vec<Row> {
+        let row = |(state, state_name), (way, way_name)| {
+            let cases = CASES.iter().filter(|case| case.scope.has_cell(state, way));
+            let cells =
+                cases.map(|case| (format!("{state_name}::{way_name}::{}", case.name), case));
+            Row { state, way, cells: cells.filter(|(name, _)| self.selects(name)).collect() }
+        };
+        WAYS.into_iter().flat_map(|way| STATES.map(|state| row(state, way))).collect()
+    }
+}
+
+thread_local! {
+    /// The last panic on the thread of a row, with its location.
+    static PANIC: RefCell<Option<String>> = const { RefCell::new(None) };
+}
+
+const ROW_THREAD: &str = "row";
+
+fn main() -> ExitCode {
+    let selection = Selection::from_args();
+    let rows = selection.rows();
+    if selection.has("--list") {
+        rows.iter().flat_map(|row| &row.cells).for_each(|(name, _)| println!("{name}: test"));
+        return ExitCode::SUCCESS;
+    }
+    let print = panic::take_hook();
+    panic::set_hook(Box::new(move |panic| match thread::current().name() {
+        Some(ROW_THREAD) => PANIC.set(Some(panic.to_string())),
+        _ => print(panic),
+    }));
+    let (began, rows, verdicts) = (Instant::now(), Mutex::new(rows.into_iter()), Mutex::default());
+    let next = || rows.lock().unwrap().next();
+    let work = || {
+        while let Some(row) = next() {
+            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+            runtime.unwrap().block_on(run_row(row, &verdicts));
+        }
+    };
+    thread::scope(|scope| {
+        for _ in 0..CLUSTERS {
+            thread::Builder::new().name(ROW_THREAD.to_owned()).spawn_scoped(scope, work).unwrap();
+        }
+    });
+    let verdicts = verdicts.into_inner().unwrap();
+    let count = |wanted| verdicts.iter().filter(|verdict| **verdict == wanted).count();
+    let failed = count(Verdict::Failed);
+    println!(
+        "\ntest result: {}. {} passed; {failed} failed; {} known failures; {} not applicable; \
+         finished in {:.1?}\n",
+        if failed == 0 { "ok" } else { "FAILED" },
+        count(Verdict::Passed),
+        count(Verdict::KnownFailure),
+        count(Verdict::NotApplicable),
+        began.elapsed(),
+    );
+    if failed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+}
+
+async fn run_row(Row { state, way, cells }: Row, verdicts: &Mutex<Vec<Verdict>>) {
+    let mut site = None;
+    for (name, case) in cells {
+        let (verdict, text) = match case.scope.exemption(state, way) {
+            Some(reason) => (Verdict::NotApplicable, format!("not applicable: {reason}")),
+            None => {
+                let began = Instant::now();
+                let result = run_cell(&mut site, state, way, case).await;
+                judge(&name, result, began.elapsed())
+            }
+        };
+        println!("test {name} ... {text}");
+        verdicts.lock().unwrap().push(verdict);
+    }
+    end(&mut site).await;
+}
+
+async fn run_cell(
+    site: &mut Option<Site>,
+    state: State,
+    way: Way,
+    case: &Case,
+) -> Result<(), String> {
+    if case.scope == Scope::Files {
+        end(site).await;
+    }
+    let run = async {
+        if site.is_none() {
+            *site = Some(Site::start(state, way, case.scope.checks()).await);
+        }
+        (case.run)(site.as_mut().unwrap()).await;
+    };
+    PANIC.set(None);
+    let ended = tokio::time::timeout(LIMIT, AssertUnwindSafe(run).catch_unwind()).await;
+    // A panic in a task of a node counts, too.
+    let Some(failure) = PANIC.take().or(ended.err().map(|_| "it hangs".to_owned())) else {
+        return Ok(());
+    };
+    // The next cell gets a new cluster, so that it fails only for its own reasons.
+    end(site).await;
+    Err(failure)
+}
+
+async fn end(site: &mut Option<Site>) {
+    if let Some(site) = site.take() {
+        tokio::time::timeout(LIMIT, site.end()).await.expect("the nodes do not stop");
+    }
+}
+
+fn judge(name: &str, result: Result<(), String>, took: Duration) -> (Verdict, String) {
+    let known = KNOWN_FAILURES.iter().find(|(end, ..)| name.ends_with(end));
+    match (result, known) {
+        (Ok(()), None) => (Verdict::Passed, format!("ok ({took:.1?})")),
+        (Ok(()), Some(_)) => {
+            (Verdict::Failed, "FAILED: it passes, so remove it from KNOWN_FAILURES".to_owned())
+        }
+        (Err(failure), Some((_, expected, cause))) if failure.contains(expected) => {
+            (Verdict::KnownFailure, format!("known failure: {cause}"))
+        }
+        (Err(failure), _) => (Verdict::Failed, format!("FAILED ({took:.1?}): {failure}")),
+    }
+}

@@ -1,0 +1,249 @@
+//! One small state, as a `Store` of bytes, a `StateMachine`, in SQLite and in redb.
+
+use std::collections::BTreeMap;
+use std::io::Write;
+use std::sync::Mutex;
+use std::time::{Duration, SystemTime};
+
+use raftline::groups::{Replica, StoreFactory};
+use raftline::redb::{AnyTable, ReadTransaction, ReadableTable, Redb, TableDefinition};
+use raftline::sqlite::Sqlite;
+use raftline::typed::Queryable;
+use raftline::{
+    Context, DigestView, Error, Queries, Result, StateMachine, Store, async_trait, redb, sqlite,
+};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+pub(crate) const REFUSAL: &str = "the model refuses this";
+/// The item of a wake.
+pub(crate) const WOKE: u32 = 1_000_001;
+/// The item of [`Command::Diverge`] on the replica that differs. On the others it is 0.
+pub(crate) const WRONG: u32 = 1_000_002;
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) enum Command {
+    Push(u32),
+    /// Pushes the item, and keeps the text to make the state larger.
+    Padded(u32, String),
+    /// Pushes the version of the program that it needs.
+    Needs(u32),
+    Refuse,
+    WakeIn(Duration),
+    /// Has another effect on the second replica that applies it. The number must be unique.
+    Diverge(u64),
+}
+
+/// The number of items after the command.
+pub(crate) type Reply = Result<usize, String>;
+
+/// The typed states of the model.
+pub(crate) trait Typed:
+    Queryable<Command = Command, Reply = Reply, Query = (), Answer = Vec<u32>>
+{
+}
+
+impl Typed for Model {}
+impl Typed for Sqlite<InSqlite> {}
+impl Typed for Redb<InRedb> {}
+
+#[derive(Default, Serialize, Deserialize)]
+pub(crate) struct Model {
+    items: Vec<u32>,
+    padding: String,
+    wake_at: Option<SystemTime>,
+}
+
+impl Model {
+    fn execute(&mut self, command: Command, time: SystemTime) -> Reply {
+        static APPLIES: Mutex<BTreeMap<u64, u32>> = Mutex::new(BTreeMap::new());
+        match command {
+            Command::Push(item) | Command::Needs(item) => self.items.push(item),
+            Command::Padded(item, text) => {
+                self.items.push(item);
+                self.padding += &text;
+            }
+            Command::Refuse => return Err(REFUSAL.to_owned()),
+            Command::WakeIn(delay) => self.wake_at = Some(time + delay),
+            Command::Diverge(number) => {
+                let mut applies = APPLIES.lock().unwrap();
+                let count = applies.entry(number).or_default();
+                *count += 1;
+                self.items.push(if *count == 2 { WRONG } else { 0 });
+            }
+        }
+        Ok(self.items.len())
+    }
+}
+
+impl StateMachine for Model {
+    type Command = Command;
+    type Reply = Reply;
+
+    fn apply(&mut self, command: Command, context: &Context) -> Reply {
+        self.execute(command, context.time)
+    }
+
+    fn needs(command: &Command) -> u32 {
+        if let Command::Needs(version) = command { *version } else { 0 }
+    }
+
+    fn next_wake(&self) -> Option<SystemTime> {
+        self.wake_at
+    }
+
+    fn wake(&mut self, context: &Context) -> Option<Reply> {
+        self.wake_at = None;
+        Some(self.execute(Command::Push(WOKE), context.time))
+    }
+}
+
+impl Queries for Model {
+    type Query = ();
+    type Answer = Vec<u32>;
+
+    fn query(&self, (): ()) -> Vec<u32> {
+        self.items.clone()
+    }
+}
+
+pub(crate) fn encode(value: &impl Serialize) -> Vec<u8> {
+    bincode::serialize(value).unwrap()
+}
+
+pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> T {
+    bincode::deserialize(bytes).unwrap()
+}
+
+/// The model as a `Store`, and the factory of such Stores.
+#[derive(Default)]
+pub(crate) struct InBytes(Model);
+
+#[async_trait]
+impl Store for InBytes {
+    async fn apply(&mut self, command: &[u8]) -> Result<Vec<u8>> {
+        let count = self.0.execute(decode(command), SystemTime::UNIX_EPOCH);
+        Ok(encode(&count.map_err(Error::Rejected)?))
+    }
+
+    async fn query(&self, _: &[u8]) -> Result<Vec<u8>> {
+        Ok(encode(&self.0.items))
+    }
+
+    async fn snapshot(&self) -> Result<Vec<u8>> {
+        Ok(encode(&self.0))
+    }
+
+    async fn restore(&mut self, snapshot: &[u8]) -> Result<()> {
+        self.0 = decode(snapshot);
+        Ok(())
+    }
+
+    async fn digest(&self) -> Result<Option<DigestView>> {
+        let bytes = encode(&self.0);
+        Ok(Some(DigestView::new(move |hasher| Ok(hasher.write_all(&bytes)?))))
+    }
+}
+
+#[async_trait]
+impl StoreFactory for InBytes {
+    type Store = Self;
+
+    async fn open(&self, _: &Replica) -> Result<Self> {
+        Ok(Self::default())
+    }
+}
+
+/// The methods of a state machine whose database has the model in one row.
+macro_rules! in_one_row {
+    ($tx:ty) => {
+        type Command = Command;
+        type Reply = Reply;
+
+        fn apply(&self, tx: &$tx, command: Command, context: &Context) -> Result<Reply> {
+            let count = Self::change(tx, |model| model.execute(command, context.time))?;
+            Ok(Ok(count.map_err(Error::Rejected)?))
+        }
+
+        fn needs(command: &Command) -> u32 {
+            Model::needs(command)
+        }
+
+        fn next_wake(&self, tx: &$tx) -> Result<Option<SystemTime>> {
+            Ok(Self::load(tx)?.wake_at)
+        }
+
+        fn wake(&self, tx: &$tx, context: &Context) -> Result<Option<Reply>> {
+            Self::change(tx, |model| model.wake(context))
+        }
+    };
+}
+
+pub(crate) struct InSqlite;
+
+impl InSqlite {
+    fn load(tx: &sqlite::Transaction<'_>) -> Result<Model> {
+        let row: Option<Vec<u8>> = tx.query_row("SELECT bytes FROM model", [], |row| row.get(0))?;
+        Ok(row.map(|bytes| decode(&bytes)).unwrap_or_default())
+    }
+
+    fn change<T>(tx: &sqlite::Transaction<'_>, edit: impl FnOnce(&mut Model) -> T) -> Result<T> {
+        let mut model = Self::load(tx)?;
+        let result = edit(&mut model);
+        tx.execute("UPDATE model SET bytes = ?", [encode(&model)])?;
+        Ok(result)
+    }
+}
+
+impl sqlite::StateMachine for InSqlite {
+    const MIGRATIONS: &[(u32, &str)] = &[(
+        1,
+        "CREATE TABLE model(id INTEGER PRIMARY KEY, bytes BLOB); INSERT INTO model VALUES(1, NULL)",
+    )];
+
+    in_one_row!(sqlite::Transaction<'_>);
+}
+
+impl sqlite::Queries for InSqlite {
+    type Query = ();
+    type Answer = Vec<u32>;
+
+    fn query(&self, tx: &sqlite::Transaction<'_>, (): ()) -> Result<Vec<u32>> {
+        Ok(Self::load(tx)?.items)
+    }
+}
+
+const MODEL: TableDefinition<u8, &[u8]> = TableDefinition::new("model");
+
+pub(crate) struct InRedb;
+
+impl InRedb {
+    fn load(tx: &redb::Transaction) -> Result<Model> {
+        let table = tx.open_table(MODEL)?;
+        Ok(table.get(0)?.map(|row| decode(row.value())).unwrap_or_default())
+    }
+
+    fn change<T>(tx: &redb::Transaction, edit: impl FnOnce(&mut Model) -> T) -> Result<T> {
+        let mut model = Self::load(tx)?;
+        let result = edit(&mut model);
+        tx.open_table(MODEL)?.insert(0, &*encode(&model))?;
+        Ok(result)
+    }
+}
+
+impl redb::StateMachine for InRedb {
+    const TABLES: &[&dyn AnyTable] = &[&MODEL];
+
+    in_one_row!(redb::Transaction);
+}
+
+impl redb::Queries for InRedb {
+    type Query = ();
+    type Answer = Vec<u32>;
+
+    fn query(&self, tx: &ReadTransaction, (): ()) -> Result<Vec<u32>> {
+        let table = tx.open_table(MODEL)?;
+        let row = table.get(0)?;
+        Ok(row.map(|row| decode::<Model>(row.value()).items).unwrap_or_default())
+    }
+}

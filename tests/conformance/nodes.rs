@@ -1,0 +1,301 @@
+//! The test cluster of each sort of state, without its types.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex};
+
+use raftline::groups::{self, Raw};
+use raftline::testing::cluster::Cluster;
+use raftline::{
+    Checks, Client, Config, Groups, Handle, Kind, Mailbox, NodeId, Result, ServeOptions,
+    async_trait,
+};
+use slog::Logger;
+use support::ports::free_addr;
+
+use crate::calls::{Bytewise, Calls, InTypes, NAME, locate};
+use crate::model::{InBytes, InRedb, InSqlite, Model, Typed};
+use crate::{State, Way};
+
+pub(crate) const KIND: &str = "model";
+
+/// What a test can do with the handle of a node.
+#[async_trait]
+pub(crate) trait Node: Send + Sync {
+    async fn calls(&self) -> Result<Box<dyn Calls>>;
+
+    /// Creates a client for this sort of state.
+    async fn connect(&self, addrs: Vec<String>) -> Result<Box<dyn Calls>>;
+
+    /// The Mailbox of the replica on this node.
+    async fn replica(&self) -> Result<Mailbox>;
+
+    /// Creates a second group from a backup. None on a node with one group.
+    async fn create_from(&self, _backup: &Path) -> Result<Option<Box<dyn Calls>>> {
+        Ok(None)
+    }
+}
+
+#[async_trait]
+impl Node for Mailbox {
+    async fn calls(&self) -> Result<Box<dyn Calls>> {
+        Ok(Box::new(Bytewise::Mailbox(self.clone())))
+    }
+
+    async fn connect(&self, _: Vec<String>) -> Result<Box<dyn Calls>> {
+        unreachable!("a Store on one Raft has no Client")
+    }
+
+    async fn replica(&self) -> Result<Mailbox> {
+        Ok(self.clone())
+    }
+}
+
+#[async_trait]
+impl<M: Typed> Node for Handle<M> {
+    async fn calls(&self) -> Result<Box<dyn Calls>> {
+        locate(self).await
+    }
+
+    async fn connect(&self, addrs: Vec<String>) -> Result<Box<dyn Calls>> {
+        locate(&Client::<M>::new(addrs, None)?).await
+    }
+
+    async fn replica(&self) -> Result<Mailbox> {
+        Ok(self.mailbox().clone())
+    }
+}
+
+#[async_trait]
+impl Node for Kind<Raw> {
+    async fn calls(&self) -> Result<Box<dyn Calls>> {
+        Ok(Box::new(Bytewise::Group(self.open(NAME).await?)))
+    }
+
+    async fn connect(&self, addrs: Vec<String>) -> Result<Box<dyn Calls>> {
+        let kind = Client::<Groups>::new(addrs, None)?.kind::<Raw>(KIND);
+        Ok(Box::new(Bytewise::Client(kind.open(NAME).await?)))
+    }
+
+    async fn replica(&self) -> Result<Mailbox> {
+        self.open(NAME).await?.mailbox()
+    }
+
+    async fn create_from(&self, backup: &Path) -> Result<Option<Box<dyn Calls>>> {
+        Ok(Some(Box::new(Bytewise::Group(Kind::create_from(self, "copy", backup).await?))))
+    }
+}
+
+#[async_trait]
+impl<M: Typed> Node for Kind<M> {
+    async fn calls(&self) -> Result<Box<dyn Calls>> {
+        locate(self).await
+    }
+
+    async fn connect(&self, addrs: Vec<String>) -> Result<Box<dyn Calls>> {
+        locate(&Client::<Groups>::new(addrs, None)?.kind::<M>(KIND)).await
+    }
+
+    async fn replica(&self) -> Result<Mailbox> {
+        self.open(NAME).await?.mailbox()
+    }
+
+    async fn create_from(&self, backup: &Path) -> Result<Option<Box<dyn Calls>>> {
+        Ok(Some(Box::new(InTypes(Kind::create_from(self, "copy", backup).await?))))
+    }
+}
+
+/// The handle of a node with many groups.
+#[derive(Clone)]
+pub(crate) struct Host {
+    kind: Arc<dyn Node>,
+    pub(crate) cluster: groups::Cluster,
+    pub(crate) stats: groups::Stats,
+}
+
+/// The methods of [`Cluster`].
+#[async_trait(?Send)]
+pub(crate) trait Nodes {
+    async fn start(&mut self, count: u64);
+    async fn crash(&mut self, id: NodeId);
+    async fn stop(&mut self, id: NodeId);
+    fn restart(&mut self, id: NodeId);
+    fn running(&self) -> Vec<NodeId>;
+    fn partition(&self, groups: &[&[NodeId]]);
+    fn heal(&self);
+    fn config_mut(&mut self) -> &mut Config;
+    fn dir(&self, id: NodeId) -> PathBuf;
+    fn mailbox(&self, id: NodeId) -> Mailbox;
+    fn node(&self, id: NodeId) -> Arc<dyn Node>;
+    /// The leader of the group that the cases use.
+    async fn leader(&self) -> NodeId;
+    fn host(&self, _id: NodeId) -> Option<Host> {
+        None
+    }
+}
+
+macro_rules! common_methods {
+    () => {
+        fn restart(&mut self, id: NodeId) {
+            self.0.restart(id).unwrap();
+        }
+
+        fn running(&self) -> Vec<NodeId> {
+            self.0.running()
+        }
+
+        fn partition(&self, groups: &[&[NodeId]]) {
+            self.0.partition(groups);
+        }
+
+        fn heal(&self) {
+            self.0.heal();
+        }
+
+        fn config_mut(&mut self) -> &mut Config {
+            self.0.config_mut()
+        }
+
+        fn dir(&self, id: NodeId) -> PathBuf {
+            self.0.dir(id).unwrap()
+        }
+
+        fn mailbox(&self, id: NodeId) -> Mailbox {
+            self.0.mailbox(id).unwrap()
+        }
+    };
+}
+
+struct OneGroup<S, H>(Cluster<S, H>);
+
+#[async_trait(?Send)]
+impl<S, H: Node + Clone + 'static> Nodes for OneGroup<S, H> {
+    common_methods!();
+
+    async fn start(&mut self, count: u64) {
+        self.0.start(count).await.unwrap();
+    }
+
+    async fn crash(&mut self, id: NodeId) {
+        self.0.crash(id).await.unwrap();
+    }
+
+    async fn stop(&mut self, id: NodeId) {
+        self.0.stop(id).await.unwrap();
+    }
+
+    fn node(&self, id: NodeId) -> Arc<dyn Node> {
+        Arc::new(self.0.handle(id).unwrap())
+    }
+
+    async fn leader(&self) -> NodeId {
+        self.0.leader().await.unwrap()
+    }
+}
+
+struct ManyGroups(Cluster<Groups, Host>);
+
+#[async_trait(?Send)]
+impl Nodes for ManyGroups {
+    common_methods!();
+
+    async fn start(&mut self, count: u64) {
+        self.0.start(count).await.unwrap();
+    }
+
+    async fn crash(&mut self, id: NodeId) {
+        self.0.crash(id).await.unwrap();
+    }
+
+    async fn stop(&mut self, id: NodeId) {
+        self.0.stop(id).await.unwrap();
+    }
+
+    fn node(&self, id: NodeId) -> Arc<dyn Node> {
+        self.0.handle(id).unwrap().kind
+    }
+
+    async fn leader(&self) -> NodeId {
+        self.0.group_leader(&format!("{KIND}/{NAME}")).await.unwrap()
+    }
+
+    fn host(&self, id: NodeId) -> Option<Host> {
+        Some(self.0.handle(id).unwrap())
+    }
+}
+
+/// The address at which each node serves clients. It stays the same across restarts, because a
+/// client cannot follow nodes that all move within seconds.
+#[derive(Clone, Default)]
+pub(crate) struct Addrs(Arc<Mutex<BTreeMap<NodeId, String>>>);
+
+impl Addrs {
+    pub(crate) fn of(&self, id: NodeId) -> String {
+        self.0.lock().unwrap().entry(id).or_insert_with(|| free_addr().unwrap()).clone()
+    }
+}
+
+/// The settings of a cluster.
+pub(crate) struct Plan {
+    pub(crate) state: State,
+    pub(crate) way: Way,
+    pub(crate) config: Config,
+    pub(crate) checks: Checks,
+    pub(crate) logger: Logger,
+    pub(crate) addrs: Addrs,
+}
+
+impl Plan {
+    pub(crate) fn build(self) -> Box<dyn Nodes> {
+        let config = self.config.clone();
+        match self.state {
+            _ if self.way.has_groups() => self.many_groups(),
+            State::Store => {
+                let cluster = Cluster::new(1, config, |_| InBytes::default());
+                let cluster = cluster.with_setup(|_, mailbox| {
+                    mailbox.keep_changes();
+                    Ok(())
+                });
+                Box::new(OneGroup(self.configure(cluster)))
+            }
+            State::Machine => self.one_group(Cluster::typed(1, config, |_| Model::default())),
+            State::Sqlite => self.one_group(Cluster::sqlite(1, config, |_| InSqlite)),
+            State::Redb => self.one_group(Cluster::redb(1, config, |_| InRedb)),
+        }
+    }
+
+    fn configure<S, H>(self, cluster: Cluster<S, H>) -> Cluster<S, H> {
+        cluster.on_disk().with_checks(self.checks).with_logger(self.logger)
+    }
+
+    fn one_group<S: 'static, M: Typed>(self, cluster: Cluster<S, Handle<M>>) -> Box<dyn Nodes> {
+        let (way, addrs) = (self.way, self.addrs.clone());
+        let cluster = cluster.with_setup(move |id, handle| {
+            handle.mailbox().keep_changes();
+            if way.has_client() {
+                handle.serve_clients(addrs.of(id), ServeOptions::default())?;
+            }
+            Ok(())
+        });
+        Box::new(OneGroup(self.configure(cluster)))
+    }
+
+    fn many_groups(self) -> Box<dyn Nodes> {
+        let (state, way, addrs) = (self.state, self.way, self.addrs.clone());
+        let cluster = Cluster::groups(1, self.config.clone(), move |id, mut node| {
+            let kind: Arc<dyn Node> = match state {
+                State::Store => Arc::new(node.stores(KIND, InBytes::default())),
+                State::Machine => Arc::new(node.typed(KIND, |_| Model::default())),
+                State::Sqlite => Arc::new(node.sqlite(KIND, |_| InSqlite)),
+                State::Redb => Arc::new(node.redb(KIND, |_| InRedb)),
+            };
+            node.mailbox().keep_changes();
+            if way.has_client() {
+                node.serve_clients(addrs.of(id), [KIND], ServeOptions::default()).unwrap();
+            }
+            let host = Host { kind, cluster: node.cluster(), stats: node.stats() };
+            (node, host)
+        });
+        Box::new(ManyGroups(self.configure(cluster)))
+    }
+}
