@@ -1,4 +1,4 @@
-//! docs/rules.md defines every rule that a comment, a test or a page cites, and what it and
+//! docs/internals/rules.md defines every rule that a comment, a test or a page cites, and what it and
 //! ARCHITECTURE.md name is there: files, functions, defects of the zoo, fields of the configuration.
 //!
 //! Both are read by how a name is written between backticks: `a/b.rs` is a file, `name()` a function
@@ -14,7 +14,7 @@ use super::assert_clean;
 const PLACES: [&str; 5] = ["src", "tests", "benches", "examples", "docs"];
 /// Files that people read; the rest is data.
 const TEXTS: [&str; 6] = ["rs", "md", "txt", "proto", "toml", "sh"];
-const RULES: &str = "docs/rules.md";
+const RULES: &str = "docs/internals/rules.md";
 const ARCHITECTURE: &str = "ARCHITECTURE.md";
 const SCRIPTS: &str = "src/consensus/node/testscripts";
 
@@ -79,7 +79,7 @@ fn citation_faults(texts: &Texts) -> Vec<String> {
     faults
 }
 
-/// Links to a heading of docs/rules.md that is not there.
+/// Links to a heading of docs/internals/rules.md that is not there.
 fn link_faults(texts: &Texts) -> Vec<String> {
     let anchor = |heading: &str| heading.to_lowercase().replace(' ', "-");
     let known: BTreeSet<String> = headings(&texts[RULES]).map(anchor).collect();
@@ -152,7 +152,8 @@ fn every_rule_that_is_cited_is_defined() {
 #[test]
 fn what_the_pages_name_is_there() {
     let texts = texts();
-    assert_clean([name_faults(RULES, &texts), name_faults(ARCHITECTURE, &texts)].concat());
+    let pages = [RULES, ARCHITECTURE, "docs/internals/paths.md"];
+    assert_clean(pages.map(|page| name_faults(page, &texts)).concat());
 }
 
 #[test]
@@ -167,7 +168,10 @@ mod checks_can_fail {
     fn with(changes: &[(&str, &str)]) -> Texts {
         let texts = [
             (RULES, "# Rules\n### R1\n`src/a.rs` `f()`, `s.txt`, `a-bug`, `Config::x`, `X::y`"),
-            (ARCHITECTURE, "[R1](docs/rules.md#r1)\n| `base`, `config`, `consensus` | `d` |"),
+            (
+                ARCHITECTURE,
+                "[R1](docs/internals/rules.md#r1)\n| `base`, `config`, `consensus` | `d` |",
+            ),
             ("src/a.rs", "// R1 and R1.\nfn f<T>() {}"),
             ("src/config/mod.rs", "pub x: u64"),
             ("src/base/zoo.rs", "\"a-bug\""),
