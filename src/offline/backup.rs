@@ -30,7 +30,7 @@ use crate::storage::snapshot::sequential::BackupReader;
 use crate::storage::vfs::Vfs;
 use crate::types::{
     ClusterId, ConfState, HardState, Identity, Incarnation, Index, Member, Membership, NodeId,
-    Position, SnapshotMeta, Term,
+    Position, SnapshotMeta, Term, placeholder_addr,
 };
 
 /// What a backup holds. `Display` describes it.
@@ -49,12 +49,10 @@ pub struct Backup {
 
 impl Backup {
     pub(crate) fn of(meta: &SnapshotMeta) -> Self {
-        let Membership { cluster_id: cluster, mut members, next_raft_id, .. } =
-            meta.membership.clone();
-        // Only one of many groups has such ids. Its members have no addresses of their own.
-        if next_raft_id > u64::from(u32::MAX) {
-            members.iter_mut().for_each(|member| member.addr.clear());
-        }
+        let Membership { cluster_id: cluster, mut members, .. } = meta.membership.clone();
+        // The members of one of many groups have no addresses of their own.
+        let placeholders = members.iter_mut().filter(|m| m.addr == placeholder_addr(m.node_id));
+        placeholders.for_each(|member| member.addr.clear());
         Self { cluster, position: meta.position, members, size: meta.size }
     }
 }

@@ -33,6 +33,12 @@ pub(crate) fn srv_name(seed: &str) -> Option<&str> {
         .filter(|name| name.contains(char::is_alphabetic) && !name.contains(':'))
 }
 
+/// What the membership of a group stores in place of an address. Only release 0.3 reads it: messages
+/// are routed by node id, and users see the address of the node.
+pub(crate) fn placeholder_addr(node: super::NodeId) -> String {
+    format!("node-{node}")
+}
+
 /// Names a node, with its address if that is known.
 pub(crate) fn node_name(id: super::NodeId, addr: &str) -> String {
     if addr.is_empty() { format!("node {id}") } else { format!("node {id} at {addr}") }

@@ -23,17 +23,11 @@ use super::node_of;
 use crate::base::sort::Sort;
 use crate::base::zoo::{self, Bug};
 use crate::storage::log::shared::GroupId;
-use crate::types::{Incarnation, Member, NodeId, RaftId};
+use crate::types::{Incarnation, Member, NodeId, RaftId, placeholder_addr};
 use loads::Loads;
 use records::{
     Choice, Command, Count, Create, Entry, NodeRecord, Refusal, State, Stopped, Voting, Zone,
 };
-
-/// What the membership of a group stores in place of an address. Only release 0.3 reads it: messages
-/// are routed by node id, and users see the address of the node.
-pub(crate) fn addr_of(node: NodeId) -> String {
-    format!("node-{node}")
-}
 
 /// The replicated state, and the indices that are derived from it.
 #[derive(Debug, Default, PartialEq)]
@@ -184,7 +178,7 @@ impl Catalogue {
                 node_id: node.node_id,
                 raft_id: *raft_id,
                 incarnation: Incarnation::from_slice(&node.incarnation)?,
-                addr: addr_of(node.node_id),
+                addr: placeholder_addr(node.node_id),
                 metadata: Bytes::new(),
                 learner_only: false,
             })
