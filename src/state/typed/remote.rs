@@ -3,7 +3,7 @@
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::codec::{self, Checked, Subject};
+use super::codec::{self, Checked};
 use super::{Codec, Replicated, depth, lost_reply};
 use crate::error::{Error, Result};
 
@@ -89,7 +89,7 @@ fn encode<T: Serialize + DeserializeOwned, C: Codec>(what: &str, value: T) -> Re
 /// Decodes a command, a query or an answer. `what` names it in the error.
 #[cfg(any(feature = "client", feature = "groups"))]
 pub(crate) fn decode_value<T: DeserializeOwned, C: Codec>(what: &str, bytes: &[u8]) -> Result<T> {
-    codec::decode_as::<T, C>(Subject::Message, bytes)
+    codec::decode_as::<T, C>(codec::Subject::Message, bytes)
         .map_err(|reason| Error::Invalid(format!("the {what} cannot be decoded: {reason}")))
 }
 
