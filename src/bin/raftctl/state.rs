@@ -16,7 +16,7 @@ use super::tables::{self, plain};
 use super::{UNKNOWN, differences, done, failure, groups};
 
 /// The name of the catalogue for `--group`. The name of a group contains a slash.
-const CATALOGUE: &str = "catalogue";
+pub(crate) const CATALOGUE: &str = "catalogue";
 
 #[derive(Clone, Copy, Debug, clap::Subcommand)]
 pub(crate) enum Command {
@@ -166,13 +166,18 @@ async fn everywhere(
     let code = [NEEDS_ATTENTION, 1, UNKNOWN].into_iter().find(occurs).unwrap_or(0);
     let succeeded = covered - all.len();
     let is_comparison = matches!(command, Command::Compare);
-    let verb = if is_comparison { "have equal replicas" } else { "are done" };
+    let verb = match code {
+        _ if !is_comparison => "are done",
+        0 | NEEDS_ATTENTION => "have equal replicas",
+        _ => "were compared in full. No difference was found",
+    };
     let mut text = format!("{succeeded} of {covered} groups, counting the catalogue, {verb}.");
     for (name, output) in &mut all {
-        // Only a difference is shown in full, with its remedy.
-        let shown = if output.code == NEEDS_ATTENTION { usize::MAX } else { 1 };
-        let lines: Vec<_> = output.text.lines().take(shown).collect();
-        text += &format!("\n{}: {}", plain(name), lines.join("\n"));
+        // Only a difference is shown in full. Of the others, the result and the last remedy.
+        let mut lines = output.text.lines();
+        let brief = Vec::from_iter(lines.next().into_iter().chain(lines.next_back())).join(" ");
+        let shown = if output.code == NEEDS_ATTENTION { &output.text } else { &brief };
+        text += &format!("\n{}: {shown}", plain(name));
         output.facts["group"] = (*name).into();
     }
     if is_comparison {

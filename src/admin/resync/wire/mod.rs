@@ -37,7 +37,12 @@ const PROMPT: Duration = Duration::from_secs(3);
 pub(super) fn member(group: &ReplicaHandle, node: NodeId) -> Result<Member> {
     let view = group.view();
     let member = view.membership.as_ref().and_then(|m| m.by_node(node));
-    let unknown = || Error::Membership(format!("node {node} is not a member, or has not joined"));
+    let lack = if group.is_further() {
+        "has no replica of this group"
+    } else {
+        "is not a member, or has not joined"
+    };
+    let unknown = || Error::Membership(format!("node {node} {lack}"));
     member.filter(|member| member.has_joined()).cloned().ok_or_else(unknown)
 }
 

@@ -178,6 +178,9 @@ pub(crate) fn check(
     }
     match (command, group) {
         (C::State(state::Command::Resync { .. }), None) if node.has_groups() => usage(RESYNC_ONE),
+        (C::Status | C::Members, Some(state::CATALOGUE)) => {
+            usage("without --group, this command shows the catalogue")
+        }
         (_, Some(_)) if !takes_group => usage(NOT_FOR_ONE),
         _ => Ok(()),
     }

@@ -61,7 +61,7 @@ pub(super) fn config_mismatch(me: &BootstrapPeer, other: &BootstrapPeer) -> Stri
     format!(
         "node {} at {} {}, but node {} at {} {}. Start every node with the same list, which names \
          each node by the address at which the others reach it (Config::advertise_addr), and with \
-         the same bootstrap_expect",
+         the same bootstrap_expect. Start a further node once the cluster has formed",
         me.node_id,
         me.addr,
         config(me),
