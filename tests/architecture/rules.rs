@@ -11,7 +11,7 @@ use std::path::Path;
 use super::assert_clean;
 
 /// Where rules are cited and names are looked up, beside the pages in the root.
-const PLACES: [&str; 5] = ["src", "tests", "benches", "examples", "docs"];
+const PLACES: [&str; 6] = ["src", "tests", "benches", "examples", "docs", "proto"];
 /// Files that people read; the rest is data.
 const TEXTS: [&str; 6] = ["rs", "md", "txt", "proto", "toml", "sh"];
 const RULES: &str = "docs/internals/rules.md";
