@@ -210,6 +210,10 @@ async fn first_failure(mut nodes: Vec<Running>) -> (Index, String) {
 /// Proposes `a`, `boom` and `c` in one entry, and returns the first failure.
 async fn poison(nodes: Vec<Running>) -> (Index, String) {
     nodes[0].put("0").await;
+    // A Store that got both entries in one batch would name the first.
+    for node in &nodes {
+        within_limit(read(node)).await;
+    }
     let mailbox = nodes[0].mailbox.clone();
     tokio::spawn(async move { mailbox.propose_many(["a", "boom", "c"]).await });
     first_failure(nodes).await
