@@ -5,7 +5,7 @@
 //! - A gap is reported only if no replica on a node that is heard has the changes.
 //! - After a poll without changes, the next replica is asked. So one that hangs or is cut off delays
 //!   the stream by one poll, and no read has to wake the group to find that out.
-//! - Every replica is asked again and again, so that a new or restarted one keeps changes too.
+//! - Every replica is asked periodically, so that a new or restarted one keeps changes too.
 
 use futures::FutureExt;
 
@@ -22,7 +22,7 @@ use crate::store::feed::{ChangesError, Missed};
 use crate::transport::wire::Frame;
 use crate::types::RaftId;
 
-/// A replica responds within one election timeout. It is left after this many.
+/// A replica responds within one election timeout. The poll times out after this many.
 const PATIENCE: u32 = 3;
 
 pub(crate) struct Poller {
@@ -45,7 +45,7 @@ impl Poller {
     fn remind(&mut self, after: Cursor) {
         let Target { shared, id, .. } = &self.target;
         for node in self.nodes().unwrap_or_default() {
-            // The request leaves at its first poll. Its response does not matter.
+            // Polling the future once sends the request. The response is not needed.
             drop(shared.hub.call(node, *id, Call::Changes(after)).now_or_never());
         }
         self.reminded = Time::now();

@@ -74,7 +74,8 @@ impl<H> Cluster<Groups, H> {
     /// A leader that is cut off from a quorum of the replicas does not count.
     ///
     /// # Errors
-    /// `NoSuchGroup` or `NoLeader` if there is none within `Config::request_timeout`.
+    /// After `Config::request_timeout`: `NoSuchGroup` if the catalogue of a running node does not
+    /// list the group, otherwise `NoLeader`.
     pub async fn group_leader(&self, group: &str) -> Result<NodeId> {
         let mut retry = Retry::every(self.config.heartbeat).within(self.config.request_timeout);
         loop {
