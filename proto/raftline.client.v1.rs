@@ -236,7 +236,7 @@ pub struct Failure {
     /// TOO_LARGE, OVERLOADED: the limit. DISK_FULL: the reserve
     #[prost(uint64, tag = "4")]
     pub limit: u64,
-    /// DISK_FULL: the leader
+    /// DISK_FULL: the leader. MISSED: this node, if its state has differed
     #[prost(uint64, tag = "5")]
     pub node: u64,
 }
@@ -274,7 +274,8 @@ pub mod failure {
         /// The cluster does not know the key, and has forgotten keys that came after `since`. If no earlier
         /// attempt can have been applied, retry with since = index. Otherwise the outcome stays unknown.
         KeyExpired = 11,
-        /// This node lacks changes up to `index`. Another member may have them.
+        /// This node lacks changes up to `index`. Another member may have them. If `node` is set, the
+        /// changes that this stream has sent may be wrong: do not resume it, but query the state again.
         Missed = 12,
         /// Not applied: the group was deleted, or never created. The message is its kind and name.
         NoSuchGroup = 13,

@@ -375,6 +375,12 @@ pub struct Question {
     /// The report names the groups with a higher id, which the asker's catalogue lacks.
     #[prost(uint64, optional, tag = "5")]
     pub last_group: ::core::option::Option<u64>,
+    /// The report has a row for each replica that is not sound, or knows of a difference.
+    #[prost(bool, tag = "6")]
+    pub lists_flaws: bool,
+    /// The operator gives up this replica of the groups, even if its state is the last of its kind.
+    #[prost(uint64, tag = "7")]
+    pub releases: u64,
 }
 /// The answer of one node. The keys of its maps are groups.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -428,6 +434,26 @@ pub struct Row {
     pub voters: ::prost::alloc::vec::Vec<u64>,
     #[prost(uint64, repeated, tag = "10")]
     pub outgoing: ::prost::alloc::vec::Vec<u64>,
+    /// With `has_failed`: the replica that has failed.
+    #[prost(uint64, tag = "11")]
+    pub failed: u64,
+    /// It is starting, or its Store restores a snapshot or hangs.
+    #[prost(bool, tag = "12")]
+    pub is_unready: bool,
+    /// Its Store runs, and cannot take a snapshot.
+    #[prost(bool, tag = "13")]
+    pub is_damaged: bool,
+    /// The replicas that it knows to differ from the majority.
+    #[prost(uint64, repeated, tag = "14")]
+    pub differing: ::prost::alloc::vec::Vec<u64>,
+    /// It knows of a difference, and no quorum agrees.
+    #[prost(bool, tag = "15")]
+    pub is_disputed: bool,
+    /// As in `Verdict`.
+    #[prost(uint64, tag = "16")]
+    pub compared_at: u64,
+    #[prost(bool, tag = "17")]
+    pub is_partial: bool,
 }
 /// Why a command was refused. The reply to a command is this number in one byte, or is empty.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]

@@ -97,6 +97,9 @@ pub struct Attachment {
     pub question: ::core::option::Option<Question>,
     #[prost(message, optional, tag = "4")]
     pub answer: ::core::option::Option<Answer>,
+    /// In the last heartbeat of a leader: the entries at which its Store has failed. It has no `sums`.
+    #[prost(message, optional, tag = "5")]
+    pub failed: ::core::option::Option<Range>,
 }
 /// What a member reports about its clock, its connectivity and its snapshots.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -179,6 +182,9 @@ pub struct Answer {
     /// The member's verdict, if it is newer than the leader's.
     #[prost(message, optional, tag = "6")]
     pub verdict: ::core::option::Option<Verdict>,
+    /// The member has restarted, and its state has not been compared since.
+    #[prost(bool, tag = "7")]
+    pub is_unchecked: bool,
 }
 /// One comparison of states. Later ones compare greater, by the fields in this order.
 #[derive(PartialOrd, Ord)]
@@ -230,6 +236,9 @@ pub struct Hashed {
     /// 0 if there is a digest. The codes are in `wire::REASONS`.
     #[prost(uint32, tag = "2")]
     pub reason: u32,
+    /// The digest ignores an order that may matter.
+    #[prost(bool, tag = "3")]
+    pub is_partial: bool,
 }
 /// What is known about which replicas are equal.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -257,11 +266,31 @@ pub struct Verdict {
     pub compared_at: u64,
     #[prost(uint64, tag = "9")]
     pub compared_millis: u64,
+    /// That comparison has left out a member, or a part of the state.
+    #[prost(bool, tag = "10")]
+    pub is_partial: bool,
+    /// Only replies have differed, and the comparison of states that follows has not ended.
+    #[prost(bool, tag = "11")]
+    pub is_unconfirmed: bool,
+    /// The raft ids of the members that count towards a majority, because their state is no copy. 0
+    /// replaces one that has become a copy. If it is empty, all count.
+    #[prost(uint64, repeated, tag = "12")]
+    pub witnesses: ::prost::alloc::vec::Vec<u64>,
+}
+/// The fields of the log's membership record that raft.proto lacks. Its bytes follow those of the
+/// record, which protobuf reads as one message. Older releases ignore them.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RecordExtension {
+    #[prost(message, optional, tag = "100")]
+    pub verdict: ::core::option::Option<Verdict>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Class {
     #[prost(message, repeated, tag = "1")]
     pub members: ::prost::alloc::vec::Vec<Placed>,
+    /// A quorum of witnesses has belonged to it. That still holds when members come and go.
+    #[prost(bool, tag = "2")]
+    pub is_majority: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Placed {
@@ -284,6 +313,11 @@ pub struct Compared {
     pub left_out: ::prost::alloc::vec::Vec<u64>,
     #[prost(uint32, repeated, tag = "4")]
     pub reasons: ::prost::alloc::vec::Vec<u32>,
+    #[prost(bool, tag = "5")]
+    pub is_partial: bool,
+    /// `Difference::majority` after this comparison. Absent if no difference is known.
+    #[prost(message, optional, tag = "6")]
+    pub majority: ::core::option::Option<NodeIds>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NodeIds {
@@ -301,7 +335,7 @@ pub struct ResyncRequest {
     /// The random id of a resync, or the ticket of a download.
     #[prost(uint64, tag = "3")]
     pub number: u64,
-    #[prost(oneof = "resync_request::Step", tags = "4, 5, 6, 7, 8, 9, 10, 11")]
+    #[prost(oneof = "resync_request::Step", tags = "4, 5, 6, 7, 8, 9, 10, 11, 12")]
     pub step: ::core::option::Option<resync_request::Step>,
 }
 /// Nested message and enum types in `ResyncRequest`.
@@ -332,6 +366,9 @@ pub mod resync_request {
         /// To the target: end this resync, unless it has already received the snapshot.
         #[prost(bool, tag = "11")]
         Cancel(bool),
+        /// To the source: the operator has named it for the target with this node id.
+        #[prost(uint64, tag = "12")]
+        Name(u64),
     }
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

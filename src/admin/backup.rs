@@ -4,6 +4,7 @@ use std::io::{self, Write};
 use std::sync::{Arc, Weak};
 
 use super::chunks::on_thread;
+use crate::call::retry::Retry;
 use crate::config::LONGEST_TIMEOUT;
 use crate::consensus::node::event::Event;
 use crate::error::{Error, Result};
@@ -47,8 +48,9 @@ impl Mailbox {
     /// it.
     ///
     /// # Errors
-    /// Those of [`Mailbox::read_index`]; `NotReady` if no snapshot could be taken; `Storage` if no
-    /// snapshot can be read, or `writer` fails. What was written until then is not a valid backup.
+    /// Those of [`Mailbox::read_index`]; `NotReady` if no snapshot could be taken, or this replica
+    /// [differs](Mailbox::difference) from the majority; `Storage` if no snapshot can be read, or
+    /// `writer` fails. What was written until then is not a valid backup.
     /// `Invalid` on the Mailbox of a node with many groups: use that of each group.
     pub async fn backup(&self, writer: impl Write + Send + 'static) -> Result<Backup> {
         self.backup_with_length(|_| writer).await
@@ -86,8 +88,24 @@ impl Mailbox {
                 return Err(Error::Invalid(MANY_GROUPS.to_owned()));
             }
             self.read_index().await?;
-            self.open_newest_snapshot().await
+            self.await_cleared().await?;
+            let reader = self.open_newest_snapshot().await?;
+            self.group.check_sound().map(|()| reader)
         })
+    }
+
+    /// Fails if this replica differs from the majority. If only its replies have, it waits for the
+    /// comparison of states, which may find none.
+    async fn await_cleared(&self) -> Result<()> {
+        let own = self.group.status.borrow().id;
+        let mut retry = Retry::on_any_executor(self.group.config.heartbeat).within(self.timeout);
+        while let Some(difference) = self.difference().filter(|d| d.is_in_minority(own)) {
+            if self.group.check_sound().is_err() || !retry.wait().await {
+                let reason = format!("{difference}: take the backup on a node of the majority");
+                return Err(Error::NotReady { reason });
+            }
+        }
+        Ok(())
     }
 
     /// As [`Mailbox::open_backup`], for everything that the Store has been given so far.

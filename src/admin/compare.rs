@@ -15,7 +15,7 @@ use crate::status::comparison::{Comparison, Difference};
 
 impl Mailbox {
     /// Compares the whole state of all members at one log index, which is not older than this call.
-    /// It appends nothing to the log, and a difference stops nothing. The leader also does this
+    /// It appends nothing to the log. The leader also does this
     /// periodically: see [`Checks`](crate::Checks).
     ///
     /// A [`StateMachine`](crate::StateMachine) takes part by itself, a `Store` if it implements
@@ -77,7 +77,7 @@ impl Mailbox {
 
     /// The members whose replies or states are known to differ, if any. Every member learns of a
     /// difference from the leader, and reports it in its health until a comparison finds that it
-    /// is gone.
+    /// is gone, also across restarts.
     #[doc(alias = "divergence")]
     pub fn difference(&self) -> Option<Difference> {
         lock(&self.group.replicas).difference.clone()

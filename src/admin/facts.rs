@@ -69,6 +69,12 @@ pub struct GroupStatus {
     /// Log entries per second, if it is among the busiest of its leader's node. Otherwise 0. One
     /// entry can hold many commands.
     pub rate: u64,
+    /// The log index at which the states of its replicas were last compared; 0: not compared.
+    pub compared_at: Index,
+    /// Whether that comparison has left out a replica, or a part of the state.
+    pub is_partly_compared: bool,
+    /// Whether its replicas differ, and no quorum agrees.
+    pub is_disputed: bool,
     /// By node id.
     pub replicas: Vec<ReplicaStatus>,
 }
@@ -82,6 +88,8 @@ pub struct ReplicaStatus {
     pub node: NodeId,
     /// What it does.
     pub state: ReplicaState,
+    /// Whether its state differs from that of the majority.
+    pub differs: bool,
     /// The last entry that its Store has applied. 0 unless it runs.
     pub applied: Index,
     /// The last entry of its log. 0 unless it runs.

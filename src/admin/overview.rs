@@ -44,8 +44,9 @@ impl Mailbox {
         let members = status.members.iter();
         let releases =
             members.filter_map(|m| Some((m.id.to_string(), known.release_of(m)?))).collect();
-        let (difference, compared_at) = (known.difference, known.compared_at);
-        let replicas = Some(Replicas { difference, compared_at, releases });
+        let (difference, compared_at, is_partial) =
+            (known.difference, known.compared_at, known.is_partial);
+        let replicas = Some(Replicas { difference, compared_at, is_partial, releases });
         Verbatim(json(&View { status, health, weights, history, replicas }).into())
     }
 

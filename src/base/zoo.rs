@@ -30,7 +30,8 @@ macro_rules! bugs {
 
 #[cfg(any(test, feature = "internal"))]
 use Layer::{
-    CrashStates, Flips, Groups, IoFaults, Lean, Lifecycle, Plain, Planner, SharedLog, Sim, Skips,
+    CrashStates, Flawed, Flips, Groups, IoFaults, Lean, Lifecycle, Plain, Planner, SharedLog, Sim,
+    Skips,
 };
 
 /// The knobs with which a run begins by killing its leader.
@@ -241,6 +242,16 @@ bugs! {
     ZonesIgnored "zones-ignored" "R45" Planner(1000), "placement ignores the zones";
     BalanceUndone "balance-undone" "R45" Planner(1000), "a replica moves between nodes that differ by one";
     MovedBack "moved-back" "R45" Planner(1000), "balancing moves a group back to a node that it has just left";
+    FlawsUnasked "flaws-unasked" "R49" Flawed(200), "placement knows the nodes, and not the states of their replicas";
+    MinorityIsSource "minority-is-source" "R49" Flawed(200), "a leader that differs stays, and sends snapshots";
+    LastCopyRemoved "last-copy-removed" "R49" Flawed(200), "a move removes a replica whatever its state";
+    MoveUnchecked "move-unchecked" "R49" Flawed(200), "a move ends without a comparison of the states";
+    FailedMoveStays "failed-move-stays" "R49" Flawed(200), "a move whose new replica has failed is never cancelled";
+    CopyIsWitness "copy-is-witness" "R49" Flawed(200), "a copy of a state counts as a second opinion";
+    VerdictForgotten "verdict-forgotten" "R49" Flawed(200), "a restart of all nodes forgets a difference";
+    SleeperUncompared "sleeper-uncompared" "R33" Flawed(200), "a group that sleeps is never compared";
+    RestartUnchecked "restart-unchecked" "R33" Flawed(200), "a replica is not compared after its restart";
+    CommittedMeansApplied "committed-means-applied" "R3" Flawed(200), "a repeat of a committed command is reported as applied";
     PinIgnored "pin-ignored" "R45" Planner(1000), "the planner balances a group that was placed by hand";
     LeaderStays "leader-stays" "R45" Groups(200), "leadership never returns to the preferred leader";
     StopWithoutHandover "stop-without-handover" "R45" Groups(200), "a node shuts down while it still leads groups";
@@ -262,6 +273,8 @@ pub enum Layer {
     Plain(u64),
     /// The simulation of nodes with many groups, within so many seeds.
     Groups(u64),
+    /// Likewise, with Stores that differ, fail and hang.
+    Flawed(u64),
     /// The model of the planner, within so many seeds.
     Planner(u64),
     /// The simulation of skips, within so many seeds.

@@ -2,7 +2,8 @@
 //!
 //! Invariants:
 //! - A new node is asked for what follows the last response that arrived, so each change comes once.
-//! - A gap is reported only if no reachable member has the changes.
+//! - A gap is reported only if no reachable member has the changes, or if the node that was
+//!   followed has turned out to differ (R49).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -76,6 +77,7 @@ impl Source for Follower {
                 }
                 // For one of many groups, that node has asked every replica.
                 Err(Failure::Missed(gap)) if self.group.is_some() => return Err(gap.into()),
+                Err(Failure::Retracted(gap, _)) => return Err(gap.into()),
                 Err(Failure::Error(gone @ Error::NoSuchGroup { .. })) => return Err(gone.into()),
                 Err(Failure::Missed(gap)) => {
                     missed = Some(gap);

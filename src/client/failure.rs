@@ -11,7 +11,7 @@ use super::wire::{self, failure::Kind};
 use crate::error::Error;
 use crate::store::feed::Missed;
 use crate::store::idempotency::horizon::KEY_FORGOTTEN;
-use crate::types::Index;
+use crate::types::{Index, NodeId};
 
 const TRAILER: &str = "raftline-failure-bin";
 /// Longer messages are truncated, in characters, because clients limit the size of trailers.
@@ -26,6 +26,8 @@ pub(super) enum Failure {
     /// Not applied, because the key may be forgotten. Holds a current index.
     KeyExpired(Index),
     Missed(Missed),
+    /// The changes that this node has sent on the stream may be wrong.
+    Retracted(Missed, NodeId),
 }
 
 impl From<Error> for Failure {
@@ -39,7 +41,9 @@ impl From<Failure> for Error {
         match failure {
             Failure::Error(error) | Failure::Applied(error, _) => error,
             Failure::KeyExpired(_) => Self::NotReady { reason: KEY_FORGOTTEN.to_owned() },
-            Failure::Missed(missed) => Self::NotReady { reason: missed.to_string() },
+            Failure::Missed(missed) | Failure::Retracted(missed, _) => {
+                Self::NotReady { reason: missed.to_string() }
+            }
         }
     }
 }
@@ -50,14 +54,18 @@ impl From<Failure> for Status {
             Failure::Error(_) => (None, 0, None),
             Failure::Applied(_, index) => (None, *index, None),
             Failure::KeyExpired(index) => (Some(Kind::KeyExpired), *index, Some(Code::Aborted)),
-            Failure::Missed(missed) => (Some(Kind::Missed), missed.through, Some(Code::DataLoss)),
+            Failure::Missed(missed) | Failure::Retracted(missed, _) => {
+                (Some(Kind::Missed), missed.through, Some(Code::DataLoss))
+            }
         };
+        let retracts = if let Failure::Retracted(_, node) = failure { Some(node) } else { None };
         let error = Error::from(failure);
         let code = code.unwrap_or(match error {
             Error::WrongCluster(_) => Code::FailedPrecondition,
             _ => error.grpc_code(),
         });
         let (own, text, [size, limit, node]) = describe(error);
+        let node = retracts.unwrap_or(node);
         let sent = wire::Failure { kind: kind.unwrap_or(own).into(), index, size, limit, node };
         let mut status = Self::new(code, text.chars().take(MAX_TEXT).collect::<String>());
         status.metadata_mut().insert_bin(TRAILER, MetadataValue::from_bytes(&sent.encode_to_vec()));
@@ -98,6 +106,9 @@ impl Failure {
             Kind::Rejected => return Some(Self::Applied(Error::Rejected(reason), index)),
             Kind::ReplyLost => return Some(Self::Applied(Error::ReplyLost, index)),
             Kind::KeyExpired => return Some(Self::KeyExpired(index)),
+            Kind::Missed if node != 0 => {
+                return Some(Self::Retracted(Missed { through: index }, node));
+            }
             Kind::Missed => return Some(Self::Missed(Missed { through: index })),
             Kind::Unknown => Error::Unknown { reason },
             Kind::Invalid => Error::Invalid(reason),

@@ -126,7 +126,7 @@ fn is_final(failure: &Failure, is_retry: bool) -> bool {
             use Error::{Invalid, NoSuchGroup, TooLarge};
             !is_retry && matches!(error, Invalid(_) | TooLarge { .. } | NoSuchGroup { .. })
         }
-        Failure::KeyExpired(_) | Failure::Missed(_) => false,
+        Failure::KeyExpired(_) | Failure::Missed(_) | Failure::Retracted(..) => false,
     }
 }
 
@@ -143,7 +143,9 @@ fn leaves(failure: &Failure, attempts: u32) -> bool {
             attempts.is_multiple_of(OVERLOADED_ATTEMPTS)
         }
         Failure::KeyExpired(_) => false,
-        Failure::Error(_) | Failure::Applied(..) | Failure::Missed(_) => true,
+        Failure::Error(_) | Failure::Applied(..) | Failure::Missed(_) | Failure::Retracted(..) => {
+            true
+        }
     }
 }
 

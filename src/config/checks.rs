@@ -50,9 +50,10 @@ impl Default for Checks {
 }
 
 impl Checks {
-    /// The time between two comparisons of the whole state, while this node leads. With `None`,
-    /// only [`Mailbox::compare`](crate::Mailbox::compare) compares states; replies are still
-    /// compared. Default: one hour.
+    /// The time between two comparisons of the whole state, while this node leads. States are also
+    /// compared after a member has restarted, and before a group gives up a replica. With `None`,
+    /// they are compared only by [`Mailbox::compare`](crate::Mailbox::compare), and when replies
+    /// have differed. Default: one hour.
     pub fn compare_every(self, period: impl Into<Option<Duration>>) -> Self {
         Self { compare_every: period.into(), ..self }
     }
@@ -63,8 +64,9 @@ impl Checks {
         Self { compare_rate: bytes_per_second, ..self }
     }
 
-    /// Whether this node refuses reads and gives up leadership while its state differs from that
-    /// of a quorum. It still votes and stores the log. Default: false.
+    /// Whether this node answers nothing from its own state while that differs from the state of a
+    /// quorum: no read, reply or change. It still votes, stores the log and forwards writes.
+    /// Default: false, and only calls that can go to another replica avoid it.
     pub fn isolate_minority(self, isolate: bool) -> Self {
         Self { isolate_minority: isolate, ..self }
     }

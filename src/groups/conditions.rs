@@ -36,6 +36,8 @@ pub(super) struct Conditions {
     nodes: Mutex<BTreeMap<RaftId, (Watched, Condition)>>,
     /// For how much longer each move may run before it is overdue, by its group and newest replica.
     moves: Mutex<BTreeMap<(GroupId, RaftId), Duration>>,
+    /// For how much longer a group gets no replica on a node, because its last one there has failed.
+    shunned: Mutex<BTreeMap<(GroupId, RaftId), Duration>>,
 }
 
 impl Conditions {
@@ -66,6 +68,20 @@ impl Conditions {
             (node, (Watched { is_heard, lasted, full_for }, condition))
         };
         *all = members.map(next).collect();
+        // A node that restarts may come back with a fix.
+        lock(&self.shunned).retain(|(_, node), left| {
+            *left = left.saturating_sub(passed);
+            !left.is_zero() && all.get(node).is_some_and(|(watched, _)| watched.is_heard)
+        });
+    }
+
+    /// A new replica of this group has failed on this node.
+    pub(super) fn shun(&self, group: GroupId, node: RaftId, time: Duration) {
+        lock(&self.shunned).insert((group, node), time);
+    }
+
+    pub(super) fn shunned(&self) -> BTreeSet<(GroupId, RaftId)> {
+        lock(&self.shunned).keys().copied().collect()
     }
 
     /// Records the moves in progress after this time has passed. Each may take as long as `allowed`.

@@ -59,6 +59,7 @@ mod life;
 mod locator;
 pub(crate) mod names;
 mod operations;
+mod recent;
 mod reconcile;
 mod route;
 #[cfg(feature = "client")]

@@ -12,6 +12,7 @@ use super::conditions::Conditions;
 use super::drafts::Drafts;
 use super::factory::Opener;
 use super::names;
+use super::recent::Recent;
 use super::route::Route;
 use crate::admin::remote::transfer::Transfers;
 use crate::base::lock::lock;
@@ -21,7 +22,7 @@ use crate::error::{Error, Result};
 use crate::mailbox::Mailbox;
 use crate::runtime::driver::metrics::groups::Tally;
 use crate::runtime::driver::multi_raft_io::Hub;
-use crate::storage::log::shared::GroupId;
+use crate::storage::log::shared::{GroupId, ReplicaId};
 use crate::storage::vfs::Vfs;
 use crate::types::{Index, RaftId};
 
@@ -50,9 +51,8 @@ impl Settings {
 #[derive(Default)]
 struct Arrivals {
     waiting: BTreeMap<GroupId, Vec<oneshot::Sender<()>>>,
-    /// The groups whose replica here has failed. Each starts again when it is sent the entries to
-    /// skip.
-    failed: BTreeMap<GroupId, oneshot::Sender<Vec<Index>>>,
+    /// The replicas here that have failed. Each starts again when it is sent the entries to skip.
+    failed: BTreeMap<GroupId, (RaftId, oneshot::Sender<Vec<Index>>)>,
 }
 
 pub(super) struct GroupsState {
@@ -72,6 +72,7 @@ pub(super) struct GroupsState {
     /// The kinds that the program has divided into shards, and into how many.
     pub(super) shard_counts: Mutex<BTreeSet<(Arc<str>, u32)>>,
     pub(super) conditions: Conditions,
+    pub(super) surveyed: Recent,
     /// The backups that raftctl downloads and uploads.
     pub(super) transfers: Transfers,
     tallies: Mutex<BTreeMap<String, Arc<Tally>>>,
@@ -103,6 +104,7 @@ impl GroupsState {
             routes,
             drafts,
             conditions,
+            surveyed: Recent::default(),
             transfers,
             tallies,
             arrivals,
@@ -192,16 +194,20 @@ impl GroupsState {
         arrivals.waiting.remove(&group);
     }
 
-    /// The replica of this group has failed. Returns the way in which [`GroupsState::retry`] reaches it.
-    pub(super) fn give_up(&self, group: GroupId) -> oneshot::Receiver<Vec<Index>> {
+    /// This replica has failed. Returns the way in which [`GroupsState::retry`] reaches it.
+    pub(super) fn give_up(
+        &self,
+        ReplicaId { group, raft_id }: ReplicaId,
+    ) -> oneshot::Receiver<Vec<Index>> {
         let (mut arrivals, (retry, retried)) = (lock(&self.arrivals), oneshot::channel());
-        arrivals.failed.insert(group, retry);
+        arrivals.failed.insert(group, (raft_id, retry));
         arrivals.waiting.remove(&group);
         retried
     }
 
-    pub(super) fn has_failed(&self, group: GroupId) -> bool {
-        lock(&self.arrivals).failed.contains_key(&group)
+    /// The replica of this group that has failed here.
+    pub(super) fn failed(&self, group: GroupId) -> Option<RaftId> {
+        lock(&self.arrivals).failed.get(&group).map(|(replica, _)| *replica)
     }
 
     /// Starts the replica of this group again, if it has failed.
@@ -211,6 +217,6 @@ impl GroupsState {
             .failed
             .remove(&group)
             .into_iter()
-            .for_each(|r| _ = r.send(skip.into()));
+            .for_each(|(_, r)| _ = r.send(skip.into()));
     }
 }

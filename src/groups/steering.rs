@@ -1,18 +1,22 @@
 //! Keeps the catalogue's record of the nodes current, and on its leader proposes what the planner
-//! wants (R45). The planner runs only after the catalogue or the condition of a node has changed.
+//! wants (R45). The planner runs after the catalogue or the condition of a node has changed, and
+//! periodically while a group moves or a replica is not sound. It always gets a new survey (R49).
 
 use std::convert::Infallible;
 use std::sync::Arc;
 
 use slog::{debug, info};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use super::catalogue::propose;
 use super::conditions::Patience;
+use super::recent::Surveyed;
 use super::shared::{GroupsState, Settings};
+use super::survey;
 use crate::consensus::multi_raft::catalogue::Catalogue;
 use crate::consensus::multi_raft::catalogue::records::{Command, Entry, Zone};
-use crate::consensus::multi_raft::planner::{self, MAX_MOVES, Situation};
+use crate::consensus::multi_raft::node_of;
+use crate::consensus::multi_raft::planner::{self, Condition, Flaws, MAX_MOVES, Situation};
 use crate::consensus::multi_raft::pulses::STEADY_TIMEOUTS;
 use crate::error::Result;
 use crate::runtime::driver::data_dir::blocking;
@@ -21,12 +25,32 @@ use crate::types::RaftId;
 
 /// A move is overdue after this many election timeouts.
 const OVERDUE_TIMEOUTS: u32 = 60;
+/// A node on which a new replica has failed is not tried again for this many election timeouts.
+const SHUN_TIMEOUTS: u32 = 300;
 
 impl GroupsState {
-    /// The input of the planner on this node.
+    /// The input of the planner on this node, without the flaws of the replicas.
     pub(super) fn situation(&self) -> Situation {
         let max_replicas = self.settings.get().map_or(0, |settings| settings.max_replicas);
-        Situation { nodes: self.conditions.get(), max_replicas, overdue: self.conditions.overdue() }
+        let (nodes, overdue) = (self.conditions.get(), self.conditions.overdue());
+        let (flaws, shunned) = (Flaws::default(), self.conditions.shunned());
+        Situation { nodes, max_replicas, overdue, flaws, shunned }
+    }
+
+    /// The whole input of the planner. A node that has not reported its replicas counts as silent.
+    pub(super) async fn survey_situation(&self) -> Situation {
+        let Surveyed { nodes, flaws } = survey::ask_flaws(self).await;
+        let time = self.config.election_timeout() * SHUN_TIMEOUTS;
+        for entry in self.catalogue.read().moving() {
+            let new = entry.moving.as_ref().map(|moving| moving.to);
+            if let Some(new) = new.filter(|new| flaws.is_broken(entry.id, *new)) {
+                self.conditions.shun(entry.id, node_of(new), time);
+            }
+        }
+        let mut situation = Situation { flaws, ..self.situation() };
+        let mute = situation.nodes.iter_mut().filter(|(node, _)| !nodes.contains(node));
+        mute.for_each(|(_, condition)| *condition = Condition::Silent.max(*condition));
+        situation
     }
 }
 
@@ -60,6 +84,14 @@ pub(super) async fn run(shared: &Arc<GroupsState>, settings: &Settings) -> Infal
         never = watch_nodes(shared, settings) => never,
         never = report_zone(shared, settings) => never,
         never = lead(shared) => never,
+        never = survey_on_demand(shared) => never,
+    }
+}
+
+async fn survey_on_demand(shared: &GroupsState) -> Infallible {
+    loop {
+        shared.surveyed.wanted().await;
+        shared.surveyed.set(survey::ask_flaws(shared).await);
     }
 }
 
@@ -99,15 +131,21 @@ async fn report_zone(shared: &GroupsState, settings: &Settings) -> Infallible {
 
 async fn lead(shared: &Arc<GroupsState>) -> Infallible {
     let GroupsState { hub, root, catalogue, config, .. } = &**shared;
-    let mut planned = None;
+    // The last input, and when it must be surveyed again although it has not changed.
+    let (mut planned, mut again) = (None, None::<Instant>);
     loop {
         if root.group.leads() {
             let recorded = catalogue.record_nodes(root).await;
             let input = Some((catalogue.read().version(), shared.situation()));
-            let steered = match input.clone().filter(|_| input != planned) {
-                Some((_, situation)) => steer(shared, situation).await,
-                None => Ok(()),
-            };
+            let mut steered = Ok(());
+            if input != planned || again.is_some_and(|at| at <= Instant::now()) {
+                let situation = shared.survey_situation().await;
+                let is_whole = input.iter().all(|(_, heard)| heard.nodes == situation.nodes);
+                let is_calm = is_whole && situation.flaws.is_empty();
+                let rests = is_calm && catalogue.read().moving().next().is_none();
+                again = (!rests).then(|| Instant::now() + config.election_timeout());
+                steered = steer(shared, situation).await;
+            }
             match recorded.and(steered) {
                 Ok(()) => planned = input,
                 Err(error) => {

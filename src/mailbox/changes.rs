@@ -24,7 +24,8 @@ impl Mailbox {
     /// [`Mailbox::keep_changes`] on. A subscriber that reads more slowly, or asks for older
     /// commands, gets [`Missed`] as the last item. The same happens after a restored snapshot or
     /// backup, and if the cluster has not reached `after`, which is then an index of another
-    /// cluster. The stream ends with the node.
+    /// cluster. The stream ends with the node. While this replica is
+    /// [isolated](crate::Checks::isolate_minority), it waits.
     ///
     /// A command that came again with its [key](Mailbox::propose_once) is left out. Only a Store
     /// of bytes that remembers the answers itself lets it appear again. For a typed state, use

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use super::report::{LogReport, Report, SnapshotFile, TermRange};
 use super::{addresses, refuse};
 use crate::base::protocol::NEWEST;
+use crate::consensus::node::comparison;
 use crate::consensus::node::envelope::{self, Envelope};
 use crate::error::{Result, StorageError};
 use crate::storage::log::Recovered;
@@ -84,6 +85,9 @@ fn inspect_log(vfs: &dyn Vfs, report: &mut Report, lost: Option<Identity>) -> Op
             report.log = partial(salvaged);
         }
     }
+    let own = report.identity.and_then(|identity| identity.cluster).map_or(0, |(_, id)| id);
+    report.differs =
+        record.as_deref().and_then(comparison::recorded).is_some_and(|v| v.outvotes(own));
     // An empty record means that the node withdrew from a bootstrap.
     match record.filter(|r| !r.is_empty()).map(Membership::decode) {
         None => {}

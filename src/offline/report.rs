@@ -36,6 +36,9 @@ pub struct Report {
     /// The index up to which the Store holds the state in place of a snapshot. Its files are not
     /// checked here.
     pub in_store: Option<Index>,
+    /// Whether the state of this node was known to differ from that of a quorum. Recover from
+    /// another directory if there is one.
+    pub differs: bool,
     /// The addresses that were set with [`super::set_addresses`].
     pub moved: Vec<Moved>,
     /// All damage, each with its file and a remedy. If this is empty, every checksum is correct,
@@ -118,6 +121,7 @@ impl Report {
             log: LogReport::default(),
             snapshots: Vec::new(),
             in_store: None,
+            differs: false,
             moved: Vec::new(),
             damage: Vec::new(),
             has_log: false,
@@ -290,6 +294,12 @@ impl fmt::Display for Report {
             writeln!(
                 f,
                 "    The Store was still restoring a snapshot; the next start repeats that."
+            )?;
+        }
+        if self.differs {
+            writeln!(
+                f,
+                "  ITS STATE DIFFERS from that of a quorum: recover from another directory"
             )?;
         }
         if self.is_sound() {

@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use super::MemberStatus;
 use crate::base::protocol::Release;
-use crate::types::{Index, NodeId};
+use crate::types::{Index, NodeId, RaftId};
 
 /// The result of comparing the whole state of all members at one log index. See
 /// [`Mailbox::compare`](crate::Mailbox::compare).
@@ -20,10 +20,18 @@ pub struct Comparison {
     pub groups: Vec<Vec<NodeId>>,
     /// The members that did not take part. Nothing is known about their state.
     pub left_out: Vec<(NodeId, LeftOut)>,
+    /// Whether the states were compared only partly, because the order within some value cannot be
+    /// judged. `docs/comparing.md` says how a state supplies a digest of its own.
+    pub is_partial: bool,
+    /// [`Difference::majority`] after this comparison. None without a difference, and from a leader
+    /// of release 0.3.
+    #[serde(skip)]
+    pub(crate) majority: Option<Vec<NodeId>>,
 }
 
 impl Comparison {
-    /// Whether every member took part, and all have the same state.
+    /// Whether every member took part, and no difference was found. That proves equal states
+    /// unless [`Comparison::is_partial`] is set.
     pub fn all_agree(&self) -> bool {
         self.groups.len() == 1 && self.left_out.is_empty()
     }
@@ -77,7 +85,8 @@ pub struct Difference {
     pub in_replies: bool,
     /// The last index before `since` at which a [`Comparison`] found no difference; 0 if unknown.
     pub equal_at: Index,
-    /// The members that agree with each other and form a quorum. Empty if there is no such group.
+    /// The members that have the state on which a quorum has agreed. Empty if there is no such
+    /// state. A member that has received a snapshot since does not count towards that quorum.
     pub majority: Vec<NodeId>,
     /// The other members that were compared, in groups that agree with each other.
     pub others: Vec<Vec<NodeId>>,
@@ -110,6 +119,9 @@ impl fmt::Display for Difference {
     }
 }
 
+pub(crate) const ISOLATED: &str =
+    "this node refuses calls, because its state differs from that of a quorum";
+
 /// For example "node 3" or "nodes 1, 2".
 fn nodes(ids: &[NodeId]) -> String {
     let list: Vec<String> = ids.iter().map(NodeId::to_string).collect();
@@ -125,14 +137,28 @@ pub(crate) struct Replicas {
     pub(crate) compared_at: Index,
     /// The leader's clock at the end of that comparison, in milliseconds since 1970.
     pub(crate) compared_millis: u64,
-    /// Whether this node refuses reads, because it is in the minority (`Checks::isolate_minority`).
+    /// Whether that comparison has left out a member, or a part of the state.
+    pub(crate) is_partial: bool,
+    /// The members that differ from the majority.
+    pub(crate) minority: Vec<RaftId>,
+    /// Whether calls that can go to another replica must not use this one (R49).
+    pub(crate) is_avoided: bool,
+    /// Whether this replica answers no call at all (`Checks::isolate_minority`).
     pub(crate) is_isolated: bool,
+    /// The index at which this run has last replaced a state that may have been wrong; 0: never.
+    pub(crate) discarded_at: Index,
     /// The release of this node and, on a leader, of each member that reports its release.
     /// Releases before 0.3 do not; `MemberStatus::protocol` identifies those.
     pub(crate) releases: Vec<(NodeId, Release)>,
 }
 
 impl Replicas {
+    /// The error for a call that this replica refuses, because it differs.
+    pub(crate) fn refusal(&self) -> String {
+        let difference = self.difference.as_ref().map(ToString::to_string).unwrap_or_default();
+        format!("{ISOLATED} ({difference}): use another node")
+    }
+
     /// The release that a member runs, such as "0.3.1", if this node knows it.
     pub(crate) fn release_of(&self, member: &MemberStatus) -> Option<String> {
         if let Some((_, release)) = self.releases.iter().find(|(id, _)| *id == member.id) {

@@ -295,8 +295,7 @@ impl Status {
     /// Computes the health from the fields and `alarms`. `audience` selects whether remedies name
     /// API calls or `raftctl` commands.
     pub(crate) fn health_for(&self, audience: Audience, alarms: &[Alarm]) -> HealthReport {
-        let instead = alarms.iter().map(|alarm| alarm.kind).find(|kind| kind.replaces_recovery());
-        let mut health = health::evaluate(self, audience, instead);
+        let mut health = health::evaluate(self, audience, alarms);
         let alarms = if self.role == Role::Stopped { &[] } else { alarms };
         alarm::add(alarms, audience, &mut health);
         health

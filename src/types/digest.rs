@@ -44,6 +44,14 @@ pub(crate) struct Program {
     pub(crate) resumes: bool,
 }
 
+/// The digest of a whole state.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct StateDigest {
+    pub(crate) value: u64,
+    /// It ignores an order that may matter, so equal values do not prove equal states.
+    pub(crate) is_partial: bool,
+}
+
 /// The replies to one entry, or the sum of such digests for a range of entries. A sum needs no
 /// common starting point, so a replica that began from a snapshot can take part.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

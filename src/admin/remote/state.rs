@@ -23,10 +23,12 @@ pub(crate) async fn execute(
     let timed = replica.with_timeout(limit);
     Ok(match command {
         OnState::Compare => {
-            let Comparison { index, groups, left_out } = timed.compare().await?;
+            let Comparison { index, groups, left_out, is_partial, majority } =
+                timed.compare().await?;
             let absent =
                 |(id, why): (_, LeftOut)| Absent { id, reason: Some(why), why: why.to_string() };
-            json(&Compared { index, groups, left_out: left_out.into_iter().map(absent).collect() })
+            let left_out = left_out.into_iter().map(absent).collect();
+            json(&Compared { index, groups, left_out, is_partial, majority })
         }
         OnState::Resync(id, from) => resync(&replica, id, from, timed.timeout()).await?,
         OnState::Snapshot => json(&timed.snapshot_now().await?),

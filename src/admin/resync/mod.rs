@@ -11,7 +11,7 @@ mod wire;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::Mutex;
+use std::sync::{Mutex, Weak};
 
 use futures::future::BoxFuture;
 use serde::Serialize;
@@ -40,7 +40,8 @@ pub struct Resynced {
     /// The member whose state it has restored.
     pub source: NodeId,
     /// The backup of the old state, as a path on the machine of that node. None if the node has no
-    /// data directory ([`Durability::Volatile`](crate::Durability::Volatile)).
+    /// data directory ([`Durability::Volatile`](crate::Durability::Volatile)), or the replica of a
+    /// group had failed or was damaged.
     pub backup: Option<PathBuf>,
 }
 
@@ -53,6 +54,9 @@ impl Mailbox {
     /// deleted automatically. In a group, the file goes when that replica is moved or deleted. If it
     /// leads, it hands leadership over. It keeps voting and replicating the log, but its reads wait
     /// until the new state is restored.
+    ///
+    /// In a group, a replica that has failed, or whose Store cannot take a snapshot, is deleted
+    /// **without a backup**, and a new one is built on the same node.
     ///
     /// The deadline limits only how long `node` may be unreachable. It does not run while snapshots
     /// are written, sent and restored.
@@ -91,6 +95,12 @@ impl Mailbox {
             }
             for id in source.into_iter().chain([node]) {
                 wire::member(&self.group, id)?;
+            }
+            if let Some(catalogue) = self.group.catalogue.as_ref().and_then(Weak::upgrade)
+                && let Some((index, source)) =
+                    catalogue.rebuild(self.group.group_id, node, mailbox.timeout()).await?
+            {
+                return Ok(Resynced { index, source, backup: None });
             }
             let caller = self.group.host.caller().ok_or(Error::ShuttingDown)?;
             let (number, (_waits, dropped)) = (random_number()?, oneshot::channel::<()>());
@@ -183,6 +193,11 @@ impl Service {
                 Ok(Response::default())
             }
             Step::Probe(_) => Ok(Response::default()),
+            Step::Name(target) => {
+                let source = mailbox.watch().borrow().id;
+                mailbox.group.inbox.complete(Event::Resync(ResyncStep::Name { source, target }));
+                Ok(Response::default())
+            }
             Step::Advance(above) => {
                 let step = |reply| Event::Resync(ResyncStep::Advance { above, reply });
                 Ok(Response { index: mailbox.ask(step).await?, ..Response::default() })

@@ -135,6 +135,13 @@ impl Target {
         if !self.sources()?.is_empty() {
             self.running_source(attempts).await?;
         }
+        // This node may lag so far that it first needs the snapshot of a leader that differs.
+        if let Some(source) = self.named {
+            let (group, target) = (&self.mailbox.group, self.id);
+            group.inbox.complete(Event::Resync(ResyncStep::Name { source, target }));
+            // Release 0.3 refuses the step, and sends its snapshot anyway.
+            drop(wire::send(group, source, 0, Step::Name(target)).await?);
+        }
         files::require_space(&self.mailbox.group, 0).await?;
         self.mailbox.resign().await?;
         // A former leader must answer its proposers before its Store is paused. The new entry also
@@ -146,6 +153,8 @@ impl Target {
     async fn attempt(&mut self, attempts: usize) -> Result<(Index, NodeId)> {
         self.unless_cancelled(self.step_down(attempts)).await?;
         if self.backup.is_none() && self.mailbox.group.config.durability == Durability::Fsync {
+            let is_in_group = self.mailbox.group.is_further();
+            let no_backup = |error| no_backup(error, is_in_group);
             let copy = async { self.copy_state().await.map_err(no_backup) };
             let (mut file, number) = (self.unless_cancelled(copy).await?, random_number()? as u32);
             let kept = file.take(move |dir, writer| dir.keep_replaced_state(writer, number));
@@ -309,10 +318,13 @@ impl Target {
     }
 }
 
-fn no_backup(error: Error) -> Error {
+fn no_backup(error: Error, is_in_group: bool) -> Error {
+    let otherwise = match is_in_group {
+        true => "repeat the resync: it then rebuilds the replica without a backup",
+        false => "stop the node, move its data directory and its Store aside, and start it again",
+    };
     let reason = format!(
-        "its old state cannot be kept as a backup: {}. If that cannot be fixed, stop the node, \
-         move its data directory and its Store aside, and start it again",
+        "its old state cannot be kept as a backup: {}. If that cannot be fixed, {otherwise}",
         wire::reason(error)
     );
     Error::NotReady { reason }

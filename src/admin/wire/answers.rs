@@ -46,6 +46,8 @@ pub struct View<Health, History> {
 pub struct Replicas {
     pub difference: Option<Difference>,
     pub compared_at: Index,
+    /// That comparison has left out a member, or a part of the state.
+    pub is_partial: bool,
     /// By node id.
     pub releases: BTreeMap<String, String>,
 }
@@ -76,6 +78,9 @@ pub struct Compared {
     pub index: Index,
     pub groups: Vec<Vec<NodeId>>,
     pub left_out: Vec<Absent>,
+    pub is_partial: bool,
+    /// None if the leader has named none: the replicas agree, or it runs release 0.3.
+    pub majority: Option<Vec<NodeId>>,
 }
 
 /// A member that was left out of a comparison.

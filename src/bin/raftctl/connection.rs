@@ -174,6 +174,8 @@ pub(crate) enum Repeat {
 enum Fitness {
     NoLeader,
     Unavailable,
+    /// Its state differs from that of the majority.
+    Differs,
     Serves,
 }
 
@@ -184,9 +186,11 @@ impl Connection {
     }
 
     fn fitness(&self) -> Fitness {
+        let difference = self.overview.node.replicas.as_ref().and_then(|r| r.difference.as_ref());
         match self.overview.node.health.level {
             _ if self.overview.leader.is_none() => Fitness::NoLeader,
             Level::Unavailable => Fitness::Unavailable,
+            _ if difference.is_some_and(|d| d.is_in_minority(self.id())) => Fitness::Differs,
             Level::Healthy | Level::Degraded | Level::AtRisk => Fitness::Serves,
         }
     }

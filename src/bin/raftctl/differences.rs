@@ -1,29 +1,44 @@
 //! Describes the differences between replicas, and how to repair them.
 
 use raftline::admin_wire::{Absent, Compared};
-use raftline::{Difference, LeftOut, NodeId};
-use serde_json::json;
+use raftline::{Difference, Index, LeftOut, NodeId};
+use serde_json::{Value, json};
 
 use super::UNKNOWN;
 use super::answers::Reply;
 use super::at_rest::{NEEDS_ATTENTION, Output};
 use super::tables::{ids, plain, table, text};
 
+const PARTIAL: &str = "the order within some values of the state cannot be judged. To compare it, \
+    too, give the state a digest of its own (docs/comparing.md)";
+
 /// Adds the verdict and the remedy to the node's answer to `compare`. `voters` are the new and the
 /// old ones, which differ during a joint change. `name` is the value for `--group`.
 pub(crate) fn compared(
-    Reply(Compared { index, groups, left_out }, mut facts): Reply<Compared>,
+    Reply(Compared { index, groups, left_out, is_partial, majority }, mut facts): Reply<Compared>,
     voters: &[Vec<NodeId>; 2],
     name: Option<&str>,
 ) -> Output {
-    let quorum = groups.iter().find(|group| {
-        voters.iter().all(|all| 2 * all.iter().filter(|id| group.contains(id)).count() > all.len())
+    // Only the leader knows which members are copies, and so no second opinion.
+    let quorum = groups.iter().find(|group| match &majority {
+        Some(majority) => group.iter().any(|id| majority.contains(id)),
+        None => {
+            let agree = |all: &[NodeId]| all.iter().filter(|id| group.contains(id)).count();
+            voters.iter().all(|all| 2 * agree(all) > all.len())
+        }
     });
     let (code, headline) = match &groups[..] {
         [_, _, ..] => (NEEDS_ATTENTION, format!("THE REPLICAS DIFFER at index {index}.")),
         [all] if left_out.is_empty() && all.len() == 1 => {
             (0, "The cluster has one member, so there is nothing to compare.".to_owned())
         }
+        [_] if left_out.is_empty() && is_partial => (
+            0,
+            format!(
+                "The states were compared only partly at index {index}: no difference was found."
+            ),
+        ),
+        [] => (UNKNOWN, format!("INCOMPLETE: the states were not compared at index {index}.")),
         [_] if left_out.is_empty() => {
             (0, format!("All members have the same state at index {index}."))
         }
@@ -32,6 +47,7 @@ pub(crate) fn compared(
     let rows = groups.iter().zip(1..).map(|(group, number)| {
         let result = match quorum {
             _ if groups.len() == 1 && group.len() == 1 => "the only state".to_owned(),
+            _ if groups.len() == 1 && is_partial => "no difference, partly compared".to_owned(),
             _ if groups.len() == 1 => "the same state".to_owned(),
             Some(quorum) if quorum == group => format!("state {number}, that of a quorum"),
             Some(_) => format!("state {number}, differs from the quorum"),
@@ -42,7 +58,8 @@ pub(crate) fn compared(
     let absent = left_out.iter().map(|m| json!([m.id, format!("left out: {}", text(&m.why))]));
     let others: Vec<_> = groups.iter().filter(|g| Some(*g) != quorum).flatten().copied().collect();
     let repair = (groups.len() > 1).then(|| remedy(quorum.map(|_| &others[..]), name));
-    let remedies: Vec<String> = repair.into_iter().chain(left_out.iter().map(include)).collect();
+    let repair = repair.into_iter().chain(is_partial.then(|| PARTIAL.to_owned()));
+    let remedies: Vec<String> = repair.chain(left_out.iter().map(include)).collect();
     let mut lines = vec![headline, String::new(), table(&["NODES", "RESULT"], rows.chain(absent))];
     lines.extend(remedies.iter().map(|remedy| format!("what to do: {remedy}")));
     facts["majority"] = quorum.cloned().unwrap_or_default().into();
@@ -98,6 +115,29 @@ fn include(Absent { id, reason, .. }: &Absent) -> String {
         _ => "compare again when it has caught up",
     };
     format!("node {id}: {advice}")
+}
+
+/// The result of a backup, which needs attention if this many of its states are disputed.
+pub(crate) fn of_backup(mut text: String, mut facts: Value, disputed: usize) -> Output {
+    if disputed > 0 {
+        facts["disputed"] = disputed.into();
+        text += "\nREPLICAS DIFFER, and no quorum agrees: the backup holds the state of one of them, \
+            which may be wrong. Keep an older backup, and see `raftctl compare`.";
+    }
+    Output { code: if disputed > 0 { NEEDS_ATTENTION } else { 0 }, text, facts }
+}
+
+/// The line of `status` about the last comparison.
+pub(crate) fn last(compared_at: Index, is_partial: bool) -> String {
+    match (compared_at, is_partial) {
+        (0, _) => {
+            "the states were not compared; `raftctl compare` does that, or says why not".to_owned()
+        }
+        (index, false) => format!("the states were last compared at index {index}"),
+        (index, true) => format!(
+            "the states were last compared at index {index}, only partly; `raftctl compare` says why"
+        ),
+    }
 }
 
 /// The lines of `status` about a known difference.

@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 use super::at_rest::{NEEDS_ATTENTION, Output, of_backup};
 use super::backups::{self, Destination, Download};
 use super::connection::{Connection, Repeat, Target};
+use super::differences;
 use super::{done, groups, state, tables};
 
 #[derive(Debug, clap::Subcommand)]
@@ -141,7 +142,9 @@ pub(crate) async fn run(
             let begun = target.insist(node, Repeat::Always, Download::begin).await;
             let download = begun.map_err(|e| format!("no backup was written: {e}"))?;
             let backup = destination.write(download).await?;
-            Output { code: 0, text: backup.to_string(), facts: of_backup(&backup) }
+            let known = node.overview.node.replicas.as_ref().and_then(|r| r.difference.as_ref());
+            let is_disputed = known.is_some_and(|difference| difference.majority.is_empty());
+            differences::of_backup(backup.to_string(), of_backup(&backup), is_disputed.into())
         }
         Command::Restore { backup, foreign, .. } => {
             let index = backups::restore(node, backups::open(&backup)?, foreign).await?;

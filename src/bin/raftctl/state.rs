@@ -24,7 +24,7 @@ pub(crate) enum Command {
     /// groups: of all, or of --group.
     Compare,
     /// Replace the state of a member by that of the quorum, and keep its old state as a backup. With
-    /// many groups: in --group.
+    /// many groups: in --group, where it also rebuilds a replica that has failed, without a backup.
     Resync {
         id: NodeId,
         /// Take the state of this member, also if no quorum agrees with it.
@@ -81,6 +81,9 @@ async fn execute(
                     "is kept on its machine, in the backup {path}, until you delete that file{}",
                     if group.is_some() { ", or the replica moves" } else { "" }
                 ),
+                None if group.is_some() => {
+                    "was not kept, because it had failed or was damaged".to_owned()
+                }
                 None => "was not kept, because it has no data directory".to_owned(),
             };
             let text = format!(
@@ -160,6 +163,7 @@ async fn everywhere(
     let results = groups::each(node, &listed, work).await;
     all.extend(results.into_iter().map(|(name, result)| (name, result.unwrap_or_else(failure))));
     let covered = all.len();
+    let partial = all.iter().filter(|(_, o)| o.code == 0 && o.facts["is_partial"] == true).count();
     all.retain(|(_, output)| output.code != 0);
     all.sort_by_key(|(name, _)| *name);
     let occurs = |code: &u8| all.iter().any(|(_, output)| output.code == *code);
@@ -168,10 +172,15 @@ async fn everywhere(
     let is_comparison = matches!(command, Command::Compare);
     let verb = match code {
         _ if !is_comparison => "are done",
-        0 | NEEDS_ATTENTION => "have equal replicas",
-        _ => "were compared in full. No difference was found",
+        0 | NEEDS_ATTENTION if partial == 0 => "have equal replicas",
+        0 | NEEDS_ATTENTION => "show no difference",
+        _ => "were compared with all their replicas. No difference was found",
     };
     let mut text = format!("{succeeded} of {covered} groups, counting the catalogue, {verb}.");
+    if partial > 0 {
+        text += &format!(" {partial} of them were compared only partly: see --group.");
+        facts["is_partial"] = true.into();
+    }
     for (name, output) in &mut all {
         // Only a difference is shown in full. Of the others, the result and the last remedy.
         let mut lines = output.text.lines();

@@ -89,10 +89,8 @@ fn comparison(overview: &Overview) -> Option<String> {
     if let Some(known) = views(overview).find_map(|v| v.replicas.as_ref()?.difference.as_ref()) {
         return Some(format!("\n{}", differences::known(known)));
     }
-    Some(match view(overview).replicas.as_ref()?.compared_at {
-        0 => "no comparison of the states is known; `raftctl compare` runs one".to_owned(),
-        index => format!("the states were last compared at index {index}"),
-    })
+    let replicas = view(overview).replicas.as_ref()?;
+    Some(differences::last(replicas.compared_at, replicas.is_partial))
 }
 
 /// The release of a member. A node before 0.3 reports only protocol versions, which give a lower

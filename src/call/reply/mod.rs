@@ -183,6 +183,13 @@ impl<T> Reply<T> {
         }
     }
 
+    /// Drops this handle for a command that is committed, and that a Store may still fail at.
+    /// Another handle may deliver the result; otherwise the caller gets `Unknown`.
+    pub(crate) fn leave_undecided(self) {
+        self.begin();
+        self.doubt();
+    }
+
     /// Whether the caller has gone away or has its answer.
     pub(crate) fn is_closed(&self) -> bool {
         self.call.as_ref().is_none_or(|call| call.closed.load(Ordering::Acquire))

@@ -242,6 +242,7 @@ impl Served {
             return Ok(wire::ProposeResponse { reply: data.into(), index });
         }
         let typed = self.state.one()?;
+        self.mailbox.group.check_sound()?;
         // Until every member runs the client's version, this node may misread the command.
         self.until(deadline).await_versions(0, request.required_version).await?;
         let command = transcode(&request.command, call, |command| typed.transcode(command))?;
@@ -289,6 +290,7 @@ impl Served {
             });
         }
         let typed = self.state.one()?;
+        self.mailbox.group.check_sound()?;
         let least = if consistency == Consistency::Linearizable {
             let index = self.read_index(deadline).await?;
             self.migrate(deadline).await?;

@@ -4,6 +4,7 @@
 //! - The stream responds at least once in each election timeout, and ends if this node does not
 //!   follow the cluster. So a client notices a node that would send nothing.
 //! - The position of a response is never ahead of a change that was not sent.
+//! - If the changes that it has sent may be wrong, it ends in a way that no client resumes (R49).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,6 +34,8 @@ struct Watcher {
     barrier: Arc<Barrier>,
     records: BoxStream<'static, Result<Record, Missed>>,
     position: Cursor,
+    /// Whether the stream has sent a change.
+    has_sent: bool,
     /// When the next response is due, even without a change.
     due: Instant,
     /// The end of the feed, which is reported after the changes before it.
@@ -48,7 +51,9 @@ pub(super) fn start(
 ) -> Result<tonic::codegen::BoxStream<wire::WatchResponse>> {
     let _permit = limits.admit_watcher()?;
     let (records, due) = (mailbox.records(position).boxed(), Instant::now());
-    let watcher = Watcher { mailbox, limits, barrier, records, position, due, end: None, _permit };
+    let (has_sent, end) = (false, None);
+    let watcher =
+        Watcher { mailbox, limits, barrier, records, position, has_sent, due, end, _permit };
     Ok(Box::pin(responses(watcher)))
 }
 
@@ -61,12 +66,14 @@ fn responses(watcher: Watcher) -> impl Stream<Item = Result<wire::WatchResponse,
 
 impl Watcher {
     async fn next(&mut self) -> Result<wire::WatchResponse, Failure> {
+        self.check_sound()?;
         if let Some(end) = self.end.take() {
             return Err(end);
         }
         // One watcher that is far behind must not keep the thread from the other clients.
         tokio::task::consume_budget().await;
         let mut next = timeout_at(self.due, self.records.next()).await.ok();
+        self.check_sound()?;
         if next.is_none() {
             self.skip_idle_entries().await?;
         }
@@ -77,7 +84,7 @@ impl Watcher {
             // Without `unconstrained`, tokio's budget would end the batch early.
             match next.take().or_else(|| unconstrained(self.records.next()).now_or_never()) {
                 Some(Some(Ok(record))) => {
-                    self.position = record.position;
+                    (self.position, self.has_sent) = (record.position, true);
                     let change = wire::Change::from(record);
                     bytes += prost::Message::encoded_len(&change);
                     changes.push(change);
@@ -91,6 +98,14 @@ impl Watcher {
             Some(end) => Err(end),
             None => Ok(wire::WatchResponse { changes, position: self.position.to_string() }),
         }
+    }
+
+    fn check_sound(&self) -> Result<(), Failure> {
+        let (group, through) = (&self.mailbox.group, self.position.index());
+        if self.has_sent && group.retracts(through) {
+            return Err(Failure::Retracted(Missed { through }, group.status.borrow().id));
+        }
+        Ok(group.check_sound()?)
     }
 
     /// Moves the position over entries without changes. Fails if this node does not follow the

@@ -15,6 +15,7 @@
 pub(crate) mod bundle;
 pub(crate) mod catalogue;
 mod common;
+mod comparisons;
 mod leaders;
 mod measured;
 pub(crate) mod planner;
@@ -104,6 +105,7 @@ pub(crate) struct MultiRaft {
     /// The tick of this node at which the replicas have last begun one.
     ticked: u64,
     wakes: wake::Wakes,
+    comparisons: comparisons::Comparisons,
     repeats: repeats::Repeats,
     /// This node, and the other members of group 0.
     node: RaftId,
@@ -127,6 +129,7 @@ impl MultiRaft {
             ticking: Vec::new(),
             ticked: 0,
             wakes: wake::Wakes::default(),
+            comparisons: comparisons::Comparisons::default(),
             repeats: repeats::Repeats::default(),
             node,
             nodes: Vec::new(),
@@ -167,6 +170,7 @@ impl MultiRaft {
         self.common.lag -= slot.lag;
         self.common.trimming -= usize::from(matches!(slot.trim, Trim::Runs { .. }));
         self.wakes.on_removed(&slot);
+        self.comparisons.forget(&slot);
     }
 
     /// Sets what the catalogue wants of a group.
@@ -417,6 +421,9 @@ impl MultiRaft {
             return self.remove(group);
         }
         self.wakes.on_stepped(slot);
+        if due.any() || slot.sleep.since.is_some() {
+            self.comparisons.schedule(slot, self.common.pulses.tick, self.common.election_tick);
+        }
         if was_awake != slot.sleep.since.is_none() {
             _ = if was_awake { self.awake.remove(&group) } else { self.awake.insert(group) };
             slot.port.set_awake(!was_awake);

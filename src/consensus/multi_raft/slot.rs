@@ -107,6 +107,8 @@ pub(super) struct Slot {
     pub(super) lag: u64,
     /// When the sleeping replica must wake, on this node's clock.
     pub(super) alarm: Option<u64>,
+    /// The tick of the node at which this leader wants to compare the states.
+    pub(super) compare_at: Option<u64>,
 }
 
 impl Slot {
@@ -132,6 +134,7 @@ impl Slot {
             log_bytes: 0,
             lag: 0,
             alarm: None,
+            compare_at: None,
         }
     }
 

@@ -7,6 +7,7 @@
 //! | a node has become steady | the leaders that are to return their leadership to it, a few hundred on each tick |
 //! | a leader stops or steps down, and its node keeps running | its followers, which are told until each has answered |
 //! | a timer of a state is due, or this node's clock has jumped | the leader |
+//! | a comparison of states is due | the leader, a few on each tick |
 //! | the grace period after this node's start ends | replicas without a leader, which then report the silent members |
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -205,9 +206,10 @@ impl MultiRaft {
     pub(super) fn wake_due(&mut self, now: Now) {
         let mut due = self.wakes.take_alarms(now);
         due.extend((0..WAKES_PER_TICK).map_while(|_| self.wakes.leaders.pop_first()));
+        due.extend(self.comparisons.grant(&mut self.slots, self.common.pulses.tick));
         for group in due {
             if let Some(slot) = self.slots.get_mut(&group) {
-                slot.alarm = None;
+                self.wakes.move_alarm(group, slot.alarm.take(), None);
                 slot.sleep.rouse();
                 self.queue.push(slot);
             }

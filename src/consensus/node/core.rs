@@ -8,6 +8,7 @@ use std::time::Duration;
 use litemap::LiteMap;
 use raft_rs::{Progress, RawNode, StateRole};
 
+use super::comparison::Soundness;
 use super::disk_space::DiskSpace;
 use super::effect::{Effect, Job, Spares};
 use super::election::Election;
@@ -52,8 +53,7 @@ pub(super) struct Core {
     pub(super) replacements: Replacements,
     pub(super) election: Election,
     pub(super) peers: Peers,
-    /// The members whose state differs from that of a quorum (R33).
-    pub(super) minority: Vec<RaftId>,
+    pub(super) soundness: Soundness,
     pub(super) pipeline: Pipeline,
     /// The hard state that was last queued for the log.
     pub(super) logged: HardState,
@@ -87,6 +87,8 @@ pub(super) struct StoreQueue {
     pub(super) expected: Index,
     /// The index of the snapshot that the Store is restoring.
     pub(super) installing: Option<Index>,
+    /// The entries at which this Store or that of a leader has failed.
+    pub(super) suspects: std::ops::Range<Index>,
     /// Whether a resync keeps the jobs from the Store (R34).
     pub(super) is_paused: bool,
     /// Whether a snapshot that blocks the Store is due or being taken (R41).
@@ -207,11 +209,6 @@ impl Core {
 
     pub(super) fn is_learner(&self, id: RaftId) -> bool {
         self.membership.as_ref().is_some_and(|m| m.conf_state.learners.contains(&id))
-    }
-
-    /// Whether a member must neither answer reads nor lead, because its state is in the minority.
-    pub(super) fn is_isolated(&self, id: RaftId) -> bool {
-        self.checks.isolate_minority && self.minority.contains(&id)
     }
 
     pub(super) fn is_joint(&self) -> bool {
@@ -394,6 +391,18 @@ impl Core {
     /// Writes the current hard state in a batch of its own, and returns the number of that batch.
     pub(super) fn persist_hard_state(&mut self) -> u64 {
         self.persist(LogBatch { hard_state: Some(self.hard_state()), ..LogBatch::default() }, None)
+    }
+
+    /// The membership record for the log, with the sessions at these indices.
+    pub(super) fn record(&self, indices: &[Index]) -> Option<bytes::Bytes> {
+        Some(self.soundness.extend(self.sessions.record(self.membership.as_ref()?, indices)))
+    }
+
+    /// Writes the membership record again, in a batch of its own.
+    pub(super) fn persist_record(&mut self) {
+        if let membership @ Some(_) = self.record(&[self.compacted()]) {
+            self.persist(LogBatch { membership, ..LogBatch::default() }, None);
+        }
     }
 
     /// Tracks a log batch until it is durable. Returns the work that need not wait for that.

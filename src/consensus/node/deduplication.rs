@@ -10,6 +10,7 @@ use super::proposals::Proposals;
 use crate::base::pb;
 use crate::call::reply::Reply;
 use crate::error::Error;
+use crate::types::Index;
 use crate::types::sessions::{Refusal, Sessions};
 
 /// The offset of a command in its entry, and why it is not applied.
@@ -20,7 +21,7 @@ type Refused = (usize, Refusal);
 /// the replies to their callers.
 pub(super) fn deduplicate(
     sessions: &mut Sessions,
-    commands: Bytes,
+    (index, commands): (Index, Bytes),
     notes: &pb::Notes,
     appended: Vec<Proposal>,
     proposals: &mut Proposals,
@@ -39,7 +40,7 @@ pub(super) fn deduplicate(
     }
     let replies = match has_own && appended.is_empty() {
         true => forwarded_replies(proposals, &notes.runs, &refused),
-        false => appended_replies(proposals, appended, &refused),
+        false => appended_replies(proposals, index, appended, &refused),
     };
     if refused.is_empty() {
         return (commands, replies);
@@ -67,6 +68,7 @@ fn forwarded_replies(proposals: &mut Proposals, runs: &[pb::Run], refused: &[Ref
 /// The replies for an entry that this node appended, without those of refused commands.
 fn appended_replies(
     proposals: &mut Proposals,
+    index: Index,
     mut appended: Vec<Proposal>,
     refused: &[Refused],
 ) -> Replies {
@@ -79,7 +81,7 @@ fn appended_replies(
     for (offset, p) in appended.into_iter().enumerate() {
         match refusal(refused, offset) {
             None => replies.push(p.reply),
-            Some(Refusal::Repeated) => p.reply.leave_to_twin(),
+            Some(Refusal::Repeated) => proposals.replyless.push(index, p.reply),
             // This retry was too old to deduplicate, and was not applied. An earlier attempt may
             // have been, so the caller gets "outcome unknown" unless that response still arrives.
             Some(Refusal::Late) if p.reply.is_in_doubt() => drop(p),

@@ -111,6 +111,9 @@ pub(crate) enum Job {
     Replace { index: Index, backup: BackupId },
     /// Compute the digest of the Store after all earlier jobs. Then report `Digested`.
     Digest { round: RoundId },
+    /// Write the state to a backup file, because a snapshot of a member that differs is about to
+    /// replace it. Then report `Kept`.
+    Keep { position: Position, membership: Box<Membership> },
     /// Delete the backup files whose `BackupId::membership` is below this index.
     DropBackups { below: Index },
 }
@@ -124,6 +127,8 @@ pub(crate) struct Committed {
     pub(crate) time: u64,
     /// The protocol version that the entry was written with. The oldest one if it has no commands.
     pub(crate) protocol: u32,
+    /// The Store of a leader has failed in a call with this entry, so it is a batch of its own.
+    pub(crate) is_suspect: bool,
     /// The body of an [`super::envelope::Envelope::Commands`]. The node has opened and checked it;
     /// decode it with [`super::envelope::marked_commands`].
     pub(crate) data: Bytes,

@@ -8,7 +8,7 @@ use crate::call::reply::Reply;
 use crate::status::Condition;
 use crate::status::comparison::Comparison;
 use crate::storage::log::FreeSpace;
-use crate::types::digest::{ReplyDigest, RoundId};
+use crate::types::digest::{ReplyDigest, RoundId, StateDigest};
 use crate::types::sessions::{Sender, Sessions};
 use crate::types::{
     BackupId, Entry, Incarnation, Index, MemberRole, Membership, NodeId, Position, Progress,
@@ -65,6 +65,10 @@ pub(crate) enum Event {
     HasNoCommands { after: Index, through: Index, reply: Reply<bool> },
     /// The result of a `Job::Digest`.
     Digested { round: RoundId, digested: Digested },
+    /// The result of a `Job::Keep`: whether the backup is durable.
+    Kept(bool),
+    /// The Store has failed at one of these entries, and the node is about to stop.
+    StoreFailed { first: Index, last: Index },
     /// Asks the leader to compare the states of all members.
     Compare { reply: Reply<Comparison> },
     /// The Store has restored the snapshot at this index.
@@ -117,7 +121,7 @@ pub(crate) enum Event {
 /// How a `Job::Digest` ended.
 #[derive(Debug)]
 pub(crate) enum Digested {
-    Digest(u64),
+    Digest(StateDigest),
     /// The Store does not implement `digest`.
     Unsupported,
     /// A later snapshot or comparison came first.
@@ -137,6 +141,12 @@ pub(crate) enum ResyncStep {
     Confirm { ticket: u64, reply: Reply<()> },
     /// On the source: return the sessions that belong to its snapshot at this index.
     Sessions { index: Index, reply: Reply<Sessions> },
+    /// On the target and on the source: the operator has named the source, so it may send its
+    /// snapshot although it differs (R49).
+    Name { source: NodeId, target: NodeId },
+    /// The operator gives up this replica, so a move may remove it although it differs (R49).
+    #[cfg(feature = "groups")]
+    Release { replica: RaftId },
     /// The file of the source's snapshot is durable here.
     Install { ticket: u64, source: NodeId, meta: Box<SnapshotMeta>, sessions: Box<Sessions> },
 }

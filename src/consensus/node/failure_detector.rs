@@ -137,6 +137,14 @@ impl Core {
         id == self.raft_id() || (self.is_active(id) && self.progress(id).is_some_and(keeps_up))
     }
 
+    /// As [`Core::acknowledges`], and the member itself was heard since the last sleep. Its node may
+    /// run although its replica has failed.
+    pub(super) fn answers(&self, id: RaftId) -> bool {
+        let is_heard = self.peers[id].heard > Some(self.hosting.slept_until);
+        let has_slept = self.hosting.slept_until > 0;
+        self.acknowledges(id) && (id == self.raft_id() || is_heard || !has_slept)
+    }
+
     /// On a leader, whether a member has acknowledged new entries within an election timeout.
     pub(super) fn makes_progress(&self, id: RaftId) -> bool {
         let acknowledged = self.peers[id].acknowledged;

@@ -8,7 +8,7 @@ use super::Node;
 use super::buffers::Buffers;
 use super::hosting::Placement;
 use super::membership::placement;
-use super::successor::is_good_choice;
+use super::successor::{is_good_choice, unfit};
 use super::{messages, snapshots};
 use crate::base::sort::Sort;
 use crate::base::zoo::{self, Bug};
@@ -168,10 +168,7 @@ impl Node {
         if let Some(position) = snapshots::readable(core).map(|meta| meta.position) {
             snapshots::on_unreadable(core, position);
         }
-        if let Some(membership) = &core.membership {
-            let membership = Some(core.sessions.record(membership, &[core.compacted()]));
-            core.persist(LogBatch { membership, ..LogBatch::default() }, None);
-        }
+        core.persist_record();
     }
 
     /// The other members. Before the first snapshot, those that the catalogue lists.
@@ -208,19 +205,22 @@ impl Node {
             && self.changes.is_idle()
             && self.leadership.is_idle()
             && self.snapshots.is_idle(core)
-            && self.comparer.is_idle()
+            && self.comparer.is_idle(core)
     }
 
     /// Whether this replica is idle and has applied its whole log. A leader must also have no
-    /// member to change and no timer that is due.
+    /// member to change, no timer that is due, and no reason to hand over.
     pub(crate) fn is_quiet(&self) -> bool {
         let core = &self.core;
         if core.store.applied < core.last_index() || !self.has_replayed() || !self.is_idle() {
             return false;
         }
         let catches_up = |m: &Member| core.is_learner(m.raft_id) && core.is_active(m.raft_id);
+        let own = core.raft_id();
+        let may_follow = |id: &RaftId| *id != own && unfit(core, *id).is_none();
         !core.is_leader()
             || (core.is_established_leader()
+                && !(core.is_avoided(own) && core.incoming_voters().iter().any(may_follow))
                 && core.raw.raft.pending_read_count() == 0
                 && !core.is_joint()
                 && placement::is_reached(core)
@@ -231,6 +231,22 @@ impl Node {
     /// Whether this leader has compared all of its replies with those of the active members (R33).
     pub(crate) fn has_compared_replies(&self) -> bool {
         self.comparer.has_compared_replies(&self.core)
+    }
+
+    /// In how many ticks this leader wants to compare the states. None if it does not lead, or is
+    /// comparing them.
+    pub(crate) fn comparison_due_in(&self) -> Option<u64> {
+        self.comparer.due_in(&self.core).filter(|_| !self.is_comparing())
+    }
+
+    /// Lets that comparison begin on the next tick.
+    pub(crate) fn grant_comparison(&mut self) {
+        self.comparer.grant();
+    }
+
+    /// Whether this leader compares the states, or is about to.
+    pub(crate) fn is_comparing(&self) -> bool {
+        self.comparer.is_comparing()
     }
 
     /// Whether the applied entries in the log are larger than `least` bytes, and than the state.
@@ -299,6 +315,7 @@ impl Node {
     pub(crate) fn pass_time(&mut self, ticks: u64, clock_of: impl Fn(RaftId) -> Option<u64>) {
         let core = &mut self.core;
         core.tick += ticks;
+        core.hosting.slept_until = core.tick;
         // The answers from before the sleep would pass one check of the quorum, so that a leader
         // whose followers no longer hear it would lead for a second election timeout.
         if core.is_leader() && !zoo::has(Bug::QuorumOutlivesSleep) {

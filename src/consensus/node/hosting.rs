@@ -20,6 +20,8 @@ pub(super) struct Hosting {
     pub(super) trim_through: Index,
     /// What the catalogue wants, as far as this node has applied it. Empty for the founders.
     pub(super) placement: Placement,
+    /// The tick at which the last sleep has ended. Up to it, a member counts as heard if its node was.
+    pub(super) slept_until: u64,
     /// This is the group 0 of a node with many groups.
     pub(super) is_catalogue: bool,
 }
@@ -43,6 +45,8 @@ pub(crate) struct Placement {
     pub(crate) to: RaftId,
     /// `to` is removed again, unless it votes already.
     pub(crate) is_cancelled: bool,
+    /// The node of `from` was removed by force, so that replica is lost in any case.
+    pub(crate) is_from_lost: bool,
 }
 
 impl Placement {

@@ -181,7 +181,7 @@ impl Leadership {
     }
 
     /// Transfers leadership if this leader cannot serve callers: its Store lags, its disk is nearly
-    /// full, it is isolated, or the voters that can forward calls to it are no quorum. Without a fit
+    /// full, it differs, or the voters that can forward calls to it are no quorum. Without a fit
     /// successor it stays leader; a voter whose Store hangs at the same entry is not fit. Called on
     /// each tick.
     pub(super) fn step_down_if_unhealthy(
@@ -199,9 +199,9 @@ impl Leadership {
         let can_call = |id| id == core.raft_id() || core.is_active(id) && !calls_fail(id);
         let any_fail = core.incoming_voters().iter().any(|v| core.is_active(*v) && calls_fail(*v));
         let uncallable = any_fail && !core.is_quorum(can_call);
-        let is_isolated = core.is_isolated(core.raft_id());
+        let differs = core.is_avoided(core.raft_id());
         let (ticks, timeouts) = match state {
-            _ if is_isolated => (u64::MAX, 0),
+            _ if differs => (u64::MAX, 0),
             _ if full || uncallable => (u64::MAX, HANGING_TIMEOUTS),
             StoreState::Current => return,
             StoreState::Hanging => (ticks, HANGING_TIMEOUTS),
@@ -222,7 +222,7 @@ impl Leadership {
         self.step_down_after = core.after_timeouts(LAGGING_TIMEOUTS);
         self.begin(core, best);
         let (logger, space) = (&core.logger, core.disk.space);
-        if is_isolated {
+        if differs {
             slog::warn!(logger, "transferring leadership: this replica differs from the quorum");
         } else if full && !core.disk.is_low() {
             slog::warn!(

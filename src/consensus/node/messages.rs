@@ -214,6 +214,9 @@ impl Node {
                 if let Err(reject) = check_snapshot(core, meta, message.sessions.is_some()) {
                     return inbound.reject(core, from, kind, reject);
                 }
+                if meta.position.index > core.commit() && !core.admit_snapshot(from) {
+                    return;
+                }
             }
             // Other messages need no further check.
             _ => {}
@@ -264,6 +267,7 @@ impl Node {
                     probe_throttle::throttle(&mut self.core, &mut message.inner);
                     true
                 }
+                T::MsgSnapshot if !self.comparer.has_informed(&self.core, message.to()) => false,
                 T::MsgSnapshot => {
                     self.snapshots.send(&mut self.core, message.clone());
                     false

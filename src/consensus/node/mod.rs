@@ -152,6 +152,8 @@ impl Node {
             }
             E::Digested { round, digested } => comparer.on_digested(core, round, digested),
             E::Compare { reply } => comparer.request(core, reply),
+            E::Kept(is_kept) => core.soundness.on_kept(is_kept),
+            E::StoreFailed { first, last } => vitals::announce_failure(core, first..last + 1),
             E::LogRead(from, read) => self.eviction.on_log_read(core, from, read),
             E::FreeSpace(space) => backpressure::on_log_measured(core, space),
             E::Resources(resources) => self.on_resources(resources),
@@ -226,7 +228,9 @@ impl Node {
             self.snapshots.maybe_capture(core);
             self.comparer.digest_at(core, core.store.emitted);
             self.resync.poll(core, &mut self.snapshots);
+            self.proposals.replyless.release(core.store.applied);
             if core.status_changed {
+                core.record_verdict();
                 self.publish();
             }
             if !self.comparer.finished.is_empty() {
@@ -265,7 +269,8 @@ impl Node {
     fn on_read(&mut self, read: Read) {
         let core = &mut self.core;
         if core.is_isolated(core.raft_id()) {
-            read.reply.send(Err(self.comparer.refusal(core)));
+            let reason = self.comparer.replicas(core).refusal();
+            read.reply.send(Err(crate::error::Error::NotReady { reason }));
         } else if let Some(now) = self.reads.push(read, core.store.emitted) {
             core.queue_for_store(Effect::Store(Job::Query(vec![now])));
         }
@@ -478,7 +483,8 @@ impl Node {
     /// also be false if the disk has no space for the appends.
     pub(crate) fn may_get_snapshot(&self) -> bool {
         let core = &self.core;
-        if core.is_leader() || core.is_sole_voter() {
+        // A state that differs must be kept as a backup first.
+        if core.is_leader() || core.is_sole_voter() || core.soundness.has_difference() {
             return false;
         }
         let (caught_up, wait) = match core.raw.raft.leader_id {

@@ -56,7 +56,7 @@ impl Node {
             let Some((meta, sessions)) = &install else {
                 return core.fail_internal("raft-rs has a snapshot that no peer sent".to_owned());
             };
-            batch = install_batch(meta, sessions);
+            batch = install_batch(core, meta, sessions);
             core.raw.mut_store().reset(meta.position);
             core.raw.mut_store().set_snapshot(meta.clone());
         }
@@ -178,8 +178,13 @@ impl Node {
                     Ok(content) => content,
                     Err(error) => return core.fail(error),
                 };
-            let (data, mut replies) =
-                deduplicate(&mut core.sessions.current, commands, &notes, appended, proposals);
+            let (data, mut replies) = deduplicate(
+                &mut core.sessions.current,
+                (index, commands),
+                &notes,
+                appended,
+                proposals,
+            );
             core.status_changed |= core.sessions.finish_entry(&entry, &notes, &data);
             core.spare_runs.put(notes.runs);
             if entry.kind == EntryKind::ConfChangeV2 {
@@ -187,10 +192,7 @@ impl Node {
             }
             if membership_changed {
                 queue_commands(core, &mut items);
-                record_membership(core, number, batch);
-                if backup.is_none() {
-                    apply::log_members(core, index);
-                }
+                record_membership(core, number, batch, backup.is_none().then_some(index));
             }
             // The caller of a configuration change waits up to an election timeout for a quorum to
             // learn of it. An address change (a normal entry) does not affect votes: no waiting.
@@ -209,9 +211,13 @@ impl Node {
                 core.queue_for_store(Effect::Store(Job::Replace { index, backup }));
                 comparer.on_replaced(index);
             } else {
+                if core.is_isolated(core.raft_id()) {
+                    replies.drain(..).for_each(|reply| proposals.replyless.push(index, reply));
+                }
                 let time = core.sessions.current.time();
                 let protocol = if data.is_empty() { OLDEST } else { of_entry(&entry.data) };
-                items.push(Committed { index, term, time, protocol, data, replies });
+                let is_suspect = core.store.suspects.contains(&index);
+                items.push(Committed { index, term, time, protocol, is_suspect, data, replies });
             }
         }
         core.store.emitted = core.store.emitted.max(last);
@@ -241,6 +247,9 @@ impl Node {
         }
         self.snapshots.set_newest(meta);
         core.sessions.install(index, sessions);
+        if core.differs_from(core.raw.raft.leader_id) {
+            core.sessions.discarded_at = index;
+        }
         self.proposals.on_snapshot(meta.position, &core.sessions.current);
         self.changes.on_snapshot(meta.position, &meta.membership);
         core.membership = Some(meta.membership.clone());
@@ -320,13 +329,15 @@ fn apply_entry(core: &mut Core, entry: &Entry) -> Result<Content, Error> {
 
 /// Adds the changed membership to the batch `number`. Until that is durable, the Store gets no
 /// later entry, and peers do not learn of it, because a removed node may stop once they do (R7).
-fn record_membership(core: &mut Core, number: u64, batch: &mut LogBatch) {
+/// `logged` is the index of a change that the node's own log output reports.
+fn record_membership(core: &mut Core, number: u64, batch: &mut LogBatch, logged: Option<Index>) {
     let Some(membership) = core.membership.clone().map(Box::new) else { return };
+    logged.into_iter().for_each(|index| apply::log_members(core, index));
     if !zoo::has(Bug::TellStoreFirst) {
         core.store.apply_barrier = number;
     }
     if !zoo::has(Bug::MembershipUnrecorded) {
-        batch.membership = Some(core.sessions.record(&membership, &[core.compacted()]));
+        batch.membership = core.record(&[core.compacted()]);
     }
     if zoo::has(Bug::TellPeersFirst) {
         core.out.push(Effect::SetPeers(membership));
@@ -343,10 +354,11 @@ fn queue_commands(core: &mut Core, items: &mut Vec<Committed>) {
 }
 
 /// The batch that replaces the log by a snapshot that is being installed.
-fn install_batch(meta: &SnapshotMeta, sessions: &Sessions) -> LogBatch {
+fn install_batch(core: &Core, meta: &SnapshotMeta, sessions: &Sessions) -> LogBatch {
+    let record = sessions::record(&meta.membership, [(meta.position.index, sessions)]);
     LogBatch {
         reset: Some(meta.position),
-        membership: Some(sessions::record(&meta.membership, [(meta.position.index, sessions)])),
+        membership: Some(core.soundness.extend(record)),
         snapshot: Some(SnapshotRecord { position: meta.position, installing: true }),
         ..LogBatch::default()
     }

@@ -74,6 +74,9 @@ impl Resync {
                 let known = self.with_ticket(ticket).map(drop);
                 reply.send(known.ok_or_else(|| not_ready("that node expects no snapshot")));
             }
+            Step::Name { source, target } => core.name_source(source, target),
+            #[cfg(feature = "groups")]
+            Step::Release { replica } => core.soundness.released = replica,
             Step::Install { ticket, meta, sessions, .. } => {
                 let Some(pause) = self.with_ticket(ticket) else { return };
                 (pause.received, pause.moved.0) = (Some((*meta, *sessions)), core.tick);
@@ -259,7 +262,7 @@ pub(super) fn finish_compaction(core: &mut Core, index: Index) {
 fn compact(core: &mut Core, index: Index, mut batch: LogBatch) -> u64 {
     // A crash may leave either start of the log, so the sessions of both are recorded (R23).
     let starts = [core.compacted(), index];
-    batch.membership = core.membership.as_ref().map(|m| core.sessions.record(m, &starts));
+    batch.membership = core.record(&starts);
     let number = core.persist(batch, None);
     backpressure::count_compaction(core, index);
     let through = core.raw.mut_store().compact(index);

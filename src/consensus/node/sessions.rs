@@ -30,8 +30,9 @@ pub(super) struct SessionLog {
     bytes: u64,
     /// The index of the newest snapshot, where a copy is saved as well.
     snapshot: Index,
-    /// The index at which the last resync of this run has replaced the state.
-    resynced: Index,
+    /// The index at which this run has last replaced a state that may have been wrong: by a resync,
+    /// or by the snapshot of a member that differs.
+    pub(super) discarded_at: Index,
 }
 
 impl SessionLog {
@@ -45,7 +46,7 @@ impl SessionLog {
             interval,
             bytes: 0,
             snapshot,
-            resynced: 0,
+            discarded_at: 0,
         };
         log.save(compacted);
         log
@@ -74,7 +75,7 @@ impl SessionLog {
 
     /// Saves the sessions that another member had at an earlier index, for its snapshot (R34).
     pub(super) fn insert(&mut self, index: Index, sessions: Sessions) {
-        self.resynced = index;
+        self.discarded_at = index;
         if !sessions.is_blank() {
             self.saved.insert(index, sessions);
         }
@@ -101,7 +102,7 @@ impl SessionLog {
     pub(super) fn has_no_commands(&self, after: Index, through: Index) -> bool {
         let saved = self.saved.iter().find(|(index, _)| **index >= through);
         let sessions = saved.map_or(&self.current, |(_, sessions)| sessions);
-        self.resynced <= after && sessions.lacks_nothing(after)
+        self.discarded_at <= after && sessions.lacks_nothing(after)
     }
 
     /// Drops the copies that a log compaction has made unnecessary.

@@ -3,7 +3,7 @@
 use raft_rs::{RawNode, ReadOnlyOption};
 
 use super::Node;
-use super::comparison::Comparer;
+use super::comparison::{Comparer, Soundness};
 use super::core::{Core, StoreQueue};
 use super::effect::{Effect, Job};
 use super::election::Election;
@@ -14,6 +14,7 @@ use super::report::Published;
 use super::sessions::SessionLog;
 use super::snapshots::Snapshots;
 use super::versions;
+use crate::base::internal::Verdict;
 use crate::base::protocol;
 use crate::base::zoo::{self, Bug};
 use crate::config::{Checks, Config};
@@ -44,6 +45,8 @@ pub(crate) struct Boot {
     pub(crate) dropped_tail: Option<String>,
     /// The deduplication sessions as of `compacted`, the last entry dropped from the log.
     pub(crate) sessions: Sessions,
+    /// The known difference between the replicas, from the membership record.
+    pub(crate) verdict: Option<Verdict>,
     /// The newest protocol version that this program reads. It differs only in tests from
     /// [`protocol::NEWEST`].
     pub(crate) speaks: u32,
@@ -170,6 +173,8 @@ impl Node {
         let applied = boot.compacted.index;
         let installing = boot.snapshot.as_ref().is_some_and(|(record, _)| record.installing);
         let snapshots = Snapshots::new(boot.snapshot.as_ref().map(|(_, meta)| meta));
+        // Index 1 is the bootstrap entry.
+        let has_restarted = boot.last().index > 1;
         let raw = boot.take_engine(config, hs, logger)?;
         let limits = Limits::new(config, boot.speaks);
         let token = if zoo::has(Bug::TokenFromSeed) { seed } else { boot.token };
@@ -187,7 +192,7 @@ impl Node {
             apply_progress: Default::default(),
             timers: Default::default(),
             vitals: Default::default(),
-            comparer: Comparer::new(nonce, install.as_ref().map(|meta| meta.position.index)),
+            comparer: Comparer::new(nonce, install.as_ref(), has_restarted),
             published: Published::new(boot.dropped_tail.unwrap_or_default()),
             checked: Default::default(),
             core: Core {
@@ -203,7 +208,7 @@ impl Node {
                 replacements: Default::default(),
                 election: Election::new(seed),
                 peers: Default::default(),
-                minority: Vec::new(),
+                soundness: Soundness::new(boot.verdict),
                 pipeline: Default::default(),
                 logged: hs,
                 logged_protocol: 0,
@@ -243,6 +248,8 @@ impl Node {
     fn first_steps(&mut self, install: Option<SnapshotMeta>, unfinished: bool) {
         let core = &mut self.core;
         self.proposals.own.detect_newer_start(&core.sessions.current);
+        self.proposals.replyless.skips =
+            core.config.skip_apply.iter().any(|i| *i > core.compacted());
         core.out.extend(core.membership.clone().map(Box::new).map(Effect::SetPeers));
         if let Some(meta) = install {
             (core.store.installing, core.store.applied) = (Some(meta.position.index), 0);

@@ -53,6 +53,7 @@ impl HeldJobs {
             | Job::Install { .. }
             | Job::Sync { .. }
             | Job::Digest { .. }
+            | Job::Keep { .. }
             | Job::Replace { .. } => MAX_BYTES,
         };
         match (self.jobs.last_mut(), job) {
@@ -116,6 +117,7 @@ mod tests {
     #[test]
     fn an_entry_that_a_caller_waits_for_is_not_held() {
         let entry = |replies| Committed {
+            is_suspect: false,
             index: 1,
             term: 1,
             time: 0,

@@ -100,6 +100,7 @@ impl Superseded {
                 Job::Digest { round } => {
                     report(Event::Digested { round, digested: Digested::Superseded });
                 }
+                Job::Keep { .. } => report(Event::Kept(false)),
                 Job::Install { .. } => keep_from = Some(self.by),
                 Job::Query(_) | Job::Replace { .. } | Job::DropBackups { .. } => {}
             }

@@ -154,7 +154,8 @@ impl Suspects {
     /// How many of these entries, from the first on, may be in one batch.
     pub(crate) fn batch_len(&self, entries: &[Committed]) -> usize {
         let end = entries.first().map_or(0, |first| self.batch_end(first.index));
-        entries.partition_point(|entry| entry.index <= end)
+        let count = entries.partition_point(|entry| entry.index <= end);
+        entries.iter().take(count).position(|entry| entry.is_suspect).map_or(count, |at| at.max(1))
     }
 
     /// Whether the commands of this entry are applied one at a time. It is a batch of its own.

@@ -5,6 +5,7 @@
 //! use which. A group is named with its kind here, as in `account/shop-17`.
 
 mod plan;
+mod rebuild;
 mod repair;
 mod views;
 
@@ -136,7 +137,8 @@ impl Cluster {
     }
 
     /// Moves the replica of a group from one node to another, and returns when that is done. It also
-    /// pins the group: the planner then moves it only to repair it, or to drain a node.
+    /// pins the group: the planner then moves it only to repair it, or to drain a node. The old replica
+    /// is deleted even if it differs from the others.
     ///
     /// # Errors
     /// `NoSuchGroup`; `Membership` if `from` has no replica, or `to` cannot take one; `NotReady` if
@@ -148,13 +150,17 @@ impl Cluster {
             let entry = self.entry(group)?;
             let refuse = |why: String| Err(Error::Membership(why));
             match (entry.replica_on(source), entry.replica_on(target.0)) {
+                (Some(old), Some(new)) if entry.leaving() == old && entry.moves(new) => {
+                    self.release(&entry, old).await;
+                }
                 _ if entry.moving.is_some() => {}
                 (None, Some(_)) => return Ok(()),
                 (None, None) => return refuse(format!("node {from} has no replica of {group}")),
                 (Some(_), Some(_)) => return refuse(format!("node {to} has a replica of {group}")),
                 (Some(_), None) if has_begun || !self.takes_replicas(target) => {
                     return refuse(format!(
-                        "node {to} is draining or silent, or its disk has recently been full: choose another"
+                        "node {to} is draining or silent, its disk has recently been full, or the new replica \
+                         has failed there: see its log, or choose another"
                     ));
                 }
                 (Some(replica), None) => {

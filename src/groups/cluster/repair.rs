@@ -53,7 +53,7 @@ impl Cluster {
 
     /// Recovers a group whose quorum is lost for good, because its replicas have failed or were on
     /// nodes that are removed. The replica with the most advanced log becomes the only voter, and
-    /// the planner adds new ones. Returns its node; None if the group has a quorum and needs nothing.
+    /// the planner adds new ones. One that differs from the majority is chosen last. Returns its node; None if the group has a quorum and needs nothing.
     ///
     /// **Writes that only the lost replicas had are gone, even if they were acknowledged.** Every
     /// entry of the survivor's log takes effect, even if its caller got an error.
@@ -117,8 +117,10 @@ fn survivor(catalogue: &Catalogue, entry: &Entry, reports: &Reports) -> Result<O
         }
     }
     let survivors = rows.iter().filter(|(_, row)| !row.voters.is_empty());
+    // Its longer log does not make up for a wrong state (R49).
+    let differs = |id| rows.iter().any(|(_, row)| row.differing.contains(id));
     let best = match zoo::has(Bug::RecoveryDropsTail) {
-        false => survivors.max_by_key(|(_, row)| position(row)),
+        false => survivors.max_by_key(|(id, row)| (!differs(id), position(row))),
         true => survivors.min_by_key(|(_, row)| position(row)),
     };
     let reason = "no replica with a state runs. If they have failed, see `raftctl retry`. Otherwise \

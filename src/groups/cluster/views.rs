@@ -14,13 +14,10 @@ use crate::consensus::multi_raft::planner::{self, Condition, Obstacle, Reason, S
 use crate::error::Result;
 use crate::groups::names;
 use crate::groups::steering::unreported;
-use crate::groups::survey::{self, Question, Reports, Row};
+use crate::groups::survey::{self, PATIENCE, Question, Reports, Row};
 use crate::status::Level;
 use crate::storage::log::shared::GroupId;
 use crate::types::RaftId;
-
-/// A node that has not answered within this many election timeouts counts as silent.
-const PATIENCE: u32 = 3;
 
 impl Cluster {
     /// The nodes, by their ids.
@@ -50,7 +47,8 @@ impl Cluster {
     /// # Errors
     /// `NotReady` if no thread can be started.
     pub async fn plan(&self) -> Result<Plan> {
-        let (local, situation) = (self.shared.catalogue.clone(), self.shared.situation());
+        let (local, situation) =
+            (self.shared.catalogue.clone(), self.shared.survey_situation().await);
         Ok(on_thread("plan", move || Ok(plan(&local.read(), &situation))).await??)
     }
 
@@ -141,7 +139,7 @@ fn situation_in(reports: &Reports) -> Situation {
 /// What the node of this replica has reported about it.
 pub(super) fn row_of<'a>(reports: &'a Reports, entry: &Entry, replica: RaftId) -> Option<&'a Row> {
     let row = reports.get(&node_of(replica))?.rows.get(&entry.id);
-    row.filter(|row| [0, replica].contains(&row.replica))
+    row.filter(|row| row.is_of(replica))
 }
 
 fn status(
@@ -150,7 +148,9 @@ fn status(
     reports: &Reports,
     situation: &Situation,
 ) -> GroupStatus {
+    let rows = || entry.replicas.iter().filter_map(|id| Some((*id, row_of(reports, entry, *id)?)));
     let replica = |id: &RaftId| {
+        let differs = rows().any(|(_, row)| row.differing.contains(id));
         let row = row_of(reports, entry, *id).cloned().unwrap_or_default();
         let state = match () {
             () if !situation.hears(*id) => ReplicaState::Silent,
@@ -161,11 +161,12 @@ fn status(
             () => ReplicaState::Voter,
         };
         let Row { applied, last_index, .. } = row;
-        ReplicaStatus { node: catalogue.node_id_of(*id), state, applied, last_index }
+        ReplicaStatus { node: catalogue.node_id_of(*id), state, differs, applied, last_index }
     };
     let mut replicas: Vec<ReplicaStatus> = entry.replicas.iter().map(replica).collect();
     replicas.order_by_key(|replica| replica.node);
-    let rows = || entry.replicas.iter().filter_map(|id| Some((*id, row_of(reports, entry, *id)?)));
+    let compared = rows().map(|(_, row)| (row.compared_at, row.is_partial)).max();
+    let is_disputed = rows().any(|(_, row)| row.is_disputed);
     let leader = rows().filter(|(_, row)| row.led_term > 0).max_by_key(|(_, row)| row.led_term);
     let reported = rows().map(|(id, row)| {
         ((row.level(), row.has_failed), format!("node {}: {}", catalogue.node_id_of(id), row.cause))
@@ -183,22 +184,29 @@ fn status(
         id: entry.id,
         level,
         cause,
-        remedy: if level == Level::Healthy { "" } else { remedy(&replicas, level) }.to_owned(),
+        remedy: if level == Level::Healthy { "" } else { remedy(&replicas, level, is_disputed) }
+            .to_owned(),
         leader: leader.map(|(id, _)| catalogue.node_id_of(id)),
         preferred: catalogue.node_id_of(entry.leader),
         is_pinned: entry.is_pinned,
         rate: reports.values().filter_map(|r| r.busiest.get(&entry.id)).max().copied().unwrap_or(0),
+        compared_at: compared.map_or(0, |(index, _)| index),
+        is_partly_compared: compared.is_some_and(|(_, is_partial)| is_partial),
+        is_disputed,
         replicas,
     }
 }
 
-fn remedy(replicas: &[ReplicaStatus], level: Level) -> &'static str {
+fn remedy(replicas: &[ReplicaStatus], level: Level, is_disputed: bool) -> &'static str {
     let count = |state| replicas.iter().filter(|replica| replica.state == state).count();
     let has_quorum =
         2 * (count(ReplicaState::Voter) + count(ReplicaState::Leaving)) > replicas.len();
     if count(ReplicaState::Failed) > 0 {
         "fix the cause, then `raftctl retry --group KIND/NAME`. If only the data of one replica is \
-         damaged, `raftctl move` builds a new one on another node"
+         damaged, `raftctl resync NODE --group KIND/NAME` builds a new one"
+    } else if is_disputed || replicas.iter().any(|replica| replica.differs) {
+        "find the cause first, because the quorum can be wrong. `raftctl compare --group KIND/NAME` \
+         names the resync that repairs it"
     } else if count(ReplicaState::Silent) > 0 && level == Level::Unavailable && !has_quorum {
         "start the silent nodes. Only if they are lost for good: `raftctl remove ID --force` for \
          each, then `raftctl recover-groups`. If most nodes are lost, see `raftctl status`"
@@ -239,7 +247,9 @@ fn plan(catalogue: &Catalogue, situation: &Situation) -> Plan {
 
 fn describe(step: &planner::Step) -> &'static str {
     match step.reason {
-        Reason::Cancel => "cancel: the target is lost, full or draining",
+        Reason::Cancel => {
+            "cancel: the target has failed, or is lost, full or draining; or a replica differs"
+        }
         Reason::Repair => "repair: the node is lost",
         Reason::Drain => "drain",
         Reason::Count if step.to == 0 => "too many replicas",
@@ -253,11 +263,20 @@ fn describe(step: &planner::Step) -> &'static str {
 fn explain(obstacle: Obstacle) -> &'static str {
     match obstacle {
         Obstacle::NoQuorum => {
-            "too few of its voters are heard to change its members: see `raftctl groups --unhealthy`"
+            "too few of its voters run to change its members: see `raftctl groups --unhealthy`"
+        }
+        Obstacle::Differs => {
+            "its replicas differ, and the one that would leave may be right: see `raftctl compare \
+             --group`, and resync. `raftctl move` gives it up anyway"
+        }
+        Obstacle::Unsound => {
+            "a sound replica would leave, and one that has failed or is not ready would stay: see \
+             `raftctl status --group`"
         }
         Obstacle::NoNode => {
             "no node can take a replica. Each has one already, or is silent, draining, full, at \
-             Groups::max_replicas, or has many moves that take long: start another node"
+             Groups::max_replicas, has many moves that take long, or its last one has failed: start \
+             another node"
         }
         Obstacle::ManySilent => {
             "nothing is repaired while more than a third of the nodes are silent. If they are lost \

@@ -2,7 +2,8 @@
 //!
 //! Invariants:
 //! - Each poll names the position after the last one, so each change comes once.
-//! - A gap is reported only if no replica on a node that is heard has the changes.
+//! - A gap is reported only if no replica on a node that is heard has the changes, or if one
+//!   whose changes the stream has delivered turns out to differ (R49).
 //! - After a poll without changes, the next replica is asked. So one that hangs or is cut off delays
 //!   the stream by one poll, and no read has to wake the group to find that out.
 //! - Every replica is asked periodically, so that a new or restarted one keeps changes too.
@@ -14,7 +15,7 @@ use crate::base::sort::Sort;
 use crate::call::reply::clock::{self, Time};
 use crate::consensus::multi_raft::node_of;
 use crate::error::{Error, Result};
-use crate::runtime::driver::multi_raft_io::calls::{Call, decode_changes};
+use crate::runtime::driver::multi_raft_io::calls::{Call, Polled, decode_changes};
 use crate::runtime::host::Phase;
 use crate::store::cursor::Cursor;
 use crate::store::feed::batch::{Batch, Source};
@@ -29,6 +30,8 @@ pub(crate) struct Poller {
     target: Target,
     /// The first node to ask, or else the next higher one.
     node: RaftId,
+    /// The nodes whose changes the stream has delivered.
+    sources: Vec<RaftId>,
     /// When all replicas were last asked to keep their changes.
     reminded: Time,
 }
@@ -36,7 +39,8 @@ pub(crate) struct Poller {
 impl Poller {
     pub(in crate::groups) fn new(target: Target, after: Cursor) -> Self {
         target.shared.hub.hosted(target.id).inspect(|hosted| hosted.group.feed.enable());
-        let mut poller = Self { node: target.shared.node(), target, reminded: Time::now() };
+        let (node, sources) = (target.shared.node(), Vec::new());
+        let mut poller = Self { node, target, sources, reminded: Time::now() };
         poller.remind(after);
         poller
     }
@@ -68,7 +72,7 @@ impl Poller {
 
     /// # Errors
     /// Why that node has not served the poll.
-    async fn ask(&self, node: RaftId, after: Cursor) -> Result<Result<Batch, Missed>, String> {
+    async fn ask(&self, node: RaftId, after: Cursor) -> Result<Polled, String> {
         let Target { shared, id, .. } = &self.target;
         let call = shared.hub.call(node, *id, Call::Changes(after));
         match clock::timeout(shared.config.election_timeout() * PATIENCE, call).await {
@@ -89,15 +93,21 @@ impl Source for Poller {
             let (mut missed, mut failure) = (None, None);
             for node in self.nodes()? {
                 match self.ask(node, after).await {
-                    Ok(Ok(batch)) => {
+                    Ok(Polled::Changes(batch)) => {
                         let is_idle = batch.changes.is_empty();
                         self.node = node + RaftId::from(is_idle);
+                        self.sources
+                            .extend((!is_idle && !self.sources.contains(&node)).then_some(node));
                         if !is_idle && self.reminded.elapsed() >= config.election_timeout() {
                             self.remind(after);
                         }
                         return Ok(batch);
                     }
-                    Ok(Err(gap)) => missed = Some(gap),
+                    Ok(Polled::Missed(gap)) => missed = Some(gap),
+                    Ok(Polled::Retracted) if self.sources.contains(&node) => {
+                        return Err(Missed { through: after.index() }.into());
+                    }
+                    Ok(Polled::Retracted) => failure = Some("its replica has differed".to_owned()),
                     Err(reason) => failure = Some(reason),
                 }
             }

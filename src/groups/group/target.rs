@@ -35,9 +35,10 @@ impl Target {
         hosted.group.view().membership.is_some().then_some(hosted)
     }
 
-    /// That replica, unless a move may remove it before a call has its answer.
+    /// That replica, unless it differs, or a move may remove it before a call has its answer.
     pub(super) fn serving(&self) -> Option<Arc<Hosted>> {
-        self.hosted().filter(|hosted| !hosted.is_moving.load(Ordering::Relaxed))
+        let stays = |hosted: &Arc<Hosted>| !hosted.is_moving.load(Ordering::Relaxed);
+        self.hosted().filter(|hosted| stays(hosted) && hosted.group.check_sound().is_ok())
     }
 
     pub(super) fn mailbox(&self, hosted: Option<Arc<Hosted>>) -> Option<Mailbox> {

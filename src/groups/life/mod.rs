@@ -74,8 +74,9 @@ impl Wanted {
         let Move { from, to, is_cancelled, .. } =
             entry.moving.as_deref().cloned().unwrap_or_default();
         let (members, next_raft_id) = (catalogue.members(&entry.replicas), entry.next_raft_id());
+        let (leader, is_from_lost) = (entry.leader, from != 0 && !catalogue.is_member(from));
         let placement =
-            Placement { members, next_raft_id, leader: entry.leader, from, to, is_cancelled };
+            Placement { members, next_raft_id, leader, from, to, is_cancelled, is_from_lost };
         let recovery = entry.recovery.filter(|recovery| recovery.survivor == own);
         Self::Run {
             placement: Some(placement.into()),
@@ -258,7 +259,7 @@ impl Life {
                     restart of this node; the other groups go on"; "group" => self.name(), "error" => cause);
             }
         }
-        Some(shared.give_up(group))
+        Some(shared.give_up(self.id))
     }
 
     /// Drops the Store of a replica that no longer runs, and the replica once the catalogue wants it.
@@ -331,9 +332,12 @@ impl Life {
         let _turn = self.place.starts.acquire().await;
         blocking(move || {
             let failed = |path| StorageError::io("remove", path);
-            match std::fs::remove_dir_all(&replica.dir) {
-                Err(error) if error.kind() == ErrorKind::NotFound => {}
-                removed => removed.map_err(failed(&replica.dir))?,
+            // The Store writes real files, into a directory that `vfs` has created.
+            for removed in [std::fs::remove_dir_all(&replica.dir), vfs.remove_dir(&replica.dir)] {
+                match removed {
+                    Err(error) if error.kind() == ErrorKind::NotFound => {}
+                    removed => removed.map_err(failed(&replica.dir))?,
+                }
             }
             let removed = Files::open(vfs, &dir, id).and_then(|files| files.destroy());
             Ok(removed.map_err(StorageError::io("remove", &Files::path_of(&dir, id)))?)

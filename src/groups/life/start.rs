@@ -71,6 +71,7 @@ async fn start_now(life: &Life, recovery: RaftId) -> Result<Running> {
     let scope = Scope::new(config, logger::for_group(&host.logger, life.name()));
     let mut group = ReplicaHandle::of(id.group, scope, host, admission, opener.check());
     group.feed = shared.root.group.feed.for_group();
+    group.catalogue = shared.hub.operations.get().cloned();
     let (group, store) = group.with_store(store, check_snapshot);
     *lock(&group.checks) = life.settings()?.checks;
     group.metrics.get_or_init(|| tally.metrics.clone());

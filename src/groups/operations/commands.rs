@@ -162,14 +162,17 @@ async fn newer(cluster: &Cluster) -> Result<Vec<Newer>> {
     Ok(names.into_iter().map(newer).collect())
 }
 
-/// The node whose replica of this group has the most advanced log, as an election would judge it.
+/// The node whose replica of this group has the most advanced log, as an election would judge it. One
+/// that differs comes last.
 async fn longest_log(cluster: &Cluster, group: GroupId) -> Result<NodeId> {
     let question = Question { groups: vec![group], reads_log: true, ..Question::default() };
     let reports = cluster.ask(question).await;
     let rows = reports.iter().filter_map(|(node, report)| Some((*node, report.rows.get(&group)?)));
+    let differs = |id| rows.clone().any(|(_, row)| row.differing.contains(&id));
     let best = rows
+        .clone()
         .filter(|(_, row)| !row.voters.is_empty())
-        .max_by_key(|(_, r)| (r.last_term, r.last_index));
+        .max_by_key(|(_, r)| (!differs(r.replica), r.last_term, r.last_index));
     let (node, _) =
         best.ok_or_else(|| not_ready("none of its replicas runs on a node that answers"))?;
     Ok(cluster.shared.catalogue.read().node_id_of(node))

@@ -15,10 +15,12 @@ use super::{names, survey};
 use crate::admin::remote::unknown;
 use crate::admin::wire::OnGroups;
 use crate::consensus::multi_raft::catalogue::records::{Duty, NodeRecord};
+use crate::consensus::multi_raft::node_of;
 use crate::consensus::node::event::Change;
 use crate::error::Result;
-use crate::runtime::driver::replica_handle::further::Operations;
-use crate::types::{Member, Membership, NodeId};
+use crate::runtime::driver::replica_handle::further::{Objection, Operations};
+use crate::storage::log::shared::GroupId;
+use crate::types::{Index, Member, Membership, NodeId};
 
 #[async_trait]
 impl Operations for GroupsState {
@@ -42,11 +44,20 @@ impl Operations for GroupsState {
         commands::execute(&Cluster::new(self).with_timeout(limit), *command).await
     }
 
+    async fn rebuild(
+        self: Arc<Self>,
+        group: GroupId,
+        node: NodeId,
+        timeout: Duration,
+    ) -> Result<Option<(Index, NodeId)>> {
+        Cluster::new(self).with_timeout(timeout).rebuild(group, node).await
+    }
+
     async fn answer(&self, question: Bytes) -> Result<Bytes> {
         survey::answer(self, question).await
     }
 
-    fn objection(&self, change: &Change, members: &Membership) -> Option<String> {
+    fn objection(&self, change: &Change, members: &Membership) -> Option<Objection> {
         let removes = |member: &&Member| {
             let id = member.node_id;
             if let Change::SetMembers { voters, learners } = change {
@@ -58,7 +69,8 @@ impl Operations for GroupsState {
         if let Change::Join { node_id, .. } = change {
             return self.objection_to_wipe(members.by_node(*node_id)?);
         }
-        members.members.iter().filter(removes).find_map(|member| self.objection_to_removal(member))
+        let mut removed = members.members.iter().filter(removes);
+        removed.find_map(|member| self.objection_to_removal(member)).map(Objection::Refused)
     }
 }
 
@@ -68,17 +80,22 @@ fn is_abandoned(node: &NodeRecord) -> bool {
 
 impl GroupsState {
     /// Why no empty directory may replace that of this member, if none may.
-    fn objection_to_wipe(&self, old: &Member) -> Option<String> {
+    fn objection_to_wipe(&self, old: &Member) -> Option<Objection> {
+        let Some(surveyed) = self.surveyed.get(self.config.election_timeout()) else {
+            return Some(Objection::Undecided);
+        };
         let (catalogue, node) = (self.catalogue.read(), old.node_id);
-        let stranded = catalogue.stranded_by(old.raft_id, |node| self.hub.hears(node));
+        let is_sound = |group, id| self.hub.hears(node_of(id)) && surveyed.is_sound(group, id);
+        let stranded = catalogue.stranded_by(old.raft_id, is_sound);
         let example = stranded.first().map(|entry| names::full(&entry.kind, &entry.name))?;
-        Some(format!(
+        Some(Objection::Refused(format!(
             "without the old data directory of node {node}, {} groups such as {example} would have \
-             no quorum for good: start the node with that directory. If it is lost, start the other \
-             nodes and wait until they are healthy. If those are lost, too, `raftctl remove {node} \
+             no quorum of sound replicas for good: start the node with that directory. If it is \
+             lost, start the other nodes, and repair their replicas until `raftctl groups \
+             --unhealthy` names only this node. If those are lost, too, `raftctl remove {node} \
              --force`, and then `raftctl recover-groups`",
             stranded.len()
-        ))
+        )))
     }
 
     /// Only a draining node is sure to get no further replica.

@@ -9,25 +9,42 @@ use bytes::Bytes;
 use prost::Message as _;
 
 use super::names;
+use super::recent::Surveyed;
 use super::shared::GroupsState;
 use crate::base::internal::groups::About;
 pub(super) use crate::base::internal::groups::{Question, Report, Row};
 use crate::base::lock::lock;
 use crate::base::tasks::join_all;
+use crate::base::zoo::{self, Bug};
 use crate::call::reply::clock;
-use crate::consensus::node::event::Freshness;
+use crate::consensus::multi_raft::catalogue::Catalogue;
+use crate::consensus::multi_raft::catalogue::records::Entry;
+use crate::consensus::node::event::{Event, Freshness, ResyncStep};
 use crate::error::{Error, Result};
 use crate::runtime::driver::multi_raft_io::calls::Call;
-use crate::status::Level;
+use crate::runtime::driver::multi_raft_io::census::ALL;
+use crate::status::{Level, StoreState};
 use crate::storage::log::shared::{GroupId, ReplicaId};
 use crate::transport::wire::Frame;
 use crate::types::RaftId;
 
 const LEVELS: [Level; 4] = [Level::Healthy, Level::Degraded, Level::AtRisk, Level::Unavailable];
 
+/// A node that has not answered within this many election timeouts counts as silent.
+pub(super) const PATIENCE: u32 = 3;
+
 impl Row {
     pub(super) fn level(&self) -> Level {
         LEVELS.get(self.level as usize).copied().unwrap_or(Level::Unavailable)
+    }
+
+    /// Whether it is not about an earlier replica of the same node, which is being dropped.
+    pub(super) fn is_of(&self, replica: RaftId) -> bool {
+        [0, replica].contains(&self.replica) && [0, replica].contains(&self.failed)
+    }
+
+    fn has_flaw(&self) -> bool {
+        self.has_failed || self.is_unready || self.is_disputed || !self.differing.is_empty()
     }
 }
 
@@ -46,6 +63,31 @@ pub(super) async fn ask(shared: &GroupsState, question: &Question, limit: Durati
     join_all(nodes.into_iter().map(ask).collect::<Vec<_>>()).await.into_iter().flatten().collect()
 }
 
+/// Asks all nodes which replicas are not sound.
+pub(super) async fn ask_flaws(shared: &GroupsState) -> Surveyed {
+    let question = Question { lists_flaws: true, ..Question::default() };
+    let reports = ask(shared, &question, shared.config.election_timeout() * PATIENCE).await;
+    flaws_in(&shared.catalogue.read(), &reports)
+}
+
+/// The flaws that the rows of these reports show.
+pub(super) fn flaws_in(catalogue: &Catalogue, reports: &Reports) -> Surveyed {
+    let Surveyed { mut nodes, mut flaws } = Surveyed::default();
+    for (node, report) in reports {
+        nodes.extend((!report.rows.contains_key(&ALL)).then_some(*node));
+        for (group, row) in report.rows.iter().filter(|_| !zoo::has(Bug::FlawsUnasked)) {
+            let Some(entry) = catalogue.group(*group) else { continue };
+            let Some(own) = entry.replica_on(*node).filter(|id| row.is_of(*id)) else { continue };
+            flaws.failed.extend(row.has_failed.then_some((*group, own)));
+            flaws.unready.extend(row.is_unready.then_some((*group, own)));
+            let differing = row.differing.iter().filter(|id| entry.replicas.contains(id));
+            flaws.differing.extend(differing.map(|id| (*group, *id)));
+            flaws.disputed.extend(row.is_disputed.then_some(*group));
+        }
+    }
+    Surveyed { nodes, flaws }
+}
+
 pub(super) async fn answer(shared: &GroupsState, question: Bytes) -> Result<Bytes> {
     let question = Question::decode(question).map_err(|e| Error::Invalid(e.to_string()))?;
     let (hub, grace) = (&shared.hub, shared.config.election_timeout());
@@ -62,6 +104,9 @@ pub(super) async fn answer(shared: &GroupsState, question: Bytes) -> Result<Byte
         let catalogue = shared.catalogue.read();
         let own = catalogue.of_kind(kind).filter(|entry| shared.own_replica(entry).is_some());
         report.unhealthy.extend(own.map(|entry| entry.id));
+    }
+    if question.lists_flaws {
+        report.rows = flawed_rows(shared, &failed, &report.unhealthy);
     }
     if let Some(last) = question.last_group {
         let listing = hub.read(|log| Ok(log.listing())).await?.replicas.into_iter();
@@ -85,20 +130,49 @@ pub(super) async fn answer(shared: &GroupsState, question: Bytes) -> Result<Byte
         if question.retries {
             shared.retry(group, &question.skip);
         }
+        if let Some(hosted) = hub.hosted(group).filter(|_| question.releases != 0) {
+            let release = ResyncStep::Release { replica: question.releases };
+            hosted.group.inbox.complete(Event::Resync(release));
+        }
         report.rows.insert(group, row);
     }
     Ok(report.encode_to_vec().into())
 }
 
+/// The rows that show a flaw, without their other fields. A row for [`ALL`] means that the node does
+/// not know its replicas yet.
+fn flawed_rows(
+    shared: &GroupsState,
+    failed_kinds: &BTreeMap<&str, String>,
+    unhealthy: &[GroupId],
+) -> BTreeMap<GroupId, Row> {
+    let has_failed_kind = |group| {
+        let kind = |e: &Entry| failed_kinds.contains_key(&*e.kind);
+        shared.catalogue.read().group(group).is_some_and(kind)
+    };
+    let flawed = |group: GroupId| {
+        let Row { replica, failed, is_unready, differing, is_disputed, .. } =
+            row(shared, group, Duration::ZERO)?;
+        let has_failed = failed != 0 || has_failed_kind(group);
+        let row = Row { replica, failed, has_failed, differing, is_disputed, ..Row::default() };
+        Some((group, Row { is_unready, ..row })).filter(|(_, row)| row.has_flaw())
+    };
+    let mut groups = [&shared.hub.census.troubled(), unhealthy].concat();
+    groups.retain(|group| *group != ALL || failed_kinds.is_empty());
+    groups.into_iter().filter_map(flawed).collect()
+}
+
 fn row(shared: &GroupsState, group: GroupId, grace: Duration) -> Option<Row> {
     let (problem, hosted) = (shared.hub.census.problem(group, grace), shared.hub.hosted(group));
-    let has_failed = shared.has_failed(group);
+    let failed = shared.failed(group);
+    let (has_failed, failed) = (failed.is_some(), failed.unwrap_or(0));
     if problem.is_none() && hosted.is_none() && !has_failed {
         return None;
     }
     let (level, cause) = problem.unwrap_or((Level::Healthy, String::new()));
-    let row = Row { has_failed, level: level as u32, cause, ..Row::default() };
-    let Some(hosted) = hosted else { return Some(row) };
+    let row = Row { has_failed, failed, level: level as u32, cause, ..Row::default() };
+    let Some(hosted) = hosted else { return Some(Row { is_unready: !has_failed, ..row }) };
+    let known = lock(&hosted.group.replicas).clone();
     let conf = hosted.group.view().membership.as_ref().map(|m| m.conf_state.clone());
     let (conf, status) = (conf.unwrap_or_default(), hosted.group.status.borrow());
     Some(Row {
@@ -106,6 +180,13 @@ fn row(shared: &GroupsState, group: GroupId, grace: Duration) -> Option<Row> {
         led_term: if status.is_leader() { status.term } else { 0 },
         applied: status.applied,
         last_index: status.last_index,
+        is_unready: conf.voters.is_empty()
+            || matches!(status.store, StoreState::Restoring | StoreState::Hanging),
+        is_damaged: !status.snapshot_failure.is_empty() && !status.disk_short,
+        is_disputed: known.difference.is_some_and(|difference| difference.majority.is_empty()),
+        differing: known.minority,
+        compared_at: known.compared_at,
+        is_partial: known.is_partial,
         voters: conf.voters,
         outgoing: conf.voters_outgoing,
         ..row

@@ -11,6 +11,7 @@ fn a_question_has_the_released_bytes() {
         retries: false,
         skip: vec![4],
         last_group: Some(0),
+        ..Question::default()
     };
     let released = "0f0a0680808080802010012201042800021801";
     assert_messages(&[question, Question { retries: true, ..Question::default() }], released);
@@ -29,6 +30,7 @@ fn a_report_has_the_released_bytes() {
         cause: "c".into(),
         voters: vec![9],
         outgoing: vec![10],
+        ..Row::default()
     };
     assert_eq!(row.level(), Level::AtRisk);
     assert_eq!(LEVELS.map(|level| level as u32), [0, 1, 2, 3]);

@@ -106,7 +106,10 @@ impl Parts {
                 view.membership = Some(*membership);
             }),
             Effect::Publish(condition) => group.publish(*condition),
-            Effect::PublishReplicas(replicas) => *lock(&group.replicas) = *replicas,
+            Effect::PublishReplicas(replicas) => {
+                group.feed.hold(replicas.is_isolated);
+                *lock(&group.replicas) = *replicas;
+            }
             Effect::Compared(reply, comparison) => reply.send(Ok(*comparison)),
             Effect::Fatal(error) => return Err(error),
             Effect::Send(_)

@@ -14,6 +14,7 @@ use slog::{info, warn};
 
 use super::replica_handle::ReplicaHandle;
 use crate::base::lock::lock;
+use crate::call::reply::clock;
 use crate::consensus::node::disk_space::{GROWTH, Resources};
 use crate::consensus::node::event::Event;
 use crate::error::StorageError;
@@ -112,7 +113,7 @@ impl StoreDisk {
                 return Err(StorageError::Io { op: "write to", path, source });
             }
             watched.is_waiting.store(true, Ordering::Relaxed);
-            tokio::time::sleep(RETRY).await;
+            clock::sleep(RETRY).await;
         }
         watched.is_waiting.store(false, Ordering::Relaxed);
         watched.awaited.store(0, Ordering::Relaxed);

@@ -138,7 +138,8 @@ impl<M: StateMachine, C: Codec> Handle<M, C> {
     /// # Errors
     /// `ShuttingDown` if [`StateMachine::apply`] has panicked: the state may be inconsistent, and
     /// the node is stopping.
-    /// `Reentrant` if [`StateMachine::apply`] of the same node calls it.
+    /// `Reentrant` if [`StateMachine::apply`] of the same node calls it. `NotReady` if the replica
+    /// is [isolated](crate::Checks::isolate_minority).
     #[doc(alias = "stale_read")]
     pub fn peek<R>(&self, inspect: impl FnOnce(&M) -> R) -> Result<R> {
         // Detect a call from inside `apply`: only the Store takes the write lock, so if the Store
@@ -146,6 +147,7 @@ impl<M: StateMachine, C: Codec> Handle<M, C> {
         if matches!(self.shared.state.try_read(), Err(TryLockError::WouldBlock)) {
             self.mailbox.check_caller()?;
         }
+        self.mailbox.group.check_not_isolated()?;
         Ok(inspect(&self.shared.state.read().map_err(|_| Error::ShuttingDown)?.machine))
     }
 }

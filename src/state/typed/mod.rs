@@ -44,7 +44,7 @@ use crate::config::Config;
 use crate::error::{Error, Result};
 use crate::mailbox::Mailbox;
 use crate::raft::Raft;
-use crate::store::digest::{DigestView, Internals, ReplyDigests};
+use crate::store::digest::{DigestView, Internals, ReplyDigests, StateHasher};
 use crate::store::stream::{BoxError, Capture, Snapshot};
 use crate::store::wake::Journal;
 use crate::store::{self, Context, Store};
@@ -175,6 +175,32 @@ pub trait StateMachine: Serialize + DeserializeOwned + Send + Sync + 'static {
     /// the state.
     fn view(&self) -> Option<Self> {
         None
+    }
+
+    /// Feeds the state, or its [view](StateMachine::view), to a comparison of replicas. Default:
+    /// [`StateHasher::serialize`], which cannot judge the order within some types, and then makes
+    /// the comparison partial. Equal states must feed equal bytes, also after a restore. Raise
+    /// [`Config::program_version`] when you add or change this method.
+    ///
+    /// ```
+    /// # use raftline::{BoxError, Context, StateHasher, StateMachine};
+    /// #[derive(serde::Serialize, serde::Deserialize)]
+    /// struct Queue(std::sync::Mutex<Vec<String>>);
+    ///
+    /// impl StateMachine for Queue {
+    /// #   type Command = ();
+    /// #   type Reply = ();
+    /// #   fn apply(&mut self, (): (), _: &Context) {}
+    ///     fn feed_digest(&self, hasher: &mut StateHasher<'_>) -> Result<(), BoxError> {
+    ///         hasher.serialize(&*self.0.lock().map_err(|_| "poisoned")?)
+    ///     }
+    /// }
+    /// ```
+    ///
+    /// # Errors
+    /// Return every error of the hasher. This replica is then left out of the comparison.
+    fn feed_digest(&self, hasher: &mut StateHasher<'_>) -> Result<(), BoxError> {
+        hasher.serialize(self)
     }
 }
 

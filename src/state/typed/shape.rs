@@ -18,8 +18,8 @@ use serde::ser::{self, Error as _, Serialize, Serializer};
 
 use super::depth::{MAX_STORED_DEPTH, SHALLOW, too_deep};
 use super::scalar::{KINDS, float, named, number, unordered_bytes, wide_number};
-use super::stored::{StateWalk, is_list, is_reference};
-use crate::types::digest::{mix, mix_bytes};
+use super::stored::{Origin, StateWalk, is_list, is_reference, is_unordered};
+use crate::types::digest::{StateDigest, mix, mix_bytes};
 
 /// How many nested serializer calls are allowed for each level of the depth limit. Options and
 /// newtypes nest a call without adding a level.
@@ -70,6 +70,8 @@ pub(super) fn reply_digest<T: Serialize>(reply: &T) -> u64 {
 }
 
 /// Returns the digest of a state. Unlike in a reply, the order of the lists that it stores counts.
+/// The digest is partial if it ignores the order of a value that may be stored.
+///
 /// `pace` gets the approximate size of each piece, and may block.
 ///
 /// # Errors
@@ -77,10 +79,11 @@ pub(super) fn reply_digest<T: Serialize>(reply: &T) -> u64 {
 pub(super) fn state_digest<T: Serialize + ?Sized>(
     state: &T,
     pace: &dyn Fn(usize) -> io::Result<()>,
-) -> Result<u64, String> {
+) -> Result<StateDigest, String> {
     let walk = StateWalk::new(pace);
     let found = Found { limit: MAX_STORED_DEPTH, state: Some(&walk), ..Found::default() };
-    walk.mark_stack(|| found.walk().part(state, true)).map_err(|e| e.to_string())
+    let value = walk.mark_stack(|| found.walk().part(state, Origin::Stored));
+    Ok(StateDigest { value: value.map_err(|e| e.to_string())?, is_partial: walk.is_partial.get() })
 }
 
 #[derive(Default)]
@@ -96,7 +99,7 @@ struct Found<'a> {
 
 impl Found<'_> {
     fn walk(&self) -> Walk<'_> {
-        Walk { found: self, depth: 0, calls: 0, in_some: false, is_stored: false }
+        Walk { found: self, depth: 0, calls: 0, in_some: false, origin: Origin::Unknown }
     }
 }
 
@@ -107,8 +110,7 @@ struct Walk<'a> {
     calls: usize,
     /// Whether the value is directly inside a `Some`.
     in_some: bool,
-    /// Whether the value is known to be a part of a state, and not a temporary.
-    is_stored: bool,
+    origin: Origin,
 }
 
 impl<'a> Walk<'a> {
@@ -119,11 +121,12 @@ impl<'a> Walk<'a> {
             return Err(Error::custom(too_deep(self.found.limit)));
         }
         self.found.depth.set(self.found.depth.get().max(depth));
-        Ok(Parts { walk: Self { depth, in_some: false, ..self }, digest, key: 0 })
+        let walk = Self { depth, in_some: false, ..self };
+        Ok(Parts { walk, digest, key: 0, entries: Entries::Unknown, first_in_doubt: None })
     }
 
-    fn part<T: Serialize + ?Sized>(self, part: &T, is_stored: bool) -> Result<u64, Error> {
-        let walk = Self { calls: self.calls + 1, is_stored, ..self };
+    fn part<T: Serialize + ?Sized>(self, part: &T, origin: Origin) -> Result<u64, Error> {
+        let walk = Self { calls: self.calls + 1, origin, ..self };
         if let Some(state) = self.found.state {
             state.enter(type_name::<T>()).map_err(Error::custom)?;
         }
@@ -148,17 +151,27 @@ impl<'a> Walk<'a> {
 
     /// Walks a field of a struct, a tuple or a variant.
     fn field<T: Serialize + ?Sized>(self, field: &T) -> Result<u64, Error> {
-        self.part(field, self.stored().is_some_and(|state| state.stores(field)))
+        self.part(field, Origin::stored_if(self.stored().is_some_and(|state| state.stores(field))))
     }
 
     /// The walk of the state, if this value is stored in it.
     fn stored(self) -> Option<&'a StateWalk<'a>> {
-        self.found.state.filter(|_| self.is_stored)
+        self.found.state.filter(|_| self.origin == Origin::Stored)
     }
 
     /// Whether this value is a stored collection, and `I` a reference to it.
     fn is_collection<I>(self) -> bool {
         self.stored().is_some_and(|state| state.is_current(type_name::<I>()))
+    }
+
+    /// Whether this value is stored, and of a type of serde_json.
+    fn is_json(self) -> bool {
+        self.stored().is_some_and(StateWalk::is_at_json)
+    }
+
+    /// Whether this is the walk of a state, and `I` a collection whose order may have a meaning.
+    fn may_be_ordered<I>(self) -> bool {
+        self.found.state.is_some() && !is_unordered(type_name::<I>())
     }
 
     fn text(self, kind: u64, bytes: &[u8]) -> Result<u64, Error> {
@@ -167,10 +180,13 @@ impl<'a> Walk<'a> {
         }
         let Some(state) = self.found.state else { return Ok(mix_bytes(kind, bytes)) };
         state.account(bytes.len()).map_err(Error::custom)?;
-        if self.is_stored && state.is_at_text() {
+        if state.is_ordered_text(self.origin, bytes) {
             return Ok(mix_bytes(kind, bytes));
         }
         // The text may list the items of a `HashSet`, so only its bytes count, not their order.
+        if bytes.iter().any(|byte| Some(byte) != bytes.first()) {
+            state.is_partial.set(true);
+        }
         Ok(unordered_bytes(kind, bytes))
     }
 
@@ -188,6 +204,19 @@ struct Parts<'a> {
     digest: u64,
     /// In a map, the digest of the last key.
     key: u64,
+    entries: Entries,
+    /// The hash of the first item whose position is ignored although it may matter.
+    first_in_doubt: Option<u64>,
+}
+
+/// What is known about the entries of a map that is written entry by entry.
+#[derive(Clone, Copy)]
+enum Entries {
+    Unknown,
+    /// They belong to a stored JSON object.
+    Json,
+    /// Those with a `str` as their key are the fields of a stored struct.
+    Fields,
 }
 
 // A type without a destructor owns no heap memory, so the walk cannot keep any per element.
@@ -197,6 +226,16 @@ impl Parts<'_> {
     /// Adds an item whose position does not count. `key` is 0 in a sequence.
     fn add(&mut self, key: u64, item: u64) {
         self.digest = self.digest.wrapping_add(mix(key, item));
+    }
+
+    /// Adds an item whose position may matter, but cannot be judged.
+    fn add_in_doubt(&mut self, key: u64, item: u64) {
+        self.add(key, item);
+        let Some(state) = self.walk.found.state else { return };
+        let hash = mix(key, item);
+        if *self.first_in_doubt.get_or_insert(hash) != hash {
+            state.is_partial.set(true);
+        }
     }
 }
 
@@ -334,8 +373,13 @@ impl<'a> Serializer for Walk<'a> {
         self.begin(2, named(27, &[name, variant]))
     }
 
-    fn serialize_map(self, _: Option<usize>) -> Result<Parts<'a>, Error> {
-        self.begin(1, 28)
+    fn serialize_map(self, length: Option<usize>) -> Result<Parts<'a>, Error> {
+        let entries = match self.stored() {
+            Some(state) if state.is_at_json() => Entries::Json,
+            Some(_) if length.is_none() => Entries::Fields,
+            _ => Entries::Unknown,
+        };
+        Ok(Parts { entries, ..self.begin(1, 28)? })
     }
 
     fn serialize_struct(self, name: Name, _: usize) -> Result<Parts<'a>, Error> {
@@ -353,13 +397,15 @@ impl<'a> Serializer for Walk<'a> {
     }
 
     fn collect_seq<I: IntoIterator<Item: Serialize>>(self, items: I) -> Result<u64, Error> {
-        let is_stored = self.is_collection::<I>();
+        let is_stored = self.is_collection::<I>() || self.is_json();
         let is_ordered = is_stored && is_list(type_name::<I>());
-        let stores_items = is_stored && is_reference::<I::Item>();
+        let is_in_doubt = !is_ordered && self.may_be_ordered::<I>();
+        let origin = Origin::stored_if(is_stored && is_reference::<I::Item>());
         let mut parts = self.serialize_seq(None)?;
         for item in items {
-            match parts.walk.part(&item, stores_items)? {
+            match parts.walk.part(&item, origin)? {
                 item if is_ordered => parts.digest = mix(parts.digest, item),
+                item if is_in_doubt => parts.add_in_doubt(0, item),
                 item => parts.add(0, item),
             }
         }
@@ -371,10 +417,13 @@ impl<'a> Serializer for Walk<'a> {
         entries: I,
     ) -> Result<u64, Error> {
         let is_stored = self.is_collection::<I>() && is_reference::<K>() && is_reference::<V>();
+        let (origin, is_in_doubt) = (Origin::stored_if(is_stored), self.may_be_ordered::<I>());
         let mut parts = self.serialize_map(None)?;
         for (key, value) in entries {
-            let key = parts.walk.part(&key, is_stored)?;
-            parts.add(key, parts.walk.part(&value, is_stored)?);
+            match (parts.walk.part(&key, origin)?, parts.walk.part(&value, origin)?) {
+                (key, value) if is_in_doubt => parts.add_in_doubt(key, value),
+                (key, value) => parts.add(key, value),
+            }
         }
         Ok(parts.digest)
     }
@@ -398,7 +447,7 @@ impl ser::SerializeSeq for Parts<'_> {
     type Error = Error;
 
     fn serialize_element<T: Serialize + ?Sized>(&mut self, part: &T) -> Result<(), Error> {
-        self.add(0, self.walk.part(part, false)?);
+        self.add_in_doubt(0, self.walk.part(part, Origin::Unknown)?);
         Ok(())
     }
 
@@ -412,55 +461,36 @@ impl ser::SerializeMap for Parts<'_> {
     type Error = Error;
 
     fn serialize_key<T: Serialize + ?Sized>(&mut self, key: &T) -> Result<(), Error> {
-        self.key = self.walk.part(key, false)?;
+        self.key = self.walk.part(key, Origin::Unknown)?;
         Ok(())
     }
 
     fn serialize_value<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {
-        self.add(self.key, self.walk.part(value, false)?);
+        self.add_in_doubt(self.key, self.walk.part(value, Origin::Unknown)?);
+        Ok(())
+    }
+
+    fn serialize_entry<K, V>(&mut self, key: &K, value: &V) -> Result<(), Error>
+    where
+        K: Serialize + ?Sized,
+        V: Serialize + ?Sized,
+    {
+        let (key, value) = match self.entries {
+            Entries::Json => {
+                (self.walk.part(key, Origin::Stored)?, self.walk.part(value, Origin::Stored)?)
+            }
+            Entries::Fields if type_name::<K>() == type_name::<str>() => {
+                (self.walk.part(key, Origin::FieldName)?, self.walk.field(value)?)
+            }
+            Entries::Fields | Entries::Unknown => {
+                return self.serialize_key(key).and_then(|()| self.serialize_value(value));
+            }
+        };
+        self.add(key, value);
         Ok(())
     }
 
     fn end(self) -> Result<u64, Error> {
         Ok(self.digest)
-    }
-}
-
-#[cfg(test)]
-#[expect(clippy::unwrap_used, reason = "tests")]
-mod tests {
-    use std::collections::BTreeMap;
-    use std::fmt::Debug;
-
-    use serde::de::DeserializeOwned;
-    use serde::{Deserialize, Serialize};
-
-    #[derive(Debug, PartialEq, Serialize, Deserialize)]
-    struct Unit;
-
-    #[derive(Debug, PartialEq, Serialize, Deserialize)]
-    struct Wrapped(Option<u8>);
-
-    #[derive(Debug, PartialEq, Serialize, Deserialize)]
-    enum Patch {
-        Set { name: Option<Option<u8>> },
-    }
-
-    fn judge<T: Serialize + DeserializeOwned + PartialEq + Debug>(value: T) {
-        let back: T = rmp_serde::from_slice(&rmp_serde::to_vec_named(&value).unwrap()).unwrap();
-        assert_eq!(super::Shape::of(&value, 9).is_ok(), back == value, "{value:?}");
-    }
-
-    #[test]
-    fn exactly_the_values_that_would_change_are_refused() {
-        judge(Some(()));
-        judge(Some(Unit));
-        judge(Some(Ok::<(), ()>(())));
-        for name in [None, Some(None), Some(Some(1))] {
-            judge(name);
-            judge(name.map(Wrapped));
-            judge(Some(vec![(1_u128, name)]));
-            judge(BTreeMap::from([(1, Patch::Set { name })]));
-        }
     }
 }

@@ -4,20 +4,24 @@
 //! from a `HashMap` differs between equal replicas. serde passes both in the same way, so the walk
 //! looks at type names and addresses. The state itself is stored, and so are:
 //! - a field of a stored value, unless it lies in the stack frames of the walk, as a temporary does;
-//! - the items of a stored collection that iterates over itself and yields references.
+//! - the items of a stored collection that iterates over itself and yields references;
+//! - everything in a stored value of serde_json, which builds nothing while it serializes.
+//!
+//! serde writes a struct with a flattened field as a map of unknown length whose keys are `str`s.
+//! Such an entry is judged as a field.
 //!
 //! A cached list, or one behind a temporary `Box`, that a hand-written `Serialize` passes as a field
 //! cannot be told from a stored one, so its order counts. `docs/internals/encoding.md` has the remedy.
 //!
 //! Invariants:
-//! - Any other value in doubt is not stored. The digest then ignores its order, which can hide a difference
-//!   but never invent one.
+//! - Any other value in doubt is not stored. The digest then ignores its order, which can hide a
+//!   difference but never invent one, and reports that it is partial.
 //! - The decision depends only on the program's types and code. It never depends on capacities or
 //!   on where a value was allocated, which differ after a restore.
 
 use std::any::type_name;
 use std::cell::Cell;
-use std::collections::{LinkedList, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, BinaryHeap, HashMap, HashSet, LinkedList, VecDeque};
 use std::hint::black_box;
 use std::io;
 use std::path::PathBuf;
@@ -26,6 +30,9 @@ use std::rc::Rc;
 use std::sync::{Arc, LazyLock};
 
 use bytes::Bytes;
+
+use crate::store::cursor::Cursor;
+use crate::store::token::Token;
 
 /// Each value counts as this many bytes against the rate limit, besides its text.
 const VALUE_BYTES: usize = 4;
@@ -38,6 +45,35 @@ static POINTERS: LazyLock<[&str; 3]> =
 static LISTS: LazyLock<[&str; 4]> = LazyLock::new(|| {
     [prefix::<Vec<()>>(), prefix::<VecDeque<()>>(), prefix::<LinkedList<()>>(), "["]
 });
+static UNORDERED: LazyLock<[&str; 5]> = LazyLock::new(|| {
+    [
+        prefix::<HashMap<(), ()>>(),
+        prefix::<BTreeMap<(), ()>>(),
+        prefix::<HashSet<()>>(),
+        prefix::<BTreeSet<()>>(),
+        prefix::<BinaryHeap<()>>(),
+    ]
+});
+/// How the names of `Value` and `Map` begin. No general rule can replace this: their calls are the
+/// same as those of a type that builds its text or its lists from a `HashSet`.
+const JSON: &str = "serde_json::";
+
+/// What the walk knows about where a value comes from.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Origin {
+    /// It may have been built during serialization.
+    Unknown,
+    /// It is a part of the state.
+    Stored,
+    /// It is the key of an entry that is judged as a field.
+    FieldName,
+}
+
+impl Origin {
+    pub(super) fn stored_if(is_stored: bool) -> Self {
+        if is_stored { Self::Stored } else { Self::Unknown }
+    }
+}
 
 /// The name of a generic type, up to and including its `<`.
 fn prefix<T>() -> &'static str {
@@ -59,6 +95,12 @@ pub(super) fn is_list(name: &str) -> bool {
     LISTS.iter().any(|list| name.starts_with(list))
 }
 
+/// Whether the type with this name is, or points to, a collection whose order has no meaning.
+pub(super) fn is_unordered(name: &str) -> bool {
+    let name = pointee(name);
+    UNORDERED.iter().any(|collection| name.starts_with(collection))
+}
+
 /// Whether the type with this name is, or points to, text or bytes that serialize as they are.
 pub(super) fn is_text(name: &str) -> bool {
     [type_name::<String>(), type_name::<str>(), type_name::<Bytes>(), type_name::<PathBuf>()]
@@ -67,6 +109,16 @@ pub(super) fn is_text(name: &str) -> bool {
 
 pub(super) fn is_reference<T>() -> bool {
     type_name::<T>().starts_with('&')
+}
+
+/// Whether the type with this name is one of this library's that serialize as a fixed text.
+fn is_own_text(name: &str) -> bool {
+    [type_name::<Token>(), type_name::<Cursor>()].contains(&pointee(name))
+}
+
+/// Whether a key can be the name of a field. The answer does not depend on the order of the bytes.
+fn is_name(key: &[u8]) -> bool {
+    key.iter().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'-'))
 }
 
 /// The position and the pace of a walk through a state.
@@ -78,11 +130,14 @@ pub(super) struct StateWalk<'a> {
     /// The bytes since the last call of `pace`.
     unpaced: Cell<usize>,
     pace: &'a dyn Fn(usize) -> io::Result<()>,
+    /// Whether the walk has ignored an order that may be a part of the state.
+    pub(super) is_partial: Cell<bool>,
 }
 
 impl<'a> StateWalk<'a> {
     pub(super) fn new(pace: &'a dyn Fn(usize) -> io::Result<()>) -> Self {
-        Self { mark: Cell::new(0), current: Cell::new(""), unpaced: Cell::new(0), pace }
+        let (mark, current, unpaced, is_partial) = Default::default();
+        Self { mark, current, unpaced, pace, is_partial }
     }
 
     /// Runs `walk` in frames of its own. Call it at the start, and on each new stack.
@@ -132,8 +187,18 @@ impl<'a> StateWalk<'a> {
         pointee(name) == pointee(self.current.get())
     }
 
-    pub(super) fn is_at_text(&self) -> bool {
-        is_text(self.current.get())
+    pub(super) fn is_at_json(&self) -> bool {
+        pointee(self.current.get()).starts_with(JSON)
+    }
+
+    /// Whether the order counts in `text`, which the current value has written.
+    pub(super) fn is_ordered_text(&self, origin: Origin, text: &[u8]) -> bool {
+        let current = self.current.get();
+        match origin {
+            Origin::Unknown => false,
+            Origin::Stored => is_text(current) || self.is_at_json() || is_own_text(current),
+            Origin::FieldName => is_name(text),
+        }
     }
 }
 

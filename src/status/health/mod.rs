@@ -11,7 +11,7 @@ use std::fmt;
 
 use serde::Serialize;
 
-use super::alarm::Kind;
+use super::alarm::{Alarm, Kind};
 use super::remedy::Action;
 use super::{
     Audience, Cause, Finding, HealthReport, MemberStatus, Replication, Role, Status, VotingRole,
@@ -98,14 +98,15 @@ impl fmt::Display for Health {
     }
 }
 
-/// Computes the health from a status. `instead` is the alarm that replaces the advice to recover
-/// from a data directory.
-pub(super) fn evaluate(s: &Status, to: Audience, instead: Option<Kind>) -> HealthReport {
+/// Computes the health from a status. The caller adds the `alarms` as problems.
+pub(super) fn evaluate(s: &Status, to: Audience, alarms: &[Alarm]) -> HealthReport {
+    // The alarm that replaces the advice to recover from a data directory.
+    let instead = alarms.iter().map(|alarm| alarm.kind).find(|kind| kind.replaces_recovery());
     let mut health = match s.role {
         Role::Stopped => summary_only(Level::Unavailable, "stopped"),
         _ if s.removed => removed(s),
         Role::Starting => starting(s),
-        Role::Leader => leading(s, to, instead),
+        Role::Leader => leading(s, to, instead, alarms),
         Role::Follower | Role::Learner | Role::PreCandidate | Role::Candidate => {
             if s.leader_id == 0 { leaderless(s, to, instead) } else { following(s) }
         }
@@ -192,15 +193,26 @@ fn may_acknowledge(m: &MemberStatus) -> bool {
     takes_entries(m) && m.acknowledges != Some(false)
 }
 
-fn leading(s: &Status, to: Audience, instead: Option<Kind>) -> HealthReport {
+/// Whether a member counts as sound (R49). An alarm that names no single node leaves none that does.
+fn is_sound(m: &MemberStatus, alarms: &[Alarm]) -> bool {
+    let of_groups = [Kind::GroupsAtRisk, Kind::GroupsUnavailable];
+    !alarms.iter().any(|alarm| {
+        let differs = matches!(alarm.kind, Kind::ReplicaDiffers | Kind::NoQuorumAgrees);
+        (differs && [0, m.id].contains(&alarm.node)) || of_groups.contains(&alarm.kind)
+    })
+}
+
+fn leading(s: &Status, to: Audience, instead: Option<Kind>, alarms: &[Alarm]) -> HealthReport {
     let sure = spare(s, |m| takes_entries(m) && m.acknowledges == Some(true));
     let hoped = spare(s, may_acknowledge);
+    // A voter that differs helps to commit, but is no reason to let another one fail.
+    let sound = spare(s, |m| may_acknowledge(m) && is_sound(m, alarms)).max(0);
     // A voter that has not yet answered a new leader does not count as a lost quorum.
     let spare = sure.max(hoped.min(0));
     // A voter whose Store lags helps to commit, but cannot answer callers in time. So at least one
     // voter whose Store keeps up must remain after the failures.
     let keep_up = s.members.iter().filter(|m| m.voter && takes_entries(m) && !m.store_lags).count();
-    let spare = spare.min((keep_up as i64 - 1).max(0));
+    let spare = spare.min((keep_up as i64 - 1).max(0)).min(sound);
     let mut problems: Vec<Finding> =
         s.members.iter().filter_map(|m| member_problem(s, to, m, spare)).collect();
     problems.extend(shrunk_cluster(s, to));

@@ -14,14 +14,16 @@ use super::wake::Journal;
 use super::{Command, Store};
 use crate::error::{Error, Result};
 use crate::types::Index;
-use crate::types::digest::{Program, ReplyDigest, mix, mix_bytes};
+use crate::types::digest::{Program, ReplyDigest, StateDigest, mix, mix_bytes};
 
 /// The version of the digests of this release.
-const FORMAT: u64 = 1;
+const FORMAT: u64 = 2;
 /// The hasher checks the rate limit after this many bytes.
 const PIECE: usize = 64 << 10;
 
-type Feed = Box<dyn FnOnce(&mut StateHasher<'_>) -> Result<(), BoxError> + Send>;
+/// Gets the size of each piece of the state, and may block or cancel.
+type Pace<'a> = &'a dyn Fn(usize) -> io::Result<()>;
+type Compute = Box<dyn FnOnce(Pace<'_>) -> Result<StateDigest, BoxError> + Send>;
 
 /// A frozen view of a Store's state that feeds a hasher. [`Store::digest`](crate::Store::digest)
 /// returns it.
@@ -46,7 +48,7 @@ type Feed = Box<dyn FnOnce(&mut StateHasher<'_>) -> Result<(), BoxError> + Send>
 /// });
 /// # drop(view);
 /// ```
-pub struct DigestView(Feed);
+pub struct DigestView(Compute);
 
 impl DigestView {
     /// Creates a view from a function that feeds the whole state to the hasher. It is called at
@@ -54,7 +56,16 @@ impl DigestView {
     pub fn new(
         feed: impl FnOnce(&mut StateHasher<'_>) -> Result<(), BoxError> + Send + 'static,
     ) -> Self {
-        Self(Box::new(feed))
+        Self(Box::new(move |pace| StateHasher::run(feed, pace)))
+    }
+
+    /// Runs `feed` now and at full speed, for a state that cannot be frozen.
+    #[cfg(feature = "typed")]
+    pub(crate) fn in_place(
+        feed: impl FnOnce(&mut StateHasher<'_>) -> Result<(), BoxError>,
+    ) -> Result<Self, BoxError> {
+        let digest = StateHasher::run(feed, &|_| Ok(()))?;
+        Ok(Self(Box::new(move |_| Ok(digest))))
     }
 
     /// Computes the digest at full speed, for testing a Store.
@@ -62,21 +73,12 @@ impl DigestView {
     /// # Errors
     /// If the view fails.
     pub fn compute(self) -> Result<u64, BoxError> {
-        self.compute_paced(&|_| Ok(()))
+        Ok(self.compute_paced(&|_| Ok(()))?.value)
     }
 
-    /// Computes the digest. `pace` gets the size of each piece, and may block or cancel.
-    pub(crate) fn compute_paced(
-        self,
-        pace: &dyn Fn(usize) -> io::Result<()>,
-    ) -> Result<u64, BoxError> {
-        let mut hasher =
-            StateHasher { ordered: Sha256::new(), unordered: 0, unpaced: 0, pace, failed: false };
-        (self.0)(&mut hasher)?;
-        if hasher.failed {
-            return Err(CANCELLED.into());
-        }
-        Ok(first_word(hasher.ordered.chain_update(hasher.unordered.to_le_bytes())))
+    /// Computes the digest, and whether it is partial.
+    pub(crate) fn compute_paced(self, pace: Pace<'_>) -> Result<StateDigest, BoxError> {
+        (self.0)(pace)
     }
 }
 
@@ -104,12 +106,28 @@ pub struct StateHasher<'a> {
     unordered: u64,
     /// The bytes since the last call of `pace`.
     unpaced: usize,
-    pace: &'a dyn Fn(usize) -> io::Result<()>,
+    pace: Pace<'a>,
     /// Whether a call has failed, even if the view has ignored that.
     failed: bool,
+    is_partial: bool,
 }
 
 impl StateHasher<'_> {
+    /// Returns the digest of what `feed` passes to a new hasher.
+    fn run(
+        feed: impl FnOnce(&mut StateHasher<'_>) -> Result<(), BoxError>,
+        pace: Pace<'_>,
+    ) -> Result<StateDigest, BoxError> {
+        let (ordered, unordered, unpaced, failed, is_partial) = Default::default();
+        let mut hasher = StateHasher { ordered, unordered, unpaced, pace, failed, is_partial };
+        feed(&mut hasher)?;
+        if hasher.failed {
+            return Err(CANCELLED.into());
+        }
+        let value = first_word(hasher.ordered.chain_update(hasher.unordered.to_le_bytes()));
+        Ok(StateDigest { value, is_partial: hasher.is_partial })
+    }
+
     /// Adds an item whose position among the other items does not matter, such as an entry of a
     /// `HashMap` or a row of a table. The order and the boundaries of its `fields` do matter. If
     /// the state has several collections, make the name of each the first field.
@@ -125,6 +143,12 @@ impl StateHasher<'_> {
         }
         self.unordered = self.unordered.wrapping_add(first_word(item));
         Ok(())
+    }
+
+    /// Records that an order which may matter was ignored. The digest's value does not change.
+    #[cfg(feature = "typed")]
+    pub(crate) fn mark_partial(&mut self) {
+        self.is_partial = true;
     }
 
     /// Counts `bytes` of the state against the rate limit, without changing the digest.

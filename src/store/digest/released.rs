@@ -4,9 +4,12 @@ use super::*;
 use crate::base::protocol::released::assert_bytes;
 use crate::store::Context;
 
+/// Release 0.3.0 hashes some typed states differently, so its digests must not be compared.
 #[test]
-fn a_program_has_the_released_id() {
-    assert_bytes(&program(7, &()).id.to_be_bytes(), "29bc7db68bfcb2a9");
+fn a_program_is_not_comparable_with_release_0_3_0() {
+    let id = program(7, &()).id;
+    assert_ne!(id, 0x29bc_7db6_8bfc_b2a9);
+    assert_bytes(&id.to_be_bytes(), "9a1ea64956e9eb99");
 }
 
 #[test]

@@ -81,6 +81,8 @@ pub(crate) struct Record {
 #[derive(Debug)]
 struct Buffer {
     is_enabled: bool,
+    /// The replica is isolated, so subscribers get no change.
+    is_held: bool,
     /// The buffer holds every change after this position.
     begin: Cursor,
     records: VecDeque<Arc<Record>>,
@@ -164,9 +166,16 @@ impl Feed {
     /// Clears the buffer, because the Store has restored a snapshot at `index`.
     pub(super) fn restored(&self, index: Index) {
         let mut buffer = lock(&self.buffer);
-        *buffer = Buffer::new(buffer.is_enabled, index);
+        *buffer = Buffer { is_held: buffer.is_held, ..Buffer::new(buffer.is_enabled, index) };
         drop(buffer);
         self.wake();
+    }
+
+    /// Keeps the changes from the subscribers, or lets them go on.
+    pub(crate) fn hold(&self, is_held: bool) {
+        if std::mem::replace(&mut lock(&self.buffer).is_held, is_held) != is_held {
+            self.wake();
+        }
     }
 
     /// Buffers changes from now on.
@@ -247,7 +256,7 @@ impl Record {
 
 impl Buffer {
     fn new(is_enabled: bool, index: Index) -> Self {
-        Self { is_enabled, begin: index.into(), records: VecDeque::new(), bytes: 0 }
+        Self { is_enabled, is_held: false, begin: index.into(), records: VecDeque::new(), bytes: 0 }
     }
 
     fn insert(&mut self, record: Record) {
@@ -267,6 +276,11 @@ impl Buffer {
         let Some(oldest) = self.records.pop_front() else { return };
         self.bytes -= oldest.size();
         self.begin = oldest.position;
+    }
+
+    /// As [`Buffer::entry_after`], for a subscriber.
+    fn next_after(&self, after: Cursor) -> Result<VecDeque<Arc<Record>>, Missed> {
+        self.entry_after(after).map(|entry| if self.is_held { VecDeque::new() } else { entry })
     }
 
     /// Returns the changes from `after` to the end of the first entry that has any.
@@ -311,7 +325,7 @@ impl Reader {
             if let Some(notify) = &mut self.notify {
                 notify.mark_unchanged();
             }
-            match lock(&self.feed.buffer).entry_after(self.after) {
+            match lock(&self.feed.buffer).next_after(self.after) {
                 Ok(entry) => self.next = entry,
                 Err(missed) => {
                     self.ended = true;

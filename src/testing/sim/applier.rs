@@ -86,6 +86,10 @@ impl World {
                 self.digest(id, epoch, round);
                 Ok(())
             }
+            Some(Job::Keep { .. }) => {
+                self.complete(id, epoch, Event::Kept(true));
+                Ok(())
+            }
             Some(Job::DropBackups { below }) => {
                 // NB: if a file cannot be removed, the next start tries again.
                 let _ = r.snapshots.drop_backups(below);

@@ -18,7 +18,7 @@ use crate::consensus::node::event::{Digested, Event};
 use crate::status::comparison::{Comparison, Replicas};
 use crate::store::digest::{of_last_batch, program};
 use crate::store::{Command, Store};
-use crate::types::digest::{Program, ReplyDigest, RoundId};
+use crate::types::digest::{Program, ReplyDigest, RoundId, StateDigest};
 use crate::types::{Index, NodeId};
 
 /// How long the members may take to name a node whose replies differ.
@@ -76,7 +76,10 @@ impl World {
         let Some(r) = self.machines[&id].process() else { return };
         let compute = async { r.store.digest().await?.map(|view| view.compute()).transpose() };
         let digested = match self.caller.must(id, "digest", None, compute) {
-            Ok(Some(digest)) => Digested::Digest(digest ^ u64::from(self.machines[&id].speaks)),
+            Ok(Some(digest)) => {
+                let value = digest ^ u64::from(self.machines[&id].speaks);
+                Digested::Digest(StateDigest { value, is_partial: false })
+            }
             Ok(None) => Digested::Unsupported,
             Err(error) => Digested::Failed(error.to_string()),
         };

@@ -136,6 +136,10 @@ impl Disk {
             store_applied,
             dropped_tail: None,
             sessions: sessions.unwrap_or_else(|e| panic!("R23: its own record: {e}")),
+            verdict: log
+                .membership
+                .as_deref()
+                .and_then(crate::consensus::node::comparison::recorded),
             speaks: crate::base::protocol::NEWEST,
             token: seed + self.identity.boot,
         }

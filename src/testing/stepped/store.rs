@@ -8,12 +8,14 @@ use crate::consensus::node::effect::{Committed, Job};
 use crate::consensus::node::envelope::{self, Envelope};
 use crate::consensus::node::event::{Applied, Digested, Event, Freshness, Read};
 use crate::consensus::replica::batch::{self, Batch};
-use crate::types::digest::mix_bytes;
+use crate::types::digest::{StateDigest, mix_bytes};
 use crate::types::{EntryKind, Index, Membership, Position, SnapshotMeta};
 
 #[derive(Debug, Default)]
 pub(crate) struct Store {
     pub(crate) state: Vec<String>,
+    /// The states that were kept as backups.
+    pub(crate) kept: Vec<Vec<String>>,
     pub(crate) applied: Index,
     /// Whether it accepts `Job::Sync`.
     pub(crate) syncs: bool,
@@ -75,8 +77,13 @@ impl Machine {
                 Event::Applied { index }
             }
             Job::Digest { round } => {
-                let digest = mix_bytes(0, self.store.state.join(" ").as_bytes());
-                Event::Digested { round, digested: Digested::Digest(digest) }
+                let value = mix_bytes(0, self.store.state.join(" ").as_bytes());
+                let digested = Digested::Digest(StateDigest { value, is_partial: false });
+                Event::Digested { round, digested }
+            }
+            Job::Keep { .. } => {
+                self.store.kept.push(self.store.state.clone());
+                Event::Kept(true)
             }
             Job::DropBackups { .. } => return,
         };

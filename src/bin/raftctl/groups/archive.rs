@@ -20,8 +20,8 @@ use serde_json::{Value, json};
 use super::super::at_rest::{NEEDS_ATTENTION, Output, is_standard, of_backup};
 use super::super::backups::{self, Destination, Download};
 use super::super::connection::{Connection, SLOW_TIMEOUT};
-use super::super::system;
 use super::super::tables::{plain, text};
+use super::super::{differences, system};
 use super::{CONCURRENT, each, holder, listed, usage};
 
 const INDEX: &str = "groups.jsonl";
@@ -58,6 +58,11 @@ fn unapplied(group: &GroupStatus, backup: &Backup, source: Source) -> u64 {
     let is_whole = group.leader.is_some() || source == Source::WholeLog;
     let last = group.replicas.iter().map(|replica| replica.last_index).max();
     last.filter(|_| !is_whole).unwrap_or(0).saturating_sub(backup.position.index)
+}
+
+/// Whether no replica that runs is known to have the state of a majority.
+fn is_doubtful(group: &GroupStatus) -> bool {
+    group.is_disputed || group.replicas.iter().filter(|r| r.last_index > 0).all(|r| r.differs)
 }
 
 /// If the group has a leader, a quorum confirms that the backup holds every acknowledged write.
@@ -100,7 +105,9 @@ pub(super) async fn back_up_one(
         0 => (0, String::new()),
         _ => (NEEDS_ATTENTION, format!("\n{UNAPPLIED}")),
     };
-    Ok(Output { code, text: format!("{backup}{doubt}{rest}"), facts: of_backup(&backup) })
+    let text = format!("{backup}{doubt}{rest}");
+    let output = differences::of_backup(text, of_backup(&backup), is_doubtful(&group).into());
+    Ok(Output { code: code.max(output.code), ..output })
 }
 
 pub(super) async fn back_up_all(
@@ -122,7 +129,7 @@ pub(super) async fn back_up_all(
         let destination = Destination::File { path: dir.join(&file), exists: false };
         let backup = back_up(node, group, &destination, source).await?;
         Ok(json!({ "group": group.name, "file": file, "index": backup.position.index,
-            "size": backup.size, "confirmed": group.leader.is_some(),
+            "size": backup.size, "confirmed": group.leader.is_some(), "disputed": is_doubtful(group),
             "unapplied": unapplied(group, &backup, source) }))
     };
     let row = |(name, copied): (&str, Result<Value, BoxError>)| {
@@ -130,7 +137,10 @@ pub(super) async fn back_up_all(
     };
     let rows: Vec<Value> = each(node, &groups, copy).await.into_iter().map(row).collect();
     write_index(dir, &rows).map_err(|e| format!("cannot write the index of the backup: {e}"))?;
-    let mut output = report(&rows, "backed up");
+    let Output { code, text, facts } = report(&rows, "backed up");
+    let disputed = rows.iter().filter(|row| row["disputed"] == true).count();
+    let output = differences::of_backup(text, facts, disputed);
+    let mut output = Output { code: if code == 0 { output.code } else { code }, ..output };
     output.text += "\nEach group is of one moment, but two groups are not of the same one.";
     if source != Source::Quorum {
         output.text += "\nGroups with a quorum still take writes, which this backup lacks. If clients \

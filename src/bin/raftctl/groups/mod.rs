@@ -149,6 +149,7 @@ const NO_GROUPS: &str = "this is for a cluster with many groups, and the node ru
 const NOT_FOR_ONE: &str = "this command takes no --group. For one group there are status, members, \
     compare, resync, snapshot, reset-time, transfer ID, backup, restore, move, unpin, retry, \
     recover-groups and delete";
+const DIFFERS: &str = ", WHICH DIFFERS from other replicas. A backup may hold a better state";
 const RESYNC_ONE: &str = "each group has its own quorum and its own differences: `raftctl compare` \
     names them. Repair one with --group KIND/NAME, or with --group catalogue. Nothing was changed";
 
@@ -239,12 +240,13 @@ pub(crate) async fn instead(
     }))
 }
 
-/// The node whose replica is asked: the connected one if it votes, or else the leader, or else the
-/// most advanced one.
+/// The node whose replica is asked. Among the sound ones, that is the connected one if it votes, or
+/// else the leader, or else the most advanced one.
 pub(crate) fn holder(node: &Connection, group: &GroupStatus) -> Result<NodeId, BoxError> {
     let best = group.replicas.iter().filter(|r| r.last_index > 0).max_by_key(|r| {
         let is_near = r.node == node.id() && r.state == ReplicaState::Voter;
-        (is_near && group.leader.is_some(), Some(r.node) == group.leader, r.applied, r.last_index)
+        let leads = Some(r.node) == group.leader;
+        (!r.differs, is_near && group.leader.is_some(), leads, r.applied, r.last_index)
     });
     Ok(best.ok_or("none of its replicas runs on a node that answers")?.node)
 }
@@ -372,7 +374,11 @@ async fn recover(node: &Connection, group: Option<&str>, yes: bool) -> Result<Ou
         match node.on_groups::<Option<NodeId>>(command(name.as_str().into())).await {
             Ok(None) => {}
             Ok(Some(survivor)) => {
-                lines.push(format!("{}: from the replica on node {survivor}", plain(&name)));
+                let status: GroupStatus =
+                    node.on_groups(OnGroups::Group(name.as_str().into())).await?;
+                let differs = status.replicas.iter().any(|r| r.node == survivor && r.differs);
+                let doubt = if differs || status.is_disputed { DIFFERS } else { "" };
+                lines.push(format!("{}: from the replica on node {survivor}{doubt}", plain(&name)));
                 recovered.push(json!({ "group": name, "survivor": survivor }));
             }
             Err(error) if yes && error.is::<Unknown>() => {

@@ -6,6 +6,7 @@ use raftline::admin_wire::{GroupStatus, NodeStatus, ReplicaState, ReplicaStatus,
 use serde_json::json;
 
 use super::super::answers::{Plan, Step};
+use super::super::differences;
 use super::super::tables::{table, text};
 
 /// How many groups a plan names for each kind of step.
@@ -34,6 +35,7 @@ pub(crate) fn summary(Summary { nodes, groups, unhealthy, moving, .. }: &Summary
 
 fn replicas(group: &GroupStatus) -> String {
     let replica = |r: &ReplicaStatus| match r.state == ReplicaState::Voter {
+        true if r.differs => format!("{}(differs)", r.node),
         true => r.node.to_string(),
         false => format!("{}({})", r.node, text(r.state)),
     };
@@ -68,6 +70,7 @@ pub(crate) fn group(group: &GroupStatus) -> String {
     for (line, label) in [(&group.cause, "  - "), (&group.remedy, "    what to do: ")] {
         lines.extend((!line.is_empty()).then(|| format!("{label}{}", text(line))));
     }
+    lines.push(differences::last(group.compared_at, group.is_partly_compared));
     let row = |r: &ReplicaStatus| {
         let role = if group.leader == Some(r.node) { json!("leader") } else { json!(r.state) };
         let preferred = (group.preferred == r.node).then_some("yes");

@@ -153,12 +153,16 @@ impl Catalogue {
     }
 
     /// The groups that might lose their majority for good if this member of group 0 lost its
-    /// replicas. Only the voters on nodes that are heard count, because the others may be lost, too.
-    pub(crate) fn stranded_by(&self, node: RaftId, hears: impl Fn(RaftId) -> bool) -> Vec<&Entry> {
+    /// replicas. Only the voters that are sound count, because the others may be lost, too.
+    pub(crate) fn stranded_by(
+        &self,
+        node: RaftId,
+        is_sound: impl Fn(GroupId, RaftId) -> bool,
+    ) -> Vec<&Entry> {
         let needs_it = |entry: &&Entry| {
             // A configuration with the new replica of a move is in force only once that votes.
             let is_new = |id| entry.moving.as_ref().is_some_and(|moving| moving.to == id);
-            let stays = |id: &&RaftId| node_of(**id) != node && hears(node_of(**id));
+            let stays = |id: &&RaftId| node_of(**id) != node && is_sound(entry.id, **id);
             let votes = |id: &&RaftId| !entry.awaits(**id) || is_new(**id);
             let fails = |all: &Vec<RaftId>| {
                 let left = all.iter().filter(stays).filter(votes).count();

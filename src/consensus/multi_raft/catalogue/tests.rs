@@ -207,16 +207,16 @@ fn a_group_with_new_replicas_ends_by_a_majority_only_if_all_its_replicas_vote() 
 #[test]
 fn a_node_may_lose_its_replicas_only_if_a_majority_is_heard_and_votes() {
     let mut catalogue = with_nodes(3, 1);
-    assert!(catalogue.stranded_by(3, |_| true).is_empty());
-    assert_eq!(catalogue.stranded_by(3, |node| node != 2).len(), 1, "two nodes at once");
-    assert!(catalogue.stranded_by(4, |_| false).is_empty(), "a node without a replica");
+    assert!(catalogue.stranded_by(3, |_, _| true).is_empty());
+    assert_eq!(catalogue.stranded_by(3, |_, node| node != 2).len(), 1, "two nodes at once");
+    assert!(catalogue.stranded_by(4, |_, _| false).is_empty(), "a node without a replica");
 
     assert!(apply(&mut catalogue, nodes(5, &[(1, 1), (2, 2), (4, 3)])).is_ok());
-    assert_eq!(catalogue.stranded_by(2, |_| true).len(), 1, "the next node, before the repair");
-    assert!(catalogue.stranded_by(4, |_| true).is_empty(), "the same node again");
+    assert_eq!(catalogue.stranded_by(2, |_, _| true).len(), 1, "the next node, before the repair");
+    assert!(catalogue.stranded_by(4, |_, _| true).is_empty(), "the same node again");
     let voting = Voting { group: 1, replica: 1 << 32 | 4 };
     assert_eq!(apply(&mut catalogue, Command::Voting(voting)), Ok(vec![1]));
-    assert!(catalogue.stranded_by(2, |_| true).is_empty());
+    assert!(catalogue.stranded_by(2, |_, _| true).is_empty());
 }
 
 #[test]

@@ -31,10 +31,11 @@ struct Offers<'a> {
 impl<'a> Planner<'a> {
     pub(super) fn balance(&mut self, max_moves: usize) {
         let is_calm = |entry: &&Entry| {
-            let is_ready = |id: &RaftId| !entry.awaits(*id) && self.situation.hears(*id);
+            let is_ready = |id: &RaftId| self.situation.is_sound(entry, *id);
             let is_free = !entry.is_pinned || zoo::has(Bug::PinIgnored);
             let is_settled = entry.is_visible() && entry.moving.is_none();
-            is_settled && is_free && entry.replicas.iter().all(is_ready)
+            let agrees = !self.situation.flaws.has_difference(entry.id);
+            is_settled && is_free && agrees && entry.replicas.iter().all(is_ready)
         };
         if self.running >= max_moves {
             return;
@@ -72,7 +73,8 @@ impl<'a> Planner<'a> {
                 continue;
             }
             let from = self.surplus(entry);
-            if let Some(to) = self.replacement(entry, from, &targets).filter(has_room) {
+            let to = self.replacement(entry, from, &targets).filter(has_room);
+            if let Some(to) = to.filter(|to| !self.is_doubted(entry, *to)) {
                 self.order(entry, from, to, Reason::Zones);
             }
         }
@@ -140,7 +142,8 @@ impl<'a> Planner<'a> {
             entry.replica_on(to).is_some() == (what == Reason::Leaders)
                 && !self.touched.contains(&entry.id)
                 && of_kind(from) > of_kind(to)
-                && (what == Reason::Leaders || !catalogue.would_undo(entry, to))
+                && (what == Reason::Leaders
+                    || !(catalogue.would_undo(entry, to) || self.is_doubted(entry, to)))
         };
         let start = searched.entry((from, to)).or_default();
         *start += offered[*start..].iter().position(fits).unwrap_or(offered.len() - *start);

@@ -6,10 +6,12 @@
 //! - It orders one step for each group, and none for a group without a quorum that is heard.
 //! - It repairs nothing while more than a third of the nodes are silent, and balances nothing while
 //!   any node is silent or has just come.
+//! - It gives up no replica that differs, and no sound one in place of another that is not (R49).
 //! - A step for zones or balance makes the placement strictly more even, and never worsens an
 //!   earlier aim. So no step undoes another, and a cluster comes to rest.
 
 mod balance;
+mod flaws;
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,6 +23,7 @@ use super::node_of;
 use crate::base::zoo::{self, Bug};
 use crate::storage::log::shared::GroupId;
 use crate::types::RaftId;
+pub(crate) use flaws::Flaws;
 
 /// The most moves at a time. Those for zones and balance may take half, so a repair need not wait.
 pub(crate) const MAX_MOVES: usize = 256;
@@ -48,8 +51,11 @@ pub(crate) struct Situation {
     pub(crate) nodes: BTreeMap<RaftId, Condition>,
     /// The most replicas that a node may get.
     pub(crate) max_replicas: u64,
-    /// The groups whose move takes long: their state is large, or a Store has failed.
+    /// The groups whose move takes long: their state is large, or a Store hangs.
     pub(crate) overdue: BTreeSet<GroupId>,
+    pub(crate) flaws: Flaws,
+    /// The nodes on which a new replica of a group has recently failed.
+    pub(crate) shunned: BTreeSet<(GroupId, RaftId)>,
 }
 
 impl Situation {
@@ -62,17 +68,25 @@ impl Situation {
         self.of(replica) < Condition::Silent
     }
 
-    /// Whether a majority of the voters of this group is heard, not counting the replica `without`.
+    /// Whether this replica is heard, has restored its state, and is not known to differ.
+    pub(crate) fn is_sound(&self, entry: &Entry, replica: RaftId) -> bool {
+        self.hears(replica) && !entry.awaits(replica) && self.flaws.is_sound(entry.id, replica)
+    }
+
+    /// Whether a majority of the voters of this group runs, not counting the replica `without`.
     fn has_quorum(&self, entry: &Entry, without: RaftId) -> bool {
         let voters = || entry.replicas.iter().filter(|id| **id != without && !entry.awaits(**id));
-        2 * voters().filter(|id| self.hears(**id)).count() > voters().count() + entry.lost.len()
+        let runs =
+            |id: &&RaftId| self.hears(**id) && !self.flaws.failed.contains(&(entry.id, **id));
+        2 * voters().filter(runs).count() > voters().count() + entry.lost.len()
     }
 }
 
 /// Why a step is taken, from the most urgent on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Reason {
-    /// The new replica of a move is on a node that is lost, full or draining.
+    /// The new replica of a move has failed, or is on a node that is lost, full or draining. Or the
+    /// old one has turned out to differ.
     Cancel,
     /// A replica is on a lost node.
     Repair,
@@ -100,6 +114,10 @@ pub(crate) struct Step {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Obstacle {
     NoQuorum,
+    /// The replica that would leave may have the only right state.
+    Differs,
+    /// A sound replica would leave, and one that is not would stay.
+    Unsound,
     /// No node can take the replica.
     NoNode,
     /// More than a third of the nodes are silent.
@@ -142,8 +160,10 @@ impl Steps {
 /// The next steps, such that at most `max_moves` moves run.
 pub(crate) fn plan(catalogue: &Catalogue, situation: &Situation, max_moves: usize) -> Steps {
     let (loads, touched, out) = (catalogue.loads().clone(), BTreeSet::new(), Steps::default());
+    let of_kind = |(group, node): &(_, RaftId)| Some((&*catalogue.group(*group)?.kind, *node));
+    let (doubted, clogged) = (situation.shunned.iter().filter_map(of_kind).collect(), Vec::new());
     let mut planner =
-        Planner { catalogue, situation, loads, touched, running: 0, clogged: Vec::new(), out };
+        Planner { catalogue, situation, loads, touched, running: 0, clogged, doubted, out };
     // A drained node may be switched off.
     let matters = |node: &RaftId| {
         catalogue.active().any(|active| active == *node)
@@ -178,6 +198,9 @@ struct Planner<'a> {
     running: usize,
     /// The nodes with so many overdue moves that they get no further one.
     clogged: Vec<RaftId>,
+    /// The nodes on which a new replica of a kind has recently failed. Only a group that needs a
+    /// replica, and has no other node, goes there.
+    doubted: BTreeSet<(&'a str, RaftId)>,
     out: Steps,
 }
 
@@ -222,9 +245,18 @@ impl<'a> Planner<'a> {
             let is_overdue = is_overdue && !is_outage;
             let delays_repair =
                 is_overdue && situation.hears(entry.leaving()) && entry.staying().any(is_lost);
+            // The operator may have ordered the move of a pinned group.
+            let from = Some(entry.leaving()).filter(|from| *from != 0 && !entry.is_pinned);
+            let is_blocked = from.is_some_and(|id| situation.flaws.is_irreplaceable(entry.id, id));
             let is_unfit = |to: &RaftId| {
                 let is_unwell = is_lost(*to) || situation.of(*to) == Condition::Full;
-                (is_unwell || delays_repair || !active.contains(&node_of(*to)))
+                let is_broken =
+                    situation.flaws.is_broken(entry.id, *to) && !zoo::has(Bug::FailedMoveStays);
+                (is_unwell
+                    || is_broken
+                    || is_blocked
+                    || delays_repair
+                    || !active.contains(&node_of(*to)))
                     && !zoo::has(Bug::MoveForEver)
             };
             let cancel = |from| Step { group: entry.id, from, to: 0, reason: Reason::Cancel };
@@ -254,12 +286,25 @@ impl<'a> Planner<'a> {
             let is_surplus = entry.replicas.len() > entry.wanted as usize;
             let from = if is_surplus && from == 0 { self.surplus(entry) } else { from };
             let to = if is_surplus { Some(0) } else { self.replacement(entry, from, &targets) };
-            match to {
-                Some(0) if !self.situation.has_quorum(entry, from) => {
-                    self.wait(Obstacle::NoQuorum, entry);
-                }
-                Some(to) => self.order(entry, from, to, reason),
-                None => self.wait(Obstacle::NoNode, entry),
+            match (self.objection(entry, from, is_surplus), to) {
+                (Some(obstacle), _) => self.wait(obstacle, entry),
+                (None, Some(to)) => self.order(entry, from, to, reason),
+                (None, None) => self.wait(Obstacle::NoNode, entry),
+            }
+        }
+    }
+
+    /// Why the replica `from` must not leave now. `is_surplus`: it gets no successor.
+    fn objection(&self, entry: &Entry, from: RaftId, is_surplus: bool) -> Option<Obstacle> {
+        let (situation, flaws) = (self.situation, &self.situation.flaws);
+        let sound = entry.staying().filter(|id| situation.is_sound(entry, *id)).count();
+        let is_needed = situation.is_sound(entry, from) && sound <= entry.wanted as usize;
+        match is_surplus {
+            true if flaws.has_difference(entry.id) => Some(Obstacle::Differs),
+            true if !situation.has_quorum(entry, from) => Some(Obstacle::NoQuorum),
+            true => is_needed.then_some(Obstacle::Unsound),
+            false => {
+                (from != 0 && flaws.is_irreplaceable(entry.id, from)).then_some(Obstacle::Differs)
             }
         }
     }
@@ -291,7 +336,8 @@ impl<'a> Planner<'a> {
     /// The replica that a group with too many can spare best.
     fn surplus(&self, entry: &Entry) -> RaftId {
         let cost = |id: &RaftId| {
-            let is_useless = !self.situation.hears(*id) || entry.awaits(*id);
+            let is_useless = !self.situation.is_sound(entry, *id);
+            let is_useless = (is_useless, self.situation.flaws.is_broken(entry.id, *id));
             let replicas = [Some(&*entry.kind), None].map(|k| self.loads.of(k, node_of(*id)));
             let mates = self.catalogue.zone_mates(*id, &entry.replicas);
             (is_useless, mates, replicas.map(|load| load.replicas), Reverse(*id == entry.leader))
@@ -303,7 +349,16 @@ impl<'a> Planner<'a> {
     fn replacement(&self, entry: &Entry, from: RaftId, targets: &[RaftId]) -> Option<RaftId> {
         let staying: Vec<RaftId> = entry.staying().filter(|id| *id != from).collect();
         let nodes = targets.iter().copied().filter(|n| *n != node_of(from) && self.has_room(*n));
-        self.catalogue.best_node(&self.loads, (entry.id, &entry.kind), &staying, nodes)
+        let nodes = nodes.filter(|node| !self.situation.shunned.contains(&(entry.id, *node)));
+        let best = |is_doubted| {
+            let nodes = nodes.clone().filter(|node| self.is_doubted(entry, *node) == is_doubted);
+            self.catalogue.best_node(&self.loads, (entry.id, &entry.kind), &staying, nodes)
+        };
+        best(false).or_else(|| best(true))
+    }
+
+    fn is_doubted(&self, entry: &Entry, node: RaftId) -> bool {
+        self.doubted.contains(&(&*entry.kind, node))
     }
 
     fn order(&mut self, entry: &'a Entry, from: RaftId, to: RaftId, reason: Reason) {

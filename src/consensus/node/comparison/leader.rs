@@ -5,16 +5,21 @@ use litemap::LiteMap;
 use super::history::History;
 use super::replies::{Cursor, Poll};
 use super::rounds::Round;
+use super::verdict::Groups;
 use crate::base::internal::{Answer, Origin, Question, Verdict};
 use crate::call::reply::Reply;
 use crate::consensus::node::core::Core;
 use crate::error::Error;
-use crate::status::comparison::Comparison;
+use crate::status::comparison::{Comparison, LeftOut};
 use crate::types::digest::{ReplyDigest, RoundId};
 use crate::types::{RaftId, Term};
 
 /// The origin of a member is forgotten after this many election timeouts without an answer.
 const SILENT_TIMEOUTS: u64 = 2;
+/// After a round that differing replies have caused in vain, the next such round waits this many
+/// times as long as it took, but at most [`LONGEST_PAUSE_TIMEOUTS`] election timeouts.
+const PAUSE_FACTOR: u64 = 10;
+const LONGEST_PAUSE_TIMEOUTS: u64 = 60;
 
 /// What the leader knows about one member, or about itself.
 #[derive(Debug, Default)]
@@ -26,6 +31,8 @@ struct Member {
     cursor: Cursor,
     /// The tick of the last question.
     asked: Option<u64>,
+    /// It has restarted, and its state has not been compared since.
+    is_unchecked: bool,
 }
 
 /// The state of one term of leadership.
@@ -38,9 +45,15 @@ pub(super) struct Leader {
     rounds: u64,
     /// The callers that came after the current round began.
     pub(super) callers: Vec<Reply<Comparison>>,
-    /// Whether a comparison of states may change a known difference: a member is back, has
-    /// restarted or has replaced its state, or two classes were never compared.
+    /// Whether a comparison of states may change a known difference: replies have differed, or a
+    /// member is back, has restarted or has replaced its state.
     pub(super) recheck: bool,
+    /// That comparison does not begin before this tick.
+    pub(super) recheck_after: u64,
+    /// Among many groups: the node lets a periodic comparison begin.
+    pub(super) is_granted: bool,
+    /// The tick at which it has last changed what is known about a difference.
+    pub(super) judged: Option<u64>,
 }
 
 impl Leader {
@@ -64,8 +77,8 @@ impl Leader {
         core: &Core,
         to: RaftId,
         history: Option<&History>,
-        verdict: &Verdict,
     ) -> Option<Question> {
+        let verdict = &core.soundness.verdict;
         let Member { asked, cursor, origin, .. } = self.members.entry(to).or_default();
         if asked.replace(core.tick) == Some(core.tick) {
             return self.announcement(to);
@@ -94,7 +107,6 @@ impl Leader {
         from: RaftId,
         answer: &Answer,
         history: Option<&History>,
-        verdict: &Verdict,
     ) {
         let (origin, own) = (answer.origin, self.origin(core.raft_id()));
         let member = self.members.entry(from).or_default();
@@ -102,13 +114,13 @@ impl Leader {
         {
             return;
         }
-        member.answered = core.tick;
+        (member.answered, member.is_unchecked) = (core.tick, answer.is_unchecked);
         let is_new = member.origin.replace(origin) != Some(origin);
         if is_new {
             // A restarted member applies old entries again, perhaps with another program.
             member.cursor = Cursor::default();
             self.poll.iter_mut().for_each(|poll| poll.forget(from));
-            self.recheck |= verdict.has_difference();
+            self.recheck |= core.soundness.has_difference();
             core.status_changed = true;
         }
         // The range of a first answer continues the former cursor.
@@ -151,13 +163,28 @@ impl Leader {
         self.round.is_some()
     }
 
+    /// Whether a member has answered since the verdict last changed.
+    pub(super) fn has_informed(&self, id: RaftId) -> bool {
+        let is_current = |m: &Member| m.origin.is_some() && Some(m.answered) > self.judged;
+        self.members.get(&id).is_some_and(is_current)
+    }
+
+    /// Whether a member has restarted, has caught up, and was not compared since.
+    pub(super) fn has_unchecked(&self, core: &Core) -> bool {
+        let is_ready = |id| core.is_active(id) && !core.store_lags(id);
+        self.members.iter().any(|(id, m)| m.is_unchecked && m.origin.is_some() && is_ready(*id))
+    }
+
     /// Begins a round, unless one is in progress.
-    pub(super) fn begin_round(&mut self, core: &Core) -> Option<RoundId> {
+    pub(super) fn begin_round(&mut self, core: &Core, is_urgent: bool) -> Option<RoundId> {
         if self.round.is_some() || !core.is_established_leader() {
             return None;
         }
         (self.rounds, self.recheck) = (self.rounds + 1, false);
-        Some(self.round.insert(Round::new(core, self.rounds, std::mem::take(&mut self.callers))).id)
+        let round = Round::new(core, self.rounds, std::mem::take(&mut self.callers));
+        let round = self.round.insert(round);
+        round.is_urgent = is_urgent && round.callers.is_empty();
+        Some(round.id)
     }
 
     /// Updates the verdict from the answers so far. Returns a finished round with its result.
@@ -183,33 +210,75 @@ impl Leader {
         if let Some(poll) = &mut self.poll
             && let Some(groups) = poll.evaluate(core)
         {
-            self.recheck |= verdict.lacks_evidence_for(&groups);
+            let classes = verdict.classes.len();
             verdict.split(&groups, poll.index, true);
+            self.recheck |= verdict.classes.len() > classes;
+            verdict.is_unconfirmed |= !differed;
         }
         let compares = |id| self.origin(id).is_some();
         let finished = self.round.as_ref().and_then(|round| round.finish(core, compares));
         if let Some((groups, comparison)) = &finished {
-            verdict.replace(groups, comparison.index);
-            if groups.concat().len() > 1 {
-                (verdict.compared_at, verdict.compared_millis) = (comparison.index, core.clock);
-            }
-            if comparison.all_agree() {
-                verdict.equal_at = comparison.index;
-            }
+            self.conclude(core, verdict, groups, comparison);
         }
+        self.trace_copies(core, verdict);
+        verdict.prune(is_member);
+        verdict.mark_majority(core);
+        if differed && !verdict.has_difference() {
+            self.poll = None;
+        }
+        let majority = finished.as_ref().and_then(|_| verdict.difference(core)).map(|d| d.majority);
+        let (_, comparison) = finished?;
+        Some((self.round.take()?.callers, Comparison { majority, ..comparison }))
+    }
+
+    /// Updates the verdict from a round that has finished.
+    fn conclude(
+        &mut self,
+        core: &Core,
+        verdict: &mut Verdict,
+        groups: &Groups,
+        found: &Comparison,
+    ) {
+        let is_refuted = groups.len() == 1 && verdict.is_joined_by(groups);
+        let is_missed = found.left_out.iter().any(|(_, reason)| *reason == LeftOut::Missed);
+        if verdict.is_unconfirmed && (is_refuted || is_missed) {
+            let took = self.round.as_ref().map_or(0, |round| core.tick - round.started);
+            let longest = LONGEST_PAUSE_TIMEOUTS * core.limits.election_tick;
+            self.recheck_after = core.tick + longest.min(PAUSE_FACTOR * took.max(1));
+            self.recheck |= is_missed;
+        } else if found.index >= verdict.since || groups.len() > 1 {
+            verdict.is_unconfirmed = false;
+        }
+        verdict.replace(groups, found.index);
+        let is_partial = found.is_partial || !found.left_out.is_empty();
+        if groups.concat().len() > 1 {
+            (verdict.compared_at, verdict.compared_millis) = (found.index, core.clock);
+            verdict.is_partial = is_partial;
+        }
+        if groups.len() == 1 && !is_partial {
+            verdict.equal_at = found.index;
+        }
+    }
+
+    /// Updates the verdict for the members that have replaced their states.
+    fn trace_copies(&self, core: &Core, verdict: &mut Verdict) {
+        if !verdict.has_difference() {
+            return;
+        }
+        verdict.call_witnesses(core);
+        core.soundness.copied.iter().for_each(|id| verdict.note_copy(*id));
         for (id, origin) in self.members.iter().filter_map(|(id, m)| Some((*id, m.origin?))) {
             let source = match origin.source {
                 0 => Some(core.raft_id()),
                 node => core.members().iter().find(|m| m.node_id == node).map(|m| m.raft_id),
             };
+            match origin.source {
+                _ if origin.replaced_at < verdict.since => {}
+                0 => verdict.note_copy(id),
+                _ => verdict.note_resync(id, source),
+            }
             verdict.follow(id, origin.replaced_at, source);
         }
-        verdict.prune(is_member);
-        if differed && !verdict.has_difference() {
-            self.poll = None;
-        }
-        let (_, comparison) = finished?;
-        Some((self.round.take()?.callers, comparison))
     }
 
     /// Answers the callers of a node that no longer leads.

@@ -6,14 +6,14 @@
 //! - `history`: the digests of this Store's recent replies.
 //! - `leader`, `replies`, `rounds`: the leader's questions, about replies and about states.
 //! - `verdict`: which members are known to differ.
+//! - `soundness`: what such a member may still do.
 //! - `wire`: the messages.
-//!
-//! Invariant: a difference changes nothing but the status, unless `Checks::isolate_minority` is set.
 
 mod history;
 mod leader;
 mod replies;
 mod rounds;
+mod soundness;
 mod verdict;
 pub(crate) mod wire;
 
@@ -28,16 +28,24 @@ use crate::base::zoo::{self, Bug};
 use crate::call::reply::Reply;
 use crate::error::Error;
 use crate::status::alarm::{Alarm, Kind};
-use crate::status::comparison::{Comparison, LeftOut, Replicas};
+use crate::status::comparison::{Comparison, ISOLATED, LeftOut, Replicas};
 use crate::types::digest::{Program, ReplyDigest, RoundId};
-use crate::types::{Index, MessageType, NodeId, RaftId};
+use crate::types::{Index, MessageType, NodeId, RaftId, SnapshotMeta};
 use history::History;
 use leader::Leader;
 use rounds::Task;
+use soundness::Check;
+pub(super) use soundness::Soundness;
+pub(crate) use soundness::recorded;
 
-/// The first periodic comparison comes this soon after a start: a verdict does not survive the
-/// restart of all members.
+/// The first periodic comparison of a single group comes this soon after a start.
 const FIRST_ROUND: Duration = Duration::from_secs(60);
+/// The comparison of a member that has restarted keeps this many election timeouts from the start
+/// of the leader, and from the last comparison.
+const RESTART_TIMEOUTS: u64 = 5;
+/// A leader does not sleep for this many heartbeats after it has changed a verdict, which they carry.
+#[cfg(feature = "groups")]
+const ANNOUNCE_HEARTBEATS: u64 = 3;
 
 /// This node's part in comparing the replicas.
 #[derive(Debug)]
@@ -55,23 +63,24 @@ pub(super) struct Comparer {
     task: Option<(Task, u64)>,
     /// Why the Store failed to compute its last digest.
     failure: Option<String>,
-    verdict: Verdict,
+    /// This node has restarted, and its Store was not asked for a digest since.
+    is_unchecked: bool,
     leader: Option<Leader>,
     /// The results for callers, until the status is published.
     pub(super) finished: Vec<Effect>,
 }
 
 impl Comparer {
-    pub(super) fn new(run: u64, own_snapshot: Option<Index>) -> Self {
+    pub(super) fn new(run: u64, own_snapshot: Option<&SnapshotMeta>, has_restarted: bool) -> Self {
         Self {
             origin: Origin { program: 0, release: Release::OWN.0, run, replaced_at: 0, source: 0 },
             history: None,
-            own_snapshot,
+            own_snapshot: own_snapshot.map(|meta| meta.position.index),
             resync: None,
             question: None,
             task: None,
             failure: None,
-            verdict: Verdict::default(),
+            is_unchecked: has_restarted && !zoo::has(Bug::RestartUnchecked),
             leader: None,
             finished: Vec::new(),
         }
@@ -125,6 +134,7 @@ impl Comparer {
     pub(super) fn digest_at(&mut self, core: &mut Core, emitted: Index) {
         if let Some((task, _)) = self.task.as_mut().filter(|(task, _)| task.is_due(emitted)) {
             task.start(core, emitted);
+            self.is_unchecked &= task.result.is_some();
         }
     }
 
@@ -146,16 +156,40 @@ impl Comparer {
         self.lead(core);
     }
 
-    /// Whether this node leads a comparison of states.
+    /// Whether this node leads a comparison of states, or is about to.
     pub(super) fn is_comparing(&self) -> bool {
-        self.leader.as_ref().is_some_and(Leader::has_round)
+        self.leader.as_ref().is_some_and(|leader| leader.has_round() || leader.is_granted)
     }
 
-    /// Whether no comparison of states is running or asked for.
+    /// Whether no comparison of states is running or asked for, and the members know the verdict.
     #[cfg(feature = "groups")]
-    pub(super) fn is_idle(&self) -> bool {
+    pub(super) fn is_idle(&self, core: &Core) -> bool {
+        let is_recent = |at| core.tick < at + ANNOUNCE_HEARTBEATS * core.limits.heartbeat_tick;
+        let has_work = |leader: &Leader| leader.recheck || leader.judged.is_some_and(is_recent);
         self.task.as_ref().is_none_or(|(task, _)| task.result.is_some())
-            && self.leader.as_ref().is_none_or(|leader| !leader.has_round() && !leader.recheck)
+            && !self.is_comparing()
+            && !self.leader.as_ref().is_some_and(has_work)
+    }
+
+    /// Lets the periodic comparison begin, if it is due at the next tick.
+    #[cfg(feature = "groups")]
+    pub(super) fn grant(&mut self) {
+        self.leader.iter_mut().for_each(|leader| leader.is_granted = true);
+    }
+
+    /// In how many ticks this leader compares the states without a cause.
+    pub(super) fn due_in(&self, core: &Core) -> Option<u64> {
+        let (leader, period) = (self.leader.as_ref()?, core.checks.compare_every?);
+        let (last, is_hosted) = (self.task.as_ref().map(|(_, at)| *at), core.hosting.is_hosted());
+        let period = if last.is_none() && !is_hosted { period.min(FIRST_ROUND) } else { period };
+        let mut wait = core.config.ticks(period);
+        if leader.has_unchecked(core) {
+            // One of many groups is awake now, and its node limits the rate.
+            let timeouts = if is_hosted { last.is_some().into() } else { RESTART_TIMEOUTS };
+            wait = wait.min(timeouts * core.limits.election_tick);
+        }
+        let due = last.unwrap_or(0).saturating_add(wait);
+        (core.members().len() > 1).then(|| due.saturating_sub(core.tick))
     }
 
     /// Whether this leader has compared all of its replies with those of the active members.
@@ -176,6 +210,13 @@ impl Comparer {
         self.history.iter_mut().for_each(History::shrink);
     }
 
+    /// Whether a member knows the verdict, if that concerns it. Only then does it keep its state
+    /// before a snapshot replaces it.
+    pub(super) fn has_informed(&self, core: &Core, id: RaftId) -> bool {
+        core.soundness.verdict.class_of(id).is_none()
+            || self.leader.as_ref().is_some_and(|leader| leader.has_informed(id))
+    }
+
     /// A caller asks for a comparison of states.
     pub(super) fn request(&mut self, core: &mut Core, reply: Reply<Comparison>) {
         let Some(leader) = &mut self.leader else {
@@ -185,10 +226,11 @@ impl Comparer {
         self.lead(core);
     }
 
-    pub(super) fn on_role_change(&mut self, core: &Core) {
+    pub(super) fn on_role_change(&mut self, core: &mut Core) {
         let term = (core.is_leader() && !core.stopping).then(|| core.term());
         if let Some(former) = self.leader.take_if(|leader| Some(leader.term) != term) {
             former.resign(core);
+            core.soundness.check = Check::None;
         }
         self.leader = self.leader.take().or(term.map(Leader::new));
     }
@@ -200,8 +242,6 @@ impl Comparer {
 
     pub(super) fn tick(&mut self, core: &mut Core) {
         self.lead(core);
-        // The membership decides which class is a quorum.
-        core.minority = self.verdict.minority(core);
     }
 
     /// What a leader asks in an outgoing message.
@@ -214,9 +254,7 @@ impl Comparer {
         let leader = self.leader.as_mut()?;
         match kind {
             MessageType::MsgAppend => leader.announcement(to),
-            MessageType::MsgHeartbeat => {
-                leader.question(core, to, self.history.as_ref(), &self.verdict)
-            }
+            MessageType::MsgHeartbeat => leader.question(core, to, self.history.as_ref()),
             _ => None,
         }
     }
@@ -227,37 +265,39 @@ impl Comparer {
             self.join(core, round);
         }
         if let Some(verdict) = &question.verdict {
-            self.adopt(core, verdict);
+            adopt(core, verdict);
         }
         if kind == MessageType::MsgHeartbeat {
             self.question = Some(question);
         }
     }
 
-    /// The answer for a heartbeat response, if a question is open.
-    pub(super) fn take_answer(&mut self) -> Option<Answer> {
-        self.question.take().map(|question| self.answer(&question))
+    /// The answer for an outgoing message: to the open question, or else the verdict with a vote. So
+    /// a new leader knows that it differs before it sends a snapshot.
+    pub(super) fn take_answer(&mut self, core: &Core, kind: MessageType) -> Option<Answer> {
+        let question = match kind {
+            MessageType::MsgHeartbeatResponse => self.question.take(),
+            MessageType::MsgRequestVoteResponse if core.soundness.has_difference() => {
+                Some(Question::default())
+            }
+            _ => None,
+        };
+        question.map(|question| self.answer(core, &question))
     }
 
     pub(super) fn on_answer(&mut self, core: &mut Core, from: RaftId, answer: &Answer) {
         if let Some(verdict) = &answer.verdict {
-            self.adopt(core, verdict);
+            adopt(core, verdict);
         }
         if let Some(leader) = &mut self.leader {
-            leader.on_answer(core, from, answer, self.history.as_ref(), &self.verdict);
+            leader.on_answer(core, from, answer, self.history.as_ref());
         }
-    }
-
-    /// The error of a read on a node that is isolated.
-    pub(super) fn refusal(&self, core: &Core) -> Error {
-        let difference = self.verdict.difference(core).map(|d| d.to_string()).unwrap_or_default();
-        Error::NotReady { reason: format!("{ISOLATED} ({difference}): read through another node") }
     }
 
     pub(super) fn alarms(&self, core: &Core) -> Vec<Alarm> {
         let own =
             |kind, detail: &str| Alarm { kind, node: core.identity.node_id, detail: detail.into() };
-        let difference = self.verdict.difference(core).map(|difference| {
+        let difference = core.soundness.verdict.difference(core).map(|difference| {
             let (kind, node) = match (&difference.majority[..], &difference.others.concat()[..]) {
                 ([], _) => (Kind::NoQuorumAgrees, 0),
                 (_, [node]) => (Kind::ReplicaDiffers, *node),
@@ -278,26 +318,33 @@ impl Comparer {
         let releases = core.members().iter();
         let releases =
             releases.filter_map(|m| Some((m.node_id, Release(origin(m.raft_id)?.release))));
+        let verdict = &core.soundness.verdict;
         Replicas {
-            difference: self.verdict.difference(core),
-            compared_at: self.verdict.compared_at,
-            compared_millis: self.verdict.compared_millis,
+            difference: verdict.difference(core),
+            compared_at: verdict.compared_at,
+            compared_millis: verdict.compared_millis,
+            is_partial: verdict.is_partial,
+            minority: verdict.minority(core),
+            is_avoided: core.is_avoided(core.raft_id()),
             is_isolated: core.is_isolated(core.raft_id()),
+            discarded_at: core.sessions.discarded_at,
             releases: releases.collect(),
         }
     }
 
-    fn answer(&self, question: &Question) -> Answer {
+    fn answer(&self, core: &Core, question: &Question) -> Answer {
+        let verdict = &core.soundness.verdict;
         let (history, task) = (self.history.as_ref(), self.task.as_ref().map(|(task, _)| task));
         let entry = question.entry.checked_sub(1).map(|after| (after, question.entry));
-        let is_newer = self.verdict.is_newer_than(question.verdict.as_ref());
+        let is_newer = verdict.is_newer_than(question.verdict.as_ref());
         Answer {
             origin: self.origin,
             range: history.zip(question.range.as_ref()).map(|(h, r)| h.answer(r.after, r.through)),
             entry: history.zip(entry).map(|(h, (after, through))| h.answer(after, through)),
             round: task.map(|task| task.round),
             result: task.and_then(|task| task.result).map(Into::into),
-            verdict: is_newer.then(|| self.verdict.clone()),
+            verdict: is_newer.then(|| verdict.clone()),
+            is_unchecked: self.is_unchecked,
         }
     }
 
@@ -310,51 +357,62 @@ impl Comparer {
     /// The leader's work: answers its own question, judges, and begins the next round.
     fn lead(&mut self, core: &mut Core) {
         let Some(mut leader) = self.leader.take() else { return };
-        let own = self.answer(&Question { entry: leader.polled(), ..Question::default() });
-        leader.on_answer(core, core.raft_id(), &own, None, &self.verdict);
-        let mut verdict = self.verdict.clone();
+        let own = self.answer(core, &Question { entry: leader.polled(), ..Question::default() });
+        leader.on_answer(core, core.raft_id(), &own, None);
+        let mut verdict = core.soundness.verdict.clone();
         let finished = leader.judge(core, &mut verdict);
-        if verdict != self.verdict {
+        core.soundness.copied.clear();
+        if verdict != core.soundness.verdict {
+            let concerns_all = verdict.has_difference() || core.soundness.has_difference();
+            leader.judged = concerns_all.then_some(core.tick).or(leader.judged);
             (verdict.term, verdict.serial) = (core.term(), verdict.serial.saturating_add(1));
-            self.adopt(core, &verdict);
+            adopt(core, &verdict);
         }
         if let Some((callers, comparison)) = finished {
             slog::debug!(core.logger, "compared the replicas"; "result" => ?comparison);
             let answer = |caller| Effect::Compared(caller, Box::new(comparison.clone()));
             self.finished.extend(callers.into_iter().map(answer));
-        }
-        let is_wanted = !leader.callers.is_empty() || leader.recheck || self.is_round_due(core);
-        if is_wanted && let Some(round) = leader.begin_round(core) {
-            self.join(core, round);
-        }
-        self.leader = Some(leader);
-    }
-
-    fn is_round_due(&self, core: &Core) -> bool {
-        let Some(period) = core.checks.compare_every else { return false };
-        let (last, period) = match &self.task {
-            Some((_, tick)) => (*tick, period),
-            None => (0, period.min(FIRST_ROUND)),
-        };
-        core.members().len() > 1 && core.tick - last >= core.config.ticks(period)
-    }
-
-    fn adopt(&mut self, core: &mut Core, verdict: &Verdict) {
-        let is_valid = verdict.term <= core.term() && verdict.is_within_limit();
-        if !is_valid || !verdict.is_newer_than(Some(&self.verdict)) {
-            return;
-        }
-        let before = std::mem::replace(&mut self.verdict, verdict.clone()).difference(core);
-        (core.minority, core.status_changed) = (verdict.minority(core), true);
-        match verdict.difference(core) {
-            now if now == before => {}
-            Some(now) => {
-                slog::warn!(core.logger, "the replicas differ: see the health of this node";
-                "difference" => %now)
+            if let Check::Running(ends) = core.soundness.check {
+                core.soundness.check = Check::Done(ends);
             }
-            None => slog::info!(core.logger, "the replicas no longer differ"),
+        }
+        leader.recheck &= core.soundness.has_difference();
+        self.leader = Some(leader);
+        self.begin_round(core);
+    }
+
+    /// Begins a comparison of states, if there is a reason for one.
+    fn begin_round(&mut self, core: &mut Core) {
+        let is_due = self.due_in(core) == Some(0);
+        let Some(leader) = &mut self.leader else { return };
+        let may_begin = std::mem::take(&mut leader.is_granted) || !core.hosting.is_hosted();
+        let is_urgent = (leader.recheck && core.tick >= leader.recheck_after)
+            || matches!(core.soundness.check, Check::Wanted(_));
+        let is_wanted = is_urgent || !leader.callers.is_empty() || (is_due && may_begin);
+        if is_wanted && let Some(round) = leader.begin_round(core, is_urgent) {
+            if let Check::Wanted(ends) = core.soundness.check {
+                core.soundness.check = Check::Running(ends);
+            }
+            self.join(core, round);
         }
     }
 }
 
-const ISOLATED: &str = "this node refuses reads, because its state differs from that of a quorum";
+/// Takes over a verdict that is newer than this node's.
+fn adopt(core: &mut Core, verdict: &Verdict) {
+    let is_valid = verdict.term <= core.term() && verdict.is_within_limit();
+    if !is_valid || !verdict.is_newer_than(Some(&core.soundness.verdict)) {
+        return;
+    }
+    let before = core.soundness.verdict.difference(core);
+    core.soundness.adopt(verdict.clone());
+    core.status_changed = true;
+    match verdict.difference(core) {
+        now if now == before => {}
+        Some(now) => {
+            slog::warn!(core.logger, "the replicas differ: see the health of this node";
+                "difference" => %now)
+        }
+        None => slog::info!(core.logger, "the replicas no longer differ"),
+    }
+}

@@ -13,7 +13,7 @@ use crate::call::reply::Reply;
 use crate::consensus::node::core::Core;
 use crate::consensus::node::effect::{Effect, Job};
 use crate::status::comparison::{Comparison, LeftOut};
-use crate::types::digest::RoundId;
+use crate::types::digest::{RoundId, StateDigest};
 use crate::types::{Index, RaftId};
 
 /// After the first member has finished, the others get [`SLOWER`] times as long as it took, plus
@@ -24,6 +24,8 @@ const SLOWER: u64 = 3;
 const LONGEST_TIMEOUTS: u64 = 86_400;
 /// An active member that answers no question is left out after this many election timeouts.
 const ACKNOWLEDGE_TIMEOUTS: u64 = 2;
+/// An urgent round waits this many election timeouts for a Store that has not reached its index.
+const URGENT_TIMEOUTS: u64 = 3;
 
 /// This member's part in a round.
 #[derive(Debug)]
@@ -32,7 +34,7 @@ pub(super) struct Task {
     /// Whether the Store has yet to be asked.
     waits: bool,
     /// None until the Store has answered.
-    pub(super) result: Option<Result<u64, LeftOut>>,
+    pub(super) result: Option<Result<StateDigest, LeftOut>>,
 }
 
 impl Task {
@@ -60,10 +62,12 @@ impl Task {
 #[derive(Debug)]
 pub(super) struct Round {
     pub(super) id: RoundId,
-    started: u64,
+    pub(super) started: u64,
     deadline: u64,
+    /// A move or a leadership transfer waits for it, so a Store that hangs must not delay it long.
+    pub(super) is_urgent: bool,
     /// The program of each member that has acknowledged the round, and its result once known.
-    members: LiteMap<RaftId, (u64, Option<Result<u64, LeftOut>>)>,
+    members: LiteMap<RaftId, (u64, Option<Result<StateDigest, LeftOut>>)>,
     pub(super) callers: Vec<Reply<Comparison>>,
 }
 
@@ -71,7 +75,14 @@ impl Round {
     pub(super) fn new(core: &Core, number: u64, callers: Vec<Reply<Comparison>>) -> Self {
         let id = RoundId { term: core.term(), number, index: core.last_index() };
         let deadline = core.after_timeouts(LONGEST_TIMEOUTS);
-        Self { id, started: core.tick, deadline, members: LiteMap::new(), callers }
+        Self {
+            id,
+            started: core.tick,
+            deadline,
+            is_urgent: false,
+            members: LiteMap::new(),
+            callers,
+        }
     }
 
     pub(super) fn is_known_to(&self, id: RaftId) -> bool {
@@ -84,7 +95,7 @@ impl Round {
         core: &Core,
         id: RaftId,
         program: u64,
-        result: Option<Result<u64, LeftOut>>,
+        result: Option<Result<StateDigest, LeftOut>>,
     ) {
         if self.members.get(&id).is_none_or(|(_, known)| known.is_none()) {
             self.members.insert(id, (program, result));
@@ -116,7 +127,22 @@ impl Round {
         left_out.order_by_key(|(node, _)| *node);
         let nodes = |group: &Vec<RaftId>| group.iter().map(|id| core.node_of(*id)).collect();
         let named = groups.iter().map(nodes).collect();
-        Some((groups, Comparison { index: self.id.index, groups: named, left_out }))
+        let is_partial = self.digests().any(|digest| digest.is_partial);
+        let index = self.id.index;
+        Some((groups, Comparison { index, groups: named, left_out, is_partial, majority: None }))
+    }
+
+    fn digests(&self) -> impl Iterator<Item = StateDigest> {
+        self.members.values().filter_map(|(_, result)| (*result)?.ok())
+    }
+
+    /// Whether an urgent round has waited long enough for the Store of this member. It does wait
+    /// for one of the minority, which it may clear.
+    fn passes_over(&self, core: &Core, id: RaftId) -> bool {
+        let has_waited = core.tick >= self.started + URGENT_TIMEOUTS * core.limits.election_tick;
+        let is_behind = core.applied_by(id).is_some_and(|applied| applied < self.id.index);
+        let has_result = self.members.values().any(|(_, result)| result.is_some());
+        self.is_urgent && has_waited && is_behind && has_result && !core.is_in_minority(id)
     }
 
     /// None while the round still waits for this member.
@@ -125,10 +151,12 @@ impl Round {
             core.tick >= self.started + ACKNOWLEDGE_TIMEOUTS * core.limits.election_tick;
         let is_silent = id != core.raft_id() && !core.is_active(id) && !core.is_new_leader();
         Some(match self.members.get(&id).copied() {
-            Some((program, Some(result))) => result.map(|digest| Sample { id, program, digest }),
+            Some((program, Some(result))) => {
+                result.map(|d| Sample { id, program, digest: d.value })
+            }
             _ if is_silent => Err(LeftOut::Unreachable),
             _ if is_overdue && !compares => Err(LeftOut::OlderRelease),
-            _ if core.tick >= self.deadline => Err(LeftOut::TooSlow),
+            _ if core.tick >= self.deadline || self.passes_over(core, id) => Err(LeftOut::TooSlow),
             Some((_, None)) | None => return None,
         })
     }

@@ -64,6 +64,7 @@ pub(super) fn remove_dead_voter(core: &mut Core) -> bool {
         m.raft_id != core.raft_id()
             && core.incoming_voters().contains(&m.raft_id)
             && core.silent_ticks_as_leader(m.raft_id) > limit
+            && core.may_give_up(m.raft_id)
     };
     let Some(dead) = core.members().iter().find(is_dead).cloned() else { return false };
     let Some(plan) = plan_now(core, |target| target.remove(dead.raft_id)) else { return false };

@@ -6,6 +6,8 @@
 //! - A member is removed only if the catalogue has unlisted it, or as the end of a move.
 //! - A move gives the vote of the old replica to the new one in one joint change, after that has
 //!   caught up. The group never has fewer voters in between, nor two in a zone that had one.
+//! - A move ends only after a comparison of the states, and removes no replica whose state may be
+//!   the only right one (R49).
 
 use super::plan::{Planner, Verdict, may_promote};
 use super::propose;
@@ -22,9 +24,13 @@ pub(super) fn follow(core: &mut Core, leadership: &mut Leadership) -> bool {
     if is_reached(core) {
         return false;
     }
+    let is_listed = missing(core).is_none() && unlisted(core).count() == 0;
+    if is_listed && !may_end_move(core) {
+        return false;
+    }
     let change = |target: &mut Target| {
         let (placement, new) = (&core.hosting.placement, missing(core));
-        if new.is_none() && unlisted(core).count() == 0 {
+        if is_listed {
             return end_move(core, target);
         }
         unlisted(core).for_each(|id| target.remove(id));
@@ -47,15 +53,39 @@ pub(super) fn follow(core: &mut Core, leadership: &mut Leadership) -> bool {
     })
 }
 
+/// The new replica of the move, while it does not vote.
+fn learner(core: &Core) -> Option<&Member> {
+    let to = core.hosting.placement.to;
+    core.members().iter().find(|m| m.raft_id == to && core.is_learner(to))
+}
+
+/// Whether the move may end now. Asks for the comparison of states that must come first.
+fn may_end_move(core: &mut Core) -> bool {
+    let Placement { from, to, is_cancelled, is_from_lost, .. } = core.hosting.placement;
+    match learner(core) {
+        Some(_) if is_cancelled => return true,
+        Some(new) if !may_promote(core, new) => return zoo::has(Bug::RemoveBeforeAdd),
+        Some(_) | None => {}
+    }
+    // The successor of this leader decides.
+    let hands_over = from == core.raft_id() && core.incoming_voters().len() > 1;
+    let is_ordered = from != 0 && (from == core.soundness.released || is_from_lost);
+    // Without a successor, each removal makes one side weaker.
+    let is_spare = core.may_give_up(from) && (to != 0 || !core.soundness.has_difference());
+    if is_ordered || zoo::has(Bug::LastCopyRemoved) {
+        return true;
+    }
+    (from == 0 || is_spare) && (hands_over || core.is_checked((from, to)))
+}
+
 fn end_move(core: &Core, target: &mut Target) {
     let &Placement { from, to, is_cancelled, .. } = &core.hosting.placement;
-    match core.members().iter().find(|m| m.raft_id == to && core.is_learner(to)) {
+    match learner(core) {
         Some(_) if is_cancelled => target.remove(to),
         Some(new) if may_promote(core, new) => {
             target.set_voter(new);
             target.remove(from);
         }
-        Some(_) if !zoo::has(Bug::RemoveBeforeAdd) => {}
         Some(_) | None => target.remove(from),
     }
 }

@@ -353,7 +353,7 @@ impl<'a> Planner<'a> {
 
     /// The error if no quorum of these voters would acknowledge entries.
     fn lost_quorum(&self, voters: &BTreeSet<RaftId>) -> Option<Error> {
-        let alive = voters.iter().filter(|id| self.core.acknowledges(**id)).count();
+        let alive = voters.iter().filter(|id| self.core.answers(**id)).count();
         let quorum = voters.len() / 2 + 1;
         if alive >= quorum || zoo::has(Bug::QuorumIgnored) {
             return None;
@@ -374,6 +374,12 @@ impl<'a> Planner<'a> {
     /// Refuses the vote to a learner that has not caught up. If only its Store is behind, the change
     /// waits first, because the leader learns of that Store's progress a heartbeat late.
     fn refuse_vote(&self, learner: &Member) -> Result<Verdict, Error> {
+        if self.core.is_in_minority(learner.raft_id) {
+            let node = learner.node_id;
+            return refuse(format!(
+                "the state of node {node} differs from that of a quorum: resync it"
+            ));
+        }
         if !self.core.has_caught_up(learner.raft_id) {
             return self.refuse_or_wait(not_caught_up(learner.node_id, self.progress(learner)));
         }
@@ -459,5 +465,6 @@ pub(super) fn may_promote(core: &Core, learner: &Member) -> bool {
     let id = learner.raft_id;
     let has_applied = core.has_applied(id) || zoo::has(Bug::PromoteUnrestored);
     learner.has_joined()
+        && !core.is_in_minority(id)
         && (core.has_caught_up(id) && has_applied || zoo::has(Bug::PromoteUncaught))
 }

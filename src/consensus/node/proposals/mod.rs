@@ -12,6 +12,7 @@
 //!   certainly not applied, otherwise under the same one ([`own`]).
 
 pub(super) mod own;
+mod replyless;
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -31,6 +32,7 @@ use crate::types::sessions::{Sender, SessionId, Sessions};
 use crate::types::spare::Spare;
 use crate::types::{Index, Position, Term, eraftpb};
 use own::Own;
+use replyless::Replyless;
 
 /// Commands are packed into one entry until it holds this many bytes.
 const PACK_BYTES: usize = 64 << 10;
@@ -51,6 +53,7 @@ pub(super) struct Proposals {
     /// The term of the last applied entry. No proposal of an earlier term waits any more.
     decided: Term,
     pub(super) own: Own,
+    pub(super) replyless: Replyless,
     pub(super) replay: Replay,
     pub(super) spare_packed: Spare<Packed>,
     spare_runs: Spare<pb::Run>,
@@ -82,6 +85,7 @@ impl Proposals {
             waiting,
             decided: 0,
             own: Own::new(session),
+            replyless: Replyless::default(),
             replay: Replay::default(),
             spare_packed: Spare::default(),
             spare_runs: Spare::default(),
@@ -130,7 +134,7 @@ impl Proposals {
             if matches!(p.again, Again::Of(..)) && self.own.number_of(&p).is_none() {
                 p.reply.send(Err(Error::NotLeader { leader: None }));
             } else if self.own.is_applied(&p) {
-                p.reply.leave_to_twin();
+                p.reply.leave_undecided();
             } else if p.keyed && !deduplicates {
                 self.parked.push(p);
             } else {
@@ -186,7 +190,7 @@ impl Proposals {
             }
             let Some(mut p) = self.queue.pop_front() else { break };
             if self.own.is_applied(&p) {
-                p.reply.leave_to_twin();
+                p.reply.leave_undecided();
                 continue;
             }
             if p.keyed && protocol < V2 {

@@ -113,7 +113,7 @@ impl Own {
             return None;
         }
         if self.is_applied(&proposal) {
-            proposal.reply.leave_to_twin();
+            proposal.reply.leave_undecided();
             return None;
         }
         Some(proposal)

@@ -31,13 +31,10 @@ impl Snapshots {
         // The log may start only at an index whose sessions are known and recorded (R23).
         let (start, through) =
             (core.compacted(), core.sessions.last_saved(compaction_point(core, self.newest)));
-        if through > start
-            && core.sessions.is_saved(through)
-            && let Some(membership) = &core.membership
-        {
+        if through > start && core.sessions.is_saved(through) && core.membership.is_some() {
             // Record the sessions at both the old and the new start of the log, because a crash may
             // leave either one.
-            let membership = Some(core.sessions.record(membership, &[start, through]));
+            let membership = core.record(&[start, through]);
             core.persist(LogBatch { membership, ..LogBatch::default() }, None);
         }
         if through > start || is_checkpoint {

@@ -18,6 +18,7 @@ impl Snapshots {
     pub(in crate::consensus::node) fn send(&mut self, core: &mut Core, mut message: Message) {
         let (to, index) = (message.to(), message.inner.get_snapshot().get_metadata().index);
         let meta = core.cache().snapshots_for(to).find(|m| m.position.index == index).cloned();
+        let meta = meta.filter(|_| core.is_source(core.raft_id(), to));
         let Some(meta) = meta else { return core.raw.report_snapshot(to, SnapshotStatus::Failure) };
         match core.sessions.at_snapshot(index) {
             Ok(sessions) => message.sessions = sessions,
@@ -34,6 +35,7 @@ impl Snapshots {
         }
         peer.transfer = Some(Transfer { index, generation: self.generation, percent: None });
         peer.apply_round = None;
+        core.soundness.on_copied(to);
         self.checkpoint.keep_file(core);
         slog::info!(core.logger, "sending snapshot"; "to" => core.node_of(to), "index" => index);
         message.snapshot = Some(Box::new(meta));

@@ -7,7 +7,7 @@ use crate::status::comparison::{Comparison, LeftOut};
 use crate::types::NodeId;
 
 /// Asks node 1 for a comparison, and calls `tick` until it has ended.
-fn compare(c: &mut Cluster, mut tick: impl FnMut(&mut Cluster)) -> Comparison {
+pub(super) fn compare(c: &mut Cluster, mut tick: impl FnMut(&mut Cluster)) -> Comparison {
     let (reply, mut waiter) = reply(None);
     c.event(1, Event::Compare { reply });
     let answer = (0..1000).find_map(|_| {
@@ -18,7 +18,7 @@ fn compare(c: &mut Cluster, mut tick: impl FnMut(&mut Cluster)) -> Comparison {
 }
 
 fn minority(c: &mut Cluster, id: NodeId) -> Vec<u64> {
-    c.core(id).minority.clone()
+    (1..=9).filter(|member| c.core(id).is_in_minority(*member)).collect()
 }
 
 #[test]
@@ -61,18 +61,18 @@ fn a_store_that_hangs_does_not_stop_the_comparison_of_the_others() {
 }
 
 #[test]
-fn a_restarted_leader_learns_the_verdict_from_a_follower() {
+fn a_new_leader_learns_the_verdict_with_a_vote() {
     let mut c = Cluster::new(1).led(3);
     c.at(3).store.state.push("wrong".to_owned());
     assert_eq!(compare(&mut c, |c| c.tick_all(1)).groups, [vec![1, 2], vec![3]]);
     c.tick_all(4);
     c.crash(3);
     c.restart(1);
-    assert!(minority(&mut c, 1).is_empty());
+    // As if it had crashed before it recorded the verdict.
+    c.core(1).soundness = Default::default();
     // Node 2 grants no vote while it still counts on its leader.
     (0..40).for_each(|_| c.tick(2));
     c.net.clear();
     c.elect(1);
-    c.tick_all(4);
     assert_eq!([1, 2].map(|id| minority(&mut c, id)), [[3], [3]]);
 }

@@ -35,6 +35,7 @@ mod script;
 mod scrub;
 mod slow_snapshots;
 mod snapshots;
+mod soundness;
 mod status;
 mod successor;
 mod text;

@@ -16,11 +16,11 @@ use super::comparison::Comparer;
 use super::core::Core;
 use super::event::Links;
 use super::peers::{MAX_LISTED, Received, Versions};
-use crate::base::internal::{Attachment, Findings, Report};
+use crate::base::internal::{Attachment, Findings, Range, Report};
 use crate::base::protocol::{VITALS, or_oldest};
 use crate::status::Level;
 use crate::status::alarm::{Alarm, Kind};
-use crate::types::{HeartbeatExtra, Message, MessageType, RaftId, Term};
+use crate::types::{HeartbeatExtra, Index, Message, MessageType, RaftId, Term};
 
 /// For how many election timeouts a former leader reports that its followers could not forward
 /// calls to it. The report expires, because only leading again can show that the problem is fixed.
@@ -57,6 +57,14 @@ pub(super) fn encode_level(level: Level) -> u32 {
     LEVELS.iter().find(|(_, known)| *known == level).map_or(0, |(code, _)| *code)
 }
 
+/// Sends the commit index before a leader stops, with the entries at which its Store has failed. The
+/// followers then apply those one at a time, and fail at the same one. So a quorum has named the entry,
+/// and one restart can skip it (R35).
+pub(super) fn announce_failure(core: &mut Core, entries: std::ops::Range<Index>) {
+    core.store.suspects = entries;
+    core.raw.ping();
+}
+
 impl Vitals {
     /// Attaches this node's health data to an outgoing message.
     pub(super) fn attach(&mut self, core: &Core, comparer: &mut Comparer, message: &mut Message) {
@@ -76,9 +84,14 @@ impl Vitals {
         let findings = has_findings.then(|| self.findings.clone());
         let report = self.report(core, message);
         let question = comparer.question(core, message.to(), kind);
-        let answer = if kind == T::MsgHeartbeatResponse { comparer.take_answer() } else { None };
-        if report.is_some() || findings.is_some() || question.is_some() || answer.is_some() {
-            let attachment = Attachment { report, findings, question, answer };
+        let answer = comparer.take_answer(core, kind);
+        let suspects = Some(&core.store.suspects)
+            .filter(|s| s.end > core.store.applied + 1 && kind == T::MsgHeartbeat);
+        let failed =
+            suspects.map(|s| Range { after: s.start - 1, through: s.end - 1, sums: vec![] });
+        let has_any = report.is_some() || findings.is_some() || failed.is_some();
+        if has_any || question.is_some() || answer.is_some() {
+            let attachment = Attachment { report, findings, question, answer, failed };
             message.vitals = Some(Box::new(attachment.encode_to_vec().into()));
         }
     }
@@ -122,6 +135,10 @@ impl Vitals {
             if let Some(question) = attachment.question.filter(|_| from == core.raw.raft.leader_id)
             {
                 comparer.on_question(core, question, kind);
+            }
+            if let Some(failed) = attachment.failed.filter(|_| from == core.raw.raft.leader_id) {
+                let last = failed.through.min(core.last_index());
+                core.store.suspects = failed.after.saturating_add(1)..last + 1;
             }
             if let Some(answer) = &attachment.answer {
                 comparer.on_answer(core, from, answer);

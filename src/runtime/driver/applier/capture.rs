@@ -242,7 +242,7 @@ pub(crate) fn write_snapshot(
 }
 
 /// As [`write_snapshot`], but the file is not finished.
-fn write_view(
+pub(super) fn write_view(
     dir: &SnapshotDir,
     position: Position,
     membership: Membership,

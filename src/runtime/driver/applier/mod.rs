@@ -23,6 +23,7 @@
 
 pub(crate) mod capture;
 mod digest;
+mod keep;
 pub(crate) mod notes;
 #[cfg(feature = "groups")]
 pub(crate) mod pool;
@@ -49,14 +50,14 @@ use super::replica_handle::ReplicaHandle;
 use super::resources::StoreDisk;
 use crate::base::logger::Throttle;
 use crate::base::tasks;
-use crate::call::reply::Reply;
+use crate::call::reply::{Reply, clock};
 use crate::consensus::node::Boot;
 use crate::consensus::node::effect::{Committed, Job};
-use crate::consensus::node::event::{Applied, Read};
+use crate::consensus::node::event::{Applied, Event, Read};
 use crate::consensus::replica::batch::{Batch, MAX_BATCH, Panic, answer, examine, panicked};
 use crate::consensus::replica::job_queue::skip_covered;
 use crate::consensus::replica::skip::{self, BY_COMMAND, Held, Skips};
-use crate::consensus::replica::suspects::Suspects;
+use crate::consensus::replica::suspects::{Failure, Suspects};
 use crate::error::{Error, Result};
 use crate::storage::snapshot::dir::SnapshotDir;
 use crate::store::digest::of_last_batch;
@@ -302,6 +303,7 @@ impl<S: Store> Task<S> {
                 Job::Sync { position } => self.sync(position).await?,
                 Job::Replace { index, backup } => self.replace(index, backup).await?,
                 Job::Digest { round } => self.digest(round).await,
+                Job::Keep { position, membership } => self.keep(position, *membership).await,
                 Job::DropBackups { below } => self.drop_backups(below),
             }
             // A busy group must not keep a shared thread.
@@ -371,6 +373,8 @@ impl<S: Store> Task<S> {
         let failed = failure.as_ref().map(|failed| failed.failure.first);
         answer(entries, &counts, answers, &self.skips.whole, failed);
         if let Some(failed) = failure {
+            let Failure { first, last, .. } = failed.failure;
+            self.shared.group.inbox.complete(Event::StoreFailed { first, last });
             let remedy = self.note_failure(failed.failure).await;
             return Err(failed.into_error(remedy));
         }
@@ -423,9 +427,9 @@ impl<S: Store> Task<S> {
         let shared = self.shared.clone();
         let query = async move {
             let limit = shared.group.config.request_timeout;
-            match tokio::time::timeout(limit, call).await {
-                Ok(answer) => send_query_answer(reply, index, answer),
-                Err(_) => {
+            match clock::timeout(limit, call).await {
+                Some(answer) => send_query_answer(reply, index, answer),
+                None => {
                     shared.slow_calls.query_cancelled(limit, index);
                     reply.send(Err(Error::Timeout));
                 }

@@ -5,6 +5,7 @@ use slog::warn;
 use super::notes::Note;
 use super::{Applier, Task};
 use crate::base::tasks;
+use crate::call::reply::clock;
 use crate::consensus::replica::suspects::{Cause, Failure};
 use crate::error::{Error, Result, StorageError};
 use crate::runtime::driver::resources;
@@ -101,7 +102,7 @@ impl Applier {
                     if error.is_out_of_files() && !self.queue.is_closed() => {}
                 ended => return ended,
             }
-            tokio::time::sleep(resources::RETRY).await;
+            clock::sleep(resources::RETRY).await;
         }
     }
 }

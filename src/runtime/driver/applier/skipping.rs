@@ -9,13 +9,14 @@ use std::time::Duration;
 use bytes::Bytes;
 use prost::Message as _;
 use slog::warn;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use super::notes::Note;
 use super::{Applier, Task};
 use crate::base::lock::lock;
 use crate::base::pb::{self, outcome, response};
 use crate::base::tasks::join_all;
+use crate::call::reply::clock::sleep;
 use crate::consensus::replica::outcomes;
 use crate::consensus::replica::skip::{ALL, Poll, Positions, Skips, Standing, Verdict};
 use crate::error::{Error, Leader, Result};

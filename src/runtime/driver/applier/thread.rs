@@ -2,7 +2,8 @@
 //!
 //! The Store's futures are polled there, but their timers and spawned tasks belong to the user's
 //! runtime. The thread is not from that runtime's blocking pool, where a Store that hangs would
-//! prevent the program from exiting.
+//! prevent the program from exiting. It may outlive the runtime, whose timers then panic, so the
+//! apply task waits only with `reply::clock`.
 
 use std::future::poll_fn;
 use std::pin::pin;

@@ -148,9 +148,19 @@ impl EventLoop {
             uptime = self.wait(&mut timer, uptime).await;
             self.group.inbox.take(&mut self.input);
             if self.input.stop == Some(Stop::Now) {
-                return Ok(Stop::Now);
+                return self.announce_failure(now).map(|()| Stop::Now);
             }
         }
+    }
+
+    /// A failure of the Store may arrive together with the stop that it causes.
+    fn announce_failure(&mut self, now: Now) -> Result<(), Error> {
+        self.input.completions.retain(|event| matches!(event, Event::StoreFailed { .. }));
+        if self.input.completions.is_empty() {
+            return Ok(());
+        }
+        self.replica.complete(now, &mut self.input.completions, &mut self.effects);
+        self.carry_out_effects()
     }
 
     fn step(&mut self, now: Now) -> Result<(), Error> {

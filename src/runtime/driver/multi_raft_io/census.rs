@@ -136,7 +136,12 @@ impl Census {
         lasting.map(|(id, _)| *id).collect()
     }
 
-    /// The level and the cause of such a problem.
+    /// The groups whose replica here has a problem, however young. [`ALL`] may be among them.
+    pub(crate) fn troubled(&self) -> Vec<GroupId> {
+        lock(&self.problems).keys().copied().collect()
+    }
+
+    /// The level and the cause of a problem that has lasted for `grace`.
     pub(crate) fn problem(&self, group: GroupId, grace: Duration) -> Option<(Level, String)> {
         let problems = lock(&self.problems);
         let problem = problems.get(&group).filter(|problem| self.counts(group, problem, grace))?;

@@ -24,6 +24,7 @@ use crate::runtime::driver::log_writer::LogQueue;
 use crate::runtime::driver::log_writer::shared::Job;
 use crate::runtime::driver::replica_handle::ReplicaHandle;
 use crate::runtime::driver::replica_handle::further::Further;
+use crate::runtime::driver::replica_handle::further::Objection;
 use crate::storage::log::shared::ReplicaId;
 use crate::transport::Transport;
 use crate::types::RaftId;
@@ -42,6 +43,8 @@ pub(crate) struct Others {
     out: Output,
     carries: Arc<Carrying>,
     ticks: u64,
+    /// The changes of group 0 that wait for a survey of the replicas.
+    undecided: Vec<Event>,
     /// The shutdown, while it waits for other nodes to lead this one's groups.
     handed_over: Option<oneshot::Sender<()>>,
 }
@@ -82,6 +85,7 @@ impl Others {
             transport,
             log,
             posted,
+            undecided: Vec::new(),
             out,
             carries,
             ticks,
@@ -115,18 +119,28 @@ impl Others {
         }
         let exit = |e: &Event| if let Event::PeerExited { peer } = e { Some(*peer) } else { None };
         input.requests.iter().filter_map(exit).for_each(|node| self.multi.on_exited(node));
-        let objects = |event: &mut Event| self.objection(event, root).is_some();
-        for event in input.requests.extract_if(.., objects) {
-            if let (Some(reason), Event::Change { reply, .. }) =
-                (self.objection(&event, root), event)
-            {
-                reply.send(Err(Error::Membership(reason)));
+        self.review_changes(&mut input.requests, root);
+    }
+
+    /// Takes the changes of group 0 out of `requests` that would lose replicas, or might.
+    fn review_changes(&mut self, requests: &mut Vec<Event>, root: &Node) {
+        let is_change = |event: &mut Event| matches!(event, Event::Change { .. });
+        let mut changes = std::mem::take(&mut self.undecided);
+        changes.extend(requests.extract_if(.., is_change));
+        for event in changes {
+            match (self.objection(&event, root), event) {
+                (None, event) => requests.push(event),
+                (Some(Objection::Refused(reason)), Event::Change { reply, .. }) => {
+                    reply.send(Err(Error::Membership(reason)));
+                }
+                (Some(_), Event::Change { reply, .. }) if reply.is_closed() => {}
+                (Some(_), event) => self.undecided.push(event),
             }
         }
     }
 
     /// Why this change of group 0 would lose replicas, if it would.
-    fn objection(&self, event: &Event, root: &Node) -> Option<String> {
+    fn objection(&self, event: &Event, root: &Node) -> Option<Objection> {
         let Event::Change { change, .. } = event else { return None };
         let (view, operations) = (self.hub.host.view(), self.hub.operations()?);
         let members = view.membership.as_ref()?;
@@ -141,7 +155,8 @@ impl Others {
             Change::Promote { .. } | Change::Demote { .. } => false,
         };
         if loses_a_directory && !root.has_replayed() {
-            return Some("this node has not applied the catalogue yet: try again".to_owned());
+            let reason = "this node has not applied the catalogue yet: try again";
+            return Some(Objection::Refused(reason.to_owned()));
         }
         loses_a_directory.then(|| operations.objection(change, members))?
     }

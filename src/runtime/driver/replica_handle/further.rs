@@ -9,7 +9,7 @@ use bytes::Bytes;
 
 use super::ReplicaHandle;
 use crate::error::Result;
-use crate::types::NodeId;
+use crate::types::{Index, NodeId};
 #[cfg(feature = "groups")]
 use crate::{
     consensus::node::event::Change,
@@ -56,13 +56,34 @@ pub(crate) trait Operations: Send + Sync {
         limit: Duration,
     ) -> Result<Bytes>;
 
+    /// Replaces the replica of a group on a node by a new one, if it has failed or is damaged. Returns
+    /// the index and the node of the state that the new one has restored; None if the replica works.
+    ///
+    /// # Errors
+    /// If the other replicas are not sound, or the new one fails.
+    async fn rebuild(
+        self: Arc<Self>,
+        group: u64,
+        node: NodeId,
+        timeout: Duration,
+    ) -> Result<Option<(Index, NodeId)>>;
+
     /// Answers the question of another node about the replicas on this one.
     #[cfg(feature = "groups")]
     async fn answer(&self, question: Bytes) -> Result<Bytes>;
 
     /// Why this change of these members would lose replicas, if it would.
     #[cfg(feature = "groups")]
-    fn objection(&self, change: &Change, members: &Membership) -> Option<String>;
+    fn objection(&self, change: &Change, members: &Membership) -> Option<Objection>;
+}
+
+/// Why a change of the nodes does not go ahead.
+#[cfg(feature = "groups")]
+#[derive(Debug)]
+pub(crate) enum Objection {
+    Refused(String),
+    /// The nodes are being asked about their replicas.
+    Undecided,
 }
 
 impl ReplicaHandle {

@@ -13,7 +13,7 @@ pub(crate) mod outcomes;
 use std::fmt;
 use std::ops::Deref;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::Duration;
 
 use tokio::sync::watch;
@@ -86,6 +86,8 @@ pub(crate) struct ReplicaHandle {
     /// In group 0 of a node with many groups: the way to the others.
     #[cfg(feature = "groups")]
     pub(crate) further: OnceLock<Arc<dyn further::Further>>,
+    /// In a further group: what the catalogue can do for it.
+    pub(crate) catalogue: Option<Weak<dyn further::Operations>>,
 }
 
 impl ReplicaHandle {
@@ -128,6 +130,7 @@ impl ReplicaHandle {
             metrics: OnceLock::new(),
             #[cfg(feature = "groups")]
             further: OnceLock::new(),
+            catalogue: None,
         }
     }
 
@@ -194,6 +197,40 @@ impl ReplicaHandle {
 
     pub(crate) fn leads(&self) -> bool {
         self.status.borrow().role == Role::Leader
+    }
+
+    /// For a call that another replica can take.
+    ///
+    /// # Errors
+    /// `NotReady` if this one differs from the majority (R49).
+    pub(crate) fn check_sound(&self) -> Result<()> {
+        self.refuse_if(|replicas| replicas.is_avoided)
+    }
+
+    /// For a call that only this replica can take.
+    ///
+    /// # Errors
+    /// `NotReady` if it is isolated.
+    #[cfg(feature = "typed")]
+    pub(crate) fn check_not_isolated(&self) -> Result<()> {
+        self.refuse_if(|replicas| replicas.is_isolated)
+    }
+
+    fn refuse_if(&self, is_refused: fn(&Replicas) -> bool) -> Result<()> {
+        let replicas = lock(&self.replicas);
+        if is_refused(&replicas) {
+            Err(Error::NotReady { reason: replicas.refusal() })
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Whether the changes that a subscriber has got from this replica, up to this index, may be
+    /// wrong: it differs from the majority, or a repair has replaced its state since.
+    #[cfg(any(feature = "client", feature = "groups"))]
+    pub(crate) fn retracts(&self, index: crate::types::Index) -> bool {
+        let replicas = lock(&self.replicas);
+        replicas.is_avoided || replicas.discarded_at > index
     }
 
     /// Publishes what this node is waiting for before it belongs to a cluster.

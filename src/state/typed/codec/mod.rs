@@ -28,8 +28,8 @@ const READABLE: u8 = 2;
 const READABLE_PROTOCOL: u32 = 3;
 
 const CHANGED: &str = "it would decode to a different value. The usual causes are an untagged enum \
-    with an earlier variant that fits the same data, a flattened Option, and a field that is \
-    serialized but not deserialized";
+    with an earlier variant that fits the same data, a flattened Option, a field that is \
+    serialized but not deserialized, and a text that is built in the order of a HashSet or HashMap";
 
 /// The default codec: [MessagePack](https://msgpack.org), with the names of fields and variants.
 ///

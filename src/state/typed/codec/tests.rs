@@ -1,4 +1,4 @@
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::fmt::Debug;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
@@ -17,6 +17,9 @@ types! {
     #[serde(untagged)] enum Either<A, B> { A(A), B(B) }
     struct Sparse { #[serde(skip_serializing_if = "Vec::is_empty")] list: Vec<u8> }
     enum Filter { All, Not(Box<Filter>) }
+    struct Unit;
+    struct Wrapped(Option<u8>);
+    enum Patch { Set { name: Option<Option<u8>> } }
 }
 
 const IP: Ipv4Addr = Ipv4Addr::new(10, 0, 0, 1);
@@ -68,6 +71,24 @@ fn a_value_that_would_not_come_back_is_refused() {
     assert_eq!(refusal(Either::<Field<u8>, Vec<u8>>::B(vec![1])), CHANGED);
     let bytes = MessagePack::encode(&Either::<u128, String>::A(1)).unwrap();
     assert!(MessagePack::decode::<Either<u128, String>>(&bytes).is_err());
+}
+
+fn judge<T: Serialize + DeserializeOwned + PartialEq + Debug>(value: T) {
+    let back: T = rmp_serde::from_slice(&rmp_serde::to_vec_named(&value).unwrap()).unwrap();
+    assert_eq!(Shape::of(&value, 9).is_ok(), back == value, "{value:?}");
+}
+
+#[test]
+fn exactly_the_values_that_would_change_are_refused() {
+    judge(Some(()));
+    judge(Some(Unit));
+    judge(Some(Ok::<(), ()>(())));
+    for name in [None, Some(None), Some(Some(1))] {
+        judge(name);
+        judge(name.map(Wrapped));
+        judge(Some(vec![(1_u128, name)]));
+        judge(BTreeMap::from([(1, Patch::Set { name })]));
+    }
 }
 
 fn nested(depth: usize) -> Filter {

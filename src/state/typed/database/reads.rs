@@ -144,6 +144,7 @@ impl<T, C: Codec> Handle<T, C> {
     where
         T: Backend,
     {
+        self.mailbox.group.check_not_isolated()?;
         let (link, permits) = {
             let pool = self.pool()?;
             (Arc::downgrade(&pool), pool.permits.clone())

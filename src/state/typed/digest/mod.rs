@@ -18,6 +18,10 @@ impl StateHasher<'_> {
     /// memory. The order of a stored `Vec` counts, and that of a map or a set does not;
     /// `docs/internals/encoding.md` has the details. Needs the feature `typed`.
     ///
+    /// The order within a text or a list that is built during serialization, such as a UUID, cannot
+    /// be judged and is ignored. A comparison then reports that it was partial. To avoid that,
+    /// write the bytes of such a value to the hasher.
+    ///
     /// When the type of the value changes, raise
     /// [`Config::program_version`](crate::Config::program_version).
     ///
@@ -37,7 +41,11 @@ impl StateHasher<'_> {
     pub fn serialize<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), BoxError> {
         let hasher = RefCell::new(self);
         let digest = state_digest(value, &|bytes| hasher.borrow_mut().account(bytes))?;
-        Ok(hasher.into_inner().write_all(&digest.to_le_bytes())?)
+        let hasher = hasher.into_inner();
+        if digest.is_partial {
+            hasher.mark_partial();
+        }
+        Ok(hasher.write_all(&digest.value.to_le_bytes())?)
     }
 }
 
@@ -45,11 +53,10 @@ impl StateHasher<'_> {
 /// cheap copy is hashed at once and at full speed.
 pub(super) fn view_of<M: StateMachine>(state: &M) -> Result<DigestView> {
     if let Some(view) = state.view() {
-        return Ok(DigestView::new(move |hasher| hasher.serialize(&view)));
+        return Ok(DigestView::new(move |hasher| view.feed_digest(hasher)));
     }
-    let digest = state_digest(state, &|_| Ok(()))
-        .map_err(|reason| Error::fatal(format!("the state cannot be serialized: {reason}")))?;
-    Ok(DigestView::new(move |hasher| Ok(hasher.write_all(&digest.to_le_bytes())?)))
+    DigestView::in_place(|hasher| state.feed_digest(hasher))
+        .map_err(|reason| Error::fatal(format!("the state cannot be hashed: {reason}")))
 }
 
 #[cfg(test)]

@@ -75,7 +75,7 @@ impl Model {
 
     /// Replaces the directory of a node by an empty one, if the catalogue allows that.
     pub(super) fn wipe(&mut self, node: RaftId) {
-        if self.catalogue.stranded_by(node, |other| self.situation.hears(other)).is_empty() {
+        if self.catalogue.stranded_by(node, |_, other| self.situation.hears(other)).is_empty() {
             self.join(self.members[&node], node);
         }
     }

@@ -6,6 +6,8 @@
 //!   It may still equal a class that took no part then; a comparison of states joins the two.
 //! - Equal replies never join two classes, because the states may still differ. Only equal states
 //!   and a replaced state do.
+//! - A copy is no second opinion: only witnesses make a class the majority. It stays the majority
+//!   until it splits, or the operator copies another class over one of its members.
 
 use crate::base::internal::{Class, Placed, Verdict};
 use crate::base::sort::Sort;
@@ -71,7 +73,8 @@ impl Verdict {
 
     /// Whether it fits into a heartbeat.
     pub(super) fn is_within_limit(&self) -> bool {
-        self.classes.iter().map(|class| class.members.len().max(1)).sum::<usize>() <= MAX_LISTED
+        let placed = self.classes.iter().map(|class| class.members.len().max(1)).sum::<usize>();
+        placed.max(self.witnesses.len()) <= MAX_LISTED
     }
 
     pub(super) fn has_difference(&self) -> bool {
@@ -82,12 +85,11 @@ impl Verdict {
         self.classes.iter().position(|class| class.has(id))
     }
 
-    /// Whether [`Self::split`] would add a class that may equal one that is not in these groups.
-    pub(super) fn lacks_evidence_for(&self, groups: &Groups) -> bool {
-        let is_new = |group: &Vec<RaftId>| group.iter().all(|id| self.class_of(*id).is_none());
-        groups.len() > 1
-            && groups.iter().any(is_new)
-            && self.classes.iter().any(|class| class.spread(groups).is_empty())
+    /// Whether one of these groups holds members of several classes.
+    pub(super) fn is_joined_by(&self, groups: &Groups) -> bool {
+        groups.iter().any(|group| {
+            self.classes.iter().filter(|class| group.iter().any(|id| class.has(*id))).count() > 1
+        })
     }
 
     /// Records that these groups differ at `index`. It joins no classes.
@@ -106,7 +108,7 @@ impl Verdict {
             self.classes.extend(spread.into_iter().map(|g| {
                 let members = class.members.iter().filter(|m| position(groups, m.id) == Some(g));
                 let seen = |m: &Placed| Placed { seen_at: m.seen_at.max(index), ..*m };
-                Class { members: members.map(seen).collect() }
+                Class { members: members.map(seen).collect(), is_majority: false }
             }));
         }
         for (group, id) in groups.iter().flat_map(|group| group.iter().map(move |id| (group, *id)))
@@ -118,7 +120,7 @@ impl Verdict {
             let mut alike = self.classes.iter_mut().filter(|c| group.iter().any(|id| c.has(*id)));
             match (alike.next(), alike.next()) {
                 (Some(class), None) => class.members.push(placed),
-                (None, _) => self.classes.push(Class { members: vec![placed] }),
+                (None, _) => self.classes.push(Class { members: vec![placed], is_majority: false }),
                 (Some(_), Some(_)) => {}
             }
         }
@@ -133,14 +135,12 @@ impl Verdict {
         if groups.len() > 1 {
             self.note_difference(index, false);
         }
-        let joins = |group: &Vec<RaftId>| {
-            self.classes.iter().filter(|class| group.iter().any(|id| class.has(*id))).count() > 1
-        };
-        if groups.iter().any(joins) {
+        if self.is_joined_by(groups) {
             self.cleared_at = index;
         }
         let class = |group: &Vec<RaftId>| Class {
             members: group.iter().map(|id| Placed { id: *id, seen_at: index }).collect(),
+            is_majority: false,
         };
         let old = std::mem::replace(&mut self.classes, groups.iter().map(class).collect());
         // A member that took no part follows the rest of its class, unless that has split.
@@ -149,7 +149,10 @@ impl Verdict {
             class.members.retain(|member| position(groups, member.id).is_none());
             match spread[..] {
                 [] => self.classes.push(class),
-                [only] => self.classes[only].members.append(&mut class.members),
+                [only] => {
+                    self.classes[only].members.append(&mut class.members);
+                    self.classes[only].is_majority |= class.is_majority;
+                }
                 _ => {}
             }
         }
@@ -182,7 +185,48 @@ impl Verdict {
         self.classes.retain(|class| !class.members.is_empty());
         if self.classes.len() < 2 {
             (self.classes, self.since, self.in_replies) = (Vec::new(), 0, false);
+            (self.witnesses, self.is_unconfirmed) = (Vec::new(), false);
         }
+    }
+
+    /// Makes the voters the witnesses of a difference that has none yet.
+    pub(super) fn call_witnesses(&mut self, core: &Core) {
+        if self.has_difference() && self.witnesses.is_empty() {
+            let members = core.members().iter().map(|member| member.raft_id);
+            self.witnesses = members.filter(|id| !core.is_learner(*id)).take(MAX_LISTED).collect();
+        }
+    }
+
+    /// Records that the state of a member is a copy of the leader's.
+    pub(super) fn note_copy(&mut self, id: RaftId) {
+        let known = self.witnesses.iter_mut().filter(|witness| **witness == id);
+        known.filter(|_| !zoo::has(Bug::CopyIsWitness)).for_each(|witness| *witness = 0);
+    }
+
+    /// Records that the operator has chosen the state of `source` for a member.
+    pub(super) fn note_resync(&mut self, id: RaftId, source: Option<RaftId>) {
+        if !self.witnesses.contains(&id) && self.witnesses.len() < MAX_LISTED {
+            self.witnesses.retain(|witness| *witness != 0);
+            self.witnesses.push(id);
+        }
+        if let Some(chosen) = source.and_then(|source| self.class_of(source)) {
+            let others = self.classes.iter_mut().enumerate().filter(|(at, _)| *at != chosen);
+            others.for_each(|(_, class)| class.is_majority = false);
+        }
+    }
+
+    /// Marks the majority, so that later changes of the members do not move it.
+    pub(super) fn mark_majority(&mut self, core: &Core) {
+        let first = self.majority(core).and_then(|class| class.members.first()).map(|m| m.id);
+        if let Some(majority) = first.and_then(|id| self.class_of(id)) {
+            self.classes[majority].is_majority = true;
+        }
+    }
+
+    /// Whether a member differs from the marked majority. It needs no membership.
+    pub(crate) fn outvotes(&self, id: RaftId) -> bool {
+        let majority = self.classes.iter().find(|class| class.is_majority);
+        self.class_of(id).is_some() && majority.is_some_and(|class| !class.has(id))
     }
 
     /// The members that differ from a quorum.
@@ -214,8 +258,11 @@ impl Verdict {
         })
     }
 
-    fn majority(&self, core: &Core) -> Option<&Class> {
-        self.classes.iter().find(|class| core.is_quorum(|id| class.has(id)))
+    pub(super) fn majority(&self, core: &Core) -> Option<&Class> {
+        let counts = |id| self.witnesses.is_empty() || self.witnesses.contains(&id);
+        let has_quorum = |class: &&Class| core.is_quorum(|id| class.has(id) && counts(id));
+        let marked = self.classes.iter().find(|class| class.is_majority);
+        marked.or_else(|| self.classes.iter().find(has_quorum))
     }
 
     fn note_difference(&mut self, index: Index, in_replies: bool) {
@@ -287,16 +334,6 @@ mod tests {
             }
             assert_eq!(classes(&mut verdict), expected, "{steps}");
             assert_eq!(verdict.since, u64::from(!expected.is_empty()), "{steps}");
-        }
-    }
-
-    #[test]
-    fn a_new_class_lacks_evidence_if_another_class_took_no_part() {
-        let mut verdict = Verdict::default();
-        assert!(!verdict.lacks_evidence_for(&groups("1 3")));
-        verdict.split(&groups("1 3"), 1, true);
-        for (found, lacks) in [("1 2", true), ("12 3", false), ("1 2 3", false), ("12", false)] {
-            assert_eq!(verdict.lacks_evidence_for(&groups(found)), lacks, "{found}");
         }
     }
 

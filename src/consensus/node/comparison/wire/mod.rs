@@ -4,6 +4,7 @@ use prost::Message as _;
 
 use crate::base::internal::{Compared, Hashed, NodeIds};
 use crate::status::comparison::{Comparison, LeftOut};
+use crate::types::digest::StateDigest;
 
 const REASONS: [(u32, LeftOut); 7] = [
     (1, LeftOut::Unreachable),
@@ -23,28 +24,35 @@ fn decode_reason(code: u32) -> LeftOut {
     REASONS.iter().find(|(known, _)| *known == code).map_or(LeftOut::Failed, |(_, reason)| *reason)
 }
 
-impl From<Result<u64, LeftOut>> for Hashed {
-    fn from(result: Result<u64, LeftOut>) -> Self {
-        Self { digest: result.unwrap_or(0), reason: result.err().map_or(0, encode_reason) }
+impl From<Result<StateDigest, LeftOut>> for Hashed {
+    fn from(result: Result<StateDigest, LeftOut>) -> Self {
+        match result {
+            Ok(StateDigest { value, is_partial }) => Self { digest: value, reason: 0, is_partial },
+            Err(reason) => Self { reason: encode_reason(reason), ..Self::default() },
+        }
     }
 }
 
-impl From<Hashed> for Result<u64, LeftOut> {
-    fn from(Hashed { digest, reason }: Hashed) -> Self {
-        if reason == 0 { Ok(digest) } else { Err(decode_reason(reason)) }
+impl From<Hashed> for Result<StateDigest, LeftOut> {
+    fn from(Hashed { digest: value, reason, is_partial }: Hashed) -> Self {
+        if reason == 0 { Ok(StateDigest { value, is_partial }) } else { Err(decode_reason(reason)) }
     }
 }
 
-pub(crate) fn encode(Comparison { index, groups, left_out }: Comparison) -> Vec<u8> {
+pub(crate) fn encode(comparison: Comparison) -> Vec<u8> {
+    let Comparison { index, groups, left_out, is_partial, majority } = comparison;
     let groups = groups.into_iter().map(|ids| NodeIds { ids }).collect();
     let (left_out, reasons) = left_out.into_iter().map(|(n, r)| (n, encode_reason(r))).unzip();
-    Compared { index, groups, left_out, reasons }.encode_to_vec()
+    let majority = majority.map(|ids| NodeIds { ids });
+    Compared { index, groups, left_out, reasons, is_partial, majority }.encode_to_vec()
 }
 
 pub(crate) fn decode(bytes: &[u8]) -> Option<Comparison> {
-    let Compared { index, groups, left_out, reasons } = Compared::decode(bytes).ok()?;
+    let Compared { index, groups, left_out, reasons, is_partial, majority } =
+        Compared::decode(bytes).ok()?;
     let left_out = left_out.into_iter().zip(reasons.into_iter().map(decode_reason)).collect();
-    Some(Comparison { index, groups: groups.into_iter().map(|g| g.ids).collect(), left_out })
+    let (groups, majority) = (groups.into_iter().map(|g| g.ids).collect(), majority.map(|m| m.ids));
+    Some(Comparison { index, groups, left_out, is_partial, majority })
 }
 
 #[cfg(test)]

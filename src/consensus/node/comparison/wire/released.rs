@@ -14,8 +14,9 @@ fn questions_and_answers_have_the_released_bytes() {
         2b0a0b080110021880808080802012130801108080808080201a080300000000000000188080808080202200";
     assert_messages(&[question], released);
     let origin = Origin { program: 1, release: 2, run: 3, replaced_at: BIG, source: 5 };
-    let result = Some(Hashed { digest: 1, reason: 2 });
-    let answer = Answer { origin, range: range(2), entry: range(3), round, result, verdict };
+    let result = Some(Hashed { digest: 1, reason: 2, is_partial: false });
+    let (range, entry) = (range(2), range(3));
+    let answer = Answer { origin, range, entry, round, result, verdict, is_unchecked: false };
     let released = "\
         650a1d090100000000000000100219030000000000000020808080808020280512130802108080808080201a\
         0803000000000000001a130803108080808080201a080300000000000000220b08011002188080808080202a\
@@ -28,7 +29,7 @@ fn a_comparison_has_the_released_bytes() {
     use LeftOut::*;
     let reasons = [Unreachable, OlderRelease, OtherProgram, NoDigest, Missed, Failed, TooSlow];
     let (groups, left_out) = (vec![vec![1, 2], vec![BIG]], (11..).zip(reasons).collect());
-    let comparison = Comparison { index: BIG, groups, left_out };
+    let comparison = Comparison { index: BIG, groups, left_out, ..Comparison::default() };
     let bytes = encode(comparison.clone());
     let released = "\
         0880808080802012040a02010212080a068080808080201a070b0c0d0e0f1011220701020304050607";

@@ -262,7 +262,18 @@ fn body(commands: &[&str]) -> Bytes {
 fn entry(index: Index, commands: &[&str]) -> (Committed, Vec<Waiter<Applied>>) {
     let (replies, waiters): (Replies, _) = commands.iter().map(|_| reply(None)).unzip();
     assert!(replies.iter().all(Reply::begin));
-    (Committed { index, term: 1, time: 0, protocol: 3, data: body(commands), replies }, waiters)
+    (
+        Committed {
+            index,
+            term: 1,
+            time: 0,
+            protocol: 3,
+            is_suspect: false,
+            data: body(commands),
+            replies,
+        },
+        waiters,
+    )
 }
 
 async fn answers(waiters: Vec<Waiter<Applied>>) -> Vec<(Index, String)> {

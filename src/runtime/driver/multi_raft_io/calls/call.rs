@@ -21,6 +21,8 @@ use crate::types::{Message, RaftId};
 const QUERY: u64 = 0;
 const READ_INDEX: u64 = 1;
 const CHANGES: u64 = 2;
+/// The number that stands for [`Polled::Retracted`].
+const RETRACTED: u64 = u64::MAX;
 
 /// What the commands of a request wait for before they are proposed.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -119,17 +121,31 @@ pub(super) fn split(mut body: Bytes) -> Result<(u64, Frame, Bytes), Refusal> {
     Ok((number, Frame::decode(frame)?, body))
 }
 
-/// The index through which changes are missed, plus 1, or else 0 (u64); then the batch.
-pub(super) fn encode_changes(changes: Result<Batch, Missed>) -> Bytes {
-    let missed = changes.as_ref().err().map_or(0, |missed| missed.through.saturating_add(1));
-    [&missed.to_le_bytes()[..], &changes.unwrap_or_default().encode_to_vec()].concat().into()
+/// A replica's answer to [`Call::Changes`].
+#[derive(Debug)]
+pub(crate) enum Polled {
+    Changes(Batch),
+    Missed(Missed),
+    /// The changes that this replica has sent before may be wrong (R49).
+    Retracted,
+}
+
+/// A u64: 0 before a batch, [`RETRACTED`], or the index through which changes are missed, plus 1.
+pub(super) fn encode_changes(polled: Polled) -> Bytes {
+    let (number, batch) = match polled {
+        Polled::Changes(batch) => (0, batch),
+        Polled::Missed(missed) => (missed.through.min(RETRACTED - 2) + 1, Batch::default()),
+        Polled::Retracted => (RETRACTED, Batch::default()),
+    };
+    [&number.to_le_bytes()[..], &batch.encode_to_vec()].concat().into()
 }
 
 /// None if it is malformed.
-pub(crate) fn decode_changes(mut body: Bytes) -> Option<Result<Batch, Missed>> {
-    match body.try_get_u64_le().ok()?.checked_sub(1) {
-        Some(through) => Some(Err(Missed { through })),
-        None => Batch::decode(body).ok().map(Ok),
+pub(crate) fn decode_changes(mut body: Bytes) -> Option<Polled> {
+    match body.try_get_u64_le().ok()? {
+        0 => Batch::decode(body).ok().map(Polled::Changes),
+        RETRACTED => Some(Polled::Retracted),
+        number => Some(Polled::Missed(Missed { through: number - 1 })),
     }
 }
 

@@ -30,7 +30,7 @@ use crate::store::feed::{ChangesError, Missed};
 use crate::transport::wire::Frame;
 use crate::transport::{Handler, Refusal, TransportError};
 use crate::types::RaftId;
-pub(crate) use call::{Call, Gate, decode_changes};
+pub(crate) use call::{Call, Gate, Polled, decode_changes};
 use call::{encode_changes, unknown_kind};
 
 /// The requests that wait for their responses, with the node that each was sent to.
@@ -196,15 +196,20 @@ async fn answer(hub: &Hub, group: GroupId, node: RaftId, call: Call) -> Result<F
 }
 
 async fn changes(hub: &Hub, hosted: &Hosted, after: Cursor) -> Result<Bytes, Refusal> {
+    let retracts = || hosted.group.retracts(after.index());
+    if retracts() {
+        return Ok(encode_changes(Polled::Retracted));
+    }
     let batch = match hosted.service.changes(after).await {
+        _ if retracts() => return Ok(encode_changes(Polled::Retracted)),
         Ok(batch) => batch,
-        Err(ChangesError::Missed(missed)) => return Ok(encode_changes(Err(missed))),
+        Err(ChangesError::Missed(missed)) => return Ok(encode_changes(Polled::Missed(missed))),
         Err(ChangesError::Failed(error)) => return Err(Refusal::Busy(error.to_string())),
     };
     let through = batch.position.parse().map_or(0, Cursor::index);
     // A change that fits into no message would end every stream at this position.
-    let body = Some(encode_changes(Ok(batch))).filter(|body| hub.fits(body));
-    Ok(body.unwrap_or_else(|| encode_changes(Err(Missed { through }))))
+    let body = Some(encode_changes(Polled::Changes(batch))).filter(|body| hub.fits(body));
+    Ok(body.unwrap_or_else(|| encode_changes(Polled::Missed(Missed { through }))))
 }
 
 /// The response with this result for a query, or for each of `count` commands.
@@ -220,6 +225,7 @@ impl Hosted {
         query: Option<Bytes>,
         freshness: Freshness,
     ) -> Result<Applied, Error> {
+        self.group.check_sound()?;
         match query {
             Some(query) => self.service.query(query.into(), freshness).await,
             None => self.group.read(None, freshness)?.wait(self.group.config.request_timeout).await,

@@ -8,11 +8,12 @@ use slog::Logger;
 use tokio::sync::oneshot;
 
 use super::super::network::Network;
+use super::flawed::lab::{KIND, Lab};
 use super::journal::Journal;
 use crate::base::tasks;
-use crate::config::Config;
+use crate::config::{Checks, Config};
 use crate::error::Result;
-use crate::groups::{Cluster, Groups, Kind};
+use crate::groups::{Cluster, Groups, Kind, Raw};
 use crate::mailbox::Mailbox;
 use crate::runtime::driver::multi_raft_io::Hub;
 use crate::status::{Role, Status};
@@ -36,6 +37,8 @@ pub(super) struct Process {
     pub(super) root: Mailbox,
     pub(super) hub: Arc<Hub>,
     pub(super) journals: Kind<Journal>,
+    /// Only with [`Setup::lab`].
+    pub(super) samples: Option<Kind<Raw>>,
     pub(super) cluster: Cluster,
     pub(super) result: oneshot::Receiver<Result<()>>,
     /// Whether a shutdown was requested.
@@ -51,6 +54,9 @@ pub(super) struct Setup {
     /// The nodes take turns in this many zones.
     pub(super) zones: u64,
     pub(super) repair_after: Duration,
+    pub(super) checks: Checks,
+    /// Controls the Stores of a second kind, which can go wrong.
+    pub(super) lab: Option<Lab>,
     /// The addresses of the initial members.
     pub(super) founders: Vec<String>,
 }
@@ -61,14 +67,23 @@ impl Machine {
         let node = Groups::with_transport(setup.network.endpoint(&addr), addr, logger, config);
         let node = node.expect("a valid configuration").on_disk(Arc::new(self.disk.clone()));
         let node = node.replicas(setup.replicas).repair_after(setup.repair_after);
-        let mut node = node.zone(&format!("z{}", id % setup.zones));
+        let mut node = node.zone(&format!("z{}", id % setup.zones)).with_checks(setup.checks);
+        let samples = setup.lab.as_ref().map(|lab| node.stores(KIND, lab.factory(id)));
         let cluster = node.cluster();
         let (journals, root) = (node.typed("journal", Journal::new), node.mailbox());
         let hub = Hub::of(&root.group).expect("a node of Groups has a hub");
         let (task, result) = tasks::with_result(node.start(id, setup.founders.clone()));
         let task = tasks::spawn(task);
-        self.process =
-            Some(Process { root, hub, journals, cluster, result, is_stopping: false, task });
+        self.process = Some(Process {
+            root,
+            hub,
+            journals,
+            samples,
+            cluster,
+            result,
+            is_stopping: false,
+            task,
+        });
     }
 
     /// Ends the node without a clean shutdown, and waits until its address is free. With `power`,

@@ -22,6 +22,7 @@
 
 mod clients;
 mod disasters;
+pub mod flawed;
 mod journal;
 mod ledger;
 mod machine;

@@ -18,7 +18,7 @@ use super::ledger::Ledger;
 use super::machine::{Machine, Setup, addr_of};
 use crate::base::lock::lock;
 use crate::base::rng::Rng;
-use crate::config::Config;
+use crate::config::{Checks, Config};
 use crate::error::Result;
 use crate::status::Role;
 use crate::testing::contain::last_place;
@@ -73,6 +73,8 @@ impl Scenario for World {
                 replicas,
                 zones,
                 repair_after,
+                checks: Checks::default(),
+                lab: None,
                 founders: founders.collect(),
             },
             last_id: nodes,

@@ -1,20 +1,23 @@
+//! Which values have equal digests.
+
+mod machine;
+mod partial;
+
 use std::cell::Cell;
 use std::collections::{BTreeMap, BinaryHeap, HashMap, HashSet, LinkedList, VecDeque};
 use std::io;
-use std::sync::Arc;
-use std::time::SystemTime;
 
 use serde::de::DeserializeOwned;
 use serde::ser::{SerializeMap, SerializeStruct};
 use serde::{Deserialize, Serializer};
+use serde_json::{Value, json};
 
 use super::*;
 use crate::state::typed::codec::encode_reply;
-use crate::state::typed::{Codec, Machine, MessagePack};
-use crate::store::digest::{Internals, ReplyDigests};
-use crate::store::{Command, Context, Store};
+use crate::state::typed::{Codec, MessagePack};
+use crate::types::digest::StateDigest;
 
-fn state<T: Serialize>(value: T) -> u64 {
+fn state<T: Serialize>(value: T) -> StateDigest {
     state_digest(&value, &|_| Ok(())).unwrap()
 }
 
@@ -47,6 +50,7 @@ types! {
     #[serde(tag = "type")] enum Tagged<T> { One { value: T } }
     #[serde(untagged)] enum Untagged<T> { One(T) }
     struct Flat<T> { #[serde(flatten)] rest: T }
+    struct Beside<T> { value: T, #[serde(flatten)] rest: HashMap<String, u8> }
     struct Skipping { #[serde(skip)] _cache: u8, kept: u8 }
     enum Deep<T> { End(T), Next(Box<Deep<T>>) }
 }
@@ -55,8 +59,12 @@ fn deep<T>(levels: usize, end: T) -> Deep<T> {
     (0..levels).fold(Deep::End(end), |inner, _| Deep::Next(Box::new(inner)))
 }
 
+fn beside<T>(value: T) -> Beside<T> {
+    Beside { value, rest: HashMap::new() }
+}
+
 /// The digests of states that hold `value` in each kind of place.
-fn placed<T: Serialize + Clone>(value: T) -> Vec<u64> {
+fn placed<T: Serialize + Clone>(value: T) -> Vec<StateDigest> {
     let v = || value.clone();
     vec![
         state(v()),
@@ -65,19 +73,23 @@ fn placed<T: Serialize + Clone>(value: T) -> Vec<u64> {
         state([Variant::Newtype(v())]),
         state(Variant::Tuple(1, v())),
         state(vec![Variant::Struct { value: v() }]),
-        state(Tagged::One { value: v() }),
         state(Field { value: Box::new(v()) }),
         state(Field { value: Box::new(Field { value: v() }) }),
         state(HashMap::from([(1, v())])),
         state(BTreeMap::from([(1, Field { value: v() })])),
         state(deep(40, v())),
+        state(beside(v())),
+        state(vec![Box::new(beside(v()))]),
+        state(Flat { rest: Field { value: v() } }),
     ]
 }
 
 /// Whether `a` and `b` have different digests, which must not depend on their place.
 #[track_caller]
 fn differ<T: Serialize + Clone>(a: T, b: T) -> bool {
-    let places: Vec<_> = placed(a).into_iter().zip(placed(b)).map(|(a, b)| a != b).collect();
+    // The tag makes each digest partial, so this place is not among the others.
+    let all = |value: T| placed(value.clone()).into_iter().chain([state(Tagged::One { value })]);
+    let places: Vec<_> = all(a).zip(all(b)).map(|(a, b)| a.value != b.value).collect();
     assert!(places.iter().all(|differs| *differs == places[0]), "{places:?}");
     places[0]
 }
@@ -93,6 +105,33 @@ fn the_order_of_stored_lists_and_texts_is_a_difference() {
     assert!(differ("ab".to_owned(), "ba".to_owned()));
     assert!(differ(Box::<str>::from("ab"), "ba".into()));
     assert!(differ(HashSet::from(["ab".to_owned()]), ["ba".to_owned()].into()));
+}
+
+#[test]
+fn the_order_of_texts_and_arrays_in_json_is_a_difference() {
+    let places: [fn(Value) -> Value; 4] = [
+        |value| value,
+        |value| json!([value]),
+        |value| json!({ "key": value }),
+        |value| json!({ "a": [{ "b": { "c": value } }], "d": null }),
+    ];
+    for place in places {
+        assert!(differ(place(json!("19")), place(json!("91"))));
+        assert!(differ(place(json!([1, 9])), place(json!([9, 1]))));
+        assert!(differ(place(json!({ "19": 0 })), place(json!({ "91": 0 }))));
+        // These iterate in different orders if serde_json has the feature `preserve_order`.
+        assert!(!differ(place(json!({ "a": 1, "b": 2 })), place(json!({ "b": 2, "a": 1 }))));
+    }
+    let object = |text| serde_json::Map::from_iter([("key".to_owned(), json!(text))]);
+    assert!(differ(object("19"), object("91")));
+}
+
+#[test]
+fn the_order_beside_a_flattened_map_is_a_difference() {
+    let rest = || set().into_iter().map(|n| (n.to_string(), 1)).collect();
+    let with = |value: [u8; 2]| Beside { value: value.to_vec(), rest: rest() };
+    assert!(differ(with([1, 9]), with([9, 1])));
+    assert!(!differ(with([1, 9]), with([1, 9])));
 }
 
 #[test]
@@ -138,7 +177,7 @@ fn the_layout_of_equal_values_is_no_difference() {
 struct Built(usize, HashSet<u32>);
 
 impl Built {
-    const WAYS: usize = 11;
+    const WAYS: usize = 21;
 }
 
 impl Serialize for Built {
@@ -169,6 +208,26 @@ impl Serialize for Built {
                     .try_for_each(|(k, v)| map.serialize_entry(k, v))?;
                 map.end()
             }
+            10 => json!({ "list": items, "text": text }).serialize(out),
+            11 => json!(text).serialize(out),
+            12 => Field { value: json!([{ "list": items }]) }.serialize(out),
+            13 => out.serialize_some(&Box::new(json!(items))),
+            14 => beside((items, text)).serialize(out),
+            15 => Flat { rest: Field { value: items } }.serialize(out),
+            16 => Flat { rest: BTreeMap::from([(text, items)]) }.serialize(out),
+            17 => Flat { rest: json!({ "list": items }) }.serialize(out),
+            18 => {
+                let mut map = out.serialize_map(None)?;
+                map.serialize_entry("list", &items)?;
+                map.serialize_entry("slice", items.as_slice())?;
+                map.serialize_entry(text.as_str(), text.as_str())?;
+                map.end()
+            }
+            19 => {
+                let mut map = out.serialize_map(Some(1))?;
+                map.serialize_entry("list", &*Box::new(items))?;
+                map.end()
+            }
             _ => out.collect_seq(self),
         }
     }
@@ -196,6 +255,14 @@ impl From<Converted> for Field<Vec<u32>> {
 #[derive(Clone, Serialize)]
 struct With(#[serde(serialize_with = "as_list")] HashSet<u32>);
 
+#[derive(Clone, Serialize)]
+struct WithBeside {
+    #[serde(serialize_with = "as_list")]
+    set: HashSet<u32>,
+    #[serde(flatten)]
+    rest: Converted,
+}
+
 fn as_list<S: Serializer>(set: &HashSet<u32>, out: S) -> Result<S::Ok, S::Error> {
     list(set).serialize(out)
 }
@@ -208,6 +275,8 @@ fn the_order_of_what_is_built_while_serializing_is_no_difference() {
     }
     assert!(!differ(Converted(set()), Converted(set())));
     assert!(!differ(With(set()), With(set())));
+    let with_beside = || WithBeside { set: set(), rest: Converted(set()) };
+    assert!(!differ(with_beside(), with_beside()));
 }
 
 #[test]
@@ -258,7 +327,9 @@ fn digests_are_the_same_everywhere() {
         let texts = vec!["more than eight bytes".to_owned(), String::new()];
         Field { value: (numbers, BTreeMap::from([(1, texts)]), Variant::Tuple(0, Some(1))) }
     };
-    assert_eq!((state(value()), reply(value())), (0xd4f5_9f0c_67f3_7b38, 0x8e64_3688_5f1b_c2ce));
+    let digests = (state(value()).value, reply(value()));
+    assert_eq!(digests, (0xd4f5_9f0c_67f3_7b38, 0x8e64_3688_5f1b_c2ce));
+    assert_eq!(state(beside(json!({ "key": ["text", true] }))).value, 0x0987_e540_b929_9d37);
 }
 
 #[test]
@@ -272,68 +343,4 @@ fn the_walk_is_paced_and_can_be_cancelled() {
     assert!((900_000..1_100_000).contains(&paced.get()), "{paced:?}");
     let view = DigestView::new(move |hasher| hasher.serialize(&value));
     assert!(view.compute_paced(&|_| Err(io::Error::other("cancelled"))).is_err());
-}
-
-/// A queue that has a view if `VIEW` is true. Its reply to 0 cannot be encoded.
-#[derive(Clone, Default, Serialize, Deserialize)]
-struct Queue<const VIEW: bool> {
-    items: Vec<u32>,
-    seen: HashSet<u32>,
-    #[serde(skip)]
-    copies: Arc<()>,
-}
-
-impl<const VIEW: bool> StateMachine for Queue<VIEW> {
-    type Command = u32;
-    type Reply = Option<Option<Vec<u32>>>;
-
-    fn apply(&mut self, item: u32, _: &Context) -> Self::Reply {
-        self.items.push(item);
-        self.seen.insert(item);
-        Some((item != 0).then(|| list(&self.seen)))
-    }
-
-    fn view(&self) -> Option<Self> {
-        VIEW.then(|| self.clone())
-    }
-}
-
-async fn apply<const VIEW: bool>(store: &mut Machine<Queue<VIEW>>, items: &[u8]) {
-    let context = |item: &u8| Context::new(u64::from(*item) + 1, SystemTime::UNIX_EPOCH);
-    let command = |item| Command::new(std::slice::from_ref(item), context(item));
-    store.apply_commands(&items.iter().map(command).collect::<Vec<_>>()).await;
-}
-
-async fn digest(store: &impl Store) -> u64 {
-    store.digest().await.unwrap().unwrap().compute().unwrap()
-}
-
-#[tokio::test]
-async fn a_view_and_a_restored_state_have_the_digest_of_the_original() {
-    let items: Vec<u8> = (1..50).collect();
-    let mut plain = Machine::new(Queue::<false>::default());
-    let mut viewed = Machine::new(Queue::<true>::default());
-    apply(&mut plain, &items).await;
-    apply(&mut viewed, &items).await;
-    assert_eq!(plain.reply_digests().entries(), viewed.reply_digests().entries());
-    let (view, capture) =
-        (viewed.digest().await.unwrap().unwrap(), viewed.capture().await.unwrap());
-    assert_eq!(Arc::strong_count(&viewed.read().unwrap().machine.copies), 3);
-    apply(&mut viewed, &[50]).await;
-    let expected = digest(&plain).await;
-    assert_ne!(digest(&viewed).await, expected);
-    assert_eq!(view.compute().unwrap(), expected);
-    let mut snapshot = Vec::new();
-    capture.write_to(&mut snapshot).unwrap();
-    viewed.restore(&snapshot).await.unwrap();
-    assert_eq!(digest(&viewed).await, expected);
-}
-
-#[tokio::test]
-async fn a_reply_that_cannot_be_encoded_counts_as_applied() {
-    let (mut a, mut b) = (Machine::new(Queue::<false>::default()), ReplyDigests::default());
-    apply(&mut a, &[5]).await;
-    apply(&mut a, &[0]).await;
-    b.add(1, Some(reply(Some(None::<Vec<u32>>))));
-    assert_eq!(a.reply_digests().entries(), b.entries());
 }

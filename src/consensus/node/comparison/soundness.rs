@@ -1,0 +1,196 @@
+//! Which members may be copied, counted and given up, while the replicas differ (R49).
+//!
+//! A replica is *sound* if it runs, has restored its state, and is not known to differ. The failure
+//! detector judges the first two, and this module the third. Invariants:
+//! - A member that differs from the majority sends no snapshot, and none is taken from it, unless
+//!   the operator has named it.
+//! - The majority can be wrong. So a member keeps its state as a backup before the snapshot of
+//!   another side replaces it, and only the operator gives up a member of a minority.
+//! - The verdict is in the log, so it survives a restart of all members.
+
+use bytes::Bytes;
+use prost::Message as _;
+
+use crate::base::internal::{RecordExtension, Verdict};
+use crate::base::zoo::{self, Bug};
+use crate::config::Durability;
+use crate::consensus::node::core::Core;
+use crate::consensus::node::effect::{Effect, Job};
+use crate::types::{Index, NodeId, Position, RaftId};
+
+/// The replica that a move removes, and the one that it adds.
+type Move = (RaftId, RaftId);
+
+/// The comparison of states before a move gives up a replica.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Check {
+    #[default]
+    None,
+    Wanted(Move),
+    Running(Move),
+    Done(Move),
+}
+
+/// The backup of this state, which has applied the log up to an index.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Backup {
+    #[default]
+    None,
+    Writing(Index),
+    Durable(Index),
+}
+
+/// The verdict, and what the operator has decided about it.
+#[derive(Debug, Default)]
+pub(in crate::consensus::node) struct Soundness {
+    pub(super) verdict: Verdict,
+    /// Whether the log's record holds the verdict. It also holds the end of a difference, so that a
+    /// member which has missed that cannot bring it back.
+    is_recorded: bool,
+    /// Whether that record is out of date.
+    is_changed: bool,
+    /// The source and the target of a resync whose source the operator has named.
+    named: Option<(RaftId, RaftId)>,
+    /// The replica that the operator has given up; 0: none.
+    pub(in crate::consensus::node) released: RaftId,
+    /// The members that this leader has sent a snapshot since it last changed the verdict.
+    pub(super) copied: Vec<RaftId>,
+    pub(super) check: Check,
+    backup: Backup,
+}
+
+/// The verdict in a membership record of the log.
+pub(crate) fn recorded(record: &[u8]) -> Option<Verdict> {
+    RecordExtension::decode(record).ok()?.verdict.filter(|_| !zoo::has(Bug::VerdictForgotten))
+}
+
+impl Soundness {
+    pub(in crate::consensus::node) fn new(recorded: Option<Verdict>) -> Self {
+        let is_recorded = recorded.is_some();
+        Self { verdict: recorded.unwrap_or_default(), is_recorded, ..Self::default() }
+    }
+
+    pub(in crate::consensus::node) fn has_difference(&self) -> bool {
+        self.verdict.has_difference()
+    }
+
+    /// Replaces the verdict by a newer one.
+    pub(super) fn adopt(&mut self, verdict: Verdict) {
+        let differed = std::mem::replace(&mut self.verdict, verdict).has_difference();
+        self.is_changed |= differed || self.has_difference();
+        self.is_recorded |= self.is_changed;
+        if differed && !self.has_difference() {
+            (self.named, self.released) = (None, 0);
+        }
+    }
+
+    /// Adds the verdict to a membership record.
+    pub(in crate::consensus::node) fn extend(&self, record: Bytes) -> Bytes {
+        if !self.is_recorded {
+            return record;
+        }
+        let extension = RecordExtension { verdict: Some(self.verdict.clone()) };
+        [&record[..], &extension.encode_to_vec()].concat().into()
+    }
+
+    /// This leader sends a snapshot to a member.
+    pub(in crate::consensus::node) fn on_copied(&mut self, to: RaftId) {
+        self.copied.extend(self.has_difference().then_some(to));
+    }
+
+    pub(in crate::consensus::node) fn on_kept(&mut self, is_kept: bool) {
+        self.backup = match self.backup {
+            Backup::Writing(index) if is_kept => Backup::Durable(index),
+            Backup::None | Backup::Writing(_) | Backup::Durable(_) => Backup::None,
+        };
+    }
+}
+
+impl Core {
+    /// Whether a member is known to differ from the majority.
+    #[inline]
+    pub(in crate::consensus::node) fn is_in_minority(&self, id: RaftId) -> bool {
+        self.soundness.has_difference() && self.soundness.verdict.minority(self).contains(&id)
+    }
+
+    /// Whether a member answers nothing from its own state.
+    #[inline]
+    pub(in crate::consensus::node) fn is_isolated(&self, id: RaftId) -> bool {
+        self.checks.isolate_minority && self.is_in_minority(id)
+    }
+
+    /// Whether a member must not lead, and gets no call that another one can take. Replies can differ
+    /// although the states are equal, so without isolation that waits for a comparison of states.
+    pub(in crate::consensus::node) fn is_avoided(&self, id: RaftId) -> bool {
+        let is_certain = self.checks.isolate_minority || !self.soundness.verdict.is_unconfirmed;
+        is_certain && self.is_in_minority(id) && !zoo::has(Bug::MinorityIsSource)
+    }
+
+    /// Whether this replica is on one side of a difference, and that member is not known to be.
+    pub(in crate::consensus::node) fn differs_from(&self, other: RaftId) -> bool {
+        let class_of = |id| self.soundness.verdict.class_of(id);
+        class_of(self.raft_id()).is_some_and(|own| class_of(other) != Some(own))
+    }
+
+    /// Whether a snapshot may go from one member to another. One of the two is this one.
+    pub(in crate::consensus::node) fn is_source(&self, from: RaftId, to: RaftId) -> bool {
+        let is_named = self.soundness.named == Some((from, to));
+        !self.is_in_minority(from) || is_named || zoo::has(Bug::MinorityIsSource)
+    }
+
+    /// Whether the library may remove a member of its own accord: no difference is known, or the
+    /// majority has this leader, and the member holds no other state.
+    pub(in crate::consensus::node) fn may_give_up(&self, id: RaftId) -> bool {
+        let verdict = &self.soundness.verdict;
+        let is_sound = |id| !self.is_in_minority(id);
+        !verdict.has_difference()
+            || (verdict.majority(self).is_some() && is_sound(id) && is_sound(self.raft_id()))
+    }
+
+    /// Whether the states were compared for this move. If not, asks for that.
+    pub(in crate::consensus::node) fn is_checked(&mut self, ends: Move) -> bool {
+        let check = &mut self.soundness.check;
+        if self.checks.compare_every.is_none() || *check == Check::Done(ends) {
+            return true;
+        }
+        if *check != Check::Running(ends) {
+            *check = Check::Wanted(ends);
+        }
+        zoo::has(Bug::MoveUnchecked)
+    }
+
+    pub(in crate::consensus::node) fn name_source(&mut self, source: NodeId, target: NodeId) {
+        let raft_id = |node| Some(self.membership.as_ref()?.by_node(node)?.raft_id);
+        let named = raft_id(source).zip(raft_id(target));
+        self.soundness.named = named.filter(|_| self.soundness.has_difference());
+    }
+
+    /// Whether the snapshot of this member may replace the state now. If the state must be kept
+    /// first, this begins its backup, and the leader sends the snapshot again.
+    pub(in crate::consensus::node) fn admit_snapshot(&mut self, from: RaftId) -> bool {
+        if !self.is_source(from, self.raft_id()) {
+            return false;
+        }
+        let index = self.store.emitted;
+        let is_volatile = self.config.durability != Durability::Fsync;
+        let is_kept = self.soundness.backup == Backup::Durable(index);
+        if !self.differs_from(from) || is_volatile || is_kept {
+            return true;
+        }
+        let is_idle = !matches!(self.soundness.backup, Backup::Writing(_));
+        let known = self.cache().term_at(index).zip(self.membership.clone());
+        if let Some((term, membership)) = known.filter(|_| is_idle) {
+            self.soundness.backup = Backup::Writing(index);
+            let (position, membership) = (Position { index, term }, Box::new(membership));
+            self.queue_for_store(Effect::Store(Job::Keep { position, membership }));
+        }
+        false
+    }
+
+    /// Writes a changed verdict to the log. The engine must have no Ready (H8).
+    pub(in crate::consensus::node) fn record_verdict(&mut self) {
+        if std::mem::take(&mut self.soundness.is_changed) {
+            self.persist_record();
+        }
+    }
+}

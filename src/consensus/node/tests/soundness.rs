@@ -1,0 +1,115 @@
+//! What a member that differs may still do, and what happens to its state (R49).
+
+use super::cluster::Cluster;
+use super::comparison::compare;
+use crate::consensus::node::event::{Event, ResyncStep};
+use crate::types::NodeId;
+
+fn state(c: &mut Cluster, id: NodeId) -> String {
+    c.at(id).store.state.join(" ")
+}
+
+fn minority(c: &mut Cluster, id: NodeId) -> Vec<NodeId> {
+    (1..=3).filter(|member| c.core(id).is_in_minority(*member)).collect()
+}
+
+/// Node 1 leads, and these nodes are known to differ from it and from each other. The Stores are
+/// durable, and the log is compacted soon.
+fn differing(wrong: &[NodeId]) -> Cluster {
+    let mut c = Cluster::compacting(4).bootstrap(3, true);
+    c.elect(1);
+    wrong.iter().for_each(|id| c.at(*id).store.state.push(format!("wrong{id}")));
+    assert!(compare(&mut c, |c| c.tick_all(1)).groups.len() > 1);
+    c
+}
+
+/// Makes a node need a snapshot. It is down afterwards.
+fn leave_behind(c: &mut Cluster, id: NodeId) {
+    c.crash(id);
+    (0..30).for_each(|_| c.tick_all(1));
+    for _ in 0..3 {
+        c.write(5);
+        c.tick_all(2);
+    }
+}
+
+#[test]
+fn a_leader_that_differs_hands_over() {
+    let mut c = differing(&[1]);
+    c.tick_all(10);
+    assert!(matches!(c.leader(), Some(2 | 3)), "{:?}", c.leader());
+}
+
+#[test]
+fn a_leader_that_differs_sends_its_snapshot_only_if_it_is_named() {
+    let mut c = Cluster::compacting(4).bootstrap(3, true);
+    c.elect(1);
+    c.at(1).store.state.push("wrong".to_owned());
+    assert_eq!(compare(&mut c, |c| c.tick_all(1)).groups, [vec![2, 3], vec![1]]);
+    // Its only successor has a Store that lags.
+    c.at(2).store_held = true;
+    c.crash(3);
+    c.write(5);
+    leave_behind(&mut c, 3);
+    assert_eq!(c.leader(), Some(1));
+    c.restart(3);
+    c.tick_all(40);
+    assert_eq!(state(&mut c, 3), "");
+    for id in [1, 3] {
+        c.event(id, Event::Resync(ResyncStep::Name { source: 1, target: 3 }));
+    }
+    c.tick_all(60);
+    assert_eq!(state(&mut c, 3), state(&mut c, 1));
+    assert_eq!(c.at(3).store.kept, [Vec::<String>::new()]);
+}
+
+#[test]
+fn a_member_that_differs_keeps_its_state_before_a_snapshot_replaces_it() {
+    let mut c = differing(&[3]);
+    c.tick_all(4);
+    leave_behind(&mut c, 3);
+    c.restart(3);
+    c.tick_all(60);
+    assert_eq!(state(&mut c, 3), state(&mut c, 1));
+    assert_eq!(c.at(3).store.kept, [["wrong3"]]);
+    assert!(minority(&mut c, 1).is_empty());
+}
+
+#[test]
+fn a_copy_makes_no_majority() {
+    let mut c = differing(&[2, 3]);
+    c.tick_all(4);
+    leave_behind(&mut c, 3);
+    c.restart(3);
+    c.tick_all(60);
+    let comparison = compare(&mut c, |c| c.tick_all(1));
+    assert_eq!(comparison.groups, [vec![1, 3], vec![2]]);
+    assert_eq!((comparison.majority, minority(&mut c, 1)), (Some(vec![]), vec![]));
+}
+
+#[test]
+fn a_difference_and_its_end_survive_a_restart_of_all_members() {
+    let mut c = differing(&[3]);
+    c.tick_all(4);
+    (1..=3).for_each(|id| c.restart(id));
+    assert_eq!([1, 2, 3].map(|id| minority(&mut c, id)), [[3], [3], [3]]);
+    c.at(3).store.state.clear();
+    c.net.clear();
+    c.elect(1);
+    c.tick_all(20);
+    (1..=3).for_each(|id| c.restart(id));
+    assert!((1..=3).all(|id| minority(&mut c, id).is_empty()));
+}
+
+#[test]
+fn a_member_is_compared_soon_after_its_restart() {
+    let mut c = Cluster::new(1).bootstrap(3, true);
+    c.elect(1);
+    c.write(1);
+    assert!(compare(&mut c, |c| c.tick_all(1)).all_agree());
+    c.crash(3);
+    c.at(3).store.state.push("wrong".to_owned());
+    c.restart(3);
+    c.tick_all(70);
+    assert_eq!(minority(&mut c, 1), [3]);
+}

@@ -1,0 +1,123 @@
+//! Replaces a replica that has failed or is damaged by a new one on the same node (R49).
+//!
+//! It takes two moves: the group removes the old replica, and then admits the new one. The old one
+//! helped no quorum, so the group tolerates no fewer failures in between. If the caller goes away
+//! after the first move, the planner orders the second.
+
+use super::Cluster;
+use super::views::row_of;
+use crate::call::reply::clock;
+use crate::consensus::multi_raft::catalogue::records::{Command, Entry, Order, Plan};
+use crate::consensus::multi_raft::node_of;
+use crate::error::{Error, Result};
+use crate::groups::kind::not_ready;
+use crate::groups::survey::{self, Question, Reports};
+use crate::storage::log::shared::GroupId;
+use crate::types::{Index, NodeId, RaftId};
+
+impl Cluster {
+    /// As `Operations::rebuild`.
+    pub(in crate::groups) async fn rebuild(
+        &self,
+        group: GroupId,
+        node: NodeId,
+    ) -> Result<Option<(Index, NodeId)>> {
+        let (entry, reports) = self.look_at(group).await?;
+        let own = self.shared.catalogue.read().node(node).and_then(|n| entry.replica_on(n.raft_id));
+        let is_broken = |id: &RaftId| {
+            row_of(&reports, &entry, *id).is_some_and(|r| r.has_failed || r.is_damaged)
+        };
+        let Some(old) = own.filter(is_broken) else { return Ok(None) };
+        self.check_others(&entry, &reports, old)?;
+        self.remove_replica(group, old).await?;
+        self.add_replica(group, node_of(old)).await.map(Some)
+    }
+
+    /// Lets a move remove this replica although it differs. The replicas keep that only in memory.
+    pub(super) async fn release(&self, entry: &Entry, replica: RaftId) {
+        self.ask(Question { groups: vec![entry.id], releases: replica, ..Question::default() })
+            .await;
+    }
+
+    /// The group in this node's catalogue, and what its replicas report.
+    async fn look_at(&self, group: GroupId) -> Result<(Entry, Reports)> {
+        let reports = self.ask(Question { groups: vec![group], ..Question::default() }).await;
+        let entry = self.shared.catalogue.read().group(group).filter(|e| e.is_visible()).cloned();
+        let gone = || Error::NoSuchGroup { name: self.shared.name_of(group) };
+        Ok((entry.ok_or_else(gone)?, reports))
+    }
+
+    /// Fails unless the group can do without this replica, and the others agree.
+    fn check_others(&self, entry: &Entry, reports: &Reports, old: RaftId) -> Result<()> {
+        let surveyed = survey::flaws_in(&self.shared.catalogue.read(), reports);
+        let others = || entry.staying().filter(|id| *id != old && !entry.awaits(*id));
+        if others().any(|id| surveyed.flaws.is_irreplaceable(entry.id, id)) {
+            return Err(not_ready("the other replicas differ from each other: resync them first"));
+        }
+        let sound = others().filter(|id| surveyed.is_sound(entry.id, *id)).count();
+        if 2 * sound <= others().count() + 1 {
+            return Err(not_ready(
+                "too few of the other replicas work to build a new one. Start their nodes, or see \
+                 `raftctl retry` and `raftctl recover-groups`",
+            ));
+        }
+        Ok(())
+    }
+
+    /// Begins a move, unless the catalogue has changed meanwhile.
+    async fn begin(&self, order: Order) -> Result<()> {
+        let epoch = self.shared.catalogue.read().epoch();
+        self.order(Command::Plan(Plan { epoch, moves: vec![order], ..Plan::default() }))
+            .await
+            .map(drop)
+    }
+
+    async fn remove_replica(&self, group: GroupId, old: RaftId) -> Result<()> {
+        let mut retry = self.retry_loop();
+        loop {
+            let (entry, _) = self.look_at(group).await?;
+            if !entry.replicas.contains(&old) {
+                return Ok(());
+            }
+            if entry.moving.is_none() {
+                self.begin(Order { group, from: old, to: 0 }).await?;
+            }
+            self.release(&entry, old).await;
+            if !retry.wait().await {
+                let why =
+                    "the old replica is not removed yet: see `raftctl status --group`, and repeat";
+                return Err(Error::unknown(why));
+            }
+        }
+    }
+
+    /// Waits for as long as the new replica restores its state. The planner cancels its move if it
+    /// fails, or its node does.
+    async fn add_replica(&self, group: GroupId, node: RaftId) -> Result<(Index, NodeId)> {
+        let (mut retry, mut has_begun) = (self.retry_loop(), false);
+        loop {
+            let (entry, reports) = self.look_at(group).await?;
+            let row = |id| row_of(&reports, &entry, id);
+            let leader = entry.replicas.iter().max_by_key(|id| row(**id).map(|row| row.led_term));
+            let is_short = entry.replicas.len() < entry.wanted as usize;
+            match entry.replica_on(node) {
+                Some(new) if entry.moves(new) => has_begun = true,
+                Some(new) => {
+                    let source = self.shared.catalogue.read().node_id_of(*leader.unwrap_or(&new));
+                    return Ok((row(new).map_or(0, |row| row.applied), source));
+                }
+                None if is_short && !has_begun && retry.wait().await => {
+                    self.begin(Order { group, from: 0, to: node }).await?;
+                    continue;
+                }
+                None => {
+                    return Err(Error::unknown(
+                        "the old replica is deleted, and that node has got no new one: the group has \
+                         enough without it, or the new one has failed. See `raftctl status --group`",
+                    ));
+                }
+            }
+            clock::sleep(self.shared.config.heartbeat).await;
+        }
+    }
+}

@@ -1,0 +1,56 @@
+//! The last survey of the replicas, for the event loop, which cannot wait for one.
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use tokio::sync::Notify;
+use tokio::time::Instant;
+
+use crate::base::lock::lock;
+use crate::consensus::multi_raft::node_of;
+use crate::consensus::multi_raft::planner::Flaws;
+use crate::storage::log::shared::GroupId;
+use crate::types::RaftId;
+
+/// What the nodes have reported about their replicas.
+#[derive(Debug, Default)]
+pub(super) struct Surveyed {
+    /// The nodes that have answered, and know their replicas.
+    pub(super) nodes: BTreeSet<RaftId>,
+    pub(super) flaws: Flaws,
+}
+
+impl Surveyed {
+    pub(super) fn is_sound(&self, group: GroupId, replica: RaftId) -> bool {
+        self.nodes.contains(&node_of(replica)) && self.flaws.is_sound(group, replica)
+    }
+}
+
+/// A survey that is taken on demand.
+#[derive(Debug, Default)]
+pub(super) struct Recent {
+    last: Mutex<Option<(Instant, Arc<Surveyed>)>>,
+    wanted: Notify,
+}
+
+impl Recent {
+    /// The last survey, if it is younger than `age`. Otherwise asks for a new one.
+    pub(super) fn get(&self, age: Duration) -> Option<Arc<Surveyed>> {
+        let mut last = lock(&self.last);
+        last.take_if(|(at, _)| at.elapsed() > age);
+        if last.is_none() {
+            self.wanted.notify_one();
+        }
+        last.as_ref().map(|(_, surveyed)| surveyed.clone())
+    }
+
+    /// Returns when [`Recent::get`] has asked for a survey.
+    pub(super) async fn wanted(&self) {
+        self.wanted.notified().await;
+    }
+
+    pub(super) fn set(&self, surveyed: Surveyed) {
+        *lock(&self.last) = Some((Instant::now(), Arc::new(surveyed)));
+    }
+}

@@ -1,0 +1,51 @@
+//! Keeps the state as a backup, before the snapshot of a member that differs replaces it (R49).
+//!
+//! Invariant: each `Job::Keep` produces exactly one `Event::Kept`, unless the Store's view hangs.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::PathBuf;
+
+use slog::{error, warn};
+
+use super::Task;
+use super::capture::write_view;
+use crate::consensus::node::event::Event;
+use crate::consensus::replica::batch::{panicked, reason_of};
+use crate::error::{Error, Result};
+use crate::runtime::driver::data_dir::random_number;
+use crate::runtime::driver::replica_handle::ReplicaHandle;
+use crate::store::Store;
+use crate::types::{Membership, Position};
+
+impl<S: Store> Task<S> {
+    pub(super) async fn keep(&mut self, position: Position, membership: Membership) {
+        let captured = match self.shared.disk.lack() {
+            Some(reason) => Ok(Err(Error::fatal(reason))),
+            None => {
+                let call = self.read_state(self.is_slow_to_read(), |store| store.capture());
+                self.shared.slow_calls.watch("capture", position.index, 0, call).await
+            }
+        };
+        self.in_background(move |dir, group| {
+            let write = |capture: Result<_>| {
+                let writer = write_view(dir, position, membership, capture?, |_| Ok(()))?;
+                Ok(dir.keep_replaced_state(writer, random_number()? as u32)?)
+            };
+            let kept =
+                captured.and_then(|capture| catch_unwind(AssertUnwindSafe(|| write(capture))));
+            let panic = |panic: Box<_>| Err(panicked("capture", &*panic));
+            report(group, kept.map_or_else(panic, |kept: Result<_>| kept.map_err(reason_of)));
+        });
+    }
+}
+
+fn report(group: &ReplicaHandle, kept: Result<PathBuf, String>) {
+    match &kept {
+        Ok(path) => warn!(group.logger, "this replica differs from its leader, and needs a \
+            snapshot; its own state is kept as a backup"; "backup" => %path.display()),
+        Err(reason) => error!(group.logger, "this replica differs from its leader, and takes no \
+            snapshot until its own state is kept as a backup: fix the cause, or replace the node";
+            "error" => reason),
+    }
+    group.inbox.complete(Event::Kept(kept.is_ok()));
+}
