@@ -96,6 +96,7 @@ step_short_simulations() {
   "${prove[@]}" lifecycle --first "$first" --seeds 10
   "${prove[@]}" plain --first "$first" --seeds 10
   "${prove[@]}" groups --first "$first" --seeds 4
+  "${prove[@]}" flawed --first "$first" --seeds 4
   "${prove[@]}" planner --first "$first" --seeds 20
 }
 
@@ -189,6 +190,7 @@ step_simulations() {
   "${prove[@]}" lifecycle --first "$first" --seeds 200 --twice
   "${prove[@]}" plain --first "$first" --seeds 200 --twice
   "${prove[@]}" groups --first "$first" --seeds 100 --twice
+  "${prove[@]}" flawed --first "$first" --seeds 100 --twice
   "${prove[@]}" planner --first "$first" --seeds 500
   "${prove[@]}" planner --groups 5000
   "${prove[@]}" crash-states --states 500000 --jobs 2

@@ -276,6 +276,9 @@ pub struct Verdict {
     /// replaces one that has become a copy. If it is empty, all count.
     #[prost(uint64, repeated, tag = "12")]
     pub witnesses: ::prost::alloc::vec::Vec<u64>,
+    /// The index of the last comparison that has left out no member, and has found no difference.
+    #[prost(uint64, tag = "13")]
+    pub agreed_at: u64,
 }
 /// The fields of the log's membership record that raft.proto lacks. Its bytes follow those of the
 /// record, which protobuf reads as one message. Older releases ignore them.

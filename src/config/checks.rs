@@ -51,9 +51,9 @@ impl Default for Checks {
 
 impl Checks {
     /// The time between two comparisons of the whole state, while this node leads. States are also
-    /// compared after a member has restarted, and before a group gives up a replica. With `None`,
-    /// they are compared only by [`Mailbox::compare`](crate::Mailbox::compare), and when replies
-    /// have differed. Default: one hour.
+    /// compared after a member has restarted or got a snapshot, and before a group gives up a
+    /// replica. With `None`, they are compared only by
+    /// [`Mailbox::compare`](crate::Mailbox::compare), and when replies have differed. Default: one hour.
     pub fn compare_every(self, period: impl Into<Option<Duration>>) -> Self {
         Self { compare_every: period.into(), ..self }
     }

@@ -48,8 +48,8 @@ pub struct RecoverOptions {
     /// The new address of the node. None: the address stays.
     pub addr: Option<String>,
     /// Recover even if a majority of the directories exists, if another directory is more advanced,
-    /// or if no snapshot is left from which the log continues. In the last case the node's own
-    /// Store must hold the missing state.
+    /// if this one differs and another does not, or if no snapshot is left from which the log
+    /// continues. In the last case the node's own Store must hold the missing state.
     pub force: bool,
 }
 
@@ -166,6 +166,13 @@ fn check_losses(survey: &Survey, force: bool) -> Result<(), String> {
             "{} can elect a leader without the others: start {them}, and nothing is lost. To \
              recover from this directory anyway, use --force (RecoverOptions::force)",
             nodes(&present)
+        ));
+    }
+    if survey.reports.first().is_some_and(|own| own.differs) && !best.differs && !force {
+        return Err(format!(
+            "its state differs from that of a quorum: recover from {}, or use --force \
+             (RecoverOptions::force) if this state is the right one",
+            best.dir.display()
         ));
     }
     if !survey.is_best(0) && !force {

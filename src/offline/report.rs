@@ -299,7 +299,7 @@ impl fmt::Display for Report {
         if self.differs {
             writeln!(
                 f,
-                "  ITS STATE DIFFERS from that of a quorum: recover from another directory"
+                "  ITS STATE DIFFERS from that of a quorum: prefer another directory for a recovery"
             )?;
         }
         if self.is_sound() {

@@ -2,7 +2,7 @@
 //! the most advanced, and what may be lost.
 //!
 //! Logs are compared as voters do it (Raft paper, section 5.4.1): first by the term of the last
-//! entry, then by length. This code only reads.
+//! entry, then by length. A state that is known to differ comes last (R49). This code only reads.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -23,6 +23,7 @@ pub struct Survey {
     /// The quorums that the cluster needs: one, or two during a joint configuration.
     pub quorums: Vec<Quorum>,
     /// The index in `reports` of the directory with the most advanced log, from which to recover.
+    /// One whose state [differs](Report::differs) is chosen last.
     /// None if the directories do not belong together or none is usable.
     pub best: Option<usize>,
     /// Why the directories do not belong together. Empty if they do.
@@ -73,11 +74,12 @@ impl Report {
         (known.incarnation == self.identity?.incarnation).then_some(known.raft_id)
     }
 
-    /// The sort key for choosing the most advanced directory: last term, last index, commit index
-    /// and membership index. Greater is more advanced.
-    fn rank(&self) -> (u64, u64, u64, u64) {
+    /// The sort key for choosing a directory: soundness, last term, last index, commit index and
+    /// membership index. Greater is better.
+    fn rank(&self) -> ((bool, u64, u64), u64, u64) {
         let (last, commit) = (self.log.last, self.log.hard_state.commit);
-        (last.term, last.index, commit, self.membership.as_ref().map_or(0, |m| m.index))
+        let membership = self.membership.as_ref().map_or(0, |m| m.index);
+        ((!self.differs, last.term, last.index), commit, membership)
     }
 }
 
@@ -110,9 +112,9 @@ impl Survey {
         quorum
     }
 
-    /// Whether the directory with this index has a log as advanced as the best one.
+    /// Whether the directory with this index is as sound as the best one, and its log as advanced.
     pub(super) fn is_best(&self, i: usize) -> bool {
-        let position = |i: usize| self.reports.get(i).map(|r| (r.log.last.term, r.log.last.index));
+        let position = |i: usize| self.reports.get(i).map(|report| report.rank().0);
         self.best.is_some_and(|best| position(best) == position(i))
     }
 
@@ -138,6 +140,11 @@ impl Survey {
         let Some(report) = self.reports.get(i) else { return Vec::new() };
         let (last, commit) = (report.log.last, report.log.hard_state.commit);
         let mut losses = Vec::new();
+        if report.differs {
+            let doubt = "ITS STATE DIFFERS from that of a quorum, and becomes the state of the \
+                new cluster. A backup may hold a better one.";
+            losses.push(doubt.to_owned());
+        }
         let missing = self.voters(|quorum| &quorum.missing);
         if !missing.is_empty() {
             let (missing, Position { index, term }) = (nodes(&missing), last);
@@ -258,8 +265,13 @@ impl fmt::Display for Survey {
                     f,
                     "They are not a majority. If the missing ones can come back, wait for them: \
                      then no recovery is needed.\nIf they are permanently lost, recover from {}, the \
-                     most advanced (its log ends at {}). Then:",
+                     most advanced{} (its log ends at {}). Then:",
                     report.dir.display(),
+                    if self.reports.iter().any(|r| r.differs) && !report.differs {
+                        " that does not differ"
+                    } else {
+                        ""
+                    },
                     described(report.log.last)
                 )?;
                 let lines: Vec<_> = self.losses(best).iter().map(|l| format!("  - {l}")).collect();

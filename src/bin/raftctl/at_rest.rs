@@ -160,6 +160,7 @@ fn of_report(report: &Report) -> Value {
         "cluster": report.membership.as_ref().map(|m| m.cluster_id.to_string()),
         "last_index": report.log.last.index,
         "last_term": report.log.last.term,
+        "differs": report.differs,
         "damage": report.damage.iter().map(ToString::to_string).collect::<Vec<_>>(),
     })
 }

@@ -30,6 +30,9 @@ impl Node {
     /// Sets what the catalogue wants of the group.
     pub(crate) fn set_placement(&mut self, placement: Placement) {
         self.core.hosting.order.iter_mut().for_each(|(first, _)| *first = placement.leader);
+        if self.core.soundness.released != placement.from {
+            self.core.soundness.released = 0;
+        }
         self.core.hosting.placement = placement;
     }
 

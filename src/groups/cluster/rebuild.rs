@@ -30,7 +30,7 @@ impl Cluster {
         let Some(old) = own.filter(is_broken) else { return Ok(None) };
         self.check_others(&entry, &reports, old)?;
         self.remove_replica(group, old).await?;
-        self.add_replica(group, node_of(old)).await.map(Some)
+        self.add_replica(group, node_of(old), entry.next_raft_id()).await.map(Some)
     }
 
     /// Lets a move remove this replica although it differs. The replicas keep that only in memory.
@@ -92,15 +92,22 @@ impl Cluster {
     }
 
     /// Waits for as long as the new replica restores its state. The planner cancels its move if it
-    /// fails, or its node does.
-    async fn add_replica(&self, group: GroupId, node: RaftId) -> Result<(Index, NodeId)> {
+    /// fails, or its node does. It may also come first, and choose another node: every replica from
+    /// the raft id `next` on is new.
+    async fn add_replica(
+        &self,
+        group: GroupId,
+        node: RaftId,
+        next: RaftId,
+    ) -> Result<(Index, NodeId)> {
         let (mut retry, mut has_begun) = (self.retry_loop(), false);
         loop {
             let (entry, reports) = self.look_at(group).await?;
             let row = |id| row_of(&reports, &entry, id);
             let leader = entry.replicas.iter().max_by_key(|id| row(**id).map(|row| row.led_term));
             let is_short = entry.replicas.len() < entry.wanted as usize;
-            match entry.replica_on(node) {
+            let elsewhere = entry.staying().find(|id| *id >= next);
+            match entry.replica_on(node).or(elsewhere) {
                 Some(new) if entry.moves(new) => has_begun = true,
                 Some(new) => {
                     let source = self.shared.catalogue.read().node_id_of(*leader.unwrap_or(&new));

@@ -53,10 +53,11 @@ impl Cluster {
 
     /// Recovers a group whose quorum is lost for good, because its replicas have failed or were on
     /// nodes that are removed. The replica with the most advanced log becomes the only voter, and
-    /// the planner adds new ones. One that differs from the majority is chosen last. Returns its node; None if the group has a quorum and needs nothing.
+    /// the planner adds new ones. Returns its node; None if the group has a quorum and needs nothing.
     ///
-    /// **Writes that only the lost replicas had are gone, even if they were acknowledged.** Every
-    /// entry of the survivor's log takes effect, even if its caller got an error.
+    /// **Writes that only the lost replicas had are gone, even if they were acknowledged.** So are
+    /// those that only a replica has which differs from the majority, because that is chosen last.
+    /// Every entry of the survivor's log takes effect, even if its caller got an error.
     ///
     /// # Errors
     /// `NoSuchGroup`; `Membership` if a node with a replica is silent and still a member, or no

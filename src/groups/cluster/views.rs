@@ -267,7 +267,7 @@ fn explain(obstacle: Obstacle) -> &'static str {
         }
         Obstacle::Differs => {
             "its replicas differ, and the one that would leave may be right: see `raftctl compare \
-             --group`, and resync. `raftctl move` gives it up anyway"
+             --group`, and resync. For a drain or a repair, `raftctl move` gives it up anyway"
         }
         Obstacle::Unsound => {
             "a sound replica would leave, and one that has failed or is not ready would stay: see \

@@ -329,6 +329,11 @@ impl Life {
         }
         let (vfs, dir, id) =
             (self.settings()?.vfs.clone(), self.place.attached.dir.clone(), self.id);
+        let is_deleted = {
+            let catalogue = self.shared().catalogue.read();
+            let is_gone = catalogue.group(id.group).is_none_or(|entry| entry.is_deleting);
+            is_gone && id.group <= catalogue.last_group()
+        };
         let _turn = self.place.starts.acquire().await;
         blocking(move || {
             let failed = |path| StorageError::io("remove", path);
@@ -339,7 +344,7 @@ impl Life {
                     removed => removed.map_err(failed(&replica.dir))?,
                 }
             }
-            let removed = Files::open(vfs, &dir, id).and_then(|files| files.destroy());
+            let removed = Files::open(vfs, &dir, id).and_then(|files| files.destroy(!is_deleted));
             Ok(removed.map_err(StorageError::io("remove", &Files::path_of(&dir, id)))?)
         })
         .await

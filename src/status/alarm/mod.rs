@@ -53,7 +53,7 @@ pub enum Kind {
     ReplicaDiffers,
     /// Replicas differ, and no quorum of them agrees.
     NoQuorumAgrees,
-    /// This node refuses reads, because it differs from a quorum.
+    /// This node answers nothing from its state, because it differs from a quorum.
     Isolated,
     /// The Store has failed to compute the digest of its state.
     DigestFails,

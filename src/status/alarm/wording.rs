@@ -147,7 +147,7 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
         kind: Kind::Isolated,
         code: "isolated",
         level: Level::Unavailable,
-        summary: "this node differs from the quorum, and refuses reads",
+        summary: "this node differs from the quorum, and refuses calls",
         remedy: "send calls to another node, and call Mailbox::resync for this one",
         command: Some("send calls to another node, and run raftctl resync for this one"),
     },

@@ -367,17 +367,31 @@ async fn retry(node: &Connection, group: Option<&str>, skip: &[Index]) -> Result
     Ok(Output { code: 0, text, facts: json!({ "restarted": restarted }) })
 }
 
+/// What speaks against recovering a group from the replica on this node.
+fn doubt_about(group: &GroupStatus, survivor: NodeId) -> String {
+    let Some(own) = group.replicas.iter().find(|r| r.node == survivor) else {
+        return String::new();
+    };
+    match group.replicas.iter().find(|r| r.differs && r.last_index > own.last_index) {
+        _ if own.differs || group.is_disputed => DIFFERS.to_owned(),
+        Some(longer) => format!(
+            ", whose log ends at {}. NODE {} HAS ENTRIES UP TO {}, but its state differs: those \
+             writes are lost too. Copy its data directory first if you need them",
+            own.last_index, longer.node, longer.last_index
+        ),
+        None => String::new(),
+    }
+}
+
 async fn recover(node: &Connection, group: Option<&str>, yes: bool) -> Result<Output, BoxError> {
     let (mut lines, mut recovered, mut refused) = (Vec::new(), Vec::new(), Vec::new());
     for name in chosen(node, group, |group| group.leader.is_none()).await? {
         let command = if yes { OnGroups::Recover } else { OnGroups::Survivor };
+        let before = node.on_groups::<GroupStatus>(OnGroups::Group(name.as_str().into())).await;
         match node.on_groups::<Option<NodeId>>(command(name.as_str().into())).await {
             Ok(None) => {}
             Ok(Some(survivor)) => {
-                let status: GroupStatus =
-                    node.on_groups(OnGroups::Group(name.as_str().into())).await?;
-                let differs = status.replicas.iter().any(|r| r.node == survivor && r.differs);
-                let doubt = if differs || status.is_disputed { DIFFERS } else { "" };
+                let doubt = doubt_about(&before?, survivor);
                 lines.push(format!("{}: from the replica on node {survivor}{doubt}", plain(&name)));
                 recovered.push(json!({ "group": name, "survivor": survivor }));
             }

@@ -12,7 +12,7 @@ use crate::consensus::node::core::Core;
 use crate::error::Error;
 use crate::status::comparison::{Comparison, LeftOut};
 use crate::types::digest::{ReplyDigest, RoundId};
-use crate::types::{RaftId, Term};
+use crate::types::{Index, RaftId, Term};
 
 /// The origin of a member is forgotten after this many election timeouts without an answer.
 const SILENT_TIMEOUTS: u64 = 2;
@@ -31,7 +31,7 @@ struct Member {
     cursor: Cursor,
     /// The tick of the last question.
     asked: Option<u64>,
-    /// It has restarted, and its state has not been compared since.
+    /// It has restarted or replaced its state, which has not been compared since.
     is_unchecked: bool,
 }
 
@@ -169,7 +169,7 @@ impl Leader {
         self.members.get(&id).is_some_and(is_current)
     }
 
-    /// Whether a member has restarted, has caught up, and was not compared since.
+    /// Whether a member is unchecked, and has caught up.
     pub(super) fn has_unchecked(&self, core: &Core) -> bool {
         let is_ready = |id| core.is_active(id) && !core.store_lags(id);
         self.members.iter().any(|(id, m)| m.is_unchecked && m.origin.is_some() && is_ready(*id))
@@ -240,23 +240,31 @@ impl Leader {
         found: &Comparison,
     ) {
         let is_refuted = groups.len() == 1 && verdict.is_joined_by(groups);
-        let is_missed = found.left_out.iter().any(|(_, reason)| *reason == LeftOut::Missed);
+        let lacks = |why| found.left_out.iter().any(|(_, reason)| *reason == why);
+        let is_missed = lacks(LeftOut::Missed) || (groups.len() < 2 && lacks(LeftOut::TooSlow));
         if verdict.is_unconfirmed && (is_refuted || is_missed) {
             let took = self.round.as_ref().map_or(0, |round| core.tick - round.started);
             let longest = LONGEST_PAUSE_TIMEOUTS * core.limits.election_tick;
             self.recheck_after = core.tick + longest.min(PAUSE_FACTOR * took.max(1));
             self.recheck |= is_missed;
-        } else if found.index >= verdict.since || groups.len() > 1 {
+        } else if groups.len() > 1 || (found.index >= verdict.since && !lacks(LeftOut::Unreachable))
+        {
             verdict.is_unconfirmed = false;
         }
         verdict.replace(groups, found.index);
+        // The next answer of a member that was away causes another comparison.
+        for (id, member) in self.members.iter_mut().filter(|_| verdict.has_difference()) {
+            let was_away = found.left_out.contains(&(core.node_of(*id), LeftOut::Unreachable));
+            member.origin.take_if(|_| was_away);
+        }
         let is_partial = found.is_partial || !found.left_out.is_empty();
         if groups.concat().len() > 1 {
             (verdict.compared_at, verdict.compared_millis) = (found.index, core.clock);
             verdict.is_partial = is_partial;
         }
-        if groups.len() == 1 && !is_partial {
-            verdict.equal_at = found.index;
+        if groups.len() == 1 && found.left_out.is_empty() {
+            verdict.agreed_at = found.index;
+            verdict.equal_at = if is_partial { verdict.equal_at } else { found.index };
         }
     }
 
@@ -267,18 +275,33 @@ impl Leader {
         }
         verdict.call_witnesses(core);
         core.soundness.copied.iter().for_each(|id| verdict.note_copy(*id));
+        let trusted = self.trusted_through(core, verdict);
         for (id, origin) in self.members.iter().filter_map(|(id, m)| Some((*id, m.origin?))) {
             let source = match origin.source {
                 0 => Some(core.raft_id()),
                 node => core.members().iter().find(|m| m.node_id == node).map(|m| m.raft_id),
             };
             match origin.source {
-                _ if origin.replaced_at < verdict.since => {}
-                0 => verdict.note_copy(id),
-                _ => verdict.note_resync(id, source),
+                1.. if origin.replaced_at >= verdict.since => verdict.note_resync(id, source),
+                _ if origin.replaced_at > trusted => verdict.note_copy(id),
+                _ => {}
             }
             verdict.follow(id, origin.replaced_at, source);
         }
+    }
+
+    /// A state that was copied above this index may have brought the difference with it, which can be
+    /// older than the comparison that has found it.
+    fn trusted_through(&self, core: &Core, verdict: &Verdict) -> Index {
+        let before = verdict.since.saturating_sub(1);
+        // Every member of a new single group is a copy of the first one.
+        let is_new = verdict.agreed_at == 0 && !core.hosting.is_hosted();
+        if is_new || core.checks.compare_every.is_none() {
+            return before;
+        }
+        // The restore of a backup replaces all states alike.
+        let replaced = self.members.values().filter_map(|member| Some(member.origin?.replaced_at));
+        before.min(verdict.agreed_at.max(replaced.min().unwrap_or(0)))
     }
 
     /// Answers the callers of a node that no longer leads.

@@ -40,8 +40,8 @@ pub(crate) use soundness::recorded;
 
 /// The first periodic comparison of a single group comes this soon after a start.
 const FIRST_ROUND: Duration = Duration::from_secs(60);
-/// The comparison of a member that has restarted keeps this many election timeouts from the start
-/// of the leader, and from the last comparison.
+/// The comparison of a member that has restarted or got a snapshot keeps this many election timeouts
+/// from the start of the leader, and from the last comparison.
 const RESTART_TIMEOUTS: u64 = 5;
 /// A leader does not sleep for this many heartbeats after it has changed a verdict, which they carry.
 #[cfg(feature = "groups")]
@@ -63,7 +63,7 @@ pub(super) struct Comparer {
     task: Option<(Task, u64)>,
     /// Why the Store failed to compute its last digest.
     failure: Option<String>,
-    /// This node has restarted, and its Store was not asked for a digest since.
+    /// This node has restarted or replaced its state, and its Store was not asked for a digest since.
     is_unchecked: bool,
     leader: Option<Leader>,
     /// The results for callers, until the status is published.
@@ -122,6 +122,7 @@ impl Comparer {
         if index > self.origin.replaced_at {
             let source = self.resync.take_if(|(at, _)| *at == index).map_or(0, |(_, node)| node);
             (self.origin.replaced_at, self.origin.source) = (index, source);
+            self.is_unchecked = true;
         }
     }
 
@@ -372,9 +373,7 @@ impl Comparer {
             slog::debug!(core.logger, "compared the replicas"; "result" => ?comparison);
             let answer = |caller| Effect::Compared(caller, Box::new(comparison.clone()));
             self.finished.extend(callers.into_iter().map(answer));
-            if let Check::Running(ends) = core.soundness.check {
-                core.soundness.check = Check::Done(ends);
-            }
+            core.end_check(&comparison);
         }
         leader.recheck &= core.soundness.has_difference();
         self.leader = Some(leader);

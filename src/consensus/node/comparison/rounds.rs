@@ -137,12 +137,14 @@ impl Round {
     }
 
     /// Whether an urgent round has waited long enough for the Store of this member. It does wait
-    /// for one of the minority, which it may clear.
+    /// for one of the minority, which it may clear, and for one that a move would delete unseen.
     fn passes_over(&self, core: &Core, id: RaftId) -> bool {
         let has_waited = core.tick >= self.started + URGENT_TIMEOUTS * core.limits.election_tick;
         let is_behind = core.applied_by(id).is_some_and(|applied| applied < self.id.index);
         let has_result = self.members.values().any(|(_, result)| result.is_some());
-        self.is_urgent && has_waited && is_behind && has_result && !core.is_in_minority(id)
+        let is_leaving = id == core.hosting.placement.from && id != core.soundness.released;
+        let is_needed = is_leaving || core.is_in_minority(id);
+        self.is_urgent && has_waited && is_behind && has_result && !is_needed
     }
 
     /// None while the round still waits for this member.

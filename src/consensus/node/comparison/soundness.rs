@@ -16,6 +16,7 @@ use crate::base::zoo::{self, Bug};
 use crate::config::Durability;
 use crate::consensus::node::core::Core;
 use crate::consensus::node::effect::{Effect, Job};
+use crate::status::comparison::{Comparison, LeftOut};
 use crate::types::{Index, NodeId, Position, RaftId};
 
 /// The replica that a move removes, and the one that it adds.
@@ -51,11 +52,13 @@ pub(in crate::consensus::node) struct Soundness {
     is_changed: bool,
     /// The source and the target of a resync whose source the operator has named.
     named: Option<(RaftId, RaftId)>,
-    /// The replica that the operator has given up; 0: none.
+    /// The replica that the operator has given up, for the current move; 0: none.
     pub(in crate::consensus::node) released: RaftId,
     /// The members that this leader has sent a snapshot since it last changed the verdict.
     pub(super) copied: Vec<RaftId>,
     pub(super) check: Check,
+    /// The move whose comparison was repeated, because the old replica had missed it.
+    repeated: Move,
     backup: Backup,
 }
 
@@ -80,7 +83,7 @@ impl Soundness {
         self.is_changed |= differed || self.has_difference();
         self.is_recorded |= self.is_changed;
         if differed && !self.has_difference() {
-            (self.named, self.released) = (None, 0);
+            self.named = None;
         }
     }
 
@@ -157,6 +160,15 @@ impl Core {
             *check = Check::Wanted(ends);
         }
         zoo::has(Bug::MoveUnchecked)
+    }
+
+    /// A comparison of states has ended.
+    pub(super) fn end_check(&mut self, found: &Comparison) {
+        let Check::Running(ends) = self.soundness.check else { return };
+        let has_missed = found.left_out.contains(&(self.node_of(ends.0), LeftOut::Missed));
+        let Soundness { check, repeated, .. } = &mut self.soundness;
+        let repeats = has_missed && std::mem::replace(repeated, ends) != ends;
+        *check = if repeats { Check::Wanted(ends) } else { Check::Done(ends) };
     }
 
     pub(in crate::consensus::node) fn name_source(&mut self, source: NodeId, target: NodeId) {

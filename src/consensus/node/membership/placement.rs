@@ -7,7 +7,7 @@
 //! - A move gives the vote of the old replica to the new one in one joint change, after that has
 //!   caught up. The group never has fewer voters in between, nor two in a zone that had one.
 //! - A move ends only after a comparison of the states, and removes no replica whose state may be
-//!   the only right one (R49).
+//!   the only right one, unless the operator has given that up (R49).
 
 use super::plan::{Planner, Verdict, may_promote};
 use super::propose;
@@ -41,6 +41,7 @@ pub(super) fn follow(core: &mut Core, leadership: &mut Leadership) -> bool {
     let proposed = match Planner::new(core).and_then(|planner| planner.plan_with(change)) {
         Ok(Verdict::Append(plan)) => propose(core, plan).map(|()| true),
         Ok(Verdict::TransferFirst(mut to)) => {
+            to.retain(|id| !core.is_avoided(*id));
             // Of equal voters the last one is chosen.
             to.order_by_key(|id| *id == core.hosting.placement.leader);
             leadership.force_transfer(core, &to).map(|()| false)
@@ -72,10 +73,8 @@ fn may_end_move(core: &mut Core) -> bool {
     let is_ordered = from != 0 && (from == core.soundness.released || is_from_lost);
     // Without a successor, each removal makes one side weaker.
     let is_spare = core.may_give_up(from) && (to != 0 || !core.soundness.has_difference());
-    if is_ordered || zoo::has(Bug::LastCopyRemoved) {
-        return true;
-    }
-    (from == 0 || is_spare) && (hands_over || core.is_checked((from, to)))
+    let may_leave = from == 0 || is_spare || is_ordered || zoo::has(Bug::LastCopyRemoved);
+    may_leave && (hands_over || core.is_checked((from, to)))
 }
 
 fn end_move(core: &Core, target: &mut Target) {

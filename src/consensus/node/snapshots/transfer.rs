@@ -52,19 +52,22 @@ impl Snapshots {
         if zoo::has(Bug::TransferUnreported) {
             return;
         }
+        // A member that differs refuses the snapshot until it has kept its own state (R49).
+        let may_refuse = core.differs_from(to);
         let peer = core.peers.entry(to);
         let Some(transfer) = peer.transfer.take() else { return };
         let failures = std::mem::take(&mut peer.backoff).failures;
+        if may_refuse || matches!(how, Transferred::Broken) {
+            let delay = (1 << failures.min(16)).min(RETRY_TIMEOUTS * core.limits.election_tick);
+            peer.backoff = Backoff { failures: failures + 1, until: core.tick + delay };
+        }
         let mut status = SnapshotStatus::Failure;
         match how {
             Transferred::Arrived => {
                 status = SnapshotStatus::Finish;
                 pins::on_arrived(core, to);
             }
-            Transferred::Broken => {
-                let delay = (1 << failures.min(16)).min(RETRY_TIMEOUTS * core.limits.election_tick);
-                peer.backoff = Backoff { failures: failures + 1, until: core.tick + delay };
-            }
+            Transferred::Broken => {}
             Transferred::Unreadable(position) => {
                 self.unpin(core, to);
                 // Ignore a late report about an older snapshot, which may have the same position.

@@ -88,6 +88,32 @@ fn a_copy_makes_no_majority() {
 }
 
 #[test]
+fn a_copy_from_before_the_difference_was_found_makes_no_majority() {
+    let mut c = Cluster::compacting(4).bootstrap(3, true);
+    c.elect(1);
+    assert!(compare(&mut c, |c| c.tick_all(1)).all_agree());
+    c.at(1).store.state.push("wrong".to_owned());
+    leave_behind(&mut c, 3);
+    c.restart(3);
+    c.tick_all(70);
+    let comparison = compare(&mut c, |c| c.tick_all(1));
+    assert_eq!(comparison.groups, [vec![1, 3], vec![2]]);
+    assert_eq!((comparison.majority, minority(&mut c, 1)), (Some(vec![]), vec![]));
+}
+
+#[test]
+fn a_copy_that_was_found_equal_counts_for_the_majority() {
+    let mut c = Cluster::compacting(4).bootstrap(3, true);
+    c.elect(1);
+    assert!(compare(&mut c, |c| c.tick_all(1)).all_agree());
+    leave_behind(&mut c, 3);
+    c.restart(3);
+    c.tick_all(70);
+    c.at(2).store.state.push("wrong".to_owned());
+    assert_eq!(compare(&mut c, |c| c.tick_all(1)).majority, Some(vec![1, 3]));
+}
+
+#[test]
 fn a_difference_and_its_end_survive_a_restart_of_all_members() {
     let mut c = differing(&[3]);
     c.tick_all(4);

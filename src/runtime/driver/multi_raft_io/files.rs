@@ -76,16 +76,21 @@ impl Files {
         self.0.create()
     }
 
-    /// Durably removes the directory and its files.
+    /// Durably removes the directory and its files. With `keeps_backups`, those of replaced states
+    /// stay, because each may be the last copy of its side (R49).
     ///
     /// # Errors
     /// Those of the file system.
-    pub(crate) fn destroy(&self) -> io::Result<()> {
+    pub(crate) fn destroy(&self, keeps_backups: bool) -> io::Result<()> {
         let Directory { disk, path, .. } = &*self.0;
         if !self.has_directory() {
             return Ok(());
         }
-        vfs::remove_all(&**disk, path, |_| true)?;
+        let stays = |name: &str| keeps_backups && SnapshotDir::is_replaced_state(Path::new(name));
+        vfs::remove_all(&**disk, path, |name| !stays(name))?;
+        if !disk.list(path)?.is_empty() {
+            return disk.sync_dir(path);
+        }
         disk.remove_dir(path)?;
         path.parent().map_or(Ok(()), |parent| disk.sync_dir(parent))
     }
@@ -333,7 +338,7 @@ mod tests {
     }
 
     #[test]
-    fn the_small_state_that_a_resync_replaces_reaches_the_disk() -> io::Result<()> {
+    fn the_small_state_that_a_resync_replaces_stays_on_the_disk() -> io::Result<()> {
         let (disk, id) = (FaultyVfs::new(), ReplicaId { group: 1, raft_id: 1 });
         let files = Arc::new(Files::open(Arc::new(disk.clone()), Path::new("/data"), id)?);
         let small =
@@ -343,6 +348,11 @@ mod tests {
         let kept = files.path().join("before-resync-2-00000001.snap");
         files.rename(&small, &kept)?;
         assert_eq!(disk.open(&kept, OpenMode::Read)?.len()?, 5);
+        files.open(&files.path().join("skipped-7"), OpenMode::Create)?;
+        files.destroy(true)?;
+        assert_eq!(disk.list(files.path())?, ["before-resync-2-00000001.snap"]);
+        files.destroy(false)?;
+        assert!(disk.list(files.path()).is_err());
         Ok(())
     }
 }
