@@ -3,6 +3,7 @@
 mod changes;
 mod nodes;
 mod operators;
+mod soundness;
 
 use std::fs;
 use std::sync::Arc;

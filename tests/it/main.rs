@@ -43,6 +43,7 @@ mod resync;
 mod scrub;
 mod skip;
 mod slow_store;
+mod soundness;
 mod sqlite;
 mod status;
 mod strangers;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::io::Read as _;
 use std::sync::{Arc, Mutex};
 
-use futures::future::select_all;
+use futures::future::{join_all, select_all};
 use raftline::testing::cluster::addr;
 use raftline::testing::sim::skips;
 use raftline::transport::Transport;
@@ -12,7 +12,7 @@ use raftline::transport::grpc::GrpcTransport;
 use raftline::transport::memory::MemoryNetwork;
 use raftline::{
     BoxError, Capture, Command, Config, Durable, DurableStore, Error, Index, Mark, Raft, Result,
-    Snapshot, Store, async_trait, pb,
+    Snapshot, Status, Store, async_trait, pb,
 };
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -153,9 +153,16 @@ impl Site {
     /// Starts all nodes, and waits until they use the protocol version that they may use.
     async fn bootstrap(&self) -> Vec<Running> {
         let nodes: Vec<_> = (1..=self.size).map(|id| self.start(id)).collect();
+        let is_ready = |status: &Status| {
+            let voters = status.members.iter().filter(|member| member.voter).count();
+            voters == nodes.len() && status.has_leader() && status.protocol == self.max_protocol
+        };
         for node in &nodes {
-            node.voters(nodes.len()).await;
-            node.until(|status| status.protocol == self.max_protocol).await;
+            if let Err(error) = node.wait_for(is_ready).await {
+                let (id, health) = (node.id, node.watch().borrow().health.clone());
+                let ends = join_all(nodes.into_iter().map(shut_down)).await;
+                panic!("node {id}: {error} ({health}). The nodes have ended with {ends:#?}");
+            }
         }
         nodes
     }
@@ -187,6 +194,12 @@ async fn read(mailbox: &raftline::Mailbox) -> String {
             Err(_) => tokio::task::yield_now().await,
         }
     }
+}
+
+/// Stops a node that may have failed, and returns the result of its run.
+async fn shut_down(node: Running) -> Result<()> {
+    node.shutdown().await.unwrap();
+    node.task.await.unwrap()
 }
 
 /// Waits for a node to fail, and for its directory to be free.
@@ -279,6 +292,34 @@ async fn every_replica_skips_only_the_command_also_one_that_was_down() {
         site.skip_apply.clear();
         let nodes = site.bootstrap().await;
         assert_eq!(nodes[2].put("d").await, b"0acd");
+        crash_all(nodes).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn one_restart_is_enough_if_all_nodes_are_stopped_when_the_leader_fails() {
+    for is_durable in [false, true] {
+        let mut site = Site::new(3, is_durable);
+        let mut nodes = site.bootstrap().await;
+        nodes[0].put("0").await;
+        for node in &nodes {
+            within_limit(read(node)).await;
+        }
+        let leader = nodes.remove(nodes[0].voters(3).await.leader_id as usize - 1);
+        let call = nodes[0].spawn_propose("boom");
+        let error = end_of(leader).await;
+        join_all(nodes.into_iter().map(shut_down)).await;
+        let Error::StoreFailed { index, .. } = error else { panic!("{error}") };
+        let outcome = within_limit(call).await.unwrap().unwrap_err();
+        assert!(matches!(outcome, Error::Unknown { .. }), "{outcome:?}");
+
+        site.skip_apply = vec![index];
+        let mut nodes = site.bootstrap().await;
+        let mailboxes: Vec<_> = nodes.iter().map(|node| node.mailbox.clone()).collect();
+        tokio::select! {
+            all = within_limit(join_all(mailboxes.iter().map(read))) => assert_eq!(all, ["0"; 3]),
+            (ended, ..) = select_all(nodes.iter_mut().map(|n| &mut n.task)) => panic!("{ended:?}"),
+        }
         crash_all(nodes).await;
     }
 }

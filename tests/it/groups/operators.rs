@@ -16,7 +16,7 @@ use super::{append, length};
 use crate::raftctl::{program, raftctl};
 use crate::support::{Calls, assert_contains, assert_err, assert_fails, within_limit};
 
-async fn ctl(site: &Site, node: &Node, line: &str, code: i32) -> Value {
+pub(super) async fn ctl(site: &Site, node: &Node, line: &str, code: i32) -> Value {
     raftctl(site.root(), &node.running.addr, line, code).await
 }
 
@@ -36,7 +36,10 @@ async fn fill(node: &Node, count: usize) -> Vec<String> {
 }
 
 /// Returns the groups once they are as wanted. Each question takes a round trip to all nodes.
-async fn until(node: &Node, wanted: impl Fn(&[GroupStatus]) -> bool) -> Vec<GroupStatus> {
+pub(super) async fn until(
+    node: &Node,
+    wanted: impl Fn(&[GroupStatus]) -> bool,
+) -> Vec<GroupStatus> {
     let (mut status, mut last) = (node.running.watch(), Vec::new());
     let asking = async {
         loop {
@@ -54,7 +57,7 @@ async fn until(node: &Node, wanted: impl Fn(&[GroupStatus]) -> bool) -> Vec<Grou
 }
 
 /// Whether every group is healthy, and has this many voters and no other replica.
-fn have(count: usize) -> impl Fn(&[GroupStatus]) -> bool {
+pub(super) fn have(count: usize) -> impl Fn(&[GroupStatus]) -> bool {
     move |groups| {
         let votes = |g: &GroupStatus| g.replicas.iter().all(|r| r.state == ReplicaState::Voter);
         let is_well = |g: &GroupStatus| g.level == Level::Healthy && g.leader.is_some();
@@ -62,7 +65,7 @@ fn have(count: usize) -> impl Fn(&[GroupStatus]) -> bool {
     }
 }
 
-fn has_applied_all(group: &GroupStatus) -> bool {
+pub(super) fn has_applied_all(group: &GroupStatus) -> bool {
     let last = group.replicas.iter().map(|replica| replica.last_index).max();
     group.replicas.iter().all(|replica| Some(replica.applied) == last)
 }

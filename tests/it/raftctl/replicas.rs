@@ -7,8 +7,8 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use raftline::transport::grpc::{GrpcOptions, GrpcTransport};
 use raftline::transport::{Handler, Refusal, SnapshotStream, Transport};
 use raftline::{
-    Capture, Config, DigestView, Message, Raft, RaftId, Result, Snapshot, Store, async_trait,
-    offline, pb,
+    Capture, Config, DigestView, Error, Message, Raft, RaftId, Result, Snapshot, Store,
+    async_trait, offline, pb,
 };
 use serde_json::{Value, json};
 
@@ -21,11 +21,33 @@ use crate::support::{
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Counter(pub(crate) Arc<AtomicU64>);
 
+/// The count at which `apply` fails.
+const BROKEN: u64 = u64::MAX;
+
+impl Counter {
+    /// Sets a count that [`is_spoilt`] recognises, also after some more commands.
+    pub(crate) fn spoil(&self) {
+        self.0.store(u64::from_le_bytes(*b"\0spoilt!"), Relaxed);
+    }
+
+    /// The next command fails, and leaves the Store empty.
+    pub(crate) fn fail_once(&self) {
+        self.0.store(BROKEN, Relaxed);
+    }
+}
+
+/// Whether this backup holds the state of a [`Counter`] that was spoilt.
+pub(crate) fn is_spoilt(backup: impl AsRef<Path>) -> bool {
+    std::fs::read(backup).unwrap().windows(7).any(|bytes| bytes == b"spoilt!")
+}
+
 #[async_trait]
 impl Store for Counter {
     async fn apply(&mut self, _: &[u8]) -> Result<Vec<u8>> {
-        self.0.fetch_add(1, Relaxed);
-        Ok(Vec::new())
+        match self.0.fetch_add(1, Relaxed) {
+            BROKEN => Err(Error::fatal("a page is unreadable")),
+            _ => Ok(Vec::new()),
+        }
     }
 
     async fn query(&self, _: &[u8]) -> Result<Vec<u8>> {
@@ -55,7 +77,7 @@ impl Store for Counter {
 }
 
 /// Runs `raftctl` without `--json`, checks its exit code, and returns its output with single spaces.
-async fn printed(at: &str, line: &str, code: i32) -> String {
+pub(crate) async fn printed(at: &str, line: &str, code: i32) -> String {
     let output = for_people(Path::new("."), at, line).output().await.unwrap();
     assert_eq!(output.status.code(), Some(code), "{line}: {output:?}");
     let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();

@@ -6,6 +6,11 @@ use std::path::{Path, PathBuf};
 use super::pins::{self, Pins, raftctl};
 use crate::support::within_limit;
 
+/// The pins of release 0.3.0 whose values have changed, because the order beside `flatten` now
+/// counts. A comparison treats a member of that release as another program.
+const CHANGED_SINCE_0_3_0: [&str; 2] =
+    ["flatten: digest of the state", "flatten, address: digest of the state"];
+
 fn releases() -> Vec<PathBuf> {
     super::releases(&["0.1.0", "0.2.0"])
 }
@@ -20,7 +25,8 @@ fn assert_kept_from(release: &Path, file: &str, today: &Pins) {
     let pinned = fs::read_to_string(&path).unwrap();
     assert!(!pinned.is_empty(), "{path:?}");
     let mut broken = String::new();
-    for line in pinned.lines() {
+    let is_changed = |line| release.ends_with("0.3.0") && CHANGED_SINCE_0_3_0.contains(&name(line));
+    for line in pinned.lines().filter(|line| !is_changed(line)) {
         let found: Vec<_> = today.0.iter().filter(|own| name(own) == name(line)).collect();
         if !found.iter().any(|own| *own == line || name(line) == line) {
             broken += &format!("\n  released: {line}\n  today:    {found:?}");
