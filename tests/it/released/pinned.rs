@@ -26,9 +26,10 @@ fn assert_kept_from(release: &Path, file: &str, today: &Pins) {
     assert!(!pinned.is_empty(), "{path:?}");
     let mut broken = String::new();
     let is_changed = |line| release.ends_with("0.3.0") && CHANGED_SINCE_0_3_0.contains(&name(line));
-    for line in pinned.lines().filter(|line| !is_changed(line)) {
+    for line in pinned.lines() {
         let found: Vec<_> = today.0.iter().filter(|own| name(own) == name(line)).collect();
-        if !found.iter().any(|own| *own == line || name(line) == line) {
+        let is_kept = found.iter().any(|own| *own == line || name(line) == line);
+        if found.is_empty() || is_kept == is_changed(line) {
             broken += &format!("\n  released: {line}\n  today:    {found:?}");
         }
     }
