@@ -50,7 +50,11 @@ pub(super) async fn restore(site: &mut Site) {
 async fn differing(site: &Site) -> NodeId {
     loop {
         for id in &site.replicas {
-            if site.items_of(*id).await.contains(&WRONG) {
+            // Once a replica knows that it differs, its node routes the query to another one.
+            let is_wrong = site.items_of(*id).await.contains(&WRONG);
+            if is_wrong
+                || site.replica(*id).await.difference().is_some_and(|d| d.is_in_minority(*id))
+            {
                 return *id;
             }
         }
