@@ -9,8 +9,8 @@ use std::sync::Arc;
 use super::report::{LogReport, Report, SnapshotFile, TermRange};
 use super::{addresses, refuse};
 use crate::base::protocol::NEWEST;
-use crate::consensus::node::comparison;
 use crate::consensus::node::envelope::{self, Envelope};
+use crate::consensus::node::soundness;
 use crate::error::{Result, StorageError};
 use crate::storage::log::Recovered;
 use crate::storage::log::wal::examine::{self, Examined, Salvaged};
@@ -87,7 +87,7 @@ fn inspect_log(vfs: &dyn Vfs, report: &mut Report, lost: Option<Identity>) -> Op
     }
     let own = report.identity.and_then(|identity| identity.cluster).map_or(0, |(_, id)| id);
     report.differs =
-        record.as_deref().and_then(comparison::recorded).is_some_and(|v| v.outvotes(own));
+        record.as_deref().and_then(soundness::recorded).is_some_and(|v| v.outvotes(own));
     // An empty record means that the node withdrew from a bootstrap.
     match record.filter(|r| !r.is_empty()).map(Membership::decode) {
         None => {}

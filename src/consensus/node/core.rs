@@ -8,7 +8,6 @@ use std::time::Duration;
 use litemap::LiteMap;
 use raft_rs::{Progress, RawNode, StateRole};
 
-use super::comparison::Soundness;
 use super::disk_space::DiskSpace;
 use super::effect::{Effect, Job, Spares};
 use super::election::Election;
@@ -18,6 +17,7 @@ use super::limits::Limits;
 use super::peers::Peers;
 use super::pipeline::{Pending, Pipeline, Released};
 use super::sessions::SessionLog;
+use super::soundness::Soundness;
 use crate::base::pb;
 use crate::base::protocol::OLDEST;
 use crate::base::zoo::{self, Bug};

@@ -55,6 +55,7 @@ mod scrub;
 pub(crate) mod scrub_io;
 pub(crate) mod sessions;
 pub(crate) mod snapshots;
+pub(crate) mod soundness;
 mod start;
 mod successor;
 #[cfg(test)]

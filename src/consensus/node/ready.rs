@@ -166,8 +166,7 @@ impl Node {
         let mut items = core.spares.committed.take();
         items.reserve(committed.len());
         for entry in committed.iter().map(Entry::from) {
-            let position @ Position { index, term } =
-                Position { index: entry.index, term: entry.term };
+            let (index, term) = (entry.index, entry.term);
             if comparer.is_due(index - 1) {
                 queue_commands(core, &mut items);
                 comparer.digest_at(core, index - 1);
@@ -198,7 +197,7 @@ impl Node {
             // learn of it. An address change (a normal entry) does not affect votes: no waiting.
             let deadline = core.after_timeouts(u64::from(entry.kind != EntryKind::Normal));
             let membership = core.membership.as_ref().filter(|_| membership_changed);
-            changes.decide(position, membership, number, deadline);
+            changes.decide(Position { index, term }, membership, number, deadline);
             if is_control && let Some(reply) = replies.pop() {
                 reply.send(Ok(Applied { index, data: Vec::new() }));
             }
@@ -220,10 +219,8 @@ impl Node {
                 items.push(Committed { index, term, time, protocol, is_suspect, data, replies });
             }
         }
-        core.store.emitted = core.store.emitted.max(last);
-        if zoo::has(Bug::CountUncommitted) {
-            core.store.emitted = core.store.emitted.max(core.last_index());
-        }
+        let counted = if zoo::has(Bug::CountUncommitted) { core.last_index() } else { last };
+        core.store.emitted = core.store.emitted.max(counted);
         queue_commands(core, &mut items);
         core.raw.advance_apply_to(last);
         core.raw.mut_store().spare().put(committed);

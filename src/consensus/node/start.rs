@@ -3,7 +3,7 @@
 use raft_rs::{RawNode, ReadOnlyOption};
 
 use super::Node;
-use super::comparison::{Comparer, Soundness};
+use super::comparison::Comparer;
 use super::core::{Core, StoreQueue};
 use super::effect::{Effect, Job};
 use super::election::Election;
@@ -13,6 +13,7 @@ use super::reads::Reads;
 use super::report::Published;
 use super::sessions::SessionLog;
 use super::snapshots::Snapshots;
+use super::soundness::Soundness;
 use super::versions;
 use crate::base::internal::Verdict;
 use crate::base::protocol;
@@ -57,6 +58,11 @@ pub(crate) struct Boot {
 }
 
 impl Boot {
+    /// Whether the log holds more than the bootstrap entry.
+    fn has_restarted(&self) -> bool {
+        self.last().index > 1
+    }
+
     fn last(&self) -> Position {
         self.entries.last().map_or(self.compacted, |e| Position { index: e.index, term: e.term })
     }
@@ -165,7 +171,7 @@ impl Node {
     ) -> Result<Self, Error> {
         let raft_id = boot.raft_id()?;
         boot.check_versions(config)?;
-        let install = boot.install();
+        let (install, has_restarted) = (boot.install(), boot.has_restarted());
         let store_floor = boot.store_floor(install.as_ref())?;
         let hs = boot.loaded(boot.membership.as_ref().map_or(0, |m| m.index).max(store_floor));
         check_loaded(&hs, boot.last())?;
@@ -173,8 +179,6 @@ impl Node {
         let applied = boot.compacted.index;
         let installing = boot.snapshot.as_ref().is_some_and(|(record, _)| record.installing);
         let snapshots = Snapshots::new(boot.snapshot.as_ref().map(|(_, meta)| meta));
-        // Index 1 is the bootstrap entry.
-        let has_restarted = boot.last().index > 1;
         let raw = boot.take_engine(config, hs, logger)?;
         let limits = Limits::new(config, boot.speaks);
         let token = if zoo::has(Bug::TokenFromSeed) { seed } else { boot.token };

@@ -318,7 +318,7 @@ fn an_alarm_replaces_the_advice_to_recover_wherever_that_is_given() {
             let before = status.health();
             assert!(before.to_string().contains("offline::recover"), "{before}");
             assert!(lacks_quorum(&status));
-            status.describe(&[crate::status::Alarm { kind, node: 1, detail: "a detail".into() }]);
+            status.describe(&[Alarm { kind, node: 1, detail: "a detail".into() }]);
             assert!(!status.health.contains("offline::recover"), "{}", status.health);
             assert_eq!(status.health().summary, before.summary);
             status.removed = true;

@@ -139,7 +139,7 @@ impl Disk {
             verdict: log
                 .membership
                 .as_deref()
-                .and_then(crate::consensus::node::comparison::recorded),
+                .and_then(crate::consensus::node::soundness::recorded),
             speaks: crate::base::protocol::NEWEST,
             token: seed + self.identity.boot,
         }

@@ -301,7 +301,7 @@ impl Leader {
         }
         // The restore of a backup replaces all states alike.
         let replaced = self.members.values().filter_map(|member| Some(member.origin?.replaced_at));
-        before.min(verdict.agreed_at.max(replaced.min().unwrap_or(0)))
+        verdict.agreed_at.max(before.min(replaced.min().unwrap_or(0)))
     }
 
     /// Answers the callers of a node that no longer leads.

@@ -22,6 +22,7 @@ use std::time::Duration;
 use super::core::Core;
 use super::effect::Effect;
 use super::event::Digested;
+use super::soundness::Check;
 use crate::base::internal::{Answer, Origin, Question, Verdict};
 use crate::base::protocol::Release;
 use crate::base::zoo::{self, Bug};
@@ -34,9 +35,6 @@ use crate::types::{Index, MessageType, NodeId, RaftId, SnapshotMeta};
 use history::History;
 use leader::Leader;
 use rounds::Task;
-use soundness::Check;
-pub(super) use soundness::Soundness;
-pub(crate) use soundness::recorded;
 
 /// The first periodic comparison of a single group comes this soon after a start.
 const FIRST_ROUND: Duration = Duration::from_secs(60);

@@ -2,6 +2,7 @@
 
 use super::cluster::Cluster;
 use super::comparison::compare;
+use crate::consensus::node::disk_space::Resources;
 use crate::consensus::node::event::{Event, ResyncStep};
 use crate::types::NodeId;
 
@@ -45,11 +46,12 @@ fn a_leader_that_differs_sends_its_snapshot_only_if_it_is_named() {
     let mut c = Cluster::compacting(4).bootstrap(3, true);
     c.elect(1);
     c.at(1).store.state.push("wrong".to_owned());
+    // So it has no successor.
+    for id in [2, 3] {
+        c.event(id, Event::Resources(Resources { out_of_files: true, ..Resources::default() }));
+    }
+    c.tick_all(4);
     assert_eq!(compare(&mut c, |c| c.tick_all(1)).groups, [vec![2, 3], vec![1]]);
-    // Its only successor has a Store that lags.
-    c.at(2).store_held = true;
-    c.crash(3);
-    c.write(5);
     leave_behind(&mut c, 3);
     assert_eq!(c.leader(), Some(1));
     c.restart(3);

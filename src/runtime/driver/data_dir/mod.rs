@@ -15,7 +15,7 @@ use std::sync::Arc;
 
 use crate::base::protocol;
 use crate::base::tasks;
-use crate::consensus::node::{Boot, comparison};
+use crate::consensus::node::{Boot, soundness};
 use crate::error::{Error, Result, StorageError};
 use crate::offline;
 use crate::runtime::driver::replica_handle::Lifetime;
@@ -309,7 +309,7 @@ impl Opened {
         let membership = self.membership()?;
         let sessions = self.sessions()?;
         let mut r = self.recovered;
-        let verdict = r.membership.as_deref().and_then(comparison::recorded);
+        let verdict = r.membership.as_deref().and_then(soundness::recorded);
         if let Some(record) = r.snapshot {
             // A snapshot holds only committed entries.
             r.hard_state.commit = r.hard_state.commit.max(record.position.index);

@@ -77,7 +77,7 @@ impl Verdict {
         placed.max(self.witnesses.len()) <= MAX_LISTED
     }
 
-    pub(super) fn has_difference(&self) -> bool {
+    pub(in crate::consensus::node) fn has_difference(&self) -> bool {
         !self.classes.is_empty()
     }
 

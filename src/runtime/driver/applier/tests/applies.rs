@@ -77,7 +77,8 @@ async fn a_panic_or_fatal_error_ends_the_node_and_names_the_index() {
         assert_unknown(bad.into_iter().chain(c)).await;
         assert!(matches!(read.wait(LONG).await.unwrap_err(), Error::ShuttingDown));
         let posted = rig.applier.group.posted().completions;
-        assert!(posted.is_empty(), "the batch does not count as applied");
+        let is_failure = matches!(posted[..], [Event::StoreFailed { first: 7, .. }]);
+        assert!(is_failure, "the batch does not count as applied: {posted:?}");
         let error = rig.fatal().await;
         let Error::StoreFailed { index, reason, remedy } = error else { panic!("{error}") };
         let named = format!("{said} (command 2 of 3 in the entry, 5 bytes: {command:?})");

@@ -57,14 +57,18 @@ impl World {
             }
             self.tick(400).await;
             let traffic = self.setup.network.bundled_bytes();
+            let is_long = quiet_since.0.elapsed() > self.setup.config.election_timeout();
             let unrest = match traffic == quiet_since.1 {
-                true => self.check_rest().await.err(),
+                true => match self.check_rest().await {
+                    Ok(()) if is_long => self.check_plan().await.err(),
+                    rest => rest.err(),
+                },
                 false => Some("G5: the groups keep sending".to_owned()),
             };
             if let Some(unrest) = unrest {
                 assert!(Instant::now() < deadline, "{unrest}{}", self.describe());
                 quiet_since = (Instant::now(), traffic);
-            } else if quiet_since.0.elapsed() > self.setup.config.election_timeout() {
+            } else if is_long {
                 break;
             }
         }
@@ -112,6 +116,11 @@ impl World {
         for id in self.machines.keys() {
             self.check_node(*id, &listed).await?;
         }
+        Ok(())
+    }
+
+    /// It surveys the nodes, which ends the silence.
+    async fn check_plan(&self) -> Result<(), String> {
         let mut processes = self.machines.values().filter_map(|machine| machine.process.as_ref());
         let planner = processes.find(|process| process.root.group.leads());
         let plan =
