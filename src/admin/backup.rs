@@ -101,7 +101,7 @@ impl Mailbox {
         let mut retry = Retry::on_any_executor(self.group.config.heartbeat).within(self.timeout);
         while let Some(difference) = self.difference().filter(|d| d.is_in_minority(own)) {
             if self.group.check_sound().is_err() || !retry.wait().await {
-                let reason = format!("{difference}: take the backup on a node of the majority");
+                let reason = format!("{difference}: take the backup on a node of the quorum");
                 return Err(Error::NotReady { reason });
             }
         }

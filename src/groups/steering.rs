@@ -27,6 +27,8 @@ use crate::types::RaftId;
 const OVERDUE_TIMEOUTS: u32 = 60;
 /// A node on which a new replica has failed is not tried again for this many election timeouts.
 const SHUN_TIMEOUTS: u32 = 300;
+/// The same if it differs, for which its source is the more likely cause.
+const DOUBT_TIMEOUTS: u32 = 30;
 
 impl GroupsState {
     /// The input of the planner on this node, without the flaws of the replicas.
@@ -40,10 +42,12 @@ impl GroupsState {
     /// The whole input of the planner. A node that has not reported its replicas counts as silent.
     pub(super) async fn survey_situation(&self) -> Situation {
         let Surveyed { nodes, flaws } = survey::ask_flaws(self).await;
-        let time = self.config.election_timeout() * SHUN_TIMEOUTS;
         for entry in self.catalogue.read().moving() {
             let new = entry.moving.as_ref().map(|moving| moving.to);
             if let Some(new) = new.filter(|new| flaws.is_broken(entry.id, *new)) {
+                let has_failed = flaws.failed.contains(&(entry.id, new));
+                let timeouts = if has_failed { SHUN_TIMEOUTS } else { DOUBT_TIMEOUTS };
+                let time = self.config.election_timeout() * timeouts;
                 self.conditions.shun(entry.id, node_of(new), time);
             }
         }

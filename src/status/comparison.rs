@@ -86,10 +86,13 @@ pub struct Difference {
     /// The last index before `since` at which a [`Comparison`] found no difference; 0 if unknown.
     pub equal_at: Index,
     /// The members that have the state on which a quorum has agreed. Empty if there is no such
-    /// state. A member that has received a snapshot since does not count towards that quorum.
+    /// state. The [`copies`](Self::copies) do not count towards that quorum.
     pub majority: Vec<NodeId>,
     /// The other members that were compared, in groups that agree with each other.
     pub others: Vec<Vec<NodeId>>,
+    /// If no quorum agrees: the members whose state came from another one after all had last agreed.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub copies: Vec<NodeId>,
 }
 
 impl Difference {

@@ -134,7 +134,10 @@ async fn coordinate(
     let start = Step::Start(source.unwrap_or(0));
     let mut response = match wire::ask(mailbox, node, number, start).await {
         Err(Error::Unreachable { reason, .. }) => {
-            let reason = format!("node {node} does not answer ({reason}): start it, and try again");
+            let reason = format!(
+                "node {node} does not answer ({reason}): start it, and try again. If its Store fails \
+                 at every start while the others work, move its data aside and start it empty"
+            );
             return Err(Error::NotReady { reason });
         }
         response => response?,

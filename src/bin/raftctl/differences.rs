@@ -10,7 +10,7 @@ use super::at_rest::{NEEDS_ATTENTION, Output};
 use super::tables::{ids, plain, table, text};
 
 const PARTIAL: &str = "the order within some values of the state cannot be judged. To compare it, \
-    too, give the state a digest of its own (docs/comparing.md)";
+    too, implement StateMachine::feed_digest (docs/comparing.md)";
 
 /// Adds the verdict and the remedy to the node's answer to `compare`. `voters` are the new and the
 /// old ones, which differ during a joint change. `name` is the value for `--group`.
@@ -104,7 +104,9 @@ fn quoted(name: &str) -> String {
 /// How to make a member that was left out take part.
 fn include(Absent { id, reason, .. }: &Absent) -> String {
     let advice = match reason {
-        Some(LeftOut::Unreachable) => "start it or fix the network, then compare again",
+        Some(LeftOut::Unreachable) => {
+            "start it or fix the network, then compare again. If its Store has failed, see `status`"
+        }
         Some(LeftOut::OlderRelease) => "upgrade it to raftline 0.3 or later",
         Some(LeftOut::OtherProgram) => {
             "compare again when all members run the same version of the program"
@@ -148,8 +150,12 @@ pub(crate) fn known(difference: &Difference) -> String {
         (false, 0) => format!("in the state at index {since}"),
         (false, equal) => format!("in the state at index {since}; equal at index {equal}"),
     };
+    let copies = match &difference.copies[..] {
+        [] => String::new(),
+        copies => format!("\n  copies: {}, which are no second opinion", ids(copies)),
+    };
     format!(
-        "THE REPLICAS DIFFER {when}\n  agree:  {}\n  differ: {}\n  what to do: {}",
+        "THE REPLICAS DIFFER {when}\n  agree:  {}\n  differ: {}{copies}\n  what to do: {}",
         if majority.is_empty() { "no quorum".to_owned() } else { ids(majority) },
         others.iter().map(|group| ids(group)).collect::<Vec<_>>().join(" / "),
         remedy((!majority.is_empty()).then_some(&others.concat()[..]), None),

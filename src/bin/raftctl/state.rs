@@ -79,7 +79,7 @@ async fn execute(
             let old = match backup.map(tables::text) {
                 Some(path) => format!(
                     "is kept on its machine, in the backup {path}, until you delete that file{}",
-                    if group.is_some() { ", or the replica moves" } else { "" }
+                    if group.is_some() { " or the group" } else { "" }
                 ),
                 None if group.is_some() => {
                     "was not kept, because it had failed or was damaged".to_owned()

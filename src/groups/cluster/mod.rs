@@ -137,21 +137,31 @@ impl Cluster {
     }
 
     /// Moves the replica of a group from one node to another, and returns when that is done. It also
-    /// pins the group: the planner then moves it only to repair it, or to drain a node. The old replica
-    /// is deleted even if it differs from the others.
+    /// pins the group: the planner then moves it only to repair it, or to drain a node.
+    ///
+    /// **If the old replica is already known to differ, it is deleted without a backup**, although it
+    /// may be the right one. If the move itself finds that out, the call fails and the move waits.
     ///
     /// # Errors
-    /// `NoSuchGroup`; `Membership` if `from` has no replica, or `to` cannot take one; `NotReady` if
-    /// the group is still moving at the deadline. Those of [`Mailbox::propose`].
+    /// `NoSuchGroup`; `Membership` if `from` has no replica or turns out to differ, or `to` cannot
+    /// take one; `NotReady` if the group is still moving at the deadline. Those of [`Mailbox::propose`].
     pub async fn move_replica(&self, group: &str, from: NodeId, to: NodeId) -> Result<()> {
         let (mut retry, mut has_begun) = (self.retry_loop(), false);
         let (source, target) = (self.member(from).await?.0, self.member(to).await?);
+        let gives_up = self.is_irreplaceable(&self.entry(group)?, source).await;
         loop {
             let entry = self.entry(group)?;
             let refuse = |why: String| Err(Error::Membership(why));
             match (entry.replica_on(source), entry.replica_on(target.0)) {
                 (Some(old), Some(new)) if entry.leaving() == old && entry.moves(new) => {
-                    self.release(&entry, old).await;
+                    if gives_up {
+                        self.release(&entry, old).await;
+                    } else if self.is_irreplaceable(&entry, source).await {
+                        return refuse(format!(
+                            "the replicas of {group} have turned out to differ, and that of node \
+                             {from} may be right: see `raftctl compare`. The move ends after a resync"
+                        ));
+                    }
                 }
                 _ if entry.moving.is_some() => {}
                 (None, Some(_)) => return Ok(()),
@@ -160,7 +170,8 @@ impl Cluster {
                 (Some(_), None) if has_begun || !self.takes_replicas(target) => {
                     return refuse(format!(
                         "node {to} is draining or silent, its disk has recently been full, or the new replica \
-                         has failed there: see its log, or choose another"
+                         has failed there or was copied from one that differs: see its log and \
+                         `raftctl compare`, or choose another"
                     ));
                 }
                 (Some(replica), None) => {

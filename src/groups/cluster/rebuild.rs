@@ -39,6 +39,13 @@ impl Cluster {
             .await;
     }
 
+    /// Whether the replica on this node is known to be on a side that may be the only right one.
+    pub(super) async fn is_irreplaceable(&self, entry: &Entry, node: RaftId) -> bool {
+        let reports = self.ask(Question { groups: vec![entry.id], ..Question::default() }).await;
+        let flaws = survey::flaws_in(&self.shared.catalogue.read(), &reports).flaws;
+        entry.replica_on(node).is_some_and(|id| flaws.is_irreplaceable(entry.id, id))
+    }
+
     /// The group in this node's catalogue, and what its replicas report.
     async fn look_at(&self, group: GroupId) -> Result<(Entry, Reports)> {
         let reports = self.ask(Question { groups: vec![group], ..Question::default() }).await;

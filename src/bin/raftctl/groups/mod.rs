@@ -7,7 +7,9 @@ use std::io::{self, IsTerminal, Write};
 use std::time::{Duration, Instant};
 
 use futures::{StreamExt, stream};
-use raftline::admin_wire::{self as wire, GroupStatus, OnGroups, Page, ReplicaState, Selection};
+use raftline::admin_wire::{
+    self as wire, GroupStatus, OnGroups, Page, ReplicaState, ReplicaStatus, Selection,
+};
 use raftline::{BoxError, Index, Level, NodeId};
 use serde_json::{Value, json};
 
@@ -51,7 +53,13 @@ pub(crate) enum Command {
     /// End the drain of a node. It gets its share of the replicas again.
     Undrain { id: NodeId },
     /// Move the replica of --group to another node, and pin the group: it is no longer balanced.
-    Move { from: NodeId, to: NodeId },
+    Move {
+        from: NodeId,
+        to: NodeId,
+        /// Delete the old replica without asking, even if its state differs from the others.
+        #[arg(long)]
+        yes: bool,
+    },
     /// Let the planner balance --group again, after `move` or `transfer`.
     Unpin,
     /// Set how many replicas the groups of a kind have, from 1 to 9.
@@ -120,9 +128,8 @@ pub(crate) async fn run(
             let text = "The number is set. `plan` shows the moves.";
             change(node, OnGroups::Replicas(count, kind.into()), text).await
         }
-        (Command::Move { from, to }, Some(group)) => {
-            let text = "The replica is moved. The group stays pinned until `unpin`.";
-            change(node, OnGroups::Move(from, to, group.into()), text).await
+        (Command::Move { from, to, yes }, Some(group)) => {
+            move_replica(node, group, (from, to), yes).await
         }
         (Command::Unpin, Some(group)) => {
             change(node, OnGroups::Unpin(group.into()), "The group is unpinned.").await
@@ -365,6 +372,26 @@ async fn retry(node: &Connection, group: Option<&str>, skip: &[Index]) -> Result
         ),
     };
     Ok(Output { code: 0, text, facts: json!({ "restarted": restarted }) })
+}
+
+async fn move_replica(
+    node: &Connection,
+    group: &str,
+    (from, to): (NodeId, NodeId),
+    yes: bool,
+) -> Result<Output, BoxError> {
+    let status: GroupStatus = node.on_groups(OnGroups::Group(group.into())).await?;
+    let may_be_right = |r: &ReplicaStatus| r.node == from && (r.differs || status.is_disputed);
+    let loss = format!(
+        "delete the state of node {from}, which differs from others and may be the right one \
+         (`resync` keeps a backup of it, and `move` does not)"
+    );
+    let asks = !yes && status.replicas.iter().any(may_be_right);
+    if let Some(refusal) = if asks { unconfirmed(&loss)? } else { None } {
+        return Ok(refusal);
+    }
+    let text = "The replica is moved. The group stays pinned until `unpin`.";
+    change(node, OnGroups::Move(from, to, group.into()), text).await
 }
 
 /// What speaks against recovering a group from the replica on this node.

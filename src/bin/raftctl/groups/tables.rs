@@ -73,6 +73,7 @@ pub(crate) fn group(group: &GroupStatus) -> String {
     lines.push(differences::last(group.compared_at, group.is_partly_compared));
     let row = |r: &ReplicaStatus| {
         let role = if group.leader == Some(r.node) { json!("leader") } else { json!(r.state) };
+        let role = if r.differs { json!(format!("{}, DIFFERS", text(role))) } else { role };
         let preferred = (group.preferred == r.node).then_some("yes");
         let index = |index| (r.last_index > 0).then_some(index);
         json!([r.node, role, preferred, index(r.applied), index(r.last_index)])

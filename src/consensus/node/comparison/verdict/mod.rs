@@ -247,6 +247,9 @@ impl Verdict {
         let mut others: Vec<_> = self.classes.iter().map(nodes).collect();
         others.retain(|group| !group.is_empty() && *group != majority);
         others.order();
+        let is_copy = |id| self.class_of(id).is_some() && !self.counts(id) && majority.is_empty();
+        let copies = core.members().iter().filter(|m| is_copy(m.raft_id)).map(|m| m.node_id);
+        let copies = copies.collect();
         let Self { since, in_replies, equal_at, .. } = *self;
         let equal_at = if equal_at < since { equal_at } else { 0 };
         (others.len() + usize::from(!majority.is_empty()) > 1).then_some(Difference {
@@ -255,14 +258,19 @@ impl Verdict {
             equal_at,
             majority,
             others,
+            copies,
         })
     }
 
     pub(super) fn majority(&self, core: &Core) -> Option<&Class> {
-        let counts = |id| self.witnesses.is_empty() || self.witnesses.contains(&id);
-        let has_quorum = |class: &&Class| core.is_quorum(|id| class.has(id) && counts(id));
+        let has_quorum = |class: &&Class| core.is_quorum(|id| class.has(id) && self.counts(id));
         let marked = self.classes.iter().find(|class| class.is_majority);
         marked.or_else(|| self.classes.iter().find(has_quorum))
+    }
+
+    /// Whether a member counts towards a majority.
+    fn counts(&self, id: RaftId) -> bool {
+        self.witnesses.is_empty() || self.witnesses.contains(&id)
     }
 
     fn note_difference(&mut self, index: Index, in_replies: bool) {

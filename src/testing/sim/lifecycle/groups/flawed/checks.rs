@@ -32,6 +32,9 @@ pub(super) struct Watch {
     tainted: Vec<NodeId>,
     /// Whether a quorum of the voters was right then.
     has_majority: bool,
+    /// A snapshot has reached a voter before the difference was known, so the library may find no
+    /// majority.
+    has_copy: bool,
     /// Since when most voters have reported the whole difference.
     reported: Option<Instant>,
 }
@@ -50,7 +53,11 @@ impl Watch {
     }
 
     pub(super) fn avoids_the_wrong(&self) -> bool {
-        self.has_majority && self.is_settled()
+        self.knows_the_right() && self.is_settled()
+    }
+
+    fn knows_the_right(&self) -> bool {
+        self.has_majority && !self.has_copy
     }
 }
 
@@ -77,7 +84,7 @@ impl Flawed {
             let wrong = watch.voters.values().filter(|(_, truth)| truth.taint != 0);
             watch.tainted = wrong.map(|(node, _)| *node).collect();
             watch.has_majority = 2 * watch.tainted.len() < watch.voters.len();
-            watch.reported = None;
+            (watch.reported, watch.has_copy) = (None, false);
         }
         let wanted = self.groups.keys().filter_map(|group| self.world.entry(*group));
         self.least_wanted = wanted.map(|entry| entry.wanted as usize).min().unwrap_or(0);
@@ -152,7 +159,7 @@ impl Flawed {
                 fail("F1: the last copy of a state is gone");
             }
             let wrong = |taints: &[Taint]| taints.iter().filter(|taint| **taint != 0).count();
-            if watch.has_majority && wrong(&after) > wrong(&before) {
+            if watch.knows_the_right() && wrong(&after) > wrong(&before) {
                 fail("F1: a wrong state has spread");
             }
         }
@@ -164,14 +171,19 @@ impl Flawed {
 
     /// F3.
     fn check_overwrite(&mut self, group: GroupId, node: NodeId, before: &Truth, taint: Taint) {
-        let watch = &self.groups[&group];
-        let is_voter = watch.voters.values().any(|(voter, _)| *voter == node);
-        if self.is_repairing || !is_voter || !watch.is_known() {
+        let watch = self.groups.get_mut(&group).expect("invariant: it is listed");
+        if self.is_repairing || watch.voters.values().all(|(voter, _)| *voter != node) {
+            return;
+        }
+        watch.tainted.retain(|other| *other != node);
+        watch.tainted.extend((taint != 0).then_some(node));
+        watch.has_copy |= !watch.is_known();
+        if !watch.is_known() || before.taint == taint {
             return;
         }
         let (name, dir) = (watch.name, before.dir.with_file_name(""));
         assert!(
-            taint == 0 || !watch.has_majority,
+            taint == 0 || !watch.knows_the_right(),
             "F3: node {node} has got a wrong state of {name}"
         );
         let files = self.world.machines[&node].disk.list(&dir).unwrap_or_default();
@@ -190,7 +202,8 @@ impl Flawed {
             reports.filter(|d| self.is_calm && watch.is_settled() && !d.majority.is_empty())
         {
             let is_right = watch.tainted.iter().all(|node| !difference.majority.contains(node));
-            assert!(watch.has_majority && is_right, "F6: {}: {difference}", watch.name);
+            let has_majority = watch.has_majority || watch.has_copy;
+            assert!(has_majority && is_right, "F6: {}: {difference}", watch.name);
         }
     }
 

@@ -61,7 +61,7 @@ pub(super) struct State {
     pub(super) poison: BTreeSet<u64>,
     /// The commands that some Store has applied.
     pub(super) applied: BTreeSet<u64>,
-    /// The replicas whose taint a snapshot has changed, as they were before, and the new taint.
+    /// The replicas that have restored the snapshot of another, as they were before, and the new taint.
     pub(super) overwritten: Vec<(GroupId, NodeId, Truth, Taint)>,
     /// The directory of the replica that has taken each snapshot.
     snapshots: Vec<PathBuf>,
@@ -172,9 +172,7 @@ impl Store for Sample {
             return Err(Error::fatal("it cannot restore"));
         }
         (truth.taint, truth.restored) = (taint, Some(serial));
-        if before.taint != taint {
-            state.overwritten.push((self.key.0, self.key.1, before, taint));
-        }
+        state.overwritten.push((self.key.0, self.key.1, before, taint));
         Ok(())
     }
 

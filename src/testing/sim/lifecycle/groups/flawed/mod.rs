@@ -65,6 +65,8 @@ struct Flawed {
     groups: BTreeMap<GroupId, Watch>,
     /// No node crashes in this round.
     is_calm: bool,
+    /// But one is stopped for a while.
+    has_outage: bool,
     /// The operator repairs replicas, which the checks of automatic steps must not see.
     is_repairing: bool,
     /// The lowest number of replicas that was asked for in this round.
@@ -79,11 +81,14 @@ impl Scenario for Flawed {
         let setup = &mut world.setup;
         setup.checks =
             if world.rng.one_in(2) { checks.compare_every(SHORT_PERIOD) } else { checks };
+        setup.config.snapshot_entries = world.rng.pick(&[5, 5, 30]);
+        setup.repair_after = setup.repair_after.max(Duration::from_secs(8));
         (setup.replicas, setup.lab) = (replicas, Some(lab.clone()));
         (setup.founders, world.last_id) = ((1..=nodes).map(addr_of).collect(), nodes);
         world.machines = (1..=nodes).map(|id| (id, Machine::default())).collect();
         let groups = BTreeMap::new();
-        Self { world, lab, groups, is_calm: true, is_repairing: true, least_wanted: replicas }
+        let (is_calm, has_outage, is_repairing) = (true, false, true);
+        Self { world, lab, groups, is_calm, has_outage, is_repairing, least_wanted: replicas }
     }
 
     fn play(&mut self) -> BoxFuture<'_, ()> {
@@ -93,6 +98,9 @@ impl Scenario for Flawed {
                 self.is_calm = !self.world.rng.one_in(3);
                 self.spoil().await;
                 self.detect().await;
+                if self.is_calm && self.world.rng.one_in(2) {
+                    self.leave_behind().await;
+                }
                 self.churn().await;
                 if self.world.rng.one_in(3) {
                     self.restart_all().await;
@@ -210,6 +218,24 @@ impl Flawed {
         self.pass(Duration::from_secs(5)).await;
     }
 
+    /// Stops one node until it needs snapshots, but not for so long that it counts as lost.
+    async fn leave_behind(&mut self) {
+        self.world.note("outages", 0);
+        // A differing replica may win an election meanwhile, and answer until it has handed over.
+        self.has_outage = true;
+        let id = self.world.any();
+        self.world.kill(id).await;
+        for _ in 0..25 {
+            for group in Vec::from_iter(self.groups.keys().copied()) {
+                self.call(group, true);
+            }
+            self.tick(200).await;
+        }
+        self.world.start(id);
+        self.pass(Duration::from_secs(8)).await;
+        self.has_outage = false;
+    }
+
     /// Calls, joins, drains and changes of the number of replicas.
     async fn churn(&mut self) {
         let until = Instant::now() + Duration::from_millis(3_000 + self.world.rng.below(9_000));
@@ -269,7 +295,8 @@ impl Flawed {
         let Some(samples) = process.and_then(|process| process.samples.clone()) else { return };
         self.world.counts.add("calls", 1);
         let (number, watch) = (self.world.counts.of("calls"), &self.groups[&group]);
-        let (name, is_avoided) = (watch.name, self.is_calm && watch.avoids_the_wrong());
+        let (name, is_calm) = (watch.name, self.is_calm && !self.has_outage);
+        let is_avoided = is_calm && watch.avoids_the_wrong();
         // Through its Mailbox, a replica that is not isolated gives its own answers.
         let is_local = self.world.setup.checks.isolate_minority && self.world.rng.one_in(2);
         let (lab, ledger) = (self.lab.clone(), self.world.ledger.clone());
