@@ -33,7 +33,9 @@ impl Replyless {
     /// The Store has applied the log up to this index.
     #[inline]
     pub(in crate::consensus::node) fn release(&mut self, applied: Index) {
-        while let Some((_, reply)) = self.waiting.pop_front_if(|(index, _)| *index <= applied) {
+        while self.waiting.front().is_some_and(|(index, _)| *index <= applied)
+            && let Some((_, reply)) = self.waiting.pop_front()
+        {
             reply.leave_to_twin();
         }
     }

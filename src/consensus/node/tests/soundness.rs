@@ -102,7 +102,7 @@ fn a_copy_from_before_the_difference_was_found_makes_no_majority() {
     assert_eq!(comparison.groups, [vec![1, 3], vec![2]]);
     assert_eq!((comparison.majority, minority(&mut c, 1)), (Some(vec![]), vec![]));
     let node = c.node(1);
-    assert_eq!(node.comparer.replicas(&node.core).difference.unwrap().copies, [3]);
+    assert_eq!(node.comparer.replicas(&node.core).difference.map(|d| d.copies), Some(vec![3]));
 }
 
 #[test]
