@@ -251,7 +251,7 @@ bugs! {
     VerdictForgotten "verdict-forgotten" "R49" Flawed(200), "a restart of all nodes forgets a difference";
     SleeperUncompared "sleeper-uncompared" "R33" Flawed(200), "a group that sleeps is never compared";
     RestartUnchecked "restart-unchecked" "R33" Flawed(200), "a replica is not compared after its restart";
-    CommittedMeansApplied "committed-means-applied" "R3" Flawed(200), "a repeat of a committed command is reported as applied";
+    CommittedMeansApplied "committed-means-applied" "R3" Flawed(200), "a command is reported as applied once it is committed";
     PinIgnored "pin-ignored" "R45" Planner(1000), "the planner balances a group that was placed by hand";
     LeaderStays "leader-stays" "R45" Groups(200), "leadership never returns to the preferred leader";
     StopWithoutHandover "stop-without-handover" "R45" Groups(200), "a node shuts down while it still leads groups";

@@ -186,6 +186,9 @@ impl<T> Reply<T> {
     /// Drops this handle for a command that is committed, and that a Store may still fail at.
     /// Another handle may deliver the result; otherwise the caller gets `Unknown`.
     pub(crate) fn leave_undecided(self) {
+        if zoo::has(Bug::CommittedMeansApplied) {
+            return self.leave_to_twin();
+        }
         self.begin();
         self.doubt();
     }

@@ -281,8 +281,10 @@ impl Leader {
                 0 => Some(core.raft_id()),
                 node => core.members().iter().find(|m| m.node_id == node).map(|m| m.raft_id),
             };
+            // Without writes, the repair of an earlier difference has the same index as this one.
+            let is_new = origin.replaced_at >= verdict.since.max(verdict.agreed_at + 1);
             match origin.source {
-                1.. if origin.replaced_at >= verdict.since => verdict.note_resync(id, source),
+                1.. if is_new => verdict.note_resync(id, source),
                 _ if origin.replaced_at > trusted => verdict.note_copy(id),
                 _ => {}
             }

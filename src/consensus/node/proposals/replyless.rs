@@ -21,9 +21,7 @@ pub(in crate::consensus::node) struct Replyless {
 
 impl Replyless {
     pub(in crate::consensus::node) fn push(&mut self, index: Index, reply: Reply<Applied>) {
-        if zoo::has(Bug::CommittedMeansApplied) {
-            reply.leave_to_twin();
-        } else if self.skips {
+        if self.skips || zoo::has(Bug::CommittedMeansApplied) {
             reply.leave_undecided();
         } else if !reply.is_closed() {
             self.waiting.push_back((index, reply));

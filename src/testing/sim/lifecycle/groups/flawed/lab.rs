@@ -135,11 +135,15 @@ impl Store for Sample {
             sleep(Duration::from_millis(200)).await;
         }
         let (Truth { taint, fault, .. }, [number]) = (self.truth(), decode(command));
-        let mut state = self.lab.state();
-        if fault.is_some() || state.poison.contains(&number) {
+        let is_poison = self.lab.state().poison.contains(&number);
+        if is_poison {
+            // So some replicas still run, and retry their calls, when others have failed.
+            sleep(Duration::from_millis(self.key.1 % 3 * 700)).await;
+        }
+        if fault.is_some() || is_poison {
             return Err(Error::fatal("it fails"));
         }
-        state.applied.insert(number);
+        self.lab.state().applied.insert(number);
         self.count += 1;
         Ok(encode(&[self.count, taint * (taint % 2)]))
     }
