@@ -90,7 +90,7 @@ pub struct Create {
     /// If the group is a shard, how many its kind has. Otherwise 0.
     #[prost(uint32, tag = "5")]
     pub shards: u32,
-    /// The nodes that the proposer does not hear. They are chosen last.
+    /// The nodes that the proposer does not hear, or whose disks are full. They are chosen last.
     #[prost(uint64, repeated, tag = "6")]
     pub silent: ::prost::alloc::vec::Vec<u64>,
     /// The protocol version of the cluster.

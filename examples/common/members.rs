@@ -4,6 +4,7 @@
 //! ```text
 //! GET  /members                            one line per member; with ?stale what this node knows
 //! GET  /health                             as text; 503 when it is unavailable
+//! GET  /ready                              for a load balancer: 503 while this node cannot serve
 //! POST /members/add?id=4&addr=HOST:PORT    returns once it votes; &learner=1: it stays a learner
 //! POST /members/promote?id=4               a learner that has caught up becomes a voter
 //! POST /members/demote?id=4                a voter becomes a learner
@@ -41,6 +42,7 @@ pub(crate) fn routes() -> Router<Mailbox> {
     Router::new()
         .route("/members", get(members))
         .route("/health", get(health))
+        .route("/ready", get(ready))
         .route("/members/add", post(add))
         .route("/members/promote", post(promote))
         .route("/members/demote", post(demote))
@@ -186,7 +188,14 @@ fn word(value: impl Serialize) -> String {
     value.as_str().unwrap_or_default().to_owned()
 }
 
-/// Returns 503 if this node considers the cluster unavailable, so that a load balancer need not
+async fn ready(State(mailbox): State<Mailbox>) -> (StatusCode, String) {
+    match mailbox.ready() {
+        Ok(()) => (StatusCode::OK, "ready\n".to_owned()),
+        Err(error) => (StatusCode::SERVICE_UNAVAILABLE, format!("{error}\n")),
+    }
+}
+
+/// Returns 503 if the cluster or one of the node's groups is unavailable, so that a monitor need not
 /// parse the body.
 async fn health(State(mailbox): State<Mailbox>) -> Answer<(StatusCode, String)> {
     let health = mailbox.status().await?.health();

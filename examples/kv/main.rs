@@ -34,7 +34,8 @@ const ROUTES: &str = "\
 Over HTTP, on any node:
   GET, PUT, POST (append), DELETE /kv/KEY   GET ?stale, PUT ?if=OLD, PUT ?if-absent
                                             with the header Idempotency-Key a write can be repeated
-  GET  /   /status   /health   /members     the same for people, programs, balancers, scripts
+  GET  /   /status   /health   /members     the same for people, programs, monitors, scripts
+  GET  /ready                               for load balancers: 503 while this node cannot serve
   POST /members/add?id=4&addr=HOST:PORT     &learner=1: does not vote
   POST /members/promote?id=4   demote?id=4   remove?id=4   replace?old=4&new=5
   GET  /metrics                             for Prometheus

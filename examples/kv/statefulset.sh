@@ -158,7 +158,7 @@ stop_pod() {
 
 lose_volume() { rm -r "$dir/data-kv-$(($1 - 1))"; }
 
-ready() { gets 200 "$1" /health; }
+ready() { gets 200 "$1" /ready; }
 
 # reached_by ID OTHER..: these have a connection to the node's new address.
 reached_by() {

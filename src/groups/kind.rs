@@ -19,11 +19,13 @@ use crate::config::LONGEST_TIMEOUT;
 use crate::consensus::multi_raft::catalogue::records::{
     Command, Create, Draft, NodeRecord, Refusal,
 };
+use crate::consensus::multi_raft::pulses::Readiness;
 use crate::consensus::node::event::Freshness;
 use crate::error::{Error, Result};
 use crate::mailbox::Mailbox;
 use crate::runtime::driver::replica_handle::Check;
 use crate::storage::log::shared::GroupId;
+use crate::types::RaftId;
 
 const BEING_DELETED: &str =
     "a group with this name is being deleted, and a majority of its replicas has not stopped yet";
@@ -86,7 +88,8 @@ impl<T> Kind<T> {
     ///
     /// # Errors
     /// `Invalid` for a bad name; those of [`Mailbox::read_index`] if the name is not known here and
-    /// the catalogue has no quorum.
+    /// the catalogue has no quorum; `NotReady` if the group is still being deleted at the deadline,
+    /// because some of its replicas may still take calls.
     pub async fn get(&self, name: &str) -> Result<Option<Group<T>>> {
         Ok(self.kind.get(name).await?.map(Group::new))
     }
@@ -206,10 +209,24 @@ impl Untyped {
     async fn get(&self, name: &str) -> Result<Option<Target>> {
         names::check(name)?;
         if self.find_locally(name).await?.is_none() {
-            self.root().read_index().await?;
+            Box::pin(self.catch_up_on(name)).await?;
         }
         let Some(id) = self.find(name) else { return Ok(None) };
         Ok(Some(self.target(id, name).await))
+    }
+
+    /// Makes this node's catalogue current, and waits for the end of a deletion of this name.
+    async fn catch_up_on(&self, name: &str) -> Result<()> {
+        let (began, catalogue) = (clock::Time::now(), &self.shared.catalogue);
+        self.root().read_index().await?;
+        let mut versions = catalogue.watch();
+        let waits = || catalogue.read().find(&self.name, name).is_some_and(|e| e.is_deleting);
+        let ended = async { while waits() && versions.changed().await.is_ok() {} };
+        if waits() {
+            let left = self.timeout.saturating_sub(began.elapsed());
+            clock::timeout(left, ended).await.ok_or_else(|| not_ready(BEING_DELETED))?;
+        }
+        Ok(())
     }
 
     /// Waits for a replica that is starting here. If that takes too long, calls go to the others.
@@ -290,13 +307,18 @@ impl Untyped {
         let GroupsState { hub, settings, .. } = &*self.shared;
         let (settings, view) = (settings.get().ok_or(Error::ShuttingDown)?, hub.host.view());
         let others = view.peers().into_iter().flat_map(|peers| peers.others);
+        let nodes = others.map(|peer| peer.raft_id).chain([self.shared.node()]);
+        let is_unfit = |node: &RaftId| match hub.readiness(*node) {
+            Some(readiness) => readiness == Readiness::Full,
+            None => *node != self.shared.node(),
+        };
         Ok(Create {
             kind: self.name.to_string(),
             name: name.to_owned(),
             replicas: settings.replicas,
             max_replicas: settings.max_replicas,
             shards,
-            silent: others.map(|peer| peer.raft_id).filter(|node| !hub.hears(*node)).collect(),
+            silent: nodes.filter(is_unfit).collect(),
             protocol: view.protocol(),
             draft: None,
             unknown_from: view.membership.as_ref().map(|members| members.next_raft_id),

@@ -265,6 +265,18 @@ impl Mailbox {
         self.group.health(Audience::Program)
     }
 
+    /// Whether this node can serve calls, for a load balancer or a readiness probe. Unlike
+    /// [`Mailbox::health`], it does not depend on single groups: one that has failed or lost its
+    /// quorum would make every node unready.
+    ///
+    /// # Errors
+    /// `NotReady` with the reason, while the node starts, reaches no leader, or its Store does not
+    /// answer; `ShuttingDown`.
+    #[doc(alias = "readiness", alias = "readyz")]
+    pub fn ready(&self) -> Result<()> {
+        self.group.ready()
+    }
+
     /// Subscribes to the status of this node. The receiver always holds the newest one.
     #[doc(alias = "metrics")]
     pub fn watch(&self) -> watch::Receiver<Status> {

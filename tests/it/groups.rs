@@ -3,6 +3,7 @@
 mod changes;
 mod nodes;
 mod operators;
+mod readiness;
 mod soundness;
 
 use std::fs;

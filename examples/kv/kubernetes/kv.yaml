@@ -92,7 +92,7 @@ spec:
             - {name: http, containerPort: 8000}
           # Takes requests: it follows a leader or leads, and its Store is up to date.
           readinessProbe:
-            httpGet: {path: /health, port: http}
+            httpGet: {path: /ready, port: http}
             periodSeconds: 2
             timeoutSeconds: 2
           # Answers at all, be it ready or not: a node that waits for others must not be restarted.

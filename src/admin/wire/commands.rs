@@ -114,6 +114,8 @@ commands! {
         IsDeleted(group: u64) = "is-deleted",
         /// Answers with the number of replicas that a draining node still has.
         Left(node: NodeId) = "left",
+        /// Answers with the reason why the node must not stop, or with null.
+        MayStop(node: NodeId) = "may-stop",
         Piece(download: u64) = "piece",
         /// Answers with 0, or with the id of the group once that is created.
         Upload(upload: u64, chunk: Bytes) = "upload",
@@ -170,6 +172,7 @@ impl Command {
         matches!(self, Self::View | Self::Trouble | Self::Overview)
             || matches!(self, Self::Groups(_, Summary | List(..) | Group(_) | Plan | Newer))
             || matches!(self, Self::Groups(_, LongestLog(_) | CatchUp | IsDeleted(_) | Left(_)))
+            || matches!(self, Self::Groups(_, OnGroups::MayStop(_)))
     }
 
     /// Whether it continues a download or an upload.

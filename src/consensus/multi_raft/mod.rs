@@ -383,6 +383,7 @@ impl MultiRaft {
         if ![readiness, Readiness::Stopping].contains(&self.common.pulses.readiness) {
             self.common.pulses.readiness = readiness;
             out.heard = Some(self.heard());
+            self.wake_leaders_if(is_full);
         }
         self.pulse_all();
         if self.common.pulses.tick.is_multiple_of(self.common.election_tick) {

@@ -221,9 +221,10 @@ impl Node {
         let catches_up = |m: &Member| core.is_learner(m.raft_id) && core.is_active(m.raft_id);
         let own = core.raft_id();
         let may_follow = |id: &RaftId| *id != own && unfit(core, *id).is_none();
+        let must_go = || core.is_avoided(own) || core.disk.refuses_commands();
         !core.is_leader()
             || (core.is_established_leader()
-                && !(core.is_avoided(own) && core.incoming_voters().iter().any(may_follow))
+                && !(must_go() && core.incoming_voters().iter().any(may_follow))
                 && core.raw.raft.pending_read_count() == 0
                 && !core.is_joint()
                 && placement::is_reached(core)
@@ -298,6 +299,7 @@ impl Node {
             || !self.vitals.alarms(core).is_empty();
         let delays =
             self.timers.remaining(core).into_iter().chain(is_unwell.then_some(RECHECK_MILLIS));
+        let delays = delays.chain(self.snapshots.file_expires_in(core));
         delays.min().map(|millis| core.clock.saturating_add(millis))
     }
 

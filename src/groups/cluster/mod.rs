@@ -17,7 +17,9 @@ use super::catalogue::propose;
 use super::kind::not_ready;
 use super::names;
 use super::shared::GroupsState;
+use super::survey;
 pub use crate::admin::facts::{GroupStatus, NodeStatus, ReplicaState, ReplicaStatus, Selection};
+use crate::base::lock::lock;
 use crate::call::retry::Retry;
 use crate::config::LONGEST_TIMEOUT;
 use crate::consensus::multi_raft::catalogue::Catalogue;
@@ -110,6 +112,43 @@ impl Cluster {
             }
             node => Ok(node.map_or(0, |node| catalogue.held_by(node.raft_id))),
         }
+    }
+
+    /// Succeeds if this node may be stopped or wiped now: without it, the catalogue and every group
+    /// with a replica on it keep a quorum of sound voters. Ask again before each further node. It
+    /// reserves nothing, and wakes no group.
+    ///
+    /// # Errors
+    /// `NotReady`, which names what would lose its quorum; `Membership` if it is no member; those of
+    /// [`Mailbox::read_index`].
+    #[doc(alias = "ok_to_stop", alias = "safe_to_restart")]
+    pub async fn may_stop(&self, node: NodeId) -> Result<()> {
+        let (raft_id, _) = self.member(node).await?;
+        let (surveyed, view) = (survey::ask_flaws(&self.shared).await, self.shared.hub.host.view());
+        let (catalogue, differing) =
+            (self.shared.catalogue.read(), lock(&self.shared.root.group.replicas).minority.clone());
+        let stays = |id: &&RaftId| {
+            **id != raft_id && surveyed.nodes.contains(id) && !differing.contains(id)
+        };
+        let fails = |all: &[RaftId]| {
+            all.contains(&raft_id) && 2 * all.iter().filter(stays).count() <= all.len()
+        };
+        let mut voters = view.membership.iter().map(|members| &members.conf_state);
+        let stranded = catalogue.stranded_by(raft_id, |group, id| surveyed.is_sound(group, id));
+        let name = |entry: &Entry| names::full(&entry.kind, &entry.name);
+        let what = match stranded[..] {
+            _ if voters.any(|conf| fails(&conf.voters) || fails(&conf.voters_outgoing)) => {
+                "the catalogue".to_owned()
+            }
+            [] => return Ok(()),
+            [only] => format!("the group {}", name(only)),
+            [first, ..] => format!("{} groups, such as {},", stranded.len(), name(first)),
+        };
+        Err(not_ready(format!(
+            "without node {node}, {what} would have no quorum of sound replicas: wait for the \
+             other nodes, or see `raftctl status`. A group with fewer than three replicas needs \
+             `raftctl drain {node}` first"
+        )))
     }
 
     /// Ends a drain. The node gets its share of the replicas again.

@@ -44,7 +44,26 @@ impl Drop for Number<'_> {
     }
 }
 
+/// A request to a node. If its caller gives up first, the next call begins with another node,
+/// because this one may hang.
+struct Unanswered<'a>(&'a Route, Option<RaftId>);
+
+impl Drop for Unanswered<'_> {
+    fn drop(&mut self) {
+        if let Some(node) = self.1 {
+            lock(&self.0.state).next = node + 1;
+        }
+    }
+}
+
 impl Route {
+    async fn ask(&self, target: &Target, node: RaftId, call: Call) -> Result<Answer> {
+        let mut unanswered = Unanswered(self, Some(node));
+        let response = ask(target, node, call).await;
+        unanswered.1.take();
+        response
+    }
+
     fn of(target: &Target) -> Result<Arc<Self>> {
         let shared = &target.shared;
         let mut routes = lock(&shared.routes);
@@ -234,7 +253,7 @@ async fn send(
             // The reason for a closed gate must arrive before the deadline.
             let patience = Some(target.timeout.saturating_sub(began.elapsed()) * 3 / 4);
             let call = Call::Request(request, Some(Gate { program, patience }));
-            let response = ask(target, node, call).await;
+            let response = route.ask(target, node, call).await;
             if let Err(Error::NotReady { reason }) = &response {
                 proposals.iter().for_each(|proposal| proposal.reply.retract());
                 return fail(proposals, || Error::NotReady { reason: reason.clone() });
@@ -293,19 +312,23 @@ pub(super) async fn query(
     }
     let route = Route::of(target)?;
     let _permit = route.admission.admit(size)?;
+    let mut refusal = None;
     let attempts = async {
         loop {
             if let Some(node) = route.choose(target)? {
                 let call = query.clone().map_or(Call::ReadIndex, |q| Call::Query(q, freshness));
-                match ask(target, node, call).await.and_then(answer_of) {
-                    Err(error) if is_passing(&error) => route.move_on(target, node, 0),
+                match route.ask(target, node, call).await.and_then(answer_of) {
+                    Err(error @ Error::NotReady { .. }) => refusal = Some(error),
+                    Err(error) if is_passing(&error) => {}
                     result => return result,
-                };
+                }
+                route.move_on(target, node, 0);
             }
             pause(target).await;
         }
     };
-    let result = clock::timeout(target.timeout, attempts).await.unwrap_or(Err(Error::Timeout));
+    let result = clock::timeout(target.timeout, attempts).await;
+    let result = result.unwrap_or(Err(refusal.unwrap_or(Error::Timeout)));
     route.tally.metrics.read_ended(result.as_ref().err());
     result
 }

@@ -48,6 +48,8 @@ use supervise::Stop;
 const STORE: &str = "store";
 
 pub(super) const STARTING: &str = "its replica on this node is starting";
+/// A new replica that has not started after this many election timeouts lowers the health.
+const START_TIMEOUTS: u32 = 10;
 
 /// What the replicas of a running node share.
 pub(super) struct Place {
@@ -164,7 +166,7 @@ impl Life {
         while !self.is_dropping && !self.about.is_void {
             self.starts += 1;
             let recovery = recovery::wanted(&wanted.borrow());
-            let (running, stop) = match start::start(&self, recovery).boxed().await {
+            let (running, stop) = match self.start(recovery).boxed().await {
                 Ok(mut running) => {
                     self.shared().settle(self.id.group);
                     let stop = self.supervise(&mut running, &mut wanted).await;
@@ -180,6 +182,19 @@ impl Life {
             self.skip = skip;
         }
         self.end(remains, wanted).boxed().await;
+    }
+
+    /// Starts the replica, and reports it if that takes long, as when its Store does not open.
+    async fn start(&self, recovery: RaftId) -> Result<Running> {
+        let (shared, mut start) = (self.shared(), std::pin::pin!(start::start(self, recovery)));
+        let patience = shared.config.election_timeout() * START_TIMEOUTS;
+        if let Ok(started) = tokio::time::timeout(patience, &mut start).await {
+            return started;
+        }
+        if shared.hub.hosted(self.id.group).is_none() {
+            shared.hub.census.report(self.id.group, Level::Unavailable, STARTING.into());
+        }
+        start.await
     }
 
     /// Waits until the Store is dropped and the replica is to start again. Returns the entries that

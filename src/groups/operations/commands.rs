@@ -64,6 +64,10 @@ pub(super) async fn execute(cluster: &Cluster, command: OnGroups) -> Result<Byte
             json(&(was_listed && !shared.exists(id)))
         }
         C::Left(node) => json(&cluster.left_on(node)?),
+        C::MayStop(node) => match cluster.may_stop(node).await {
+            Err(Error::NotReady { reason }) => json(&Some(reason)),
+            answer => answer.map(|()| json(&None::<String>))?,
+        },
         C::Piece(id) => return shared.transfers.next_piece(id).await,
         C::Upload(id, chunk) => return shared.transfers.exchange(id, chunk).await,
         C::Survivor(group) => {

@@ -10,6 +10,7 @@ mod sweep;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 
 use futures::FutureExt;
 use tokio::sync::{Semaphore, watch};
@@ -44,6 +45,7 @@ const STARTING: &str = "the replicas of this node are starting";
 /// Keeps the node from being healthy before it knows its replicas. Call it before the start.
 pub(super) fn prepare(shared: &Arc<GroupsState>) {
     shared.hub.census.report(census::ALL, Level::Unavailable, STARTING.to_owned());
+    shared.hub.host.is_loading.store(true, Relaxed);
     shared.root.group.start_with_alarm(Kind::GroupsUnavailable, STARTING);
     let operations: Arc<dyn Operations> = shared.clone();
     shared.hub.operations.get_or_init(|| Arc::downgrade(&operations));

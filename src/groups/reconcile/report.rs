@@ -5,9 +5,10 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::sync::atomic::Ordering::Relaxed;
 
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use crate::consensus::multi_raft::catalogue::Catalogue;
+use crate::groups::life;
 use crate::groups::shared::{GroupsState, Settings};
 use crate::runtime::driver::multi_raft_io::census;
 use crate::status::Level;
@@ -16,14 +17,33 @@ use crate::storage::log::shared::GroupId;
 /// With this many unhealthy groups, as after a start, they are visited once per election timeout.
 const MANY_UNHEALTHY: usize = 1000;
 
+/// A node is ready although some replicas are still starting, if none has started for this many
+/// election timeouts. Their Stores may hang.
+const LOADING_TIMEOUTS: u32 = 10;
+
+/// Ends the start of the node. `last`: how many replicas were starting, and since when.
+fn watch_loading(shared: &GroupsState, last: &mut (usize, Instant)) {
+    let (host, census) = (&shared.hub.host, &shared.hub.census);
+    if host.is_loading.load(Relaxed) {
+        let (knows_all, left) = (census.count(super::STARTING) == 0, census.count(life::STARTING));
+        if left != last.0 || !knows_all {
+            *last = (left, Instant::now());
+        }
+        let is_stuck = last.1.elapsed() >= shared.config.election_timeout() * LOADING_TIMEOUTS;
+        host.is_loading.store(!(knows_all && (left == 0 || is_stuck)), Relaxed);
+    }
+}
+
 pub(super) async fn run(shared: &GroupsState, settings: &Settings) -> Infallible {
     let GroupsState { hub, root, catalogue, config, .. } = shared;
     let (log, grace) = (root.group.metrics().log_gauges(), config.election_timeout());
     let tallies = settings.kinds.keys().map(|kind| (kind.as_str(), shared.tally(kind)));
     let kinds: Vec<_> = tallies.map(|(kind, t)| (kind, t.metrics.kind_gauges(), t)).collect();
     let (mut version, mut sums, mut has_many) = (None, BTreeMap::new(), false);
+    let mut loading = (0, Instant::now());
     loop {
         sleep(if has_many { grace } else { config.heartbeat * 2 }).await;
+        watch_loading(shared, &mut loading);
         let failed: BTreeMap<&str, String> = shared.failed_kinds().collect();
         for cause in failed.values() {
             hub.census.report(census::ALL, Level::Unavailable, cause.clone());

@@ -50,6 +50,8 @@ pub(crate) struct Host {
     pub(crate) bootstrap: BootstrapInbox,
     /// Whether this node is one of `Groups`, which shares no cluster and no directory with a `Raft`.
     pub(crate) has_groups: AtomicBool,
+    /// Whether it is still loading the replicas of its further groups.
+    pub(crate) is_loading: AtomicBool,
     caller: RwLock<Option<Caller>>,
     reports: Mutex<PeerReports>,
     boot_counters: Mutex<BootCounters>,
@@ -69,6 +71,7 @@ impl Host {
             scope: Scope::new(Arc::new(config), logger),
             bootstrap: BootstrapInbox::default(),
             has_groups: AtomicBool::new(false),
+            is_loading: AtomicBool::new(false),
             caller: RwLock::default(),
             reports: Mutex::default(),
             boot_counters: Mutex::default(),

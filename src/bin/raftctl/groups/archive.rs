@@ -17,14 +17,17 @@ use raftline::offline::{self, Backup};
 use raftline::vfs::{RealVfs, Vfs};
 use serde_json::{Value, json};
 
+use super::super::answers::Overview;
 use super::super::at_rest::{NEEDS_ATTENTION, Output, is_standard, of_backup};
 use super::super::backups::{self, Destination, Download};
 use super::super::connection::{Connection, SLOW_TIMEOUT};
 use super::super::tables::{plain, text};
 use super::super::{differences, system};
-use super::{CONCURRENT, each, holder, listed, usage};
+use super::{CONCURRENT, each, holder, holders, listed, usage};
 
 const INDEX: &str = "groups.jsonl";
+const UNCHANGED: &str = "A group that this backup has created before is LEFT AS IT IS, with all later \
+    writes. To set it back, `delete` it first.";
 /// How many groups a report names for each problem.
 const NAMED: usize = 20;
 
@@ -72,22 +75,33 @@ async fn back_up(
     destination: &Destination,
     source: Source,
 ) -> Result<Backup, BoxError> {
-    let node = match (group.leader, source) {
+    let (best, others) = match (group.leader, source) {
         (None, Source::Quorum) => {
             return Err("it has no leader. --survivors takes the state of its best replica".into());
         }
         (None, Source::WholeLog) => {
-            let longest = node.to(node.on_groups(OnGroups::LongestLog(group.id)).await?);
-            longest.on_groups::<Value>(OnGroups::CommitLog(group.id)).await.map(|_| longest)?
+            let id = node.on_groups(OnGroups::LongestLog(group.id)).await?;
+            node.to(id).on_groups::<Value>(OnGroups::CommitLog(group.id)).await?;
+            (id, Vec::new())
         }
-        (None, Source::Survivor) | (Some(_), _) => node.to(holder(node, group)?),
+        (None, Source::Survivor) => (holder(node, group)?, Vec::new()),
+        (Some(_), _) => (holder(node, group)?, holders(node, group)),
     };
+    let mut begun = begin_download(node.to(best), group).await;
+    for other in others.iter().filter(|replica| replica.node != best && !replica.differs) {
+        if let Err(first) = begun {
+            begun = begin_download(node.to(other.node), group).await.map_err(|_| first);
+        }
+    }
+    destination.write(begun?).await
+}
+
+async fn begin_download(node: Connection, group: &GroupStatus) -> Result<Download, BoxError> {
     let id = node.on_groups(OnGroups::Backup(group.id, group.leader.is_none())).await?;
     let limit = Duration::from_secs(node.timeout.unwrap_or(SLOW_TIMEOUT).into());
     let next = Command::Groups(1, OnGroups::Piece(id));
     let begun = tokio::time::timeout(limit, Download::by(node, next)).await;
-    let download = begun.map_err(|_| "its Store has taken no snapshot within --timeout")??;
-    destination.write(download).await
+    begun.map_err(|_| "its Store has taken no snapshot within --timeout")?
 }
 
 pub(super) async fn back_up_one(
@@ -211,32 +225,61 @@ fn report(rows: &[Value], verb: &str) -> Output {
     Output { code, text: lines.join("\n"), facts }
 }
 
+/// Creates a group, unless this backup has created it before. Returns whether it existed.
+async fn create(node: &Connection, group: &str, file: &Path) -> Result<bool, BoxError> {
+    let backup = backups::open(file)?;
+    node.on_groups::<Value>(OnGroups::CatchUp).await?;
+    let before = node.on_groups::<GroupStatus>(OnGroups::Group(group.into())).await;
+    let id = node.on_groups(OnGroups::Restore(group.into())).await?;
+    let command = |chunk| Command::Groups(1, OnGroups::Upload(id, chunk));
+    let id = backups::upload(node, command, backup).await?;
+    Ok(before.is_ok_and(|before| before.id == id))
+}
+
 pub(super) async fn restore_one(
     node: &Connection,
     group: &str,
     file: &Path,
-) -> Result<(), BoxError> {
-    let backup = backups::open(file)?;
-    let id = node.on_groups(OnGroups::Restore(group.into())).await?;
-    let command = |chunk| Command::Groups(1, OnGroups::Upload(id, chunk));
-    backups::upload(node, command, backup).await.map(drop)
+) -> Result<Output, BoxError> {
+    let existed = create(node, group, file).await?;
+    let text = match existed {
+        true => format!("The group exists already. {UNCHANGED}"),
+        false => "The group is created.".to_owned(),
+    };
+    Ok(Output { code: 0, text, facts: json!({ "done": true, "existed": existed }) })
+}
+
+/// The nodes that can take a replica, and that raftctl reaches. Through a tunnel, that is only one.
+async fn receivers(node: &Connection) -> Vec<Connection> {
+    let fit = node.nodes().filter(|n| n.is_heard && !n.is_draining && !n.is_full);
+    let probe = async |other: Connection| {
+        let overview = other.ask::<Overview>(&Command::Overview).await.ok()?;
+        (overview.node.status.cluster_id == node.cluster()).then_some(other)
+    };
+    let probed = stream::iter(fit.map(|fit| node.to(fit.id))).map(probe).buffered(CONCURRENT);
+    probed.collect::<Vec<_>>().await.into_iter().flatten().collect()
 }
 
 pub(super) async fn restore_all(node: &Connection, dir: &Path) -> Result<Output, BoxError> {
     let rows = read_index(dir)?;
     // The node that reads a backup gets a replica, so the nodes take turns.
-    let nodes = node.nodes().filter(|n| n.is_heard && !n.is_draining && !n.is_full);
-    let nodes: Vec<Connection> = nodes.map(|fit| node.to(fit.id)).collect();
+    let nodes = receivers(node).await;
     let restore = async |(turn, row): (usize, &Value)| {
         let (name, node) = (&row["group"], nodes.get(turn % nodes.len().max(1)).unwrap_or(node));
-        let restored = async {
-            restore_one(node, name.as_str().unwrap_or_default(), &file_of(dir, row)?).await
+        let name_text = name.as_str().unwrap_or_default();
+        match async { create(node, name_text, &file_of(dir, row)?).await }.await {
+            Ok(existed) => json!({ "group": name, "existed": existed }),
+            Err(error) => json!({ "group": name, "error": error.to_string() }),
         }
-        .await;
-        json!({ "group": name, "error": restored.err().map(|error| error.to_string()) })
     };
     let results = stream::iter(rows.iter().enumerate()).map(restore).buffer_unordered(CONCURRENT);
-    let mut output = report(&results.collect::<Vec<_>>().await, "restored");
+    let results = results.collect::<Vec<_>>().await;
+    let existed = results.iter().filter(|row| row["existed"] == true).count();
+    let mut output = report(&results, "restored");
+    output.facts["existed"] = existed.into();
+    if existed > 0 {
+        output.text += &format!("\n{existed} of them existed already. {UNCHANGED}");
+    }
     add_doubts(&rows, &mut output);
     if output.code != 0 {
         output.text += "\nIt is safe to repeat the restore.";

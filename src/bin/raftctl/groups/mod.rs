@@ -1,10 +1,8 @@
 //! The commands for a cluster with many groups, and what the other commands do there.
 
 pub(crate) mod archive;
+mod placement;
 pub(crate) mod tables;
-
-use std::io::{self, IsTerminal, Write};
-use std::time::{Duration, Instant};
 
 use futures::{StreamExt, stream};
 use raftline::admin_wire::{
@@ -13,9 +11,9 @@ use raftline::admin_wire::{
 use raftline::{BoxError, Index, Level, NodeId};
 use serde_json::{Value, json};
 
-use super::answers::{Plan, Reply};
+use super::answers::Reply;
 use super::at_rest::{NEEDS_ATTENTION, Output};
-use super::connection::{Connection, SLOW_TIMEOUT, Target, Unknown, Usage};
+use super::connection::{Connection, Target, Unknown, Usage};
 use super::running::{self, Change, unconfirmed};
 use super::tables::plain;
 use super::{done, state};
@@ -48,6 +46,8 @@ pub(crate) enum Command {
     },
     /// Show what is moving, what would move next and why, and what the planner waits for.
     Plan,
+    /// Exit with 0 if a node may be stopped or wiped now, because every group keeps its quorum.
+    MayStop { id: NodeId },
     /// Move all replicas off a node, and wait for that. It gets no new ones until `undrain`.
     Drain { id: NodeId },
     /// End the drain of a node. It gets its share of the replicas again.
@@ -63,7 +63,13 @@ pub(crate) enum Command {
     /// Let the planner balance --group again, after `move` or `transfer`.
     Unpin,
     /// Set how many replicas the groups of a kind have, from 1 to 9.
-    Replicas { kind: String, count: u32 },
+    Replicas {
+        kind: String,
+        count: u32,
+        /// On a terminal, do not ask before replicas are deleted.
+        #[arg(long)]
+        yes: bool,
+    },
     /// Restart the failed replicas of --group, or of all groups, without restarting their nodes.
     Retry {
         /// Skip the command in this log entry that makes the Store fail. The error names the index.
@@ -115,21 +121,18 @@ pub(crate) async fn run(
             let text = tables::groups(&groups, further);
             Ok(Output { code, text, facts: json!({ "groups": facts, "further": further }) })
         }
-        (Command::Plan, None) => {
-            let Reply(plan, facts) = node.on_groups(OnGroups::Plan).await?;
-            Ok(Output { code: 0, text: tables::plan(&plan), facts })
-        }
-        (Command::Drain { id }, None) => drain(node, id).await,
+        (Command::Plan, None) => placement::plan(node).await,
+        (Command::MayStop { id }, None) => placement::may_stop(node, id).await,
+        (Command::Drain { id }, None) => placement::drain(node, id).await,
         (Command::Undrain { id }, None) => {
             let text = "The node gets replicas again, unless `status` shows it as full.";
             change(node, OnGroups::Undrain(id), text).await
         }
-        (Command::Replicas { kind, count }, None) => {
-            let text = "The number is set. `plan` shows the moves.";
-            change(node, OnGroups::Replicas(count, kind.into()), text).await
+        (Command::Replicas { kind, count, yes }, None) => {
+            placement::set_replicas(node, kind, count, yes).await
         }
         (Command::Move { from, to, yes }, Some(group)) => {
-            move_replica(node, group, (from, to), yes).await
+            placement::move_replica(node, group, (from, to), yes).await
         }
         (Command::Unpin, Some(group)) => {
             change(node, OnGroups::Unpin(group.into()), "The group is unpinned.").await
@@ -147,7 +150,9 @@ pub(crate) async fn run(
             usage("name the group: --group KIND/NAME")
         }
         (Command::Groups { .. } | Command::Plan | Command::Replicas { .. }, Some(_))
-        | (Command::Drain { .. } | Command::Undrain { .. }, Some(_)) => usage(NOT_FOR_ONE),
+        | (Command::MayStop { .. } | Command::Drain { .. } | Command::Undrain { .. }, Some(_)) => {
+            usage(NOT_FOR_ONE)
+        }
     }
 }
 
@@ -218,8 +223,7 @@ pub(crate) async fn instead(
         }
         (C::Restore { backup, .. }, None) => archive::restore_all(node, backup).await?,
         (C::Restore { backup, .. }, Some(group)) => {
-            archive::restore_one(node, group, backup).await?;
-            done("The group is created.")
+            archive::restore_one(node, group, backup).await?
         }
         (C::Change(Change::Remove { id, force: true, .. }), _) => {
             let text =
@@ -228,7 +232,8 @@ pub(crate) async fn instead(
         }
         (C::Change(Change::Remove { id, .. }), _) => {
             let has_replicas = node.nodes().any(|node| node.id == *id && node.replicas > 0);
-            let drained = if has_replicas { Some(drain(node, *id).await?) } else { None };
+            let drained =
+                if has_replicas { Some(placement::drain(node, *id).await?) } else { None };
             return Ok(drained.filter(|drained| drained.code != 0));
         }
         (C::Change(Change::Transfer { to: Some(to) }), Some(group)) => {
@@ -247,15 +252,21 @@ pub(crate) async fn instead(
     }))
 }
 
-/// The node whose replica is asked. Among the sound ones, that is the connected one if it votes, or
-/// else the leader, or else the most advanced one.
-pub(crate) fn holder(node: &Connection, group: &GroupStatus) -> Result<NodeId, BoxError> {
-    let best = group.replicas.iter().filter(|r| r.last_index > 0).max_by_key(|r| {
+/// The nodes whose replicas can be asked, the best first. Among the sound ones, that is the connected
+/// one if it votes, then the leader, then the most advanced one.
+pub(crate) fn holders<'a>(node: &Connection, group: &'a GroupStatus) -> Vec<&'a ReplicaStatus> {
+    let mut all: Vec<_> = group.replicas.iter().filter(|r| r.last_index > 0).collect();
+    all.sort_by_key(|r| {
         let is_near = r.node == node.id() && r.state == ReplicaState::Voter;
         let leads = Some(r.node) == group.leader;
         (!r.differs, is_near && group.leader.is_some(), leads, r.applied, r.last_index)
     });
-    Ok(best.ok_or("none of its replicas runs on a node that answers")?.node)
+    all.into_iter().rev().collect()
+}
+
+pub(crate) fn holder(node: &Connection, group: &GroupStatus) -> Result<NodeId, BoxError> {
+    let none = "none of its replicas runs on a node that answers";
+    Ok(holders(node, group).first().ok_or(none)?.node)
 }
 
 /// At most `limit` groups of a selection, the same as JSON, and how many more it has.
@@ -307,41 +318,6 @@ pub(crate) async fn each<'a, T>(
     all.into_iter().flatten().collect()
 }
 
-/// Waits until the node has no replicas. It gives up early if the planner can do nothing for it.
-async fn drain(node: &Connection, id: NodeId) -> Result<Output, BoxError> {
-    const POLL: Duration = Duration::from_millis(250);
-    const STUCK: Duration = Duration::from_secs(10);
-    let (began, limit) =
-        (Instant::now(), Duration::from_secs(node.timeout.unwrap_or(SLOW_TIMEOUT).into()));
-    let (mut last, mut changed) = (0, began);
-    node.on_groups::<Value>(OnGroups::Drain(id)).await?;
-    loop {
-        let left: u64 = node.on_groups(OnGroups::Left(id)).await?;
-        if left == 0 {
-            return Ok(done("The node has no replicas, and gets none until `undrain`."));
-        }
-        if std::mem::replace(&mut last, left) != left {
-            changed = Instant::now();
-            if io::stderr().is_terminal() {
-                writeln!(io::stderr(), "node {id} has {left} replicas left")?;
-            }
-        }
-        if changed.elapsed() > STUCK || began.elapsed() > limit {
-            let plan: Plan = node.on_groups(OnGroups::Plan).await?;
-            let is_stuck = plan.moving.is_empty() && plan.steps.is_empty();
-            if is_stuck || began.elapsed() > limit {
-                let text =
-                    format!("Node {id} still has {left} replicas. Its drain goes on by itself.");
-                let facts = json!({ "done": false, "left": left, "waiting": plan.waiting });
-                let text = format!("{text}\n{}", tables::plan(&plan));
-                return Ok(Output { code: NEEDS_ATTENTION, text, facts });
-            }
-            changed = Instant::now();
-        }
-        tokio::time::sleep(POLL).await;
-    }
-}
-
 /// The name of this group, or else those of the unhealthy groups for which `wanted` holds.
 async fn chosen(
     node: &Connection,
@@ -372,26 +348,6 @@ async fn retry(node: &Connection, group: Option<&str>, skip: &[Index]) -> Result
         ),
     };
     Ok(Output { code: 0, text, facts: json!({ "restarted": restarted }) })
-}
-
-async fn move_replica(
-    node: &Connection,
-    group: &str,
-    (from, to): (NodeId, NodeId),
-    yes: bool,
-) -> Result<Output, BoxError> {
-    let status: GroupStatus = node.on_groups(OnGroups::Group(group.into())).await?;
-    let may_be_right = |r: &ReplicaStatus| r.node == from && (r.differs || status.is_disputed);
-    let loss = format!(
-        "delete the state of node {from}, which differs from others and may be the right one \
-         (`resync` keeps a backup of it, and `move` does not)"
-    );
-    let asks = !yes && status.replicas.iter().any(may_be_right);
-    if let Some(refusal) = if asks { unconfirmed(&loss)? } else { None } {
-        return Ok(refusal);
-    }
-    let text = "The replica is moved. The group stays pinned until `unpin`.";
-    change(node, OnGroups::Move(from, to, group.into()), text).await
 }
 
 /// What speaks against recovering a group from the replica on this node.

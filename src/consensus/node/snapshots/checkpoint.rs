@@ -43,6 +43,14 @@ impl Checkpoint {
 }
 
 impl Snapshots {
+    /// In how many milliseconds a checkpoint may delete the snapshot file, if that is still ahead.
+    #[cfg(feature = "groups")]
+    pub(in crate::consensus::node) fn file_expires_in(&self, core: &Core) -> Option<u64> {
+        let has_file = core.uses_checkpoints() && core.cache().snapshot_meta().is_some();
+        let ticks = self.checkpoint.keep_until.checked_sub(core.tick).filter(|_| has_file)?;
+        Some((ticks + 1).saturating_mul(core.limits.heartbeat.as_millis() as u64))
+    }
+
     /// The Store cannot sync its state on demand, so it is asked for snapshots from now on,
     /// starting with one in place of the declined checkpoint.
     pub(in crate::consensus::node) fn on_checkpoint_declined(&mut self, core: &mut Core) {

@@ -141,6 +141,11 @@ impl Census {
         lock(&self.problems).keys().copied().collect()
     }
 
+    /// How many problems have this cause.
+    pub(crate) fn count(&self, cause: &str) -> usize {
+        lock(&self.problems).values().filter(|problem| problem.cause == cause).count()
+    }
+
     /// The level and the cause of a problem that has lasted for `grace`.
     pub(crate) fn problem(&self, group: GroupId, grace: Duration) -> Option<(Level, String)> {
         let problems = lock(&self.problems);

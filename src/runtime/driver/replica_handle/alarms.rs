@@ -10,6 +10,7 @@ use super::ReplicaHandle;
 use crate::base::lock::lock;
 use crate::config::Durability;
 use crate::error::{Error, Result};
+use crate::runtime::host::Phase;
 use crate::status::alarm::{Alarm, Kind};
 use crate::status::{Audience, HealthReport, Level, Status, lacks_quorum};
 
@@ -28,6 +29,26 @@ impl ReplicaHandle {
     pub(crate) fn health(&self, audience: Audience) -> HealthReport {
         let status = self.status.borrow();
         status.health_for(audience, &self.alarms(&status))
+    }
+
+    /// As `Mailbox::ready`.
+    pub(crate) fn ready(&self) -> Result<()> {
+        if self.host.phase() >= Phase::Stopping {
+            return Err(Error::ShuttingDown);
+        }
+        let mut status = self.status.borrow().clone();
+        let is_loading = self.host.is_loading.load(Ordering::Relaxed);
+        // The level of the leader includes its groups.
+        status.leader_says.take_if(|_| self.host.has_groups.load(Ordering::Relaxed));
+        let mut alarms = self.alarms(&status);
+        alarms.retain(|alarm| alarm.kind != Kind::GroupsUnavailable);
+        let health = status.health_for(Audience::Program, &alarms);
+        let reason = match health.level {
+            Level::Unavailable => health.summary,
+            _ if is_loading => "the replicas of this node are starting".to_owned(),
+            Level::Healthy | Level::Degraded | Level::AtRisk => return Ok(()),
+        };
+        Err(Error::NotReady { reason })
     }
 
     /// All alarms that go with the published status.

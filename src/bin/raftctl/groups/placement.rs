@@ -1,0 +1,119 @@
+//! The commands that show and change where the replicas are.
+
+use std::io::{self, IsTerminal, Write};
+use std::time::{Duration, Instant};
+
+use raftline::admin_wire::{GroupStatus, OnGroups, ReplicaStatus, Selection};
+use raftline::{BoxError, NodeId};
+use serde_json::{Value, json};
+
+use super::super::answers::{Plan, Reply};
+use super::super::at_rest::{NEEDS_ATTENTION, Output};
+use super::super::connection::{Connection, SLOW_TIMEOUT};
+use super::super::done;
+use super::super::running::unconfirmed;
+use super::super::tables::plain;
+use super::{change, pages, tables};
+
+/// Asks the planner's node. Another one may not know which nodes have recently been full or failed.
+async fn ask_planner(node: &Connection) -> Result<(Reply<Plan>, &'static str), BoxError> {
+    if let Some(leader) = &node.overview.leader
+        && let Ok(plan) = node.to(leader.status.id).on_groups(OnGroups::Plan).await
+    {
+        return Ok((plan, ""));
+    }
+    let doubt = "\nThe leader does not answer, so this is the view of another node.";
+    Ok((node.on_groups(OnGroups::Plan).await?, doubt))
+}
+
+pub(super) async fn plan(node: &Connection) -> Result<Output, BoxError> {
+    let (Reply(plan, facts), doubt) = ask_planner(node).await?;
+    Ok(Output { code: 0, text: tables::plan(&plan) + doubt, facts })
+}
+
+pub(super) async fn may_stop(node: &Connection, id: NodeId) -> Result<Output, BoxError> {
+    let objection: Option<String> = node.on_groups(OnGroups::MayStop(id)).await?;
+    let (code, text) = match &objection {
+        None => (0, format!("Node {id} may be stopped or wiped now.")),
+        Some(reason) => (NEEDS_ATTENTION, format!("NO: {}.", plain(reason))),
+    };
+    Ok(Output { code, text, facts: json!({ "may_stop": code == 0, "reason": objection }) })
+}
+
+pub(super) async fn set_replicas(
+    node: &Connection,
+    kind: String,
+    count: u32,
+    yes: bool,
+) -> Result<Output, BoxError> {
+    // Scripts from before `--yes` must keep working.
+    if !yes && io::stdin().is_terminal() {
+        let prefix = format!("{kind}/");
+        let (first, ..) = pages(node, Selection::All, &prefix, 1).await?;
+        let loses =
+            |g: &GroupStatus| g.name.starts_with(&prefix) && g.replicas.len() > count as usize;
+        let loss = format!("delete all but {count} replicas of every group of {}", plain(&kind));
+        if first.iter().any(loses)
+            && let Some(refusal) = unconfirmed(&loss)?
+        {
+            return Ok(refusal);
+        }
+    }
+    let text = "The number is set. `plan` shows the moves.";
+    change(node, OnGroups::Replicas(count, kind.into()), text).await
+}
+
+pub(super) async fn move_replica(
+    node: &Connection,
+    group: &str,
+    (from, to): (NodeId, NodeId),
+    yes: bool,
+) -> Result<Output, BoxError> {
+    let status: GroupStatus = node.on_groups(OnGroups::Group(group.into())).await?;
+    let may_be_right = |r: &ReplicaStatus| r.node == from && (r.differs || status.is_disputed);
+    let loss = format!(
+        "delete the state of node {from}, which differs from others and may be the right one \
+         (`resync` keeps a backup of it, and `move` does not)"
+    );
+    let asks = !yes && status.replicas.iter().any(may_be_right);
+    if let Some(refusal) = if asks { unconfirmed(&loss)? } else { None } {
+        return Ok(refusal);
+    }
+    let text = "The replica is moved. The group stays pinned until `unpin`.";
+    change(node, OnGroups::Move(from, to, group.into()), text).await
+}
+
+/// Waits until the node has no replicas. It gives up early if the planner can do nothing for it.
+pub(super) async fn drain(node: &Connection, id: NodeId) -> Result<Output, BoxError> {
+    const POLL: Duration = Duration::from_millis(250);
+    const STUCK: Duration = Duration::from_secs(10);
+    let (began, limit) =
+        (Instant::now(), Duration::from_secs(node.timeout.unwrap_or(SLOW_TIMEOUT).into()));
+    let (mut last, mut changed) = (0, began);
+    node.on_groups::<Value>(OnGroups::Drain(id)).await?;
+    loop {
+        let left: u64 = node.on_groups(OnGroups::Left(id)).await?;
+        if left == 0 {
+            return Ok(done("The node has no replicas, and gets none until `undrain`."));
+        }
+        if std::mem::replace(&mut last, left) != left {
+            changed = Instant::now();
+            if io::stderr().is_terminal() {
+                writeln!(io::stderr(), "node {id} has {left} replicas left")?;
+            }
+        }
+        if changed.elapsed() > STUCK || began.elapsed() > limit {
+            let (Reply(plan, _), _) = ask_planner(node).await?;
+            let is_stuck = plan.moving.is_empty() && plan.steps.is_empty();
+            if is_stuck || began.elapsed() > limit {
+                let text =
+                    format!("Node {id} still has {left} replicas. Its drain goes on by itself.");
+                let facts = json!({ "done": false, "left": left, "waiting": plan.waiting });
+                let text = format!("{text}\n{}", tables::plan(&plan));
+                return Ok(Output { code: NEEDS_ATTENTION, text, facts });
+            }
+            changed = Instant::now();
+        }
+        tokio::time::sleep(POLL).await;
+    }
+}
