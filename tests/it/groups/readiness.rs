@@ -1,10 +1,12 @@
 //! What a node, a router and `raftctl` say and do while single groups or nodes are unwell.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use raftline::groups::{Replica, StoreFactory};
 use raftline::{Error, Groups, Level, Result, async_trait};
 use tempfile::TempDir;
+use tokio::sync::Semaphore;
 
 use super::append;
 use super::nodes::{Node, Site, stop};
@@ -65,21 +67,23 @@ async fn a_node_may_stop_only_if_every_group_keeps_its_quorum() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_group_whose_store_never_opens_is_not_healthy() {
-    struct Hangs;
+    struct Hangs(Arc<Semaphore>);
 
     #[async_trait]
     impl StoreFactory for Hangs {
         type Store = Journal;
 
         async fn open(&self, _: &Replica) -> Result<Journal> {
-            std::future::pending().await
+            drop(self.0.acquire().await);
+            Ok(Journal::default())
         }
     }
 
     let dir = TempDir::new().unwrap();
     let config = raftline::Config { heartbeat: Duration::from_millis(10), ..on_disk(&dir) };
     let mut node = Groups::new(ANY_PORT, logger(), config).unwrap();
-    let (kind, mailbox) = (node.stores("kind", Hangs), node.mailbox());
+    let release = Arc::new(Semaphore::new(0));
+    let (kind, mailbox) = (node.stores("kind", Hangs(release.clone())), node.mailbox());
     let mut status = mailbox.watch();
     let program = async {
         within_limit(status.wait_for(|s| s.health().level == Level::Healthy)).await.unwrap();
@@ -89,7 +93,10 @@ async fn a_group_whose_store_never_opens_is_not_healthy() {
             named = within_limit(is_named) => drop(named.unwrap()),
         }
         assert_eq!(mailbox.health().level, Level::Unavailable);
-        mailbox.ready()
+        mailbox.ready()?;
+        release.close();
+        within_limit(status.wait_for(|s| s.health().level == Level::Healthy)).await.unwrap();
+        Ok::<_, Error>(())
     };
     node.start_with(1, [""; 0], program).await.unwrap();
 }
