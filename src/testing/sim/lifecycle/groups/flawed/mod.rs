@@ -94,7 +94,10 @@ impl Scenario for Flawed {
     fn play(&mut self) -> BoxFuture<'_, ()> {
         let run = async {
             self.found().await;
-            for _ in 0..self.world.rng.pick(&[1, 1, 1, 2]) {
+            for round in 0..self.world.rng.pick(&[1, 1, 1, 2]) {
+                if round > 0 {
+                    self.confirm().await;
+                }
                 self.is_calm = !self.world.rng.one_in(3);
                 self.spoil().await;
                 self.detect().await;

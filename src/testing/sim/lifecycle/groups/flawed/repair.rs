@@ -53,6 +53,18 @@ impl Flawed {
         }
     }
 
+    /// Compares every group after a repair, so that its copies count as opinions again.
+    pub(super) async fn confirm(&mut self) {
+        for (group, name) in Vec::from_iter(self.groups.iter().map(|(id, w)| (*id, w.name))) {
+            let node = self.groups[&group].voters.values().map(|(node, _)| *node).next();
+            let mailbox = node.and_then(|node| self.mailbox(group, node));
+            let mailbox = mailbox.expect("invariant: all replicas run after a repair");
+            let found = self.wait(async move { mailbox.compare().await }).await;
+            assert!(found.as_ref().is_ok_and(|found| found.all_agree()), "F9: {name}: {found:?}");
+        }
+        self.repair().await;
+    }
+
     fn mailbox(&self, group: GroupId, node: NodeId) -> Option<Mailbox> {
         let hosted = self.world.machines[&node].process.as_ref()?.hub.hosted(group)?;
         Some(Mailbox::new(hosted.group.clone()))
