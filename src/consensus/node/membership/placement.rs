@@ -71,10 +71,17 @@ fn may_end_move(core: &mut Core) -> bool {
     // The successor of this leader decides.
     let hands_over = from == core.raft_id() && core.incoming_voters().len() > 1;
     let is_ordered = from != 0 && (from == core.soundness.released || is_from_lost);
-    // Without a successor, each removal makes one side weaker.
-    let is_spare = core.may_give_up(from) && (to != 0 || !core.soundness.has_difference());
+    let is_spare = core.may_give_up(from) && (to != 0 || may_shrink(core, from));
     let may_leave = from == 0 || is_spare || is_ordered || zoo::has(Bug::LastCopyRemoved);
     may_leave && (hands_over || core.is_checked((from, to)))
+}
+
+/// Whether a replica may leave without a successor. That would weaken one side of a difference. And a
+/// Store may have begun to hang since the planner has chosen this replica.
+fn may_shrink(core: &Core, from: RaftId) -> bool {
+    let lags = |id: &RaftId| core.is_active(*id) && core.store_lags(*id);
+    let is_needed = core.is_active(from) && !lags(&from) && core.incoming_voters().iter().any(lags);
+    !core.soundness.has_difference() && !is_needed
 }
 
 fn end_move(core: &Core, target: &mut Target) {
