@@ -7,8 +7,10 @@ use tokio::time::Instant;
 
 use super::Flawed;
 use super::lab::{Fault, KIND};
+use crate::error::Result;
 use crate::mailbox::Mailbox;
 use crate::status::Level;
+use crate::status::comparison::Comparison;
 use crate::storage::log::shared::GroupId;
 use crate::types::NodeId;
 
@@ -53,14 +55,20 @@ impl Flawed {
         }
     }
 
-    /// Compares every group after a repair, so that its copies count as opinions again.
+    /// Compares every group after a repair, so that its copies count as opinions again. A move for
+    /// balance may still begin, whose new replica is left out at first.
     pub(super) async fn confirm(&mut self) {
-        for (group, name) in Vec::from_iter(self.groups.iter().map(|(id, w)| (*id, w.name))) {
-            let node = self.groups[&group].voters.values().map(|(node, _)| *node).next();
-            let mailbox = node.and_then(|node| self.mailbox(group, node));
-            let mailbox = mailbox.expect("invariant: all replicas run after a repair");
-            let found = self.wait(async move { mailbox.compare().await }).await;
-            assert!(found.as_ref().is_ok_and(|found| found.all_agree()), "F9: {name}: {found:?}");
+        for group in Vec::from_iter(self.groups.keys().copied()) {
+            let mut results: Vec<Result<Comparison>> = Vec::new();
+            while !results.last().is_some_and(|last| last.as_ref().is_ok_and(Comparison::all_agree))
+            {
+                assert!(results.len() < 10, "F9: group {group} is not confirmed: {results:?}");
+                self.repair().await;
+                let node = self.groups[&group].voters.values().map(|(node, _)| *node).next();
+                let mailbox = node.and_then(|node| self.mailbox(group, node));
+                let mailbox = mailbox.expect("invariant: all replicas run after a repair");
+                results.push(self.wait(async move { mailbox.compare().await }).await);
+            }
         }
         self.repair().await;
     }
