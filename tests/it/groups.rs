@@ -1,10 +1,13 @@
 //! Many groups in one process, over real sockets and files. `prove groups` covers faults and sleep.
 
 mod changes;
+mod files;
+mod leading;
 mod nodes;
 mod operators;
 mod readiness;
 mod soundness;
+mod ways;
 
 use std::fs;
 use std::sync::Arc;

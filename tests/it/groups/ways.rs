@@ -1,0 +1,1 @@
+//! Calls beside broken links and full disks.
