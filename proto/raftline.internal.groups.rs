@@ -5,7 +5,7 @@ pub struct Proposal {
     /// Absent if a newer release has written the command.
     #[prost(
         oneof = "proposal::Command",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17"
     )]
     pub command: ::core::option::Option<proposal::Command>,
 }
@@ -49,6 +49,11 @@ pub mod proposal {
         /// The group has removed one of the voters in `Entry.lost`.
         #[prost(message, tag = "15")]
         Purged(super::Choice),
+        /// These need protocol version 4.
+        #[prost(message, tag = "16")]
+        Programs(super::Programs),
+        #[prost(message, tag = "17")]
+        Refill(super::Refill),
     }
 }
 /// The members of group 0 as of a log index.
@@ -66,6 +71,40 @@ pub struct Zone {
     pub node: u64,
     #[prost(string, tag = "2")]
     pub zone: ::prost::alloc::string::String,
+}
+/// The kinds of one node's program, each with the version of its last migration, or 0.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Program {
+    #[prost(btree_map = "string, uint32", tag = "1")]
+    pub kinds: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        u32,
+    >,
+}
+/// What the nodes have answered to one survey (R51).
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Programs {
+    #[prost(btree_map = "uint64, message", tag = "1")]
+    pub nodes: ::prost::alloc::collections::BTreeMap<u64, Program>,
+    /// If every node has answered: the `State.membership` that listed them.
+    #[prost(uint64, optional, tag = "2")]
+    pub whole_at: ::core::option::Option<u64>,
+}
+/// Founds a group again from a backup, because none of its replicas has a state any more (R52).
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Refill {
+    #[prost(uint64, tag = "1")]
+    pub group: u64,
+    /// It is refused if the group has got another replica since the proposer looked at it.
+    #[prost(uint64, tag = "2")]
+    pub next_raft_id: u64,
+    /// As in Draft.
+    #[prost(uint64, tag = "3")]
+    pub founder: u64,
+    #[prost(uint64, tag = "4")]
+    pub call: u64,
+    #[prost(uint64, tag = "5")]
+    pub term: u64,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SetDuty {
@@ -102,6 +141,9 @@ pub struct Create {
     /// The proposer knows no node with this or a higher raft id, so those count as silent, too.
     #[prost(uint64, optional, tag = "9")]
     pub unknown_from: ::core::option::Option<u64>,
+    /// The term that the proposer's clock stands for: see `State.is_term_unsure`.
+    #[prost(uint64, tag = "10")]
+    pub clock_term: u64,
 }
 /// A group that is being filled from a backup. It holds its name, and no caller can reach it.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -115,6 +157,9 @@ pub struct Draft {
     /// Tells this backup from others. It is not empty.
     #[prost(bytes = "vec", tag = "3")]
     pub source: ::prost::alloc::vec::Vec<u8>,
+    /// The least term with which the founder begins.
+    #[prost(uint64, tag = "4")]
+    pub term: u64,
 }
 /// A replica that is no founder has become a voter.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -134,6 +179,9 @@ pub struct Stopped {
     /// It has applied a membership whose voters are one of `Entry::configurations`.
     #[prost(bool, tag = "3")]
     pub is_placed: bool,
+    /// Its last term. Absent if it has not run since its node started.
+    #[prost(uint64, optional, tag = "4")]
+    pub term: ::core::option::Option<u64>,
 }
 /// The orders of the planner. All are refused if another plan, or a change of the nodes, has come
 /// first, so a deposed planner moves nothing.
@@ -229,9 +277,22 @@ pub struct State {
     pub epoch: u64,
     #[prost(uint64, tag = "9")]
     pub era: u64,
+    /// No deleted group has had a higher term (R50). It is 0 until the first command `programs`, with
+    /// which the rules of protocol version 4 begin.
+    #[prost(uint64, tag = "10")]
+    pub term: u64,
+    /// The last term of a deleted group is unknown, so the next group takes one from the clock.
+    #[prost(bool, tag = "11")]
+    pub is_term_unsure: bool,
+    /// The kinds that all nodes have had at one time, as in Program.
+    #[prost(btree_map = "string, uint32", tag = "12")]
+    pub agreed: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        u32,
+    >,
 }
 /// One data directory that is or was a member of group 0.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct NodeRecord {
     #[prost(uint64, tag = "1")]
     pub raft_id: u64,
@@ -249,6 +310,9 @@ pub struct NodeRecord {
     /// Whether it votes in group 0.
     #[prost(bool, tag = "7")]
     pub is_voter: bool,
+    /// Absent until it has answered a survey.
+    #[prost(message, optional, tag = "8")]
+    pub program: ::core::option::Option<Program>,
 }
 /// One group.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -310,6 +374,12 @@ pub struct Entry {
     pub left: ::prost::alloc::vec::Vec<u64>,
     #[prost(uint64, tag = "21")]
     pub left_in: u64,
+    /// The least term with which the founders begin.
+    #[prost(uint64, tag = "22")]
+    pub term: u64,
+    /// `Refill.call` of the last refill.
+    #[prost(uint64, optional, tag = "23")]
+    pub refill: ::core::option::Option<u64>,
 }
 /// A change of the replicas of a group. Both replicas are listed until it ends (R44).
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -381,6 +451,12 @@ pub struct Question {
     /// The operator gives up this replica of the groups, even if its state is the last of its kind.
     #[prost(uint64, tag = "7")]
     pub releases: u64,
+    /// This group is about to be deleted (R50).
+    #[prost(uint64, tag = "8")]
+    pub deletes: u64,
+    /// The rows have `membership`.
+    #[prost(bool, tag = "9")]
+    pub lists_members: bool,
 }
 /// The answer of one node. The keys of its maps are groups.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -405,6 +481,11 @@ pub struct Report {
     >,
     #[prost(btree_map = "uint64, message", tag = "7")]
     pub rows: ::prost::alloc::collections::BTreeMap<u64, Row>,
+    /// The nodes that this one does not hear.
+    #[prost(uint64, repeated, tag = "8")]
+    pub silent: ::prost::alloc::vec::Vec<u64>,
+    #[prost(message, optional, tag = "9")]
+    pub program: ::core::option::Option<Program>,
 }
 /// One replica.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -454,6 +535,9 @@ pub struct Row {
     pub compared_at: u64,
     #[prost(bool, tag = "17")]
     pub is_partial: bool,
+    /// A `raftline.v1.Membership`.
+    #[prost(bytes = "vec", tag = "18")]
+    pub membership: ::prost::alloc::vec::Vec<u8>,
 }
 /// Why a command was refused. The reply to a command is this number in one byte, or is empty.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]

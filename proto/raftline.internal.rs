@@ -442,3 +442,13 @@ pub struct Introduction {
     #[prost(bytes = "bytes", tag = "3")]
     pub cluster_id: ::prost::bytes::Bytes,
 }
+/// Further fields of the `SnapshotHeader` in the backup of one of many groups.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BackupLabel {
+    /// 0 in any other file.
+    #[prost(uint64, tag = "100")]
+    pub group: u64,
+    /// Its kind and name, as in `account/shop-17`.
+    #[prost(string, tag = "101")]
+    pub name: ::prost::alloc::string::String,
+}

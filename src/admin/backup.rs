@@ -4,6 +4,7 @@ use std::io::{self, Write};
 use std::sync::{Arc, Weak};
 
 use super::chunks::on_thread;
+use crate::base::internal::BackupLabel;
 use crate::call::retry::Retry;
 use crate::config::LONGEST_TIMEOUT;
 use crate::consensus::node::event::Event;
@@ -68,11 +69,15 @@ impl Mailbox {
         open: impl FnOnce(u64) -> W,
     ) -> Result<Backup> {
         let (reader, caller) = (self.open_backup().await?, Arc::new(()));
-        let backup = Backup::of(reader.meta());
+        let backup = Backup::of(&reader);
         let mut writer =
             Waited { writer: open(reader.file_len()), caller: Arc::downgrade(&caller) };
         on_thread("write", move || reader.copy_to(&mut writer)).await??;
         Ok(backup)
+    }
+
+    fn label(&self) -> BackupLabel {
+        BackupLabel { group: self.group.group_id, name: self.group.name.to_string() }
     }
 
     async fn take_snapshot(&self) -> Result<SnapshotMeta> {
@@ -117,7 +122,7 @@ impl Mailbox {
             let snapshots = self.group.snapshots.get().ok_or(Error::ShuttingDown)?.clone();
             match on_thread("read", move || snapshots.open_snapshot(position)?.verified()).await? {
                 Err(e) if attempts < MAX_ATTEMPTS && !e.is_out_of_files() => attempts += 1,
-                end => return Ok(end?),
+                end => return Ok(end?.with_label(self.label())),
             }
             // NB: the node ignores this event if it has a newer snapshot by now.
             self.group.inbox.complete(Event::SnapshotUnreadable { position });

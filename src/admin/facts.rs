@@ -75,6 +75,8 @@ pub struct GroupStatus {
     pub is_partly_compared: bool,
     /// Whether its replicas differ, and no quorum agrees.
     pub is_disputed: bool,
+    /// Whether its deletion has begun, and is not complete.
+    pub is_deleting: bool,
     /// By node id.
     pub replicas: Vec<ReplicaStatus>,
 }

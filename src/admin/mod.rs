@@ -10,7 +10,7 @@ mod compare;
 pub(crate) mod facts;
 pub(crate) mod overview;
 pub(crate) mod remote;
-mod restore;
+pub(crate) mod restore;
 pub(crate) mod resync;
 pub(crate) mod status_page;
 #[doc(hidden)]

@@ -2,31 +2,17 @@
 //! `from_backup` lists the steps.
 
 use std::collections::BTreeMap;
-use std::io::Read;
 use std::sync::Mutex;
 
-use bytes::Bytes;
 use tokio::sync::mpsc;
 
+pub(super) use crate::admin::restore::Incoming as Backup;
 use crate::base::lock::lock;
 use crate::base::system::wall_clock;
 use crate::error::{Error, Result, StorageError};
 use crate::offline::numbering;
 use crate::runtime::driver::data_dir::random_number;
-use crate::storage::snapshot::sequential::BackupReader;
-use crate::types::{Position, SnapshotMeta};
-
-/// A backup whose head has been read. Reading its chunks may block.
-pub(super) struct Backup {
-    pub(super) meta: SnapshotMeta,
-    pub(super) chunks: Box<dyn Iterator<Item = Result<Bytes, StorageError>> + Send>,
-}
-
-impl Backup {
-    pub(super) fn of(reader: BackupReader<impl Read + Send + 'static>) -> Self {
-        Self { meta: reader.meta().clone(), chunks: Box::new(reader.chunks()) }
-    }
-}
+use crate::types::{Position, Term};
 
 /// The calls of `create_from` that run on this node, by their random numbers.
 #[derive(Default)]
@@ -36,6 +22,7 @@ struct Job {
     /// None once the founder has taken it.
     backup: Option<Backup>,
     position: Position,
+    term: Term,
     /// Closes when the call ends.
     caller: mpsc::Sender<Error>,
 }
@@ -46,11 +33,11 @@ impl Drafts {
     }
 
     /// Returns the backup of a running call, once. With it come the position of the first snapshot,
-    /// and a channel that closes when the call ends.
-    pub(super) fn take(&self, call: u64) -> Option<(Backup, Position, mpsc::Sender<Error>)> {
+    /// the first term, and a channel that closes when the call ends.
+    pub(super) fn take(&self, call: u64) -> Option<(Backup, Position, Term, mpsc::Sender<Error>)> {
         let mut jobs = lock(&self.0);
         let job = jobs.get_mut(&call)?;
-        Some((job.backup.take()?, job.position, job.caller.clone()))
+        Some((job.backup.take()?, job.position, job.term, job.caller.clone()))
     }
 
     /// Ends a running call with this error, unless it has an earlier one.
@@ -70,11 +57,11 @@ pub(super) struct Founding<'a> {
 }
 
 impl<'a> Founding<'a> {
-    pub(super) fn begin(drafts: &'a Drafts, backup: Backup) -> Result<Self> {
+    pub(super) fn begin(drafts: &'a Drafts, backup: Backup, term: Term) -> Result<Self> {
         let (call, (caller, failures)) = (random_number()?, mpsc::channel(1));
-        let Position { index, term } = backup.meta.position;
-        let position = Position { index: numbering::index_above(index, wall_clock()), term };
-        lock(&drafts.0).insert(call, Job { backup: Some(backup), position, caller });
+        let index = numbering::index_above(backup.meta.position.index, wall_clock());
+        let position = Position { index, ..backup.meta.position };
+        lock(&drafts.0).insert(call, Job { backup: Some(backup), position, term, caller });
         Ok(Self { drafts, call, position, failures })
     }
 }

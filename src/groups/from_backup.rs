@@ -18,6 +18,7 @@ use super::group::{Group, Target};
 use super::kind::{Kind, Untyped, not_ready};
 use super::names;
 use crate::admin::chunks::on_thread;
+use crate::base::system::wall_clock;
 use crate::base::tasks::join_all;
 use crate::call::reply::clock::{self, Time};
 use crate::config::LONGEST_TIMEOUT;
@@ -26,10 +27,11 @@ use crate::consensus::multi_raft::node_of;
 use crate::consensus::node::event::Freshness;
 use crate::error::{Error, Result, StorageError};
 use crate::mailbox::Mailbox;
+use crate::offline::numbering;
 use crate::runtime::host::Phase;
 use crate::storage::log::shared::GroupId;
 use crate::storage::snapshot::sequential::BackupReader;
-use crate::types::{Index, RaftId, SnapshotMeta};
+use crate::types::{Index, RaftId, SnapshotMeta, Term};
 
 /// The call gives up if the state reaches the other nodes more slowly than this, in bytes a second,
 /// or than half of `Config::snapshot_rate`. A replica that has failed looks no different.
@@ -56,7 +58,7 @@ impl<T> Kind<T> {
     /// # Cancel safety
     /// If the future is dropped or this node crashes, the group either appears whole, or is removed
     /// and its name is free again.
-    #[doc(alias = "restore", alias = "import")]
+    #[doc(alias = "import")]
     pub async fn create_from(&self, name: &str, backup: impl AsRef<Path>) -> Result<Group<T>> {
         names::check_new(name)?;
         let path = backup.as_ref().to_owned();
@@ -72,22 +74,28 @@ impl Untyped {
         name: &str,
         open: Box<dyn FnOnce() -> Result<Backup, StorageError> + Send>,
     ) -> Result<Target> {
+        names::check_restored(name)?;
+        self.create_with(name, on_thread("read", open).await?.map_err(|e| unreadable(&e))?).await
+    }
+
+    pub(super) async fn create_with(&self, name: &str, backup: Backup) -> Result<Target> {
         let shards = names::check_restored(name)?;
-        let backup = on_thread("read", open).await?.map_err(|e| unreadable(&e))?;
         let (meta, shared) = (backup.meta.clone(), &*self.shared);
         self.root().await_versions(meta.membership.protocol, 0).await?;
         // This node has its raft id once it has caught up.
         self.root().read_index().await?;
-        let (mut founding, source) = (Founding::begin(&shared.drafts, backup)?, source_of(&meta));
-        let draft = Draft { founder: shared.node(), call: founding.call, source: source.clone() };
-        let id = self.create(name, shards, Some(draft)).await?;
+        let (source, term) = (source_of(&backup), self.first_term(&meta));
+        let mut founding = Founding::begin(&shared.drafts, backup, term)?;
+        let draft =
+            Draft { founder: shared.node(), call: founding.call, source: source.clone(), term };
+        let id = self.directory().create(name, shards, Some(draft)).await?;
         let found = shared.catalogue.read().group(id).map(|e| (e.draft, e.source == source));
         match found.ok_or_else(discarded)? {
             (None, true) => return Ok(self.target(id, name).await),
             (None, false) => {
                 return Err(Error::Invalid(format!(
                     "the group {:?} exists, and was not created from this backup: choose another \
-                     name, or delete it first, with all that was written to it",
+                     name, or replace its state with Kind::restore or `raftctl restore --replace`",
                     names::full(&self.name, name)
                 )));
             }
@@ -111,8 +119,19 @@ impl Untyped {
         Ok(self.target(id, name).await)
     }
 
+    /// A term above those that the source of a backup may have reached since.
+    fn first_term(&self, backup: &SnapshotMeta) -> Term {
+        let (cluster, known) = (self.shared.hub.host.view().cluster(), backup.position.term);
+        let is_own = cluster.is_some_and(|(own, _)| own == backup.membership.cluster_id);
+        // The catalogue knows the last term of a deleted source. Leaps would add up in it.
+        match is_own && self.shared.catalogue.read().is_upgraded() {
+            true => known.max(numbering::term_of(wall_clock())),
+            false => numbering::term_above(known, wall_clock()),
+        }
+    }
+
     /// Waits until the draft has failed or is gone, or the node stops.
-    async fn failure(&self, id: GroupId, founding: &mut Founding<'_>) -> Error {
+    pub(super) async fn failure(&self, id: GroupId, founding: &mut Founding<'_>) -> Error {
         loop {
             if self.shared.hub.host.phase() >= Phase::Stopping {
                 return Error::ShuttingDown;
@@ -129,7 +148,7 @@ impl Untyped {
 
     /// Waits until the founder has restored its snapshot at this index, and has applied its first
     /// entry as the leader. [`Untyped::failure`] reports if it never will.
-    async fn restored(&self, id: GroupId, index: Index) -> Mailbox {
+    pub(super) async fn restored(&self, id: GroupId, index: Index) -> Mailbox {
         loop {
             if let Some(hosted) = self.shared.hub.hosted(id) {
                 let mailbox = Mailbox::new(hosted.group.clone()).with_timeout(LONGEST_TIMEOUT);
@@ -194,7 +213,7 @@ impl Untyped {
         if self.shared.exists(id) { Ok(()) } else { Err(discarded()) }
     }
 
-    async fn pause(&self) {
+    pub(super) async fn pause(&self) {
         clock::sleep(self.shared.config.heartbeat / 4).await;
     }
 }
@@ -207,7 +226,10 @@ fn discarded() -> Error {
 }
 
 /// The bytes that tell this backup from others.
-fn source_of(SnapshotMeta { position, membership, size, crc32 }: &SnapshotMeta) -> Vec<u8> {
+fn source_of(Backup { meta, label, .. }: &Backup) -> Vec<u8> {
+    let SnapshotMeta { position, membership, size, crc32 } = meta;
+    // The checksum is the same for all states that end with a CRC-32 of their own.
+    let group = if label.group == 0 { &[][..] } else { &label.group.to_le_bytes()[..] };
     let numbers = [position.index, position.term, *size, u64::from(*crc32)].map(u64::to_le_bytes);
-    [&membership.cluster_id.to_bytes()[..], numbers.as_flattened()].concat()
+    [&membership.cluster_id.to_bytes()[..], numbers.as_flattened(), group].concat()
 }

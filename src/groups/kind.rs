@@ -9,28 +9,21 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::catalogue::propose;
+use super::directory::Directory;
+pub(super) use super::directory::not_ready;
 use super::group::{Group, Target};
 use super::names;
 use super::shared::GroupsState;
+use super::survey::{self, Question};
 use crate::base::lock::lock;
 use crate::call::reply::clock;
-use crate::call::retry::Retry;
 use crate::config::LONGEST_TIMEOUT;
-use crate::consensus::multi_raft::catalogue::records::{
-    Command, Create, Draft, NodeRecord, Refusal,
-};
-use crate::consensus::multi_raft::pulses::Readiness;
+use crate::consensus::multi_raft::catalogue::records::Command;
 use crate::consensus::node::event::Freshness;
 use crate::error::{Error, Result};
 use crate::mailbox::Mailbox;
 use crate::runtime::driver::replica_handle::Check;
 use crate::storage::log::shared::GroupId;
-use crate::types::RaftId;
-
-const BEING_DELETED: &str =
-    "a group with this name is being deleted, and a majority of its replicas has not stopped yet";
-const BEING_FILLED: &str =
-    "a group with this name is being created from a backup: try again when that has ended";
 
 /// The groups that have the same type of state. Cheap to clone, and usable on any executor.
 ///
@@ -70,15 +63,17 @@ impl<T> Kind<T> {
     /// replicas of a new group in different zones, on the nodes with the fewest replicas. Opening a
     /// known group contacts no other node and wakes nothing, so there is no need to keep the handle.
     ///
-    /// A name has 1 to 256 bytes, no control characters, and does not begin with `#`. For a moment
-    /// after another node has deleted a group, this may still return that group. Its calls then fail
-    /// with [`Error::NoSuchGroup`].
+    /// A name has 1 to 256 bytes, no control characters, and does not begin with `#`.
+    ///
+    /// This node may not know yet that the group was deleted. The first call of the handle finds
+    /// that out, and opens the name again: see [`Group`].
     ///
     /// # Errors
     /// `Invalid` for a bad name; `Config` if a node would exceed
     /// [`Groups::max_replicas`](super::Groups::max_replicas); those of [`Mailbox::propose`] if the
     /// group is new and the catalogue has no quorum; `NotReady` if [`Kind::create_from`] is still
-    /// filling it at the deadline. It is always safe to call it again.
+    /// filling it at the deadline, or if it is the first of its kind and a node lacks that kind. It
+    /// is always safe to call it again.
     pub async fn open(&self, name: &str) -> Result<Group<T>> {
         names::check_new(name)?;
         self.kind.open(name, 0).await.map(Group::new)
@@ -94,7 +89,8 @@ impl<T> Kind<T> {
         Ok(self.kind.get(name).await?.map(Group::new))
     }
 
-    /// The names of all groups of this kind, in order. Those of shards begin with `#`.
+    /// The names of all groups of this kind, in order. Those of shards begin with `#`. A group is
+    /// listed until its deletion is complete.
     ///
     /// # Errors
     /// Those of [`Mailbox::read_index`].
@@ -102,7 +98,7 @@ impl<T> Kind<T> {
         let Untyped { shared, name, .. } = &self.kind;
         self.kind.root().read_index().await?;
         let catalogue = shared.catalogue.read();
-        Ok(catalogue.of_kind(name).filter(|e| e.is_visible()).map(|e| e.name.clone()).collect())
+        Ok(catalogue.of_kind(name).filter(|e| e.draft.is_none()).map(|e| e.name.clone()).collect())
     }
 
     /// Deletes a group with all its data, for good. When this returns, no write to it can succeed any
@@ -198,35 +194,34 @@ impl Untyped {
         Ok(self.find(name))
     }
 
+    pub(super) fn directory(&self) -> Directory<'_> {
+        Directory { shared: &self.shared, kind: &self.name, timeout: self.timeout }
+    }
+
+    /// The handle of a name that this node knows. `creates`: the call is `open`.
+    async fn known(&self, name: &str, creates: bool) -> Result<Option<Target>> {
+        // No shard is ever deleted.
+        let lookup =
+            (!names::is_shard(name)).then(|| Arc::new(self.shared.notices.lookup(creates)));
+        let Some(id) = self.find_locally(name).await? else { return Ok(None) };
+        Ok(Some(Target { lookup, ..self.target(id, name).await }))
+    }
+
     async fn open(&self, name: &str, shards: u32) -> Result<Target> {
-        let id = match self.find_locally(name).await? {
-            Some(id) => id,
-            None => Box::pin(self.create(name, shards, None)).await?,
-        };
+        if let Some(known) = self.known(name, true).await? {
+            return Ok(known);
+        }
+        let id = Box::pin(self.directory().create(name, shards, None)).await?;
         Ok(self.target(id, name).await)
     }
 
     async fn get(&self, name: &str) -> Result<Option<Target>> {
         names::check(name)?;
-        if self.find_locally(name).await?.is_none() {
-            Box::pin(self.catch_up_on(name)).await?;
+        if let Some(known) = self.known(name, false).await? {
+            return Ok(Some(known));
         }
-        let Some(id) = self.find(name) else { return Ok(None) };
+        let Some(id) = Box::pin(self.directory().find(name)).await? else { return Ok(None) };
         Ok(Some(self.target(id, name).await))
-    }
-
-    /// Makes this node's catalogue current, and waits for the end of a deletion of this name.
-    async fn catch_up_on(&self, name: &str) -> Result<()> {
-        let (began, catalogue) = (clock::Time::now(), &self.shared.catalogue);
-        self.root().read_index().await?;
-        let mut versions = catalogue.watch();
-        let waits = || catalogue.read().find(&self.name, name).is_some_and(|e| e.is_deleting);
-        let ended = async { while waits() && versions.changed().await.is_ok() {} };
-        if waits() {
-            let left = self.timeout.saturating_sub(began.elapsed());
-            clock::timeout(left, ended).await.ok_or_else(|| not_ready(BEING_DELETED))?;
-        }
-        Ok(())
     }
 
     /// Waits for a replica that is starting here. If that takes too long, calls go to the others.
@@ -235,113 +230,7 @@ impl Untyped {
             clock::timeout(self.timeout / 2, arrival).await;
         }
         let Self { shared, name: kind, check, timeout } = self.clone();
-        Target { shared, id, kind, name: name.into(), check, timeout }
-    }
-
-    /// Returns the group with this name, which may have existed before, or the caller's own draft.
-    pub(super) async fn create(
-        &self,
-        name: &str,
-        shards: u32,
-        draft: Option<Draft>,
-    ) -> Result<GroupId> {
-        let pause = self.shared.config.heartbeat / 4;
-        let mut retry = Retry::on_any_executor(pause).within(self.timeout);
-        let call = draft.as_ref().map(|draft| draft.call);
-        let holder = || {
-            let catalogue = self.shared.catalogue.read();
-            catalogue.find(&self.name, name).map(|entry| match entry.draft {
-                _ if entry.is_deleting => Err(BEING_DELETED),
-                Some(_) if entry.draft != call => Err(BEING_FILLED),
-                Some(_) | None => Ok(entry.id),
-            })
-        };
-        let mut last = None;
-        loop {
-            let root = self.shared.root.with_timeout(retry.remaining());
-            // The members are known once this node has caught up.
-            match (root.read_index().await, last) {
-                (Err(Error::Timeout), Some(reason)) => return Err(not_ready(reason)),
-                (read, _) => read?,
-            };
-            let mut refusal = None;
-            if holder().is_none() {
-                self.shared.catalogue.record_nodes(&root).await?;
-                self.await_zones(retry.remaining() / 2).await;
-                let create = Create { draft: draft.clone(), ..self.creation(name, shards)? };
-                refusal = propose(&root, Command::Create(create)).await?;
-                // Its heartbeats also tell the other nodes at once that the entry is committed.
-                root.read_index().await?;
-            }
-            let reason = match (holder(), refusal) {
-                (Some(Ok(id)), _) => return Ok(id),
-                (Some(Err(reason)), _) => reason,
-                (None, Some(Refusal::Full)) => return Err(self.too_many()),
-                (None, Some(Refusal::OtherShardCount)) => return Err(self.other_count(shards)),
-                (None, Some(Refusal::NoNodes | Refusal::TooFewNodes | Refusal::Outdated)) => {
-                    "the members of the cluster are changing"
-                }
-                (None, Some(Refusal::BeingDeleted) | None) => BEING_DELETED,
-            };
-            last = Some(reason);
-            if !retry.wait().await {
-                return Err(not_ready(reason));
-            }
-        }
-    }
-
-    /// Gives the nodes that have just joined a moment to report their zones. Otherwise the first
-    /// groups of a cluster would have to be moved.
-    async fn await_zones(&self, longest: Duration) {
-        let GroupsState { hub, catalogue, settings, config, .. } = &*self.shared;
-        if settings.get().is_some_and(|settings| !settings.zone.is_empty()) {
-            let is_due = |node: &NodeRecord| node.zone.is_none() && hub.hears(node.raft_id);
-            let (waits, mut versions) =
-                (|| catalogue.read().nodes().any(is_due), catalogue.watch());
-            let known = async { while waits() && versions.changed().await.is_ok() {} };
-            clock::timeout(longest.min(config.election_timeout()), known).await;
-        }
-    }
-
-    fn creation(&self, name: &str, shards: u32) -> Result<Create> {
-        let GroupsState { hub, settings, .. } = &*self.shared;
-        let (settings, view) = (settings.get().ok_or(Error::ShuttingDown)?, hub.host.view());
-        let others = view.peers().into_iter().flat_map(|peers| peers.others);
-        let nodes = others.map(|peer| peer.raft_id).chain([self.shared.node()]);
-        let is_unfit = |node: &RaftId| match hub.readiness(*node) {
-            Some(readiness) => readiness == Readiness::Full,
-            None => *node != self.shared.node(),
-        };
-        Ok(Create {
-            kind: self.name.to_string(),
-            name: name.to_owned(),
-            replicas: settings.replicas,
-            max_replicas: settings.max_replicas,
-            shards,
-            silent: nodes.filter(is_unfit).collect(),
-            protocol: view.protocol(),
-            draft: None,
-            unknown_from: view.membership.as_ref().map(|members| members.next_raft_id),
-        })
-    }
-
-    fn too_many(&self) -> Error {
-        let limit = self.shared.settings.get().map_or(0, |settings| settings.max_replicas);
-        let reason = format!(
-            "a new group would put more than {limit} replicas on a node: delete groups, add nodes, \
-             or raise Groups::max_replicas"
-        );
-        Error::Config { field: "max_replicas", reason }
-    }
-
-    fn other_count(&self, shards: u32) -> Error {
-        let count = self.shared.catalogue.read().shard_count(&self.name);
-        let reason = format!(
-            "the kind {:?} was created with another number of shards than {shards}, and that number \
-             never changes: pass {count} to Kind::shards",
-            self.name
-        );
-        Error::Config { field: "shards", reason }
+        Target { shared, id, kind, name: name.into(), check, timeout, lookup: None }
     }
 
     pub(super) fn no_such_group(&self, name: &str) -> Error {
@@ -366,11 +255,17 @@ impl Untyped {
         let (began, catalogue) = (clock::Time::now(), &self.shared.catalogue);
         let left = || self.timeout.saturating_sub(began.elapsed());
         let root = || self.shared.root.with_timeout(left());
+        let own_notice = self.shared.notices.receive();
         let id = self.find_to_delete(name).await?;
         if only.is_some() && id != only {
             return Ok(());
         }
         let id = id.ok_or_else(|| self.no_such_group(name))?;
+        // The handles that name the group by now must end with it, here and on the other nodes.
+        self.shared.notices.confirm(id, own_notice);
+        let notice = Question { deletes: id, ..Question::default() };
+        survey::ask(&self.shared, &notice, self.shared.config.election_timeout().min(left() / 4))
+            .await;
         propose(&root(), Command::Delete(id)).await?;
         let mut versions = catalogue.watch();
         let gone = async {
@@ -385,8 +280,4 @@ impl Untyped {
             )
         })
     }
-}
-
-pub(super) fn not_ready(reason: impl Into<String>) -> Error {
-    Error::NotReady { reason: reason.into() }
 }

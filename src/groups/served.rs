@@ -9,7 +9,7 @@ use super::factory::Opener;
 use super::group::{Poller, Target};
 use super::{Group, Groups, Kind, Raw, invalid, names};
 use crate::base::lock::lock;
-use crate::call::reply::clock::Time;
+use crate::call::reply::clock::{self, Time};
 use crate::error::{Error, Result};
 use crate::mailbox::{Answer, Consistency};
 use crate::state::typed::remote::Encoded;
@@ -70,6 +70,25 @@ impl ServedKind {
         self.kind.shards(count).shard(number).await
     }
 
+    /// The id of the group that a handle's name has now. A client keeps it, so it must not be stale.
+    /// The group confirms it, or else the catalogue, so one of the two may lack a quorum.
+    pub(crate) async fn confirmed(&self, group: &Group<Raw>) -> Result<GroupId> {
+        let (kind, target) = (&self.kind.kind, &group.target);
+        let Some(lookup) = &target.lookup else { return Ok(target.id) };
+        let by_catalogue = async {
+            clock::sleep(kind.shared.config.heartbeat).await;
+            match kind.directory().find(&target.name).await? {
+                None if lookup.creates => kind.directory().create(&target.name, 0, None).await,
+                found => found.ok_or_else(|| target.no_such_group()),
+            }
+        };
+        tokio::select! {
+            biased;
+            Ok(_) = target.read(None, Consistency::Linearizable) => Ok(group.id()),
+            found = by_catalogue => found,
+        }
+    }
+
     /// Looks a name up linearizably. Its group may be being deleted already.
     pub(crate) async fn find_to_delete(&self, name: &str) -> Result<Option<GroupId>> {
         self.kind.kind.find_to_delete(name).await
@@ -87,8 +106,8 @@ impl ServedKind {
         if kind.find(name) != Some(id) {
             names::check(name)?;
             // The client may have it from a node that is further ahead.
-            kind.root().read_index().await?;
-            kind.find(name).filter(|found| *found == id).ok_or_else(|| kind.no_such_group(name))?;
+            let found = kind.directory().find(name).await?;
+            found.filter(|found| *found == id).ok_or_else(|| kind.no_such_group(name))?;
         }
         let target = kind.target(id, name).await;
         Ok(ServedGroup(Target { timeout: kind.timeout.saturating_sub(began.elapsed()), ..target }))

@@ -11,6 +11,7 @@ use super::catalogue::LocalCatalogue;
 use super::conditions::Conditions;
 use super::drafts::Drafts;
 use super::factory::Opener;
+use super::lookup::Notices;
 use super::names;
 use super::recent::Recent;
 use super::route::Route;
@@ -75,6 +76,9 @@ pub(super) struct GroupsState {
     pub(super) surveyed: Recent,
     /// The backups that raftctl downloads and uploads.
     pub(super) transfers: Transfers,
+    /// Held while this node surveys the programs of all.
+    pub(super) recording: tokio::sync::Mutex<()>,
+    pub(super) notices: Notices,
     tallies: Mutex<BTreeMap<String, Arc<Tally>>>,
     arrivals: Mutex<Arrivals>,
 }
@@ -106,6 +110,8 @@ impl GroupsState {
             conditions,
             surveyed: Recent::default(),
             transfers,
+            recording: tokio::sync::Mutex::default(),
+            notices: Notices::default(),
             tallies,
             arrivals,
         }
@@ -160,6 +166,16 @@ impl GroupsState {
     /// Whether the catalogue lists this group, and its deletion has not begun.
     pub(super) fn exists(&self, group: GroupId) -> bool {
         self.catalogue.read().group(group).is_some_and(|entry| !entry.is_deleting)
+    }
+
+    /// This group is about to be deleted. The handles that name it by now must end with it.
+    pub(super) async fn confirm_lookups(&self, group: GroupId) -> Result<()> {
+        let notice = self.notices.receive();
+        self.root.read_index().await?;
+        if self.exists(group) {
+            self.notices.confirm(group, notice);
+        }
+        Ok(())
     }
 
     /// The name of a group for an operator.

@@ -12,7 +12,7 @@ use super::catalogue::propose;
 use super::conditions::Patience;
 use super::recent::Surveyed;
 use super::shared::{GroupsState, Settings};
-use super::survey;
+use super::{rollout, survey};
 use crate::consensus::multi_raft::catalogue::Catalogue;
 use crate::consensus::multi_raft::catalogue::records::{Command, Entry, Zone};
 use crate::consensus::multi_raft::node_of;
@@ -86,6 +86,7 @@ pub(super) async fn run(shared: &Arc<GroupsState>, settings: &Settings) -> Infal
     tokio::select! {
         biased;
         never = watch_nodes(shared, settings) => never,
+        never = rollout::record(shared) => never,
         never = report_zone(shared, settings) => never,
         never = lead(shared) => never,
         never = survey_on_demand(shared) => never,
@@ -117,7 +118,9 @@ async fn watch_nodes(shared: &GroupsState, settings: &Settings) -> Infallible {
 async fn report_zone(shared: &GroupsState, settings: &Settings) -> Infallible {
     let (node, mut versions) = (shared.node(), shared.catalogue.watch());
     let is_due = |catalogue: &Catalogue| {
+        // The planner uses a node once it has a zone, and must know its kinds by then.
         catalogue.nodes().any(|n| n.raft_id == node && n.zone.as_ref() != Some(&settings.zone))
+            && !shared.is_unrecorded(catalogue)
     };
     loop {
         if !is_due(&shared.catalogue.read()) {

@@ -56,6 +56,8 @@ impl Mailbox {
         after: Cursor,
     ) -> impl Stream<Item = Result<Record, Missed>> + Send + Unpin + use<> {
         let (mut changes, mailbox) = (self.follow(after).fuse(), self.clone());
+        #[cfg(feature = "groups")]
+        let is_foreign = after.is_foreign_to(self.group.group_id);
         let after = after.index();
         // Start the read barrier now, not at the first poll. It detects an `after` that the cluster
         // has not reached, and by the first poll the log may have grown past `after`.
@@ -63,6 +65,10 @@ impl Mailbox {
         let is_reached = after <= commit || self.group.feed.has_reached(after);
         let barrier = (!is_reached).then(|| self.post_barrier());
         let checked = async move {
+            #[cfg(feature = "groups")]
+            if is_foreign {
+                return stream::iter([Err(Missed { through: commit })]).left_stream();
+            }
             let unreached =
                 async { mailbox.reached(barrier?).await.filter(|index| *index < after) };
             let first = tokio::select! {

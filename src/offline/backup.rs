@@ -25,7 +25,7 @@ use crate::error::{Result, StorageError};
 use crate::storage::log::wal::Wal;
 use crate::storage::log::{LogBatch, LogStorage, Recovered, SnapshotRecord};
 use crate::storage::snapshot::dir::{SnapshotDir, SnapshotWriter};
-
+use crate::storage::snapshot::reader::{Reader, Source};
 use crate::storage::snapshot::sequential::BackupReader;
 use crate::storage::vfs::Vfs;
 use crate::types::{
@@ -45,15 +45,20 @@ pub struct Backup {
     pub members: Vec<Member>,
     /// The size of the Store's data in bytes.
     pub size: u64,
+    /// With many groups, the one that it was taken from, as in `account/shop-17`. Release 0.3 did
+    /// not record that.
+    pub group: Option<String>,
 }
 
 impl Backup {
-    pub(crate) fn of(meta: &SnapshotMeta) -> Self {
+    pub(crate) fn of(reader: &Reader<impl Source>) -> Self {
+        let (meta, label) = (reader.meta(), reader.label());
+        let group = (label.group != 0).then(|| label.name.clone());
         let Membership { cluster_id: cluster, mut members, .. } = meta.membership.clone();
         // The members of one of many groups have no addresses of their own.
         let placeholders = members.iter_mut().filter(|m| m.addr == placeholder_addr(m.node_id));
         placeholders.for_each(|member| member.addr.clear());
-        Self { cluster, position: meta.position, members, size: meta.size }
+        Self { cluster, position: meta.position, members, size: meta.size, group }
     }
 }
 
@@ -61,9 +66,11 @@ impl fmt::Display for Backup {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Position { index, term } = self.position;
         let members = super::listed(self.members.iter().map(|m| m.node_id));
+        let group =
+            self.group.as_ref().map(|name| format!("group {name:?} of ")).unwrap_or_default();
         write!(
             f,
-            "A backup of cluster {} up to log index {index} of term {term}: {} bytes of the \
+            "A backup of {group}cluster {} up to log index {index} of term {term}: {} bytes of the \
              Store. Its members were {members}.",
             self.cluster, self.size
         )
@@ -114,7 +121,7 @@ pub(super) fn restore<R: Read>(
     let mut wal = Wal::open(vfs.clone(), dir, WAL)?;
     let found = wal.load()?;
     let mut identity = restored_identity(dir, &found, node_id)?;
-    let backup = Backup::of(reader.meta());
+    let backup = Backup::of(&reader);
     let cluster = written(&found, &identity).map_or_else(ClusterId::random, Ok).map_err(random)?;
     let known = backup.position.index.max(found.compacted.index);
     let index = numbering::index_above(known, crate::base::system::wall_clock());

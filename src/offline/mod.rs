@@ -180,7 +180,8 @@ pub(crate) fn recover_named(
 pub fn inspect_backup(backup: impl AsRef<Path>) -> Result<Backup> {
     let path = backup.as_ref();
     let file = std::fs::File::open(path).map_err(StorageError::io("open", path))?;
-    Ok(Backup::of(&BackupReader::new(file, path)?.verify()?))
+    let mut reader = BackupReader::new(file, path)?;
+    Ok(reader.verify().map(|_| Backup::of(&reader))?)
 }
 
 /// As [`inspect_backup`], for a backup that comes from a reader. Reads it to its end.
@@ -188,7 +189,8 @@ pub fn inspect_backup(backup: impl AsRef<Path>) -> Result<Backup> {
 /// # Errors
 /// As [`inspect_backup`].
 pub fn inspect_backup_from(backup: impl Read) -> Result<Backup> {
-    Ok(Backup::of(&BackupReader::new(backup, Path::new(STREAM))?.verify()?))
+    let mut reader = BackupReader::new(backup, Path::new(STREAM))?;
+    Ok(reader.verify().map(|_| Backup::of(&reader))?)
 }
 
 /// Bootstraps a new cluster from a backup. `dir` must be empty or missing; it becomes the data

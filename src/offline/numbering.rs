@@ -34,6 +34,12 @@ pub(crate) fn term_above(known: Term, now: Duration) -> Term {
     above(known, now, now.as_secs(), TERM_STEP)
 }
 
+/// The term that this time stands for; 0 if the clock is not trusted.
+#[cfg(feature = "groups")]
+pub(crate) fn term_of(now: Duration) -> Term {
+    Some(now.as_secs()).filter(|seconds| PLAUSIBLE.contains(seconds)).unwrap_or(0)
+}
+
 /// An index above all indices of a cluster that is known to have reached `known`.
 pub(crate) fn index_above(known: Index, now: Duration) -> Index {
     above(known, now, u64::try_from(now.as_micros()).unwrap_or(0), INDEX_STEP)

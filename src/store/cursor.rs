@@ -15,7 +15,8 @@ use crate::types::{Index, Term};
 const END: u32 = u32::MAX;
 
 /// A position between two changes, from which a consumer resumes on any node of the cluster. Each
-/// typed change has one. A log index converts into the position after that entry.
+/// typed change has one. A log index converts into the position after that entry. With many
+/// groups, the cursor of a change is valid only in its own group: any other reports `Missed`.
 ///
 /// Store it as text, as bytes or with serde; these forms do not sort. Cursors compare by their
 /// place in the log, so a later one is greater, except across a recovery.
@@ -24,7 +25,7 @@ const END: u32 = u32::MAX;
 pub struct Cursor {
     index: Index,
     offset: u32,
-    /// The term of the entry, or 0 if it is unknown.
+    /// As in the token of the change, or 0 if it is unknown.
     term: Term,
 }
 
@@ -65,6 +66,12 @@ impl Cursor {
     /// Whether this is the position of a change, and was not made from an index.
     pub(super) fn has_term(self) -> bool {
         self.term > 0
+    }
+
+    /// Whether it is known to be a position in another group than this one.
+    #[cfg(feature = "groups")]
+    pub(crate) fn is_foreign_to(self, group: u64) -> bool {
+        ![0, u64::from(group as u32)].contains(&token::split(self.term).1)
     }
 
     /// Whether no log can hold both positions, because terms never decrease along a log. One is

@@ -15,6 +15,7 @@
 //!   run. The exception is a failed restore of the initial state: the Store is then captured, to
 //!   check that it is unchanged.
 
+mod context;
 pub(crate) mod cursor;
 pub(crate) mod digest;
 pub(crate) mod durable;
@@ -26,18 +27,16 @@ pub(crate) mod token;
 pub(crate) mod wake;
 
 use std::panic::AssertUnwindSafe;
-use std::time::{Duration, SystemTime};
 
 use async_trait::async_trait;
 use futures::FutureExt;
 
-use crate::base::protocol::NEWEST;
 use crate::error::{Error, Result};
-use crate::types::{Incarnation, Index, Term};
+use crate::types::{Incarnation, Index};
+pub use context::Context;
 use digest::{DigestView, Internals};
 use skipping::Handling;
 use stream::{Capture, Missing, Snapshot};
-use token::Token;
 
 /// A committed command, as [`Store::apply_batch`] receives it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -83,72 +82,6 @@ impl<'a> Command<'a> {
 
     fn committed(&self) -> Committed<'a> {
         Committed { index: self.context.index, data: self.data }
-    }
-}
-
-/// Metadata of a command that is identical on every replica. Use its time instead of the system
-/// clock. The contexts of one log entry are equal, although their tokens differ.
-#[derive(Clone, Copy, Debug, Eq)]
-#[non_exhaustive]
-pub struct Context {
-    /// Index of the log entry. Several commands can share an entry, and a batch does not end in the
-    /// middle of one, unless [`Store::allows_split_entries`].
-    pub index: Index,
-    /// The term in which the entry was appended.
-    pub term: Term,
-    /// The agreed time at which the leader appended the entry, with millisecond precision. It is
-    /// the leader's clock, kept within 250 ms of the time that a quorum of the voters has reached.
-    ///
-    /// It never goes back, except through [`Mailbox::reset_time`](crate::Mailbox::reset_time) or in
-    /// a cluster that was bootstrapped from a backup. It is `UNIX_EPOCH` while the cluster uses
-    /// protocol version 1.
-    pub time: SystemTime,
-    /// The protocol version that the entry was written with.
-    pub(crate) protocol: u32,
-    /// As [`Token::offset`].
-    pub(crate) offset: u32,
-}
-
-impl PartialEq for Context {
-    fn eq(&self, other: &Self) -> bool {
-        let entry = |c: &Self| (c.index, c.term, c.time, c.protocol);
-        entry(self) == entry(other)
-    }
-}
-
-impl Context {
-    /// Creates a context, for testing a Store. Its token grows with `index`, and its seed depends
-    /// on both arguments.
-    pub fn new(index: Index, time: SystemTime) -> Self {
-        Self { index, term: 1, time, protocol: NEWEST, offset: 1 }
-    }
-
-    /// Identifies this command or wake. It is greater than every earlier token, also after a backup
-    /// was restored or the cluster was recovered, which a counter in the state is not.
-    pub fn token(&self) -> Token {
-        Token { term: self.term, index: self.index, offset: self.offset }
-    }
-
-    /// A seed for the random numbers of this command or wake. **It is no secret**: it is computed
-    /// from the token and the time. Put passwords and session keys into the command instead.
-    #[doc(alias = "random")]
-    pub fn seed(&self) -> u64 {
-        token::seed(self.token(), self.millis())
-    }
-
-    /// The agreed time in milliseconds since 1970.
-    pub(crate) fn millis(&self) -> u64 {
-        self.time.duration_since(SystemTime::UNIX_EPOCH).map_or(0, |time| time.as_millis() as u64)
-    }
-
-    /// The context of the first command of an entry.
-    pub(crate) fn at(index: Index, term: Term, millis: u64) -> Self {
-        Self::of(Token { term, index, offset: 1 }, millis)
-    }
-
-    pub(crate) fn of(Token { term, index, offset }: Token, millis: u64) -> Self {
-        let time = SystemTime::UNIX_EPOCH.checked_add(Duration::from_millis(millis));
-        Self { index, term, time: time.unwrap_or(SystemTime::UNIX_EPOCH), protocol: NEWEST, offset }
     }
 }
 

@@ -20,7 +20,8 @@ use crate::types::{Index, Term};
 #[serde(into = "String", try_from = "String")]
 #[doc(alias = "fencing")]
 pub struct Token {
-    /// It comes first, because a recovery may use an index again, but never a term.
+    /// It comes first, because a recovery may use an index again, but never a term. In one of
+    /// many groups it also holds the id of that group: see [`qualify`].
     pub(crate) term: Term,
     pub(crate) index: Index,
     /// The position of a command in its entry, from 1. The wake before them has 0.
@@ -88,6 +89,21 @@ impl TryFrom<String> for Token {
 
     fn try_from(text: String) -> Result<Self> {
         text.parse()
+    }
+}
+
+/// The first number of a token: the term, with the id of a group in the 32 bits below it (R50). Terms
+/// have 32 bits too (`offline::numbering`), so the result is above every plain term.
+pub(super) fn qualify(term: Term, group: u64) -> u64 {
+    if group == 0 { term } else { term << u32::BITS | u64::from(group as u32) }
+}
+
+/// The inverse of [`qualify`].
+#[cfg(any(feature = "client", feature = "groups"))]
+pub(super) fn split(first: u64) -> (Term, u64) {
+    match first >> u32::BITS {
+        0 => (first, 0),
+        term => (term, u64::from(first as u32)),
     }
 }
 

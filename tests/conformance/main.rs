@@ -25,10 +25,11 @@ use site::Site;
 
 /// The cells that must fail: the end of their names, a part of the failure, and its cause. A cell
 /// that passes fails the run until it is removed here.
-const KNOWN_FAILURES: &[(&str, &str, &str)] = &[
-    ("::local::restore", "cannot be restored in place", "groups have no restore in place"),
-    ("::local::damaged_snapshot", "has not found the damage", "groups do not verify their files"),
-];
+const KNOWN_FAILURES: &[(&str, &str, &str)] = &[(
+    "::local::damaged_snapshot",
+    "has not found the damage",
+    "groups do not verify their files",
+)];
 
 /// A cell that takes longer hangs.
 const LIMIT: Duration = Duration::from_secs(90);

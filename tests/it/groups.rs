@@ -2,10 +2,13 @@
 
 mod changes;
 mod files;
+mod identity;
 mod leading;
 mod nodes;
 mod operators;
 mod readiness;
+mod restore;
+mod rollouts;
 mod soundness;
 mod ways;
 

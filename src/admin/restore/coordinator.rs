@@ -17,10 +17,11 @@ use crate::base::pb::restore::Step;
 use crate::base::pb::{self, refused::Code, response::Kind as Answer};
 use crate::base::tasks::join_all;
 use crate::call::retry::Retry;
-use crate::consensus::replica::outcomes;
+use crate::consensus::replica::{forward, outcomes};
 use crate::error::{Error, Leader, Result, legacy};
 use crate::runtime::driver::data_dir::random_number;
 use crate::runtime::driver::replica_handle::ReplicaHandle;
+use crate::runtime::driver::replica_handle::link::Link;
 use crate::types::{Index, Member, Membership, SnapshotMeta};
 
 /// Returns true once the caller no longer waits.
@@ -34,6 +35,8 @@ const ELECTIONS: u32 = 10;
 pub(crate) struct Restore {
     group: Arc<ReplicaHandle>,
     membership: Membership,
+    /// The way to the members, if they are those of another group than `group`.
+    link: Option<Arc<dyn Link>>,
     number: u64,
     /// Whether a member has refused a step for lack of disk space.
     lacks_space: AtomicBool,
@@ -42,8 +45,11 @@ pub(crate) struct Restore {
 impl Restore {
     /// # Errors
     /// `Membership` if a member has no data directory yet.
-    pub(crate) fn new(group: Arc<ReplicaHandle>) -> Result<Self> {
-        let membership = group.view().membership.clone().ok_or(Error::NoLeader)?;
+    pub(crate) fn new(
+        group: Arc<ReplicaHandle>,
+        membership: Membership,
+        link: Option<Arc<dyn Link>>,
+    ) -> Result<Self> {
         if let Some(Member { node_id, .. }) = membership.members.iter().find(|m| !m.has_joined()) {
             return Err(Error::Membership(format!(
                 "every member needs the backup, and node {node_id} has not joined: start it or \
@@ -51,7 +57,7 @@ impl Restore {
             )));
         }
         let number = random_number()?.max(1);
-        Ok(Self { group, membership, number, lacks_space: AtomicBool::new(false) })
+        Ok(Self { group, membership, link, number, lacks_space: AtomicBool::new(false) })
     }
 
     /// Sends the backup to every member, and returns the index of the restore entry once it is
@@ -149,11 +155,16 @@ impl Restore {
         let config = &self.group.config;
         let limit = config.request_timeout + config.election_timeout() * ELECTIONS;
         let mut retry = Retry::every(config.heartbeat).within(limit);
+        let mut in_turn = self.membership.members.iter().cycle();
         loop {
             if given_up() {
                 return Err(Error::Timeout);
             }
-            let answer = match self.group.leader().and_then(|l| self.membership.by_node(l.id)) {
+            let leader = match self.link {
+                Some(_) => in_turn.next(),
+                None => self.group.leader().and_then(|l| self.membership.by_node(l.id)),
+            };
+            let answer = match leader {
                 Some(leader) => self.ask(leader, Step::Commit(number)).await,
                 None => Err(Error::NoLeader),
             };
@@ -163,12 +174,22 @@ impl Restore {
         }
     }
 
+    async fn send_to(&self, peer: &Leader, request: pb::Request) -> Result<Answer> {
+        let timeout = self.group.config.request_timeout;
+        let Some(link) = &self.link else { return self.group.send(peer, request, timeout).await };
+        let cluster_id = self.membership.cluster_id.to_bytes().to_vec().into();
+        forward::response(
+            peer,
+            link.call(peer, pb::Request { cluster_id, ..request }, timeout).await,
+        )
+    }
+
     async fn ask(&self, member: &Member, step: Step) -> Result<Index> {
         let begins = matches!(step, Step::Begin(_));
         let (membership, number, to) = (self.membership.index, self.number, member.raft_id);
         let request = pb::Restore { membership, number, to, step: Some(step) };
         let view = self.group.view();
-        if view.cluster().is_some_and(|(_, me)| me == to) {
+        if self.link.is_none() && view.cluster().is_some_and(|(_, me)| me == to) {
             return match member::serve(&self.group, request).await {
                 Err(Error::DiskFull { reserve, .. }) if begins => {
                     self.lacks_space.store(true, Ordering::Relaxed);
@@ -179,7 +200,7 @@ impl Restore {
         }
         let peer = view.reach(Leader { id: member.node_id, addr: member.addr.clone() });
         let request = pb::Request { restore: Some(Box::new(request)), ..pb::Request::default() };
-        match self.group.send(&peer, request, self.group.config.request_timeout).await? {
+        match self.send_to(&peer, request).await? {
             Answer::Done(done) => Ok(done.index),
             Answer::Refused(refused) if refused.code() == Code::Invalid => {
                 Err(Error::Invalid(refused.message))

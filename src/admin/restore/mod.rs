@@ -5,9 +5,13 @@ pub(super) mod member;
 
 use std::io::Read;
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use bytes::Bytes;
 
 use super::chunks::{Chunks, on_thread};
+use crate::base::internal::BackupLabel;
+use crate::base::protocol::GROUP_IDENTITY;
 use crate::config::LONGEST_TIMEOUT;
 use crate::consensus::node::envelope::V2;
 use crate::consensus::node::event::Freshness;
@@ -16,7 +20,32 @@ use crate::mailbox::{Call, Mailbox};
 use crate::offline::STREAM;
 use crate::storage::snapshot::sequential::BackupReader;
 use crate::types::{Index, SnapshotMeta};
-use coordinator::Restore;
+pub(crate) use coordinator::Restore;
+
+/// A backup whose head has been read. Reading its chunks may block.
+pub(crate) struct Incoming {
+    pub(crate) meta: SnapshotMeta,
+    pub(crate) label: BackupLabel,
+    /// The lock only keeps the futures of the Mailbox `Sync`.
+    pub(crate) chunks: Mutex<Body>,
+}
+
+type Body = Box<dyn Iterator<Item = Result<Bytes, StorageError>> + Send>;
+
+impl Incoming {
+    pub(crate) fn of(reader: BackupReader<impl Read + Send + 'static>) -> Self {
+        let (meta, label) = (reader.meta().clone(), reader.label().clone());
+        Self { meta, label, chunks: Mutex::new(Box::new(reader.chunks())) }
+    }
+
+    pub(crate) fn into_chunks(self) -> Body {
+        self.chunks.into_inner().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+fn unreadable(error: StorageError) -> Error {
+    Error::Invalid(format!("the backup cannot be read: {error}"))
+}
 
 impl Mailbox {
     /// Replaces the state of every member by a [backup](Mailbox::backup) of this cluster. **Every
@@ -96,40 +125,62 @@ impl Mailbox {
         foreign: bool,
     ) -> Result<Index> {
         self.check_caller()?;
-        if self.group.is_further() {
-            let reason = "a group cannot be restored in place: delete it and call \
-                Kind::create_from, or create it under another name";
-            return Err(Error::Invalid(reason.to_owned()));
-        }
-        let unreadable = |error| Error::Invalid(format!("the backup cannot be read: {error}"));
         let reader = on_thread("read", open).await?.map_err(unreadable)?;
-        let meta = reader.meta().clone();
-        let body = Chunks::read_ahead(reader.chunks().map(move |chunk| chunk.map_err(unreadable)))?;
-        self.replace_state(meta, body, foreign).await
+        self.replace_state(Incoming::of(reader), foreign).await
     }
 
-    fn replace_state(&self, meta: SnapshotMeta, body: Chunks, foreign: bool) -> Call<'_, Index> {
+    /// Refuses the backup of another cluster, or of another group than the one with this full name.
+    pub(crate) fn check_origin(&self, backup: &Incoming, name: &str) -> Result<()> {
+        let (theirs, source) = (backup.meta.membership.cluster_id, &backup.label.name);
+        let ours = self.group.view().cluster().ok_or(Error::NoLeader)?.0;
+        let handle = if name.is_empty() { "Mailbox" } else { "Kind" };
+        let remedy = format!("use {handle}::restore_foreign, or raftctl restore --foreign");
+        Err(Error::Invalid(match () {
+            () if theirs != ours => format!(
+                "the backup is of cluster {theirs}, and this is cluster {ours}: if both run the \
+                 same program, {remedy}"
+            ),
+            () if !source.is_empty() && source != name => format!(
+                "the backup is of the group {source:?}, and this is {name:?}: if that is intended, \
+                 {remedy}"
+            ),
+            () => return Ok(()),
+        }))
+    }
+
+    /// Runs a restore of the group with this id in the node's runtime, until its entry is committed.
+    pub(crate) async fn coordinate(
+        &self,
+        restore: Restore,
+        group: u64,
+        backup: Incoming,
+    ) -> Result<Index> {
+        let mut meta = backup.meta.clone();
+        // The leader must reach this term, and in an equal one another group may have higher tokens.
+        meta.position.term =
+            meta.position.term.saturating_add((backup.label.group != group).into());
+        let caller = self.group.host.caller().ok_or(Error::ShuttingDown)?;
+        let body = Chunks::read_ahead(backup.into_chunks().map(|chunk| chunk.map_err(unreadable)))?;
+        let waits = Arc::new(());
+        let watched = Arc::downgrade(&waits);
+        let ended = caller.spawn(restore.run(meta, body, move || watched.strong_count() == 0));
+        ended.await.map_err(|_| Error::unknown("this node has stopped"))?
+    }
+
+    fn replace_state(&self, backup: Incoming, foreign: bool) -> Call<'_, Index> {
         Box::pin(async move {
             // Wait until every member supports the backup's protocol version. A member on an older
             // release would accept the file, and then stop when it has to restore it.
-            self.await_versions(V2.max(meta.membership.protocol), 0).await?;
-            let caller = self.group.host.caller().ok_or(Error::ShuttingDown)?;
-            let theirs = meta.membership.cluster_id;
-            let ours = self.group.view().cluster().ok_or(Error::NoLeader)?.0;
-            if theirs != ours && !foreign {
-                return Err(Error::Invalid(format!(
-                    "the backup is of cluster {theirs}, and this is cluster {ours}: if both run \
-                     the same program, use Mailbox::restore_foreign, or raftctl restore --foreign"
-                )));
+            let least = if self.group.is_further() { GROUP_IDENTITY } else { V2 };
+            self.await_versions(least.max(backup.meta.membership.protocol), 0).await?;
+            if !foreign {
+                self.check_origin(&backup, &self.group.name)?;
             }
             // Read linearizably first, so that this node knows the current members.
             self.read_index().await?;
-            let waits = Arc::new(());
-            let watched = Arc::downgrade(&waits);
-            let restore = Restore::new(self.group.clone())?;
-            let ended =
-                caller.run(restore.run(meta, body, move || watched.strong_count() == 0)).await;
-            let index = ended.ok_or_else(|| Error::unknown("this node has stopped"))??;
+            let membership = self.group.view().membership.clone().ok_or(Error::NoLeader)?;
+            let restore = Restore::new(self.group.clone(), membership, None)?;
+            let index = self.coordinate(restore, self.group.group_id, backup).await?;
             let restored = async {
                 self.wait_for(|status| status.commit >= index).await?;
                 self.with_timeout(LONGEST_TIMEOUT).read(None, Freshness::AtLeast(index)).await

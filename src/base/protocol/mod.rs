@@ -6,7 +6,7 @@
 //! says what each version has brought, and how to hold one back.
 
 /// The newest version that this release reads and writes.
-pub(crate) const NEWEST: u32 = 3;
+pub(crate) const NEWEST: u32 = 4;
 
 /// The oldest protocol version. It is assumed when data or a peer specifies no version.
 pub(crate) const OLDEST: u32 = 1;
@@ -25,9 +25,13 @@ pub(crate) const KEY_HORIZON: u32 = 3;
 #[cfg(feature = "groups")]
 pub(crate) const GROUPS: u32 = 3;
 
+/// The first protocol version in which tokens name their group, and the catalogue records the terms
+/// of deleted groups and the programs of the nodes (R50, R51).
+pub(crate) const GROUP_IDENTITY: u32 = 4;
+
 /// The first release that reads version 1, version 2, and so on.
 const RELEASES: [Release; NEWEST as usize] =
-    [Release(0x0001_0000), Release(0x0002_0000), Release(0x0003_0000)];
+    [Release(0x0001_0000), Release(0x0002_0000), Release(0x0003_0000), Release(0x0004_0000)];
 
 /// A release number: one byte each for major and minor, then two for the patch. 0: unknown. Data in
 /// a new protocol version records the first release that reads it, so that an older release can
@@ -110,7 +114,7 @@ mod tests {
     #[test]
     fn each_version_names_the_release_to_install() {
         assert_eq!(Release::of(1).to_string(), "raftline 0.1.0 or newer");
-        assert_eq!(Release::of(NEWEST).to_string(), "raftline 0.3.0 or newer");
+        assert_eq!(Release::of(NEWEST).to_string(), "raftline 0.4.0 or newer");
         assert_eq!(Release(0x0102_0304).to_string(), "raftline 1.2.772 or newer");
         for unknown in [0, NEWEST + 1, u32::MAX] {
             assert_eq!(Release::of(unknown).to_string(), "a newer release of raftline");

@@ -90,9 +90,9 @@ enum Command {
     /// Print the log entries in the data directory of a stopped node. Read-only.
     Entries(entries::Args),
     /// Replace the state of the running cluster by a backup; with DIR, bootstrap a new cluster from
-    /// it. With many groups: create the groups of a backup. It never replaces a group.
+    /// it. With many groups: create the groups of a backup; only --replace changes one that exists.
     Restore {
-        /// The file of the backup; `-` is the standard input. With many groups and without --group,
+        /// The file of the backup; `-` is the standard input. With many groups, also
         /// the directory that `backup` has written.
         backup: PathBuf,
         /// The data directory of the first node of a new cluster; it must be empty or missing.
@@ -104,9 +104,13 @@ enum Command {
         /// The address of the new cluster's first node. Only with DIR.
         #[arg(long, requires = "dir")]
         addr: Option<String>,
-        /// Without DIR: accept a backup of another cluster that runs the same program.
+        /// Without DIR: accept a backup of another cluster that runs the same program, or of
+        /// another group.
         #[arg(long, conflicts_with_all = ["dir", "node", "addr"])]
         foreign: bool,
+        /// With many groups: also replace the state of those that exist.
+        #[arg(long, conflicts_with_all = ["dir", "node", "addr"])]
+        replace: bool,
         /// Do not ask before the state of the running cluster is replaced.
         #[arg(long)]
         yes: bool,
@@ -167,15 +171,17 @@ async fn run(cli: Cli, out: &mut impl Write) -> Result<u8, BoxError> {
         }
         Command::AtRest(command) => report(at_rest::run(command), json, out),
         Command::Entries(args) => entries::run(args, json, out),
-        Command::Restore { backup, dir, node, addr, foreign, yes } => match (dir, node, addr) {
-            (Some(dir), Some(node), Some(addr)) => {
-                report(at_rest::restore(&backup, &dir, node, &addr), json, out)
+        Command::Restore { backup, dir, node, addr, foreign, replace, yes } => {
+            match (dir, node, addr) {
+                (Some(dir), Some(node), Some(addr)) => {
+                    report(at_rest::restore(&backup, &dir, node, &addr), json, out)
+                }
+                _ => {
+                    let command = running::Command::Restore { backup, foreign, replace, yes };
+                    running::run(command, &target, group, json, out).await
+                }
             }
-            _ => {
-                let command = running::Command::Restore { backup, foreign, yes };
-                running::run(command, &target, group, json, out).await
-            }
-        },
+        }
         Command::Completions { shell } => {
             let mut script = Vec::new();
             clap_complete::generate(shell, &mut Cli::command(), "raftctl", &mut script);

@@ -46,7 +46,7 @@ pub(crate) enum Command {
     /// Replaces the state of the running cluster. `main` builds this variant when `restore` is
     /// given no directory.
     #[command(skip)]
-    Restore { backup: PathBuf, foreign: bool, yes: bool },
+    Restore { backup: PathBuf, foreign: bool, replace: bool, yes: bool },
 }
 
 /// The commands that change the members or the leader.
@@ -205,9 +205,12 @@ fn loss(
         Command::Change(
             Change::Remove { id, yes: false, .. } | Change::Replace { old: id, yes: false, .. },
         ) => Some(format!("remove node {id} from cluster {cluster} permanently")),
-        // The backup of all groups is a new directory, and a restore of groups replaces none.
+        // The backup of all groups is a new directory.
         Command::Backup { file, .. } if node.has_groups() && file.is_dir() => None,
-        Command::Restore { .. } if node.has_groups() => None,
+        Command::Restore { replace, yes, .. } if node.has_groups() => {
+            let which = group.map_or("its groups".into(), tables::plain);
+            (*replace && !yes).then(|| format!("undo every write since the backup to {which}"))
+        }
         Command::Backup { file, yes: false, .. } => {
             Destination::of(file)?.replaces().map(|path| format!("replace {}", path.display()))
         }

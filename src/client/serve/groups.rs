@@ -89,8 +89,12 @@ impl Kinds for Offered {
                 return Ok(wire::Group { kind, name, id });
             }
         };
-        match found {
-            Ok(group) => Ok(wire::Group { kind, name: group.name().to_owned(), id: group.id() }),
+        let confirmed = async {
+            let group = found?;
+            Ok((group.name().to_owned(), served.confirmed(&group).await?))
+        };
+        match confirmed.await {
+            Ok((name, id)) => Ok(wire::Group { kind, name, id }),
             // Too many groups, or another number of shards: no retry helps.
             Err(Error::Config { reason, .. }) => Err(Error::Invalid(reason)),
             Err(error) => Err(error),

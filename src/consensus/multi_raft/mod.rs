@@ -184,6 +184,16 @@ impl MultiRaft {
         self.queue.push(slot);
     }
 
+    /// As `Node::set_agreed`.
+    pub(crate) fn set_agreed(&mut self, group: GroupId, (protocol, program): (u32, u32)) {
+        if let Some(slot) = self.slots.get_mut(&group)
+            && slot.replica.node_mut().set_agreed(protocol, program)
+        {
+            slot.sleep.rouse();
+            self.queue.push(slot);
+        }
+    }
+
     /// As `Node::commit_log`. None if no replica of the group runs here, or if a quorum is heard, whose
     /// next leader may overwrite the entries.
     pub(crate) fn commit_log(&mut self, group: GroupId) -> Option<Index> {

@@ -7,7 +7,7 @@
 use super::Node;
 use super::buffers::Buffers;
 use super::hosting::Placement;
-use super::membership::placement;
+use super::membership::{placement, versions};
 use super::successor::{is_good_choice, unfit};
 use super::{messages, snapshots};
 use crate::base::sort::Sort;
@@ -34,6 +34,14 @@ impl Node {
             self.core.soundness.released = 0;
         }
         self.core.hosting.placement = placement;
+    }
+
+    /// All nodes have reached these versions. Returns whether this leader must raise its own.
+    pub(crate) fn set_agreed(&mut self, protocol: u32, program: u32) -> bool {
+        let agreed = &mut self.core.hosting.agreed;
+        (agreed.protocol, agreed.program) =
+            (agreed.protocol.max(protocol), agreed.program.max(program));
+        self.core.is_leader() && versions::is_behind(&self.core)
     }
 
     /// Makes this the group 0 of a node with many groups.
@@ -228,6 +236,7 @@ impl Node {
                 && core.raw.raft.pending_read_count() == 0
                 && !core.is_joint()
                 && placement::is_reached(core)
+                && !versions::is_behind(core)
                 && !core.members().iter().any(catches_up)
                 && self.timers.remaining(core) != Some(0))
     }

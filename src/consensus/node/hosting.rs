@@ -1,5 +1,6 @@
 //! The settings of a replica among many groups, which its node and the catalogue change while it runs.
 
+use super::peers::Versions;
 use crate::types::{Index, Member, Membership, RaftId};
 
 /// What a node with many groups decides for this replica (R42). Group 0 learns only of the disk.
@@ -20,6 +21,8 @@ pub(super) struct Hosting {
     pub(super) trim_through: Index,
     /// What the catalogue wants, as far as this node has applied it. Empty for the founders.
     pub(super) placement: Placement,
+    /// The versions that all nodes have reached (R51). They are 0 until this node knows them.
+    pub(super) agreed: Versions,
     /// The tick at which the last sleep has ended. Up to it, a member counts as heard if its node was.
     pub(super) slept_until: u64,
     /// This is the group 0 of a node with many groups.

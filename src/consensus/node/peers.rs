@@ -154,7 +154,7 @@ pub(super) struct Pin {
 }
 
 /// The versions that a member supports.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Versions {
     /// The newest protocol version to which the member allows the cluster to upgrade.
     pub(super) protocol: u32,

@@ -123,7 +123,7 @@ impl Timers {
         if core.tick >= due.not_before {
             // It fails during a transfer of leadership. The next tick or leader tries again.
             if zoo::has(Bug::WakeOnlyByCalls)
-                || core.propose_data(envelope::wake(timestamp)).is_err()
+                || core.propose_data(envelope::wake(core.protocol(), timestamp)).is_err()
             {
                 return Delay::Waiting;
             }

@@ -44,6 +44,7 @@ impl<'a> Batch<'a> {
         entries: &'a [Committed],
         skip: &BTreeSet<Index>,
         applied: Index,
+        group: u64,
     ) -> Result<Self> {
         let first = || entries.iter().take(MAX_BATCH);
         let commands: usize = first().map(|entry| entry.replies.len().max(1)).sum();
@@ -63,6 +64,7 @@ impl<'a> Batch<'a> {
             if !skip.contains(&index) {
                 let context = Context {
                     protocol: entry.protocol,
+                    group,
                     ..Context::at(index, entry.term, entry.time)
                 };
                 let is_no_op = entry.data == envelope::NO_OP;

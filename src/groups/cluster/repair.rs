@@ -125,6 +125,6 @@ fn survivor(catalogue: &Catalogue, entry: &Entry, reports: &Reports) -> Result<O
         true => survivors.min_by_key(|(_, row)| position(row)),
     };
     let reason = "no replica with a state runs. If they have failed, see `raftctl retry`. Otherwise \
-        delete the group, and restore it from a backup";
+        restore a backup: `raftctl restore --replace`";
     best.map(|(id, _)| Some(*id)).ok_or_else(|| Error::membership(reason))
 }

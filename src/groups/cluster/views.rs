@@ -37,7 +37,9 @@ impl Cluster {
     /// # Errors
     /// `Invalid` for a bad name; `NoSuchGroup` if this node's catalogue does not list it.
     pub async fn group(&self, group: &str) -> Result<GroupStatus> {
-        let found = self.describe(vec![self.entry(group)?.id]).await.pop();
+        let (kind, name) = names::split(group)?;
+        let id = self.shared.catalogue.read().find(kind, name).map(|entry| entry.id);
+        let found = self.describe(Vec::from_iter(id)).await.pop();
         found.ok_or_else(|| crate::error::Error::NoSuchGroup { name: group.to_owned() })
     }
 
@@ -93,7 +95,7 @@ impl Cluster {
         let after = after.split_once('/').unwrap_or((after, ""));
         let kinds = catalogue.kinds().filter(|(kind, _)| *kind >= after.0);
         let all = kinds.flat_map(|(kind, _)| catalogue.of_kind(kind));
-        let all = all.filter(|e| e.is_visible() && (&*e.kind, &*e.name) > after);
+        let all = all.filter(|e| e.draft.is_none() && (&*e.kind, &*e.name) > after);
         let id = |entry: &Entry| entry.id;
         match which {
             Selection::All => all.map(id).collect(),
@@ -103,7 +105,8 @@ impl Cluster {
                 let nodes = catalogue.active().count();
                 let is_unhealthy = |e: &&Entry| {
                     let is_silent = |replica: &RaftId| !situation.hears(*replica);
-                    reported.contains(&e.id)
+                    e.is_deleting
+                        || reported.contains(&e.id)
                         || e.replicas.iter().any(is_silent)
                         || unreported(e, &situation, nodes).is_some()
                 };
@@ -125,8 +128,8 @@ impl Cluster {
         let reports = self.ask(Question { groups: groups.clone(), ..Question::default() }).await;
         let (catalogue, situation) = (self.shared.catalogue.read(), situation_in(&reports));
         let entries =
-            groups.iter().filter_map(|id| catalogue.group(*id)).filter(|e| e.is_visible());
-        entries.map(|entry| status(&catalogue, entry, &reports, &situation)).collect()
+            groups.iter().filter_map(|id| catalogue.group(*id)).filter(|e| e.draft.is_none());
+        entries.map(|e| if_deleting(status(&catalogue, e, &reports, &situation))).collect()
     }
 }
 
@@ -193,8 +196,20 @@ fn status(
         compared_at: compared.map_or(0, |(index, _)| index),
         is_partly_compared: compared.is_some_and(|(_, is_partial)| is_partial),
         is_disputed,
+        is_deleting: entry.is_deleting,
         replicas,
     }
+}
+
+/// Replaces the problems of a group that is being deleted by that fact.
+fn if_deleting(status: GroupStatus) -> GroupStatus {
+    if !status.is_deleting {
+        return status;
+    }
+    let cause =
+        "it is being deleted, and keeps its name until a majority of its replicas has stopped";
+    let remedy = "start the silent nodes. If they are lost for good, `raftctl remove ID --force`";
+    GroupStatus { level: Level::Degraded, cause: cause.into(), remedy: remedy.into(), ..status }
 }
 
 fn remedy(replicas: &[ReplicaStatus], level: Level, is_disputed: bool) -> &'static str {
@@ -274,7 +289,7 @@ fn explain(obstacle: Obstacle) -> &'static str {
              `raftctl status --group`"
         }
         Obstacle::NoNode => {
-            "no node can take a replica. Each has one already, or is silent, draining, full, at \
+            "no node can take a replica. Each has one already, lacks the kind, or is silent, draining, full, at \
              Groups::max_replicas, has many moves that take long, or its last one has failed: start \
              another node"
         }

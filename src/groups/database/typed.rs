@@ -29,8 +29,8 @@ impl Groups {
     /// Each replica has its own database file, which stays open while the group sleeps. For
     /// thousands of groups on a node, use [`Groups::database`].
     ///
-    /// Each group runs its migrations before the first call that follows the upgrade of its last
-    /// replica. For these groups, `Config::program_version` is raised to the last migration.
+    /// Each group runs its migrations before the first call that follows the upgrade of the last
+    /// node. For these groups, `Config::program_version` is raised to the last migration.
     #[cfg(feature = "sqlite")]
     pub fn sqlite<M: sqlite::Queries>(
         &mut self,

@@ -88,6 +88,21 @@ impl Poller {
 
 impl Source for Poller {
     async fn poll(&mut self, after: Cursor) -> Result<Batch, ChangesError> {
+        let target = self.target.clone();
+        let mut call = target.attempts();
+        match self.poll_replicas(after).await {
+            Err(ChangesError::Failed(error)) => {
+                call.recover(error).await?;
+                // The name has another group, in which the position means nothing.
+                Err(Missed { through: after.index() }.into())
+            }
+            polled => polled,
+        }
+    }
+}
+
+impl Poller {
+    async fn poll_replicas(&mut self, after: Cursor) -> Result<Batch, ChangesError> {
         let (began, config) = (Time::now(), self.target.shared.config.clone());
         loop {
             let (mut missed, mut failure) = (None, None);

@@ -1,6 +1,7 @@
 //! The handle of one group. Each call goes to the replica on this node if one runs, and otherwise
 //! to the nodes that have one.
 
+mod attempts;
 mod changes;
 mod router;
 mod target;
@@ -38,9 +39,11 @@ pub enum Raw {}
 /// of the group, and on any executor. Cheap to clone.
 ///
 /// It names the group by its id. After the group is deleted, every call fails with
-/// [`Error::NoSuchGroup`], even if the name is used again.
+/// [`Error::NoSuchGroup`], even if the name is used again. The exception is a handle from a node
+/// that had not heard of the deletion: a call within `Config::request_timeout` of that `open` or
+/// `get` repeats it, and the handle then names the group that it finds.
 pub struct Group<T> {
-    target: Target,
+    pub(super) target: Target,
     state: PhantomData<fn() -> T>,
 }
 
@@ -68,7 +71,7 @@ impl<T> Group<T> {
 
     /// The id of the group, which is never used again in this cluster.
     pub fn id(&self) -> u64 {
-        self.target.id
+        self.target.current().id
     }
 
     /// The same handle with another timeout than `Config::request_timeout`.
@@ -78,7 +81,7 @@ impl<T> Group<T> {
     }
 
     fn records(&self, after: Cursor) -> batch::Records {
-        batch::follow(Poller::new(self.target.clone(), after), after)
+        batch::follow(Poller::new(self.target.current().into_owned(), after), after)
     }
 
     /// The Mailbox of the replica on this node, for its status, snapshots, backups, comparisons,
@@ -87,7 +90,8 @@ impl<T> Group<T> {
     /// # Errors
     /// `NotHere` if no replica runs on this node; `NoSuchGroup`.
     pub fn mailbox(&self) -> Result<Mailbox> {
-        self.target.mailbox(self.target.hosted()).ok_or_else(|| self.target.not_here())
+        let target = self.target.current();
+        target.mailbox(target.hosted()).ok_or_else(|| target.not_here())
     }
 }
 
@@ -154,15 +158,19 @@ impl<M: Queryable> Group<M> {
         query: M::Query,
         consistency: Consistency,
     ) -> Result<(M::Answer, Index)> {
-        let (target, freshness) = (&self.target, consistency.into());
-        if let Some(handle) = self.typed(target.serving())
-            && let Some(least) = target.settle(handle.mailbox().read(None, freshness).await)?
+        let mut call = self.target.attempts();
+        if let Some(handle) = Self::typed(&call.target, call.target.serving())
+            && let Some(least) = call.read_locally(handle.mailbox(), consistency).await?
         {
-            let answer = target.settle(handle.answer_from(least.index, query).await)?;
-            return answer.ok_or(Error::ShuttingDown);
+            let error = match call.target.settle(handle.answer_from(least, query).await) {
+                Ok(answer) => return answer.ok_or(Error::ShuttingDown),
+                Err(error) => error,
+            };
+            // The query is used up, so the caller must repeat it in any case.
+            return call.recover(error).await.and(Err(Error::Dropped));
         }
         let query = encode_value::<_, MessagePack>("query", query)?;
-        let answer = Box::pin(router::query(target, Some(query.into()), freshness)).await?;
+        let answer = Box::pin(call.read_elsewhere(query.into(), consistency)).await?;
         Ok((decode_value::<_, MessagePack>("answer", &answer.data)?, answer.index))
     }
 
@@ -188,13 +196,14 @@ impl<M: Queryable> Group<M> {
     /// # Errors
     /// `NotHere` if no replica runs on this node; `NoSuchGroup`.
     pub fn local(&self) -> Result<Handle<M>> {
-        self.typed(self.target.hosted()).ok_or_else(|| self.target.not_here())
+        let target = self.target.current();
+        Self::typed(&target, target.hosted()).ok_or_else(|| target.not_here())
     }
 
-    fn typed(&self, hosted: Option<Arc<Hosted>>) -> Option<Handle<M>> {
+    fn typed(target: &Target, hosted: Option<Arc<Hosted>>) -> Option<Handle<M>> {
         let hosted = hosted?;
         let service: &dyn Any = &*hosted.service;
-        Some(service.downcast_ref::<InTypes<M>>()?.handle.with_timeout(self.target.timeout))
+        Some(service.downcast_ref::<InTypes<M>>()?.handle.with_timeout(target.timeout))
     }
 }
 
@@ -258,14 +267,15 @@ impl Group<Raw> {
         query: impl Into<Vec<u8>>,
         consistency: Consistency,
     ) -> Result<Answer> {
-        let (target, query) = (&self.target, query.into());
-        if let Some(mailbox) = target.mailbox(target.serving())
-            && let Some(answer) =
-                target.settle(mailbox.query_with(query.clone(), consistency).await)?
-        {
-            return Ok(answer);
+        let (mut call, query) = (self.target.attempts(), query.into());
+        if let Some(mailbox) = call.target.mailbox(call.target.serving()) {
+            match call.target.settle(mailbox.query_with(query.clone(), consistency).await) {
+                Ok(Some(answer)) => return Ok(call.answered(answer, consistency)),
+                Ok(None) => {}
+                Err(error) => call.recover(error).await?,
+            }
         }
-        Ok(Box::pin(router::query(target, Some(query.into()), consistency.into())).await?.into())
+        Box::pin(call.read_elsewhere(query.into(), consistency)).await
     }
 
     /// The commands that the group applies above this index, on any node: see [`Mailbox::changes`].

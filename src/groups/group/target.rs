@@ -8,9 +8,10 @@ use bytes::Bytes;
 
 use super::router;
 use crate::error::{Error, Outcome, Result};
+use crate::groups::lookup::Lookup;
 use crate::groups::names;
 use crate::groups::shared::GroupsState;
-use crate::mailbox::{Answer, Mailbox};
+use crate::mailbox::{Answer, Consistency, Mailbox};
 use crate::runtime::driver::multi_raft_io::hosted::Hosted;
 use crate::runtime::driver::replica_handle::Check;
 use crate::state::typed::remote::{self, Encoded, Replies};
@@ -26,6 +27,8 @@ pub(in crate::groups) struct Target {
     pub(in crate::groups) name: Arc<str>,
     pub(in crate::groups) check: Check,
     pub(in crate::groups) timeout: Duration,
+    /// None if `id` is final. Otherwise see [`Target::current`].
+    pub(in crate::groups) lookup: Option<Arc<Lookup>>,
 }
 
 impl Target {
@@ -71,12 +74,21 @@ impl Target {
     }
 
     /// Answers a query in bytes. Without one, it returns only the index of a linearizable read.
-    #[cfg(feature = "client")]
     pub(in crate::groups) async fn read(
         &self,
         query: Option<Bytes>,
-        consistency: crate::mailbox::Consistency,
+        consistency: Consistency,
     ) -> Result<Answer> {
+        let mut call = self.attempts();
+        loop {
+            match call.target.try_read(query.clone(), consistency).await {
+                Ok(answer) => return Ok(call.answered(answer, consistency)),
+                Err(error) => call.recover(error).await?,
+            }
+        }
+    }
+
+    async fn try_read(&self, query: Option<Bytes>, consistency: Consistency) -> Result<Answer> {
         if let Some(hosted) = self.serving() {
             let read = hosted.read(query.clone(), consistency.into());
             let read = crate::call::reply::clock::timeout(self.timeout, read).await;
@@ -98,10 +110,25 @@ impl Target {
         key: Option<(&[u8], Index)>,
         command: Encoded,
     ) -> Result<Answer> {
-        let (data, program) = (Bytes::from(command.bytes), command.program);
+        let (data, versions) = (Bytes::from(command.bytes), (command.protocol, command.program));
+        let mut call = self.attempts();
+        loop {
+            match call.target.try_propose(key, &data, versions).await {
+                Ok(answer) => return Ok(call.answered(answer, Consistency::Linearizable)),
+                Err(error) => call.recover(error).await?,
+            }
+        }
+    }
+
+    async fn try_propose(
+        &self,
+        key: Option<(&[u8], Index)>,
+        data: &Bytes,
+        versions: (u32, u32),
+    ) -> Result<Answer> {
         if let Some(mailbox) = self.mailbox(self.serving()) {
             let proposed = async {
-                let mailbox = self.gated(mailbox, (command.protocol, program)).await?;
+                let mailbox = self.gated(mailbox, versions).await?;
                 match key {
                     Some((key, since)) => mailbox.propose_since(key, since, data.clone()).await,
                     None => mailbox.propose_indexed(data.clone()).await,
@@ -111,23 +138,54 @@ impl Target {
                 return Ok(reply);
             }
         }
-        Box::pin(router::propose(self, key, data, program)).await.map(Answer::from)
+        Box::pin(router::propose(self, key, data.clone(), versions.1)).await.map(Answer::from)
     }
 
     pub(super) async fn propose_many(&self, commands: Vec<Encoded>) -> Replies {
-        let (versions, count) = (remote::versions(&commands), commands.len());
+        let (versions, mut call) = (remote::versions(&commands), self.attempts());
+        let needed = remote::needed(&commands);
+        let commands: Vec<Bytes> = commands.into_iter().map(Bytes::from).collect();
+        let is_gone = |reply: &Result<_>| matches!(reply, Err(Error::NoSuchGroup { .. }));
+        loop {
+            let mut replies = call.target.try_propose_many(&commands, &needed, versions).await;
+            let is_sent =
+                |r: &Result<_>| !r.as_ref().is_err_and(|e| e.outcome() == Outcome::NotApplied);
+            let may_repeat = !replies.iter().any(is_sent);
+            if !may_repeat {
+                call.confirm();
+            }
+            if !replies.iter().any(is_gone) {
+                return replies;
+            }
+            let mut error = match Box::pin(call.look_again()).await {
+                Ok(()) if may_repeat => continue,
+                Err(Error::NoSuchGroup { .. }) => return replies,
+                result => result.err(),
+            };
+            for reply in replies.iter_mut().filter(|reply| is_gone(reply)) {
+                *reply = Err(error.take().unwrap_or(Error::Dropped));
+            }
+            return replies;
+        }
+    }
+
+    async fn try_propose_many(
+        &self,
+        commands: &[Bytes],
+        needed: &[u32],
+        versions: (u32, u32),
+    ) -> Replies {
         let local = match self.mailbox(self.serving()) {
             Some(mailbox) => self.settle(self.gated(mailbox, versions).await),
             None => Ok(None),
         };
         let local = match local {
             Ok(local) => local,
-            Err(error) => return remote::none_sent(&commands, error),
+            Err(error) => return remote::none_sent(needed, error),
         };
-        let commands: Vec<Bytes> = commands.into_iter().map(Bytes::from).collect();
-        let mut replies = Vec::with_capacity(count);
+        let mut replies = Vec::with_capacity(commands.len());
         if let Some(mailbox) = local {
-            replies = mailbox.propose_many(commands.clone()).await;
+            replies = mailbox.propose_many(commands.to_vec()).await;
             // What a replica has refused because it stopped goes to the others, if the order allows.
             let has_stopped = |r: &Result<_>| matches!(r, Err(Error::ShuttingDown));
             if !replies.iter().any(|r| r.as_ref().is_err_and(Error::outcome_unknown)) {

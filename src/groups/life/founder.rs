@@ -1,4 +1,4 @@
-//! Fills the founder of a draft from its backup.
+//! Fills the founder of a draft or a refill from its backup.
 //!
 //! Invariant: the founder's log is empty until its snapshot is durable and has passed the Store's
 //! check (R1). So it leads with the state of the backup, or never.
@@ -10,14 +10,13 @@ use tokio::sync::mpsc;
 
 use super::Life;
 use crate::admin::chunks::on_thread;
-use crate::base::system::wall_clock;
+use crate::consensus::multi_raft::catalogue::records::Entry;
 use crate::consensus::replica::batch::reason_of;
 use crate::error::{Error, Result};
 use crate::groups::drafts::{Backup, unreadable};
 use crate::groups::shared::GroupsState;
-use crate::offline::numbering;
 use crate::runtime::driver::multi_raft_io::files::Files;
-use crate::storage::log::shared::{GroupId, Loaded, Record};
+use crate::storage::log::shared::{Loaded, Record, ReplicaId};
 use crate::storage::log::{LogBatch, SnapshotRecord};
 use crate::storage::snapshot::dir::{SnapshotDir, SnapshotWriter};
 use crate::store::SnapshotCheck;
@@ -35,10 +34,11 @@ pub(super) async fn fill(
     let founder = || {
         let catalogue = shared.catalogue.read();
         let entry = catalogue.group(replica.group)?;
-        Some((shared.own_draft(entry)?, catalogue.members(&[replica.raft_id]), entry.protocol))
+        let members = catalogue.members(&[replica.raft_id]);
+        Some((call_of(shared, entry, replica)?, members, entry.protocol, entry.term))
     };
-    let Some((call, members, protocol)) = founder() else { return Ok(None) };
-    let Some((backup, position, caller)) = shared.drafts.take(call) else { return Ok(None) };
+    let Some((call, members, protocol, least)) = founder() else { return Ok(None) };
+    let Some((backup, position, term, caller)) = shared.drafts.take(call) else { return Ok(None) };
     info!(shared.hub.host.logger, "creating a group from a backup"; "group" => life.name(),
         "bytes" => backup.meta.size);
     let membership = Membership {
@@ -49,7 +49,7 @@ pub(super) async fn fill(
         conf_state: ConfState { voters: vec![replica.raft_id], ..ConfState::default() },
         protocol,
     };
-    let term = numbering::term_above(position.term, wall_clock());
+    let term = term.max(least);
     let batch = LogBatch {
         reset: Some(position),
         hard_state: Some(HardState { term, vote: 0, commit: position.index }),
@@ -73,6 +73,13 @@ pub(super) async fn fill(
     shared.hub.read(move |log| log.load_replica(replica)).await.map(Some)
 }
 
+/// The call that fills this replica, if it is a founder.
+fn call_of(shared: &GroupsState, entry: &Entry, replica: ReplicaId) -> Option<u64> {
+    let is_due =
+        |call: &u64| entry.replicas == [replica.raft_id] && shared.drafts.is_running(*call);
+    shared.own_draft(entry).or(entry.refill.filter(is_due))
+}
+
 /// Copies the state into the snapshot, which gets its name only if the Store can read it.
 fn copy(
     backup: Backup,
@@ -84,7 +91,7 @@ fn copy(
     let size = backup.meta.size;
     let is_wanted = || if caller.is_closed() { Err(given_up()) } else { Ok(()) };
     writer.require_space(size)?;
-    for chunk in backup.chunks {
+    for chunk in backup.into_chunks() {
         let chunk = chunk.map_err(|e| unreadable(&e))?;
         is_wanted()?;
         writer.write(&chunk)?;
@@ -107,10 +114,13 @@ fn foreign(reason: &str) -> Error {
     ))
 }
 
-/// If this node founds that draft, passes the failure of its replica to the call, and returns true.
-/// It is no problem of the node then, because the draft is about to be discarded.
-pub(super) fn take_failure(shared: &GroupsState, group: GroupId, error: &Error) -> bool {
-    let call = shared.catalogue.read().group(group).and_then(|entry| shared.own_draft(entry));
+/// If a call fills this replica, passes the failure to that call, and returns true.
+pub(super) fn take_failure(shared: &GroupsState, replica: ReplicaId, error: &Error) -> bool {
+    let call = shared
+        .catalogue
+        .read()
+        .group(replica.group)
+        .and_then(|entry| call_of(shared, entry, replica));
     let Some(call) = call else { return false };
     let error = match error {
         Error::Invalid(reason) => Error::Invalid(reason.clone()),

@@ -41,7 +41,7 @@ use crate::status::Level;
 use crate::storage::log::LogBatch;
 use crate::storage::log::shared::{Listed, Record, ReplicaId};
 use crate::store::SKIP_REMEDY;
-use crate::types::{Incarnation, Index, RaftId};
+use crate::types::{Incarnation, Index, RaftId, Term};
 use supervise::Stop;
 
 /// The directory of a Store inside that of its replica.
@@ -113,6 +113,8 @@ pub(super) struct Life {
     /// The record that creates it, until that is written.
     creation: Option<Box<Record>>,
     is_dropping: bool,
+    /// This run of the node has created it.
+    is_new: bool,
     /// How often it has started in this process, and the entries that the last retry may skip.
     starts: u64,
     skip: Vec<Index>,
@@ -122,6 +124,8 @@ pub(super) struct Life {
 struct Remains {
     /// The last voters that it has applied, unless its configuration was joint.
     voters: Vec<RaftId>,
+    /// Its last term, unless only an earlier run of the node knew it.
+    term: Option<Term>,
     /// Ends when its Store is dropped.
     closed: MaybeDone<BoxFuture<'static, ()>>,
 }
@@ -131,8 +135,9 @@ impl Remains {
         let members = running.as_ref().and_then(|r| r.group.view().membership.clone());
         let voters =
             members.filter(|m| !m.is_joint()).map_or_else(Vec::new, |m| m.conf_state.voters);
+        let term = running.as_ref().map(|r| r.group.status.borrow().term).filter(|term| *term > 0);
         let closed = running.map_or(MaybeDone::Done(()), |r| maybe_done(r.close().boxed()));
-        Self { voters, closed }
+        Self { voters, term, closed }
     }
 }
 
@@ -147,12 +152,25 @@ impl Life {
     ) -> Self {
         let record =
             Record::Create { replica: id, catalogue, about: about.encode_to_vec().into(), first };
-        Self { creation: Some(Box::new(record)), ..Self::found(place, id, about, false) }
+        Self {
+            creation: Some(Box::new(record)),
+            is_new: true,
+            ..Self::found(place, id, about, false)
+        }
     }
 
     /// A replica that the log holds.
     pub(super) fn found(place: Arc<Place>, id: ReplicaId, about: About, is_dropping: bool) -> Self {
-        Self { place, id, about, creation: None, is_dropping, starts: 0, skip: Vec::new() }
+        Self {
+            place,
+            id,
+            about,
+            creation: None,
+            is_dropping,
+            is_new: false,
+            starts: 0,
+            skip: Vec::new(),
+        }
     }
 
     /// Ends when the replica is dropped, or when the node stops, which closes `wanted`.
@@ -163,18 +181,21 @@ impl Life {
             return;
         }
         let mut remains = Remains::of(None);
+        remains.term = (self.is_new || self.about.is_void).then_some(0);
         while !self.is_dropping && !self.about.is_void {
             self.starts += 1;
             let recovery = recovery::wanted(&wanted.borrow());
             let (running, stop) = match self.start(recovery).boxed().await {
                 Ok(mut running) => {
+                    self.shared().pass_versions(self.id.group);
                     self.shared().settle(self.id.group);
                     let stop = self.supervise(&mut running, &mut wanted).await;
                     (Some(running), stop)
                 }
                 Err(error) => (None, Stop::Failed(Box::new(error))),
             };
-            remains = Remains::of(running);
+            let last = Remains::of(running);
+            remains = Remains { term: last.term.max(remains.term), ..last };
             let Some(skip) = self.await_restart(stop, &mut remains, &mut wanted).boxed().await
             else {
                 break;
@@ -269,7 +290,7 @@ impl Life {
             let cause = cause_of(&error);
             // Also for a draft, which may be published before its call has seen the failure.
             shared.hub.census.report(group, Level::Unavailable, cause.clone());
-            if !founder::take_failure(shared, group, &error) {
+            if !founder::take_failure(shared, self.id, &error) {
                 error!(shared.hub.host.logger, "a replica has stopped until `raftctl retry`, or a \
                     restart of this node; the other groups go on"; "group" => self.name(), "error" => cause);
             }
@@ -278,14 +299,19 @@ impl Life {
     }
 
     /// Drops the Store of a replica that no longer runs, and the replica once the catalogue wants it.
-    async fn end(&self, Remains { voters, closed }: Remains, wanted: watch::Receiver<Wanted>) {
+    async fn end(
+        &self,
+        Remains { voters, term, closed }: Remains,
+        wanted: watch::Receiver<Wanted>,
+    ) {
         let mut stopping = wanted.clone();
         let drop_replica = async {
             // A Store that hangs must not delay the report.
-            let (_, retired) = tokio::join!(biased; closed, self.retire(wanted, &voters));
+            let (_, retired) = tokio::join!(biased; closed, self.retire(wanted, &voters, term));
             retired?;
             let erased = async {
                 self.erase_with_retry().await;
+                self.await_kind().await;
                 self.shared().hub.write(vec![Record::Dropped { replica: self.id }]).await.ok()
             };
             until_closed(&mut stopping, erased).await?
@@ -297,8 +323,13 @@ impl Life {
     }
 
     /// Waits until the catalogue drops the replica, and then records and reports that it never runs
-    /// again. `voters` are the last that it has applied. None if the node has stopped first.
-    async fn retire(&self, mut wanted: watch::Receiver<Wanted>, voters: &[RaftId]) -> Option<()> {
+    /// again. `voters` and `term` are its last ones. None if the node has stopped first.
+    async fn retire(
+        &self,
+        mut wanted: watch::Receiver<Wanted>,
+        voters: &[RaftId],
+        term: Option<Term>,
+    ) -> Option<()> {
         let GroupsState { hub, catalogue: local, .. } = self.shared();
         let replica @ ReplicaId { group, raft_id } = self.id;
         let order =
@@ -316,7 +347,7 @@ impl Life {
             };
             let all_vote = |entry: &Entry| entry.configurations().iter().any(are_voters);
             let is_placed = local.read().group(group).is_some_and(all_vote);
-            let stopped = Stopped { group, replica: raft_id, is_placed };
+            let stopped = Stopped { group, replica: raft_id, is_placed, term };
             self.insist(Command::Stopped(stopped), is_due).await;
         };
         until_closed(&mut wanted, report).await
@@ -331,6 +362,19 @@ impl Life {
                 format!("it is deleted or moved, and its data here cannot be removed: {error}");
             hub.census.report(self.id.group, Level::Degraded, cause);
             retry.wait().await;
+        }
+    }
+
+    /// Never returns if an earlier program may have left data that only its kind can delete. The
+    /// log then keeps the record, and the next start continues the drop.
+    async fn await_kind(&self) {
+        if self.opener().is_err() && !self.is_new {
+            let shared = self.shared();
+            warn!(shared.hub.host.logger, "the files of a dropped replica are removed; what its Store \
+                kept elsewhere is deleted once this program has its kind again"; "group" => self.name());
+            shared.hub.census.forget(self.id.group);
+            shared.settle(self.id.group);
+            std::future::pending().await
         }
     }
 

@@ -70,6 +70,7 @@ async fn start_now(life: &Life, recovery: RaftId) -> Result<Running> {
     let (host, admission) = (shared.hub.host.clone(), shared.hub.admission.for_group());
     let scope = Scope::new(config, logger::for_group(&host.logger, life.name()));
     let mut group = ReplicaHandle::of(id.group, scope, host, admission, opener.check());
+    group.name = life.name().into();
     group.feed = shared.root.group.feed.for_group();
     group.catalogue = shared.hub.operations.get().cloned();
     let (group, store) = group.with_store(store, check_snapshot);

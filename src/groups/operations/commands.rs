@@ -94,7 +94,8 @@ pub(super) async fn execute(cluster: &Cluster, command: OnGroups) -> Result<Byte
             })?;
             mailbox.read(None, Freshness::AtLeast(index)).await.map(drop).map(done)?
         }
-        C::Restore(group) => json(&begin_restore(cluster, &group)?),
+        C::Restore(group) => json(&begin_restore(cluster, &group, None)?),
+        C::Replace(foreign, group) => json(&begin_restore(cluster, &group, Some(foreign))?),
         C::Retry(skip, group) => json(&cluster.retry(&group, &skip).await?),
         C::CompareCatalogue => on_state(OnState::Compare, shared.root.clone()).await?,
         C::State(command, group) => {
@@ -182,13 +183,18 @@ async fn longest_log(cluster: &Cluster, group: GroupId) -> Result<NodeId> {
     Ok(cluster.shared.catalogue.read().node_id_of(node))
 }
 
-/// Begins an upload that creates this group. Its last answer is the id of the group.
-fn begin_restore(cluster: &Cluster, group: &str) -> Result<u64> {
+/// Begins an upload that creates this group. Its last answer is the id of the group. With
+/// `replace` it may replace a state, and if that is true, also by a foreign backup.
+fn begin_restore(cluster: &Cluster, group: &str, replace: Option<bool>) -> Result<u64> {
     let (kind, name) = kind_of(cluster, group)?;
     let name = name.to_owned();
     let restore = move |file: Box<dyn Read + Send>| async move {
         let open = move || BackupReader::new(file, Path::new(STREAM)).map(Backup::of);
-        Ok(kind.create_from(&name, Box::new(open)).await?.id)
+        let restored = match replace {
+            Some(foreign) => kind.restore(&name, Box::new(open), foreign).await,
+            None => kind.create_from(&name, Box::new(open)).await,
+        };
+        Ok(restored?.id)
     };
     cluster.shared.transfers.begin(&cluster.shared.root, |requests| upload(restore, requests))
 }

@@ -9,6 +9,7 @@ mod sweep;
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
@@ -19,7 +20,7 @@ use tokio::time::timeout;
 
 use super::life::{self, Life, Place, Wanted};
 use super::shared::GroupsState;
-use super::steering;
+use super::{rollout, steering};
 use crate::base::internal::groups::About;
 use crate::base::lock::lock;
 use crate::base::zoo::{self, Bug};
@@ -112,6 +113,7 @@ impl Lives {
         // The sender lives in `shared`, so neither wait can fail.
         let _ = versions.wait_for(|version| *version >= seen).await.map(drop);
         let mut changed: Vec<GroupId> = self.wanted.keys().copied().collect();
+        let mut spread = pin!(rollout::spread(shared));
         loop {
             let is_listed = shared.catalogue.read().is_member(shared.node());
             changed.extend(shared.catalogue.take_changed());
@@ -123,6 +125,7 @@ impl Lives {
             }
             tokio::select! {
                 biased;
+                never = &mut spread => match never {},
                 _ = versions.changed() => {}
                 Some(ended) = self.tasks.join_next() => {
                     let internal = |reason| Error::Internal { part: "task of a replica", reason };
@@ -194,12 +197,14 @@ fn first_batch(
     };
     let mut voters = entry.founders.clone();
     voters.sort_unstable();
-    bootstrap_batch(&Membership {
+    let mut batch = bootstrap_batch(&Membership {
         cluster_id,
         index: BOOTSTRAP.index,
         members: catalogue.members(&voters),
         next_raft_id: voters.last().map_or(0, |last| last + 1),
         conf_state: ConfState { voters, ..ConfState::default() },
         protocol: entry.protocol,
-    })
+    });
+    batch.hard_state.iter_mut().for_each(|state| state.term = state.term.max(entry.term));
+    batch
 }

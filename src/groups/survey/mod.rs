@@ -10,7 +10,7 @@ use prost::Message as _;
 
 use super::names;
 use super::recent::Surveyed;
-use super::shared::GroupsState;
+use super::shared::{GroupsState, Settings};
 use crate::base::internal::groups::About;
 pub(super) use crate::base::internal::groups::{Question, Report, Row};
 use crate::base::lock::lock;
@@ -90,6 +90,9 @@ pub(super) fn flaws_in(catalogue: &Catalogue, reports: &Reports) -> Surveyed {
 
 pub(super) async fn answer(shared: &GroupsState, question: Bytes) -> Result<Bytes> {
     let question = Question::decode(question).map_err(|e| Error::Invalid(e.to_string()))?;
+    if question.deletes != 0 {
+        return shared.confirm_lookups(question.deletes).await.map(|()| Bytes::new());
+    }
     let (hub, grace) = (&shared.hub, shared.config.election_timeout());
     let mut report = Report {
         replicas: hub.counts.replicas.load(Relaxed),
@@ -97,6 +100,7 @@ pub(super) async fn answer(shared: &GroupsState, question: Bytes) -> Result<Byte
         leaders: shared.leaders(),
         unhealthy: hub.census.unhealthy(grace),
         busiest: lock(&hub.busiest).iter().copied().collect(),
+        program: shared.settings.get().map(Settings::program),
         ..Report::default()
     };
     let failed: BTreeMap<&str, String> = shared.failed_kinds().collect();
@@ -126,6 +130,10 @@ pub(super) async fn answer(shared: &GroupsState, question: Bytes) -> Result<Byte
             let last =
                 hub.read(move |log| Ok(log.load_replica(id)?.recovered.last_position())).await?;
             (row.last_term, row.last_index) = (last.term, last.index);
+        }
+        if let Some(hosted) = hub.hosted(group).filter(|_| question.lists_members) {
+            row.membership =
+                hosted.group.view().membership.iter().flat_map(|m| m.encode()).collect();
         }
         if question.retries {
             shared.retry(group, &question.skip);

@@ -42,6 +42,7 @@ fn a_report_has_the_released_bytes() {
         busiest: [(5, BIG)].into(),
         newer: [(6, "k/n".into())].into(),
         rows: [(7, row)].into(),
+        ..Report::default()
     };
     let released = "\
         4408011002180322068080808080202a090805108080808080203207080612036b2f6e3a200807121c088080\

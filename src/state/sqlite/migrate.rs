@@ -15,6 +15,7 @@ use std::sync::Arc;
 use super::progress::{self, Progress};
 use super::schema::{Applied, Migrations};
 use super::{Sqlite, StateMachine};
+use crate::base::protocol::GROUP_IDENTITY;
 use crate::call::reply::clock::{self, Time};
 use crate::error::{Error, Outcome, Result};
 use crate::mailbox::Mailbox;
@@ -90,7 +91,10 @@ impl Migrator<'_> {
         let Some(next) = self.due() else { return Ok(()) };
         self.progress.check()?;
         let own = self.mailbox.group.config.program_version;
-        let is_agreed = self.mailbox.program_version() > 0;
+        // One of many groups gets its version from the catalogue, and must not run ahead of it (R51).
+        let group = &self.mailbox.group;
+        let is_agreed = self.mailbox.program_version() > 0
+            || (group.is_further() && group.view().protocol() >= GROUP_IDENTITY);
         let proposed = if !is_agreed && self.progress.count() == 0 && own >= next {
             database::propose_first(&self.bounded(), &self.payload(own)?, index).await
         } else {

@@ -62,7 +62,7 @@ impl<M: Replicated, C: Codec> Handle<M, C> {
             let (protocol, program) = remote::versions(&commands);
             match self.gated(protocol, program).await {
                 Ok(mailbox) => mailbox.propose_many(commands).await,
-                Err(error) => remote::none_sent(&commands, error),
+                Err(error) => remote::none_sent(&remote::needed(&commands), error),
             }
         };
         remote::propose_many::<M, C, _>(commands, send).await

@@ -50,11 +50,16 @@ pub(crate) fn versions(commands: &[Encoded]) -> (u32, u32) {
     commands.iter().fold((0, 0), |(a, b), c| (c.protocol.max(a), c.program.max(b)))
 }
 
-/// The outcomes if no command is sent. The first one that needs the newest version gets the error.
-pub(crate) fn none_sent(commands: &[Encoded], error: Error) -> Replies {
-    let (mut error, (_, program)) = (Some(error), versions(commands));
-    let outcome = |c: &Encoded| error.take_if(|_| c.program == program).unwrap_or(Error::Dropped);
-    commands.iter().map(outcome).map(Err).collect()
+/// The outcomes if no command is sent. `needed` has the version of the program for each. The first
+/// command that needs the newest one gets the error.
+pub(crate) fn none_sent(needed: &[u32], error: Error) -> Replies {
+    let (mut error, newest) = (Some(error), needed.iter().max());
+    let outcome = |program| error.take_if(|_| Some(program) == newest).unwrap_or(Error::Dropped);
+    needed.iter().map(outcome).map(Err).collect()
+}
+
+pub(crate) fn needed(commands: &[Encoded]) -> Vec<u32> {
+    commands.iter().map(|command| command.program).collect()
 }
 
 pub(crate) fn encode_command<M: Replicated, C: Codec>(command: M::Command) -> Result<Encoded> {

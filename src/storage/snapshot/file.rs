@@ -7,7 +7,8 @@ use bytes::Bytes;
 
 use super::cursor::Cursor;
 use super::reader::{Input, Reader, Source};
-use super::{CHUNK, page_cache};
+use super::{CHUNK, labelled_head, page_cache};
+use crate::base::internal::BackupLabel;
 use crate::base::zoo::{self, Bug};
 use crate::error::StorageError;
 use crate::storage::vfs::{OpenMode, Vfs, VfsFile, read_full};
@@ -81,14 +82,25 @@ impl SnapshotReader {
         Ok(self.next_chunk(usize::MAX)?.unwrap_or_default().into())
     }
 
+    /// Makes copies of this file name their group.
+    pub(crate) fn with_label(mut self, label: BackupLabel) -> Self {
+        self.label = label;
+        self
+    }
+
+    /// The head of a copy, if it is not that of the file.
+    fn new_head(&self) -> Option<Vec<u8>> {
+        (self.label.group != 0).then(|| labelled_head(self.meta(), &self.label))
+    }
+
     /// The length of the whole file, in bytes.
     pub(crate) fn file_len(&self) -> u64 {
-        self.input.source.len
+        self.new_head().map_or(self.input.source.len, |head| head.len() as u64 + self.meta().size)
     }
 
     /// The whole file, head and body, in chunks of at most [`CHUNK`] bytes.
     pub(crate) fn file_chunks(mut self) -> impl Iterator<Item = Result<Bytes, StorageError>> {
-        let head = match self.input.read(0, self.head_len) {
+        let head = match self.new_head().map_or_else(|| self.input.read(0, self.head_len), Ok) {
             Ok(head) => head.chunks(CHUNK).map(|part| Ok(Bytes::copy_from_slice(part))).collect(),
             Err(error) => vec![Err(error)],
         };

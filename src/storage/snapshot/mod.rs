@@ -23,6 +23,7 @@ mod tests;
 
 use prost::Message as _;
 
+use crate::base::internal::BackupLabel;
 use crate::error::StorageError;
 use crate::types::{Membership, Position, SnapshotMeta};
 pub(crate) use file::SnapshotReader;
@@ -69,7 +70,16 @@ fn head_len(position: Position, membership: &Membership) -> Result<usize, Storag
 
 /// The head of a snapshot, padded with zeros to `head_len`.
 fn encode_head(meta: &SnapshotMeta, head_len: usize) -> Vec<u8> {
-    let header = meta.to_pb().encode_to_vec();
+    frame_head(meta, &meta.to_pb().encode_to_vec(), head_len)
+}
+
+/// The head of a backup that names its group. Older releases ignore those fields.
+fn labelled_head(meta: &SnapshotMeta, label: &BackupLabel) -> Vec<u8> {
+    let header = [meta.to_pb().encode_to_vec(), label.encode_to_vec()].concat();
+    frame_head(meta, &header, PREFIX + header.len() + CRC)
+}
+
+fn frame_head(meta: &SnapshotMeta, header: &[u8], head_len: usize) -> Vec<u8> {
     let mut head = Vec::with_capacity(head_len);
     head.extend_from_slice(&MAGIC);
     head.extend_from_slice(&meta.membership.protocol.to_le_bytes());
@@ -77,7 +87,7 @@ fn encode_head(meta: &SnapshotMeta, head_len: usize) -> Vec<u8> {
         let len = u32::try_from(len).expect("invariant: head_len is at most MAX_HEAD");
         head.extend_from_slice(&len.to_le_bytes());
     }
-    head.extend_from_slice(&header);
+    head.extend_from_slice(header);
     head.resize(head_len - CRC, 0);
     let crc = crc32fast::hash(&head);
     head.extend_from_slice(&crc.to_le_bytes());

@@ -12,6 +12,7 @@ use prost::Message as _;
 
 use super::cursor::Cursor;
 use super::{CHUNK, CRC, MAGIC, MAX_HEAD, PREFIX};
+use crate::base::internal::BackupLabel;
 use crate::base::pb;
 use crate::base::protocol::{self, NEWEST, OLDEST, Release};
 use crate::error::StorageError;
@@ -60,16 +61,23 @@ impl<S: Source> Input<S> {
         if head.len() < len {
             return Err(self.corrupt(head.len() as u64, "it is incomplete: the header is cut off"));
         }
-        let meta = self.decode_head(&head)?;
-        Ok(self.into_reader(meta, len))
+        let (meta, label) = self.decode_head(&head)?;
+        Ok(Reader { label, ..self.into_reader(meta, len) })
     }
 
     pub(super) fn into_reader(self, meta: SnapshotMeta, head_len: usize) -> Reader<S> {
-        Reader { input: self, meta, head_len, cursor: Cursor::default(), has_ended: false }
+        Reader {
+            input: self,
+            meta,
+            label: BackupLabel::default(),
+            head_len,
+            cursor: Cursor::default(),
+            has_ended: false,
+        }
     }
 
     /// Decodes the metadata in a head whose length has been checked.
-    fn decode_head(&self, head: &[u8]) -> Result<SnapshotMeta, StorageError> {
+    fn decode_head(&self, head: &[u8]) -> Result<(SnapshotMeta, BackupLabel), StorageError> {
         let (covered, crc) = head.split_at(head.len() - CRC);
         if u32_at(crc, 0) != Some(crc32fast::hash(covered)) {
             return Err(self.corrupt(covered.len() as u64, "checksum of the head does not match"));
@@ -79,14 +87,15 @@ impl<S: Source> Input<S> {
         let Some(header) = covered.get(PREFIX..).and_then(|rest| rest.get(..header_len)) else {
             return Err(self.corrupt(16, "the header length exceeds the space reserved for it"));
         };
-        let header = pb::SnapshotHeader::decode(header);
+        let (label, header) = (BackupLabel::decode(header), pb::SnapshotHeader::decode(header));
         if !(OLDEST..=NEWEST).contains(&version) {
             let release = Release(header.map_or(0, |h| h.release));
             let reason = protocol::too_new(version, NEWEST, release);
             return Err(StorageError::foreign(&self.path, reason));
         }
         let meta = header.map_err(|e| e.to_string()).and_then(SnapshotMeta::from_pb);
-        meta.map_err(|reason| self.corrupt(PREFIX as u64, format!("header: {reason}")))
+        let both = meta.and_then(|meta| Ok((meta, label.map_err(|e| e.to_string())?)));
+        both.map_err(|reason| self.corrupt(PREFIX as u64, format!("header: {reason}")))
     }
 }
 
@@ -100,6 +109,7 @@ fn u32_at(bytes: &[u8], offset: usize) -> Option<u32> {
 pub(crate) struct Reader<S> {
     pub(super) input: Input<S>,
     meta: SnapshotMeta,
+    pub(super) label: BackupLabel,
     pub(super) head_len: usize,
     pub(super) cursor: Cursor,
     /// Whether the end of the body has been verified.
@@ -109,6 +119,10 @@ pub(crate) struct Reader<S> {
 impl<S: Source> Reader<S> {
     pub(crate) fn meta(&self) -> &SnapshotMeta {
         &self.meta
+    }
+
+    pub(crate) fn label(&self) -> &BackupLabel {
+        &self.label
     }
 
     /// The next bytes of the body, at most `max`. None after the last ones.

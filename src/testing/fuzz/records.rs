@@ -47,8 +47,10 @@ fn payload(data: &Bytes) {
         Ok(Envelope::Empty) => assert!(data.is_empty()),
         // Its first byte may name any version that has this kind of entry.
         Ok(Envelope::Replace(backup)) => assert_eq!(envelope::replace(backup)[1..], data[1..]),
-        Ok(Envelope::Time(millis)) => assert_eq!(envelope::set_time(millis), *data),
-        Ok(Envelope::Wake(millis)) => assert_eq!(envelope::wake(millis), *data),
+        Ok(Envelope::Time(millis)) => assert_eq!(envelope::set_time(millis)[1..], data[1..]),
+        Ok(Envelope::Wake(millis)) => {
+            assert_eq!(envelope::wake(protocol::of_entry(data), millis), *data)
+        }
         Ok(Envelope::Raise(version)) => assert_eq!(version, protocol::of_entry(data)),
         Err(_) => {}
     }

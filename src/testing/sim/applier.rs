@@ -118,7 +118,7 @@ impl World {
             let resumes = resumes(&*r.store);
             let most = if resumes { 1 } else { r.suspects.batch_len(rest) };
             let allowed = rest.get(..most).unwrap_or_default();
-            let mut batch = Batch::new(allowed, &skip, r.applied).map_err(Cause::Node)?;
+            let mut batch = Batch::new(allowed, &skip, r.applied, 0).map_err(Cause::Node)?;
             batch.mark(&BTreeSet::new(), resumes || r.suspects.splits(first));
             if let Some(notes) = r.suspects.during(first, batch.last) {
                 (m.notes, r.suspects.notes) = (notes.clone(), notes);

@@ -97,7 +97,7 @@ impl Machine {
         }
         let skip = BTreeSet::from_iter(self.config.skip_apply.iter().copied());
         while !entries.is_empty() {
-            let batch = Batch::new(&entries, &skip, self.store.applied);
+            let batch = Batch::new(&entries, &skip, self.store.applied, 0);
             let Batch { proposals, counts, last, .. } = batch.unwrap_or_else(|e| panic!("R8: {e}"));
             let commands = proposals.iter().map(|p| String::from_utf8_lossy(p.data).into_owned());
             self.store.state.extend(commands);

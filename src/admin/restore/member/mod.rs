@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::base::pb::{self, response::Kind as Answer, restore::Step};
+use crate::base::tasks;
 use crate::config::Config;
 use crate::consensus::node::event::Event;
 use crate::consensus::replica::outcomes;
@@ -76,7 +77,7 @@ pub(crate) async fn serve(group: &Arc<ReplicaHandle>, request: pb::Restore) -> R
         return refuse("that node has not started yet");
     };
     let (backup, held) = (BackupId { membership, number }, group.clone());
-    let finishes = matches!(step, Step::Finish(_));
+    let (begins, finishes) = (matches!(step, Step::Begin(_)), matches!(step, Step::Finish(_)));
     let finished = blocking(move || {
         let mut state = held.staging.lock();
         if held.phase() >= Phase::Stopping {
@@ -91,7 +92,19 @@ pub(crate) async fn serve(group: &Arc<ReplicaHandle>, request: pb::Restore) -> R
         taken.map_err(|e| Error::Membership(e.to_string()))?;
         Ok(state.finished.clone())
     });
-    match finished.await?.filter(|_| finishes) {
+    let finished = finished.await?;
+    // A further group has no monitor that would remove the file of a sender which has crashed.
+    if begins && group.is_further() {
+        let group = group.clone();
+        tasks::spawn(async move {
+            tokio::select! {
+                biased;
+                () = group.reached(Phase::Stopping) => {}
+                () = group.staging.watch() => {}
+            }
+        });
+    }
+    match finished.filter(|_| finishes) {
         // Wait for the Store's check of the backup for only half the request timeout, so that the
         // response arrives before the coordinator gives up.
         Some(Finished { trial, .. }) => {

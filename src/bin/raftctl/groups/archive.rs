@@ -27,7 +27,7 @@ use super::{CONCURRENT, each, holder, holders, listed, usage};
 
 const INDEX: &str = "groups.jsonl";
 const UNCHANGED: &str = "A group that this backup has created before is LEFT AS IT IS, with all later \
-    writes. To set it back, `delete` it first.";
+    writes. To set it back, add --replace.";
 /// How many groups a report names for each problem.
 const NAMED: usize = 20;
 
@@ -225,12 +225,26 @@ fn report(rows: &[Value], verb: &str) -> Output {
     Output { code, text: lines.join("\n"), facts }
 }
 
-/// Creates a group, unless this backup has created it before. Returns whether it existed.
-async fn create(node: &Connection, group: &str, file: &Path) -> Result<bool, BoxError> {
+/// What a restore does with a group that exists.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Mode {
+    /// It leaves one that this backup has created, and refuses any other.
+    Create,
+    Replace {
+        foreign: bool,
+    },
+}
+
+/// Restores a group, and returns whether it existed.
+async fn create(node: &Connection, group: &str, file: &Path, mode: Mode) -> Result<bool, BoxError> {
     let backup = backups::open(file)?;
     node.on_groups::<Value>(OnGroups::CatchUp).await?;
     let before = node.on_groups::<GroupStatus>(OnGroups::Group(group.into())).await;
-    let id = node.on_groups(OnGroups::Restore(group.into())).await?;
+    let begin = match mode {
+        Mode::Create => OnGroups::Restore(group.into()),
+        Mode::Replace { foreign } => OnGroups::Replace(foreign, group.into()),
+    };
+    let id = node.on_groups(begin).await?;
     let command = |chunk| Command::Groups(1, OnGroups::Upload(id, chunk));
     let id = backups::upload(node, command, backup).await?;
     Ok(before.is_ok_and(|before| before.id == id))
@@ -240,13 +254,21 @@ pub(super) async fn restore_one(
     node: &Connection,
     group: &str,
     file: &Path,
+    mode: Mode,
 ) -> Result<Output, BoxError> {
-    let existed = create(node, group, file).await?;
+    let file = if file.is_dir() { &file_in(file, group)? } else { file };
+    let existed = create(node, group, file, mode).await?;
+    let replaced = existed && mode != Mode::Create;
     let text = match existed {
+        true if replaced => "The state of the group is replaced.".to_owned(),
         true => format!("The group exists already. {UNCHANGED}"),
         false => "The group is created.".to_owned(),
     };
-    Ok(Output { code: 0, text, facts: json!({ "done": true, "existed": existed }) })
+    Ok(Output {
+        code: 0,
+        text,
+        facts: json!({ "done": true, "existed": existed, "replaced": replaced }),
+    })
 }
 
 /// The nodes that can take a replica, and that raftctl reaches. Through a tunnel, that is only one.
@@ -260,14 +282,18 @@ async fn receivers(node: &Connection) -> Vec<Connection> {
     probed.collect::<Vec<_>>().await.into_iter().flatten().collect()
 }
 
-pub(super) async fn restore_all(node: &Connection, dir: &Path) -> Result<Output, BoxError> {
+pub(super) async fn restore_all(
+    node: &Connection,
+    dir: &Path,
+    mode: Mode,
+) -> Result<Output, BoxError> {
     let rows = read_index(dir)?;
     // The node that reads a backup gets a replica, so the nodes take turns.
     let nodes = receivers(node).await;
     let restore = async |(turn, row): (usize, &Value)| {
         let (name, node) = (&row["group"], nodes.get(turn % nodes.len().max(1)).unwrap_or(node));
         let name_text = name.as_str().unwrap_or_default();
-        match async { create(node, name_text, &file_of(dir, row)?).await }.await {
+        match async { create(node, name_text, &file_of(dir, row)?, mode).await }.await {
             Ok(existed) => json!({ "group": name, "existed": existed }),
             Err(error) => json!({ "group": name, "error": error.to_string() }),
         }
@@ -277,12 +303,20 @@ pub(super) async fn restore_all(node: &Connection, dir: &Path) -> Result<Output,
     let existed = results.iter().filter(|row| row["existed"] == true).count();
     let mut output = report(&results, "restored");
     output.facts["existed"] = existed.into();
-    if existed > 0 {
+    if mode != Mode::Create {
+        output.facts["replaced"] = existed.into();
+        output.text += &format!(
+            "\nThe states of {existed} are replaced. Groups that the backup lacks are unchanged."
+        );
+    } else if existed > 0 {
         output.text += &format!("\n{existed} of them existed already. {UNCHANGED}");
     }
     add_doubts(&rows, &mut output);
     if output.code != 0 {
-        output.text += "\nIt is safe to repeat the restore.";
+        output.text += match mode {
+            Mode::Create => "\nIt is safe to repeat the restore.",
+            Mode::Replace { .. } => "\nRepeat it with --group for each of the others.",
+        };
     }
     Ok(output)
 }
@@ -297,6 +331,14 @@ pub(crate) fn verify_all(dir: &Path) -> Result<Output, BoxError> {
     let mut output = report(&rows.iter().map(verify).collect::<Vec<_>>(), "intact");
     add_doubts(&rows, &mut output);
     Ok(output)
+}
+
+/// The file of one group in the backup of all.
+fn file_in(dir: &Path, group: &str) -> Result<PathBuf, BoxError> {
+    let row = read_index(dir)?.into_iter().find(|row| row["group"] == group);
+    let unknown =
+        || format!("the backup has no group {}: {INDEX} lists its groups and files", plain(group));
+    file_of(dir, &row.ok_or_else(unknown)?)
 }
 
 /// The file of a group in the index.

@@ -17,7 +17,7 @@ use super::connection::{Connection, Target, Unknown, Usage};
 use super::running::{self, Change, unconfirmed};
 use super::tables::plain;
 use super::{done, state};
-use archive::Source;
+use archive::{Mode, Source};
 
 /// The most groups in one request.
 const PAGE: usize = 2000;
@@ -221,9 +221,12 @@ pub(crate) async fn instead(
         (C::Backup { file, survivors, whole_logs, .. }, Some(group)) => {
             archive::back_up_one(node, group, file, Source::of(*survivors, *whole_logs)).await?
         }
-        (C::Restore { backup, .. }, None) => archive::restore_all(node, backup).await?,
-        (C::Restore { backup, .. }, Some(group)) => {
-            archive::restore_one(node, group, backup).await?
+        (C::Restore { backup, foreign, replace, .. }, group) => {
+            let mode = if *replace { Mode::Replace { foreign: *foreign } } else { Mode::Create };
+            match group {
+                Some(group) => archive::restore_one(node, group, backup, mode).await?,
+                None => archive::restore_all(node, backup, mode).await?,
+            }
         }
         (C::Change(Change::Remove { id, force: true, .. }), _) => {
             let text =
@@ -289,9 +292,9 @@ async fn pages(
     }
 }
 
-/// All groups of a selection.
+/// All groups of a selection, except those that are being deleted.
 pub(crate) async fn listed(node: &Connection, of: Selection) -> Result<Vec<GroupStatus>, BoxError> {
-    Ok(pages(node, of, "", usize::MAX).await?.0)
+    Ok(pages(node, of, "", usize::MAX).await?.0.into_iter().filter(|g| !g.is_deleting).collect())
 }
 
 /// Runs `work`, which must be safe to repeat, for each group. Returns the names and the results, in
@@ -306,7 +309,8 @@ pub(crate) async fn each<'a, T>(
         let mut result = work(group).await;
         // Since it was listed, the group may have moved, elected a leader, or been deleted.
         if result.is_err() {
-            match node.on_groups(OnGroups::Group(group.name.as_str().into())).await {
+            match node.on_groups::<GroupStatus>(OnGroups::Group(group.name.as_str().into())).await {
+                Ok(now) if now.is_deleting => return None,
                 Ok(now) => result = work(&now).await,
                 Err(_) if is_deleted(group.id).await => return None,
                 Err(_) => {}

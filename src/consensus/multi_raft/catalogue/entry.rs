@@ -75,7 +75,7 @@ impl Entry {
     }
 
     /// Makes a new group a draft. Every replica but the founder's starts empty, and gets a snapshot.
-    pub(super) fn begin_as(&mut self, Draft { founder, call, source }: Draft) {
+    pub(super) fn begin_as(&mut self, Draft { founder, call, source, .. }: Draft) {
         (self.source, self.draft, self.founders) = (source, Some(call), vec![founder]);
         let nodes = std::mem::replace(&mut self.replicas, vec![founder]);
         nodes.into_iter().filter(|node| *node != founder).for_each(|n| _ = self.add_replica(n));

@@ -67,7 +67,7 @@ impl Catalogue {
         others.iter().filter(counts).count()
     }
 
-    /// The best of these nodes for a further replica of a group, beside the `staying` ones: in the
+    /// The best of these nodes that has the kind, for a replica beside the `staying` ones: in the
     /// zone with the fewest of them, and then with the fewest replicas of the kind, and of all
     /// kinds. Each group breaks ties differently, so that no nodes share all their groups.
     pub(crate) fn best_node(
@@ -78,7 +78,7 @@ impl Catalogue {
         candidates: impl Iterator<Item = RaftId>,
     ) -> Option<RaftId> {
         let is_free = |node: &RaftId| staying.iter().all(|replica| node_of(*replica) != *node);
-        candidates.filter(is_free).min_by_key(|node| {
+        candidates.filter(|node| is_free(node) && !self.lacks(*node, kind)).min_by_key(|node| {
             let replicas = [Some(kind), None].map(|kind| loads.of(kind, *node).replicas);
             (self.zone_mates(*node, staying), replicas, mix(mix(0, group), *node))
         })

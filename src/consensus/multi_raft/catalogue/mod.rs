@@ -11,7 +11,9 @@
 mod entry;
 pub(crate) mod loads;
 mod moves;
+mod programs;
 pub(crate) mod records;
+mod terms;
 #[cfg(test)]
 mod tests;
 
@@ -23,7 +25,7 @@ use super::node_of;
 use crate::base::sort::Sort;
 use crate::base::zoo::{self, Bug};
 use crate::storage::log::shared::GroupId;
-use crate::types::{Incarnation, Member, NodeId, RaftId, placeholder_addr};
+use crate::types::{Incarnation, Member, NodeId, RaftId, Term, placeholder_addr};
 use loads::Loads;
 use records::{
     Choice, Command, Count, Create, Entry, NodeRecord, Refusal, State, Stopped, Voting, Zone,
@@ -49,6 +51,10 @@ pub(crate) struct Catalogue {
     shards: BTreeMap<String, u32>,
     /// The number of replicas of each kind for which the operator has set one.
     replicas: BTreeMap<String, u32>,
+    /// These three are as in [`State`].
+    term: Term,
+    is_term_unsure: bool,
+    agreed: BTreeMap<String, u32>,
     /// By kind, then by name.
     names: BTreeMap<String, BTreeMap<String, GroupId>>,
     loads: Loads,
@@ -222,14 +228,17 @@ impl Catalogue {
                     changed.extend(self.remove(group).map(|entry| entry.id));
                 }
             }
-            Command::Stopped(report) => self.change(report.group, changed, |_, entry| {
-                let Stopped { replica, is_placed, .. } = report;
-                let is_listed = entry.is_deleting && entry.replicas.contains(&replica);
-                if is_listed && !entry.stopped.contains(&replica) {
-                    entry.stopped.push(replica);
-                    entry.is_placed |= is_placed;
-                }
-            }),
+            Command::Stopped(report) => {
+                self.note_stop(&report);
+                self.change(report.group, changed, |_, entry| {
+                    let Stopped { replica, is_placed, .. } = report;
+                    let is_listed = entry.is_deleting && entry.replicas.contains(&replica);
+                    if is_listed && !entry.stopped.contains(&replica) {
+                        entry.stopped.push(replica);
+                        entry.is_placed |= is_placed;
+                    }
+                });
+            }
             Command::Zone(Zone { node, zone }) => self.edit_node(node, |n| n.zone = Some(zone))?,
             Command::Duty(order) => self.set_duty(order)?,
             Command::Replicas(count) => self.set_replicas(count),
@@ -241,6 +250,8 @@ impl Catalogue {
             Command::Purged(Choice { group, replica }) => {
                 self.change(group, changed, |_, entry| entry.lost.retain(|id| *id != replica));
             }
+            Command::Programs(programs) => self.set_programs(programs),
+            Command::Refill(order) => self.refill(order, changed)?,
             Command::Recover(order) => self.recover(order, changed)?,
         }
         Ok(())
@@ -283,6 +294,7 @@ impl Catalogue {
         let (replicas, leader) = (founders.clone(), founders[0]);
         let named = Entry { id, kind, name, protocol, ..Entry::default() };
         let mut entry = Entry { founders, replicas, leader, wanted, ..named };
+        self.found(&mut entry, draft.as_ref().map_or(0, |draft| draft.term), create.clock_term);
         draft.into_iter().for_each(|draft| entry.begin_as(draft));
         self.insert(entry);
         Ok(Some(id))
@@ -298,7 +310,9 @@ impl Catalogue {
         let Some(mut entry) = self.remove(id) else { return };
         edit(self, &mut entry);
         changed.push(id);
-        if !(entry.is_deleting && self.has_ended(&entry)) {
+        if entry.is_deleting && self.has_ended(&entry) {
+            self.note_end(&entry);
+        } else {
             self.insert(entry);
         }
     }
@@ -351,6 +365,9 @@ impl Catalogue {
             membership: self.membership,
             epoch: self.epoch,
             era: self.era,
+            term: self.term,
+            is_term_unsure: self.is_term_unsure,
+            agreed: self.agreed.clone(),
             nodes: self.nodes.values().cloned().collect(),
             groups: self.groups.values().cloned().collect(),
             last_group: self.last_group,
@@ -360,14 +377,27 @@ impl Catalogue {
     }
 
     pub(crate) fn from_state(state: State) -> Self {
-        let State { version, membership, epoch, era, nodes, groups, last_group, shards, replicas } =
-            state;
+        let State {
+            version,
+            membership,
+            epoch,
+            era,
+            nodes,
+            groups,
+            last_group,
+            shards,
+            replicas,
+            ..
+        } = state;
         let by_kind = |all: Vec<Count>| all.into_iter().map(|c| (c.kind, c.count)).collect();
         let mut catalogue = Self {
             version,
             membership,
             epoch,
             era,
+            term: state.term,
+            is_term_unsure: state.is_term_unsure,
+            agreed: state.agreed,
             nodes: nodes.into_iter().map(|node| (node.raft_id, node)).collect(),
             last_group,
             shards: by_kind(shards),

@@ -7,9 +7,11 @@
 //!   its node is no member any more. Until then the others may need its vote.
 
 use super::records::{
-    Choice, Count, Duty, Entry, Move, Moved, Nodes, Order, Pin, Plan, Recover, Refusal, SetDuty,
+    Choice, Count, Duty, Entry, Move, Moved, Nodes, Order, Pin, Plan, Recover, Refill, Refusal,
+    SetDuty,
 };
 use super::{Catalogue, GroupId, NodeRecord, RaftId, node_of};
+use crate::base::protocol::GROUP_IDENTITY;
 use crate::base::zoo::{self, Bug};
 
 impl Catalogue {
@@ -21,7 +23,10 @@ impl Catalogue {
         }
         (self.membership, self.epoch) = (new.membership, self.epoch + 1);
         let inherit = |node: NodeRecord| match self.node(node.node_id) {
-            Some(old) => NodeRecord { zone: old.zone.clone(), duty: old.duty, ..node },
+            Some(old) => {
+                let program = old.program.clone().filter(|_| old.raft_id == node.raft_id);
+                NodeRecord { zone: old.zone.clone(), duty: old.duty, program, ..node }
+            }
             None => node,
         };
         let members: Vec<NodeRecord> = new.nodes.into_iter().map(inherit).collect();
@@ -134,7 +139,9 @@ impl Catalogue {
     fn begin(&mut self, order: Order, changed: &mut Vec<GroupId>) -> Result<(), Refusal> {
         let Order { group, from, to } = order;
         let is_valid = |entry: &&Entry| {
-            let may_join = self.active().any(|node| node == to) && entry.replica_on(to).is_none();
+            let may_join = self.active().any(|node| node == to)
+                && entry.replica_on(to).is_none()
+                && !self.lacks(to, &entry.kind);
             let is_whole = if to == 0 { from != 0 && entry.replicas.len() > 1 } else { may_join };
             let is_free = entry.is_visible() && entry.moving.is_none();
             is_free && is_whole && (from == 0 || entry.replicas.contains(&from))
@@ -175,6 +182,24 @@ impl Catalogue {
         }
         entry.unlist(gone, successor);
         self.replace_lost(entry);
+    }
+
+    /// Replaces all replicas by one that begins with a backup. The planner then adds new ones.
+    pub(super) fn refill(
+        &mut self,
+        order: Refill,
+        changed: &mut Vec<GroupId>,
+    ) -> Result<(), Refusal> {
+        let is_current = |e: &&Entry| e.is_visible() && e.next_raft_id() == order.next_raft_id;
+        self.group(order.group).filter(is_current).ok_or(Refusal::Outdated)?;
+        self.epoch += 1;
+        self.change(order.group, changed, |_, entry| {
+            (entry.replicas, entry.promoted, entry.lost) = Default::default();
+            (entry.moving, entry.recovery, entry.refill) = (None, None, Some(order.call));
+            (entry.term, entry.protocol) = (order.term, entry.protocol.max(GROUP_IDENTITY));
+            entry.leader = entry.add_replica(order.founder);
+        });
+        Ok(())
     }
 
     /// Unlists all replicas but the survivor. The planner then adds new ones.

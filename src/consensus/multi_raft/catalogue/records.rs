@@ -2,7 +2,8 @@
 
 pub(crate) use crate::base::internal::groups::{
     Choice, Count, Create, Draft, Duty, Entry, Move, Moved, NodeRecord, Nodes, Order, Pin, Plan,
-    Proposal, Recover, Recovery, Refusal, SetDuty, State, Stopped, Voting, Zone, proposal::Command,
+    Program, Programs, Proposal, Recover, Recovery, Refill, Refusal, SetDuty, State, Stopped,
+    Voting, Zone, proposal::Command,
 };
 use crate::types::RaftId;
 

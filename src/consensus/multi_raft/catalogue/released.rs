@@ -16,6 +16,7 @@ fn nodes() -> Vec<NodeRecord> {
         zone: Some(String::new()),
         duty: Duty::Abandoned.into(),
         is_voter: false,
+        program: None,
     };
     vec![node, NodeRecord { is_voter: true, ..NodeRecord::default() }]
 }
@@ -34,8 +35,9 @@ fn commands_have_the_released_bytes() {
         shards: 5,
         silent: vec![6],
         protocol: 7,
-        draft: Some(Draft { founder: 1, call: BIG, source: b"s".into() }),
+        draft: Some(Draft { founder: 1, call: BIG, source: b"s".into(), term: 0 }),
         unknown_from: Some(0),
+        clock_term: 0,
     };
     let choice = |replica| Choice { group: BIG, replica };
     let plan = Plan {
@@ -50,7 +52,7 @@ fn commands_have_the_released_bytes() {
         Command::Create(create),
         Command::Voting(Voting { group: BIG, replica: 2 }),
         Command::Delete(BIG),
-        Command::Stopped(Stopped { group: BIG, replica: 2, is_placed: true }),
+        Command::Stopped(Stopped { group: BIG, replica: 2, is_placed: true, term: None }),
         Command::Publish(BIG),
         Command::Discard(BIG),
         Command::Zone(Zone { node: BIG, zone: "z".into() }),
@@ -104,6 +106,7 @@ fn a_snapshot_has_the_released_bytes() {
         lost: vec![19],
         left: vec![20],
         left_in: 21,
+        ..Entry::default()
     };
     let placed = Entry { is_placed: true, ..Entry::default() };
     let state = State {
@@ -116,6 +119,7 @@ fn a_snapshot_has_the_released_bytes() {
         replicas: vec![count(7)],
         epoch: 8,
         era: 9,
+        ..State::default()
     };
     let released = "\
         96010880808080802010021a120803108080808080201a016920012a0030021a023801225608808080808020\
@@ -141,6 +145,7 @@ fn new_groups_are_placed_as_the_release_places_them() {
             max_replicas: 100,
             silent: if n > 4 { vec![3] } else { Vec::new() },
             protocol: 3,
+            clock_term: BIG,
             ..Create::default()
         })
     }));

@@ -84,7 +84,8 @@ fn a_node_that_has_joined_since_a_creation_was_proposed_counts_as_silent() {
 #[test]
 fn a_name_is_free_only_after_a_majority_has_stopped_and_then_gets_a_new_id() {
     let mut catalogue = with_nodes(3, 1);
-    let stopped = |replica| Command::Stopped(Stopped { group: 1, replica, is_placed: false });
+    let stopped =
+        |replica| Command::Stopped(Stopped { group: 1, replica, is_placed: false, term: None });
     assert_eq!(apply(&mut catalogue, Command::Create(creation("0"))), Ok(vec![]), "it exists");
     for command in [stopped(2), Command::Delete(1), stopped(1), stopped(1), stopped(9)] {
         assert!(apply(&mut catalogue, command).is_ok());
@@ -160,7 +161,8 @@ fn a_replica_that_is_wiped_during_its_move_is_replaced_after_the_move() {
 #[test]
 fn a_group_that_moves_ends_only_if_the_old_and_the_new_replicas_lack_a_quorum() {
     let (mut catalogue, new) = moving();
-    let stopped = |replica| Command::Stopped(Stopped { group: 1, replica, is_placed: true });
+    let stopped =
+        |replica| Command::Stopped(Stopped { group: 1, replica, is_placed: true, term: None });
     for command in [Command::Delete(1), stopped(1), stopped(3)] {
         assert!(apply(&mut catalogue, command).is_ok());
     }
@@ -197,7 +199,7 @@ fn a_group_with_new_replicas_ends_by_a_majority_only_if_all_its_replicas_vote() 
         assert!(apply(&mut catalogue, nodes(2, &[(1, 1), (4, 2), (5, 3)])).is_ok());
         assert!(apply(&mut catalogue, Command::Delete(1)).is_ok());
         for replica in replicas(&catalogue, 1).split_off(1) {
-            let stopped = Command::Stopped(Stopped { group: 1, replica, is_placed });
+            let stopped = Command::Stopped(Stopped { group: 1, replica, is_placed, term: None });
             assert!(apply(&mut catalogue, stopped).is_ok());
         }
         assert_eq!(catalogue.group(1).is_none(), is_placed, "the founder may be the only voter");
@@ -223,7 +225,7 @@ fn a_node_may_lose_its_replicas_only_if_a_majority_is_heard_and_votes() {
 fn a_draft_has_one_founder_and_is_either_published_or_discarded() {
     let mut catalogue = with_nodes(5, 0);
     let draft_on = |founder| {
-        let draft = Some(records::Draft { founder, call: 9, source: vec![1] });
+        let draft = Some(records::Draft { founder, call: 9, source: vec![1], term: 0 });
         Command::Create(Create { draft, ..creation("a") })
     };
     let is_visible = |catalogue: &Catalogue| catalogue.find("k", "a").map(Entry::is_visible);

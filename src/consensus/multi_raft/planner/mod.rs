@@ -358,7 +358,7 @@ impl<'a> Planner<'a> {
     }
 
     fn is_doubted(&self, entry: &Entry, node: RaftId) -> bool {
-        self.doubted.contains(&(&*entry.kind, node))
+        self.doubted.contains(&(&*entry.kind, node)) || self.catalogue.lacks(node, &entry.kind)
     }
 
     fn order(&mut self, entry: &'a Entry, from: RaftId, to: RaftId, reason: Reason) {

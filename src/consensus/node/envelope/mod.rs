@@ -206,8 +206,8 @@ pub(crate) fn set_time(millis: u64) -> Bytes {
 }
 
 /// The payload of a no-op with this timestamp.
-pub(crate) fn wake(millis: u64) -> Bytes {
-    payload(WAKES, WAKE, &millis.to_le_bytes())
+pub(crate) fn wake(protocol: u32, millis: u64) -> Bytes {
+    payload(protocol, WAKE, &millis.to_le_bytes())
 }
 
 /// The `N` little-endian numbers in `body`. None if it has another length.
@@ -410,7 +410,7 @@ mod tests {
     fn newer_and_torn_payloads_are_refused_with_a_reason() {
         assert_eq!(open(&Bytes::new()), Ok(Envelope::Empty));
         for (bytes, complaint) in [
-            (&[9, 1][..], "version 9, and this program reads versions up to 3"),
+            (&[9, 1][..], "version 9, and this program reads versions up to 4"),
             (&[0, 1], "has no kind"),
             (&[2, 2], "has no kind 2"),
             (&[1, 3, 0, 0, 0, 0], "has no kind 3"),

@@ -38,7 +38,7 @@ fn the_other_entries_have_the_released_bytes() {
         (raise(3), Envelope::Raise(3)),
         (replace(backup), Envelope::Replace(backup)),
         (set_time(BIG), Envelope::Time(BIG)),
-        (wake(BIG), Envelope::Wake(BIG)),
+        (wake(3, BIG), Envelope::Wake(BIG)),
     ]
     .into_iter()
     .unzip();

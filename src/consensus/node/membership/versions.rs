@@ -10,8 +10,10 @@
 //! - A leader uses a version only after it has applied the entry that raised it. So every entry of
 //!   that version comes after that entry in the log.
 //! - The version of the program is raised in the same way, by an entry without commands.
+//! - One of many groups takes both versions from the catalogue, whatever its members report (R51).
 
 use crate::base::pb;
+use crate::base::protocol::{GROUP_IDENTITY, OLDEST};
 use crate::base::zoo::{self, Bug};
 use crate::consensus::node::core::Core;
 use crate::consensus::node::envelope::{self, Packer, V2};
@@ -34,20 +36,54 @@ pub(super) fn forget_silent(core: &mut Core) {
     }
 }
 
-/// Raises the protocol version if all members support a newer one. Returns whether that was
-/// proposed.
-pub(super) fn raise_protocol(core: &mut Core) -> bool {
+/// Whether this leader of one of many groups may not have applied a raise that its predecessor has
+/// used. Its commands would then get lower tokens than earlier ones (R50).
+pub(in crate::consensus::node) fn may_be_outdated(core: &Core) -> bool {
+    core.hosting.is_hosted()
+        && core.protocol() < GROUP_IDENTITY
+        && core.raw.raft.raft_log.applied < core.commit().min(core.election.inherited)
+}
+
+/// Whether this leader can raise a version now.
+#[cfg(feature = "groups")]
+pub(in crate::consensus::node) fn is_behind(core: &Core) -> bool {
+    next_protocol(core).is_some() || next_program(core).is_some()
+}
+
+fn next_protocol(core: &Core) -> Option<u32> {
     // The entry makes every log start a new segment, which needs disk space.
     let is_full = |m: &Member| core.peers[m.raft_id].disk_low;
     let is_newest = core.limits.protocol <= core.protocol();
     if is_newest || core.disk.refuses_commands() || core.members().iter().any(is_full) {
-        return false;
+        return None;
     }
-    let mut common = lowest(core, |versions| versions.protocol);
-    if zoo::has(Bug::RaisedTooEarly) {
-        common = core.members().iter().filter_map(|m| Some(of(core, m.raft_id)?.protocol)).max();
+    let common = if zoo::has(Bug::RaisedTooEarly) {
+        core.members().iter().filter_map(|m| Some(of(core, m.raft_id)?.protocol)).max()
+    } else if core.hosting.is_hosted() {
+        Some(core.hosting.agreed.protocol.min(core.limits.protocol))
+    } else {
+        lowest(core, |versions| versions.protocol)
+    };
+    common.filter(|version| *version > core.protocol())
+}
+
+fn next_program(core: &Core) -> Option<u32> {
+    let (known, agreed) = (core.sessions.current.program(), core.hosting.agreed);
+    if core.limits.program <= known || core.protocol() < V2 || core.disk.refuses_commands() {
+        return None;
     }
-    let Some(version) = common.filter(|version| *version > core.protocol()) else { return false };
+    // An older catalogue does not know the migrations of the kinds.
+    let is_older = |protocol| (OLDEST..GROUP_IDENTITY).contains(&protocol);
+    let is_own_choice =
+        !core.hosting.is_hosted() || (is_older(agreed.protocol) && is_older(core.protocol()));
+    let of_members = if is_own_choice { lowest(core, |v| v.program) } else { None };
+    of_members.max(Some(agreed.program.min(core.limits.program))).filter(|v| *v > known)
+}
+
+/// Raises the protocol version if all members support a newer one. Returns whether that was
+/// proposed.
+pub(super) fn raise_protocol(core: &mut Core) -> bool {
+    let Some(version) = next_protocol(core) else { return false };
     let proposed = core.propose_data(envelope::raise(version));
     if let Err(error) = &proposed {
         slog::warn!(core.logger, "cannot raise the protocol version yet";
@@ -59,11 +95,7 @@ pub(super) fn raise_protocol(core: &mut Core) -> bool {
 /// Raises the version of the user's program if all members run a newer one than `proposed`. No
 /// membership change may be pending, because a joining node may run an older program.
 pub(super) fn raise_program(core: &mut Core, proposed: &mut u32) {
-    let known = core.sessions.current.program().max(*proposed);
-    if core.limits.program <= known || core.protocol() < V2 || core.disk.refuses_commands() {
-        return;
-    }
-    let Some(program) = lowest(core, |v| v.program).filter(|v| *v > known) else { return };
+    let Some(program) = next_program(core).filter(|v| *v > *proposed) else { return };
     let notes = pb::Notes { program, ..pb::Notes::default() };
     if core.propose_data(Packer::new(core.protocol(), 0).finish(&notes)).is_ok() {
         *proposed = program;

@@ -21,6 +21,7 @@ use bytes::Bytes;
 use super::core::Core;
 use super::envelope::{self, Blocks, V2};
 use super::event::{Again, Applied, Proposal};
+use super::membership::versions;
 use super::replay::Replay;
 use super::{backpressure, clocks};
 use crate::base::pb;
@@ -370,6 +371,9 @@ impl Proposals {
     /// them if it could not open the next log segment, or if its Store lags too far (R19).
     pub(super) fn admit(&mut self, core: &Core) -> bool {
         if !core.is_leader() || core.raw.raft.lead_transferee.is_some() || !self.has_queued() {
+            return false;
+        }
+        if versions::may_be_outdated(core) {
             return false;
         }
         let (node, bound) = (core.identity.node_id, core.config.max_apply_lag);

@@ -344,7 +344,8 @@ impl<S: Store> Task<S> {
 
     /// Applies one batch from the front of `entries`, and returns how many entries it held.
     async fn apply_batch(&mut self, entries: &mut [Committed]) -> Result<usize> {
-        let mut batch = Batch::new(entries, &self.skips.whole, self.applied)?;
+        let mut batch =
+            Batch::new(entries, &self.skips.whole, self.applied, self.shared.group.group_id)?;
         let first = entries.first().map_or(batch.last, |first| first.index);
         let split =
             resumes(&*self.store) || self.suspects.splits(first) || self.skips.is_on_trial(first);

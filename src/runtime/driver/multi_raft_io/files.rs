@@ -178,8 +178,8 @@ impl Vfs for Files {
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
         match self.0.take(from) {
-            // No record of the log holds this file, and an operator must find it.
-            Some(content) if SnapshotDir::is_replaced_state(to) => {
+            // No record of the log holds this file, and it must outlast a restart.
+            Some(content) if SnapshotDir::is_backup(to) => {
                 let mut file =
                     self.create().and_then(|()| self.0.disk.open(from, OpenMode::Create))?;
                 self.0.changed(file.write_all_at(&lock(&content), 0))?;

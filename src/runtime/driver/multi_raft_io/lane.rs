@@ -108,7 +108,7 @@ impl Link for Lane {
 }
 
 impl Hub {
-    pub(super) fn lane(self: &Arc<Self>, attached: &Attached, replica: ReplicaId) -> Arc<dyn Link> {
+    pub(crate) fn lane(self: &Arc<Self>, attached: &Attached, replica: ReplicaId) -> Arc<dyn Link> {
         Arc::new(Lane { hub: self.clone(), replica, transport: attached.transport.clone() })
     }
 }

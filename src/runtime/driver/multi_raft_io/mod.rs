@@ -57,6 +57,7 @@ enum Order {
     Start(Box<Launch>),
     Stop(GroupId, oneshot::Sender<()>),
     Place(GroupId, Placement),
+    Agreed(GroupId, (u32, u32)),
     CommitLog(GroupId, oneshot::Sender<Option<Index>>),
     HandOver(oneshot::Sender<()>),
     Rewrite(ReplicaId),
@@ -184,6 +185,11 @@ impl Hub {
     /// Passes what the catalogue wants of a group to its replica.
     pub(crate) fn place(&self, group: GroupId, placement: Placement) {
         self.order(Order::Place(group, placement));
+    }
+
+    /// Passes the versions of the protocol and the program that all nodes have reached to a replica.
+    pub(crate) fn set_agreed(&self, group: GroupId, versions: (u32, u32)) {
+        self.order(Order::Agreed(group, versions));
     }
 
     /// Has the replica of a group without a leader take its whole log as committed. Returns its

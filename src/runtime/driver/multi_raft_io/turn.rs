@@ -179,6 +179,7 @@ impl Others {
                     _ = done.send(());
                 }
                 Order::Place(group, placement) => self.multi.place(group, placement),
+                Order::Agreed(group, versions) => self.multi.set_agreed(group, versions),
                 Order::CommitLog(group, done) => _ = done.send(self.multi.commit_log(group)),
                 Order::HandOver(done) => {
                     self.multi.hand_over();

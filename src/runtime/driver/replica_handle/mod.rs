@@ -81,6 +81,8 @@ pub(crate) struct ReplicaHandle {
     /// What the apply task knows about skipped entries. None until it runs.
     pub(crate) skips: Mutex<Option<Skips>>,
     pub(crate) staging: Staging,
+    /// In a further group: its kind and name.
+    pub(crate) name: Box<str>,
     /// The metric handles. None until the node knows its id.
     pub(crate) metrics: OnceLock<Metrics>,
     /// In group 0 of a node with many groups: the way to the others.
@@ -127,6 +129,7 @@ impl ReplicaHandle {
             snapshots: OnceLock::new(),
             skips: Mutex::default(),
             staging: Staging::default(),
+            name: Box::default(),
             metrics: OnceLock::new(),
             #[cfg(feature = "groups")]
             further: OnceLock::new(),
@@ -142,8 +145,7 @@ impl ReplicaHandle {
     ) -> (Arc<Self>, IdempotentStore<dyn Store>) {
         let store = IdempotentStore::new(store, self.feed.clone());
         (self.check_snapshot, self.key_tracking) = (check_snapshot, KeyTracking::of(&store));
-        // A further group keeps a small file in memory, where a staged backup would not last.
-        self.staging.store_takes_it = store.restores_at_any_index() && !self.is_further();
+        self.staging.store_takes_it = store.restores_at_any_index();
         (Arc::new(self), store)
     }
 

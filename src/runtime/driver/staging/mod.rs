@@ -120,7 +120,7 @@ impl State {
 
 fn least_term(scope: &Scope, backup: &SnapshotMeta) -> Term {
     match scope.view().cluster() {
-        Some((own, _)) if own == backup.membership.cluster_id => 0,
+        Some((own, _)) if own == backup.membership.cluster_id => backup.position.term,
         _ => numbering::term_above(backup.position.term, crate::base::system::wall_clock()),
     }
 }
@@ -142,6 +142,14 @@ impl Staging {
         let Ok(mut state) = self.state.try_lock() else { return };
         if let Some(partial) = state.partial.take_if(|(.., last)| last.elapsed() > SILENCE) {
             drop(tasks::blocking(move || drop(partial)));
+        }
+    }
+
+    /// Calls [`Staging::expire`] until no backup is arriving.
+    pub(crate) async fn watch(&self) {
+        while self.state.try_lock().map_or(true, |state| state.partial.is_some()) {
+            tokio::time::sleep(SILENCE / 4).await;
+            self.expire();
         }
     }
 

@@ -59,6 +59,13 @@ impl SnapshotDir {
         path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(REPLACED_PREFIX))
     }
 
+    /// Whether this is the path of such a file, or of one of [`SnapshotDir::keep_backup`].
+    #[cfg(feature = "groups")]
+    pub(crate) fn is_backup(path: &Path) -> bool {
+        let staged = path.file_name().and_then(|name| membership_of(name.to_str()?));
+        staged.is_some() || Self::is_replaced_state(path)
+    }
+
     /// Removes a file of [`SnapshotDir::keep_replaced_state`].
     ///
     /// # Errors

@@ -1,0 +1,57 @@
+//! Which kinds the program of each node has, and which of them all nodes have agreed on (R51).
+//!
+//! Invariants:
+//! - The agreement changes only with a survey that every node has answered. An older record may be
+//!   that of a program which was rolled back since.
+//! - While a kind has groups, it stays agreed, and its version never falls.
+
+use std::collections::BTreeMap;
+
+use super::Catalogue;
+use super::records::{Program, Programs};
+use crate::types::RaftId;
+
+impl Catalogue {
+    /// The agreed kinds, each with its last migration.
+    pub(crate) fn agreed(&self) -> &BTreeMap<String, u32> {
+        &self.agreed
+    }
+
+    /// Whether groups of this kind may be created.
+    pub(crate) fn admits(&self, kind: &str) -> bool {
+        self.agreed.contains_key(kind) || self.names.contains_key(kind)
+    }
+
+    pub(crate) fn program_of(&self, node: RaftId) -> Option<&Program> {
+        self.nodes.get(&node)?.program.as_ref()
+    }
+
+    /// Whether this node is known to lack a kind, or one of its agreed migrations.
+    pub(crate) fn lacks(&self, node: RaftId, kind: &str) -> bool {
+        let needed = self.agreed.get(kind).unwrap_or(&0);
+        self.program_of(node).is_some_and(|program| program.kinds.get(kind) < Some(needed))
+    }
+
+    /// What will be agreed if a survey confirms the records of all nodes.
+    pub(crate) fn agreement(&self) -> BTreeMap<String, u32> {
+        let programs = || self.nodes().filter_map(|node| node.program.as_ref());
+        let version = |kind: &String| {
+            let common = programs().map(|program| program.kinds.get(kind)).min().flatten();
+            let binding = self.agreed.get(kind).filter(|_| self.names.contains_key(kind));
+            Some((kind.clone(), *common.max(binding)?))
+        };
+        let kinds = programs().take(1).flat_map(|program| program.kinds.keys());
+        kinds.chain(self.agreed.keys()).filter_map(version).collect()
+    }
+
+    pub(super) fn set_programs(&mut self, Programs { nodes, whole_at }: Programs) {
+        self.term = self.term.max(1);
+        for (node, program) in nodes {
+            // A node that has been removed meanwhile needs no record.
+            _ = self.edit_node(node, |node| node.program = Some(program));
+        }
+        if whole_at == Some(self.membership) {
+            self.agreed = self.agreement();
+        }
+    }
+}

@@ -1,0 +1,128 @@
+//! One call of a handle, which goes on with the name if the handle's lookup was stale (R50).
+
+use std::borrow::Cow;
+use std::time::Duration;
+
+use bytes::Bytes;
+
+use super::{Target, router};
+use crate::call::reply::clock::Time;
+use crate::error::{Error, Outcome, Result};
+use crate::groups::directory::Directory;
+use crate::groups::lookup::Lookup;
+use crate::mailbox::{Answer, Consistency, Mailbox};
+use crate::types::Index;
+
+pub(super) struct Attempts<'a> {
+    /// The group to call now, with the rest of the timeout.
+    pub(super) target: Cow<'a, Target>,
+    began: Time,
+    timeout: Duration,
+}
+
+impl Target {
+    /// The group that this handle names now.
+    pub(in crate::groups) fn current(&self) -> Cow<'_, Self> {
+        match self.lookup.as_ref().and_then(|lookup| lookup.group.get()) {
+            Some(&id) if id != self.id => Cow::Owned(Self { id, ..self.clone() }),
+            Some(_) | None => Cow::Borrowed(self),
+        }
+    }
+
+    pub(super) fn attempts(&self) -> Attempts<'_> {
+        Attempts { target: self.current(), began: Time::now(), timeout: self.timeout }
+    }
+}
+
+impl Attempts<'_> {
+    /// A quorum of the group has answered, so the handle keeps naming it.
+    pub(super) fn confirm(&self) {
+        if let Some(lookup) = &self.target.lookup {
+            lookup.group.get_or_init(|| self.target.id);
+        }
+    }
+
+    /// Passes on an answer of this consistency.
+    pub(super) fn answered<T>(&self, answer: T, consistency: Consistency) -> T {
+        if consistency == Consistency::Linearizable {
+            self.confirm();
+        }
+        answer
+    }
+
+    /// The index from which the replica on this node may answer. None if another one must.
+    pub(super) async fn read_locally(
+        &mut self,
+        replica: &Mailbox,
+        consistency: Consistency,
+    ) -> Result<Option<Index>> {
+        match self.target.settle(replica.read(None, consistency.into()).await) {
+            Ok(read) => Ok(read.map(|read| self.answered(read.index, consistency))),
+            Err(error) => self.recover(error).await.map(|()| None),
+        }
+    }
+
+    /// Answers a query through the router.
+    pub(super) async fn read_elsewhere(
+        &mut self,
+        query: Bytes,
+        consistency: Consistency,
+    ) -> Result<Answer> {
+        loop {
+            match router::query(&self.target, Some(query.clone()), consistency.into()).await {
+                Ok(answer) => return Ok(self.answered(answer.into(), consistency)),
+                Err(error) => self.recover(error).await?,
+            }
+        }
+    }
+
+    /// Takes the error of an attempt. Returns `Ok` if the call goes on with another group.
+    pub(super) async fn recover(&mut self, error: Error) -> Result<()> {
+        match error {
+            Error::NoSuchGroup { .. } => return Box::pin(self.look_again()).await,
+            _ if error.outcome() == Outcome::Applied => self.confirm(),
+            _ => {}
+        }
+        Err(error)
+    }
+
+    /// Ends with `NoSuchGroup` once the deletion is complete, unless the call has another group.
+    pub(super) async fn look_again(&mut self) -> Result<()> {
+        let (old, name) = (self.target.id, &*self.target.name);
+        self.directory().await_deleted(old).await?;
+        let Some(lookup) = &self.target.lookup else { return Err(self.target.no_such_group()) };
+        let found = match self.may_be_stale(lookup) {
+            true if lookup.creates => {
+                self.directory().create(name, 0, None).await.map_err(unsent)?
+            }
+            true => self.directory().find(name).await?.unwrap_or(old),
+            false => old,
+        };
+        let id = *lookup.group.get_or_init(|| found);
+        if id == old {
+            return Err(self.target.no_such_group());
+        }
+        let timeout = self.directory().timeout;
+        self.target = Cow::Owned(Target { id, timeout, ..Target::clone(&self.target) });
+        Ok(())
+    }
+
+    /// A handle that has lain unused must not bring a tenant back.
+    fn may_be_stale(&self, lookup: &Lookup) -> bool {
+        let Target { shared, id, .. } = &*self.target;
+        let age = self.began.saturating_duration_since(lookup.began);
+        lookup.group.get().is_none()
+            && age <= self.timeout.max(shared.config.request_timeout)
+            && !shared.notices.has_outlived(*id, lookup)
+    }
+
+    fn directory(&self) -> Directory<'_> {
+        let timeout = self.timeout.saturating_sub(self.began.elapsed());
+        Directory { shared: &self.target.shared, kind: &self.target.kind, timeout }
+    }
+}
+
+/// Whatever became of the creation, the caller's command was not sent.
+fn unsent(error: Error) -> Error {
+    if error.outcome() == Outcome::NotApplied { error } else { Error::Timeout }
+}

@@ -1,0 +1,58 @@
+//! Whether a handle from a local lookup may name a group that was deleted before that lookup (R50).
+//!
+//! This node's catalogue can be behind. Such a handle therefore looks its name up again if its
+//! group is gone, unless the group is known to have outlived the lookup:
+//! - It has answered a call of the handle.
+//! - Or this node has read it in the catalogue, linearizably, after the notice of its deletion.
+
+use std::collections::VecDeque;
+use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
+use std::sync::{Mutex, OnceLock};
+
+use crate::base::lock::lock;
+use crate::call::reply::clock::Time;
+use crate::storage::log::shared::GroupId;
+
+/// The most notices that are remembered. An unused handle of an older one looks its name up again.
+const MAX_NOTICES: usize = 4096;
+
+/// One call of `open` or `get` that has not asked the catalogue's quorum.
+pub(super) struct Lookup {
+    /// Whether it was `open`.
+    pub(super) creates: bool,
+    pub(super) began: Time,
+    /// How many notices this node had got before.
+    notices: u64,
+    /// The group that the handle names for good.
+    pub(super) group: OnceLock<GroupId>,
+}
+
+/// The groups whose deletion was announced to this node.
+#[derive(Default)]
+pub(super) struct Notices {
+    count: AtomicU64,
+    /// Each group still existed after the notice with this number.
+    confirmed: Mutex<VecDeque<(GroupId, u64)>>,
+}
+
+impl Notices {
+    pub(super) fn lookup(&self, creates: bool) -> Lookup {
+        let (began, notices) = (Time::now(), self.count.load(SeqCst));
+        Lookup { creates, began, notices, group: OnceLock::new() }
+    }
+
+    /// Returns the number of a new notice.
+    pub(super) fn receive(&self) -> u64 {
+        self.count.fetch_add(1, SeqCst)
+    }
+
+    pub(super) fn confirm(&self, group: GroupId, notice: u64) {
+        let mut confirmed = lock(&self.confirmed);
+        confirmed.truncate(MAX_NOTICES - 1);
+        confirmed.push_front((group, notice));
+    }
+
+    pub(super) fn has_outlived(&self, group: GroupId, lookup: &Lookup) -> bool {
+        lock(&self.confirmed).iter().any(|(id, notice)| *id == group && *notice >= lookup.notices)
+    }
+}

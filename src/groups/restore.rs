@@ -1,0 +1,181 @@
+//! Replaces the state of a group by a backup, from any node (R52).
+//!
+//! While a replica has a state, this is the restore of a single Raft (R27), coordinated from here.
+//! Otherwise the group is *refilled*: the catalogue lists one new replica on this node, which begins
+//! with the backup (`life::founder`).
+
+use std::io::Read;
+use std::path::Path;
+
+use super::catalogue::propose;
+use super::drafts::{Backup, Founding, unreadable};
+use super::group::{Group, Target};
+use super::kind::{Kind, Untyped, not_ready};
+use super::names;
+use super::survey::{self, Question, Reports};
+use crate::admin::chunks::on_thread;
+use crate::admin::restore::Restore;
+use crate::base::protocol::GROUP_IDENTITY;
+use crate::base::system::wall_clock;
+use crate::call::reply::clock::Time;
+use crate::consensus::multi_raft::catalogue::Catalogue;
+use crate::consensus::multi_raft::catalogue::records::{Command, Entry, Refill};
+use crate::consensus::multi_raft::node_of;
+use crate::error::{Error, Result, StorageError};
+use crate::mailbox::Consistency;
+use crate::offline::{STREAM, numbering};
+use crate::storage::log::shared::ReplicaId;
+use crate::storage::snapshot::sequential::BackupReader;
+use crate::types::Membership;
+
+/// The Stores may take this many times as long to restore a backup as to receive and check it.
+const RESTORE_FACTOR: u32 = 4;
+
+impl<T> Kind<T> {
+    /// Replaces the state of a group or a shard by a backup of it. **Every write since the backup is
+    /// undone.** The group keeps its id, so its handles stay valid; its tokens keep growing, and its
+    /// watchers get `Missed`. A group that does not exist is created, as by [`Kind::create_from`].
+    ///
+    /// It works on any node, and otherwise as [`Mailbox::restore`](crate::Mailbox::restore): every
+    /// replica must run. If instead every replica has failed or was on a node that is removed, those
+    /// are **dropped first**, and the group begins again with one replica on this node.
+    ///
+    /// # Errors
+    /// `Invalid` if the file is damaged, is of another cluster or name, or a Store cannot read it;
+    /// `NotReady` or `Membership` if a replica does not take it, or the group moves meanwhile.
+    /// Only after `Unknown` may the state have been replaced.
+    #[doc(alias = "replace", alias = "rollback")]
+    pub async fn restore(&self, name: &str, backup: impl AsRef<Path>) -> Result<Group<T>> {
+        self.kind.restore_file(name, backup.as_ref(), false).await.map(Group::new)
+    }
+
+    /// As [`Kind::restore`], for the backup of any group or `Raft` with this type of state.
+    ///
+    /// # Errors
+    /// As [`Kind::restore`].
+    pub async fn restore_foreign(&self, name: &str, backup: impl AsRef<Path>) -> Result<Group<T>> {
+        self.kind.restore_file(name, backup.as_ref(), true).await.map(Group::new)
+    }
+
+    /// As [`Kind::restore`], for a backup that comes from a reader. It is read on a thread of its own.
+    ///
+    /// # Errors
+    /// As [`Kind::restore`].
+    pub async fn restore_from(
+        &self,
+        name: &str,
+        backup: impl Read + Send + 'static,
+    ) -> Result<Group<T>> {
+        let open = move || BackupReader::new(backup, Path::new(STREAM)).map(Backup::of);
+        Box::pin(self.kind.restore(name, Box::new(open), false)).await.map(Group::new)
+    }
+}
+
+impl Untyped {
+    async fn restore_file(&self, name: &str, path: &Path, foreign: bool) -> Result<Target> {
+        let path = path.to_owned();
+        let open = Box::new(move || BackupReader::open(&path).map(Backup::of));
+        Box::pin(self.restore(name, open, foreign)).await
+    }
+
+    /// `open` may block.
+    pub(super) async fn restore(
+        &self,
+        name: &str,
+        open: Box<dyn FnOnce() -> Result<Backup, StorageError> + Send>,
+        foreign: bool,
+    ) -> Result<Target> {
+        names::check_restored(name)?;
+        let (shared, root) = (&*self.shared, self.root());
+        let backup = on_thread("read", open).await?.map_err(|e| unreadable(&e))?;
+        root.await_versions(GROUP_IDENTITY.max(backup.meta.membership.protocol), 0).await?;
+        if !foreign {
+            root.check_origin(&backup, &names::full(&self.name, name))?;
+        }
+        let id = self.directory().find(name).await?;
+        let entry = id.and_then(|id| shared.catalogue.read().group(id).cloned());
+        let Some(entry) = entry else { return self.create_with(name, backup).await };
+        let question =
+            Question { groups: vec![entry.id], lists_members: true, ..Question::default() };
+        let target = self.target(entry.id, name).await;
+        let reports = survey::ask(shared, &question, self.timeout).await;
+        let members = members(&shared.catalogue.read(), &entry, &reports)?;
+        match members {
+            Some(members) => self.replace(&target, members, backup).await?,
+            None => self.refill(&entry, backup).await?,
+        }
+        Ok(target)
+    }
+
+    async fn replace(&self, target: &Target, members: Membership, backup: Backup) -> Result<()> {
+        let (hub, root, began) = (&self.shared.hub, self.root(), Time::now());
+        let link = hub.lane(&hub.attached().await, ReplicaId { group: target.id, raft_id: 0 });
+        let restore = Restore::new(root.group.clone(), members, Some(link))?;
+        let index = root.coordinate(restore, target.id, backup).await?;
+        let allowed = self.timeout + began.elapsed() * (1 + RESTORE_FACTOR);
+        loop {
+            match target.read(None, Consistency::Linearizable).await {
+                Ok(_) => return Ok(()),
+                Err(error) if error.is_retryable() && began.elapsed() < allowed => {
+                    self.pause().await
+                }
+                Err(error) => {
+                    return Err(Error::unknown(format!(
+                        "entry {index} replaces the state, but the group has not answered since \
+                         ({error}): see `raftctl status --group`"
+                    )));
+                }
+            }
+        }
+    }
+
+    async fn refill(&self, entry: &Entry, backup: Backup) -> Result<()> {
+        let (shared, root, group) = (&*self.shared, self.root(), entry.id);
+        let term = numbering::term_above(backup.meta.position.term.max(entry.term), wall_clock());
+        let mut founding = Founding::begin(&shared.drafts, backup, term)?;
+        let (call, first, founder) = (founding.call, founding.position.index, shared.node());
+        let refill = Refill { group, next_raft_id: entry.next_raft_id(), founder, call, term };
+        propose(&root, Command::Refill(refill)).await?;
+        let unconfirmed = |error| Error::unknown(format!("{error}: restore the backup again"));
+        root.read_index().await.map_err(unconfirmed)?;
+        let replaced = async {
+            while shared.catalogue.read().group(group).is_some_and(|e| e.refill == Some(call)) {
+                self.pause().await;
+            }
+        };
+        tokio::select! {
+            biased;
+            () = replaced => Err(not_ready("the replicas of the group have changed: try again")),
+            error = self.failure(group, &mut founding) => {
+                Err(if matches!(error, Error::ShuttingDown) { unconfirmed(error) } else { error })
+            }
+            _ = self.restored(group, first) => Ok(()),
+        }
+    }
+}
+
+/// The newest membership that a replica knows. None if no replica has a state, or can get one.
+fn members(catalogue: &Catalogue, entry: &Entry, reports: &Reports) -> Result<Option<Membership>> {
+    let (mut known, mut failed) = (Vec::new(), None);
+    for id in entry.replicas.iter().copied().filter(|id| catalogue.is_member(*id)) {
+        let row = reports.get(&node_of(id)).and_then(|report| report.rows.get(&entry.id));
+        let node = catalogue.node_id_of(id);
+        let Some(row) = row.filter(|row| [row.replica, row.failed].contains(&id)) else {
+            return Err(not_ready(format!(
+                "every replica needs the backup, and the one on node {node} does not run: start that \
+                 node, or `raftctl drain {node}`. If it is lost, `raftctl remove {node} --force`"
+            )));
+        };
+        failed = failed.or(row.has_failed.then_some(node));
+        if !row.membership.is_empty() {
+            known.push(Membership::decode(row.membership.clone().into()).map_err(Error::fatal)?);
+        }
+    }
+    match (known.into_iter().max_by_key(|members| members.index), failed) {
+        (Some(_), Some(node)) => Err(not_ready(format!(
+            "every replica needs the backup, and the one on node {node} has failed: `raftctl status \
+             --group` shows how to repair it"
+        ))),
+        (members, _) => Ok(members),
+    }
+}

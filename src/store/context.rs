@@ -1,0 +1,108 @@
+//! [`Context`]: what every replica knows alike about a command.
+
+use std::time::{Duration, SystemTime};
+
+use super::token::{self, Token};
+use crate::base::protocol::{GROUP_IDENTITY, NEWEST};
+use crate::types::{Index, Term};
+
+/// Metadata of a command that is identical on every replica. Use its time instead of the system
+/// clock. The contexts of one log entry are equal, although their tokens differ.
+#[derive(Clone, Copy, Debug, Eq)]
+#[non_exhaustive]
+pub struct Context {
+    /// Index of the log entry. Several commands can share an entry, and a batch does not end in the
+    /// middle of one, unless [`Store::allows_split_entries`].
+    pub index: Index,
+    /// The term in which the entry was appended.
+    pub term: Term,
+    /// The agreed time at which the leader appended the entry, with millisecond precision. It is
+    /// the leader's clock, kept within 250 ms of the time that a quorum of the voters has reached.
+    ///
+    /// It never goes back, except through [`Mailbox::reset_time`](crate::Mailbox::reset_time) or in
+    /// a cluster that was bootstrapped from a backup. It is `UNIX_EPOCH` while the cluster uses
+    /// protocol version 1.
+    pub time: SystemTime,
+    /// The protocol version that the entry was written with.
+    pub(crate) protocol: u32,
+    /// As [`Token::offset`].
+    pub(crate) offset: u32,
+    pub(crate) group: u64,
+}
+
+impl PartialEq for Context {
+    fn eq(&self, other: &Self) -> bool {
+        let entry = |c: &Self| (c.index, c.term, c.time, c.protocol, c.group);
+        entry(self) == entry(other)
+    }
+}
+
+impl Context {
+    /// Creates a context, for testing a Store. Its token grows with `index`, and its seed depends
+    /// on both arguments.
+    pub fn new(index: Index, time: SystemTime) -> Self {
+        Self { index, term: 1, time, protocol: NEWEST, offset: 1, group: 0 }
+    }
+
+    /// The same context in the group with this id, for testing a Store.
+    #[must_use]
+    pub fn with_group(self, group: u64) -> Self {
+        Self { group, ..self }
+    }
+
+    /// With many groups, the id of the one that applies the command, as `Group::id` returns it. In a
+    /// single `Raft` it is 0.
+    pub fn group(&self) -> u64 {
+        self.group
+    }
+
+    /// Identifies this command or wake. It is greater than every earlier token, also after a backup
+    /// was restored or the cluster was recovered, which a counter in the state is not. With many
+    /// groups it is unique in the cluster, and greater than those of a deleted group of this name.
+    pub fn token(&self) -> Token {
+        let group = if self.protocol >= GROUP_IDENTITY { self.group } else { 0 };
+        Token { term: token::qualify(self.term, group), index: self.index, offset: self.offset }
+    }
+
+    /// A seed for the random numbers of this command or wake. **It is no secret**: it is computed
+    /// from the token and the time. Put passwords and session keys into the command instead.
+    #[doc(alias = "random")]
+    pub fn seed(&self) -> u64 {
+        token::seed(self.token(), self.millis())
+    }
+
+    /// The agreed time in milliseconds since 1970.
+    pub(crate) fn millis(&self) -> u64 {
+        self.time.duration_since(SystemTime::UNIX_EPOCH).map_or(0, |time| time.as_millis() as u64)
+    }
+
+    /// The context of the first command of an entry.
+    pub(crate) fn at(index: Index, term: Term, millis: u64) -> Self {
+        let time = SystemTime::UNIX_EPOCH.checked_add(Duration::from_millis(millis));
+        Self { term, ..Self::new(index, time.unwrap_or(SystemTime::UNIX_EPOCH)) }
+    }
+
+    /// The context that has this token.
+    #[cfg(any(feature = "client", feature = "groups"))]
+    pub(crate) fn of(Token { term, index, offset }: Token, millis: u64) -> Self {
+        let (term, group) = token::split(term);
+        Self { offset, group, ..Self::at(index, term, millis) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn r50_only_an_entry_of_version_4_has_the_group_in_its_token_and_seed() {
+        let of = |protocol, group| Context { protocol, group, ..Context::at(9, 2, 1000) };
+        let released = "0000000000000002-0000000000000009-00000001";
+        for context in [of(3, 0), of(3, 7), of(4, 0)] {
+            assert_eq!(context.token().to_string(), released);
+            assert_eq!(context.seed(), of(3, 0).seed());
+        }
+        assert_eq!(of(4, 7).token().to_string(), "0000000200000007-0000000000000009-00000001");
+        assert_ne!(of(4, 7).seed(), of(4, 8).seed());
+    }
+}

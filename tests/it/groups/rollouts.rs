@@ -1,0 +1,101 @@
+//! Versions and kinds belong to the cluster (R51).
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
+use std::time::Duration;
+
+use raftline::groups::{Raw, Replica, StoreFactory};
+use raftline::testing::cluster::Cluster;
+use raftline::{Config, Groups, Kind, NodeId, Result, async_trait};
+use tokio::sync::watch;
+
+use super::append;
+use super::identity::{kind, placement, stamp, start};
+use crate::support::{Calls, Journal, assert_times_out, config, within_limit};
+
+const SHORT: Duration = Duration::from_millis(500);
+
+async fn restart<H>(nodes: &mut Cluster<Groups, H>, id: NodeId) {
+    nodes.stop(id).await.unwrap();
+    nodes.restart(id).unwrap().read_index().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn r51_a_new_group_has_the_version_of_the_cluster_with_a_node_down() {
+    let mut nodes = start(3, 3, Config { program_version: 2, ..config() }).await;
+    kind(&nodes, 1).open("old").await.unwrap().propose_once("1", 2).await.unwrap();
+    nodes.stop(3).await.unwrap();
+    kind(&nodes, 1).open("new").await.unwrap().propose_once("1", 2).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn r51_a_group_rises_only_with_the_last_node_although_that_has_no_replica() {
+    let mut nodes = start(2, 1, Config { program_version: 1, ..config() }).await;
+    stamp(&kind(&nodes, 1).open("a").await.unwrap(), "1").await;
+    let (holders, outside) = placement(&nodes, "k/a").await;
+    nodes.config_mut().program_version = 2;
+    restart(&mut nodes, holders[0]).await;
+    let group = kind(&nodes, holders[0]).open("a").await.unwrap();
+    assert_times_out(SHORT, async |t| group.with_timeout(t).propose(2).await, "needs version 2")
+        .await;
+    restart(&mut nodes, outside).await;
+    group.mailbox().unwrap().until(|status| status.program_version == 2).await;
+}
+
+/// Reports the node on which it has deleted a Store.
+struct Deleting(NodeId, watch::Sender<Vec<NodeId>>);
+
+#[async_trait]
+impl StoreFactory for Deleting {
+    type Store = Journal;
+
+    async fn open(&self, _: &Replica) -> Result<Journal> {
+        Ok(Journal::default())
+    }
+
+    async fn delete(&self, _: &Replica) -> Result<()> {
+        self.1.send_modify(|nodes| nodes.push(self.0));
+        Ok(())
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn r51_a_kind_waits_for_every_node_and_then_avoids_one_that_was_rolled_back() {
+    let (is_upgraded, (deleting, mut deleted)) =
+        (Arc::new(AtomicBool::new(false)), watch::channel(vec![]));
+    let has_kind = is_upgraded.clone();
+    let mut nodes = Cluster::groups(1, config(), move |id, mut node| {
+        let name = if id != 3 || has_kind.load(SeqCst) { "new" } else { "other" };
+        let handles: (Kind<Raw>, _) =
+            (node.stores(name, Deleting(id, deleting.clone())), node.cluster());
+        (node, handles)
+    });
+    nodes.start(3).await.unwrap();
+    let (new, cluster) = nodes.handle(1).unwrap();
+    assert_times_out(SHORT, async |t| new.with_timeout(t).open("a").await, "the nodes [3]").await;
+    is_upgraded.store(true, SeqCst);
+    restart(&mut nodes, 3).await;
+    append(&nodes.handle(3).unwrap().0.open("a").await.unwrap(), "1", "x").await;
+
+    is_upgraded.store(false, SeqCst);
+    restart(&mut nodes, 3).await;
+    // An attempt to create a group first records the program of that node.
+    let other = nodes.handle(3).unwrap().0;
+    assert_times_out(SHORT, async |t| other.with_timeout(t).open("a").await, "the nodes [1, 2]")
+        .await;
+    append(&new.open("b").await.unwrap(), "1", "x").await;
+    assert!(cluster.group("new/b").await.unwrap().replicas.iter().all(|replica| replica.node != 3));
+
+    new.delete("a").await.unwrap();
+    let (replicas, third) = (nodes.dir(3).unwrap().join("groups"), nodes.mailbox(3).unwrap());
+    within_limit(async {
+        while replicas.read_dir().unwrap().count() > 0 {
+            third.read_index().await.unwrap();
+        }
+    })
+    .await;
+    new.open("c").await.unwrap();
+    is_upgraded.store(true, SeqCst);
+    restart(&mut nodes, 3).await;
+    within_limit(deleted.wait_for(|nodes| nodes.contains(&3))).await.unwrap();
+}
