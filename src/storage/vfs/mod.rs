@@ -54,6 +54,14 @@ pub trait Vfs: fmt::Debug + Send + Sync + 'static {
     /// Those of the file system.
     fn list(&self, dir: &Path) -> io::Result<Vec<String>>;
 
+    /// The names of the directories in a directory, in any order. It may leave out those without
+    /// files.
+    #[doc(hidden)]
+    fn list_dirs(&self, dir: &Path) -> io::Result<Vec<String>> {
+        let _ = dir;
+        Ok(Vec::new())
+    }
+
     /// Opens a file. A new file must be accessible only to its owner (0600).
     ///
     /// # Errors

@@ -37,6 +37,18 @@ impl Vfs for FaultyVfs {
         })
     }
 
+    fn list_dirs(&self, dir: &Path) -> io::Result<Vec<String>> {
+        self.state().call(&[Failing::Descriptor], |state, _| {
+            let mut names = std::collections::BTreeSet::new();
+            for path in state.disk.paths() {
+                let inside = path.parent().filter(|parent| parent.parent() == Some(dir));
+                let name = inside.and_then(Path::file_name);
+                names.extend(name.map(|name| name.to_string_lossy().into_owned()));
+            }
+            Ok(names.into_iter().collect())
+        })
+    }
+
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Box<dyn VfsFile>> {
         let mut state = self.state();
         let file = state.call(&[Failing::Descriptor, Failing::Open], |state, _| match mode {

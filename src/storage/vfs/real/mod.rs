@@ -132,6 +132,19 @@ fn read_direct(path: &Path, offset: u64, count: usize) -> io::Result<Vec<u8>> {
     Ok(blocks[skipped.min(done)..done.min(skipped + count)].to_vec())
 }
 
+/// The names of the directories in `dir`, or of everything else.
+fn names_in(dir: &Path, of_dirs: bool) -> io::Result<Vec<String>> {
+    let mut names = Vec::new();
+    for entry in fs::read_dir(dir)? {
+        let entry = entry?;
+        if entry.file_type()?.is_dir() == of_dirs {
+            // A name that is not UTF-8 is listed too, because it marks a foreign directory.
+            names.push(entry.file_name().to_string_lossy().into_owned());
+        }
+    }
+    Ok(names)
+}
+
 impl Vfs for RealVfs {
     fn create_dir_all(&self, dir: &Path) -> io::Result<()> {
         if dir.is_dir() {
@@ -150,15 +163,11 @@ impl Vfs for RealVfs {
     }
 
     fn list(&self, dir: &Path) -> io::Result<Vec<String>> {
-        let mut names = Vec::new();
-        for entry in fs::read_dir(dir)? {
-            let entry = entry?;
-            if !entry.file_type()?.is_dir() {
-                // A name that is not UTF-8 is listed too, because it marks a foreign directory.
-                names.push(entry.file_name().to_string_lossy().into_owned());
-            }
-        }
-        Ok(names)
+        names_in(dir, false)
+    }
+
+    fn list_dirs(&self, dir: &Path) -> io::Result<Vec<String>> {
+        names_in(dir, true)
     }
 
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Box<dyn VfsFile>> {
