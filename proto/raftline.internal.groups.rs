@@ -5,7 +5,7 @@ pub struct Proposal {
     /// Absent if a newer release has written the command.
     #[prost(
         oneof = "proposal::Command",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18"
     )]
     pub command: ::core::option::Option<proposal::Command>,
 }
@@ -54,6 +54,8 @@ pub mod proposal {
         Programs(super::Programs),
         #[prost(message, tag = "17")]
         Refill(super::Refill),
+        #[prost(message, tag = "18")]
+        Leap(super::Leap),
     }
 }
 /// The members of group 0 as of a log index.
@@ -89,6 +91,14 @@ pub struct Programs {
     /// If every node has answered: the `State.membership` that listed them.
     #[prost(uint64, optional, tag = "2")]
     pub whole_at: ::core::option::Option<u64>,
+}
+/// A recovery or a restore has raised the term of a group by more than elections do (R50).
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Leap {
+    #[prost(uint64, tag = "1")]
+    pub group: u64,
+    #[prost(uint64, tag = "2")]
+    pub term: u64,
 }
 /// Founds a group again from a backup, because none of its replicas has a state any more (R52).
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -374,7 +384,7 @@ pub struct Entry {
     pub left: ::prost::alloc::vec::Vec<u64>,
     #[prost(uint64, tag = "21")]
     pub left_in: u64,
-    /// The least term with which the founders begin.
+    /// The least term with which the founders begin, or that of the last Leap.
     #[prost(uint64, tag = "22")]
     pub term: u64,
     /// `Refill.call` of the last refill.

@@ -18,6 +18,7 @@ use super::group::{Group, Target};
 use super::kind::{Kind, Untyped, not_ready};
 use super::names;
 use crate::admin::chunks::on_thread;
+use crate::base::protocol::GROUP_IDENTITY;
 use crate::base::system::wall_clock;
 use crate::base::tasks::join_all;
 use crate::call::reply::clock::{self, Time};
@@ -229,7 +230,9 @@ fn discarded() -> Error {
 fn source_of(Backup { meta, label, .. }: &Backup) -> Vec<u8> {
     let SnapshotMeta { position, membership, size, crc32 } = meta;
     // The checksum is the same for all states that end with a CRC-32 of their own.
-    let group = if label.group == 0 { &[][..] } else { &label.group.to_le_bytes()[..] };
+    // Release 0.3 must compute the same bytes for a backup that it can read.
+    let group =
+        if membership.protocol < GROUP_IDENTITY { &[][..] } else { &label.group.to_le_bytes()[..] };
     let numbers = [position.index, position.term, *size, u64::from(*crc32)].map(u64::to_le_bytes);
     [&membership.cluster_id.to_bytes()[..], numbers.as_flattened(), group].concat()
 }

@@ -37,8 +37,8 @@ impl<T> Kind<T> {
     /// watchers get `Missed`. A group that does not exist is created, as by [`Kind::create_from`].
     ///
     /// It works on any node, and otherwise as [`Mailbox::restore`](crate::Mailbox::restore): every
-    /// replica must run. If instead every replica has failed or was on a node that is removed, those
-    /// are **dropped first**, and the group begins again with one replica on this node.
+    /// replica must run. If instead all were on nodes that are removed, the group begins again with
+    /// one replica on this node.
     ///
     /// # Errors
     /// `Invalid` if the file is damaged, is of another cluster or name, or a Store cannot read it;
@@ -101,6 +101,11 @@ impl Untyped {
         let reports = survey::ask(shared, &question, self.timeout).await;
         let members = members(&shared.catalogue.read(), &entry, &reports)?;
         match members {
+            Some(members) if members.protocol < GROUP_IDENTITY => {
+                return Err(not_ready(
+                    "the group has not changed to protocol version 4 yet: try again",
+                ));
+            }
             Some(members) => self.replace(&target, members, backup).await?,
             None => self.refill(&entry, backup).await?,
         }
@@ -156,7 +161,7 @@ impl Untyped {
 
 /// The newest membership that a replica knows. None if no replica has a state, or can get one.
 fn members(catalogue: &Catalogue, entry: &Entry, reports: &Reports) -> Result<Option<Membership>> {
-    let (mut known, mut failed) = (Vec::new(), None);
+    let mut known = Vec::new();
     for id in entry.replicas.iter().copied().filter(|id| catalogue.is_member(*id)) {
         let row = reports.get(&node_of(id)).and_then(|report| report.rows.get(&entry.id));
         let node = catalogue.node_id_of(id);
@@ -166,16 +171,17 @@ fn members(catalogue: &Catalogue, entry: &Entry, reports: &Reports) -> Result<Op
                  node, or `raftctl drain {node}`. If it is lost, `raftctl remove {node} --force`"
             )));
         };
-        failed = failed.or(row.has_failed.then_some(node));
+        // Its data may be intact, and it may run again. That of an earlier refill never had any.
+        if row.has_failed && !(entry.replicas == [id] && entry.refill.is_some() && entry.awaits(id))
+        {
+            return Err(not_ready(format!(
+                "every replica needs the backup, and the one on node {node} has failed: `raftctl \
+                 status --group` shows how to repair it"
+            )));
+        }
         if !row.membership.is_empty() {
             known.push(Membership::decode(row.membership.clone().into()).map_err(Error::fatal)?);
         }
     }
-    match (known.into_iter().max_by_key(|members| members.index), failed) {
-        (Some(_), Some(node)) => Err(not_ready(format!(
-            "every replica needs the backup, and the one on node {node} has failed: `raftctl status \
-             --group` shows how to repair it"
-        ))),
-        (members, _) => Ok(members),
-    }
+    Ok(known.into_iter().max_by_key(|members| members.index))
 }

@@ -12,7 +12,7 @@ use crate::types::{Index, Term};
 #[non_exhaustive]
 pub struct Context {
     /// Index of the log entry. Several commands can share an entry, and a batch does not end in the
-    /// middle of one, unless [`Store::allows_split_entries`].
+    /// middle of one, unless [`Store::allows_split_entries`](super::Store::allows_split_entries).
     pub index: Index,
     /// The term in which the entry was appended.
     pub term: Term,

@@ -95,7 +95,9 @@ impl Cluster {
         let after = after.split_once('/').unwrap_or((after, ""));
         let kinds = catalogue.kinds().filter(|(kind, _)| *kind >= after.0);
         let all = kinds.flat_map(|(kind, _)| catalogue.of_kind(kind));
-        let all = all.filter(|e| e.draft.is_none() && (&*e.kind, &*e.name) > after);
+        let is_shown =
+            |e: &Entry| e.is_visible() || (e.is_deleting && which == Selection::Unhealthy);
+        let all = all.filter(|e| is_shown(e) && (&*e.kind, &*e.name) > after);
         let id = |entry: &Entry| entry.id;
         match which {
             Selection::All => all.map(id).collect(),

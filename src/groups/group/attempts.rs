@@ -16,6 +16,8 @@ use crate::types::Index;
 pub(super) struct Attempts<'a> {
     /// The group to call now, with the rest of the timeout.
     pub(super) target: Cow<'a, Target>,
+    /// False for a watcher, which must not bring its group back.
+    pub(super) may_create: bool,
     began: Time,
     timeout: Duration,
 }
@@ -30,7 +32,12 @@ impl Target {
     }
 
     pub(super) fn attempts(&self) -> Attempts<'_> {
-        Attempts { target: self.current(), began: Time::now(), timeout: self.timeout }
+        Attempts {
+            target: self.current(),
+            may_create: true,
+            began: Time::now(),
+            timeout: self.timeout,
+        }
     }
 }
 
@@ -92,7 +99,7 @@ impl Attempts<'_> {
         self.directory().await_deleted(old).await?;
         let Some(lookup) = &self.target.lookup else { return Err(self.target.no_such_group()) };
         let found = match self.may_be_stale(lookup) {
-            true if lookup.creates => {
+            true if lookup.creates && self.may_create => {
                 self.directory().create(name, 0, None).await.map_err(unsent)?
             }
             true => self.directory().find(name).await?.unwrap_or(old),
@@ -112,7 +119,7 @@ impl Attempts<'_> {
         let Target { shared, id, .. } = &*self.target;
         let age = self.began.saturating_duration_since(lookup.began);
         lookup.group.get().is_none()
-            && age <= self.timeout.max(shared.config.request_timeout)
+            && age <= shared.config.request_timeout
             && !shared.notices.has_outlived(*id, lookup)
     }
 

@@ -90,6 +90,7 @@ impl Source for Poller {
     async fn poll(&mut self, after: Cursor) -> Result<Batch, ChangesError> {
         let target = self.target.clone();
         let mut call = target.attempts();
+        call.may_create = false;
         match self.poll_replicas(after).await {
             Err(ChangesError::Failed(error)) => {
                 call.recover(error).await?;

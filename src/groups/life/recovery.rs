@@ -7,6 +7,7 @@
 use slog::warn;
 
 use super::{Life, Wanted};
+use crate::base::protocol::GROUP_IDENTITY;
 use crate::base::system::wall_clock;
 use crate::error::{Error, Result};
 use crate::offline::numbering;
@@ -36,12 +37,15 @@ pub(super) async fn apply(life: &Life, loaded: Loaded, next_raft_id: RaftId) -> 
     }
     let (begin, last) = (log.compacted.index, log.last_position());
     let sessions = sessions::recorded(record, begin).map_err(Error::fatal)?;
+    // The survivor may have missed the raise, and its tokens would then fall (R50).
+    let least = if shared.catalogue.read().is_upgraded() { GROUP_IDENTITY } else { 0 };
     let membership = Membership {
         // So that no membership change in the log is applied again.
         index: last.index,
         conf_state: ConfState { voters: vec![replica.raft_id], ..ConfState::default() },
         members: shared.catalogue.read().members(&[replica.raft_id]),
         next_raft_id,
+        protocol: old.protocol.max(least),
         ..old
     };
     let term = numbering::term_above(log.hard_state.term.max(last.term), wall_clock());

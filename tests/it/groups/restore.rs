@@ -3,7 +3,7 @@
 use std::fs::File;
 use std::path::Path;
 
-use raftline::{Error, NodeId, offline};
+use raftline::{Error, Level, NodeId, offline};
 
 use super::identity::{Nodes, kind, placement, stamp, start};
 use super::nodes::{Site, stop};
@@ -83,5 +83,16 @@ async fn raftctl_replaces_a_group_only_with_the_flag_and_a_confirmation() {
     assert_eq!(append(&group, "3", "x").await, 2);
     ctl(&site, &nodes[0], "restore all --group journal/a --replace --yes", 0).await;
     assert_eq!(length(&nodes[0], "a").await, 1);
+    stop(nodes).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn r52_a_restore_drops_no_replica_that_has_failed() {
+    let (site, nodes) = Site::start(1, 1).await;
+    let (group, path) = (nodes[0].faulty.open("a").await.unwrap(), site.root().join("b"));
+    group.mailbox().unwrap().backup(File::create(&path).unwrap()).await.unwrap();
+    assert!(group.mailbox().unwrap().propose("panic").await.is_err());
+    nodes[0].until_health(Level::Unavailable).await;
+    assert_err!(nodes[0].faulty.restore("a", &path).await, Error::NotReady { .. });
     stop(nodes).await;
 }

@@ -251,6 +251,7 @@ impl Catalogue {
                 self.change(group, changed, |_, entry| entry.lost.retain(|id| *id != replica));
             }
             Command::Programs(programs) => self.set_programs(programs),
+            Command::Leap(leap) => self.note_leap(leap),
             Command::Refill(order) => self.refill(order, changed)?,
             Command::Recover(order) => self.recover(order, changed)?,
         }

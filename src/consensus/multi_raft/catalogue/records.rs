@@ -1,8 +1,8 @@
 //! The commands and the snapshots of the catalogue. `proto/internal_groups.proto` describes them.
 
 pub(crate) use crate::base::internal::groups::{
-    Choice, Count, Create, Draft, Duty, Entry, Move, Moved, NodeRecord, Nodes, Order, Pin, Plan,
-    Program, Programs, Proposal, Recover, Recovery, Refill, Refusal, SetDuty, State, Stopped,
+    Choice, Count, Create, Draft, Duty, Entry, Leap, Move, Moved, NodeRecord, Nodes, Order, Pin,
+    Plan, Program, Programs, Proposal, Recover, Recovery, Refill, Refusal, SetDuty, State, Stopped,
     Voting, Zone, proposal::Command,
 };
 use crate::types::RaftId;

@@ -5,7 +5,7 @@
 //! entry. If that majority is lost, the clock takes its place, as after a recovery.
 
 use super::Catalogue;
-use super::records::{Entry, Stopped};
+use super::records::{Entry, Leap, Stopped};
 use crate::base::protocol::GROUP_IDENTITY;
 use crate::types::Term;
 
@@ -28,6 +28,15 @@ impl Catalogue {
             (entry.term, entry.protocol) =
                 (self.term.max(least), entry.protocol.max(GROUP_IDENTITY));
         }
+    }
+
+    /// Whether the margin would not cover this term of a group, if its replicas were lost.
+    pub(crate) fn is_leap(&self, entry: &Entry, term: Term, clock: Term) -> bool {
+        self.is_upgraded() && term > entry.term.max(clock).saturating_add(MARGIN / 2)
+    }
+
+    pub(super) fn note_leap(&mut self, Leap { group, term }: Leap) {
+        self.groups.entry(group).and_modify(|entry| entry.term = entry.term.max(term));
     }
 
     pub(super) fn note_stop(&mut self, report: &Stopped) {

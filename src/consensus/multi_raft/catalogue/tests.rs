@@ -244,3 +244,23 @@ fn a_draft_has_one_founder_and_is_either_published_or_discarded() {
     assert_eq!(apply(&mut catalogue, Command::Discard(2)), Ok(vec![]), "it comes too late");
     assert_eq!((is_visible(&catalogue), catalogue.drafts().count()), (Some(true), 0));
 }
+
+#[test]
+fn r50_a_new_group_begins_above_a_deleted_one_also_if_its_last_term_is_unknown() {
+    let cases = [(Some(7), 0, 7..=7), (None, 0, 1001..=1100), (None, 5000, 5001..=5100)];
+    for (term, leap, expected) in cases {
+        let mut catalogue = with_nodes(1, 1);
+        let commands = [
+            Command::Programs(records::Programs::default()),
+            Command::Leap(records::Leap { group: 1, term: leap }),
+            Command::Delete(1),
+            Command::Stopped(Stopped { group: 1, replica: 1, is_placed: true, term }),
+            Command::Create(Create { clock_term: 1000, ..creation("0") }),
+        ];
+        assert!(commands.into_iter().all(|command| apply(&mut catalogue, command).is_ok()));
+        assert!(
+            catalogue.group(2).is_some_and(|new| expected.contains(&new.term)),
+            "{catalogue:?}"
+        );
+    }
+}
