@@ -112,11 +112,12 @@ impl Cluster {
                 flag("--peer", peer);
             }
             args.extend(program.has_groups.then(|| "--groups".to_owned()));
+            let flags = if program.has_groups { replicas::FOR_GROUPS } else { replicas::FLAGS };
             let recipe = Recipe {
                 prefix: place.prefix.clone(),
                 program: program.path.clone(),
                 args,
-                flags: replicas::FLAGS.map(str::to_owned).into(),
+                flags: flags.map(str::to_owned).into(),
                 log: dir.join(format!("node-{}.log", place.id)),
             };
             Node { place, recipe, process: None }

@@ -14,6 +14,8 @@ use crate::cluster::{Cluster, TIMEOUT};
 
 /// The flags that make a node compare states during every fault. Earlier releases reject them.
 pub(crate) const FLAGS: [&str; 2] = ["--compare-every", "500ms"];
+/// A comparison wakes its group, so frequent ones would leave no moment at which all groups sleep.
+pub(crate) const FOR_GROUPS: [&str; 2] = ["--compare-every", "10s"];
 /// The health codes of a difference, and its log line, which tests/it/raftctl/replicas.rs pins.
 const ALARMS: [&str; 3] = ["replica-differs", "no-quorum-agrees", "the replicas differ"];
 const PAUSE: Duration = Duration::from_millis(100);

@@ -275,6 +275,12 @@ async fn a_poisoned_group_is_repaired_without_a_restart() {
 async fn a_group_that_has_lost_its_majority_is_recovered_from_the_survivor() {
     let (site, mut nodes) = Site::start(5, 3).await;
     let names = fill(&nodes[0], 5).await;
+    // Pinned, so that the planner begins no move before the nodes are lost.
+    let pin = async || {
+        let preferred = until(&nodes[0], have(3)).await[0].preferred;
+        nodes[0].cluster.prefer_leader("journal/g0", preferred).await
+    };
+    within_limit(async { while pin().await.is_err() {} }).await;
     let before = until(&nodes[0], |all| have(3)(all) && all.iter().all(has_applied_all)).await;
     let lost = holders(&before[0])[1..].to_vec();
     for id in lost.iter().rev() {
@@ -295,7 +301,7 @@ async fn a_group_that_has_lost_its_majority_is_recovered_from_the_survivor() {
     let is_loaded = |g: &GroupStatus| !g.cause.contains("starting");
     until(&nodes[0], |all| all.iter().all(is_loaded)).await;
     let plan = ctl(&site, &nodes[0], "recover-groups --group journal/g0", 3).await;
-    assert_eq!(plan["groups"][0]["survivor"], holders(&before[0])[0]);
+    assert_eq!(plan["groups"][0]["survivor"], holders(&before[0])[0], "{plan}");
     for name in &names {
         ctl(&site, &nodes[0], &format!("recover-groups --group journal/{name} --yes"), 0).await;
     }
