@@ -18,7 +18,7 @@
 //! cargo test --release --test chaos -- groups --nodes 5        # many groups that sleep and wake
 //! cargo test --release --test chaos -- growth                  # 1,000 groups while the nodes change
 //! cargo test --release --test chaos -- upgrade --old OLD_KV    # from an earlier release
-//! cargo test --test chaos -- upgrade --example locks --old OLD_LOCKS    # or tenants
+//! cargo test --test chaos -- upgrade --example locks --old OLD_LOCKS    # or tenants, receipts
 //! ```
 //!
 //! The seed determines the order, parameters and targets of the faults, but not the scheduling of
@@ -50,6 +50,7 @@ mod linux {
     pub(crate) mod plain;
     pub(crate) mod process;
     pub(crate) mod proxy;
+    pub(crate) mod receipts;
     pub(crate) mod replicas;
     pub(crate) mod resources;
     pub(crate) mod rolling;

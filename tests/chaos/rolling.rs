@@ -1,4 +1,4 @@
-//! The steps of a rolling upgrade of three nodes, for the examples `tenants` and `locks`.
+//! The steps of a rolling upgrade of three nodes, for `tenants`, `locks` and `receipts`.
 //!
 //! A follower is upgraded first, so that it meets an old leader. When all are new, one node is
 //! rolled back, and meets a new leader. It is upgraded again, and all nodes are killed.
@@ -79,6 +79,17 @@ impl<'a> Roll<'a> {
         }
         self.start_node(id, if step == NODES as usize { self.old } else { self.new })?;
         self.cluster.wait_for_catch_up(id).await
+    }
+
+    /// Restarts one node after the other without a limit of the protocol version.
+    pub(crate) async fn lift_limit(&mut self) -> Result<(), Failure> {
+        self.version = None;
+        for id in self.cluster.ids() {
+            self.cluster.stop(id).await?;
+            self.start_node(id, self.new)?;
+            self.cluster.wait_for_catch_up(id).await?;
+        }
+        Ok(())
     }
 
     /// Kills all nodes, and restarts them without a limit of the protocol version.

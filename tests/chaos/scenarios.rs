@@ -15,7 +15,7 @@ use crate::run::{Plan, describe};
 use crate::suite::{GATE, SHORT, Suite};
 use crate::{
     Failure, bootstrap, disk, flaps, groups, growth, locks, namespaces, node, once, places, plain,
-    process, run, slow, storage, tenants, upgrade,
+    process, receipts, run, slow, storage, tenants, upgrade,
 };
 
 #[derive(Parser)]
@@ -46,6 +46,7 @@ enum Example {
     Kv,
     Tenants,
     Locks,
+    Receipts,
 }
 
 #[derive(Clone, Debug, Subcommand)]
@@ -251,6 +252,7 @@ fn program(args: &Args, what: &What) -> Result<Program, Failure> {
         What::Upgrade { example: Example::Locks, .. } => {
             example(args, "lockctl").and_then(|_| example(args, "locks"))?
         }
+        What::Upgrade { example: Example::Receipts, .. } => example(args, "receipts")?,
         What::Plain { .. } => example(args, "hash_store")?,
         _ => example(args, "kv")?,
     }))
@@ -328,6 +330,7 @@ async fn perform(
         What::Upgrade { example, ref old } => match (example, &existing(old)?, &program.path) {
             (Example::Kv, old, new) => upgrade::run(old, new, dir, seed).await,
             (Example::Tenants, old, new) => tenants::run(old, new, dir, seed).await,
+            (Example::Receipts, old, new) => receipts::run(old, new, dir, seed).await,
             (Example::Locks, old, new) => locks::run(old, new, dir, seed).await,
         },
         What::Run { nodes, ops, faults, ref only } => {
