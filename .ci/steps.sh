@@ -97,6 +97,7 @@ step_short_simulations() {
   "${prove[@]}" plain --first "$first" --seeds 10
   "${prove[@]}" groups --first "$first" --seeds 4
   "${prove[@]}" flawed --first "$first" --seeds 4
+  "${prove[@]}" tenants --first "$first" --seeds 6
   "${prove[@]}" planner --first "$first" --seeds 20
 }
 
@@ -173,10 +174,10 @@ step_upgrades() {
     old=$(tests/released/example "$release" kv)
     chaos upgrade --old "$old"
   done
-  .ci/optimised build --release --example={tenants,locks,lockctl}
-  # The first two releases have neither example.
+  .ci/optimised build --release --example={tenants,locks,lockctl,receipts}
+  # The first two releases have neither groups nor clients.
   for release in "${releases[@]:2}"; do
-    for example in tenants locks; do
+    for example in tenants locks receipts; do
       old=$(tests/released/example "$release" "$example")
       chaos upgrade --example "$example" --old "$old"
     done
@@ -191,6 +192,7 @@ step_simulations() {
   "${prove[@]}" plain --first "$first" --seeds 200 --twice
   "${prove[@]}" groups --first "$first" --seeds 100 --twice
   "${prove[@]}" flawed --first "$first" --seeds 100 --twice
+  "${prove[@]}" tenants --first "$first" --seeds 150 --twice
   "${prove[@]}" planner --first "$first" --seeds 500
   "${prove[@]}" planner --groups 5000
   "${prove[@]}" crash-states --states 500000 --jobs 2

@@ -31,7 +31,7 @@ macro_rules! bugs {
 #[cfg(any(test, feature = "internal"))]
 use Layer::{
     CrashStates, Flawed, Flips, Groups, IoFaults, Lean, Lifecycle, Plain, Planner, SharedLog, Sim,
-    Skips,
+    Skips, Tenants,
 };
 
 /// The knobs with which a run begins by killing its leader.
@@ -257,6 +257,15 @@ bugs! {
     StopWithoutHandover "stop-without-handover" "R45" Groups(200), "a node shuts down while it still leads groups";
     CommitUnlogged "commit-unlogged" "R46" Groups(500), "a replica sleeps without its commit index in the log";
     RecoveryDropsTail "recovery-drops-tail" "R46" Groups(1000), "a recovery takes a survivor with a shorter log";
+    TokenWithoutGroup "token-without-group" "R50" Tenants(50), "all groups hand out the same tokens";
+    LastTermForgotten "last-term-forgotten" "R50" Tenants(200), "a new group begins below the last term of a deleted one";
+    StaleLookupFinal "stale-lookup-final" "R50" Tenants(500), "a handle from a stale catalogue does not look its name up again";
+    GoneWhileDeleting "gone-while-deleting" "R50" Tenants(2000), "a group counts as gone while its replicas still take calls";
+    GroupRunsAhead "group-runs-ahead" "R51" Tenants(200), "a group raises its program version as soon as its own replicas have it";
+    KindUnagreed "kind-unagreed" "R51" Tenants(200), "the first group of a kind is created before all nodes have that kind";
+    LackIgnored "lack-ignored" "R51" Tenants(500), "a node gets replicas of a kind that it lacks";
+    OriginUnchecked "origin-unchecked" "R52" Tenants(200), "a group is restored from the backup of another name";
+    FullNodeChosen "full-node-chosen" "R45" Tenants(1000), "a new group gets a replica on a full disk";
 }
 
 /// The layer of checks that must catch a defect, and its budget.
@@ -275,6 +284,8 @@ pub enum Layer {
     Groups(u64),
     /// Likewise, with Stores that differ, fail and hang.
     Flawed(u64),
+    /// Likewise, judged by name, with rollouts, restores and full disks.
+    Tenants(u64),
     /// The model of the planner, within so many seeds.
     Planner(u64),
     /// The simulation of skips, within so many seeds.

@@ -8,6 +8,7 @@ use std::time::Duration;
 use super::catalogue::propose;
 use super::shared::GroupsState;
 use crate::base::system::wall_clock;
+use crate::base::zoo::{self, Bug};
 use crate::call::reply::clock;
 use crate::call::retry::Retry;
 use crate::consensus::multi_raft::catalogue::records::{
@@ -50,7 +51,8 @@ impl Directory<'_> {
     /// Waits until this node's catalogue no longer lists a group that is being deleted.
     pub(super) async fn await_deleted(&self, id: GroupId) -> Result<()> {
         let (catalogue, mut versions) = (&self.shared.catalogue, self.shared.catalogue.watch());
-        let is_listed = || catalogue.read().group(id).is_some();
+        let is_listed =
+            || catalogue.read().group(id).is_some() && !zoo::has(Bug::GoneWhileDeleting);
         let gone = async { while is_listed() && versions.changed().await.is_ok() {} };
         clock::timeout(self.timeout, gone).await;
         if is_listed() { Err(not_ready(BEING_DELETED)) } else { Ok(()) }
@@ -134,7 +136,7 @@ impl Directory<'_> {
         let others = view.peers().into_iter().flat_map(|peers| peers.others);
         let nodes = others.map(|peer| peer.raft_id).chain([self.shared.node()]);
         let is_unfit = |node: &RaftId| match hub.readiness(*node) {
-            Some(readiness) => readiness == Readiness::Full,
+            Some(readiness) => readiness == Readiness::Full && !zoo::has(Bug::FullNodeChosen),
             None => *node != self.shared.node(),
         };
         Ok(Create {

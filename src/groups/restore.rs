@@ -17,6 +17,7 @@ use crate::admin::chunks::on_thread;
 use crate::admin::restore::Restore;
 use crate::base::protocol::GROUP_IDENTITY;
 use crate::base::system::wall_clock;
+use crate::base::zoo::{self, Bug};
 use crate::call::reply::clock::Time;
 use crate::consensus::multi_raft::catalogue::Catalogue;
 use crate::consensus::multi_raft::catalogue::records::{Command, Entry, Refill};
@@ -89,7 +90,7 @@ impl Untyped {
         let (shared, root) = (&*self.shared, self.root());
         let backup = on_thread("read", open).await?.map_err(|e| unreadable(&e))?;
         root.await_versions(GROUP_IDENTITY.max(backup.meta.membership.protocol), 0).await?;
-        if !foreign {
+        if !foreign && !zoo::has(Bug::OriginUnchecked) {
             root.check_origin(&backup, &names::full(&self.name, name))?;
         }
         let id = self.directory().find(name).await?;

@@ -4,6 +4,7 @@ use std::time::{Duration, SystemTime};
 
 use super::token::{self, Token};
 use crate::base::protocol::{GROUP_IDENTITY, NEWEST};
+use crate::base::zoo::{self, Bug};
 use crate::types::{Index, Term};
 
 /// Metadata of a command that is identical on every replica. Use its time instead of the system
@@ -60,7 +61,8 @@ impl Context {
     /// was restored or the cluster was recovered, which a counter in the state is not. With many
     /// groups it is unique in the cluster, and greater than those of a deleted group of this name.
     pub fn token(&self) -> Token {
-        let group = if self.protocol >= GROUP_IDENTITY { self.group } else { 0 };
+        let has_group = self.protocol >= GROUP_IDENTITY && !zoo::has(Bug::TokenWithoutGroup);
+        let group = if has_group { self.group } else { 0 };
         Token { term: token::qualify(self.term, group), index: self.index, offset: self.offset }
     }
 

@@ -27,7 +27,7 @@ use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 use raftline::testing::crash_states::{flips, io_faults};
-use raftline::testing::sim::lifecycle::groups::flawed;
+use raftline::testing::sim::lifecycle::groups::{flawed, tenants};
 use raftline::testing::sim::lifecycle::{self as nodes, groups, plain};
 
 const EXAMPLES: &str = "\
@@ -45,6 +45,8 @@ Examples:
     cargo test --release --test prove -- groups --seeds 1000
   the same with Stores that differ, fail, hang and restore slowly:
     cargo test --release --test prove -- flawed --seeds 1000
+  the same by name, with rollouts, restores, timers and full disks:
+    cargo test --release --test prove -- tenants --seeds 1000
   their planner, on small clusters and on one of 50 nodes:
     cargo test --release --test prove -- planner --seeds 1000
     cargo test --release --test prove -- planner --groups 100000
@@ -83,6 +85,8 @@ enum Check {
     Groups(lifecycle::Args),
     /// Likewise, with Stores that differ, fail, hang and restore slowly.
     Flawed(lifecycle::Args),
+    /// Likewise, judged by name, with rollouts, restores, timers and full disks.
+    Tenants(lifecycle::Args),
     /// Runs the planner of many groups on models of clusters.
     Planner(planner::Args),
     /// Simulates power losses after every disk operation, and checks recovery.
@@ -105,6 +109,7 @@ fn main() -> ExitCode {
         Check::Plain(args) => lifecycle::run(&args, "plain", plain::check, plain::trace),
         Check::Groups(args) => lifecycle::run(&args, "groups", groups::check, groups::trace),
         Check::Flawed(args) => lifecycle::run(&args, "flawed", flawed::check, flawed::trace),
+        Check::Tenants(args) => lifecycle::run(&args, "tenants", tenants::check, tenants::trace),
         Check::Planner(args) => planner::run(&args),
         Check::CrashStates(args) => crash_states::run(&args),
         Check::Flips(args) => args.run("flips", flips),

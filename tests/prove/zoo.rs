@@ -97,6 +97,7 @@ fn budget(layer: Layer) -> String {
         Layer::Lifecycle(seeds) => format!("lifecycle, {seeds} seeds"),
         Layer::Plain(seeds) => format!("plain, {seeds} seeds"),
         Layer::Groups(seeds) => format!("groups, {seeds} seeds"),
+        Layer::Tenants(seeds) => format!("tenants, {seeds} seeds"),
         Layer::Flawed(seeds) => format!("flawed, {seeds} seeds"),
         Layer::Planner(seeds) => format!("planner, {seeds} seeds"),
         Layer::Skips(seeds) => format!("skips, {seeds} seeds"),
@@ -130,7 +131,7 @@ fn weight(layer: Layer) -> u64 {
         Layer::Sim(seeds) | Layer::Lean(seeds, _) | Layer::Lifecycle(seeds) => seeds * 100,
         Layer::CrashStates(cases) | Layer::Skips(cases) | Layer::Planner(cases) => cases,
         Layer::SharedLog(cases) | Layer::Groups(cases) | Layer::Plain(cases) => cases * 100,
-        Layer::Flawed(seeds) => seeds * 100,
+        Layer::Flawed(seeds) | Layer::Tenants(seeds) => seeds * 100,
         Layer::IoFaults | Layer::Flips => u64::MAX,
     }
 }
@@ -251,6 +252,10 @@ fn child(name: &str, first: u64) -> ExitCode {
         }
         Layer::Flawed(seeds) => {
             let report = sim::lifecycle::groups::flawed::check(first..first + seeds, 1, false);
+            (report.cases, first_line(report))
+        }
+        Layer::Tenants(seeds) => {
+            let report = sim::lifecycle::groups::tenants::check(first..first + seeds, 1, false);
             (report.cases, first_line(report))
         }
         Layer::Planner(seeds) => {

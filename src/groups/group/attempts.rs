@@ -6,6 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::{Target, router};
+use crate::base::zoo::{self, Bug};
 use crate::call::reply::clock::Time;
 use crate::error::{Error, Outcome, Result};
 use crate::groups::directory::Directory;
@@ -120,6 +121,7 @@ impl Attempts<'_> {
         let age = self.began.saturating_duration_since(lookup.began);
         lookup.group.get().is_none()
             && age <= shared.config.request_timeout
+            && !zoo::has(Bug::StaleLookupFinal)
             && !shared.notices.has_outlived(*id, lookup)
     }
 

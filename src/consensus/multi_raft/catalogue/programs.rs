@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 
 use super::Catalogue;
 use super::records::{Program, Programs};
+use crate::base::zoo::{self, Bug};
 use crate::types::RaftId;
 
 impl Catalogue {
@@ -19,7 +20,9 @@ impl Catalogue {
 
     /// Whether groups of this kind may be created.
     pub(crate) fn admits(&self, kind: &str) -> bool {
-        self.agreed.contains_key(kind) || self.names.contains_key(kind)
+        self.agreed.contains_key(kind)
+            || self.names.contains_key(kind)
+            || zoo::has(Bug::KindUnagreed)
     }
 
     pub(crate) fn program_of(&self, node: RaftId) -> Option<&Program> {
@@ -29,7 +32,8 @@ impl Catalogue {
     /// Whether this node is known to lack a kind, or one of its agreed migrations.
     pub(crate) fn lacks(&self, node: RaftId, kind: &str) -> bool {
         let needed = self.agreed.get(kind).unwrap_or(&0);
-        self.program_of(node).is_some_and(|program| program.kinds.get(kind) < Some(needed))
+        !zoo::has(Bug::LackIgnored)
+            && self.program_of(node).is_some_and(|program| program.kinds.get(kind) < Some(needed))
     }
 
     /// What will be agreed if a survey confirms the records of all nodes.

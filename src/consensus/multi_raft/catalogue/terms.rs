@@ -7,6 +7,7 @@
 use super::Catalogue;
 use super::records::{Entry, Leap, Stopped};
 use crate::base::protocol::GROUP_IDENTITY;
+use crate::base::zoo::{self, Bug};
 use crate::types::Term;
 
 /// The elections by which a group whose last term is unknown may have been ahead of the clock.
@@ -40,7 +41,10 @@ impl Catalogue {
     }
 
     pub(super) fn note_stop(&mut self, report: &Stopped) {
-        if self.is_upgraded() && self.group(report.group).is_some() {
+        if self.is_upgraded()
+            && self.group(report.group).is_some()
+            && !zoo::has(Bug::LastTermForgotten)
+        {
             self.term = self.term.max(report.term());
             self.is_term_unsure |= report.term.is_none();
         }

@@ -74,8 +74,9 @@ fn next_program(core: &Core) -> Option<u32> {
     }
     // An older catalogue does not know the migrations of the kinds.
     let is_older = |protocol| (OLDEST..GROUP_IDENTITY).contains(&protocol);
-    let is_own_choice =
-        !core.hosting.is_hosted() || (is_older(agreed.protocol) && is_older(core.protocol()));
+    let is_own_choice = !core.hosting.is_hosted()
+        || (is_older(agreed.protocol) && is_older(core.protocol()))
+        || zoo::has(Bug::GroupRunsAhead);
     let of_members = if is_own_choice { lowest(core, |v| v.program) } else { None };
     of_members.max(Some(agreed.program.min(core.limits.program))).filter(|v| *v > known)
 }

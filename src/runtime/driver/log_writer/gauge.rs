@@ -6,10 +6,11 @@
 
 use std::time::{Duration, Instant};
 
+use crate::base::system;
 use crate::storage::log::{FreeSpace, MAX_WRITE_BYTES};
 
 /// How often the free disk space is polled while the log is being written.
-const BUSY_INTERVAL: Duration = Duration::from_secs(1);
+pub(super) const BUSY_INTERVAL: Duration = Duration::from_secs(1);
 /// The polling interval of an idle log. Other programs can fill the disk, and the node's health
 /// must show that.
 const IDLE_INTERVAL: Duration = Duration::from_secs(5);
@@ -30,11 +31,13 @@ pub(super) struct Gauge {
     /// idle log is then polled as often as a busy one.
     shared: bool,
     out_of_files: bool,
+    /// In the simulator, real time causes no poll. A task does, by the simulated clock.
+    is_simulated: bool,
 }
 
 impl Gauge {
     pub(super) fn new(reserve: u64, shared: bool) -> Self {
-        Self { reserve, shared, ..Self::default() }
+        Self { reserve, shared, is_simulated: system::is_simulated(), ..Self::default() }
     }
 
     /// Returns whether the process has just run out of file descriptors.
@@ -66,13 +69,14 @@ impl Gauge {
         // Poll again after writing at most a quarter of the disk reserve, because other programs
         // may be filling the disk, too.
         let much = MAX_WRITE_BYTES.min(self.reserve / 4);
-        let lately = |at: Instant| at.elapsed() < BUSY_INTERVAL && self.since < much;
+        let lately =
+            |at: Instant| (self.is_simulated || at.elapsed() < BUSY_INTERVAL) && self.since < much;
         self.reserve > 0 && !self.polled_at.is_some_and(lately)
     }
 
     /// The time until the next poll of an idle log. None: never.
     pub(super) fn pause(&self) -> Option<Duration> {
-        if self.reserve == 0 {
+        if self.reserve == 0 || self.is_simulated {
             return None;
         }
         let is_urgent = self.reported.is_low() || self.shared || self.out_of_files;

@@ -442,6 +442,10 @@ fn volume(entries: &[Entry], cost: usize) -> u64 {
 /// # Errors
 /// If the thread cannot be spawned.
 pub(crate) fn spawn(queue: Arc<LogQueue>) -> std::io::Result<JoinHandle<()>> {
+    #[cfg(any(test, feature = "internal"))]
+    if queue.inline_only && queue.group.config.disk_reserve > 0 {
+        tokio::spawn(poll_simulated(Arc::downgrade(&queue)));
+    }
     tasks::service_thread("raftline-log", move || {
         let ran = run(&queue);
         // Dropping the log releases the directory lock.
@@ -453,6 +457,16 @@ pub(crate) fn spawn(queue: Arc<LogQueue>) -> std::io::Result<JoinHandle<()>> {
             queue.group.fatal.report(error);
         }
     })
+}
+
+/// Polls the free space in place of the log thread, which cannot follow a simulated clock.
+#[cfg(any(test, feature = "internal"))]
+async fn poll_simulated(queue: std::sync::Weak<LogQueue>) {
+    loop {
+        tokio::time::sleep(gauge::BUSY_INTERVAL).await;
+        let Some(queue) = queue.upgrade().filter(|q| q.lock().close.is_none()) else { return };
+        queue.poll_space().unwrap_or_else(|error| queue.group.fatal.report(error));
+    }
 }
 
 fn run(queue: &LogQueue) -> Result<(), Error> {

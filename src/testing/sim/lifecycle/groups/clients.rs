@@ -1,15 +1,17 @@
 //! The calls of clients. Each records its result in the ledger, which checks it.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use super::journal::{Journal, Write};
-use super::ledger::Ledger;
+use super::ledger::{Before, Ledger};
 use crate::base::lock::lock;
 use crate::error::{Error, Outcome, Result};
 use crate::groups::Kind;
 use crate::mailbox::Mailbox;
 use crate::state::typed::MessagePack;
 use crate::state::typed::remote::{decode_reply, encode_command};
+use crate::storage::log::shared::GroupId;
 
 /// A client of one node.
 #[derive(Clone)]
@@ -19,9 +21,18 @@ pub(super) struct Client {
 }
 
 impl Client {
+    /// What is known now of each group. The first call of a handle may reach a later one than `id`.
+    fn before(&self, id: GroupId, name: &'static str) -> impl Fn(GroupId) -> Before + use<> {
+        let mut ledger = lock(&self.ledger);
+        ledger.of(id, name);
+        let known: BTreeMap<_, _> =
+            ledger.groups.range(id..).map(|(id, history)| (*id, history.before())).collect();
+        move |id| known.get(&id).copied().unwrap_or_default()
+    }
+
     pub(super) async fn write(self, name: &'static str, write: Write, has_key: bool) -> Result<()> {
         let group = self.journals.open(name).await?;
-        let (before, number) = (lock(&self.ledger).of(group.id(), name).before(), write.number);
+        let (before, number) = (self.before(group.id(), name), write.number);
         let result = match group.mailbox() {
             _ if has_key => group.propose_once(number.to_be_bytes(), write).await,
             Ok(mailbox) if number % 4 == 0 => propose_unnumbered(&mailbox, write).await,
@@ -29,7 +40,7 @@ impl Client {
         };
         let mut ledger = lock(&self.ledger);
         ledger.check(group.id(), name, |history| match &result {
-            Ok(index) => history.wrote(before, number, *index),
+            Ok(index) => history.wrote(before(group.id()), number, *index),
             Err(error) if error.outcome() == Outcome::NotApplied => history.refused(number),
             Err(_) => {}
         });
@@ -44,10 +55,10 @@ impl Client {
 
     pub(super) async fn read(self, name: &'static str) -> Result<()> {
         let Some(group) = self.journals.get(name).await? else { return Ok(()) };
-        let before = lock(&self.ledger).of(group.id(), name).before();
+        let before = self.before(group.id(), name);
         let writes = group.query(()).await?;
         let mut ledger = lock(&self.ledger);
-        ledger.check(group.id(), name, |history| history.read(before, &writes));
+        ledger.check(group.id(), name, |history| history.read(before(group.id()), &writes));
         ledger.results.push(("reads", format!("{name} has {} writes", writes.len())));
         Ok(())
     }

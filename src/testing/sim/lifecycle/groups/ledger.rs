@@ -20,7 +20,7 @@ pub(super) struct History {
 }
 
 /// What was known when a call began.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Before {
     length: usize,
     is_deleted: bool,

@@ -10,6 +10,7 @@ use tokio::sync::oneshot;
 use super::super::network::Network;
 use super::flawed::lab::{KIND, Lab};
 use super::journal::Journal;
+use super::tenants::account::{Kinds, Release};
 use crate::base::tasks;
 use crate::config::{Checks, Config};
 use crate::error::Result;
@@ -31,6 +32,8 @@ pub(super) struct Machine {
     pub(super) process: Option<Process>,
     /// The number of the disk call that fails since the last start.
     pub(super) disk_fault: Option<u64>,
+    /// Only in the simulation of tenants.
+    pub(super) release: Option<Release>,
 }
 
 pub(super) struct Process {
@@ -39,6 +42,8 @@ pub(super) struct Process {
     pub(super) journals: Kind<Journal>,
     /// Only with [`Setup::lab`].
     pub(super) samples: Option<Kind<Raw>>,
+    /// Those of [`Machine::release`].
+    pub(super) accounts: Kinds,
     pub(super) cluster: Cluster,
     pub(super) result: oneshot::Receiver<Result<()>>,
     /// Whether a shutdown was requested.
@@ -63,12 +68,16 @@ pub(super) struct Setup {
 
 impl Machine {
     pub(super) fn start(&mut self, id: NodeId, setup: &Setup, logger: Logger) {
-        let (addr, config) = (addr_of(id), setup.config.clone());
+        let (addr, mut config) = (addr_of(id), setup.config.clone());
+        if let Some(Release { version, protocol, .. }) = self.release {
+            (config.program_version, config.max_protocol) = (version, Some(protocol));
+        }
         let node = Groups::with_transport(setup.network.endpoint(&addr), addr, logger, config);
         let node = node.expect("a valid configuration").on_disk(Arc::new(self.disk.clone()));
         let node = node.replicas(setup.replicas).repair_after(setup.repair_after);
         let mut node = node.zone(&format!("z{}", id % setup.zones)).with_checks(setup.checks);
         let samples = setup.lab.as_ref().map(|lab| node.stores(KIND, lab.factory(id)));
+        let accounts = self.release.map(|release| release.register(&mut node)).unwrap_or_default();
         let cluster = node.cluster();
         let (journals, root) = (node.typed("journal", Journal::new), node.mailbox());
         let hub = Hub::of(&root.group).expect("a node of Groups has a hub");
@@ -79,6 +88,7 @@ impl Machine {
             hub,
             journals,
             samples,
+            accounts,
             cluster,
             result,
             is_stopping: false,

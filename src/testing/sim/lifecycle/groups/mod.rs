@@ -29,6 +29,7 @@ mod machine;
 mod moves;
 mod rest;
 mod strikes;
+pub mod tenants;
 mod world;
 
 use std::ops::Range;

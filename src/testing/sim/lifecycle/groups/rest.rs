@@ -18,14 +18,14 @@ use crate::storage::vfs::Vfs;
 use crate::types::NodeId;
 
 /// How long a cluster may take to come to rest. A call or a transfer may have to time out first.
-const LIMIT: Duration = Duration::from_secs(60);
+pub(super) const LIMIT: Duration = Duration::from_secs(60);
 /// The log begins to carry at 16 segments. A few more are being freed, or written.
 const MAX_SEGMENTS: u64 = 20;
 
 /// The groups that exist, by their ids.
 pub(super) type Listed = BTreeMap<GroupId, &'static str>;
 
-fn require(holds: bool, otherwise: impl FnOnce() -> String) -> Result<(), String> {
+pub(super) fn require(holds: bool, otherwise: impl FnOnce() -> String) -> Result<(), String> {
     holds.then_some(()).ok_or_else(otherwise)
 }
 
@@ -42,19 +42,24 @@ impl World {
         panic!("G5: a survey wakes groups{}", self.describe());
     }
 
+    /// Cancels the disk faults that are still to come, and starts all nodes.
+    pub(super) fn revive(&mut self) {
+        for id in self.ids() {
+            let machine = self.at(id);
+            if !machine.has_failed_disk() {
+                machine.disk.disarm();
+                machine.disk_fault = None;
+            }
+            self.start(id);
+        }
+    }
+
     async fn settle(&mut self) {
         self.setup.network.links.heal();
         let deadline = Instant::now() + LIMIT;
         let mut quiet_since = (Instant::now(), 0);
         loop {
-            for id in self.ids() {
-                let machine = self.at(id);
-                if !machine.has_failed_disk() {
-                    machine.disk.disarm();
-                    machine.disk_fault = None;
-                }
-                self.start(id);
-            }
+            self.revive();
             self.tick(400).await;
             let traffic = self.setup.network.bundled_bytes();
             let is_long = quiet_since.0.elapsed() > self.setup.config.election_timeout();
@@ -98,7 +103,8 @@ impl World {
         Ok(listed)
     }
 
-    async fn check_rest(&self) -> Result<(), String> {
+    /// All nodes run and vote, and nothing is awake.
+    pub(super) fn check_idle(&self) -> Result<(), String> {
         require(self.calls.is_empty(), || "G5: a call never returns".to_owned())?;
         for (id, machine) in &self.machines {
             let process = machine.process.as_ref().filter(|process| !process.is_stopping);
@@ -109,6 +115,11 @@ impl World {
             let is_whole = voters == self.machines.len() && voters == status.members.len();
             require(is_whole && status.has_leader(), || format!("G5: node {id} lacks members"))?;
         }
+        Ok(())
+    }
+
+    async fn check_rest(&self) -> Result<(), String> {
+        self.check_idle()?;
         let listed = self.listed().await?;
         for (group, name) in &listed {
             self.check_group(*group, name).await?;
@@ -134,12 +145,16 @@ impl World {
         self.machines.iter().filter_map(|(id, m)| Some((*id, m.replica(group)?))).collect()
     }
 
-    async fn check_group(&self, group: GroupId, name: &str) -> Result<(), String> {
+    /// Returns the replicas of a group, if they are in place and have applied everything.
+    pub(super) fn check_replicas(
+        &self,
+        group: GroupId,
+        name: &str,
+    ) -> Result<BTreeMap<NodeId, Status>, String> {
         let replicas = self.replicas(group);
         let leader = replicas.values().find(|status| status.is_leader());
         let leader = leader.ok_or_else(|| format!("G4: {name} has no leader"))?;
         self.check_placement(group, leader.id)?;
-        let mut states = Vec::new();
         for (id, status) in &replicas {
             let mut members: Vec<_> = status.members.iter().map(|m| (m.id, m.voter)).collect();
             members.sort_unstable();
@@ -147,6 +162,13 @@ impl World {
             require(is_placed, || format!("G6: {name} has other members on node {id}"))?;
             let follows = (status.leader_id, status.applied) == (leader.id, leader.last_index);
             require(follows, || format!("G5: {name} is behind on node {id}"))?;
+        }
+        Ok(replicas)
+    }
+
+    async fn check_group(&self, group: GroupId, name: &str) -> Result<(), String> {
+        let mut states = Vec::new();
+        for id in self.check_replicas(group, name)?.keys() {
             states.push(self.peek(*id, name).await.ok_or("G6: a replica is not found")?);
         }
         // A timer may have fired since the statuses were published.
@@ -161,7 +183,7 @@ impl World {
         group.local().ok()?.peek(Journal::clone).ok()
     }
 
-    async fn check_node(&self, id: NodeId, listed: &Listed) -> Result<(), String> {
+    pub(super) async fn check_node(&self, id: NodeId, listed: &Listed) -> Result<(), String> {
         let machine = &self.machines[&id];
         let Process { hub, .. } = machine.process.as_ref().ok_or("G3: a node does not run")?;
         let runs = |group: &GroupId| machine.replica(*group).is_some();

@@ -56,8 +56,8 @@ impl Scenario for World {
             snapshot_entries: rng.pick(&[5, 30, 10_000]),
             snapshot_trailing_entries: rng.pick(&[0, 10]),
             log_segment_size: 64 << 10,
-            // The log thread and the writer of a snapshot would wait in real time.
             disk_reserve: 0,
+            // The writer of a snapshot would wait in real time.
             capture_rate: 0,
             ..Config::default()
         };
@@ -245,7 +245,7 @@ impl World {
         Write { number: self.counts.of("writes"), padding, alarm_in }
     }
 
-    async fn inject_fault(&mut self) {
+    pub(super) async fn inject_fault(&mut self) {
         let (id, other, links) = (self.any(), self.any(), self.setup.network.links.clone());
         match self.rng.below(10) {
             0 => self.kill(id).await,

@@ -1,0 +1,290 @@
+//! What the clients have seen under each name, and the checks T1 to T5.
+//!
+//! No search is needed: each answer names its group and has all of its rows, so two calls can be
+//! compared directly.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::account::{OVERDUE, WAKE};
+use crate::storage::log::shared::GroupId;
+use crate::store::token::Token;
+
+/// The end of a call that has failed, and may still take effect.
+pub(super) const OPEN: u64 = u64::MAX;
+
+/// When a call began and ended, by [`History::now`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Span(pub(super) u64, pub(super) u64);
+
+impl Span {
+    fn precedes(self, other: Self) -> bool {
+        self.1 < other.0
+    }
+
+    /// Whether it may have taken effect after one call and before another.
+    fn fits(self, after: Self, before: Self) -> bool {
+        !self.precedes(after) && !before.precedes(self)
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Call {
+    /// A query or a backup.
+    Read,
+    /// The last row is its own.
+    Write,
+    Restore,
+}
+
+/// A call that a group has answered, and the rows after it.
+#[derive(Debug)]
+pub(super) struct Answer {
+    pub(super) span: Span,
+    pub(super) call: Call,
+    pub(super) group: GroupId,
+    pub(super) rows: String,
+}
+
+/// The calls under one name.
+#[derive(Debug, Default)]
+pub(super) struct Calls {
+    pub(super) answers: Vec<Answer>,
+    /// The calls that have found no group, or have not found the group of their handle.
+    pub(super) misses: Vec<(Span, Option<GroupId>)>,
+    /// The opens whose first call has found no group. A delete must have come between the two.
+    pub(super) vain_opens: Vec<Span>,
+    /// The deletes and the restores that were not refused.
+    pub(super) deletes: Vec<Span>,
+    pub(super) restores: Vec<(Span, String)>,
+}
+
+/// The first group and the first write that are certain to have protocol version 4.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Changeover {
+    pub(super) group: GroupId,
+    pub(super) write: u64,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct History {
+    clock: u64,
+    pub(super) names: BTreeMap<&'static str, Calls>,
+    /// The numbers of the writes that were refused, and of those with an idempotency key.
+    pub(super) refused: BTreeSet<u64>,
+    pub(super) keyed: BTreeSet<u64>,
+    pub(super) changeover: Option<Changeover>,
+}
+
+struct Row<'a> {
+    what: &'a str,
+    group: GroupId,
+    token: Token,
+    seed: &'a str,
+}
+
+impl<'a> Row<'a> {
+    fn of(line: &'a str) -> Self {
+        let mut words = line.split(' ');
+        let mut next = || words.next().expect("invariant: a row has four words");
+        let (what, group) = (next(), next().parse().expect("invariant: it is a number"));
+        Self { what, group, token: next().parse().expect("a token reads its text"), seed: next() }
+    }
+}
+
+impl History {
+    pub(super) fn now(&mut self) -> u64 {
+        self.clock += 1;
+        self.clock
+    }
+
+    pub(super) fn of(&mut self, name: &'static str) -> &mut Calls {
+        self.names.entry(name).or_default()
+    }
+
+    /// Records that the cluster is at rest, so that no failed call takes effect any more.
+    pub(super) fn close(&mut self) {
+        let now = self.now();
+        for Calls { deletes, restores, .. } in self.names.values_mut() {
+            let spans = deletes.iter_mut().chain(restores.iter_mut().map(|(span, _)| span));
+            spans.for_each(|span| span.1 = span.1.min(now));
+        }
+    }
+
+    /// Panics if a promise is broken. Every call must have returned.
+    pub(super) fn check(&self) {
+        for (name, calls) in &self.names {
+            calls.check_lives(name);
+            calls.check_states(name);
+            calls.check_tokens(name, self.changeover.map_or(GroupId::MAX, |first| first.group));
+        }
+        self.check_rows();
+    }
+
+    /// What is applied once or never, and what is unique in the cluster.
+    fn check_rows(&self) {
+        let (mut events, mut tokens, mut seeds) =
+            <(BTreeSet<_>, BTreeSet<_>, BTreeSet<_>)>::default();
+        for (name, calls) in &self.names {
+            let lines: BTreeSet<&str> = calls.answers.iter().flat_map(|a| a.rows.lines()).collect();
+            for Row { what, group, token, seed } in lines.into_iter().map(Row::of) {
+                assert!(what != OVERDUE, "T5: a command of {name} finds a timer overdue");
+                assert!(what != WAKE, "T5: {name} is woken while no timer is due");
+                // A restore brings timers back, and forgets the later keys.
+                let (is_first, was_restored) = (events.insert(what), !calls.restores.is_empty());
+                let number = what.parse::<u64>().ok();
+                if let Some(number) = &number {
+                    assert!(!self.refused.contains(number), "T2: the refused write {what} counts");
+                    let may_repeat = was_restored && self.keyed.contains(number);
+                    assert!(is_first || may_repeat, "T2: write {what} of {name} has two rows");
+                }
+                assert!(is_first || was_restored, "T5: {what} of {name} has two rows");
+                if self.changeover.is_some_and(|c| group >= c.group || number >= Some(c.write)) {
+                    assert!(tokens.insert(token), "T4: {what} of {name} repeats {token}");
+                    assert!(seeds.insert(seed), "T4: {what} of {name} repeats the seed {seed}");
+                }
+            }
+        }
+    }
+}
+
+impl Calls {
+    /// T1.
+    fn check_lives(&self, name: &str) {
+        for open in &self.vain_opens {
+            let has_cause = self.deletes.iter().any(|delete| delete.fits(*open, *open));
+            assert!(has_cause, "T1: {name} is opened at {open:?}, and has no group");
+        }
+        // Each group has existed before the first of these times, and after the second.
+        let mut lives: BTreeMap<GroupId, (u64, u64)> = BTreeMap::new();
+        for Answer { span, group, .. } in &self.answers {
+            let (from, until) = lives.entry(*group).or_insert((OPEN, 0));
+            (*from, *until) = (span.1.min(*from), span.0.max(*until));
+        }
+        let mut deletes = self.deletes.clone();
+        deletes.sort_by_key(|span| span.1);
+        for (&group, &(from, until)) in &lives {
+            let misses = self.misses.iter();
+            let misses = misses.filter(|(span, of)| of.map_or(from < span.0, |id| id == group));
+            let successors = lives.range(group + 1..).map(|(_, (from, _))| *from);
+            let Some(gone) = misses.map(|(span, _)| span.1).chain(successors).min() else {
+                continue;
+            };
+            assert!(until < gone, "T1: {name} ({group}) is gone at {gone}, and answers at {until}");
+            let cause = deletes.iter().position(|span| span.0 < gone && until < span.1);
+            let cause = cause.map(|at| deletes.remove(at));
+            assert!(cause.is_some(), "T1: {name} ({group}) is gone at {gone} without a delete");
+        }
+    }
+
+    /// For each restore that may explain the second answer after the first, the rows since then.
+    fn since_restores<'a>(&'a self, a: Span, b: &'a Answer) -> impl Iterator<Item = &'a str> {
+        let between = self.restores.iter().filter(move |(span, _)| span.fits(a, b.span));
+        between.filter_map(|(_, backup)| b.rows.strip_prefix(backup.as_str()))
+    }
+
+    fn may_follow(&self, a: &Answer, b: &Answer) -> bool {
+        let added = b.rows.strip_prefix(a.rows.as_str());
+        let extends = added.is_some_and(|added| b.call != Call::Write || !added.is_empty());
+        !b.span.precedes(a.span) && (extends || self.since_restores(a.span, b).next().is_some())
+    }
+
+    /// T2 and T3.
+    fn check_states(&self, name: &str) {
+        for (at, b) in self.answers.iter().enumerate() {
+            let is_own = |rows: &str| rows.lines().take(1).all(|row| Row::of(row).group == b.group);
+            let has_origin = is_own(&b.rows) || self.since_restores(Span(0, 0), b).any(is_own);
+            assert!(has_origin, "T2: {name} has the rows of another group: {b:?}");
+            for a in self.answers[..at].iter().filter(|a| a.group == b.group) {
+                let has_order = self.may_follow(a, b) || self.may_follow(b, a);
+                assert!(has_order, "T2: no order of {name} explains both\n{a:?}\n{b:?}");
+                if a.call == Call::Restore && a.span.precedes(b.span) {
+                    let earlier = || self.answers.iter().filter(|old| old.span.precedes(a.span));
+                    let is_new = |rows: &str| {
+                        let start = b.rows.len() - rows.len();
+                        let Some(end) = rows.find('\n') else { return true };
+                        !earlier().any(|old| old.rows.starts_with(&b.rows[..start + end]))
+                    };
+                    let is_replaced = self.since_restores(a.span, b).any(is_new);
+                    assert!(is_replaced, "T3: {name} keeps rows through a restore\n{a:?}\n{b:?}");
+                }
+            }
+        }
+    }
+
+    /// T4. Groups below `first` may have begun with the terms of a deleted one.
+    fn check_tokens(&self, name: &str, first: GroupId) {
+        let last = |answer: &Answer| {
+            let row = Row::of(answer.rows.lines().next_back()?);
+            Some((answer.span, answer.call, row.group, row.token))
+        };
+        let seen: Vec<_> = self.answers.iter().filter_map(last).collect();
+        for (span, _, group, token) in seen.iter().filter(|(_, call, ..)| *call == Call::Write) {
+            for (_, _, other, old) in seen.iter().filter(|(earlier, ..)| earlier.precedes(*span)) {
+                let is_exempt = other != group && *group < first;
+                assert!(old < token || is_exempt, "T4: {name} gives {token} after {old}");
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::contain::contained;
+
+    /// Judges calls that follow each other. A row is written as `what/group/index`.
+    fn verdict(script: &str) -> String {
+        let mut history = History { changeover: Some(Changeover::default()), ..History::default() };
+        let mut name = "a";
+        for step in script.split("; ") {
+            let (span, words) =
+                (Span(history.now(), history.now()), Vec::from_iter(step.split(' ')));
+            let row = |word: &&str| {
+                let parts = Vec::from_iter(word.split('/'));
+                let token =
+                    Token { index: parts[2].parse().expect("a number"), ..Token::default() };
+                format!("{} {} {token} {}\n", parts[0], parts[1], parts[2])
+            };
+            let (rows, calls) =
+                (String::from_iter(words.iter().skip(2).map(row)), history.of(name));
+            let mut answer = |call| {
+                let group = words[1].parse().expect("a number");
+                calls.answers.push(Answer { span, call, group, rows: rows.clone() });
+            };
+            match words[0] {
+                "read" => answer(Call::Read),
+                "write" => answer(Call::Write),
+                "restore" => {
+                    answer(Call::Restore);
+                    calls.restores.push((span, rows));
+                }
+                "miss" => calls.misses.push((span, None)),
+                "delete" => calls.deletes.push(span),
+                _ => name = "b",
+            }
+        }
+        contained(|| history.check()).err().map(|panicked| panicked.text).unwrap_or_default()
+    }
+
+    #[test]
+    fn forged_histories_are_refused() {
+        let legal = "write 1 1/1/1; delete; miss; write 2 2/2/2; restore 2 1/1/1; read 2 1/1/1";
+        assert_eq!(verdict(legal), "");
+        for (script, expected) in [
+            ("read 1; miss", "without a delete"),
+            ("read 1; delete; read 2; read 3", "without a delete"),
+            ("read 1; delete; miss; read 1", "and answers"),
+            ("write 1 1/1/1; read 1", "no order"),
+            ("write 1 1/1/1; delete; read 2 1/1/1", "another group"),
+            ("write 1 1/1/1; delete; read 2 1/2/2", "T2: write 1"),
+            ("write 1 1/1/1; restore 1; read 1 1/1/1", "T3"),
+            ("write 1 1/1/2; delete; write 2 2/2/1", "T4: a gives"),
+            ("write 1 1/1/1; elsewhere; write 2 2/2/1", "repeats"),
+            ("read 1 wake-1/1/1 wake-1/1/2", "T5: wake-1"),
+            ("read 1 wake/1/1", "no timer is due"),
+            ("read 1 overdue/1/1", "overdue"),
+        ] {
+            assert!(verdict(script).contains(expected), "{script}: {}", verdict(script));
+        }
+    }
+}
