@@ -201,7 +201,7 @@ pub struct Plan {
     pub epoch: u64,
     #[prost(message, repeated, tag = "2")]
     pub moves: ::prost::alloc::vec::Vec<Order>,
-    /// The new replicas whose moves are given up.
+    /// The new replicas whose moves are given up. From protocol version 4 on, 0 cancels a removal.
     #[prost(message, repeated, tag = "3")]
     pub cancels: ::prost::alloc::vec::Vec<Choice>,
     /// The new preferred leaders.
@@ -256,6 +256,9 @@ pub struct Moved {
     /// If false, `to` was removed again and `from` stays.
     #[prost(bool, tag = "5")]
     pub is_done: bool,
+    /// That of the group in the catalogue of the witness. It identifies a cancelled removal.
+    #[prost(uint64, tag = "30")]
+    pub next_raft_id: u64,
 }
 /// Makes one replica the only one of a group that has lost its quorum (R46).
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -399,7 +402,7 @@ pub struct Move {
     pub from: u64,
     #[prost(uint64, tag = "2")]
     pub to: u64,
-    /// The group is to remove `to` again, unless that votes already.
+    /// The group is to remove `to` again, unless that votes already. Without `to`, it is to keep `from`.
     #[prost(bool, tag = "3")]
     pub is_cancelled: bool,
     /// The voters that have reported its end.
@@ -444,6 +447,9 @@ pub struct Question {
     /// The groups that the report describes.
     #[prost(uint64, repeated, tag = "1")]
     pub groups: ::prost::alloc::vec::Vec<u64>,
+    /// If this replica of them seems damaged, it tries another snapshot first.
+    #[prost(uint64, tag = "30")]
+    pub probes: u64,
     /// Their last positions are read from the log.
     #[prost(bool, tag = "2")]
     pub reads_log: bool,
@@ -480,6 +486,9 @@ pub struct Report {
     /// The groups whose replicas on this node are unhealthy.
     #[prost(uint64, repeated, tag = "4")]
     pub unhealthy: ::prost::alloc::vec::Vec<u64>,
+    /// Confirms `Question.lists_flaws`, which release 0.3.0 ignores.
+    #[prost(bool, tag = "30")]
+    pub lists_flaws: bool,
     /// Entries per second.
     #[prost(btree_map = "uint64, uint64", tag = "5")]
     pub busiest: ::prost::alloc::collections::BTreeMap<u64, u64>,
@@ -534,6 +543,9 @@ pub struct Row {
     /// Its Store runs, and cannot take a snapshot.
     #[prost(bool, tag = "13")]
     pub is_damaged: bool,
+    /// The snapshot for `Question.probes` has not ended yet.
+    #[prost(bool, tag = "30")]
+    pub is_probing: bool,
     /// The replicas that it knows to differ from the majority.
     #[prost(uint64, repeated, tag = "14")]
     pub differing: ::prost::alloc::vec::Vec<u64>,

@@ -210,7 +210,7 @@ pub struct Origin {
     /// Identifies this run of the member.
     #[prost(fixed64, tag = "3")]
     pub run: u64,
-    /// The last index at which this run replaced its state by a peer's snapshot or by a backup.
+    /// The last index at which the member replaced its state by a peer's snapshot or by a backup.
     #[prost(uint64, tag = "4")]
     pub replaced_at: u64,
     /// The node id of the member from which a resync took that state; 0: the leader.
@@ -286,6 +286,11 @@ pub struct Verdict {
 pub struct RecordExtension {
     #[prost(message, optional, tag = "100")]
     pub verdict: ::core::option::Option<Verdict>,
+    /// As in `Origin`.
+    #[prost(uint64, tag = "101")]
+    pub replaced_at: u64,
+    #[prost(uint64, tag = "102")]
+    pub source: u64,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Class {

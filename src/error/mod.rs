@@ -139,7 +139,8 @@ pub enum Error {
     },
     /// The command was applied, once, but the Store's reply is not known here: this node has
     /// restored a snapshot that holds the command, or the answer under its key was dropped. Do not
-    /// repeat the command. Read the state to see its effect.
+    /// repeat the command. Read the state to see its effect: the lost reply may have been
+    /// `Rejected`, as for a command that was skipped.
     #[error(
         "the command was applied, and its reply is lost: this node restored a snapshot that \
          already includes the command, or the reply cached for its idempotency key was evicted. \

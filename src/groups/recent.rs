@@ -7,7 +7,9 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
+use super::names;
 use crate::base::lock::lock;
+use crate::consensus::multi_raft::catalogue::Catalogue;
 use crate::consensus::multi_raft::node_of;
 use crate::consensus::multi_raft::planner::Flaws;
 use crate::storage::log::shared::GroupId;
@@ -24,6 +26,16 @@ pub(super) struct Surveyed {
 impl Surveyed {
     pub(super) fn is_sound(&self, group: GroupId, replica: RaftId) -> bool {
         self.nodes.contains(&node_of(replica)) && self.flaws.is_sound(group, replica)
+    }
+
+    /// The name of a group whose voter on this node may have the only right state (R49).
+    pub(super) fn irreplaceable_on(&self, catalogue: &Catalogue, node: RaftId) -> Option<String> {
+        let Flaws { differing, disputed, .. } = &self.flaws;
+        differing.iter().map(|(group, _)| group).chain(disputed).find_map(|group| {
+            let entry = catalogue.group(*group).filter(|entry| entry.is_visible())?;
+            let own = entry.replica_on(node).filter(|own| !entry.awaits(*own))?;
+            self.flaws.is_irreplaceable(*group, own).then(|| names::full(&entry.kind, &entry.name))
+        })
     }
 }
 

@@ -13,6 +13,7 @@ use super::conditions::Patience;
 use super::recent::Surveyed;
 use super::shared::{GroupsState, Settings};
 use super::{rollout, survey};
+use crate::base::protocol;
 use crate::consensus::multi_raft::catalogue::Catalogue;
 use crate::consensus::multi_raft::catalogue::records::{Command, Entry, Zone};
 use crate::consensus::multi_raft::node_of;
@@ -36,7 +37,8 @@ impl GroupsState {
         let max_replicas = self.settings.get().map_or(0, |settings| settings.max_replicas);
         let (nodes, overdue) = (self.conditions.get(), self.conditions.overdue());
         let (flaws, shunned) = (Flaws::default(), self.conditions.shunned());
-        Situation { nodes, max_replicas, overdue, flaws, shunned }
+        let cancels_removals = self.hub.host.view().protocol() >= protocol::CANCELLED_REMOVALS;
+        Situation { nodes, max_replicas, overdue, flaws, shunned, cancels_removals }
     }
 
     /// The whole input of the planner. A node that has not reported its replicas counts as silent.

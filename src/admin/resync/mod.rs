@@ -55,8 +55,9 @@ impl Mailbox {
     /// leads, it hands leadership over. It keeps voting and replicating the log, but its reads wait
     /// until the new state is restored.
     ///
-    /// In a group, a replica that has failed, or whose Store cannot take a snapshot, is deleted
-    /// **without a backup**, and a new one is built on the same node.
+    /// In a group, a replica that has failed, or whose Store fails at two snapshots in a row, is deleted
+    /// **without a backup**, and a new one is built on the same node. The others must agree
+    /// for that, so their leader is the source, whichever one is named.
     ///
     /// The deadline limits only how long `node` may be unreachable. It does not run while snapshots
     /// are written, sent and restored.

@@ -320,7 +320,7 @@ impl Target {
 
 fn no_backup(error: Error, is_in_group: bool) -> Error {
     let otherwise = match is_in_group {
-        true => "repeat the resync: it then rebuilds the replica without a backup",
+        true => "repeat the resync: if the Store fails again, it rebuilds without a backup",
         false => "stop the node, move its data directory and its Store aside, and start it again",
     };
     let reason = format!(

@@ -29,6 +29,10 @@ pub(crate) const GROUPS: u32 = 3;
 /// of deleted groups and the programs of the nodes (R50, R51).
 pub(crate) const GROUP_IDENTITY: u32 = 4;
 
+/// The first protocol version in which the catalogue can cancel the removal of a replica (R44).
+#[cfg(feature = "groups")]
+pub(crate) const CANCELLED_REMOVALS: u32 = 4;
+
 /// The first release that reads version 1, version 2, and so on.
 const RELEASES: [Release; NEWEST as usize] =
     [Release(0x0001_0000), Release(0x0002_0000), Release(0x0003_0000), Release(0x0004_0000)];

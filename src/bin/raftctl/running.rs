@@ -217,8 +217,12 @@ fn loss(
         Command::State(state::Command::Resync { id, from, yes: false }) => {
             let part = group.map(|name| format!("{} of ", tables::plain(name))).unwrap_or_default();
             let source = from.map_or("the quorum".to_owned(), |from| format!("node {from}"));
+            let risk = match group.is_some_and(|name| name != state::CATALOGUE) {
+                true => " (WITHOUT A BACKUP if its Store has failed or cannot take a snapshot)",
+                false => "",
+            };
             Some(format!(
-                "replace the state of node {id} in {part}cluster {cluster} by that of {source}"
+                "replace the state of node {id} in {part}cluster {cluster} by that of {source}{risk}"
             ))
         }
         Command::Restore { yes: false, .. } => {

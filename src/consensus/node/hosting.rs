@@ -46,18 +46,27 @@ pub(crate) struct Placement {
     /// The replica that a move removes, and the one that it adds; 0: none.
     pub(crate) from: RaftId,
     pub(crate) to: RaftId,
-    /// `to` is removed again, unless it votes already.
+    /// `to` is removed again, unless it votes already. Without `to`, `from` stays, unless it has left.
     pub(crate) is_cancelled: bool,
     /// The node of `from` was removed by force, so that replica is lost in any case.
     pub(crate) is_from_lost: bool,
 }
 
 impl Placement {
+    /// If a removal is cancelled: the next raft id that the group must record to undo it. The
+    /// cancellation has begun a new generation of raft ids, so all earlier placements have a lower one.
+    pub(super) fn fence(&self) -> Option<RaftId> {
+        (self.is_cancelled && self.to == 0).then(|| self.next_raft_id.saturating_sub(1 << 32) + 1)
+    }
+
     /// Whether the move is done or undone in this membership. None while it runs.
     pub(crate) fn outcome(&self, m: &Membership) -> Option<bool> {
         let has_come = self.to == 0 || m.conf_state.voters.contains(&self.to);
         let has_left = self.from == 0 || m.was_removed(self.from);
-        let is_undone = self.to != 0 && m.was_removed(self.to);
+        let is_undone = match self.fence() {
+            Some(fence) => !has_left && m.next_raft_id >= fence,
+            None => self.to != 0 && m.was_removed(self.to),
+        };
         (!m.is_joint() && (is_undone || (has_come && has_left))).then_some(!is_undone)
     }
 }

@@ -311,6 +311,9 @@ fn apply_entry(core: &mut Core, entry: &Entry) -> Result<Content, Error> {
         }
         Envelope::Replace(backup) => {
             let changed = replacement::apply(core, index, backup);
+            if changed && backup.names_a_file() {
+                core.soundness.replaced = (index, 0);
+            }
             Content { backup: Some(backup), is_control: true, ..membership(changed) }
         }
         Envelope::Time(millis) => {
@@ -351,7 +354,8 @@ fn queue_commands(core: &mut Core, items: &mut Vec<Committed>) {
 }
 
 /// The batch that replaces the log by a snapshot that is being installed.
-fn install_batch(core: &Core, meta: &SnapshotMeta, sessions: &Sessions) -> LogBatch {
+fn install_batch(core: &mut Core, meta: &SnapshotMeta, sessions: &Sessions) -> LogBatch {
+    core.soundness.replaced = (meta.position.index, 0);
     let record = sessions::record(&meta.membership, [(meta.position.index, sessions)]);
     LogBatch {
         reset: Some(meta.position),

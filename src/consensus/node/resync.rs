@@ -50,8 +50,8 @@ struct Pause {
     /// ends if the caller goes away.
     outcome: Reply<()>,
     jobs: Vec<Effect>,
-    /// The snapshot, once its file is durable here.
-    received: Option<(SnapshotMeta, Sessions)>,
+    /// The snapshot, once its file is durable here, and its source.
+    received: Option<(SnapshotMeta, Sessions, NodeId)>,
     /// The last tick at which the resync or the log made progress, and the emitted index then.
     moved: (u64, Index),
 }
@@ -77,9 +77,9 @@ impl Resync {
             Step::Name { source, target } => core.name_source(source, target),
             #[cfg(feature = "groups")]
             Step::Release { replica } => core.soundness.released = replica,
-            Step::Install { ticket, meta, sessions, .. } => {
+            Step::Install { ticket, meta, sessions, source } => {
                 let Some(pause) = self.with_ticket(ticket) else { return };
-                (pause.received, pause.moved.0) = (Some((*meta, *sessions)), core.tick);
+                (pause.received, pause.moved.0) = (Some((*meta, *sessions, source)), core.tick);
             }
         }
     }
@@ -104,9 +104,10 @@ impl Resync {
                 core.store.released.append(&mut pause.jobs);
             }
             pause.outcome.send(Err(error));
-        } else if let Some((meta, sessions)) =
-            pause.received.take_if(|(meta, _)| meta.position.index <= core.store.emitted)
+        } else if let Some((meta, sessions, source)) =
+            pause.received.take_if(|(meta, ..)| meta.position.index <= core.store.emitted)
         {
+            core.soundness.replaced = (meta.position.index, source);
             install(core, snapshots, meta, sessions, pause.jobs);
             pause.outcome.send(Ok(()));
         } else {
@@ -138,7 +139,7 @@ impl Pause {
             let what = "the log that was written during the transfer (Config::max_apply_lag)";
             return Err(Error::Overloaded { what, bound });
         }
-        let Some((meta, sessions)) = &self.received else { return Ok(()) };
+        let Some((meta, sessions, _)) = &self.received else { return Ok(()) };
         let index = meta.position.index;
         if index <= self.index {
             return Err(not_ready("the snapshot of the source is too old"));

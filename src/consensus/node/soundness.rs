@@ -6,7 +6,7 @@ use prost::Message as _;
 
 use crate::base::internal::{RecordExtension, Verdict};
 use crate::base::zoo::{self, Bug};
-use crate::types::{Index, RaftId};
+use crate::types::{Index, NodeId, RaftId};
 
 /// The replica that a move removes, and the one that it adds.
 pub(super) type Move = (RaftId, RaftId);
@@ -19,6 +19,15 @@ pub(super) enum Check {
     Wanted(Move),
     Running(Move),
     Done(Move),
+}
+
+/// The comparisons for a move that have left out one of its two replicas.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Misses {
+    pub(super) of: Move,
+    pub(super) count: u32,
+    /// The next one does not begin before this tick.
+    pub(super) retry_at: u64,
 }
 
 /// The backup of this state, which has applied the log up to an index.
@@ -35,10 +44,14 @@ pub(super) enum Backup {
 pub(super) struct Soundness {
     pub(super) verdict: Verdict,
     /// Whether the log's record holds the verdict. It also holds the end of a difference, so that a
-    /// member which has missed that cannot bring it back.
+    /// member which has missed that cannot bring it back, and the last agreement, after which a copy
+    /// is no second opinion.
     is_recorded: bool,
     /// Whether that record is out of date.
     pub(super) is_changed: bool,
+    /// `Origin::replaced_at` and `Origin::source` for the next start. They are recorded in the batch
+    /// that makes the installation of a snapshot irrevocable.
+    pub(super) replaced: (Index, NodeId),
     /// The source and the target of a resync whose source the operator has named.
     pub(super) named: Option<(RaftId, RaftId)>,
     /// The replica that the operator has given up, for the current move; 0: none.
@@ -46,20 +59,25 @@ pub(super) struct Soundness {
     /// The members that this leader has sent a snapshot since it last changed the verdict.
     pub(super) copied: Vec<RaftId>,
     pub(super) check: Check,
-    /// The move whose comparison was repeated, because the old replica had missed it.
-    pub(super) repeated: Move,
+    pub(super) misses: Misses,
     pub(super) backup: Backup,
 }
 
 /// The verdict in a membership record of the log.
 pub(crate) fn recorded(record: &[u8]) -> Option<Verdict> {
-    RecordExtension::decode(record).ok()?.verdict.filter(|_| !zoo::has(Bug::VerdictForgotten))
+    extension(record).verdict
+}
+
+/// What [`Soundness::extend`] has added to a membership record.
+pub(crate) fn extension(record: &[u8]) -> RecordExtension {
+    let extension = RecordExtension::decode(record).ok();
+    extension.filter(|_| !zoo::has(Bug::VerdictForgotten)).unwrap_or_default()
 }
 
 impl Soundness {
-    pub(super) fn new(recorded: Option<Verdict>) -> Self {
-        let is_recorded = recorded.is_some();
-        Self { verdict: recorded.unwrap_or_default(), is_recorded, ..Self::default() }
+    pub(super) fn new(RecordExtension { verdict, replaced_at, source }: RecordExtension) -> Self {
+        let (is_recorded, replaced) = (verdict.is_some(), (replaced_at, source));
+        Self { verdict: verdict.unwrap_or_default(), is_recorded, replaced, ..Self::default() }
     }
 
     pub(super) fn has_difference(&self) -> bool {
@@ -68,6 +86,7 @@ impl Soundness {
 
     /// Replaces the verdict by a newer one.
     pub(super) fn adopt(&mut self, verdict: Verdict) {
+        self.is_changed |= verdict.agreed_at > self.verdict.agreed_at;
         let differed = std::mem::replace(&mut self.verdict, verdict).has_difference();
         self.is_changed |= differed || self.has_difference();
         self.is_recorded |= self.is_changed;
@@ -76,12 +95,14 @@ impl Soundness {
         }
     }
 
-    /// Adds the verdict to a membership record.
+    /// Adds the verdict and the origin of the state to a membership record.
     pub(super) fn extend(&self, record: Bytes) -> Bytes {
-        if !self.is_recorded {
+        let (replaced_at, source) = self.replaced;
+        if !self.is_recorded && replaced_at == 0 {
             return record;
         }
-        let extension = RecordExtension { verdict: Some(self.verdict.clone()) };
+        let verdict = self.is_recorded.then(|| self.verdict.clone());
+        let extension = RecordExtension { verdict, replaced_at, source };
         [&record[..], &extension.encode_to_vec()].concat().into()
     }
 

@@ -15,7 +15,7 @@ use super::sessions::SessionLog;
 use super::snapshots::Snapshots;
 use super::soundness::Soundness;
 use super::versions;
-use crate::base::internal::Verdict;
+use crate::base::internal::RecordExtension;
 use crate::base::protocol;
 use crate::base::zoo::{self, Bug};
 use crate::config::{Checks, Config};
@@ -46,8 +46,8 @@ pub(crate) struct Boot {
     pub(crate) dropped_tail: Option<String>,
     /// The deduplication sessions as of `compacted`, the last entry dropped from the log.
     pub(crate) sessions: Sessions,
-    /// The known difference between the replicas, from the membership record.
-    pub(crate) verdict: Option<Verdict>,
+    /// What the membership record holds about differences between the replicas.
+    pub(crate) soundness: RecordExtension,
     /// The newest protocol version that this program reads. It differs only in tests from
     /// [`protocol::NEWEST`].
     pub(crate) speaks: u32,
@@ -196,7 +196,7 @@ impl Node {
             apply_progress: Default::default(),
             timers: Default::default(),
             vitals: Default::default(),
-            comparer: Comparer::new(nonce, install.as_ref(), has_restarted),
+            comparer: Comparer::new(nonce, install.as_ref(), has_restarted, &boot.soundness),
             published: Published::new(boot.dropped_tail.unwrap_or_default()),
             checked: Default::default(),
             core: Core {
@@ -212,7 +212,7 @@ impl Node {
                 replacements: Default::default(),
                 election: Election::new(seed),
                 peers: Default::default(),
-                soundness: Soundness::new(boot.verdict),
+                soundness: Soundness::new(boot.soundness),
                 pipeline: Default::default(),
                 logged: hs,
                 logged_protocol: 0,

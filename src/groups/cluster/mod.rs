@@ -120,7 +120,7 @@ impl Cluster {
     ///
     /// # Errors
     /// `NotReady`, which names what would lose its quorum; `Membership` if it is no member; those of
-    /// [`Mailbox::read_index`].
+    /// [`Mailbox::read_index`]. `NotReady` also if a replica on the node differs, and may be right.
     #[doc(alias = "ok_to_stop", alias = "safe_to_restart")]
     pub async fn may_stop(&self, node: NodeId) -> Result<()> {
         let (raft_id, _) = self.member(node).await?;
@@ -140,7 +140,16 @@ impl Cluster {
             _ if voters.any(|conf| fails(&conf.voters) || fails(&conf.voters_outgoing)) => {
                 "the catalogue".to_owned()
             }
-            [] => return Ok(()),
+            [] => {
+                let Some(group) = surveyed.irreplaceable_on(&catalogue, raft_id) else {
+                    return Ok(());
+                };
+                return Err(not_ready(format!(
+                    "the replicas of {group} differ, and node {node} may have the only right \
+                     state: see `raftctl compare`, and resync first. Every group would keep its \
+                     quorum during a restart, but do not wipe the node"
+                )));
+            }
             [only] => format!("the group {}", name(only)),
             [first, ..] => format!("{} groups, such as {},", stranded.len(), name(first)),
         };

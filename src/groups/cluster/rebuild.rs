@@ -24,13 +24,34 @@ impl Cluster {
     ) -> Result<Option<(Index, NodeId)>> {
         let (entry, reports) = self.look_at(group).await?;
         let own = self.shared.catalogue.read().node(node).and_then(|n| entry.replica_on(n.raft_id));
-        let is_broken = |id: &RaftId| {
-            row_of(&reports, &entry, *id).is_some_and(|r| r.has_failed || r.is_damaged)
+        let Some((old, row)) = own.and_then(|id| Some((id, row_of(&reports, &entry, id)?))) else {
+            return Ok(None);
         };
-        let Some(old) = own.filter(is_broken) else { return Ok(None) };
+        if !(row.has_failed || (row.is_damaged && self.is_still_broken(&entry, old).await?)) {
+            return Ok(None);
+        }
         self.check_others(&entry, &reports, old)?;
         self.remove_replica(group, old).await?;
         self.add_replica(group, node_of(old), entry.next_raft_id()).await.map(Some)
+    }
+
+    /// Whether the Store of a replica that seems damaged fails at a new snapshot, too.
+    async fn is_still_broken(&self, entry: &Entry, replica: RaftId) -> Result<bool> {
+        let mut retry = self.retry_loop();
+        loop {
+            let question =
+                Question { groups: vec![entry.id], probes: replica, ..Question::default() };
+            let reports = self.ask(question).await;
+            if let Some(row) = row_of(&reports, entry, replica).filter(|row| !row.is_probing) {
+                return Ok(row.has_failed || row.is_damaged);
+            }
+            if !retry.wait().await {
+                return Err(not_ready(
+                    "the last snapshot of that replica has failed, and a new one has not ended \
+                     yet. Nothing was changed: repeat the call with a longer timeout",
+                ));
+            }
+        }
     }
 
     /// Lets a move remove this replica although it differs. The replicas keep that only in memory.

@@ -95,7 +95,8 @@ impl Life {
 
     /// Reports once this replica votes in a membership in which the move has ended.
     async fn report_move(&self, replica: &ReplicaHandle, placement: &Placement) {
-        let (&Placement { from, to, .. }, ReplicaId { group, raft_id }) = (placement, self.id);
+        let (&Placement { from, to, next_raft_id, .. }, ReplicaId { group, raft_id }) =
+            (placement, self.id);
         let outcome = || {
             // The view has a membership only once that is durable (R7).
             let view = replica.view();
@@ -109,7 +110,7 @@ impl Life {
         loop {
             if let Some(is_done) = outcome() {
                 let is_due = |e: &Entry| e.moves(from.max(to)) && !e.is_deleting;
-                let report = Moved { group, witness: raft_id, from, to, is_done };
+                let report = Moved { group, witness: raft_id, from, to, is_done, next_raft_id };
                 return self.insist(Command::Moved(report), is_due).await;
             }
             sleep(self.shared().config.heartbeat).await;

@@ -87,7 +87,15 @@ impl GroupsState {
         let (catalogue, node) = (self.catalogue.read(), old.node_id);
         let is_sound = |group, id| self.hub.hears(node_of(id)) && surveyed.is_sound(group, id);
         let stranded = catalogue.stranded_by(old.raft_id, is_sound);
-        let example = stranded.first().map(|entry| names::full(&entry.kind, &entry.name))?;
+        let Some(example) = stranded.first().map(|entry| names::full(&entry.kind, &entry.name))
+        else {
+            let group = surveyed.irreplaceable_on(&catalogue, old.raft_id)?;
+            return Some(Objection::Refused(format!(
+                "the replicas of {group} differ, and the old data directory of node {node} may \
+                 have the only right state: start the node with that directory, and see `raftctl \
+                 compare`. If it is lost, `raftctl remove {node} --force`, and start the node again"
+            )));
+        };
         Some(Objection::Refused(format!(
             "without the old data directory of node {node}, {} groups such as {example} would have \
              no quorum of sound replicas for good: start the node with that directory. If it is \

@@ -1,6 +1,9 @@
 //! Asks the nodes about their replicas, and answers them. No question wakes a group: the answers come
 //! from the last published statuses, the census and the log.
 
+mod damage;
+mod flaws;
+
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
@@ -54,12 +57,13 @@ pub(super) type Reports = BTreeMap<RaftId, Report>;
 /// Asks all nodes that are heard, and waits at most this long.
 pub(super) async fn ask(shared: &GroupsState, question: &Question, limit: Duration) -> Reports {
     let nodes: Vec<RaftId> = shared.catalogue.read().nodes().map(|node| node.raft_id).collect();
-    let question = Bytes::from(question.encode_to_vec());
-    let ask = async |node: RaftId| {
-        let call = shared.hub.call(node, 0, Call::Query(question.clone(), Freshness::Linearizable));
+    let call = |node: RaftId, question: Question| async move {
+        let call = Call::Query(question.encode_to_vec().into(), Freshness::Linearizable);
+        let call = shared.hub.call(node, 0, call);
         let Frame::Chunk(report) = clock::timeout(limit, call).await?.ok()? else { return None };
-        Some((node, Report::decode(report).ok()?))
+        Report::decode(report).ok()
     };
+    let ask = async |node: RaftId| Some((node, flaws::ask(question, |q| call(node, q)).await?));
     join_all(nodes.into_iter().map(ask).collect::<Vec<_>>()).await.into_iter().flatten().collect()
 }
 
@@ -110,6 +114,7 @@ pub(super) async fn answer(shared: &GroupsState, question: Bytes) -> Result<Byte
         report.unhealthy.extend(own.map(|entry| entry.id));
     }
     if question.lists_flaws {
+        report.lists_flaws = true;
         report.rows = flawed_rows(shared, &failed, &report.unhealthy);
     }
     if let Some(last) = question.last_group {
@@ -134,6 +139,9 @@ pub(super) async fn answer(shared: &GroupsState, question: Bytes) -> Result<Byte
         if let Some(hosted) = hub.hosted(group).filter(|_| question.lists_members) {
             row.membership =
                 hosted.group.view().membership.iter().flat_map(|m| m.encode()).collect();
+        }
+        if row.is_damaged && row.replica == question.probes {
+            damage::probe(shared, group, &mut row).await;
         }
         if question.retries {
             shared.retry(group, &question.skip);
@@ -190,7 +198,7 @@ fn row(shared: &GroupsState, group: GroupId, grace: Duration) -> Option<Row> {
         last_index: status.last_index,
         is_unready: conf.voters.is_empty()
             || matches!(status.store, StoreState::Restoring | StoreState::Hanging),
-        is_damaged: !status.snapshot_failure.is_empty() && !status.disk_short,
+        is_damaged: damage::is_suspected(&hosted.group, &status),
         is_disputed: known.difference.is_some_and(|difference| difference.majority.is_empty()),
         differing: known.minority,
         compared_at: known.compared_at,

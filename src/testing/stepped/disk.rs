@@ -136,10 +136,9 @@ impl Disk {
             store_applied,
             dropped_tail: None,
             sessions: sessions.unwrap_or_else(|e| panic!("R23: its own record: {e}")),
-            verdict: log
-                .membership
-                .as_deref()
-                .and_then(crate::consensus::node::soundness::recorded),
+            soundness: crate::consensus::node::soundness::extension(
+                log.membership.as_deref().unwrap_or_default(),
+            ),
             speaks: crate::base::protocol::NEWEST,
             token: seed + self.identity.boot,
         }

@@ -20,6 +20,7 @@ pub(crate) struct Store {
     /// Whether it accepts `Job::Sync`.
     pub(crate) syncs: bool,
     pub(crate) captures_fail: bool,
+    pub(crate) digests_fail: bool,
     /// Whether it declines the snapshots that it may decline.
     pub(crate) is_slow: bool,
     /// Whether its state and its applied index survive a crash.
@@ -75,6 +76,9 @@ impl Machine {
             Job::Replace { index, .. } => {
                 self.store.applied = index;
                 Event::Applied { index }
+            }
+            Job::Digest { round } if self.store.digests_fail => {
+                Event::Digested { round, digested: Digested::Failed("injected failure".to_owned()) }
             }
             Job::Digest { round } => {
                 let value = mix_bytes(0, self.store.state.join(" ").as_bytes());

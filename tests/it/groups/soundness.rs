@@ -1,17 +1,19 @@
 //! Groups with a replica that differs or has failed (R49). `prove flawed` covers the planner.
 
 use std::fs;
+use std::sync::atomic::Ordering::Relaxed;
 
 use futures::StreamExt;
-use raftline::ChangesError;
+use futures::future::select_all;
 use raftline::groups::cluster::ReplicaState;
 use raftline::groups::{Group, Raw};
+use raftline::{ChangesError, Status};
 
-use super::nodes::{Node, Site, stop};
+use super::nodes::{Node, SEGMENT, Site, stop};
 use super::operators::{ctl, has_applied_all, have, until};
-use crate::raftctl::replicas::is_spoilt;
+use crate::raftctl::replicas::{is_spoilt, printed};
 use crate::soundness::until_outvoted;
-use crate::support::{assert_contains, assert_err, number, within_limit};
+use crate::support::{Calls, assert_contains, assert_err, assert_fails, number, within_limit};
 
 /// Three nodes, and the handle of node 3 for `counter/a`. Every replica has applied one command.
 async fn start() -> (Site, Vec<Node>, Group<Raw>) {
@@ -81,5 +83,79 @@ async fn r49_an_empty_directory_is_refused_while_another_replica_has_failed() {
     fs::remove_dir_all(site.dir(3)).unwrap();
     let refusal = site.restart(3).running.error().await;
     assert_contains(refusal, &["counter/a", "no quorum of sound replicas"]);
+    stop(nodes).await;
+}
+
+/// As [`start`], and all nodes know that the replica of node 3 differs.
+async fn start_spoilt() -> (Site, Vec<Node>, Group<Raw>) {
+    let (site, nodes, group) = start().await;
+    nodes[2].counts.of("a").spoil();
+    until_outvoted(&group.mailbox().unwrap()).await;
+    for node in &nodes {
+        node.counters.open("a").await.unwrap().mailbox().unwrap().reports("replica-differs").await;
+    }
+    (site, nodes, group)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn r49_the_last_copy_of_a_side_is_wiped_only_by_force() {
+    let (site, mut nodes, _) = start_spoilt().await;
+    assert_fails(nodes[0].cluster.may_stop(3).await, "node 3 may have the only right state");
+    nodes.pop().unwrap().running.stop().await;
+    fs::remove_dir_all(site.dir(3)).unwrap();
+    assert_contains(site.restart(3).running.error().await, &["counter/a", "remove 3 --force"]);
+
+    within_limit(async { while nodes[0].cluster.force_remove(3).await.is_err() {} }).await;
+    nodes.push(site.restart(3));
+    until(&nodes[0], have(3)).await;
+    stop(nodes).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn r49_a_resync_keeps_no_backup_only_if_a_new_snapshot_fails_too() {
+    for is_damaged in [false, true] {
+        let (_site, nodes, group) = start_spoilt().await;
+        let asked = printed(&nodes[0].running.addr, "resync 3 --group counter/a", 3).await;
+        assert_contains(asked, &["WITHOUT A BACKUP"]);
+        let (replica, failures) = (group.mailbox().unwrap(), nodes[2].counts.of("a").1);
+        failures.store(1, Relaxed);
+        group.propose_once("second", "x").await.unwrap();
+        replica.read_index().await.unwrap();
+        assert_fails(replica.snapshot_now().await, "unreadable");
+        replica.reports("unreadable").await;
+        failures.store(is_damaged.into(), Relaxed);
+        let sound = nodes[0].counters.open("a").await.unwrap().mailbox().unwrap();
+        let backup = sound.resync(3).await.unwrap().backup;
+        assert_eq!(backup.map(is_spoilt), (!is_damaged).then_some(true));
+        until(&nodes[0], have(3)).await;
+        stop(nodes).await;
+    }
+}
+
+// On one thread, a node starts only when the test waits.
+#[tokio::test]
+async fn r49_a_replica_that_needs_a_snapshot_and_cannot_keep_its_state_is_rebuilt() {
+    let (site, mut nodes, _) = start_spoilt().await;
+    nodes.pop().unwrap().running.stop().await;
+    let group = nodes[0].counters.open("a").await.unwrap();
+    // The log is kept for a member that is active.
+    let is_silent = |s: &Status| s.members.iter().any(|m| m.reachable == Some(false));
+    select_all(nodes.iter().map(|node| Box::pin(node.running.until(is_silent)))).await;
+    let behind = group.mailbox().unwrap().read_index().await.unwrap() + 2;
+    for node in &nodes {
+        let replica = node.counters.open("a").await.unwrap().mailbox().unwrap();
+        let flood = async {
+            while replica.status().await.unwrap().snapshot <= behind {
+                group.propose(vec![0; SEGMENT as usize]).await.unwrap();
+            }
+        };
+        within_limit(flood).await;
+    }
+    nodes.push(site.restart(3));
+    let failures = nodes[2].counts.of("a").1;
+    failures.store(1, Relaxed);
+    until(&nodes[0], |_| failures.load(Relaxed) > 2).await;
+    assert_eq!(group.mailbox().unwrap().resync(3).await.unwrap().backup, None);
+    until(&nodes[0], have(3)).await;
     stop(nodes).await;
 }

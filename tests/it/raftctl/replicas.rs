@@ -17,9 +17,10 @@ use crate::support::{
     ANY_PORT, Calls, Lines, Running, Spawn, assert_contains, crash_all, number, one_cluster,
 };
 
-/// Counts its commands. A test can change the count of one replica through a clone.
+/// Counts its commands. A test can change the count of one replica through a clone. While the
+/// second number is not 0, snapshots fail and raise it.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Counter(pub(crate) Arc<AtomicU64>);
+pub(crate) struct Counter(pub(crate) Arc<AtomicU64>, pub(crate) Arc<AtomicU64>);
 
 /// The count at which `apply` fails.
 const BROKEN: u64 = u64::MAX;
@@ -51,15 +52,19 @@ impl Store for Counter {
     }
 
     async fn query(&self, _: &[u8]) -> Result<Vec<u8>> {
-        self.snapshot().await
+        Ok(self.0.load(Relaxed).to_le_bytes().to_vec())
     }
 
     async fn snapshot(&self) -> Result<Vec<u8>> {
-        Ok(self.0.load(Relaxed).to_le_bytes().to_vec())
+        if self.1.fetch_update(Relaxed, Relaxed, |n| (n > 0).then_some(n + 1)).is_ok() {
+            return Err(Error::fatal("a page is unreadable"));
+        }
+        self.query(&[]).await
     }
 
     async fn restore(&mut self, snapshot: &[u8]) -> Result<()> {
         self.0.store(number(snapshot), Relaxed);
+        self.1.store(0, Relaxed);
         Ok(())
     }
 
@@ -72,7 +77,7 @@ impl Store for Counter {
     }
 
     async fn digest(&self) -> Result<Option<DigestView>> {
-        Ok(Some(Capture::from(self.snapshot().await?).into()))
+        Ok(Some(Capture::from(self.query(&[]).await?).into()))
     }
 }
 

@@ -112,8 +112,11 @@ impl Catalogue {
         plan.leaders.into_iter().for_each(|choice| _ = self.prefer(choice, changed));
         for Choice { group, replica } in plan.cancels {
             self.change(group, changed, |_, entry| {
-                let moving = entry.moving.iter_mut().filter(|moving| moving.to == replica);
-                moving.for_each(|moving| moving.is_cancelled = true);
+                if let Some(moving) = entry.moving.as_mut().filter(|moving| moving.to == replica) {
+                    // See `Placement::fence`.
+                    entry.generation += u32::from(replica == 0 && !moving.is_cancelled);
+                    moving.is_cancelled = true;
+                }
             });
         }
         Ok(())
@@ -164,7 +167,12 @@ impl Catalogue {
     /// Counts a witness, and ends the move once they are a majority. The replicas of a group that is
     /// being deleted no longer change, because the deletion counts them.
     pub(super) fn witness(&self, entry: &mut Entry, report: Moved) {
-        let Moved { witness, from, to, is_done, .. } = report;
+        let Moved { witness, from, to, is_done, next_raft_id, .. } = report;
+        // A late report may be about an earlier removal of the same replica.
+        let is_cancelled = entry.leaving() == 0 && next_raft_id == entry.next_raft_id();
+        if to == 0 && !is_done && !is_cancelled {
+            return;
+        }
         let (gone, successor) = if is_done { (from, to) } else { (to, from) };
         let is_current = |m: &&mut Move| (m.from, m.to) == (from, to) && !entry.is_deleting;
         let Some(moving) = entry.moving.as_deref_mut().filter(is_current) else { return };

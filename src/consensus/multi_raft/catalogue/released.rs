@@ -60,7 +60,14 @@ fn commands_have_the_released_bytes() {
         Command::Replicas(count(2)),
         Command::Plan(plan),
         Command::Pin(Pin { order: ORDER, leader: BIG }),
-        Command::Moved(Moved { group: BIG, witness: 2, from: 3, to: 4, is_done: true }),
+        Command::Moved(Moved {
+            group: BIG,
+            witness: 2,
+            from: 3,
+            to: 4,
+            is_done: true,
+            next_raft_id: 0,
+        }),
         Command::Recover(Recover { group: BIG, recovery: RECOVERY }),
         Command::Purged(choice(2)),
     ];

@@ -1,7 +1,8 @@
 //! The rules of the catalogue, one command at a time.
 
-use super::records::{Duty, Moved, Nodes, Order, Pin, Plan, SetDuty};
+use super::records::{Count, Duty, Moved, Nodes, Order, Pin, Plan, SetDuty};
 use super::*;
+use crate::consensus::multi_raft::planner::{self, Condition, Flaws, Situation};
 
 /// `(raft id in group 0, node id)` of each member.
 fn nodes(membership: u64, members: &[(RaftId, NodeId)]) -> Command {
@@ -118,7 +119,11 @@ fn witness(
     is_done: bool,
 ) {
     assert!(
-        apply(catalogue, Command::Moved(Moved { group: 1, witness, from, to, is_done })).is_ok()
+        apply(
+            catalogue,
+            Command::Moved(Moved { group: 1, witness, from, to, is_done, next_raft_id: 0 })
+        )
+        .is_ok()
     );
 }
 
@@ -262,5 +267,37 @@ fn r50_a_new_group_begins_above_a_deleted_one_also_if_its_last_term_is_unknown()
             catalogue.group(2).is_some_and(|new| expected.contains(&new.term)),
             "{catalogue:?}"
         );
+    }
+}
+
+#[test]
+fn r49_a_blocked_removal_is_cancelled_and_late_reports_end_no_later_one() {
+    let mut catalogue = with_nodes(3, 1);
+    let count = Count { kind: "k".to_owned(), count: 2 };
+    assert!(apply(&mut catalogue, Command::Replicas(count)).is_ok());
+    let undo = |catalogue: &mut Catalogue, generation: u64| {
+        for witness in [1, 2] {
+            let next_raft_id = generation << 32;
+            let report = Moved { group: 1, witness, from: 1, next_raft_id, ..Moved::default() };
+            assert!(apply(catalogue, Command::Moved(report)).is_ok());
+        }
+        catalogue.moving().next().is_none()
+    };
+    let failed = Flaws { failed: [(1, 3)].into(), ..Flaws::default() };
+    let differing = Flaws { differing: [(1, 1)].into(), ..Flaws::default() };
+    for (generation, flaws) in [(1, failed), (2, differing)] {
+        let order = Order { group: 1, from: 1, to: 0 };
+        assert!(apply(&mut catalogue, Command::Pin(Pin { order, leader: 0 })).is_ok());
+        assert!(!undo(&mut catalogue, generation));
+        let plan = |flaws: &Flaws, cancels_removals| {
+            let (nodes, flaws) = ((1..=3).map(|n| (n, Condition::Steady)).collect(), flaws.clone());
+            let situation = Situation { nodes, flaws, cancels_removals, ..Situation::default() };
+            planner::plan(&catalogue, &situation, 1).command(&catalogue)
+        };
+        assert!(plan(&flaws, false).is_none() && plan(&Flaws::default(), true).is_none());
+        let cancel = Command::Plan(plan(&flaws, true).unwrap_or_default());
+        assert_eq!(apply(&mut catalogue, cancel), Ok(vec![1]));
+        assert!(!undo(&mut catalogue, generation) && undo(&mut catalogue, generation + 1));
+        assert_eq!(replicas(&catalogue, 1), [1, 2, 3]);
     }
 }

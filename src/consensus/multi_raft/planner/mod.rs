@@ -56,6 +56,8 @@ pub(crate) struct Situation {
     pub(crate) flaws: Flaws,
     /// The nodes on which a new replica of a group has recently failed.
     pub(crate) shunned: BTreeSet<(GroupId, RaftId)>,
+    /// Whether all nodes know how a removal is cancelled. Release 0.3.0 does not.
+    pub(crate) cancels_removals: bool,
 }
 
 impl Situation {
@@ -73,6 +75,24 @@ impl Situation {
         self.hears(replica) && !entry.awaits(replica) && self.flaws.is_sound(entry.id, replica)
     }
 
+    /// Whether this replica is sound, and another voter is not. The group then does not remove it
+    /// without a successor.
+    fn outlasts_another(&self, entry: &Entry, replica: RaftId) -> bool {
+        let is_unsound = |id| !entry.awaits(id) && !self.is_sound(entry, id);
+        self.is_sound(entry, replica) && entry.staying().any(is_unsound)
+    }
+
+    fn count_sound(&self, entry: &Entry) -> usize {
+        entry.staying().filter(|id| self.is_sound(entry, *id)).count()
+    }
+
+    /// Whether the group refuses the removal that has begun, which holds up its repair.
+    fn blocks_removal(&self, entry: &Entry) -> bool {
+        entry.moving.as_ref().is_some_and(|moving| moving.to == 0 && !moving.is_cancelled)
+            && (self.flaws.has_difference(entry.id)
+                || self.outlasts_another(entry, entry.leaving()))
+    }
+
     /// Whether a majority of the voters of this group runs, not counting the replica `without`.
     fn has_quorum(&self, entry: &Entry, without: RaftId) -> bool {
         let voters = || entry.replicas.iter().filter(|id| **id != without && !entry.awaits(**id));
@@ -86,7 +106,7 @@ impl Situation {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Reason {
     /// The new replica of a move has failed, or is on a node that is lost, full or draining. Or the
-    /// old one has turned out to differ.
+    /// old one has turned out to differ, or to be needed.
     Cancel,
     /// A replica is on a lost node.
     Repair,
@@ -261,6 +281,9 @@ impl<'a> Planner<'a> {
             };
             let cancel = |from| Step { group: entry.id, from, to: 0, reason: Reason::Cancel };
             self.out.steps.extend(new.filter(is_unfit).map(cancel));
+            if situation.cancels_removals && situation.blocks_removal(entry) {
+                self.out.steps.push(cancel(0));
+            }
         }
         overdue.retain(|_, count| *count >= MAX_OVERDUE);
         self.clogged = overdue.into_keys().collect();
@@ -284,7 +307,10 @@ impl<'a> Planner<'a> {
                 return;
             }
             let is_surplus = entry.replicas.len() > entry.wanted as usize;
-            let from = if is_surplus && from == 0 { self.surplus(entry) } else { from };
+            // If a drained replica and one that is not sound can both go, the latter goes first.
+            let yields = self.situation.outlasts_another(entry, from)
+                && self.situation.count_sound(entry) > entry.wanted as usize;
+            let from = if is_surplus && (from == 0 || yields) { self.surplus(entry) } else { from };
             let to = if is_surplus { Some(0) } else { self.replacement(entry, from, &targets) };
             match (self.objection(entry, from, is_surplus), to) {
                 (Some(obstacle), _) => self.wait(obstacle, entry),
@@ -297,7 +323,7 @@ impl<'a> Planner<'a> {
     /// Why the replica `from` must not leave now. `is_surplus`: it gets no successor.
     fn objection(&self, entry: &Entry, from: RaftId, is_surplus: bool) -> Option<Obstacle> {
         let (situation, flaws) = (self.situation, &self.situation.flaws);
-        let sound = entry.staying().filter(|id| situation.is_sound(entry, *id)).count();
+        let sound = situation.count_sound(entry);
         let is_needed = situation.is_sound(entry, from) && sound <= entry.wanted as usize;
         match is_surplus {
             true if flaws.has_difference(entry.id) => Some(Obstacle::Differs),

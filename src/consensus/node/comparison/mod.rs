@@ -23,7 +23,7 @@ use super::core::Core;
 use super::effect::Effect;
 use super::event::Digested;
 use super::soundness::Check;
-use crate::base::internal::{Answer, Origin, Question, Verdict};
+use crate::base::internal::{Answer, Origin, Question, RecordExtension, Verdict};
 use crate::base::protocol::Release;
 use crate::base::zoo::{self, Bug};
 use crate::call::reply::Reply;
@@ -69,9 +69,15 @@ pub(super) struct Comparer {
 }
 
 impl Comparer {
-    pub(super) fn new(run: u64, own_snapshot: Option<&SnapshotMeta>, has_restarted: bool) -> Self {
+    pub(super) fn new(
+        run: u64,
+        own_snapshot: Option<&SnapshotMeta>,
+        has_restarted: bool,
+        recorded: &RecordExtension,
+    ) -> Self {
+        let RecordExtension { replaced_at, source, .. } = *recorded;
         Self {
-            origin: Origin { program: 0, release: Release::OWN.0, run, replaced_at: 0, source: 0 },
+            origin: Origin { program: 0, release: Release::OWN.0, run, replaced_at, source },
             history: None,
             own_snapshot: own_snapshot.map(|meta| meta.position.index),
             resync: None,

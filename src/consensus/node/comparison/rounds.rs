@@ -142,8 +142,8 @@ impl Round {
         let has_waited = core.tick >= self.started + URGENT_TIMEOUTS * core.limits.election_tick;
         let is_behind = core.applied_by(id).is_some_and(|applied| applied < self.id.index);
         let has_result = self.members.values().any(|(_, result)| result.is_some());
-        let is_leaving = id == core.hosting.placement.from && id != core.soundness.released;
-        let is_needed = is_leaving || core.is_in_minority(id);
+        let is_leaving = id == core.hosting.placement.from;
+        let is_needed = (is_leaving || core.is_in_minority(id)) && id != core.soundness.released;
         self.is_urgent && has_waited && is_behind && has_result && !is_needed
     }
 

@@ -12,9 +12,17 @@ use crate::base::zoo::{self, Bug};
 use crate::config::Durability;
 use crate::consensus::node::core::Core;
 use crate::consensus::node::effect::{Effect, Job};
-use crate::consensus::node::soundness::{Backup, Check, Move, Soundness};
+use crate::consensus::node::soundness::{Backup, Check, Misses, Move};
 use crate::status::comparison::{Comparison, LeftOut};
 use crate::types::{NodeId, Position, RaftId};
+
+/// A move waits this many election timeouts for an old replica that is silent, because its node may
+/// be restarting. Then that replica counts as lost or failed, and leaves without a comparison.
+const SILENT_TIMEOUTS: u64 = 20;
+/// An old replica that runs counts as failed once it has given no digest this often.
+const MAX_MISSES: u32 = 5;
+/// The pause before a comparison is repeated doubles, up to this many election timeouts.
+const LONGEST_PAUSE_TIMEOUTS: u64 = 600;
 
 impl Core {
     /// Whether a member is known to differ from the majority.
@@ -57,25 +65,56 @@ impl Core {
             || (verdict.majority(self).is_some() && is_sound(id) && is_sound(self.raft_id()))
     }
 
+    /// Whether the operator has given up the old replica of the move, or its node.
+    pub(in crate::consensus::node) fn is_released(&self, from: RaftId) -> bool {
+        from != 0 && (from == self.soundness.released || self.hosting.placement.is_from_lost)
+    }
+
+    /// Whether the move still waits for its old replica, if that is silent.
+    fn may_return(&self, from: RaftId) -> bool {
+        let limit = SILENT_TIMEOUTS * self.limits.election_tick;
+        from != 0 && !self.is_released(from) && self.silent_ticks_as_leader(from) <= limit
+    }
+
     /// Whether the states were compared for this move. If not, asks for that.
     pub(in crate::consensus::node) fn is_checked(&mut self, ends: Move) -> bool {
-        let check = &mut self.soundness.check;
-        if self.checks.compare_every.is_none() || *check == Check::Done(ends) {
+        let (check, misses) = (self.soundness.check, self.soundness.misses);
+        if self.checks.compare_every.is_none() || check == Check::Done(ends) {
             return true;
         }
-        if *check != Check::Running(ends) {
-            *check = Check::Wanted(ends);
+        let pauses = misses.of == ends && self.tick < misses.retry_at;
+        let is_away = self.may_return(ends.0) && !self.is_active(ends.0);
+        if check != Check::Running(ends) && !pauses && !is_away {
+            self.soundness.check = Check::Wanted(ends);
         }
         zoo::has(Bug::MoveUnchecked)
     }
 
-    /// A comparison of states has ended.
+    /// A comparison of states has ended. It is repeated if it has left out a replica of the move.
     pub(super) fn end_check(&mut self, found: &Comparison) {
-        let Check::Running(ends) = self.soundness.check else { return };
-        let has_missed = found.left_out.contains(&(self.node_of(ends.0), LeftOut::Missed));
-        let Soundness { check, repeated, .. } = &mut self.soundness;
-        let repeats = has_missed && std::mem::replace(repeated, ends) != ends;
-        *check = if repeats { Check::Wanted(ends) } else { Check::Done(ends) };
+        let Check::Running(ends @ (from, to)) = self.soundness.check else { return };
+        // No repetition overcomes these two reasons, and a rollout may need moves.
+        let is_final = |why: &LeftOut| matches!(why, LeftOut::NoDigest | LeftOut::OtherProgram);
+        let missing = |id| {
+            let left_out = found.left_out.iter().find(|(node, _)| *node == self.node_of(id));
+            left_out.map(|(_, why)| *why).filter(|why| !is_final(why))
+        };
+        let misses = self.soundness.misses;
+        let count = if misses.of == ends { misses.count.saturating_add(1) } else { 1 };
+        let (lacks_new, may_retry) = (missing(to).is_some(), count < MAX_MISSES);
+        // Only a working replica is worth keeping for ever. The round has waited for a slow one.
+        let repeats = match missing(from) {
+            _ if from == 0 || self.is_released(from) => lacks_new && may_retry,
+            None => lacks_new,
+            Some(LeftOut::Unreachable) if self.may_return(from) => true,
+            Some(LeftOut::Unreachable | LeftOut::TooSlow) => lacks_new && may_retry,
+            Some(_) => may_retry,
+        };
+        let pause = 2_u64.saturating_pow(count - 1).min(LONGEST_PAUSE_TIMEOUTS);
+        (self.soundness.check, self.soundness.misses) = match repeats {
+            true => (Check::None, Misses { of: ends, count, retry_at: self.after_timeouts(pause) }),
+            false => (Check::Done(ends), Misses::default()),
+        };
     }
 
     pub(in crate::consensus::node) fn name_source(&mut self, source: NodeId, target: NodeId) {

@@ -8,15 +8,18 @@
 //!   caught up. The group never has fewer voters in between, nor two in a zone that had one.
 //! - A move ends only after a comparison of the states, and removes no replica whose state may be
 //!   the only right one, unless the operator has given that up (R49).
+//! - A removal is undone only by an entry after which no leader follows the catalogue that ordered it.
 
-use super::plan::{Planner, Verdict, may_promote};
+use super::plan::{Plan, Planner, Verdict, may_promote};
 use super::propose;
 use super::target::Target;
+use crate::base::pb;
 use crate::base::sort::Sort;
 use crate::base::zoo::{self, Bug};
 use crate::consensus::node::core::Core;
 use crate::consensus::node::hosting::Placement;
 use crate::consensus::node::leadership::Leadership;
+use crate::consensus::node::soundness::Check;
 use crate::types::{Member, Membership, RaftId};
 
 /// Proposes the next change towards the placement, and returns whether it has.
@@ -25,6 +28,15 @@ pub(super) fn follow(core: &mut Core, leadership: &mut Leadership) -> bool {
         return false;
     }
     let is_listed = missing(core).is_none() && unlisted(core).count() == 0;
+    let placement = &core.hosting.placement;
+    if let Some(fence) =
+        placement.fence().filter(|_| is_listed && !core.is_released(placement.from))
+    {
+        // A later removal of the same replica needs a comparison of its own.
+        core.soundness.check = Check::None;
+        let change = pb::MembershipChange { upsert: Vec::new(), next_raft_id: fence };
+        return propose(core, Plan::Record(change)).is_ok();
+    }
     if is_listed && !may_end_move(core) {
         return false;
     }
@@ -62,7 +74,7 @@ fn learner(core: &Core) -> Option<&Member> {
 
 /// Whether the move may end now. Asks for the comparison of states that must come first.
 fn may_end_move(core: &mut Core) -> bool {
-    let Placement { from, to, is_cancelled, is_from_lost, .. } = core.hosting.placement;
+    let Placement { from, to, is_cancelled, .. } = core.hosting.placement;
     match learner(core) {
         Some(_) if is_cancelled => return true,
         Some(new) if !may_promote(core, new) => return zoo::has(Bug::RemoveBeforeAdd),
@@ -70,17 +82,18 @@ fn may_end_move(core: &mut Core) -> bool {
     }
     // The successor of this leader decides.
     let hands_over = from == core.raft_id() && core.incoming_voters().len() > 1;
-    let is_ordered = from != 0 && (from == core.soundness.released || is_from_lost);
+    let is_ordered = core.is_released(from);
     let is_spare = core.may_give_up(from) && (to != 0 || may_shrink(core, from));
     let may_leave = from == 0 || is_spare || is_ordered || zoo::has(Bug::LastCopyRemoved);
     may_leave && (hands_over || core.is_checked((from, to)))
 }
 
-/// Whether a replica may leave without a successor. That would weaken one side of a difference. And a
-/// Store may have begun to hang since the planner has chosen this replica.
+/// Whether a replica may leave without a successor. That would weaken one side of a difference. And
+/// another replica may have stopped working since the planner has chosen this one. The planner then
+/// cancels the removal.
 fn may_shrink(core: &Core, from: RaftId) -> bool {
-    let lags = |id: &RaftId| core.is_active(*id) && core.store_lags(*id);
-    let is_needed = core.is_active(from) && !lags(&from) && core.incoming_voters().iter().any(lags);
+    let works = |id: &RaftId| core.is_active(*id) && !core.store_lags(*id);
+    let is_needed = works(&from) && !core.incoming_voters().iter().all(works);
     !core.soundness.has_difference() && !is_needed
 }
 

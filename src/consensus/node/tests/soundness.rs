@@ -3,7 +3,8 @@
 use super::cluster::Cluster;
 use super::comparison::compare;
 use crate::consensus::node::disk_space::Resources;
-use crate::consensus::node::event::{Event, ResyncStep};
+use crate::consensus::node::event::{Change, Event, ResyncStep};
+use crate::consensus::node::hosting::Placement;
 use crate::types::NodeId;
 
 fn state(c: &mut Cluster, id: NodeId) -> String {
@@ -142,4 +143,102 @@ fn a_member_is_compared_soon_after_its_restart() {
     c.restart(3);
     c.tick_all(70);
     assert_eq!(minority(&mut c, 1), [3]);
+}
+
+#[test]
+fn a_copy_makes_no_majority_after_restarts() {
+    let restart_all = |c: &mut Cluster| {
+        (1..=3).for_each(|id| c.restart(id));
+        c.net.clear();
+        c.elect(1);
+    };
+    let mut c = Cluster::compacting(4).bootstrap(3, true);
+    c.elect(1);
+    assert!(compare(&mut c, |c| c.tick_all(1)).all_agree());
+    c.at(1).store.state.push("wrong".to_owned());
+    leave_behind(&mut c, 3);
+    restart_all(&mut c);
+    c.tick_all(15);
+    assert_eq!(state(&mut c, 3), state(&mut c, 1));
+    assert!(!c.core(1).soundness.has_difference());
+    restart_all(&mut c);
+    c.write(1);
+    let comparison = compare(&mut c, |c| c.tick_all(1));
+    assert_eq!(comparison.groups, [vec![1, 3], vec![2]]);
+    assert_eq!(comparison.majority, Some(vec![]));
+}
+
+/// Four members, of which 3 is to leave. Unless `to` is 0, that one is a learner and replaces it.
+fn moving(to: NodeId, prepare: impl FnOnce(&mut Cluster)) -> Cluster {
+    let mut c = Cluster::new(1).bootstrap(4, true);
+    c.elect(1);
+    c.tick_all(20);
+    if to != 0 {
+        c.change(1, Change::Demote { node_id: to }, "demote");
+        c.tick_all(20);
+    }
+    prepare(&mut c);
+    let (members, next_raft_id) = (c.core(1).members().to_vec(), 1 << 32);
+    c.core(1).hosting.placement =
+        Placement { members, next_raft_id, from: 3, to, ..Placement::default() };
+    c
+}
+
+/// The outcome of the move after these ticks.
+fn outcome(c: &mut Cluster, ticks: usize) -> Option<bool> {
+    c.tick_all(ticks);
+    let core = c.core(1);
+    core.hosting.placement.outcome(core.membership.as_ref()?)
+}
+
+#[test]
+fn a_move_waits_for_the_digest_of_its_new_replica() {
+    let mut c = moving(4, |c| c.at(4).store.digests_fail = true);
+    assert_eq!(outcome(&mut c, 400), None);
+    c.at(4).store.digests_fail = false;
+    assert_eq!(outcome(&mut c, 400), Some(true));
+}
+
+#[test]
+fn a_move_compares_an_old_replica_that_restarts() {
+    let mut c = moving(4, |c| c.crash(3));
+    assert_eq!(outcome(&mut c, 100), None);
+    c.at(3).store.state.push("other".to_owned());
+    c.restart(3);
+    assert_eq!((outcome(&mut c, 400), minority(&mut c, 1)), (None, vec![3]));
+}
+
+#[test]
+fn a_move_ends_although_its_old_replica_never_gives_a_digest() {
+    let fail_all = |c: &mut Cluster| (1..=4).for_each(|id| c.at(id).store.digests_fail = true);
+    for mut c in [moving(4, |c| c.crash(3)), moving(4, fail_all)] {
+        assert_eq!([100, 200].map(|ticks| outcome(&mut c, ticks)), [None, Some(true)]);
+    }
+}
+
+#[test]
+fn a_working_replica_is_not_removed_while_another_is_down() {
+    let mut c = moving(0, |c| c.crash(4));
+    assert_eq!(outcome(&mut c, 400), None);
+    c.restart(4);
+    assert_eq!(outcome(&mut c, 40), Some(true));
+}
+
+#[test]
+fn a_cancelled_removal_is_undone_for_good_unless_it_is_done() {
+    let cancel = |c: &mut Cluster| {
+        let placement = &mut c.core(1).hosting.placement;
+        (placement.is_cancelled, placement.next_raft_id) = (true, 2 << 32);
+    };
+    let mut c = moving(0, |_| {});
+    let older = c.core(1).hosting.placement.clone();
+    cancel(&mut c);
+    assert_eq!([0, 40].map(|ticks| outcome(&mut c, ticks)), [None, Some(false)]);
+    c.core(1).hosting.placement = older;
+    assert_eq!(outcome(&mut c, 100), None, "a leader with an older catalogue");
+
+    let mut c = moving(0, |_| {});
+    c.tick_all(40);
+    cancel(&mut c);
+    assert_eq!(outcome(&mut c, 40), Some(true));
 }

@@ -10,6 +10,7 @@
 
 use std::io::{self, BufWriter, Read, Write};
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -176,7 +177,9 @@ impl SlotGuard {
             }
             Ok(writer.finish()?)
         };
-        let written = match catch_unwind(AssertUnwindSafe(write)) {
+        let written = catch_unwind(AssertUnwindSafe(write));
+        group.capture_failed.store(!matches!(written, Ok(Ok(_) | Err(Error::Storage(_)))), Relaxed);
+        let written = match written {
             Ok(written) => written.map_err(reason_of),
             Err(panic) => Err(panicked("the Store's view", &*panic)),
         };

@@ -4,6 +4,7 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
+use std::sync::atomic::Ordering::Relaxed;
 
 use slog::{error, warn};
 
@@ -19,7 +20,9 @@ use crate::types::{Membership, Position};
 
 impl<S: Store> Task<S> {
     pub(super) async fn keep(&mut self, position: Position, membership: Membership) {
-        let captured = match self.shared.disk.lack() {
+        let lack = self.shared.disk.lack();
+        let has_space = lack.is_none();
+        let captured = match lack {
             Some(reason) => Ok(Err(Error::fatal(reason))),
             None => {
                 let call = self.read_state(self.is_slow_to_read(), |store| store.capture());
@@ -33,6 +36,8 @@ impl<S: Store> Task<S> {
             };
             let kept =
                 captured.and_then(|capture| catch_unwind(AssertUnwindSafe(|| write(capture))));
+            let is_damaged = has_space && !matches!(kept, Ok(Ok(_) | Err(Error::Storage(_))));
+            group.unkept_at.store(if is_damaged { position.index } else { 0 }, Relaxed);
             let panic = |panic: Box<_>| Err(panicked("capture", &*panic));
             report(group, kept.map_or_else(panic, |kept: Result<_>| kept.map_err(reason_of)));
         });
@@ -44,7 +49,8 @@ fn report(group: &ReplicaHandle, kept: Result<PathBuf, String>) {
         Ok(path) => warn!(group.logger, "this replica differs from its leader, and needs a \
             snapshot; its own state is kept as a backup"; "backup" => %path.display()),
         Err(reason) => error!(group.logger, "this replica differs from its leader, and takes no \
-            snapshot until its own state is kept as a backup: fix the cause, or replace the node";
+            snapshot until its own state is kept as a backup: fix the cause, or replace the node. \
+            In a group, `raftctl resync` rebuilds the replica without a backup";
             "error" => reason),
     }
     group.inbox.complete(Event::Kept(kept.is_ok()));

@@ -62,6 +62,7 @@ impl<S: Store> Task<S> {
             Ok(Err(error)) => reason_of(error),
             Err(panic) => panicked("capture", &*panic),
         };
+        group.capture_failed.store(true, Ordering::Relaxed);
         slot.cancel(&format!("the Store failed to capture its state: {reason}"));
     }
 

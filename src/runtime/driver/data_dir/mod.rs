@@ -309,7 +309,7 @@ impl Opened {
         let membership = self.membership()?;
         let sessions = self.sessions()?;
         let mut r = self.recovered;
-        let verdict = r.membership.as_deref().and_then(soundness::recorded);
+        let soundness = soundness::extension(r.membership.as_deref().unwrap_or_default());
         if let Some(record) = r.snapshot {
             // A snapshot holds only committed entries.
             r.hard_state.commit = r.hard_state.commit.max(record.position.index);
@@ -325,7 +325,7 @@ impl Opened {
             store_applied,
             dropped_tail: r.dropped_tail,
             sessions,
-            verdict,
+            soundness,
             speaks: protocol::NEWEST,
             token: random_number()?,
         };

@@ -12,7 +12,7 @@ pub(crate) mod outcomes;
 
 use std::fmt;
 use std::ops::Deref;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::Duration;
 
@@ -76,6 +76,10 @@ pub(crate) struct ReplicaHandle {
     pub(crate) checks: Mutex<Checks>,
     /// Whether the apply task declines a slow snapshot if the node allows it (R41).
     pub(crate) snapshot_handover: AtomicBool,
+    /// Set when a snapshot fails because of the Store, and not of a file or for lack of space.
+    pub(crate) capture_failed: AtomicBool,
+    /// The index of the last `Job::Keep`, if the Store failed at it; otherwise 0.
+    pub(crate) unkept_at: AtomicU64,
     /// The snapshot directory. None until the node runs.
     pub(crate) snapshots: OnceLock<SnapshotDir>,
     /// What the apply task knows about skipped entries. None until it runs.
@@ -128,6 +132,8 @@ impl ReplicaHandle {
             snapshot_handover: AtomicBool::new(true),
             snapshots: OnceLock::new(),
             skips: Mutex::default(),
+            capture_failed: AtomicBool::new(false),
+            unkept_at: AtomicU64::new(0),
             staging: Staging::default(),
             name: Box::default(),
             metrics: OnceLock::new(),

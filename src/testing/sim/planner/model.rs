@@ -39,7 +39,8 @@ pub(super) struct Model {
 
 impl Model {
     pub(super) fn new(zones: u64, max_moves: usize) -> Self {
-        let situation = Situation { max_replicas: 20_000, ..Situation::default() };
+        let situation =
+            Situation { max_replicas: 20_000, cancels_removals: true, ..Situation::default() };
         let (catalogue, members, counts, left, slowest_plan, poisoned, stale, empty, lost) =
             Default::default();
         Self {
@@ -187,7 +188,15 @@ impl Model {
             let m = entry.moving.as_deref().filter(|_| self.has_quorum(entry))?;
             let (from, to, is_done) = (m.from, m.to, !m.is_cancelled);
             let can_end = to == 0 || m.is_cancelled || self.situation.hears(to);
-            can_end.then_some(Moved { group: entry.id, witness: 0, from, to, is_done })
+            let next_raft_id = entry.next_raft_id();
+            can_end.then_some(Moved {
+                group: entry.id,
+                witness: 0,
+                from,
+                to,
+                is_done,
+                next_raft_id,
+            })
         };
         self.catalogue.moving().filter_map(report).collect()
     }

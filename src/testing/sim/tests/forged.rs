@@ -78,7 +78,7 @@ fn node(raft_id: RaftId, term: Term, entries: &[Entry], voters: &[RaftId]) -> No
         store_applied: None,
         dropped_tail: None,
         sessions: Default::default(),
-        verdict: None,
+        soundness: Default::default(),
         speaks: crate::base::protocol::NEWEST,
         token: 1,
     };
