@@ -17,9 +17,11 @@ use super::overview::json;
 use super::wire::{Action, Command, NOT_UNDERSTOOD, OnState};
 use crate::base::logger::ALWAYS;
 use crate::base::pb::{self, outcome, refused::Code, response};
-use crate::error::{Error, Result};
+use crate::config::LONGEST_TIMEOUT;
+use crate::error::{Error, Leader, Result};
 use crate::mailbox::Mailbox;
 use crate::runtime::driver::requests::handler::Orders;
+use crate::types::NodeId;
 use transfer::{Transfers, upload};
 
 /// How many bytes of a command are logged.
@@ -50,17 +52,28 @@ impl Remote {
         Self { mailbox, may_act, download, upload, resyncs }
     }
 
-    async fn execute(&self, order: &[u8]) -> Result<Bytes> {
+    async fn execute(&self, order: &[u8]) -> Result<response::Kind> {
         let (command, node) = (Command::parse(order).ok_or_else(unknown)?, &self.mailbox);
-        if !command.only_shows() && !self.may_act {
+        // The receiver of a relayed command sees the certificate of this node, so both check it.
+        let relayed = if let Command::Relay(.., inner) = &command {
+            let is_last = |inner: &Command| !matches!(inner, Command::Relay(..));
+            Some(Command::parse(inner).filter(is_last).ok_or_else(unknown)?)
+        } else {
+            None
+        };
+        let checked = relayed.as_ref().unwrap_or(&command);
+        if !checked.only_shows() && !self.may_act {
             return Err(Error::Invalid(READ_ONLY.to_owned()));
         }
-        if !command.only_shows() && !command.moves_chunk() {
+        if !checked.only_shows() && !checked.moves_chunk() {
             let shown = String::from_utf8_lossy(order.get(..LOGGED).unwrap_or(order));
             info!(node.group.logger, #ALWAYS, "executing a raftctl command"; "order" => ?shown.trim_end());
         }
         let limit = |seconds: u32| Duration::from_secs(seconds.into());
-        match command {
+        let reply = match command {
+            Command::Relay(to, seconds, order) => {
+                return self.relay(to, order, limit(seconds)).await;
+            }
             Command::View => Ok(json(&node.view_as_leader()).into()),
             Command::Trouble => Ok(json(&node.trouble()).into()),
             Command::Overview => Ok(node.overview(&[]).await.into()),
@@ -72,7 +85,19 @@ impl Remote {
                 let groups = node.group.operations().ok_or(Error::Invalid(reason.to_owned()))?;
                 groups.execute(Box::new(command), limit(seconds)).await
             }
-        }
+        };
+        let outcome = pb::Outcome { index: 0, kind: Some(outcome::Kind::Reply(reply?)) };
+        Ok(response::Kind::Proposed(pb::Proposed { outcomes: vec![outcome] }))
+    }
+
+    async fn relay(&self, id: NodeId, order: Bytes, limit: Duration) -> Result<response::Kind> {
+        let (node, view) = (&self.mailbox.group, self.mailbox.group.view());
+        let member = view.membership.as_ref().and_then(|members| members.by_node(id));
+        let member =
+            member.ok_or_else(|| Error::Membership(format!("node {id} is not a member")))?;
+        let to = view.reach(Leader { id, addr: member.addr.clone() });
+        let request = pb::Request { order, ..pb::Request::default() };
+        node.send(&to, request, limit.min(LONGEST_TIMEOUT)).await
     }
 
     /// Returns the answer as JSON.
@@ -122,10 +147,7 @@ impl Orders for Remote {
             return self.resyncs.respond(&self.mailbox, order).await;
         }
         match self.execute(order).await {
-            Ok(reply) => {
-                let outcome = pb::Outcome { index: 0, kind: Some(outcome::Kind::Reply(reply)) };
-                response::Kind::Proposed(pb::Proposed { outcomes: vec![outcome] })
-            }
+            Ok(answer) => answer,
             Err(error) => {
                 let code =
                     if error.outcome_unknown() { Code::UnknownOutcome } else { Code::Invalid };

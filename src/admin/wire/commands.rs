@@ -64,6 +64,8 @@ commands! {
         Upload(upload: u64, chunk: Bytes) = "upload",
         Within(seconds: u32, action: Action) = "within",
         Groups(seconds: u32, command: OnGroups) = "groups",
+        /// Passes an encoded command to another member, and answers as that one does.
+        Relay(to: NodeId, seconds: u32, command: Bytes) = "relay",
     }
 
     /// A command for the node's own Raft, which with many groups is the catalogue. The answer to a

@@ -4,7 +4,10 @@
 //! - A request goes to another node only if it certainly did nothing, or if a repetition does no
 //!   harm.
 //! - All requests go to the cluster of the first node that answers.
+//! - One reachable address is enough: that node relays the requests for those that raftctl cannot
+//!   reach, as through a tunnel.
 
+use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,6 +20,7 @@ use raftline::transport::{Transport, TransportError};
 use raftline::{BoxError, Config, Level, NodeId, Tls};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
+use tokio::sync::OnceCell;
 
 use super::answers::{Overview, Reply};
 
@@ -64,9 +68,21 @@ pub(crate) struct Unknown(pub(crate) String);
 #[error("{0}")]
 pub(crate) struct Usage(pub(crate) String);
 
+/// Another node of the cluster than the connected one.
+struct Peer {
+    id: NodeId,
+    addr: String,
+    cluster: String,
+    /// Whether its requests go through the connected node. The first one decides.
+    is_relayed: OnceCell<bool>,
+}
+
 pub(crate) struct Connection {
     transport: Arc<GrpcTransport>,
     addr: String,
+    peers: BTreeMap<NodeId, Arc<Peer>>,
+    /// The node that gets the requests, unless it is the connected one.
+    receiver: Option<Arc<Peer>>,
     pub(crate) timeout: Option<u32>,
     /// What the node reported when it was chosen, and the same as JSON.
     pub(crate) overview: Overview,
@@ -82,8 +98,9 @@ impl Target {
         let (mut best, mut failures) = (None::<Connection>, Vec::new());
         for addr in self.addresses(&transport)? {
             let (transport, timeout) = (transport.clone(), self.timeout);
-            let (overview, facts) = Default::default();
-            let mut node = Connection { transport, addr, timeout, overview, facts };
+            let (peers, receiver, overview, facts) = Default::default();
+            let mut node =
+                Connection { transport, addr, peers, receiver, timeout, overview, facts };
             if let Err(error) = node.fetch_overview().await {
                 failures.push(error.to_string());
             } else if best.as_ref().is_none_or(|best| node.is_better_than(best)) {
@@ -182,6 +199,11 @@ enum Fitness {
 impl Connection {
     async fn fetch_overview(&mut self) -> Result<(), BoxError> {
         Reply(self.overview, self.facts) = self.ask(&Command::Overview).await?;
+        let peer = |node: &NodeStatus| {
+            let (id, addr, cluster) = (node.id, node.addr.clone(), self.cluster().to_owned());
+            (id, Arc::new(Peer { id, addr, cluster, is_relayed: OnceCell::new() }))
+        };
+        self.peers = self.nodes().filter(|node| node.id != self.id()).map(peer).collect();
         Ok(())
     }
 
@@ -217,10 +239,10 @@ impl Connection {
 
     /// A connection to this node or to another of [`Connection::nodes`], without an overview.
     pub(crate) fn to(&self, id: NodeId) -> Self {
-        let other = self.nodes().find(|node| node.id == id && id != self.id());
-        let addr = other.map_or(&self.addr, |node| &node.addr).clone();
-        let (overview, facts) = Default::default();
-        Self { transport: self.transport.clone(), addr, timeout: self.timeout, overview, facts }
+        let receiver = self.peers.get(&id).or(self.receiver.as_ref()).cloned();
+        let (transport, addr) = (self.transport.clone(), self.addr.clone());
+        let (peers, overview, facts) = Default::default();
+        Self { transport, addr, peers, receiver, timeout: self.timeout, overview, facts }
     }
 
     fn is_better_than(&self, other: &Self) -> bool {
@@ -286,8 +308,38 @@ impl Connection {
             Command::Groups(seconds, _) => Duration::from_secs(seconds.into()) * 2 + QUICK,
             _ => QUICK,
         };
+        let Some(peer) = &self.receiver else { return self.call(&self.addr, command, limit).await };
+        if !*peer.is_relayed.get_or_init(|| self.needs_relay(peer)).await {
+            return self.call(&peer.addr, command, limit).await;
+        }
+        let seconds = u32::try_from(limit.as_secs()).unwrap_or(u32::MAX);
+        let relay = Command::Relay(peer.id, seconds, command.encode());
+        match self.call(&self.addr, &relay, limit + QUICK).await {
+            Err(error) if error.to_string().ends_with(NOT_UNDERSTOOD) => Err(format!(
+                "node {} does not answer at {}, and one of the two nodes is too old for a detour \
+                 through {}: upgrade them. Nothing was changed",
+                peer.id, peer.addr, self.addr
+            )
+            .into()),
+            answer => answer,
+        }
+    }
+
+    /// Outside of the cluster's network, the address of a node may even belong to another one.
+    async fn needs_relay(&self, peer: &Peer) -> bool {
+        let answer = self.call(&peer.addr, &Command::Overview, QUICK).await.unwrap_or_default();
+        let status = serde_json::from_slice::<Overview>(&answer).map(|found| found.node.status);
+        !status.is_ok_and(|status| status.id == peer.id && status.cluster_id == peer.cluster)
+    }
+
+    async fn call(
+        &self,
+        addr: &str,
+        command: &Command,
+        limit: Duration,
+    ) -> Result<Bytes, BoxError> {
         let request = pb::Request { order: command.encode(), ..pb::Request::default() };
-        let answer = match self.transport.call(&self.addr, request, limit).await {
+        let answer = match self.transport.call(addr, request, limit).await {
             Err(lost @ TransportError::Lost { .. }) => return Err(Unknown(lost.to_string()).into()),
             answer => answer?.kind,
         };
@@ -306,7 +358,6 @@ impl Connection {
             },
             _ => {}
         }
-        let addr = &self.addr;
         Err(format!("{addr} does not support raftctl: its raftline is older than raftctl").into())
     }
 }

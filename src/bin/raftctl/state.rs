@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use super::answers::Reply;
 use super::at_rest::{NEEDS_ATTENTION, Output};
-use super::connection::{Connection, Repeat, Target};
+use super::connection::{Connection, Repeat, Target, Unknown};
 use super::tables::{self, plain};
 use super::{UNKNOWN, differences, done, failure, groups};
 
@@ -106,7 +106,8 @@ async fn execute(
     })
 }
 
-/// Sends a command to a node with a replica. Returns the id of that node, and its answer.
+/// Sends a command to the nodes with a replica, until one executes it. Returns the id of that node,
+/// and its answer.
 async fn send<T: DeserializeOwned>(
     command: OnState,
     node: &Connection,
@@ -119,7 +120,27 @@ async fn send<T: DeserializeOwned>(
     if command != OnState::Snapshot && group.leader.is_none() && group.level == Level::Unavailable {
         return Err("it has no leader: see `raftctl status --group`. Nothing was changed".into());
     }
-    let id = groups::holder(node, group)?;
+    let mut answer = send_to(groups::holder(node, group)?, command.clone(), node, group).await;
+    // A resync involves the same replicas, whichever is asked.
+    let goes_on = !matches!(command, OnState::Resync(..));
+    for other in groups::holders(node, group).iter().skip(1).filter(|r| goes_on && !r.differs) {
+        answer = match answer {
+            Err(first) if !first.is::<Unknown>() => {
+                let next = send_to(other.node, command.clone(), node, group).await;
+                next.map_err(|error| if error.is::<Unknown>() { error } else { first })
+            }
+            ended => return ended,
+        };
+    }
+    answer
+}
+
+async fn send_to<T: DeserializeOwned>(
+    id: NodeId,
+    command: OnState,
+    node: &Connection,
+    group: &GroupStatus,
+) -> Result<(NodeId, T), BoxError> {
     match node.to(id).on_groups(OnGroups::State(command, group.name.as_str().into())).await {
         Err(error) if error.to_string().ends_with(NOT_UNDERSTOOD) => Err(format!(
             "node {id} runs release 0.3.0 of raftline, which has this command only for the \

@@ -49,11 +49,11 @@ pub(super) async fn set_replicas(
     // Scripts from before `--yes` must keep working.
     if !yes && io::stdin().is_terminal() {
         let prefix = format!("{kind}/");
-        let (first, ..) = pages(node, Selection::All, &prefix, 1).await?;
+        let (groups, ..) = pages(node, Selection::All, &prefix, usize::MAX).await?;
         let loses =
             |g: &GroupStatus| g.name.starts_with(&prefix) && g.replicas.len() > count as usize;
         let loss = format!("delete all but {count} replicas of every group of {}", plain(&kind));
-        if first.iter().any(loses)
+        if groups.iter().any(loses)
             && let Some(refusal) = unconfirmed(&loss)?
         {
             return Ok(refusal);
