@@ -100,6 +100,25 @@ pub struct Attachment {
     /// In the last heartbeat of a leader: the entries at which its Store has failed. It has no `sums`.
     #[prost(message, optional, tag = "5")]
     pub failed: ::core::option::Option<Range>,
+    /// Makes the message a probe of the links, and no Raft message. From protocol version 4 on.
+    #[prost(oneof = "attachment::Probe", tags = "6, 7, 8, 9")]
+    pub probe: ::core::option::Option<attachment::Probe>,
+}
+/// Nested message and enum types in `Attachment`.
+pub mod attachment {
+    /// Makes the message a probe of the links, and no Raft message. From protocol version 4 on.
+    #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Probe {
+        #[prost(bool, tag = "6")]
+        Ask(bool),
+        #[prost(bool, tag = "7")]
+        Ping(bool),
+        #[prost(bool, tag = "8")]
+        Pong(bool),
+        /// The raft id of a member that has answered a ping.
+        #[prost(uint64, tag = "9")]
+        Reached(u64),
+    }
 }
 /// What a member reports about its clock, its connectivity and its snapshots.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

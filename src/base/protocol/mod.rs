@@ -15,6 +15,9 @@ pub(crate) const OLDEST: u32 = 1;
 /// connections, and in which the agreed time can be set back.
 pub(crate) const VITALS: u32 = 3;
 
+/// The first protocol version in which members probe their links for the leader (R30).
+pub(crate) const LINK_PROBES: u32 = 4;
+
 /// The first protocol version in which state machines are woken at their deadlines.
 pub(crate) const WAKES: u32 = 3;
 

@@ -1,10 +1,12 @@
 //! Leadership transfer (Raft thesis, section 3.10): on request, by weight, before a slow snapshot,
-//! or because this leader is unhealthy. `successor` decides which voter may take over.
+//! away from a broken link, or because this leader is unhealthy. `successor` decides which voter may
+//! take over.
 //!
 //! A transfer blocks proposals until it ends, for up to an election timeout. So a requested
 //! transfer first waits for its target to be fit, and proposals continue meanwhile.
 
 use super::apply_progress::ApplyProgress;
+use super::bridge::Bridge;
 use super::core::Core;
 use super::effect::{Effect, Forward};
 use super::preference::Preference;
@@ -29,6 +31,7 @@ pub(super) struct Leadership {
     /// Transfer requests that wait because their target cannot take over yet.
     waiting: Vec<Request>,
     preference: Preference,
+    pub(super) bridge: Bridge,
     /// An unhealthy leader makes no further attempt to step down before this tick.
     step_down_after: u64,
 }
@@ -82,7 +85,7 @@ impl Leadership {
 
     #[cfg(feature = "groups")]
     pub(super) fn is_idle(&self) -> bool {
-        self.transfer.is_none() && self.waiting.is_empty()
+        self.transfer.is_none() && self.waiting.is_empty() && !self.bridge.is_pending()
     }
 
     /// Transfers leadership to a node, or to the best voter. A follower forwards the request.
@@ -142,6 +145,7 @@ impl Leadership {
     }
 
     /// Aborts a transfer after an election timeout, as the engine does, and retries the requests.
+    /// Begins one if a link of this leader is broken.
     pub(super) fn tick(&mut self, core: &mut Core) {
         if let Some(mut transfer) = self.transfer.take_if(|t| core.tick > t.deadline) {
             if !core.is_leader() {
@@ -158,6 +162,9 @@ impl Leadership {
             if !request.reply.is_closed() {
                 self.try_request(core, request);
             }
+        }
+        if let Some(best) = self.bridge.tick(core, self.transfer.is_some()) {
+            self.begin(core, best);
         }
     }
 

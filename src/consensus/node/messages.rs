@@ -5,7 +5,7 @@ use super::core::Core;
 use super::effect::Effect;
 use super::snapshots::pins;
 use super::validate::{self, GateView, Reject, Severity};
-use super::{Node, backpressure, probe_throttle, vitals};
+use super::{Node, backpressure, bridge, probe_throttle, vitals};
 use crate::base::protocol::{self, Release};
 use crate::base::zoo::{self, Bug};
 use crate::error::Error;
@@ -14,6 +14,9 @@ use crate::storage::log::{FreeSpace, cache};
 use crate::types::eraftpb::{EntryType, MessageType};
 use crate::types::sessions::Sessions;
 use crate::types::{Index, Message, Position, RaftId, SnapshotMeta, Term};
+
+/// A leader sends a snapshot within this many heartbeats to a follower that needs one.
+const SNAPSHOT_WITHIN_HEARTBEATS: u64 = 5;
 
 /// What this node remembers about the messages that it has received.
 #[derive(Debug, Default)]
@@ -164,6 +167,9 @@ impl Inbound {
 impl Node {
     /// Validates a message of an authenticated peer, and passes it to the engine.
     pub(super) fn on_message(&mut self, from: RaftId, mut message: Message) {
+        if let Some(probe) = bridge::probe_in(&message) {
+            return self.leadership.bridge.on_probe(&mut self.core, from, probe);
+        }
         let Self { core, inbound, reads, .. } = self;
         let kind = message.inner.get_msg_type();
         let (membership, max_bytes) = (core.membership.as_ref(), core.limits.max_inbound);
@@ -223,14 +229,28 @@ impl Node {
         }
         let (extra, report) = (message.aside, message.vitals.take());
         inbound.step(core, message);
-        self.vitals.receive(
-            core,
-            &mut self.comparer,
-            from,
-            kind,
-            extra,
-            report.as_deref().map(|r| &r[..]),
-        );
+        let report = report.as_deref().map(|r| &r[..]);
+        self.vitals.receive(core, &mut self.comparer, from, kind, extra, report);
+    }
+
+    /// Whether, right after startup, a leader may still send a newer snapshot. Restoring the local
+    /// one, which can take long, would then be wasted. False once appends have brought the log up
+    /// to the leader's commit index, or the leader has had enough time to begin a transfer. It may
+    /// also be false if the disk has no space for the appends.
+    pub(crate) fn may_get_snapshot(&self) -> bool {
+        let core = &self.core;
+        // A state that differs must be kept as a backup first.
+        if core.is_leader() || core.is_sole_voter() || core.soundness.has_difference() {
+            return false;
+        }
+        let (caught_up, wait) = match core.raw.raft.leader_id {
+            0 => (false, 2 * core.limits.election_tick),
+            _ => (
+                self.inbound.has_caught_up(core),
+                SNAPSHOT_WITHIN_HEARTBEATS * core.limits.heartbeat_tick,
+            ),
+        };
+        self.snapshots.received_percent().is_some() || (!caught_up && core.leader_ticks() <= wait)
     }
 
     /// Sends messages of the engine. Snapshots go on a stream of their own. A leader whose disk is

@@ -13,6 +13,7 @@
 
 mod apply_progress;
 mod backpressure;
+mod bridge;
 #[cfg(feature = "groups")]
 pub(crate) mod buffers;
 mod clocks;
@@ -75,9 +76,6 @@ use event::{Applied, Event, Read};
 pub(crate) use hosting::Placement;
 pub(crate) use membership::versions;
 pub(crate) use start::Boot;
-
-/// A leader sends a snapshot within this many heartbeats to a follower that needs one.
-const SNAPSHOT_WITHIN_HEARTBEATS: u64 = 5;
 
 /// One member of a Raft group.
 pub(crate) struct Node {
@@ -476,25 +474,5 @@ impl Node {
     /// The size of the entries in the log, in bytes.
     pub(crate) fn log_bytes(&self) -> u64 {
         self.core.cache().bytes_between(0, self.core.last_index())
-    }
-
-    /// Whether, right after startup, a leader may still send a newer snapshot. Restoring the local
-    /// one, which can take long, would then be wasted. False once appends have brought the log up
-    /// to the leader's commit index, or the leader has had enough time to begin a transfer. It may
-    /// also be false if the disk has no space for the appends.
-    pub(crate) fn may_get_snapshot(&self) -> bool {
-        let core = &self.core;
-        // A state that differs must be kept as a backup first.
-        if core.is_leader() || core.is_sole_voter() || core.soundness.has_difference() {
-            return false;
-        }
-        let (caught_up, wait) = match core.raw.raft.leader_id {
-            0 => (false, 2 * core.limits.election_tick),
-            _ => (
-                self.inbound.has_caught_up(core),
-                SNAPSHOT_WITHIN_HEARTBEATS * core.limits.heartbeat_tick,
-            ),
-        };
-        self.snapshots.received_percent().is_some() || (!caught_up && core.leader_ticks() <= wait)
     }
 }

@@ -7,6 +7,7 @@
 //! | `heard` | never |
 //! | `report` | it is older than three election timeouts |
 //! | `applied`, `disk_low`, `acknowledged` | the leader changes |
+//! | `is_cut_off` | the peer answers a ping: see `bridge` |
 //! | `admitted` | the term, the role or the leader changes |
 //! | `versions` | the same, or the peer is silent for an election timeout |
 //! | `round` | the same, or the peer stops replicating, or it is promoted |
@@ -36,6 +37,8 @@ pub(super) struct Peer {
     /// Whether the peer is low on disk space or out of file descriptors, from its last heartbeat
     /// response.
     pub(super) disk_low: bool,
+    /// Whether this node has given up leadership because its link to the peer was broken.
+    pub(super) is_cut_off: bool,
     /// The versions that the peer supports, from its last heartbeat response.
     pub(super) versions: Option<Versions>,
     /// The last index that the peer has acknowledged, and the tick at which that index last grew.

@@ -117,3 +117,36 @@ fn r30_leadership_does_not_go_round_if_no_node_can_be_called() {
     c.tick_all(2500);
     assert_eq!(c.leader(), Some(1));
 }
+
+#[test]
+fn r30_leadership_leaves_a_broken_link_once_and_returns_when_it_works() {
+    for cut in [&[(1, 2), (2, 1)][..], &[(1, 2)], &[(2, 1)]] {
+        for preferred in [1, 2] {
+            let mut c = led_by_one(3);
+            c.set_weight(preferred, 2);
+            c.tick_all(5);
+            let term = c.core(1).term();
+            c.cut.extend(cut);
+            c.tick_all(45);
+            assert_eq!(c.core(2).raw.raft.leader_id, 3, "{cut:?}");
+            c.tick_all(500);
+            assert_eq!((c.leader(), c.core(3).term()), (Some(3), term + 1), "{cut:?}");
+            c.cut.clear();
+            c.tick_all(100);
+            assert_eq!(c.leader(), Some(preferred), "{cut:?}");
+        }
+    }
+}
+
+#[test]
+fn r30_leadership_stays_unless_a_voter_reaches_more_members() {
+    let deaf = (3, &[(1, 2), (3, 2)][..]);
+    let each_lacks_one = (4, &[(1, 2), (2, 1), (3, 4), (4, 3)][..]);
+    for (nodes, cut) in [deaf, each_lacks_one] {
+        let mut c = led_by_one(nodes);
+        let term = c.core(1).term();
+        c.cut.extend(cut);
+        c.tick_all(300);
+        assert_eq!((c.leader(), c.core(1).term()), (Some(1), term), "{cut:?}");
+    }
+}

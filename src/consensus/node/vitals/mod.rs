@@ -91,7 +91,7 @@ impl Vitals {
             suspects.map(|s| Range { after: s.start - 1, through: s.end - 1, sums: vec![] });
         let has_any = report.is_some() || findings.is_some() || failed.is_some();
         if has_any || question.is_some() || answer.is_some() {
-            let attachment = Attachment { report, findings, question, answer, failed };
+            let attachment = Attachment { report, findings, question, answer, failed, probe: None };
             message.vitals = Some(Box::new(attachment.encode_to_vec().into()));
         }
     }
@@ -109,10 +109,14 @@ impl Vitals {
             return None;
         }
         self.sent = sent;
+        let cut_off = core.peers.iter().filter(|(_, peer)| peer.is_cut_off).map(|(id, _)| id);
         Some(Report {
             clock: core.clock,
             calls_fail: self.links.calls_fail,
-            unreached: self.links.unreached.iter().copied().take(MAX_LISTED).collect(),
+            unreached: cut_off
+                .chain(self.links.unreached.iter().copied())
+                .take(MAX_LISTED)
+                .collect(),
             was_uncallable: core.tick < self.uncallable_until,
             slow_snapshot: core.store.slow_snapshot,
             snapshot: core.cache().snapshot_meta().map_or(0, |meta| meta.position.index),
