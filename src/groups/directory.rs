@@ -139,13 +139,20 @@ impl Directory<'_> {
             Some(readiness) => readiness == Readiness::Full && !zoo::has(Bug::FullNodeChosen),
             None => *node != self.shared.node(),
         };
+        let silent: Vec<RaftId> = nodes.filter(is_unfit).collect();
+        // The catalogue would take the command, but its reserve is for deletes.
+        let own = self.shared.root.group.status.borrow();
+        if own.disk_short && silent.len() >= own.members.len() {
+            let (free, reserve) = (own.disk_free.unwrap_or(0), self.shared.config.disk_reserve);
+            return Err(Error::DiskFull { node: own.id, free, reserve });
+        }
         Ok(Create {
             kind: self.kind.to_owned(),
             name: name.to_owned(),
             replicas: settings.replicas,
             max_replicas: settings.max_replicas,
             shards,
-            silent: nodes.filter(is_unfit).collect(),
+            silent,
             protocol: view.protocol(),
             draft: None,
             clock_term: numbering::term_of(wall_clock()),

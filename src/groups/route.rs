@@ -22,4 +22,6 @@ pub(super) struct State {
     pub(super) open: BTreeSet<u64>,
     /// The node that is asked next. 0: the first replica.
     pub(super) next: RaftId,
+    /// The node that the last refusal has named as the leader. 0: none.
+    pub(super) leader: RaftId,
 }

@@ -2,8 +2,8 @@
 //! (R45).
 //!
 //! Leadership returns only after one of these events: the preferred leader has changed, its node
-//! has failed or declined to lead, or there was an election. A requested leadership transfer, or one
-//! away from an unhealthy leader, is not such an event.
+//! has failed, declined to lead or had a broken link, or there was an election. A requested transfer,
+//! or one away from an unhealthy leader, is not such an event.
 //!
 //! A replica may miss an election, and get the leadership by a later transfer. So every new term
 //! counts as an election, unless the replica has seen the transfer that began it. A learner sees

@@ -1,7 +1,9 @@
-//! The node's last measurements of its disk and its file descriptors, which all replicas share.
+//! The node's last measurements of its disks and its file descriptors, which all replicas share.
 //!
 //! The log learns of the entries of a turn only at its end. Until then they are subtracted here, or
 //! many replicas would each accept a command that fits only alone (R19).
+
+use std::collections::BTreeMap;
 
 use crate::consensus::node::disk_space::Resources;
 use crate::storage::log::FreeSpace;
@@ -9,10 +11,16 @@ use crate::storage::log::FreeSpace;
 /// The replicas get a new figure whenever a turn has taken this many more bytes.
 const STEP: u64 = 64 << 10;
 
+/// Identifies a disk that Stores write to.
+pub(crate) type Volume = u64;
+
 #[derive(Debug, Default)]
 pub(super) struct Measured {
     space: Option<FreeSpace>,
-    pub(super) resources: Option<Resources>,
+    resources: Option<Resources>,
+    volumes: BTreeMap<Volume, FreeSpace>,
+    /// The disks that were nearly full on the last tick. None stands for that of the log.
+    full: Vec<Option<Volume>>,
     /// The size of the entries of this turn, in bytes.
     taken: u64,
     /// Counts the changes.
@@ -26,6 +34,26 @@ impl Measured {
 
     pub(super) fn set_resources(&mut self, resources: Resources) {
         (self.resources, self.version) = (Some(resources), self.version + 1);
+    }
+
+    pub(super) fn set_volumes(&mut self, volumes: BTreeMap<Volume, FreeSpace>) {
+        (self.volumes, self.version) = (volumes, self.version + 1);
+    }
+
+    /// The resources of a replica whose Store writes to this disk.
+    pub(super) fn resources(&self, volume: Option<Volume>) -> Option<Resources> {
+        let Some(volume) = volume else { return self.resources };
+        let store = self.volumes.get(&volume).copied();
+        Some(Resources { store, ..self.resources.unwrap_or_default() })
+    }
+
+    /// Returns whether any disk is nearly full, and whether one has become so since the last call.
+    pub(super) fn check_disks(&mut self) -> (bool, bool) {
+        let volumes = self.volumes.iter().map(|(volume, space)| (Some(*volume), *space));
+        let all = volumes.chain(self.space().map(|space| (None, space)));
+        let full = all.filter(|(_, space)| space.is_low()).map(|(disk, _)| disk).collect();
+        let before = std::mem::replace(&mut self.full, full);
+        (!self.full.is_empty(), self.full.iter().any(|disk| !before.contains(disk)))
     }
 
     pub(super) fn space(&self) -> Option<FreeSpace> {
@@ -59,4 +87,16 @@ fn the_entries_of_a_turn_count_against_the_free_space_until_it_ends() {
     assert_eq!(seen(&measured), (2, Some(7)));
     measured.end_turn();
     assert_eq!(seen(&measured), (3, Some(10)));
+}
+
+#[test]
+fn a_full_disk_of_stores_is_new_once_and_concerns_only_their_replicas() {
+    let (mut measured, space) = (Measured::default(), |free| FreeSpace { free, reserve: 5 });
+    let checked = [(9, 9), (4, 9), (3, 9), (3, 4), (3, 9)].map(|(first, second)| {
+        measured.set_volumes([(1, space(first)), (2, space(second))].into());
+        measured.check_disks()
+    });
+    assert_eq!(checked, [(false, false), (true, true), (true, false), (true, true), (true, false)]);
+    let seen = [Some(1), Some(2), None].map(|volume| measured.resources(volume)?.store);
+    assert_eq!(seen, [Some(space(3)), Some(space(9)), None]);
 }

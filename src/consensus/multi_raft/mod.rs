@@ -17,7 +17,7 @@ pub(crate) mod catalogue;
 mod common;
 mod comparisons;
 mod leaders;
-mod measured;
+pub(crate) mod measured;
 pub(crate) mod planner;
 pub(crate) mod pulses;
 pub(crate) mod queue;
@@ -43,6 +43,7 @@ use crate::storage::log::shared::{GroupId, ReplicaId};
 use crate::types::{Index, Message, RaftId};
 use bundle::{Item, Rpc, Signal};
 use common::Common;
+use measured::Volume;
 use pulses::{Readiness, TickTargets};
 use queue::Queue;
 use slot::{Port, Slot, TRIM_BYTES, Trim};
@@ -256,6 +257,16 @@ impl MultiRaft {
         self.common.measured.set_resources(resources);
     }
 
+    /// As [`MultiRaft::on_free_space`], for the disks of the Stores.
+    pub(crate) fn on_volumes(&mut self, volumes: BTreeMap<Volume, FreeSpace>) {
+        self.common.measured.set_volumes(volumes);
+    }
+
+    /// Sets the disk that the Store of a replica writes to, before its first step.
+    pub(crate) fn set_volume(&mut self, group: GroupId, volume: Option<Volume>) {
+        self.slots.get_mut(&group).into_iter().for_each(|slot| slot.volume = volume);
+    }
+
     /// The process of another node has exited. This may be false.
     pub(crate) fn on_exited(&mut self, node: RaftId) {
         if !zoo::has(Bug::RestartUnnoticed) {
@@ -388,12 +399,15 @@ impl MultiRaft {
         // A pause counts as one tick (H15).
         self.next_tick = (self.next_tick + self.period).max(now.uptime + self.period / 4);
         self.common.pulses.tick(self.awake.len());
-        let is_full = self.common.measured.space().is_some_and(FreeSpace::is_low);
+        self.common.pulses.name_next_silent(&self.nodes);
+        let (is_full, has_filled) = self.common.measured.check_disks();
         let readiness = if is_full { Readiness::Full } else { Readiness::Ready };
         if ![readiness, Readiness::Stopping].contains(&self.common.pulses.readiness) {
             self.common.pulses.readiness = readiness;
             out.heard = Some(self.heard());
-            self.wake_leaders_if(is_full);
+        }
+        if has_filled {
+            self.wake_leaders();
         }
         self.pulse_all();
         if self.common.pulses.tick.is_multiple_of(self.common.election_tick) {

@@ -10,6 +10,9 @@
 //! pace, so that no follower's election timeout runs faster than its leader's heartbeats. A few
 //! replicas without a leader are exempt, so that a second round of an election does not wait.
 //!
+//! A pulse names one of the nodes that its sender does not hear. If this node hears both, the link
+//! between them is broken, and neither is steady until it works again (R45).
+//!
 //! While a restarted node starts thousands of replicas, the pace is slower still. Their first
 //! commands need no tick, so the heartbeats that let them fall asleep can wait.
 
@@ -59,6 +62,8 @@ pub(super) struct Beat {
     pub(super) clock: u64,
     pub(super) pace: u64,
     pub(super) readiness: Readiness,
+    /// One of the nodes that the sender does not hear, in turn; 0: none.
+    pub(super) silent: RaftId,
 }
 
 /// A change in what is known about another node.
@@ -68,7 +73,7 @@ pub(super) enum News {
     Gone,
     /// It was silent, and has sent a pulse.
     Back,
-    /// It is heard, and is no longer ready.
+    /// It is heard, and is no longer ready. Or one of its links was broken.
     Declines,
     Steady,
 }
@@ -81,6 +86,10 @@ struct Peer {
     pulse: Option<Pulse>,
     /// For how many ticks it has been heard and ready.
     ready_ticks: u64,
+    /// The first and the last tick of the latest run of pulses that show a broken link of it.
+    suspected: Option<(u64, u64)>,
+    /// One of its links has been broken since it was last steady.
+    was_cut_off: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -103,6 +112,8 @@ pub(super) struct Pulses {
     pub(super) recent_starts: u64,
     /// This node's own.
     pub(super) readiness: Readiness,
+    /// What its pulses have as [`Beat::silent`].
+    silent: RaftId,
     /// The election timeout in ticks, and a tick in milliseconds.
     timeout: u64,
     pub(super) tick_millis: u64,
@@ -119,6 +130,7 @@ impl Pulses {
             pace: 1,
             recent_starts: 0,
             readiness: Readiness::Ready,
+            silent: 0,
             timeout,
             tick_millis,
             news: Vec::new(),
@@ -127,7 +139,14 @@ impl Pulses {
 
     /// The pulse of this node.
     pub(super) fn beat(&self) -> Beat {
-        Beat { clock: self.clock, pace: self.pace, readiness: self.readiness }
+        Beat { clock: self.clock, pace: self.pace, readiness: self.readiness, silent: self.silent }
+    }
+
+    /// Has the pulses name the next of these nodes that is silent.
+    pub(super) fn name_next_silent(&mut self, nodes: &[RaftId]) {
+        let silent = || nodes.iter().copied().filter(|node| !self.hears(*node));
+        let later = silent().filter(|node| *node > self.silent).min();
+        self.silent = later.or_else(|| silent().min()).unwrap_or(0);
     }
 
     /// Records the header of a bundle. Returns false if an earlier start of the node has sent it.
@@ -148,7 +167,22 @@ impl Pulses {
             let is_back = before.is_none() || beat.readiness == Readiness::Ready;
             self.news.push((node, if is_back { News::Back } else { News::Declines }));
         }
+        if self.hears(beat.silent) {
+            [node, beat.silent].into_iter().for_each(|end| self.suspect_link_of(end));
+        }
         true
+    }
+
+    fn suspect_link_of(&mut self, node: RaftId) {
+        let Some(peer) = self.peers.get_mut(&node) else { return };
+        let run = peer.suspected.filter(|(_, last)| self.tick - last <= self.timeout);
+        let first = run.map_or(self.tick, |(first, _)| first);
+        peer.suspected = Some((first, self.tick));
+        // The nodes notice the exit of another one up to an election timeout apart, and leaders
+        // leave a broken link after two.
+        if self.tick - first > self.timeout * 3 / 2 {
+            (peer.ready_ticks, peer.was_cut_off) = (0, true);
+        }
     }
 
     /// The node counts as silent until its next pulse.
@@ -174,6 +208,10 @@ impl Pulses {
             let is_ready = peer.pulse.is_some_and(|pulse| pulse.beat.readiness == Readiness::Ready);
             peer.ready_ticks = if is_ready { peer.ready_ticks + 1 } else { 0 };
             if peer.ready_ticks == u64::from(STEADY_TIMEOUTS) * self.timeout {
+                // Its leaders have left by transfers, which alone would not bring them back.
+                if std::mem::take(&mut peer.was_cut_off) {
+                    self.news.push((*node, News::Declines));
+                }
                 self.news.push((*node, News::Steady));
             }
         }
@@ -283,4 +321,22 @@ fn a_startup_slows_the_ticks_while_replicas_start_and_for_a_bounded_time() {
         pulses.tick_targets(0, 10_000)
     });
     assert_eq!(targets, [TickTargets::Nobody, TickTargets::Leaderless]);
+}
+
+#[test]
+fn the_ends_of_a_broken_link_are_steady_only_after_it_works_again() {
+    let mut pulses = Pulses::new(10, 100);
+    let mut run = |ticks, silent| {
+        for _ in 0..ticks {
+            pulses.receive(2, (1, Some(Beat { clock: 5, silent, ..Beat::default() })));
+            pulses.receive(3, (1, Some(Beat { clock: 5, ..Beat::default() })));
+            pulses.tick(0);
+        }
+        let renews = pulses.news.drain(..).any(|news| news == (3, News::Declines));
+        (pulses.is_steady(2), pulses.is_steady(3), renews)
+    };
+    assert_eq!(run(100, 4), (true, true, false), "node 4 is down");
+    assert_eq!(run(11, 3), (true, true, false), "node 3 may have just exited");
+    assert_eq!(run(100, 3), (false, false, false));
+    assert_eq!(run(50, 0), (true, true, true));
 }

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use super::bundle::{Item, Signal};
 use super::common::Common;
 use super::leaders::Return;
+use super::measured::Volume;
 use super::node_of;
 use super::sleep::{Facts, Sleep};
 use super::waiting::Keys;
@@ -101,6 +102,8 @@ pub(super) struct Slot {
     pub(super) deferrable: Deferrable,
     /// The version of the node's measurements that the replica has seen.
     measured: u64,
+    /// The disk of its Store. None if that is in memory.
+    pub(super) volume: Option<Volume>,
     pub(super) trim: Trim,
     /// The size of its log and of its lag after the last step, in bytes.
     pub(super) log_bytes: u64,
@@ -130,6 +133,7 @@ impl Slot {
             durable: None,
             deferrable: Deferrable::default(),
             measured: 0,
+            volume: None,
             trim: Trim::No,
             log_bytes: 0,
             lag: 0,
@@ -269,7 +273,7 @@ impl Slot {
         }
         input.completions.extend(self.durable.take().map(|number| Event::Persisted { number }));
         if std::mem::replace(&mut self.measured, common.measured.version) != self.measured {
-            input.completions.extend(common.measured.resources.map(Event::Resources));
+            input.completions.extend(common.measured.resources(self.volume).map(Event::Resources));
             input.completions.extend(common.measured.space().map(Event::FreeSpace));
         }
         common.waiting.drain(&mut self.messages, |m| input.messages.push((m.from(), m)));

@@ -5,7 +5,7 @@
 //! | a node goes silent, or has restarted | the followers of its leaders, which then campaign in order; leaders that have lost their quorum, which step down; replicas without a leader, for their health; the other leaders, a few hundred on each tick |
 //! | a node comes back | replicas without a leader at once; leaders a few hundred on each tick |
 //! | a node has become steady | the leaders that are to return their leadership to it, a few hundred on each tick |
-//! | this node's disk becomes full | its leaders, a few hundred on each tick |
+//! | a disk of this node becomes full | its leaders, a few hundred on each tick |
 //! | the snapshot file of a database is no longer needed | its replica, which deletes it |
 //! | a leader stops or steps down, and its node keeps running | its followers, which are told until each has answered |
 //! | a timer of a state is due, or this node's clock has jumped | the leader |
@@ -128,8 +128,8 @@ impl MultiRaft {
     }
 
     /// The leaders of a node whose disk has become full must wake to hand over.
-    pub(super) fn wake_leaders_if(&mut self, is_full: bool) {
-        let leaders = self.slots.values().filter(|s| is_full && s.replica.node().leads_others());
+    pub(super) fn wake_leaders(&mut self) {
+        let leaders = self.slots.values().filter(|s| s.replica.node().leads_others());
         self.wakes.leaders.extend(leaders.map(|slot| slot.id.group));
     }
 

@@ -32,6 +32,13 @@ pub(super) fn record_refusal(core: &mut Core, size: u64) {
     core.status_changed = true;
 }
 
+/// Whether a leader refuses commands of this size. The catalogue may use most of the reserve, because
+/// its commands delete and move the groups that fill the disk.
+pub(super) fn refuses(core: &Core, size: u64) -> bool {
+    let space = remaining_after(core, size);
+    if core.hosting.is_catalogue { space.is_exhausted() } else { space.is_low() }
+}
+
 /// The free space that remains once all entries accepted since the last measurement, and `more`
 /// bytes on top, have been written.
 pub(super) fn remaining_after(core: &Core, more: u64) -> FreeSpace {

@@ -115,8 +115,8 @@ impl Cluster {
     }
 
     /// Succeeds if this node may be stopped or wiped now: without it, the catalogue and every group
-    /// with a replica on it keep a quorum of sound voters. Ask again before each further node. It
-    /// reserves nothing, and wakes no group.
+    /// with a replica on it keep a quorum of sound voters that hear each other and have free disk
+    /// space. Ask again before each further node. It reserves nothing, and wakes no group.
     ///
     /// # Errors
     /// `NotReady`, which names what would lose its quorum; `Membership` if it is no member; those of
@@ -124,12 +124,11 @@ impl Cluster {
     #[doc(alias = "ok_to_stop", alias = "safe_to_restart")]
     pub async fn may_stop(&self, node: NodeId) -> Result<()> {
         let (raft_id, _) = self.member(node).await?;
-        let (surveyed, view) = (survey::ask_flaws(&self.shared).await, self.shared.hub.host.view());
+        let surveyed = survey::ask_flaws_without(&self.shared, raft_id).await;
+        let view = self.shared.hub.host.view();
         let (catalogue, differing) =
             (self.shared.catalogue.read(), lock(&self.shared.root.group.replicas).minority.clone());
-        let stays = |id: &&RaftId| {
-            **id != raft_id && surveyed.nodes.contains(id) && !differing.contains(id)
-        };
+        let stays = |id: &&RaftId| surveyed.nodes.contains(id) && !differing.contains(id);
         let fails = |all: &[RaftId]| {
             all.contains(&raft_id) && 2 * all.iter().filter(stays).count() <= all.len()
         };
@@ -154,9 +153,9 @@ impl Cluster {
             [first, ..] => format!("{} groups, such as {},", stranded.len(), name(first)),
         };
         Err(not_ready(format!(
-            "without node {node}, {what} would have no quorum of sound replicas: wait for the \
-             other nodes, or see `raftctl status`. A group with fewer than three replicas needs \
-             `raftctl drain {node}` first"
+            "without node {node}, {what} would have no quorum of sound replicas that hear each \
+             other and have disk space: wait for the other nodes, or see `raftctl status` at each. \
+             A group with fewer than three replicas needs `raftctl drain {node}` first"
         )))
     }
 

@@ -173,6 +173,7 @@ fn status(
     let compared = rows().map(|(_, row)| (row.compared_at, row.is_partial)).max();
     let is_disputed = rows().any(|(_, row)| row.is_disputed);
     let leader = rows().filter(|(_, row)| row.led_term > 0).max_by_key(|(_, row)| row.led_term);
+    let serves = leader.is_some_and(|(_, leader)| takes_calls(entry, reports, leader));
     let reported = rows().map(|(id, row)| {
         ((row.level(), row.has_failed), format!("node {}: {}", catalogue.node_id_of(id), row.cause))
     });
@@ -184,6 +185,8 @@ fn status(
     let (level, cause) = worst
         .filter(|((level, _), _)| *level > Level::Healthy)
         .map_or((Level::Healthy, String::new()), |((level, _), cause)| (level, cause));
+    // A replica that is unavailable does not make its group so.
+    let level = if serves { level.min(Level::AtRisk) } else { level };
     GroupStatus {
         name: names::full(&entry.kind, &entry.name),
         id: entry.id,
@@ -212,6 +215,17 @@ fn if_deleting(status: GroupStatus) -> GroupStatus {
         "it is being deleted, and keeps its name until a majority of its replicas has stopped";
     let remedy = "start the silent nodes. If they are lost for good, `raftctl remove ID --force`";
     GroupStatus { level: Level::Degraded, cause: cause.into(), remedy: remedy.into(), ..status }
+}
+
+/// Whether this leader and a quorum of its voters work.
+fn takes_calls(entry: &Entry, reports: &Reports, leader: &Row) -> bool {
+    let works = |id: &RaftId| {
+        let is_well = |row: &Row| row.replica != 0 && row.level() < Level::Unavailable;
+        row_of(reports, entry, *id).is_some_and(is_well)
+    };
+    let is_quorum = |all: &[RaftId]| 2 * all.iter().filter(|id| works(id)).count() > all.len();
+    let Row { replica, voters, outgoing, .. } = leader;
+    works(replica) && is_quorum(voters) && (outgoing.is_empty() || is_quorum(outgoing))
 }
 
 fn remedy(replicas: &[ReplicaStatus], level: Level, is_disputed: bool) -> &'static str {

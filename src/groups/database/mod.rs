@@ -192,6 +192,7 @@ impl Groups {
     /// wipe the two together: a replica refuses to start on rows that another directory or an
     /// earlier replica has left. The database is dropped when the node has stopped.
     pub fn database<D: SharedDatabase>(&mut self, kind: &str, database: D) -> Kind<Raw> {
+        self.shared.hub.disks.add_database(database.disk_path());
         let access = Arc::new(Access::new(Box::new(database)));
         let opener = Members::<D>(Arc::downgrade(&access), PhantomData);
         self.databases.push(access);

@@ -55,7 +55,7 @@ impl Poller {
         self.reminded = Time::now();
     }
 
-    /// The nodes with a replica that are heard, in the order in which they are asked.
+    /// The nodes with a replica that are heard, or else all, in the order in which they are asked.
     fn nodes(&self) -> Result<Vec<RaftId>> {
         let shared = &self.target.shared;
         if shared.hub.host.phase() >= Phase::Stopping {
@@ -65,7 +65,9 @@ impl Poller {
         let entry = catalogue.group(self.target.id).filter(|entry| !entry.is_deleting);
         let replicas = entry.ok_or_else(|| self.target.no_such_group())?.replicas.iter();
         let mut nodes: Vec<_> = replicas.map(|id| node_of(*id)).collect();
-        nodes.retain(|node| shared.hub.hears(*node));
+        if nodes.iter().any(|node| shared.hub.hears(*node)) {
+            nodes.retain(|node| shared.hub.hears(*node));
+        }
         nodes.order_by_key(|node| (*node < self.node, *node));
         Ok(nodes)
     }
@@ -74,11 +76,12 @@ impl Poller {
     /// Why that node has not served the poll.
     async fn ask(&self, node: RaftId, after: Cursor) -> Result<Polled, String> {
         let Target { shared, id, .. } = &self.target;
-        let call = shared.hub.call(node, *id, Call::Changes(after));
+        let call = shared.hub.call_any_way(node, *id, Call::Changes(after));
         match clock::timeout(shared.config.election_timeout() * PATIENCE, call).await {
             Some(Ok(Frame::Chunk(body))) => {
                 decode_changes(body).ok_or_else(|| "a malformed response".to_owned())
             }
+            Some(Ok(_)) if !shared.hub.hears(node) => Err("its node is silent".to_owned()),
             Some(Ok(_)) => Err("its node runs release 0.3, and must be upgraded".to_owned()),
             Some(Err(error)) => Err(error.to_string()),
             None => Err("no response in time".to_owned()),

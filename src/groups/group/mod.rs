@@ -2,6 +2,7 @@
 //! to the nodes that have one.
 
 mod attempts;
+mod cause;
 mod changes;
 mod router;
 mod target;

@@ -3,6 +3,7 @@
 //! A command goes to the last known leader, and follows its hints. It has a sequence number in a
 //! session of this node, so a retry is applied once at most (R23). Commands that must keep their order
 //! have none, and are not sent again after an unknown outcome. A query goes to any replica.
+//! A call that has had no effect by its deadline fails with the cause of its last refusal.
 
 use std::convert::Infallible;
 use std::future::pending;
@@ -11,6 +12,7 @@ use std::sync::{Arc, Mutex};
 use bytes::Bytes;
 
 use super::Target;
+use super::cause::Cause;
 use crate::base::lock::lock;
 use crate::base::pb::{self, response::Kind as Answer};
 use crate::call::reply::{Reply, Waiter, clock, reply};
@@ -20,7 +22,7 @@ use crate::consensus::node::event::{Again, Applied, Freshness, Proposal};
 use crate::consensus::replica::forward::{self, commands};
 use crate::consensus::replica::outcomes;
 use crate::error::{Error, Leader, Result, legacy};
-use crate::groups::route::Route;
+use crate::groups::route::{Route, State};
 use crate::runtime::driver::multi_raft_io::calls::{Call, Gate};
 use crate::runtime::host::Phase;
 use crate::state::typed::remote::Replies;
@@ -95,7 +97,8 @@ impl Route {
         Number(self, number)
     }
 
-    /// The node to ask now. None if no node with a replica is heard.
+    /// The node to ask now. A silent one is asked, through a third node, only if it is said to lead or
+    /// if no other is heard.
     fn choose(&self, target: &Target) -> Result<Option<RaftId>> {
         let shared = &target.shared;
         if shared.hub.host.phase() >= Phase::Stopping {
@@ -103,12 +106,15 @@ impl Route {
         }
         let catalogue = shared.catalogue.read();
         let entry = catalogue.group(target.id).filter(|entry| !entry.is_deleting);
-        let (entry, next) = (entry.ok_or_else(|| target.no_such_group())?, lock(&self.state).next);
+        let entry = entry.ok_or_else(|| target.no_such_group())?;
+        let State { next, leader, .. } = *lock(&self.state);
         // A replica that is being removed may never answer, so only a leader's hint leads to it.
         let is_last = !entry.staying().any(|id| !entry.awaits(id));
         let stays = |id: &&RaftId| **id != entry.leaving() || node_of(**id) == next || is_last;
         let nodes = || entry.replicas.iter().filter(stays).map(|id| node_of(*id));
-        let heard = || nodes().filter(|node| shared.hub.hears(*node));
+        let is_near = |node| shared.hub.hears(node) || (node == next && node == leader);
+        let is_any_near = nodes().any(is_near);
+        let heard = || nodes().filter(|node| is_near(*node) || !is_any_near);
         // The nodes take turns in the order of their ids.
         let later = heard().filter(|node| *node >= next).min().or_else(|| heard().min());
         Ok(if next == 0 { heard().next() } else { later })
@@ -118,8 +124,9 @@ impl Route {
     fn move_on(&self, target: &Target, asked: RaftId, hint: NodeId) -> bool {
         let view = target.shared.hub.host.view();
         let leader = view.membership.as_ref().and_then(|m| m.by_node(hint)).map(|m| m.raft_id);
-        let leader = leader.filter(|node| *node != asked && target.shared.hub.hears(*node));
-        lock(&self.state).next = leader.unwrap_or(asked + 1);
+        let leader = leader.filter(|node| *node != asked);
+        let mut state = lock(&self.state);
+        (state.next, state.leader) = (leader.unwrap_or(asked + 1), leader.unwrap_or(0));
         leader.is_some()
     }
 }
@@ -158,8 +165,9 @@ async fn propose_numbered(
     let route = Route::of(target)?;
     let (reply, waiter) = route.admit(target, &data)?;
     let (number, proposal) = (route.number(), Proposal { data, keyed, reply, again: Again::Never });
-    let sending = send(target, &route, Some(number.1), vec![proposal], program);
-    let result = beside(sending, waiter.wait(target.timeout)).await;
+    let cause = Cause::default();
+    let sending = send(target, (&route, &cause), Some(number.1), vec![proposal], program);
+    let result = cause.explain(beside(sending, waiter.wait(target.timeout)).await);
     route.tally.metrics.proposal_ended(result.as_ref().err());
     result
 }
@@ -199,16 +207,17 @@ pub(super) async fn propose_many(target: &Target, commands: &[Bytes], program: u
                 Err(error) => waiters.push(Err(error)),
             }
         }
+        let cause = Cause::default();
         let waiting = async {
             for waiter in waiters {
-                let result = async { waiter?.wait(left()).await }.await;
+                let result = cause.explain(async { waiter?.wait(left()).await }.await);
                 route.tally.metrics.proposal_ended(result.as_ref().err());
                 in_doubt |= result.as_ref().is_err_and(Error::outcome_unknown);
                 replies.push(result.map(|applied| applied.data));
             }
         };
         let rest = Target { timeout: left(), ..target.clone() };
-        beside(send(&rest, &route, None, proposals, program), waiting).await;
+        beside(send(&rest, (&route, &cause), None, proposals, program), waiting).await;
     }
     replies
 }
@@ -225,7 +234,7 @@ async fn beside<T>(sending: impl Future<Output = ()>, waiting: impl Future<Outpu
 /// Sends proposals until their callers have answers: one with its sequence number, or many in order.
 async fn send(
     target: &Target,
-    route: &Route,
+    (route, cause): (&Route, &Cause),
     number: Option<u64>,
     mut proposals: Vec<Proposal>,
     program: u32,
@@ -258,6 +267,7 @@ async fn send(
                 proposals.iter().for_each(|proposal| proposal.reply.retract());
                 return fail(proposals, || Error::NotReady { reason: reason.clone() });
             }
+            cause.record(target, node, &response);
             let hint = if let Ok(Answer::Refused(r)) = &response { r.leader_id } else { 0 };
             proposals =
                 resolve(commands::answers(proposals, response, shared.config.max_entry_size));
@@ -312,13 +322,14 @@ pub(super) async fn query(
     }
     let route = Route::of(target)?;
     let _permit = route.admission.admit(size)?;
-    let mut refusal = None;
+    let cause = Cause::default();
     let attempts = async {
         loop {
             if let Some(node) = route.choose(target)? {
                 let call = query.clone().map_or(Call::ReadIndex, |q| Call::Query(q, freshness));
-                match route.ask(target, node, call).await.and_then(answer_of) {
-                    Err(error @ Error::NotReady { .. }) => refusal = Some(error),
+                let response = route.ask(target, node, call).await;
+                cause.record(target, node, &response);
+                match response.and_then(answer_of) {
                     Err(error) if is_passing(&error) => {}
                     result => return result,
                 }
@@ -328,7 +339,7 @@ pub(super) async fn query(
         }
     };
     let result = clock::timeout(target.timeout, attempts).await;
-    let result = result.unwrap_or(Err(refusal.unwrap_or(Error::Timeout)));
+    let result = cause.explain(result.unwrap_or(Err(Error::Timeout)));
     route.tally.metrics.read_ended(result.as_ref().err());
     result
 }
@@ -355,7 +366,7 @@ fn answer_of(response: Answer) -> Result<Applied> {
 
 async fn ask(target: &Target, node: RaftId, call: Call) -> Result<Answer> {
     let leader = Leader { id: 0, addr: String::new() };
-    let response = match target.shared.hub.call(node, target.id, call).await {
+    let response = match target.shared.hub.call_any_way(node, target.id, call).await {
         Ok(Frame::Response(response)) => Ok(response),
         Ok(Frame::Chunk(closed)) => {
             return Err(Error::NotReady { reason: String::from_utf8_lossy(&closed).into_owned() });

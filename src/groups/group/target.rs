@@ -38,10 +38,13 @@ impl Target {
         hosted.group.view().membership.is_some().then_some(hosted)
     }
 
-    /// That replica, unless it differs, or a move may remove it before a call has its answer.
+    /// That replica, unless it differs, hangs, may miss entries for lack of space, or a move may remove
+    /// it before a call has its answer.
     pub(super) fn serving(&self) -> Option<Arc<Hosted>> {
         let stays = |hosted: &Arc<Hosted>| !hosted.is_moving.load(Ordering::Relaxed);
-        self.hosted().filter(|hosted| stays(hosted) && hosted.group.check_sound().is_ok())
+        let is_full = self.shared.hub.disks.is_full();
+        let keeps_up = |h: &Arc<Hosted>| !h.is_stuck() && (!is_full || h.group.leads());
+        self.hosted().filter(|h| stays(h) && keeps_up(h) && h.group.check_sound().is_ok())
     }
 
     pub(super) fn mailbox(&self, hosted: Option<Arc<Hosted>>) -> Option<Mailbox> {

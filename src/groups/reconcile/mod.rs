@@ -87,6 +87,7 @@ async fn watch_node(shared: &Arc<GroupsState>) -> Infallible {
         never = report::run(shared, settings) => never,
         never = leaps::run(shared) => never,
         never = sweep::run(shared) => never,
+        never = shared.hub.watch_disks(&shared.root.group) => never,
     }
 }
 

@@ -22,6 +22,7 @@ use crate::base::zoo::{self, Bug};
 use crate::call::reply::clock;
 use crate::consensus::multi_raft::catalogue::Catalogue;
 use crate::consensus::multi_raft::catalogue::records::Entry;
+use crate::consensus::multi_raft::pulses::Readiness;
 use crate::consensus::node::event::{Event, Freshness, ResyncStep};
 use crate::error::{Error, Result};
 use crate::runtime::driver::multi_raft_io::calls::Call;
@@ -74,6 +75,22 @@ pub(super) async fn ask_flaws(shared: &GroupsState) -> Surveyed {
     flaws_in(&shared.catalogue.read(), &reports)
 }
 
+/// As [`ask_flaws`], but only those nodes count that can commit together once this one has stopped:
+/// they hear each other, and have free disk space.
+pub(super) async fn ask_flaws_without(shared: &GroupsState, stopped: RaftId) -> Surveyed {
+    let question = Question { lists_flaws: true, ..Question::default() };
+    let reports = ask(shared, &question, shared.config.election_timeout() * PATIENCE).await;
+    let mut surveyed = flaws_in(&shared.catalogue.read(), &reports);
+    let is_ready = |node| shared.hub.readiness(node) == Some(Readiness::Ready);
+    surveyed.nodes.retain(|node| *node != stopped && is_ready(*node));
+    for (node, report) in &reports {
+        if report.silent.iter().any(|other| surveyed.nodes.contains(other)) {
+            surveyed.nodes.remove(node);
+        }
+    }
+    surveyed
+}
+
 /// The flaws that the rows of these reports show.
 pub(super) fn flaws_in(catalogue: &Catalogue, reports: &Reports) -> Surveyed {
     let Surveyed { mut nodes, mut flaws } = Surveyed::default();
@@ -107,6 +124,8 @@ pub(super) async fn answer(shared: &GroupsState, question: Bytes) -> Result<Byte
         program: shared.settings.get().map(Settings::program),
         ..Report::default()
     };
+    report.silent.extend(shared.catalogue.read().nodes().map(|node| node.raft_id));
+    report.silent.retain(|node| !hub.hears(*node));
     let failed: BTreeMap<&str, String> = shared.failed_kinds().collect();
     for kind in failed.keys() {
         let catalogue = shared.catalogue.read();

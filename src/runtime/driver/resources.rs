@@ -5,7 +5,7 @@
 //! a second late, so a Store is also checked right before it writes.
 
 use std::io::{self, ErrorKind};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -54,7 +54,16 @@ impl StoreDisk {
         Self(watched)
     }
 
-    fn room(&self) -> Option<FreeSpace> {
+    pub(super) fn is_watched(&self) -> bool {
+        self.0.is_some()
+    }
+
+    /// [`Store::disk_path`].
+    pub(super) fn path(&self) -> Option<&Path> {
+        self.0.as_ref()?.path.as_deref()
+    }
+
+    pub(super) fn room(&self) -> Option<FreeSpace> {
         let Watched { path, snapshots, reserve, .. } = self.0.as_deref()?;
         let free = path.as_ref().map_or_else(|| snapshots.free_space(), |p| RealVfs.free_space(p));
         Some(FreeSpace { free: free?, reserve: *reserve })
@@ -97,8 +106,7 @@ impl StoreDisk {
         stops: impl Fn() -> bool,
     ) -> Result<(), StorageError> {
         // A Store that names no path may be on a larger disk than the one that is measured.
-        let is_known = self.0.as_ref().is_some_and(|watched| watched.path.is_some());
-        self.wait(if is_known { size } else { 0 }, stops).await
+        self.wait(if self.path().is_some() { size } else { 0 }, stops).await
     }
 
     async fn wait(&self, bytes: u64, stops: impl Fn() -> bool) -> Result<(), StorageError> {
@@ -137,7 +145,7 @@ impl Monitor {
 
     /// Whether a Store needs disk space, too.
     pub(super) fn watches_store(&self) -> bool {
-        self.store.0.is_some()
+        self.store.is_watched()
     }
 
     /// Measures the disks. `files` is the error of a call that found no free file descriptor.

@@ -43,6 +43,8 @@ pub enum Kind {
     PeersSilent,
     /// The Store has no free disk space.
     StoreDiskFull,
+    /// A disk that the Stores of many groups write to has less free space than the reserve.
+    StoreDiskLow,
     /// A node with `Durability::Volatile` lacks a quorum.
     VolatileNoQuorum,
     /// The catalogue of many groups lacks a quorum.

@@ -89,6 +89,14 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
         command: None,
     },
     Wording {
+        kind: Kind::StoreDiskLow,
+        code: "store-disk-low",
+        level: Level::AtRisk,
+        summary: "the disk of some groups is nearly full",
+        remedy: "free some space on that disk, enlarge it, or delete groups",
+        command: None,
+    },
+    Wording {
         kind: Kind::VolatileNoQuorum,
         code: "volatile-no-quorum",
         level: Level::Unavailable,

@@ -3,7 +3,8 @@
 //! A bundle is an ordinary [`Message`] of a type that Raft never sends, so every transport carries
 //! it over the connections that it has. Its term is the sender's boot counter. Its index is the
 //! sender's clock if the bundle is a pulse, and otherwise 0. The commit index of a pulse is the
-//! sender's pace, and its log term the sender's readiness. Its context holds the items:
+//! sender's pace, its log term the sender's readiness, and its reject hint a node that the sender
+//! does not hear. Its context holds the items:
 //!
 //! ```text
 //! item = group (varint), kind (one byte), length (u32, little endian), body
@@ -90,7 +91,8 @@ pub(super) fn header(bundle: &Message) -> (u64, Option<Beat>) {
         [Readiness::Ready, Readiness::Full].into_iter().find(|r| *r as u64 == inner.log_term);
     // A later release may have further reasons to take nothing.
     let readiness = known.unwrap_or(Readiness::Stopping);
-    let beat = Beat { clock: inner.index, pace: inner.commit, readiness };
+    let beat =
+        Beat { clock: inner.index, pace: inner.commit, readiness, silent: inner.reject_hint };
     (inner.term, (beat.clock > 0).then_some(beat))
 }
 
@@ -220,7 +222,7 @@ fn close((from, boot): (RaftId, u64), (to, is_bulk): (RaftId, bool), open: Open)
     inner.msg_type = if is_bulk { BULK_BUNDLE } else { CONTROL_BUNDLE };
     (inner.from, inner.to, inner.term, inner.index) = (from, to, boot, open.beat.clock);
     (inner.commit, inner.log_term) = (open.beat.pace, open.beat.readiness as u64);
-    inner.context = open.items.into();
+    (inner.reject_hint, inner.context) = (open.beat.silent, open.items.into());
     bundle
 }
 

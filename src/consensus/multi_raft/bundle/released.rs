@@ -49,8 +49,9 @@ fn a_message_with_many_entries_has_the_released_form() {
 
 #[test]
 fn pulses_have_the_released_bytes() {
-    let pulse =
-        |readiness| bundle(Vec::new(), Some(Beat { clock: BIG, pace: 3, readiness })).encode();
+    let pulse = |readiness| {
+        bundle(Vec::new(), Some(Beat { clock: BIG, pace: 3, readiness, silent: 0 })).encode()
+    };
     let all = [Readiness::Ready, Readiness::Stopping, Readiness::Full].map(pulse);
     let released = "\
         2211080110021801200730808080808020400322130801100218012007280130808080808020400322130801\

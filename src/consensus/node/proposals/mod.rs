@@ -346,8 +346,11 @@ impl Proposals {
             Again::Never | Again::Allowed | Again::Own(_) => None,
         };
         if origin.zip(core.membership.as_ref()).is_some_and(|(id, m)| m.was_removed(id)) {
-            let reason = "the proposing node was removed from the cluster".to_owned();
-            return proposal.reply.send(Err(Error::Membership(reason)));
+            return proposal.reply.send(Err(match core.hosting.is_hosted() {
+                // A move has removed that replica. Once its node drops it, the router takes over.
+                true => Error::NotLeader { leader: None },
+                false => Error::membership("the proposing node was removed from the cluster"),
+            }));
         }
         // A command that needs protocol version 2 (sessions, keys) can arrive before this node has
         // applied the upgrade, and is refused. Commands of local callers wait in `parked` instead.
@@ -396,7 +399,7 @@ impl Proposals {
     pub(super) fn append_next(&mut self, core: &mut Core) -> bool {
         while let Some(next) = self.queue.front().filter(|_| !core.failed) {
             let size = next.data.len() as u64;
-            if backpressure::remaining_after(core, size).is_low() {
+            if backpressure::refuses(core, size) {
                 self.refuse_for_space(core, size);
                 continue;
             }
@@ -453,7 +456,7 @@ impl Proposals {
     fn refuse_for_space(&mut self, core: &mut Core, size: u64) {
         let (node, FreeSpace { free, reserve }) = (core.identity.node_id, core.disk.space);
         let error = || Error::DiskFull { node, free, reserve };
-        if backpressure::remaining_after(core, 0).is_low() {
+        if backpressure::refuses(core, 0) {
             return self.refuse_first(usize::MAX, error);
         }
         if !core.disk.is_low() {

@@ -27,6 +27,8 @@ mod forwards;
 mod invariants;
 mod log_eviction;
 pub(super) mod messages;
+#[cfg(feature = "groups")]
+mod moves;
 mod probe_throttle;
 mod replay;
 mod resync;

@@ -30,6 +30,7 @@ use crate::runtime::driver::requests::handler::{Orders, PeerHandler};
 use crate::runtime::driver::resources::StoreDisk;
 use crate::runtime::driver::snapshot_transfer::Snapshotter;
 use crate::runtime::host::Phase;
+use crate::status::StoreState;
 use crate::storage::log::shared::ReplicaId;
 use crate::store::cursor::Cursor;
 use crate::store::feed::ChangesError;
@@ -70,6 +71,12 @@ pub(crate) struct Hosted {
 }
 
 impl Hosted {
+    /// Whether its Store hangs while another replica leads, which can serve its callers.
+    pub(crate) fn is_stuck(&self) -> bool {
+        let status = self.group.status.borrow();
+        status.store == StoreState::Hanging && status.has_leader() && !status.is_leader()
+    }
+
     pub(super) async fn receive_snapshot(
         &self,
         node: RaftId,
@@ -156,6 +163,7 @@ impl Hub {
         let lane = self.lane(attached, id);
         *lock(&group.lane) = Some(lane.clone());
         let disk = StoreDisk::of(&store, &snapshots, group.config.disk_reserve);
+        let volume = self.disks.add(id.group, &disk);
         let mut parts = Parts::new(&group, (snapshots, disk), lane, self.turns.clone());
         parts.files = Some(files.clone());
         let applying = parts.apply.start_in(&self.stores, store, origin, attached.holds.clone());
@@ -166,7 +174,8 @@ impl Hub {
         group.start();
 
         let _stopper = Stopper(group.clone());
-        self.order(Order::Start(Box::new(Launch { id, replica, _stopper, parts, files, counts })));
+        let launch = Launch { id, replica, _stopper, parts, files, counts };
+        self.order(Order::Start(Box::new(launch), volume));
         let (raft_id, is_moving) = (id.raft_id, AtomicBool::new(false));
         let hosted = Hosted { group: group.clone(), service, raft_id, is_moving, handler };
         self.hosted.write().unwrap_or_else(PoisonError::into_inner).insert(id.group, hosted.into());
@@ -228,6 +237,7 @@ impl Running {
 impl Drop for Running {
     fn drop(&mut self) {
         self.hide();
+        self.hub.disks.remove(self.id.group);
         lock(&self.group.lane).take();
     }
 }

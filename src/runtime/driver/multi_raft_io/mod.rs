@@ -9,6 +9,7 @@
 
 pub(crate) mod calls;
 pub(crate) mod census;
+pub(crate) mod disks;
 pub(crate) mod files;
 mod further;
 pub(crate) mod hosted;
@@ -36,10 +37,12 @@ use super::snapshot_transfer::Turns;
 use crate::base::lock::lock;
 use crate::call::reply::Admission;
 use crate::consensus::multi_raft::bundle::Rpc;
+use crate::consensus::multi_raft::measured::Volume;
 use crate::consensus::multi_raft::pulses::Readiness;
 use crate::consensus::node::Placement;
 use crate::error::{Error, Result, StorageError};
 use crate::runtime::host::Host;
+use crate::storage::log::FreeSpace;
 use crate::storage::log::shared::{GroupId, MAX_SMALL_SNAPSHOT, Record, ReplicaId, SharedLog};
 use crate::transport::Transport;
 use crate::types::{Index, RaftId};
@@ -54,13 +57,14 @@ const MAX_READS: usize = 4;
 
 /// Work for the event loop.
 enum Order {
-    Start(Box<Launch>),
+    Start(Box<Launch>, Option<Volume>),
     Stop(GroupId, oneshot::Sender<()>),
     Place(GroupId, Placement),
     Agreed(GroupId, (u32, u32)),
     CommitLog(GroupId, oneshot::Sender<Option<Index>>),
     HandOver(oneshot::Sender<()>),
     Rewrite(ReplicaId),
+    Volumes(BTreeMap<Volume, FreeSpace>),
     Send(RaftId, GroupId, Rpc),
     Log(Job),
 }
@@ -105,6 +109,7 @@ pub(crate) struct Hub {
     calls: Mutex<calls::Pending>,
     pub(crate) census: census::Census,
     pub(crate) counts: Counts,
+    pub(crate) disks: disks::Disks,
     /// The turns of all further groups to send a snapshot.
     turns: Arc<Turns>,
     reads: Semaphore,
@@ -139,6 +144,7 @@ impl Hub {
             calls: Mutex::new(calls::Pending::new(token)),
             census: census::Census::default(),
             counts: Counts::default(),
+            disks: disks::Disks::default(),
             turns: Turns::new(MAX_SMALL_SNAPSHOT as u64, MAX_SMALL_TRANSFERS),
             reads: Semaphore::new(MAX_READS),
             stores: Pool::new(root.config.slow_apply),

@@ -169,9 +169,10 @@ impl Others {
         self.multi.on_persisted(self.hub.persisted.load(Ordering::Acquire));
         for order in self.posted.orders.drain(..) {
             match order {
-                Order::Start(launch) => {
+                Order::Start(launch, volume) => {
                     let (id, replica, port) = ReplicaPort::new(*launch, &self.hub, &self.log);
                     self.multi.insert(id, replica, Box::new(port));
+                    self.multi.set_volume(id.group, volume);
                 }
                 Order::Stop(group, done) => {
                     self.multi.remove(group);
@@ -185,6 +186,7 @@ impl Others {
                     self.multi.hand_over();
                     self.handed_over = Some(done);
                 }
+                Order::Volumes(volumes) => self.multi.on_volumes(volumes),
                 Order::Rewrite(replica) => self.multi.rewrite(replica),
                 Order::Send(node, group, rpc) if node == self.node => {
                     self.out.rpcs.push((node, group, rpc));
@@ -217,6 +219,8 @@ impl Others {
             self.log.push_shared(Job::Write(write.records, Box::new(done)));
         }
         if let Some(heard) = heard.take() {
+            let is_full = heard.contains(&(self.node, Readiness::Full));
+            self.hub.disks.is_full.store(is_full, Ordering::Relaxed);
             *self.hub.heard.write().unwrap_or_else(PoisonError::into_inner) = heard;
         }
         busiest.take().into_iter().for_each(|busiest| *lock(&self.hub.busiest) = busiest);

@@ -13,6 +13,7 @@ use crate::error::{Error, Result};
 use crate::runtime::host::Phase;
 use crate::status::alarm::{Alarm, Kind};
 use crate::status::{Audience, HealthReport, Level, Status, lacks_quorum};
+use crate::storage::log::FreeSpace;
 
 #[derive(Debug, Default)]
 pub(super) struct Alarms {
@@ -38,12 +39,20 @@ impl ReplicaHandle {
         }
         let mut status = self.status.borrow().clone();
         let is_loading = self.host.is_loading.load(Ordering::Relaxed);
-        // The level of the leader includes its groups.
-        status.leader_says.take_if(|_| self.host.has_groups.load(Ordering::Relaxed));
+        let reserve = self.config.disk_reserve;
+        let space = status.disk_free.map(|free| FreeSpace { free, reserve });
+        let mut drops_entries = space.is_some_and(FreeSpace::is_critical);
+        if self.host.has_groups.load(Ordering::Relaxed) {
+            // The level of the leader includes its groups. With a full disk, calls go to other
+            // replicas, and the catalogue uses the reserve.
+            (status.leader_says, status.disk_short) = (None, false);
+            drops_entries = space.is_some_and(FreeSpace::is_exhausted);
+        }
         let mut alarms = self.alarms(&status);
         alarms.retain(|alarm| alarm.kind != Kind::GroupsUnavailable);
         let health = status.health_for(Audience::Program, &alarms);
         let reason = match health.level {
+            _ if drops_entries => "the disk of this node is full: free some space".to_owned(),
             Level::Unavailable => health.summary,
             _ if is_loading => "the replicas of this node are starting".to_owned(),
             Level::Healthy | Level::Degraded | Level::AtRisk => return Ok(()),

@@ -49,6 +49,8 @@ pub(crate) enum Call {
     Snapshot(Message, Bytes),
     /// Answered by `Held`.
     AskHeld { from: RaftId, file: u64 },
+    /// An encoded call for this node, whose answer is passed back. Release 0.3 refuses it.
+    Relay(RaftId, Bytes),
 }
 
 impl Call {
@@ -73,6 +75,7 @@ impl Call {
             }
             Self::Snapshot(message, body) => (0, Frame::Snapshot(message), body),
             Self::AskHeld { from, file } => (from, Frame::AskHeld(file), Bytes::new()),
+            Self::Relay(to, call) => (to, Frame::End, call),
         };
         join(number, frame, &bytes)
     }
@@ -99,6 +102,7 @@ impl Call {
             }
             (Frame::Snapshot(message), _) => Self::Snapshot(message, bytes),
             (Frame::AskHeld(file), from) => Self::AskHeld { from, file },
+            (Frame::End, to) if !bytes.is_empty() => Self::Relay(to, bytes),
             _ => return Err(unknown_kind()),
         })
     }

@@ -5,6 +5,7 @@
 //! restarts or loses its connection, it fails with `Lost`.
 
 mod call;
+mod detours;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,6 +19,7 @@ use super::{Hub, Order};
 use crate::base::lock::lock;
 use crate::base::pb::{self, request::Kind};
 use crate::base::tasks;
+use crate::call::reply::clock::Time;
 use crate::consensus::multi_raft::bundle::Rpc;
 use crate::consensus::multi_raft::node_of;
 use crate::consensus::node::event::{Applied, Freshness};
@@ -39,12 +41,19 @@ pub(super) struct Pending {
     /// It begins at a random number, so that a response to an earlier run matches nothing.
     last_id: u64,
     waiting: BTreeMap<u64, (RaftId, oneshot::Sender<Bytes>)>,
+    /// By receiver: the relay of the last request that has failed (0: none), and when.
+    failed_ways: BTreeMap<RaftId, (RaftId, Time)>,
     is_closed: bool,
 }
 
 impl Pending {
     pub(super) fn new(token: u64) -> Self {
-        Self { last_id: token, waiting: BTreeMap::new(), is_closed: false }
+        Self {
+            last_id: token,
+            waiting: BTreeMap::new(),
+            failed_ways: BTreeMap::new(),
+            is_closed: false,
+        }
     }
 
     /// Fails the requests to this node.
@@ -128,9 +137,10 @@ pub(super) fn receive(hub: &Arc<Hub>, node: RaftId, group: GroupId, rpc: Rpc) {
             let hub = hub.clone();
             tasks::spawn(async move {
                 let call = Call::decode(body);
-                let may_write = matches!(call, Ok(Call::Request(..)));
+                let may_write = matches!(call, Ok(Call::Request(..) | Call::Relay(..)));
                 let response = match call {
                     Err(malformed) => Err(malformed),
+                    Ok(Call::Relay(to, call)) => detours::pass_on(&hub, to, group, call).await,
                     Ok(call) if group == 0 => answer_for_node(&hub, call).await,
                     Ok(call) => answer(&hub, group, node, call).await,
                 };
@@ -181,6 +191,9 @@ async fn answer(hub: &Hub, group: GroupId, node: RaftId, call: Call) -> Result<F
             }
             Ok(Frame::Response(hosted.handler.call(request).await))
         }
+        Call::Query(..) | Call::ReadIndex if hosted.is_stuck() => {
+            Err(Refusal::Busy("the Store of its replica hangs, or has no disk space".to_owned()))
+        }
         Call::Query(query, freshness) => Ok(each(hosted.read(Some(query), freshness).await, 1)),
         Call::ReadIndex => Ok(each(hosted.read(None, Freshness::Linearizable).await, 1)),
         Call::Changes(after) => changes(hub, &hosted, after).await.map(Frame::Chunk),
@@ -191,7 +204,7 @@ async fn answer(hub: &Hub, group: GroupId, node: RaftId, call: Call) -> Result<F
         Call::AskHeld { from, file } if node_of(from) == node => {
             hosted.handler.snapshot_held(from, file).map(Frame::Held)
         }
-        Call::AskHeld { .. } => Err(unknown_kind()),
+        Call::AskHeld { .. } | Call::Relay(..) => Err(unknown_kind()),
     }
 }
 

@@ -1,0 +1,61 @@
+//! Why the replicas have refused a routed call, so that it does not end with a bare timeout.
+
+use std::sync::Mutex;
+
+use super::Target;
+use crate::base::lock::lock;
+use crate::base::pb::{outcome, refused::Code, response::Kind as Answer};
+use crate::error::{Error, Result};
+use crate::types::RaftId;
+
+/// The refusals of one call.
+#[derive(Default)]
+pub(super) struct Cause(Mutex<Refusals>);
+
+#[derive(Default)]
+struct Refusals {
+    /// The last reason that a running replica has given.
+    reason: Option<String>,
+    /// Whether the last follower that was asked knew no leader.
+    lacks_leader: bool,
+    /// Why the last node that was asked in vain has not passed the call to a replica.
+    absence: Option<String>,
+}
+
+impl Cause {
+    pub(super) fn record(&self, target: &Target, node: RaftId, response: &Result<Answer>) {
+        let describe = |why: &str| {
+            let node = target.shared.catalogue.read().node_id_of(node);
+            Some(format!("node {node} has not served the call: {why}"))
+        };
+        let refused = match response {
+            Ok(Answer::Refused(refused)) => refused,
+            Ok(Answer::Proposed(all)) => match all.outcomes.last().and_then(|o| o.kind.as_ref()) {
+                Some(outcome::Kind::Refused(refused)) => refused,
+                _ => return,
+            },
+            Err(Error::Unreachable { reason, .. }) => {
+                lock(&self.0).absence = describe(reason);
+                return;
+            }
+            Ok(_) | Err(_) => return,
+        };
+        match refused.code() {
+            Code::NotLeader => lock(&self.0).lacks_leader = refused.leader_id == 0,
+            Code::Timeout | Code::UnknownOutcome => {}
+            _ => lock(&self.0).reason = describe(&refused.message),
+        }
+    }
+
+    /// Replaces `Timeout` by its cause. Both mean that the call has had no effect.
+    pub(super) fn explain<T>(&self, result: Result<T>) -> Result<T> {
+        let Err(Error::Timeout) = result else { return result };
+        Err(match &*lock(&self.0) {
+            Refusals { reason: None, lacks_leader: true, .. } => Error::NoLeader,
+            Refusals { reason: Some(reason), .. } | Refusals { absence: Some(reason), .. } => {
+                Error::NotReady { reason: reason.clone() }
+            }
+            Refusals { .. } => Error::Timeout,
+        })
+    }
+}

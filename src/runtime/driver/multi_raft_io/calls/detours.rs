@@ -1,0 +1,85 @@
+//! Sends a request through a third node if the link to its receiver is broken.
+//!
+//! Leadership moves away from a broken link between two replicas. This is for a caller without one.
+//! Invariant: a request is relayed once at most, and its outcome never becomes more certain.
+
+use std::sync::PoisonError;
+
+use bytes::Bytes;
+
+use super::call::unknown_kind;
+use super::{Call, Hub};
+use crate::base::lock::lock;
+use crate::call::reply::clock::{self, Time};
+use crate::consensus::replica::outcomes;
+use crate::error::Error;
+use crate::storage::log::shared::GroupId;
+use crate::transport::wire::Frame;
+use crate::transport::{Refusal, TransportError};
+use crate::types::RaftId;
+
+/// After a lost request, those to the same node take a detour for this many election timeouts. That
+/// node may be heard, and not hear this one.
+const DETOUR_TIMEOUTS: u32 = 3;
+
+impl Hub {
+    /// As [`Hub::call`], but through another node if this one is silent. After a failure, the next
+    /// request takes the next way.
+    pub(crate) async fn call_any_way(
+        &self,
+        node: RaftId,
+        group: GroupId,
+        call: Call,
+    ) -> Result<Frame, TransportError> {
+        let lasts = self.host.config.election_timeout() * DETOUR_TIMEOUTS;
+        let failed = lock(&self.calls).failed_ways.get(&node).copied();
+        let relay = match failed {
+            _ if !self.hears(node) => {
+                failed.and_then(|(way, _)| self.relay(node, way)).or_else(|| self.relay(node, 0))
+            }
+            Some((way, at)) if at.elapsed() < lasts => self.relay(node, way),
+            Some(_) | None => None,
+        };
+        let response = match relay {
+            Some(relay) => self.call(relay, group, Call::Relay(node, call.encode())).await,
+            None => self.call(node, group, call).await,
+        };
+        if let Err(error) = &response
+            && (relay.is_some() || matches!(error, TransportError::Lost { .. }))
+        {
+            lock(&self.calls).failed_ways.insert(node, (relay.unwrap_or(0), Time::now()));
+        }
+        response
+    }
+
+    /// The third node that is heard, and has the lowest raft id above `after`.
+    fn relay(&self, to: RaftId, after: RaftId) -> Option<RaftId> {
+        let (_, own) = self.host.view().cluster()?;
+        let heard = self.heard.read().unwrap_or_else(PoisonError::into_inner);
+        let nodes = heard.iter().map(|(node, _)| *node);
+        nodes.filter(|node| *node > after && ![own, to].contains(node)).min()
+    }
+}
+
+/// Answers a [`Call::Relay`].
+pub(super) async fn pass_on(
+    hub: &Hub,
+    to: RaftId,
+    group: GroupId,
+    body: Bytes,
+) -> Result<Frame, Refusal> {
+    let call = Call::decode(body)?;
+    if matches!(call, Call::Relay(..) | Call::Snapshot(..) | Call::AskHeld { .. }) {
+        return Err(unknown_kind());
+    }
+    // The receiver may wait at a gate, and then for the command.
+    let limit = hub.host.config.request_timeout * 2;
+    let reason = match clock::timeout(limit, hub.call(to, group, call)).await {
+        Some(Ok(frame)) => return Ok(frame),
+        Some(Err(TransportError::Refused(refusal))) => return Err(refusal),
+        Some(Err(TransportError::Unreachable { reason, .. })) => return Err(Refusal::Busy(reason)),
+        Some(Err(lost @ TransportError::Lost { .. })) => lost.to_string(),
+        None => format!("no answer within {limit:?}"),
+    };
+    Ok(Frame::Response(outcomes::refused(&Error::unknown(reason), None)))
+}

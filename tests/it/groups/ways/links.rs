@@ -1,0 +1,76 @@
+//! One link among three nodes is broken.
+
+use raftline::testing::cluster::{Cluster, addr};
+
+use super::super::append;
+use super::super::nodes::copies;
+use super::super::operators::have;
+use super::{Nodes, open, start, until};
+use crate::support::{Calls, Journal, config, number, volatile};
+
+const NAMES: [&str; 6] = ["a", "b", "c", "d", "e", "f"];
+
+/// Writes and reads each group through each node. It has had `before` writes.
+async fn call_all(nodes: &Nodes, names: &[&str], before: u64) {
+    for (name, id) in names.iter().flat_map(|name| [1, 2, 3].map(|id| (name, id))) {
+        let (group, count) = (open(nodes, id, name).await, before + id);
+        assert_eq!(append(&group, &count.to_string(), "x").await, count);
+        assert_eq!(number(&group.query("").await.unwrap()), count);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_single_raft_serves_on_all_nodes() {
+    let mut nodes = Cluster::new(1, volatile(), |_| Journal::default());
+    nodes.start(3).await.unwrap();
+    let leader = nodes.leader().await.unwrap();
+    nodes.partition(&[&[leader], &[leader % 3 + 1]]);
+    for id in 1..=3 {
+        let node = nodes.mailbox(id).unwrap();
+        node.put("x").await;
+        assert_eq!(node.count().await, id);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn sleeping_groups_serve_on_all_nodes_and_their_leaders_return() {
+    for is_one_way in [false, true] {
+        let nodes = start(config(), 3, |_| copies(Journal::default())).await;
+        call_all(&nodes, &NAMES, 0).await;
+        let are_home = async |node: super::Node| {
+            let all = node.groups().await;
+            let is_calm = have(3)(&all) && node.stats.awake() == 0;
+            is_calm && all.iter().all(|group| group.leader == Some(group.preferred))
+        };
+        until(&nodes, 1, are_home).await;
+        let first = nodes.leader().await.unwrap();
+        let (second, third) = (first % 3 + 1, (first + 1) % 3 + 1);
+        match is_one_way {
+            true => nodes.network().cut_one_way(&addr(first), &addr(second)),
+            false => nodes.network().cut(&addr(first), &addr(second)),
+        }
+        call_all(&nodes, &NAMES, 3).await;
+        for id in 1..=3 {
+            open(&nodes, id, &format!("new {id}")).await;
+            call_all(&nodes, &[&format!("new {id}")], 0).await;
+        }
+        for id in 1..=3 {
+            let mailbox = nodes.mailbox(id).unwrap();
+            until(&nodes, id, async |node| node.stats.awake() == 0 && mailbox.ready().is_ok())
+                .await;
+        }
+        until(&nodes, third, async |node| node.cluster.may_stop(first).await.is_ok()).await;
+        assert!(nodes.handle(third).unwrap().cluster.may_stop(third).await.is_err());
+
+        nodes.heal();
+        until(&nodes, third, are_home).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_without_a_replica_calls_through_a_third_one() {
+    let nodes = start(config(), 1, |_| copies(Journal::default())).await;
+    call_all(&nodes, &NAMES, 0).await;
+    nodes.partition(&[&[1], &[2]]);
+    call_all(&nodes, &NAMES, 3).await;
+}
