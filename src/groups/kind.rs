@@ -148,6 +148,11 @@ impl<T> Shards<T> {
         self.shard(names::shard_of(key.as_ref(), self.count)).await
     }
 
+    /// The name of the shard of this key, such as `#3-of-4`. It creates nothing.
+    pub fn name_of(&self, key: impl AsRef<[u8]>) -> String {
+        names::of_shard(names::shard_of(key.as_ref(), self.count), self.count)
+    }
+
     /// The shard with this number, which counts from 0. It is created when it is first opened.
     ///
     /// # Errors

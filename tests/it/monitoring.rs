@@ -13,7 +13,7 @@ use crate::raftctl::replicas::Counter;
 use crate::support::{Calls, Journal, cluster_of, config, insist, steady, within_limit};
 
 /// The sum of the series of a metric whose labels hold this text.
-fn sum(exporter: &PrometheusHandle, name: &str, labels: &str) -> f64 {
+pub(crate) fn sum(exporter: &PrometheusHandle, name: &str, labels: &str) -> f64 {
     let (page, name) = (exporter.render(), format!("raftline_{name}{{"));
     let series = page.lines().filter(|line| line.starts_with(&name) && line.contains(labels));
     series.map(|line| line.rsplit(' ').next().unwrap().parse::<f64>().unwrap()).sum()
@@ -31,7 +31,7 @@ async fn until(mailbox: &Mailbox, holds: impl Fn() -> bool) {
     within_limit(reached).await;
 }
 
-fn names(text: &str) -> BTreeSet<&str> {
+pub(crate) fn names(text: &str) -> BTreeSet<&str> {
     let words = text.split(|c: char| !c.is_ascii_lowercase() && c != '_');
     let names = words.filter(|word| word.starts_with("raftline_"));
     names
@@ -78,10 +78,11 @@ async fn metrics_follow_the_calls_and_a_leader_that_ends() {
     assert!(sum("leader_changes_total", "") >= 1.0);
 
     let page = exporter.render();
-    assert_eq!(names(&page), names(include_str!("../../docs/monitoring.md")));
-    let alerts = include_str!("../../examples/kv/monitoring/alerts.yml");
+    let (manual, _) =
+        include_str!("../../docs/monitoring.md").split_once("### Metrics of many groups").unwrap();
+    assert_eq!(names(&page), names(manual));
     let dashboard = include_str!("../../examples/kv/monitoring/dashboard.json");
-    assert!(names(alerts).is_subset(&names(&page)) && names(dashboard).is_subset(&names(&page)));
+    assert!(names(dashboard).is_subset(&names(&page)));
 }
 
 #[tokio::test]

@@ -34,6 +34,8 @@ enum Row {
     Hang,
     /// Memory, restart and failover against those of a tenth of the groups.
     Growth,
+    /// The memory of sleeping groups that were watched once and have a task on their leader.
+    Tasks,
 }
 
 #[derive(clap::Args)]
@@ -109,6 +111,9 @@ pub(crate) fn run(args: &GroupsArgs) {
     let mut table = Table::default();
     if [Row::Quiet, Row::Failover, Row::Restart, Row::Growth].iter().any(|row| args.wants(*row)) {
         quiet::run(args, &mut table);
+    }
+    if args.wants(Row::Tasks) {
+        quiet::tasks(args, &mut table);
     }
     if args.wants(Row::Busy) {
         busy::rates(args, &mut table);

@@ -2,17 +2,17 @@
 
 use std::io::Write;
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
-use raftline::groups::{Group, Kind, Raw, Replica, Stats, StoreFactory};
+use raftline::groups::{Group, Kind, Leadership, Raw, Replica, Stats, StoreFactory};
 use raftline::testing::rng::Rng;
 use raftline::{
-    Config, Context, Groups, Mailbox, NodeId, Queries, Result, StateMachine, Status, Store,
-    async_trait,
+    Config, Consistency, Context, Groups, Mailbox, NodeId, Queries, Result, StateMachine, Status,
+    Store, async_trait,
 };
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -59,6 +59,11 @@ pub(super) enum Command {
     Fill { times: u64 },
     /// Subscribes to the status of every group.
     Watch,
+    /// Runs a task on each leader, which reads the state after every change, as an outbox does.
+    Lead,
+    /// Subscribes to the changes of this node's third of the groups, and drops the streams. All
+    /// replicas keep their changes from then on.
+    Subscribe,
     /// Waits until every group has another leader than this node. Returns how many have none.
     AwaitLeaders { without: NodeId },
     /// Starts one write, so that the log has something to sync.
@@ -77,6 +82,7 @@ pub(super) struct State {
     /// How many watched groups this node leads, and for how many it knows a leader.
     pub(super) leads: u64,
     pub(super) led: u64,
+    pub(super) waiting_tasks: u64,
     pub(super) hangs: bool,
     pub(super) health: String,
 }
@@ -190,6 +196,8 @@ struct Node {
     stats: Stats,
     /// By the number of the group.
     watched: Vec<watch::Receiver<Status>>,
+    /// Each task of a leader holds a clone while it waits for a change.
+    waiting: Arc<()>,
 }
 
 pub(crate) fn run(args: NodeArgs) {
@@ -217,7 +225,8 @@ async fn serve(NodeArgs { id, addrs, dir, groups, raw, log }: NodeArgs) {
         let _ = writeln!(std::io::stderr(), "node {id} ended: {how:?}");
         std::process::exit(1);
     });
-    let mut node = Node { id, groups, kinds, root, stats, watched: Vec::new() };
+    let mut node =
+        Node { id, groups, kinds, root, stats, watched: Vec::new(), waiting: Arc::default() };
     let mut lines = BufReader::new(tokio::io::stdin()).lines();
     while let Ok(Some(line)) = lines.next_line().await {
         let answer = node.obey(serde_json::from_str(&line).unwrap()).await;
@@ -239,6 +248,18 @@ async fn insist<T, F: Future<Output = Result<T>>>(call: impl Fn() -> F) -> (T, u
     }
 }
 
+async fn follow(leadership: Leadership<Counter>, waiting: &Weak<()>) {
+    loop {
+        match leadership.group().query_with((), Consistency::Linearizable).await {
+            Ok((_, index)) => {
+                let _waits = waiting.upgrade();
+                leadership.changed(index).await;
+            }
+            Err(_) => sleep(PAUSE).await,
+        }
+    }
+}
+
 impl Node {
     async fn obey(&mut self, command: Command) -> Value {
         match command {
@@ -251,6 +272,16 @@ impl Node {
                 for group in 0..self.groups {
                     let (mailbox, _) = insist(|| self.kinds.mailbox(group)).await;
                     self.watched.push(mailbox.watch());
+                }
+            }
+            Command::Lead => {
+                let (kind, waiting) = (self.kinds.counters.clone(), Arc::downgrade(&self.waiting));
+                tokio::spawn(async move { kind.while_leading(|led| follow(led, &waiting)).await });
+            }
+            Command::Subscribe => {
+                for group in (self.id - 1..self.groups).step_by(NODES as usize) {
+                    let name = group.to_string();
+                    drop(insist(|| self.kinds.counters.open(&name)).await.0.changes(0));
                 }
             }
             Command::Touch => {
@@ -284,6 +315,7 @@ impl Node {
             awake: self.stats.awake(),
             leads: self.leaders().filter(|leader| *leader == self.id).count() as u64,
             led: self.leaders().filter(|leader| *leader != 0).count() as u64,
+            waiting_tasks: Arc::strong_count(&self.waiting) as u64 - 1,
             hangs: HANGS.load(Relaxed),
             health: status.health,
         }

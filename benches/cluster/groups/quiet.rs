@@ -1,4 +1,4 @@
-//! The rows about groups that were written and now sleep: their cost, failover and restart. All
+//! The rows about groups that were written and now sleep: their cost, failover and restart. Most
 //! rows share one cluster, because filling it takes most of the time.
 
 use std::time::{Duration, Instant};
@@ -85,14 +85,39 @@ fn measure(
     Growing { mib, failover, restart }
 }
 
-fn cost(cluster: &mut Cluster, seconds: u64, table: &mut Table) {
+/// Compares two clusters with the same writes. In one cluster, the tasks would reuse the memory that
+/// was freed before them.
+pub(super) fn tasks(args: &GroupsArgs, table: &mut Table) {
+    let filled = |commands: &[Command]| {
+        let mut cluster = Cluster::start(args.groups, args.flags(false));
+        commands.iter().for_each(|command| drop(cluster.ask::<()>(command)));
+        cluster.fill("filled", args.writes - 1);
+        cluster.settle();
+        cluster
+    };
+    let mib = |cluster: &Cluster| worst(cluster.nodes.iter().map(Proc::resident_mib));
+    let plain = mib(&filled(&[]));
+    let mut cluster = filled(&[Command::Lead, Command::Subscribe]);
+    let sleep = cluster.wait("all tasks wait", |s| s.waiting_tasks == s.leads && s.awake == 0);
+    let with_tasks = if sleep { mib(&cluster) } else { f64::NAN };
+    println!("tasks: {} groups that were each watched once, and have a leader task", args.groups);
+    let what = format!("memory, {with_tasks:.0} MiB against {plain:.0}");
+    table.figure(&what, with_tasks / plain, 2, Goal::AtMost(1.2));
+    cpu(&mut cluster, args.seconds, table);
+}
+
+fn cpu(cluster: &mut Cluster, seconds: u64, table: &mut Table) {
     let (begin, before) = (Instant::now(), Vec::from_iter(cluster.nodes.iter().map(Proc::cpu)));
     std::thread::sleep(Duration::from_secs(seconds));
     let cpu = worst(cluster.nodes.iter().zip(before).map(|(node, before)| node.cpu() - before));
     let percent = 100.0 * cpu / begin.elapsed().as_secs_f64();
     let awake = cluster.ask::<State>(&Command::State).iter().map(|s| s.awake).max().unwrap();
-    let most = |figure: fn(&Proc) -> f64| worst(cluster.nodes.iter().map(figure));
     table.figure(&format!("% of a core, with {awake} groups awake"), percent, 1, Goal::Under(3.0));
+}
+
+fn cost(cluster: &mut Cluster, seconds: u64, table: &mut Table) {
+    cpu(cluster, seconds, table);
+    let most = |figure: fn(&Proc) -> f64| worst(cluster.nodes.iter().map(figure));
     table.figure("resident MiB", most(Proc::resident_mib), 0, Goal::Under(500.0));
     table.figure("threads", most(|node| node.threads() as f64), 0, Goal::Under(40.0));
     table.figure("descriptors", most(|node| node.descriptors() as f64), 0, Goal::Under(64.0));

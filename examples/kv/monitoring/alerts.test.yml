@@ -204,3 +204,53 @@ tests:
       - expr: sum by (job) (count_over_time(ALERTS{alertname="RaftlineNotCompared",alertstate="firing"}[10m]))
         eval_time: 25m5s
         exp_samples: [{labels: '{job="kv"}', value: 40}]
+
+  - name: a failed group raises the alerts of its kind, and not that of a cluster without a leader
+    interval: 1m
+    input_series:
+      - {series: 'raftline_health{job="kv",node="1"}', values: 3x9}
+      - {series: 'raftline_ready{job="kv",node="1"}', values: 1x9}
+      - {series: 'raftline_has_leader{job="kv",node="1"}', values: 1x9}
+      - {series: 'raftline_groups{job="kv",node="1",kind="a"}', values: 9x9}
+      - {series: 'raftline_replicas_leading{job="kv",node="1",kind="a"}', values: 8x9}
+      - {series: 'raftline_replicas_failed{job="kv",node="1",kind="a"}', values: 1x9}
+      - {series: 'raftline_groups{job="kv",node="1",kind="b"}', values: 5x9}
+      - {series: 'raftline_replicas_leading{job="kv",node="1",kind="b"}', values: 5x9}
+    promql_expr_test:
+      - expr: count by (alertname, kind) (ALERTS{alertstate="firing"})
+        eval_time: 8m
+        exp_samples:
+          - {labels: '{alertname="RaftlineGroupsNoLeader",kind="a"}', value: 1}
+          - {labels: '{alertname="RaftlineGroupsFailed",kind="a"}', value: 1}
+
+  - name: groups that differ, hang, lack a member or are not compared
+    interval: 1m
+    input_series:
+      - {series: 'raftline_replicas_differ{job="kv",node="1"}', values: 0x9}
+      - {series: 'raftline_replicas_differ{job="kv",node="1",kind="a"}', values: 2x9}
+      - {series: 'raftline_longest_hang_seconds{job="kv",node="1",kind="a"}', values: 61x9}
+      - {series: 'raftline_member_silent{job="kv",node="1",kind="a",member="2"}', values: 7x9}
+      - {series: 'raftline_compared_age_seconds{job="kv",node="1"}', values: 5x9}
+      - {series: 'raftline_compared_age_seconds{job="kv",node="1",kind="a"}', values: 21601x9}
+    promql_expr_test:
+      - expr: count by (alertname, kind) (ALERTS{alertstate="firing"})
+        eval_time: 8m
+        exp_samples:
+          - {labels: '{alertname="RaftlineGroupsDiffer",kind="a"}', value: 1}
+          - {labels: '{alertname="RaftlineGroupsHang",kind="a"}', value: 1}
+          - {labels: '{alertname="RaftlineGroupsNotCompared",kind="a"}', value: 1}
+          - {labels: '{alertname="RaftlineMemberSilent"}', value: 1}
+
+  - name: new groups and slow Stores raise no alert
+    interval: 1m
+    input_series:
+      - {series: 'raftline_health{job="kv",node="1"}', values: 0x9}
+      - {series: 'raftline_has_leader{job="kv",node="1"}', values: 1x9}
+      - {series: 'raftline_groups{job="kv",node="1",kind="a"}', values: 9x9}
+      - {series: 'raftline_replicas_leading{job="kv",node="1",kind="a"}', values: 8x9}
+      - {series: 'raftline_store_hangs{job="kv",node="1",kind="a"}', values: 1x9}
+      - {series: 'raftline_longest_hang_seconds{job="kv",node="1",kind="a"}', values: 3x9}
+    promql_expr_test:
+      - expr: count by (alertname, kind) (ALERTS{alertstate="firing"})
+        eval_time: 8m
+        exp_samples: []

@@ -1,4 +1,5 @@
 # docs/monitoring.md says what each alert means. The rules take one job for one cluster.
+# With many groups, a series with the label `kind` covers the groups of that kind, and one without it the catalogue.
 groups:
   - name: raftline
     rules:
@@ -6,11 +7,13 @@ groups:
         # The left side finds the clusters: jobs that had a node within a day, even if service discovery has dropped
         # all targets since. After that day, the alert lasts as long as the job has targets.
         # The right side finds working nodes. An unavailable node, or one whose disk hangs, may still name a leader.
+        # With many groups, one failed group makes a node unavailable that is still ready.
         # It uses no range, so the result does not depend on the scrape interval.
         expr: >-
           (group by (job) (last_over_time(raftline_health[1d]))
           or (group by (job) (ALERTS{alertname="RaftlineNoLeader"}) and on (job) up))
-          unless on (job) (raftline_has_leader == 1 unless raftline_disk_stalled == 1 unless raftline_health == 3)
+          unless on (job) (raftline_has_leader == 1 unless raftline_disk_stalled == 1
+          unless (raftline_health == 3 unless raftline_ready == 1))
         for: 30s
         # A leader that lasts for one scrape does not resolve the alert. Needs Prometheus 2.42.
         keep_firing_for: 2m
@@ -19,7 +22,7 @@ groups:
           summary: "{{ $labels.job }} has no working leader, and takes no writes"
           remedy: Start the voters that are down, or fix the network between them. If they run, read their health.
       - alert: RaftlineMemberSilent
-        expr: max by (job, member) (raftline_member_silent) == 1
+        expr: max by (job, member) (raftline_member_silent) > 0
         for: 1m
         labels: {severity: warning}
         annotations:
@@ -44,7 +47,7 @@ groups:
           remedy: Free some space, or enlarge the disk. Delete nothing in the data directory.
       - alert: RaftlineStoreHangs
         # `unless`, because the range is empty if a scrape is late.
-        expr: raftline_store_hangs == 1 unless changes(raftline_applied_index[1m]) > 0
+        expr: raftline_store_hangs{kind=""} == 1 unless changes(raftline_applied_index[1m]) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -66,17 +69,17 @@ groups:
         annotations:
           summary: The replicas of {{ $labels.job }} differ since index {{ printf "%.0f" $value }}
           agree: >-
-            {{ range printf "max by (member) (raftline_member_agrees{job=%q}) == 1" $labels.job | query | sortByLabel "member" }}node
+            {{ range printf "max by (member) (raftline_member_agrees{job=%q,kind=''}) == 1" $labels.job | query | sortByLabel "member" }}node
             {{ .Labels.member }}; {{ else }}no quorum is known to agree{{ end }}
           differ: >-
-            {{ range printf "max by (member) (raftline_member_differs{job=%q}) == 1" $labels.job | query | sortByLabel "member" }}node
+            {{ range printf "max by (member) (raftline_member_differs{job=%q,kind=''}) == 1" $labels.job | query | sortByLabel "member" }}node
             {{ .Labels.member }}; {{ else }}see raftctl status{{ end }}
           remedy: Find the cause first, because the quorum can be wrong. raftctl status names the command that repairs them.
       - alert: RaftlineNotCompared
         # Six times the default of Checks::compare_every. A single node has nothing to compare with.
         expr: >-
-          min by (job) (raftline_compared_age_seconds) > 6 * 3600
-          and count by (job) (raftline_compared_age_seconds) > 1
+          min by (job) (raftline_compared_age_seconds{kind=""}) > 6 * 3600
+          and count by (job) (raftline_compared_age_seconds{kind=""}) > 1
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -89,3 +92,43 @@ groups:
         annotations:
           summary: "{{ $labels.job }} has not been healthy for ten minutes"
           remedy: Read the health of each node. It names the problem and the remedy.
+  - name: raftline-groups
+    rules:
+      - alert: RaftlineGroupsNoLeader
+        # Leaders are also missing from the sum while groups are created, or a node is not scraped. No node is unavailable then.
+        expr: >-
+          max by (job, kind) (raftline_groups) - sum by (job, kind) (raftline_replicas_leading) > 0
+          and on (job) raftline_health == 3
+        for: 1m
+        keep_firing_for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} groups of the kind {{ $labels.kind }} have no leader, and take no writes"
+          remedy: raftctl groups --unhealthy names them. Start their nodes, or repair their replicas.
+      - alert: RaftlineGroupsFailed
+        expr: raftline_replicas_failed > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} replicas of the kind {{ $labels.kind }} have failed on node {{ $labels.node }}"
+          remedy: raftctl groups --unhealthy has the cause. Fix it, then run raftctl retry.
+      - alert: RaftlineGroupsHang
+        expr: raftline_longest_hang_seconds > 60
+        labels: {severity: critical}
+        annotations:
+          summary: A Store of the kind {{ $labels.kind }} finishes nothing on node {{ $labels.node }}
+          remedy: raftctl groups --unhealthy names it. See what it waits for, or restart the process.
+      - alert: RaftlineGroupsDiffer
+        expr: max by (job, kind) (raftline_replicas_differ{kind!=""}) > 0
+        keep_firing_for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: The replicas of at least {{ $value }} groups of the kind {{ $labels.kind }} differ
+          remedy: Find the cause first, because the quorum can be wrong. raftctl groups --unhealthy names the groups.
+      - alert: RaftlineGroupsNotCompared
+        expr: max by (job, kind) (raftline_compared_age_seconds{kind!=""}) > 6 * 3600
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: A group of the kind {{ $labels.kind }} has not been compared for six hours
+          remedy: Run raftctl compare. It names the members that are left out, and why.

@@ -71,6 +71,11 @@ impl Node {
         }
     }
 
+    #[cfg(feature = "groups")]
+    pub(crate) fn commit_index(&self) -> Index {
+        self.core.commit()
+    }
+
     pub(super) fn condition(&self) -> Condition {
         let alarms = [self.vitals.alarms(&self.core), self.comparer.alarms(&self.core)];
         let mut alarms = alarms.concat();

@@ -76,6 +76,7 @@ async fn start_now(life: &Life, recovery: RaftId) -> Result<Running> {
     let (group, store) = group.with_store(store, check_snapshot);
     *lock(&group.checks) = life.settings()?.checks;
     group.metrics.get_or_init(|| tally.metrics.clone());
+    tally.counts.ledger.watch_keys(&store.oldest);
 
     let node = shared.hub.host.view().identity.ok_or(Error::ShuttingDown)?;
     let cluster = node.cluster.map(|(cluster, _)| (cluster, id.raft_id));

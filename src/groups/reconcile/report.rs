@@ -1,5 +1,5 @@
-//! Keeps the alarms and the gauges of the node current. It visits only the groups that are unhealthy
-//! or moving, and only after the census or the catalogue has changed.
+//! Keeps the alarms and the gauges of the node current. It visits the groups that are unhealthy or
+//! moving only after the census or the catalogue has changed, and wakes none.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -10,6 +10,7 @@ use tokio::time::{Instant, sleep};
 use crate::consensus::multi_raft::catalogue::Catalogue;
 use crate::groups::life;
 use crate::groups::shared::{GroupsState, Settings};
+use crate::runtime::driver::metrics::ledger::LedgerGauges;
 use crate::runtime::driver::multi_raft_io::census;
 use crate::status::Level;
 use crate::storage::log::shared::GroupId;
@@ -36,11 +37,13 @@ fn watch_loading(shared: &GroupsState, last: &mut (usize, Instant)) {
 
 pub(super) async fn run(shared: &GroupsState, settings: &Settings) -> Infallible {
     let GroupsState { hub, root, catalogue, config, .. } = shared;
-    let (log, grace) = (root.group.metrics().log_gauges(), config.election_timeout());
+    let (of_node, grace) = (root.group.metrics().node_gauges(), config.election_timeout());
     let tallies = settings.kinds.keys().map(|kind| (kind.as_str(), shared.tally(kind)));
     let kinds: Vec<_> = tallies.map(|(kind, t)| (kind, t.metrics.kind_gauges(), t)).collect();
+    let mut ledgers: Vec<_> =
+        kinds.iter().map(|(.., t)| (LedgerGauges::new(&t.metrics), &t.counts.ledger)).collect();
     let (mut version, mut sums, mut has_many) = (None, BTreeMap::new(), false);
-    let mut loading = (0, Instant::now());
+    let (mut loading, mut summed) = ((0, Instant::now()), Instant::now());
     loop {
         sleep(if has_many { grace } else { config.heartbeat * 2 }).await;
         watch_loading(shared, &mut loading);
@@ -55,29 +58,45 @@ pub(super) async fn run(shared: &GroupsState, settings: &Settings) -> Infallible
             alarms.into_iter().for_each(|(kind, detail)| root.group.set_alarm(kind, detail));
             let unhealthy = hub.census.unhealthy(grace);
             has_many = unhealthy.len() >= MANY_UNHEALTHY;
-            (version, sums) = (now, sum_by_kind(&catalogue.read(), &unhealthy));
+            let mut stopped = unhealthy.clone();
+            stopped.retain(|id| shared.failed(*id).is_some());
+            (version, sums) = (now, sum_by_kind(&catalogue.read(), &unhealthy, &stopped));
         }
 
+        if summed.elapsed() >= grace {
+            summed = Instant::now();
+            ledgers.iter_mut().for_each(|(gauges, ledger)| gauges.show(ledger));
+        }
         let counts = &hub.counts;
-        log.show(
-            [&counts.log_bytes, &counts.live_bytes, &counts.carried_bytes].map(|n| n.load(Relaxed)),
-        );
+        let [total, live, carried] =
+            [&counts.log_bytes, &counts.live_bytes, &counts.carried_bytes].map(|n| n.load(Relaxed));
+        of_node.show([root.group.ready().is_ok().into(), total, live, carried]);
         for (kind, gauges, tally) in &kinds {
             let own = [&tally.counts.replicas, &tally.counts.awake, &tally.counts.leaders];
             let [replicas, awake, leaders] = own.map(|count| count.load(Relaxed));
-            let [unhealthy, groups, moving] = sums.get(*kind).copied().unwrap_or_default();
-            let unhealthy = if failed.contains_key(kind) { replicas } else { unhealthy };
-            gauges.show([replicas, awake, leaders, unhealthy, groups, moving]);
+            let [unhealthy, stopped, groups, moving] = sums.get(*kind).copied().unwrap_or_default();
+            let [unhealthy, stopped] = if failed.contains_key(kind) {
+                [replicas + stopped; 2]
+            } else {
+                [unhealthy, stopped]
+            };
+            gauges.show([replicas, awake, leaders, unhealthy, stopped, groups, moving]);
         }
     }
 }
 
-/// For each kind: how many of its groups are among `unhealthy`, exist, and are moving.
-fn sum_by_kind(catalogue: &Catalogue, unhealthy: &[GroupId]) -> BTreeMap<String, [u64; 3]> {
-    let mut sums: BTreeMap<&str, [u64; 3]> =
-        catalogue.kinds().map(|(kind, groups)| (kind, [0, groups as u64, 0])).collect();
+/// For each kind: how many of its groups are among `unhealthy` and `failed`, exist, and move.
+fn sum_by_kind(
+    catalogue: &Catalogue,
+    unhealthy: &[GroupId],
+    failed: &[GroupId],
+) -> BTreeMap<String, [u64; 4]> {
+    let mut sums: BTreeMap<&str, [u64; 4]> =
+        catalogue.kinds().map(|(kind, groups)| (kind, [0, 0, groups as u64, 0])).collect();
     let unhealthy = unhealthy.iter().filter_map(|id| Some((catalogue.group(*id)?, 0)));
-    for (entry, column) in unhealthy.chain(catalogue.moving().map(|entry| (entry, 2))) {
+    let failed = failed.iter().filter_map(|id| Some((catalogue.group(*id)?, 1)));
+    for (entry, column) in unhealthy.chain(failed).chain(catalogue.moving().map(|entry| (entry, 3)))
+    {
         sums.entry(&entry.kind).or_default()[column] += 1;
     }
     sums.into_iter().map(|(kind, sums)| (kind.to_owned(), sums)).collect()

@@ -33,6 +33,8 @@ mod scrub;
 mod snapshot_transfer;
 pub(crate) mod spans;
 pub(crate) mod staging;
+#[cfg(feature = "groups")]
+pub(crate) mod tenures;
 #[cfg(test)]
 pub(crate) mod tests;
 #[cfg(test)]

@@ -25,6 +25,8 @@ mod scalar;
 mod schema;
 mod shape;
 mod stored;
+#[cfg(feature = "groups")]
+pub(crate) mod value;
 mod wake;
 
 use std::fmt;

@@ -76,6 +76,17 @@ impl IdempotencyCache {
         cache
     }
 
+    /// A copy with only the keys at these positions, counted from the oldest.
+    #[cfg(feature = "groups")]
+    pub(super) fn select(&self, positions: &[usize]) -> Self {
+        let mut part = Self { horizon: self.horizon, ..Self::new(self.ignores_payload) };
+        let at = |position: &usize| self.kept.get(*position).zip(self.indices.get(*position));
+        for (kept, index) in positions.iter().filter_map(at) {
+            part.push(pb::Kept::clone(kept), *index);
+        }
+        part
+    }
+
     /// The records for a snapshot. `pb::Kept` is public and can get no field, so the horizon and the
     /// indices follow in a record without a key, unless all are 0.
     pub(super) fn records(&self) -> impl Iterator<Item = Arc<pb::Kept>> {

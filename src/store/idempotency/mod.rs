@@ -6,6 +6,8 @@
 //! replies.
 
 pub(crate) mod cache;
+#[cfg(feature = "groups")]
+pub(crate) mod carried;
 pub(crate) mod horizon;
 mod section;
 
@@ -54,14 +56,24 @@ pub(crate) struct IdempotentStore<S: ?Sized> {
     pub(crate) oldest: Arc<OldestKey>,
 }
 
-/// The agreed time of the oldest remembered key, in milliseconds since 1970. 0: there is none.
+/// The oldest remembered key.
 #[derive(Debug, Default)]
-pub(crate) struct OldestKey(AtomicU64);
+pub(crate) struct OldestKey {
+    /// Its agreed time, in milliseconds since 1970. 0: there is none.
+    millis: AtomicU64,
+    /// Whether the next new key evicts it.
+    is_full: AtomicBool,
+}
 
 impl OldestKey {
+    #[cfg(feature = "groups")]
+    pub(crate) fn millis_if_full(&self) -> Option<u64> {
+        self.is_full.load(Ordering::Relaxed).then(|| self.millis.load(Ordering::Relaxed))
+    }
+
     /// The age of the oldest key at `now`, or zero if there is none.
     pub(crate) fn age(&self, now: SystemTime) -> Duration {
-        let time = Some(self.0.load(Ordering::Relaxed)).filter(|time| *time > 0);
+        let time = Some(self.millis.load(Ordering::Relaxed)).filter(|time| *time > 0);
         let now = now.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
         time.map_or(Duration::ZERO, |time| now.saturating_sub(Duration::from_millis(time)))
     }
@@ -149,7 +161,9 @@ impl<S: Store + ?Sized> IdempotentStore<S> {
     /// Publishes the time of the oldest key, and whether the Store has turned out to persist its
     /// own state.
     fn refresh(&self) {
-        self.oldest.0.store(self.cache.kept.front().map_or(0, |kept| kept.time), Ordering::Relaxed);
+        let keys = &self.cache.kept;
+        self.oldest.is_full.store(keys.len() >= cache::MAX_KEYS, Ordering::Relaxed);
+        self.oldest.millis.store(keys.front().map_or(0, |kept| kept.time), Ordering::Relaxed);
         if self.in_memory.load(Ordering::Relaxed) && self.store.applied().is_some() {
             self.in_memory.store(false, Ordering::Relaxed);
         }

@@ -28,7 +28,7 @@ const OF_STATUS: [Row; 12] = [
     ("raftline_program_version", "The program version that every member has reached", |s| {
         s.program_version.into()
     }),
-    ("raftline_store_hangs", "1 if the Store makes no progress", |s| {
+    ("raftline_store_hangs", "Stores that make no progress", |s| {
         (s.store == StoreState::Hanging).into()
     }),
     ("raftline_disk_stalled", "1 if a write of the log is overdue", |s| s.disk_stalled.into()),
@@ -38,7 +38,7 @@ const OF_STATUS: [Row; 12] = [
     ("raftline_disk_free_bytes", "Free space for the log; 0 if unknown", |s| {
         s.disk_free.unwrap_or(0)
     }),
-    ("raftline_snapshot_fails", "1 if the last snapshot failed", |s| {
+    ("raftline_snapshot_fails", "Replicas whose last snapshot failed", |s| {
         (!s.snapshot_failure.is_empty()).into()
     }),
     ("raftline_certificate_due", "1 if the certificate must be renewed", |s| {
@@ -106,7 +106,10 @@ impl Gauges {
                 let l = self.metrics.labels.and("member", member.id);
                 OfMember {
                     lag: l.gauge("raftline_member_lag_entries", "Entries that a member lacks"),
-                    silent: l.gauge("raftline_member_silent", "1 if a member does not respond"),
+                    silent: l.gauge(
+                        "raftline_member_silent",
+                        "Groups in which a member does not respond",
+                    ),
                 }
             });
             gauges.lag.set(member.lag.unwrap_or(0) as f64);

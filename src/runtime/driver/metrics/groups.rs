@@ -4,10 +4,18 @@
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
-
-use metrics::Gauge;
+use std::time::Instant;
 
 use super::Metrics;
+use super::ledger::{Figures, Gauges, Ledger};
+use super::observer::Counted;
+use crate::base::system::wall_clock;
+use crate::consensus::node::Node;
+use crate::runtime::driver::tenures::Tenures;
+use crate::status::Status;
+use crate::status::comparison::Replicas;
+use crate::storage::log::shared::GroupId;
+use crate::types::Index;
 
 /// The numbers that the event loop and the log's thread keep current.
 #[derive(Debug, Default)]
@@ -25,6 +33,8 @@ pub(crate) struct KindCounts {
     pub(crate) replicas: AtomicU64,
     pub(crate) awake: AtomicU64,
     pub(crate) leaders: AtomicU64,
+    pub(crate) ledger: Ledger,
+    pub(crate) tenures: Arc<Tenures>,
 }
 
 /// What the groups of one kind count together.
@@ -40,20 +50,65 @@ pub(crate) struct Share {
     counts: Arc<KindCounts>,
     is_awake: bool,
     is_leader: bool,
+    group: GroupId,
+    started_millis: u64,
+    counted: Counted,
+    /// The last index of this leader after its last step.
+    last: Index,
+    /// The last index of a batch that this leader has appended, and when. Only one is timed at once.
+    appended: Option<(Index, Instant)>,
 }
 
 impl Share {
-    pub(crate) fn new(counts: Arc<KindCounts>) -> Self {
+    pub(crate) fn new(counts: Arc<KindCounts>, group: GroupId) -> Self {
         counts.replicas.fetch_add(1, Relaxed);
         counts.awake.fetch_add(1, Relaxed);
-        Self { counts, is_awake: true, is_leader: false }
+        let (started_millis, (counted, last, appended)) =
+            (wall_clock().as_millis() as u64, Default::default());
+        Self {
+            counts,
+            is_awake: true,
+            is_leader: false,
+            group,
+            started_millis,
+            counted,
+            last,
+            appended,
+        }
     }
 
     pub(crate) fn set_awake(&mut self, is_awake: bool) {
         set(&mut self.is_awake, is_awake, &self.counts.awake);
     }
 
-    pub(crate) fn set_leader(&mut self, is_leader: bool) {
+    pub(crate) fn stepped(&mut self, metrics: &Metrics, node: &Node) {
+        self.set_leader(node.is_leader());
+        if !self.is_leader {
+            self.appended = None;
+            return;
+        }
+        let (commit, last) = (node.commit_index(), node.position().index);
+        if let Some((_, at)) = self.appended.take_if(|(index, _)| *index <= commit) {
+            metrics.committed(at);
+        }
+        if std::mem::replace(&mut self.last, last) < last && commit < last {
+            self.appended.get_or_insert_with(|| (last, Instant::now()));
+        }
+    }
+
+    pub(crate) fn published(
+        &mut self,
+        metrics: &Metrics,
+        status: &Status,
+        known: &Replicas,
+        node: &Node,
+    ) {
+        self.counted.update(metrics, status, node);
+        let figures = Figures::of(status, known, node, self.started_millis);
+        self.counts.ledger.record(self.group, Some(figures));
+    }
+
+    fn set_leader(&mut self, is_leader: bool) {
         set(&mut self.is_leader, is_leader, &self.counts.leaders);
     }
 }
@@ -68,55 +123,42 @@ impl Drop for Share {
     fn drop(&mut self) {
         self.set_awake(false);
         self.set_leader(false);
+        self.counts.ledger.record(self.group, None);
         self.counts.replicas.fetch_sub(1, Relaxed);
     }
 }
 
-/// The name and the help text of each gauge of the log, and of a kind.
-const LOG: [(&str, &str); 3] = [
+/// The name and the help text of each gauge of the node, and of a kind.
+const NODE: [(&str, &str); 4] = [
+    ("raftline_ready", "1 if this node can serve"),
     ("raftline_shared_log_bytes", "Size of the log of all groups"),
     ("raftline_shared_log_live_bytes", "The part of it that a start needs"),
     ("raftline_shared_log_carried_bytes", "Copied to its end since the start"),
 ];
-const KIND: [(&str, &str); 6] = [
+const KIND: [(&str, &str); 7] = [
     ("raftline_replicas", "Replicas of groups that run on this node"),
     ("raftline_replicas_awake", "Replicas that do not sleep"),
     ("raftline_replicas_leading", "Replicas that lead their group"),
     ("raftline_replicas_unhealthy", "Replicas whose group is not healthy, as seen from here"),
+    ("raftline_replicas_failed", "Replicas that have stopped with an error"),
     ("raftline_groups", "Groups in the cluster"),
     ("raftline_groups_moving", "Groups in the cluster with a move in progress"),
 ];
 
-/// Some gauges. Dropping it resets them.
-#[derive(Debug)]
-pub(crate) struct Gauges<const N: usize>([Gauge; N]);
-
-impl<const N: usize> Gauges<N> {
-    pub(crate) fn show(&self, values: [u64; N]) {
-        self.0.iter().zip(values).for_each(|(gauge, value)| gauge.set(value as f64));
-    }
-}
-
-impl<const N: usize> Drop for Gauges<N> {
-    fn drop(&mut self) {
-        self.show([0; N]);
-    }
-}
-
 impl Metrics {
-    /// The metrics for the groups of a kind. Their proposals and reads have the kind as a label.
+    /// The metrics for the groups of a kind, which is their label.
     pub(crate) fn of_kind(&self, kind: &str) -> Self {
-        let labels = self.labels.and("kind", kind);
-        Self { proposals: labels.proposals(), reads: labels.reads(), labels, ..self.clone() }
+        let history = self.history.clone();
+        Self { history, ..Self::with(&self.labels, self.labels.and("kind", kind)) }
     }
 
-    /// Total, live and carried bytes.
-    pub(crate) fn log_gauges(&self) -> Gauges<3> {
-        Gauges(LOG.map(|(name, help)| self.labels.gauge(name, help)))
+    /// Whether the node is ready; total, live and carried bytes of its log.
+    pub(crate) fn node_gauges(&self) -> Gauges<4> {
+        Gauges::new(&self.labels, NODE)
     }
 
-    /// Replicas that run, are awake, lead and are unhealthy; groups that exist and move.
-    pub(crate) fn kind_gauges(&self) -> Gauges<6> {
-        Gauges(KIND.map(|(name, help)| self.labels.gauge(name, help)))
+    /// Replicas that run, are awake, lead, are unhealthy and have failed; groups that exist and move.
+    pub(crate) fn kind_gauges(&self) -> Gauges<7> {
+        Gauges::new(&self.labels, KIND)
     }
 }

@@ -9,6 +9,8 @@ pub(crate) mod gauges;
 #[cfg(feature = "groups")]
 pub(crate) mod groups;
 mod history;
+#[cfg(feature = "groups")]
+pub(crate) mod ledger;
 pub(crate) mod observer;
 mod replicas;
 
@@ -83,20 +85,27 @@ pub(crate) struct Metrics {
 impl Metrics {
     /// Registers the metrics of a node with the recorder that is installed now.
     pub(crate) fn register(node: NodeId) -> Self {
-        let l = Labels::default().and("node", node);
+        let labels = Labels::default().and("node", node);
+        let metrics = Self::with(&labels.clone(), labels);
+        metrics.health.set(gauges::UNAVAILABLE);
+        metrics
+    }
+
+    /// What all groups share gets the labels of the `node`, and the rest `l`.
+    fn with(node: &Labels, l: Labels) -> Self {
         let (proposals, reads) = (l.proposals(), l.reads());
         let snapshots =
             ["taken", "synced", "failed", "sent", "send_failed", "restored"].map(|event| {
                 l.and("event", event).counter("raftline_snapshots_total", "Snapshot events by kind")
             });
-        let health = l.gauge("raftline_health", "0 healthy, 1 degraded, 2 at risk, 3 unavailable");
-        health.set(gauges::UNAVAILABLE);
+        let health =
+            node.gauge("raftline_health", "0 healthy, 1 degraded, 2 at risk, 3 unavailable");
         Self {
             proposals,
             reads,
             health,
             commit: l.seconds("raftline_commit_seconds", "Time from leader append to commit"),
-            round_trip: l.seconds("raftline_round_trip_seconds", "Heartbeat round-trip time"),
+            round_trip: node.seconds("raftline_round_trip_seconds", "Heartbeat round-trip time"),
             snapshots,
             elections: l.counter("raftline_elections_total", "New terms that this node has seen"),
             leader_changes: l.counter("raftline_leader_changes_total", "Changes of the leader"),
@@ -104,7 +113,7 @@ impl Metrics {
             damaged_files: l.counter("raftline_damaged_files_total", "Damaged files found"),
             log_bytes: l.gauge("raftline_log_bytes", "Size of the entries in the log"),
             apply_lag: l.gauge("raftline_apply_lag_bytes", "Size of the unapplied entries"),
-            log_write: l.seconds("raftline_log_write_seconds", "Time to write and sync the log"),
+            log_write: node.seconds("raftline_log_write_seconds", "Time to write and sync the log"),
             apply: l.seconds("raftline_apply_seconds", "Time the Store takes to apply a batch"),
             history: Arc::default(),
             labels: l,

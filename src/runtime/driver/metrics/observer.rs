@@ -25,6 +25,12 @@ pub(crate) struct Observer {
     appended: VecDeque<(Index, Instant)>,
     /// For each peer, the context of the heartbeat that is being timed, and when it was sent.
     heartbeats: LiteMap<RaftId, (Bytes, Instant)>,
+    counted: Counted,
+}
+
+/// What the counters already include of the status of one replica.
+#[derive(Debug, Default)]
+pub(super) struct Counted {
     term: Term,
     /// The last leader that was known.
     leader: NodeId,
@@ -32,15 +38,24 @@ pub(crate) struct Observer {
     damaged_files: u64,
 }
 
-impl Observer {
-    pub(crate) fn new(metrics: &Metrics) -> Self {
-        let (appended, heartbeats) = Default::default();
-        let metrics = metrics.clone();
-        Self { metrics, appended, heartbeats, term: 0, leader: 0, refused: 0, damaged_files: 0 }
+impl Counted {
+    pub(super) fn update(&mut self, metrics: &Metrics, status: &Status, node: &Node) {
+        metrics.refused.increment(status.refused_messages.saturating_sub(self.refused));
+        metrics.damaged_files.increment(node.damaged_files() - self.damaged_files);
+        self.damaged_files = node.damaged_files();
+        metrics.elections.increment((self.term != 0 && status.term > self.term).into());
+        (self.refused, self.term) = (status.refused_messages, status.term);
+        if status.leader_id != 0 {
+            let has_changed = self.leader != 0 && status.leader_id != self.leader;
+            metrics.leader_changes.increment(has_changed.into());
+            self.leader = status.leader_id;
+        }
     }
+}
 
-    pub(crate) fn completed(&mut self, event: &Event) {
-        let [taken, synced, failed, sent, send_failed, restored] = &self.metrics.snapshots;
+impl Metrics {
+    pub(crate) fn completed(&self, event: &Event) {
+        let [taken, synced, failed, sent, send_failed, restored] = &self.snapshots;
         match event {
             Event::SnapshotBuilt { .. } => taken.increment(1),
             Event::Synced { .. } => synced.increment(1),
@@ -48,9 +63,28 @@ impl Observer {
             Event::SnapshotSent { how: Transferred::Arrived, .. } => sent.increment(1),
             Event::SnapshotSent { .. } => send_failed.increment(1),
             Event::Installed { .. } => restored.increment(1),
-            Event::Unreachable { peer } => drop(self.heartbeats.remove(peer)),
             // No other event is counted.
             _ => {}
+        }
+    }
+
+    pub(super) fn committed(&self, appended: Instant) {
+        let took = appended.elapsed();
+        self.commit.record(took);
+        self.history.committed(took);
+    }
+}
+
+impl Observer {
+    pub(crate) fn new(metrics: &Metrics) -> Self {
+        let (appended, heartbeats, counted) = Default::default();
+        Self { metrics: metrics.clone(), appended, heartbeats, counted }
+    }
+
+    pub(crate) fn completed(&mut self, event: &Event) {
+        self.metrics.completed(event);
+        if let Event::Unreachable { peer } = event {
+            self.heartbeats.remove(peer);
         }
     }
 
@@ -80,11 +114,7 @@ impl Observer {
             Effect::Store(Job::Apply(entries)) => {
                 let last = entries.last().map_or(0, |entry| entry.index);
                 let committed = self.appended.partition_point(|(index, _)| *index <= last);
-                for (_, at) in self.appended.drain(..committed) {
-                    let took = at.elapsed();
-                    self.metrics.commit.record(took);
-                    self.metrics.history.committed(took);
-                }
+                self.appended.drain(..committed).for_each(|(_, at)| self.metrics.committed(at));
             }
             Effect::Store(Job::Replace { .. }) => self.appended.clear(),
             Effect::Publish(status) => self.published(&status.facts, node),
@@ -97,16 +127,7 @@ impl Observer {
         let h = &self.metrics;
         h.log_bytes.set(node.log_bytes() as f64);
         h.apply_lag.set(node.apply_lag() as f64);
-        h.refused.increment(status.refused_messages.saturating_sub(self.refused));
-        h.damaged_files.increment(node.damaged_files() - self.damaged_files);
-        self.damaged_files = node.damaged_files();
-        h.elections.increment((self.term != 0 && status.term > self.term).into());
-        (self.refused, self.term) = (status.refused_messages, status.term);
-        if status.leader_id != 0 {
-            h.leader_changes
-                .increment((self.leader != 0 && status.leader_id != self.leader).into());
-            self.leader = status.leader_id;
-        }
+        self.counted.update(h, status, node);
         // Treat older heartbeats as lost.
         self.heartbeats.retain(|_, (_, left)| left.elapsed().as_secs() < 5);
         if status.role != Role::Leader {

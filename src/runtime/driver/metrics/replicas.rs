@@ -64,7 +64,7 @@ impl ReplicaGauges {
         let gauge = |name, help| Scoped::new(labels, name, help);
         Self {
             labels: labels.clone(),
-            differ: gauge("raftline_replicas_differ", "1 if replicas are known to differ"),
+            differ: gauge("raftline_replicas_differ", "Groups whose replicas are known to differ"),
             since: gauge("raftline_replicas_differ_since_index", "Where they first differed"),
             compared_at: gauge("raftline_compared_index", "Where states were last compared"),
             age: gauge("raftline_compared_age_seconds", "Time since states were last compared"),
@@ -105,8 +105,14 @@ impl OfMember {
         let labels = labels.and("member", id);
         let gauge = |name, help| Scoped::new(&labels, name, help);
         Self {
-            agrees: gauge("raftline_member_agrees", "In a difference: 1 if it is in the quorum"),
-            differs: gauge("raftline_member_differs", "1 if a member differs from a quorum"),
+            agrees: gauge(
+                "raftline_member_agrees",
+                "Groups that differ, and have this member in their quorum",
+            ),
+            differs: gauge(
+                "raftline_member_differs",
+                "Groups in which a member differs from a quorum",
+            ),
             program: gauge("raftline_member_program_version", "The program version of a member"),
             release: None,
             labels,

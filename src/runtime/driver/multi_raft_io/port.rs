@@ -21,6 +21,8 @@ use crate::runtime::driver::log_writer::LogQueue;
 use crate::runtime::driver::log_writer::shared::Job;
 use crate::runtime::driver::metrics::groups::Share;
 use crate::runtime::driver::parts::Parts;
+use crate::runtime::driver::tenures::Seat;
+use crate::status::Role;
 use crate::storage::log::shared::{GroupId, ReplicaId};
 use crate::types::{Index, Position};
 
@@ -48,6 +50,7 @@ pub(super) struct ReplicaPort {
     /// Whether the census knows the replica as catching up. None if it lacks the current status.
     counted: Option<bool>,
     share: Share,
+    seat: Seat,
 }
 
 impl ReplicaPort {
@@ -57,8 +60,14 @@ impl ReplicaPort {
         log: &Arc<LogQueue>,
     ) -> (ReplicaId, Replica, Self) {
         let bell = Arc::new(Bell { hub: hub.clone(), group: id.group }).into();
-        let (hub, log, share) = (hub.clone(), log.clone(), Share::new(counts));
-        (id, replica, Self { id, _stopper, parts, files, bell, hub, log, counted: None, share })
+        let seat = Seat::new(counts.tenures.clone(), id.group);
+        let (hub, log, share) = (hub.clone(), log.clone(), Share::new(counts, id.group));
+        let counted = None;
+        (id, replica, Self { id, _stopper, parts, files, bell, hub, log, counted, share, seat })
+    }
+
+    fn count(&self, input: &Input) {
+        input.completions.iter().for_each(|event| self.parts.group.metrics().completed(event));
     }
 
     fn read_log(&self, from: Index) {
@@ -81,10 +90,12 @@ impl ReplicaPort {
 impl Port for ReplicaPort {
     fn collect(&mut self, empty: &mut Input) {
         self.parts.group.inbox.take_and_arm(empty, &self.bell);
+        self.count(empty);
     }
 
     fn collect_completions(&mut self, empty: &mut Input) {
         self.parts.group.inbox.drain_completions(&mut empty.completions);
+        self.count(empty);
     }
 
     fn small_snapshot(&self, position: Position) -> Option<Bytes> {
@@ -112,13 +123,20 @@ impl Port for ReplicaPort {
         if node.has_replayed() {
             self.parts.group.inbox.end_replay();
         }
-        self.share.set_leader(node.is_leader());
+        let metrics = self.parts.group.metrics();
+        self.share.stepped(metrics, node);
         let is_catching_up = node.is_catching_up();
         if self.counted.replace(is_catching_up) != Some(is_catching_up) {
             let status = self.parts.group.status.borrow();
             let alarms = self.parts.group.alarms(&status);
             self.hub.census.on_status(self.id.group, &status, &alarms, is_catching_up);
+            let known = lock(&self.parts.group.replicas);
+            self.share.published(metrics, &status, &known, node);
+            // A leader that differs must not act on its state while it hands over (R49).
+            self.seat
+                .hold((status.role == Role::Leader && !known.is_avoided).then_some(status.term));
         }
+        self.seat.committed(node.commit_index());
         if ticked {
             self.parts.apply.check_progress();
         }

@@ -1,0 +1,30 @@
+//! Converts between a state and the bytes of its snapshot, without a node.
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::codec::{Subject, Unchecked, decode_noting};
+use super::{Codec, MessagePack, StateMachine, digest, encode_state, write_state};
+use crate::base::protocol;
+use crate::store::stream::BoxError;
+
+/// # Errors
+/// If the bytes do not decode, or have a field that `T` would drop.
+pub(crate) fn decode<T: Serialize + DeserializeOwned, C: Codec>(bytes: &[u8]) -> Result<T, String> {
+    let (value, mut dropped) = decode_noting::<T, C>(bytes)?;
+    // A field that `T` writes too is not lost.
+    if !dropped.is_empty()
+        && let Some(unread) =
+            Unchecked::new::<T, C>(Subject::State, &value)?.unread_fields::<T, C>()
+    {
+        dropped.remove(&unread);
+    }
+    if dropped.is_empty() { Ok(value) } else { Err(format!("fields would be lost: {dropped}")) }
+}
+
+/// Appends the state of a group to `out`. Returns its digest, which, unlike the bytes, does not
+/// depend on the order of a `HashMap`.
+pub(crate) fn encode<M: StateMachine>(state: &M, out: &mut Vec<u8>) -> Result<u64, BoxError> {
+    write_state::<M, MessagePack>(encode_state::<M, MessagePack>(state)?, out, protocol::GROUPS)?;
+    digest::view_of(state)?.compute()
+}

@@ -1,0 +1,30 @@
+//! The idempotency keys of a snapshot, on their way into the snapshots of other groups.
+
+use std::io::{self, Read, Write};
+
+use super::cache::IdempotencyCache;
+use super::section::{self, MAGIC};
+use crate::store::stream::BoxError;
+
+/// Keys with their replies, numbered from the oldest.
+#[derive(Debug, Default)]
+pub(crate) struct Carried(IdempotencyCache);
+
+impl Carried {
+    /// Splits the body of a snapshot into its keys and its state.
+    pub(crate) fn read(body: impl Read + Send + 'static) -> io::Result<(Self, Vec<u8>)> {
+        let (((records, _), mut rest), mut state) = (section::read(Box::new(body))?, Vec::new());
+        rest.read_to_end(&mut state)?;
+        Ok((Self(IdempotencyCache::restored(records, true)), state))
+    }
+
+    /// Each key, or None if only its hash is stored.
+    pub(crate) fn keys(&self) -> impl ExactSizeIterator<Item = Option<&[u8]>> {
+        self.0.kept.iter().map(|kept| Some(&kept.key[..]).filter(|key| !key.starts_with(&MAGIC)))
+    }
+
+    /// Begins a snapshot with the keys of these numbers, which must ascend.
+    pub(crate) fn write(&self, numbers: &[usize], out: &mut dyn Write) -> Result<(), BoxError> {
+        section::write(&Vec::from_iter(self.0.select(numbers).records()), out)
+    }
+}
