@@ -10,7 +10,7 @@ use tokio::sync::oneshot;
 use super::super::network::Network;
 use super::flawed::lab::{KIND, Lab};
 use super::journal::Journal;
-use super::tenants::account::{Kinds, Release};
+use super::tenants::account::{Program, Release};
 use crate::base::tasks;
 use crate::config::{Checks, Config};
 use crate::error::Result;
@@ -42,8 +42,8 @@ pub(super) struct Process {
     pub(super) journals: Kind<Journal>,
     /// Only with [`Setup::lab`].
     pub(super) samples: Option<Kind<Raw>>,
-    /// Those of [`Machine::release`].
-    pub(super) accounts: Kinds,
+    /// That of [`Machine::release`].
+    pub(super) program: Program,
     pub(super) cluster: Cluster,
     pub(super) result: oneshot::Receiver<Result<()>>,
     /// Whether a shutdown was requested.
@@ -77,7 +77,7 @@ impl Machine {
         let node = node.replicas(setup.replicas).repair_after(setup.repair_after);
         let mut node = node.zone(&format!("z{}", id % setup.zones)).with_checks(setup.checks);
         let samples = setup.lab.as_ref().map(|lab| node.stores(KIND, lab.factory(id)));
-        let accounts = self.release.map(|release| release.register(&mut node)).unwrap_or_default();
+        let program = self.release.map(|release| release.register(&mut node)).unwrap_or_default();
         let cluster = node.cluster();
         let (journals, root) = (node.typed("journal", Journal::new), node.mailbox());
         let hub = Hub::of(&root.group).expect("a node of Groups has a hub");
@@ -88,7 +88,7 @@ impl Machine {
             hub,
             journals,
             samples,
-            accounts,
+            program,
             cluster,
             result,
             is_stopping: false,

@@ -1,15 +1,19 @@
 //! The program of the tenants: its releases, its kinds, and their state.
 
 use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, Weak};
 use std::time::{Duration, SystemTime};
 
 use serde::{Deserialize, Serialize};
 
+use super::super::super::world::spawn;
 use super::super::journal::LARGE;
-use crate::groups::{Groups, Kind};
+use crate::base::lock::lock;
+use crate::groups::{Groups, Kind, Leadership};
 use crate::state::typed::{Queries, StateMachine};
-use crate::storage::log::shared::MAX_SMALL_SNAPSHOT;
+use crate::storage::log::shared::{GroupId, MAX_SMALL_SNAPSHOT};
 use crate::store::Context;
+use crate::types::Term;
 
 const OLD_KIND: &str = "old";
 /// Not every release has it.
@@ -28,8 +32,25 @@ pub(super) fn kind_of(name: &str) -> &'static str {
     if OLD_NAMES.contains(&name) { OLD_KIND } else { NEW_KIND }
 }
 
-/// The kinds of one node, by their names.
-pub(in super::super) type Kinds = BTreeMap<&'static str, Kind<Account>>;
+/// The program on one node.
+#[derive(Default)]
+pub(in super::super) struct Program {
+    pub(super) kinds: BTreeMap<&'static str, Kind<Account>>,
+    tasks: Arc<Mutex<Vec<Weak<Task>>>>,
+}
+
+/// The group and the term of a task of [`Kind::while_leading`].
+type Task = (GroupId, Term);
+
+impl Program {
+    /// The tasks that have not been dropped, in order.
+    pub(super) fn tasks(&self) -> Vec<Task> {
+        let mut tasks: Vec<Task> =
+            lock(&self.tasks).iter().filter_map(Weak::upgrade).map(|task| *task).collect();
+        tasks.sort_unstable();
+        tasks
+    }
+}
 
 /// What a machine runs from its next start on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,9 +61,22 @@ pub(in super::super) struct Release {
 }
 
 impl Release {
-    pub(in super::super) fn register(self, node: &mut Groups) -> Kinds {
-        let kinds = [OLD_KIND].into_iter().chain(self.has_new_kind.then_some(NEW_KIND));
-        kinds.map(|kind| (kind, node.typed(kind, Account::new))).collect()
+    pub(in super::super) fn register(self, node: &mut Groups) -> Program {
+        let mut program = Program::default();
+        for name in [OLD_KIND].into_iter().chain(self.has_new_kind.then_some(NEW_KIND)) {
+            let (kind, all) = (node.typed(name, Account::new), program.tasks.clone());
+            program.kinds.insert(name, kind.clone());
+            let lead = move |leadership: Leadership<Account>| {
+                let task = Arc::new((leadership.group().id(), leadership.term()));
+                lock(&all).push(Arc::downgrade(&task));
+                async move {
+                    std::future::pending::<()>().await;
+                    drop(task);
+                }
+            };
+            drop(spawn(async move { kind.while_leading(lead).await }));
+        }
+        program
     }
 }
 

@@ -126,9 +126,20 @@ impl Tenants {
             require(states[0].timers.is_empty(), || format!("T5: {name} has a timer"))?;
         }
         for id in self.world.ids() {
+            self.check_tasks(id, &listed)?;
             self.world.check_node(id, &listed).await?;
         }
         Ok(())
+    }
+
+    fn check_tasks(&self, id: NodeId, listed: &Listed) -> Result<(), String> {
+        let machine = &self.world.machines[&id];
+        let term = |group: &GroupId| {
+            machine.replica(*group).filter(|status| status.is_leader()).map(|s| (*group, s.term))
+        };
+        let led: Vec<_> = listed.keys().filter_map(term).collect();
+        let tasks = machine.process.as_ref().ok_or("G3: a node does not run")?.program.tasks();
+        require(tasks == led, || format!("T10: node {id} leads {led:?}, and runs {tasks:?}"))
     }
 
     async fn peek(&self, id: NodeId, name: &'static str) -> Option<Account> {

@@ -15,6 +15,7 @@
 //! | T7 | a kind has no group until all nodes have it; a node that lacks it gets no replica, and serves the others |
 //! | T8 | a full disk stops no node, no delete and no group with a majority elsewhere, and gets no new group |
 //! | T9 | with one broken link among three nodes, calls through both of its ends work |
+//! | T10 | at rest, a node runs one task for each group that it leads, in its term, and no other |
 
 pub(super) mod account;
 mod calls;
@@ -131,7 +132,13 @@ impl Tenants {
     /// None if the node does not run, or lacks the kind.
     fn client(&self, id: NodeId, name: &'static str) -> Option<Client> {
         Some(Client {
-            kind: self.world.machines[&id].process.as_ref()?.accounts.get(kind_of(name))?.clone(),
+            kind: self.world.machines[&id]
+                .process
+                .as_ref()?
+                .program
+                .kinds
+                .get(kind_of(name))?
+                .clone(),
             name,
             label: format!("{name} through node {id}"),
             history: self.history.clone(),
