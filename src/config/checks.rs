@@ -71,8 +71,8 @@ impl Checks {
         Self { isolate_minority: isolate, ..self }
     }
 
-    /// The time between two verifications of this node's log and snapshot files. `None`: never.
-    /// Default: one day.
+    /// The time between two verifications of this node's log and snapshot files, including those of
+    /// all its groups. `None`: never. Default: one day.
     pub fn scrub_every(self, period: impl Into<Option<Duration>>) -> Self {
         Self { scrub_every: period.into(), ..self }
     }

@@ -145,7 +145,7 @@ pub struct Config {
     /// Default 0: no limit.
     #[serde(deserialize_with = "size")]
     pub snapshot_rate: u64,
-    /// Limits how fast this node writes the Store's state to a snapshot file, in bytes per second;
+    /// Limits how fast this node writes snapshot files, of all groups together, in bytes per second;
     /// at least 1 MiB. Keep it well above the rate at which the log grows. Default 0: no limit.
     #[serde(deserialize_with = "size")]
     pub capture_rate: u64,

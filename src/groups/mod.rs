@@ -52,6 +52,7 @@ mod conditions;
 mod database;
 mod directory;
 mod drafts;
+mod erasure;
 mod factory;
 mod from_backup;
 mod from_value;
@@ -310,8 +311,7 @@ impl Groups {
         peers: Vec<String>,
     ) -> futures::future::BoxFuture<'static, Result<()>> {
         let Self { raft, shared, mut settings, databases, mistake } = self;
-        // Group 0 verifies the log for all. A sleeping replica has no ticks that could time a check
-        // of its snapshots, and each would have a rate of its own.
+        // The pass of group 0 verifies the files of all groups, so no other has a schedule.
         settings.checks = lock(&shared.root.group.checks).scrub_every(None);
         let node = async move {
             if let Some(mistake) = mistake {

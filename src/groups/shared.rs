@@ -37,6 +37,7 @@ pub(super) struct Settings {
     pub(super) max_replicas: u64,
     pub(super) zone: String,
     pub(super) repair_after: Duration,
+    pub(super) erase_within: Duration,
     pub(super) checks: Checks,
     pub(super) vfs: Arc<dyn Vfs>,
 }
@@ -44,7 +45,17 @@ pub(super) struct Settings {
 impl Settings {
     pub(super) fn new(vfs: Arc<dyn Vfs>) -> Self {
         let ((kinds, checks, zone), repair_after) = (Default::default(), Duration::from_secs(300));
-        Self { kinds, replicas: 3, max_replicas: 20_000, zone, repair_after, checks, vfs }
+        let erase_within = Duration::from_secs(600);
+        Self {
+            kinds,
+            replicas: 3,
+            max_replicas: 20_000,
+            zone,
+            repair_after,
+            erase_within,
+            checks,
+            vfs,
+        }
     }
 }
 

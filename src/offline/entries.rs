@@ -18,12 +18,15 @@ use crate::storage::vfs::{Vfs, VfsLock};
 use crate::types::preview::{Form, Preview};
 use crate::types::{Entry, EntryKind, Index, Term};
 
+const NAME_A_GROUP: &str = "it is the data directory of a `Groups` node: name a group or `catalogue`, \
+    with `raftctl entries --group` or offline::group_entries. `raftctl inspect` lists the groups";
+
 /// The requested entries of a log, in order. It reads one segment file at a time, and ends after
 /// an error. The directory stays locked until it is dropped.
 #[derive(Debug)]
 pub struct Entries {
-    stream: Stream,
-    _lock: Option<Box<dyn VfsLock>>,
+    pub(super) stream: Stream,
+    pub(super) _lock: Option<Box<dyn VfsLock>>,
 }
 
 impl Entries {
@@ -78,11 +81,18 @@ pub(super) fn read(
     range: impl RangeBounds<Index>,
 ) -> Result<Entries> {
     inspect::require_dir(&*vfs, dir)?;
-    super::require_one_group(&*vfs, dir)?;
+    if examine::is_shared(&*vfs, dir) {
+        return Err(refuse(dir, NAME_A_GROUP));
+    }
     let no_log = || refuse(dir, "it holds no log; check the path");
     if !examine::exists(&*vfs, dir)? {
         return Err(no_log());
     }
+    let _lock = examine::lock(&*vfs, dir)?;
+    Ok(Entries { stream: Stream::open(vfs, dir, inclusive(range))?.ok_or_else(no_log)?, _lock })
+}
+
+pub(super) fn inclusive(range: impl RangeBounds<Index>) -> RangeInclusive<Index> {
     // No entry has the index 0 or the highest one, so saturation changes no result.
     let first = match range.start_bound() {
         Bound::Included(index) => *index,
@@ -94,8 +104,7 @@ pub(super) fn read(
         Bound::Excluded(index) => index.saturating_sub(1),
         Bound::Unbounded => Index::MAX,
     };
-    let _lock = examine::lock(&*vfs, dir)?;
-    Ok(Entries { stream: Stream::open(vfs, dir, first..=last)?.ok_or_else(no_log)?, _lock })
+    first..=last
 }
 
 impl LogEntry {

@@ -6,6 +6,8 @@ use std::io::ErrorKind;
 use std::path::Path;
 use std::sync::Arc;
 
+use bytes::Bytes;
+
 use super::report::{LogReport, Report, SnapshotFile, TermRange};
 use super::{addresses, refuse};
 use crate::base::protocol::NEWEST;
@@ -29,15 +31,29 @@ const LOG_REMEDY: &str = "Restore the whole data directory from a single copy, o
 pub(super) fn inspect(vfs: &Arc<dyn Vfs>, dir: &Path, lost: Option<Identity>) -> Result<Report> {
     require_dir(&**vfs, dir)?;
     let _lock = examine::lock(&**vfs, dir)?;
+    inspect_locked(vfs, dir, lost).map(|(report, _)| report)
+}
+
+/// As [`inspect`], for a caller that holds the lock. Also returns the log, if it can be read.
+pub(super) fn inspect_locked(
+    vfs: &Arc<dyn Vfs>,
+    dir: &Path,
+    lost: Option<Identity>,
+) -> Result<(Report, Option<Examined>)> {
     let mut report = Report::of(dir);
-    let log = inspect_log(&**vfs, &mut report, lost);
+    let examined = inspect_log(&**vfs, &mut report, lost);
     match addresses::read(&**vfs, dir) {
         Ok(moved) => report.moved = moved,
         Err(e) => report.damage.push(e),
     }
-    let log = log.filter(|_| report.damage.is_empty());
+    let log = examined.as_ref().map(|log| &log.recovered).filter(|_| report.damage.is_empty());
     report.has_log = log.is_some();
-    inspect_snapshots(vfs, &mut report, log.as_ref());
+    let snapshots = SnapshotDir::peek(vfs.clone(), dir.join(SnapshotDir::NAME));
+    let in_store = report.log.snapshot.filter(|record| snapshots.is_in_store(*record));
+    report.in_store = in_store.map(|record| record.position.index);
+    let raft_id = report.place().map_or(0, |(_, id)| id);
+    let remedy = recovery_point::remedy(report.membership.as_ref(), raft_id).into();
+    inspect_snapshots(&snapshots, &mut report, log, remedy);
     let empty = report.log.segments.is_empty() && report.snapshots.is_empty();
     if report.identity.is_none() && empty {
         // The error about unrelated files advises how to start a node there.
@@ -46,7 +62,7 @@ pub(super) fn inspect(vfs: &Arc<dyn Vfs>, dir: &Path, lost: Option<Identity>) ->
         let why = damage.map_or_else(String::new, |e| format!(" ({e})"));
         return Err(refuse(dir, format!("it holds nothing of a node; check the path{why}")));
     }
-    Ok(report)
+    Ok((report, examined))
 }
 
 pub(super) fn require_dir(vfs: &dyn Vfs, dir: &Path) -> Result<()> {
@@ -62,7 +78,7 @@ pub(super) fn require_dir(vfs: &dyn Vfs, dir: &Path) -> Result<()> {
 }
 
 /// Adds the log to the report, and returns it if it is intact.
-fn inspect_log(vfs: &dyn Vfs, report: &mut Report, lost: Option<Identity>) -> Option<Recovered> {
+fn inspect_log(vfs: &dyn Vfs, report: &mut Report, lost: Option<Identity>) -> Option<Examined> {
     let dir = report.dir.clone();
     let salvaged = examine::files(vfs, &dir).unwrap_or_else(|e| {
         report.damage.push(e);
@@ -76,8 +92,13 @@ fn inspect_log(vfs: &dyn Vfs, report: &mut Report, lost: Option<Identity>) -> Op
     match examined.unwrap_or_else(|| examine::examine(vfs, &dir)) {
         Ok(Some(examined)) => {
             record.clone_from(&examined.recovered.membership);
-            report.log = whole(&examined, salvaged);
-            log = Some(examined.recovered);
+            report.log = LogReport {
+                sealed: examined.sealed,
+                replicas: examined.replicas,
+                segments: salvaged.files,
+                ..whole(&examined.recovered)
+            };
+            log = Some(examined);
         }
         Ok(None) => report.log.segments = salvaged.files,
         Err(e) => {
@@ -85,6 +106,13 @@ fn inspect_log(vfs: &dyn Vfs, report: &mut Report, lost: Option<Identity>) -> Op
             report.log = partial(salvaged);
         }
     }
+    inspect_membership(report, record);
+    log
+}
+
+/// Adds the membership record to a report that has its log, and checks the commit index.
+pub(super) fn inspect_membership(report: &mut Report, record: Option<Bytes>) {
+    let dir = report.dir.clone();
     let own = report.identity.and_then(|identity| identity.cluster).map_or(0, |(_, id)| id);
     report.differs =
         record.as_deref().and_then(soundness::recorded).is_some_and(|v| v.outvotes(own));
@@ -112,12 +140,10 @@ fn inspect_log(vfs: &dyn Vfs, report: &mut Report, lost: Option<Identity>) -> Op
             remedy: LOG_REMEDY,
         });
     }
-    log
 }
 
 /// The report about an intact log, as a start would load it.
-fn whole(examined: &Examined, salvaged: Salvaged) -> LogReport {
-    let Examined { recovered, sealed, replicas } = examined;
+pub(super) fn whole(recovered: &Recovered) -> LogReport {
     let entries = &recovered.entries;
     let changes = entries.iter().filter(|e| e.kind != EntryKind::Normal);
     LogReport {
@@ -130,10 +156,8 @@ fn whole(examined: &Examined, salvaged: Salvaged) -> LogReport {
         pending_changes: changes.map(|e| e.index).collect(),
         pending_restores: restores(entries, recovered.hard_state.commit),
         snapshot: recovered.snapshot,
-        sealed: *sealed,
-        replicas: *replicas,
         dropped_tail: recovered.dropped_tail.clone(),
-        segments: salvaged.files,
+        ..LogReport::default()
     }
 }
 
@@ -162,17 +186,18 @@ fn restores(entries: &[Entry], commit: Index) -> Vec<Index> {
     pending.filter(names_a_backup).map(|e| e.index).collect()
 }
 
-/// Checks every snapshot, and whether the log continues from one of them.
-fn inspect_snapshots(vfs: &Arc<dyn Vfs>, report: &mut Report, log: Option<&Recovered>) {
-    let snapshots = SnapshotDir::peek(vfs.clone(), report.dir.join(SnapshotDir::NAME));
+/// Checks every snapshot, and whether the log continues from one of them. `remedy` is for the case
+/// that it does not. The report already has a snapshot that is a record of the log.
+pub(super) fn inspect_snapshots(
+    snapshots: &SnapshotDir,
+    report: &mut Report,
+    log: Option<&Recovered>,
+    remedy: &'static str,
+) {
+    let is_in_log = !report.snapshots.is_empty();
     // The Store is not available here, so it is assumed to hold everything up to its last sync.
-    let in_store = report.log.snapshot.filter(|record| snapshots.is_in_store(*record));
-    report.in_store = in_store.map(|record| record.position.index);
-    let reached =
-        log.map(|log| recovery_point::find(&snapshots, log, report.in_store.unwrap_or(0)));
-    report.starts = matches!(reached, Some(Ok(_)));
-    let raft_id = report.place().map_or(0, |(_, id)| id);
-    let remedy = recovery_point::remedy(report.membership.as_ref(), raft_id).into();
+    let reaches = |log| recovery_point::find(snapshots, log, report.in_store.unwrap_or(0)).is_ok();
+    report.starts = is_in_log || log.is_some_and(reaches);
     let remedy = if report.starts { SPARE_REMEDY } else { remedy };
     let mut damaged = |e| report.damage.push(recovery_point::with_remedy(e, remedy));
     let positions = match snapshots.positions() {
@@ -180,7 +205,8 @@ fn inspect_snapshots(vfs: &Arc<dyn Vfs>, report: &mut Report, log: Option<&Recov
         Err(StorageError::Io { source, .. }) if source.kind() == ErrorKind::NotFound => Vec::new(),
         Err(e) => return damaged(e),
     };
-    let relied = report.log.snapshot.filter(|_| in_store.is_none()).map(|record| record.position);
+    let needs_file = report.in_store.is_none() && !is_in_log;
+    let relied = report.log.snapshot.filter(|_| needs_file).map(|record| record.position);
     for position in &positions {
         let (path, relied) = (snapshots.path(*position), relied == Some(*position));
         let verify = |mut reader: SnapshotReader| reader.verify().map(|_| reader.meta().clone());

@@ -18,7 +18,8 @@
 //! using. All calls block on the disk. `raftctl` is a program with these calls, and
 //! `docs/recovery.md` explains when to use which.
 //!
-//! Only [`inspect`] and [`set_addresses`] accept the directory of a node with many groups.
+//! Only [`inspect`] and [`set_addresses`] accept the directory of a node with many groups. With the
+//! feature `groups`, `inspect_group` and `group_entries` read one of its groups.
 //!
 //! Invariants:
 //! - Calls that only read write nothing: they neither increment the boot counter nor drop an
@@ -30,6 +31,8 @@
 mod addresses;
 mod backup;
 mod entries;
+#[cfg(feature = "groups")]
+pub(crate) mod groups;
 mod inspect;
 mod lost_identity;
 pub(crate) mod numbering;
@@ -48,9 +51,11 @@ pub use self::addresses::Moved;
 pub(crate) use self::addresses::{check as check_addresses, live as live_addresses};
 pub use self::backup::{Backup, Restored};
 pub use self::entries::{Entries, LogCommand, LogEntry};
+#[cfg(feature = "groups")]
+pub use self::groups::{group_entries, inspect_group};
 pub use self::recover::{Plan, RecoverOptions, Recovered};
 pub(crate) use self::report::unfinished;
-pub use self::report::{LogReport, Report, SnapshotFile, TermRange};
+pub use self::report::{GroupReport, LogReport, Report, SnapshotFile, TermRange};
 pub use self::survey::{Advice, Quorum, Survey};
 use crate::error::{Error, Result, StorageError};
 use crate::storage::log::wal::{WalOptions, examine};
@@ -70,10 +75,15 @@ fn real() -> Arc<dyn Vfs> {
 
 /// Inspects a data directory: identity, membership, log and snapshots. Verifies every checksum and
 /// changes nothing. The report contains any damage, and everything that is still readable.
+/// With many groups, it covers the replicas of all of them.
 ///
 /// # Errors
 /// `Storage` if a node is using the directory, `DataDir` if it holds no data of a node.
 pub fn inspect(dir: impl AsRef<Path>) -> Result<Report> {
+    #[cfg(feature = "groups")]
+    if examine::is_shared(&RealVfs, dir.as_ref()) {
+        return groups::inspect_all(&real(), dir.as_ref());
+    }
     inspect::inspect(&real(), dir.as_ref(), None)
 }
 

@@ -41,6 +41,8 @@ pub struct Report {
     pub differs: bool,
     /// The addresses that were set with [`super::set_addresses`].
     pub moved: Vec<Moved>,
+    /// With many groups: the replicas besides that of the catalogue, if the log is intact.
+    pub groups: Vec<GroupReport>,
     /// All damage, each with its file and a remedy. If this is empty, every checksum is correct,
     /// and a node would start from this directory, given its Store.
     pub damage: Vec<StorageError>,
@@ -49,6 +51,43 @@ pub struct Report {
     /// Whether a node would start from this directory, even if some snapshots are damaged: identity
     /// and log are intact, and the log continues from a snapshot or begins at bootstrap.
     pub(super) starts: bool,
+}
+
+/// The replica of a group in a [`Report`]. `Display` prints one line.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct GroupReport {
+    /// `KIND/NAME`.
+    pub name: String,
+    /// The id of the group.
+    pub id: u64,
+    /// Whether it was deleted or has moved away. Then nothing else is known about it.
+    pub is_dropped: bool,
+    /// As [`LogReport::last`].
+    pub last: Position,
+    /// As [`Report::in_store`].
+    pub in_store: Option<Index>,
+    /// As [`Report::differs`].
+    pub differs: bool,
+    /// Whether [`Report::damage`] has a file of this replica.
+    pub is_damaged: bool,
+}
+
+impl fmt::Display for GroupReport {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "group {}, id {}: ", self.name.escape_debug(), self.id)?;
+        if self.is_dropped {
+            return f.write_str("deleted or moved away; the node removes what is left");
+        }
+        write!(f, "its log ends at {}", described(self.last))?;
+        if let Some(index) = self.in_store {
+            write!(f, "; no snapshot, so its Store must hold the state up to index {index}")?;
+        }
+        if self.differs {
+            f.write_str("; ITS STATE DIFFERS")?;
+        }
+        if self.is_damaged { f.write_str("; DAMAGED") } else { Ok(()) }
+    }
 }
 
 /// The contents of a log.
@@ -103,7 +142,8 @@ pub struct TermRange {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct SnapshotFile {
-    /// The path of the file.
+    /// The path of the file. The data directory, if it is the small snapshot of a group, which is a
+    /// record of the log.
     pub path: PathBuf,
     /// The metadata of the snapshot.
     pub meta: SnapshotMeta,
@@ -123,6 +163,7 @@ impl Report {
             in_store: None,
             differs: false,
             moved: Vec::new(),
+            groups: Vec::new(),
             damage: Vec::new(),
             has_log: false,
             starts: false,
@@ -302,6 +343,7 @@ impl fmt::Display for Report {
                 "  ITS STATE DIFFERS from that of a quorum: prefer another directory for a recovery"
             )?;
         }
+        self.groups.iter().try_for_each(|group| writeln!(f, "  {group}"))?;
         if self.is_sound() {
             return write!(f, "  Every checksum is right.");
         }

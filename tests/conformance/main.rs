@@ -25,11 +25,7 @@ use site::Site;
 
 /// The cells that must fail: the end of their names, a part of the failure, and its cause. A cell
 /// that passes fails the run until it is removed here.
-const KNOWN_FAILURES: &[(&str, &str, &str)] = &[(
-    "::local::damaged_snapshot",
-    "has not found the damage",
-    "groups do not verify their files",
-)];
+const KNOWN_FAILURES: &[(&str, &str, &str)] = &[];
 
 /// A cell that takes longer hangs.
 const LIMIT: Duration = Duration::from_secs(90);

@@ -168,6 +168,8 @@ async fn one_sync_lets_many_groups_compact_their_logs_without_snapshots() {
     assert!(seen.count("sync") <= 2 && seen.count("capture") == 0, "{seen:?}");
     node.stop().await;
     assert!(!dir.path().join("raft/groups").exists(), "a replica has synced a file of its own");
+    let report = raftline::offline::inspect(dir.path().join("raft")).unwrap();
+    assert!(report.is_sound() && report.groups[39].in_store.is_some(), "{report}");
 
     let node = Node::alone(dir.path());
     assert_eq!(length(&node.lists.open("39").await.unwrap()).await, 2);

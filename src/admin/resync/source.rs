@@ -12,7 +12,6 @@ use crate::base::lock::lock;
 use crate::consensus::node::event::{Event, ResyncStep};
 use crate::error::{Error, Result};
 use crate::mailbox::Mailbox;
-use crate::runtime::driver::pace::Pace;
 use crate::storage::snapshot::{CHUNK, SnapshotReader};
 use crate::types::sessions;
 
@@ -23,7 +22,7 @@ pub(super) async fn serve(mailbox: Mailbox, open: Open, mut polls: Polls) {
         Some(Err(error)) => return polls.finish(Err(error)).await,
         Some(Ok(prepared)) => prepared,
     };
-    let pace = Pace::new(mailbox.group.config.snapshot_rate);
+    let pace = &mailbox.group.host.rates.sending;
     let mut body = pace.limit(files::chunks(reader, pace.chunk(CHUNK))).fuse();
     // The last chunk is kept, because its response may get lost.
     let (mut end, mut last) = (0, Bytes::new());

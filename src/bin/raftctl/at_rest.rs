@@ -5,7 +5,7 @@ use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
-use raftline::offline::{self, Advice, Backup, RecoverOptions, Report};
+use raftline::offline::{self, Advice, Backup, GroupReport, RecoverOptions, Report};
 use raftline::{Error, NodeId, Result};
 use serde_json::{Value, json};
 
@@ -83,10 +83,7 @@ fn output(is_ok: bool, text: impl ToString, facts: Value) -> Result<Output> {
 
 pub(crate) fn run(command: Command) -> Result<Output> {
     match command {
-        Command::Inspect { dir } => {
-            let report = offline::inspect(dir)?;
-            output(report.is_sound(), &report, of_report(&report))
-        }
+        Command::Inspect { dir } => inspected(offline::inspect(dir)?),
         Command::Survey { dirs } => {
             let survey = offline::survey(&dirs)?;
             let all: Value = survey.reports.iter().map(of_report).collect();
@@ -130,6 +127,14 @@ pub(crate) fn run(command: Command) -> Result<Output> {
     }
 }
 
+pub(crate) fn inspected(report: Report) -> Result<Output> {
+    let mut facts = of_report(&report);
+    if report.log.replicas.is_some() {
+        facts["groups"] = report.groups.iter().map(of_group).collect();
+    }
+    output(report.is_sound(), &report, facts)
+}
+
 /// Bootstraps a new cluster from a backup.
 pub(crate) fn restore(backup: &Path, dir: &Path, node: NodeId, addr: &str) -> Result<Output> {
     let done = match is_standard(backup) {
@@ -162,6 +167,18 @@ fn of_report(report: &Report) -> Value {
         "last_term": report.log.last.term,
         "differs": report.differs,
         "damage": report.damage.iter().map(ToString::to_string).collect::<Vec<_>>(),
+    })
+}
+
+fn of_group(group: &GroupReport) -> Value {
+    json!({
+        "name": group.name,
+        "id": group.id,
+        "last_index": group.last.index,
+        "last_term": group.last.term,
+        "differs": group.differs,
+        "is_dropped": group.is_dropped,
+        "is_damaged": group.is_damaged,
     })
 }
 

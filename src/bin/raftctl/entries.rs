@@ -19,12 +19,21 @@ pub(crate) struct Args {
     to: Option<Index>,
 }
 
-pub(crate) fn run(args: Args, json: bool, out: &mut impl Write) -> Result<u8, BoxError> {
+pub(crate) fn run(
+    args: Args,
+    group: Option<&str>,
+    json: bool,
+    out: &mut impl Write,
+) -> Result<u8, BoxError> {
     let Args { dir, from, to } = args;
     if let Some((from, to)) = from.zip(to).filter(|(from, to)| from > to) {
         return Err(Usage(format!("--from {from} is greater than --to {to}: swap them")).into());
     }
-    let entries = offline::entries(dir, from.unwrap_or(0)..=to.unwrap_or(Index::MAX))?;
+    let range = from.unwrap_or(0)..=to.unwrap_or(Index::MAX);
+    let entries = match group {
+        Some(group) => offline::group_entries(dir, group, range)?,
+        None => offline::entries(dir, range)?,
+    };
     let held = entries.held();
     let mut entries = entries.peekable();
     if entries.peek().is_none() && from.or(to).is_some() {

@@ -22,7 +22,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{CommandFactory, Parser, Subcommand};
-use raftline::{BoxError, NodeId};
+use raftline::{BoxError, NodeId, offline};
 use serde_json::json;
 
 use at_rest::Output;
@@ -71,8 +71,8 @@ struct Cli {
     /// Print JSON, one value on each line.
     #[arg(long, global = true)]
     json: bool,
-    /// With many groups: the one that the command is about. `compare`, `resync`, `snapshot` and
-    /// `reset-time` also take `catalogue`.
+    /// With many groups: the one that the command is about. `compare`, `resync`, `snapshot`,
+    /// `reset-time`, `inspect` and `entries` also take `catalogue`.
     #[arg(long, global = true, value_name = "KIND/NAME")]
     group: Option<String>,
     #[command(subcommand)]
@@ -160,17 +160,21 @@ async fn run(cli: Cli, out: &mut impl Write) -> Result<u8, BoxError> {
             let node = target.connect().await?;
             report(groups::run(command, &node, group).await, json, out)
         }
-        Command::AtRest(_) | Command::Entries(_) | Command::Restore { dir: Some(_), .. }
-            if group.is_some() =>
-        {
-            Err(connection::Usage("--group needs a command for a running cluster".to_owned())
-                .into())
+        Command::AtRest(at_rest::Command::Inspect { dir }) => {
+            let found = match group {
+                Some(group) => offline::inspect_group(dir, group),
+                None => offline::inspect(dir),
+            };
+            report(found.and_then(at_rest::inspected), json, out)
+        }
+        Command::AtRest(_) | Command::Restore { dir: Some(_), .. } if group.is_some() => {
+            Err(connection::Usage("this command takes no --group".to_owned()).into())
         }
         Command::AtRest(at_rest::Command::Verify { backup }) if backup.is_dir() => {
             report(groups::archive::verify_all(&backup), json, out)
         }
         Command::AtRest(command) => report(at_rest::run(command), json, out),
-        Command::Entries(args) => entries::run(args, json, out),
+        Command::Entries(args) => entries::run(args, group, json, out),
         Command::Restore { backup, dir, node, addr, foreign, replace, yes } => {
             match (dir, node, addr) {
                 (Some(dir), Some(node), Some(addr)) => {

@@ -203,7 +203,7 @@ impl Node {
         Position { index: self.core.last_index(), term: self.core.term() }
     }
 
-    /// Whether nothing waits for a tick: no call, write, Store job, transfer or comparison.
+    /// Whether nothing waits for a tick: no call, write, Store job, transfer, repair or comparison.
     pub(crate) fn is_idle(&self) -> bool {
         let (core, store) = (&self.core, &self.core.store);
         self.proposals.is_idle()
@@ -216,6 +216,7 @@ impl Node {
             && self.changes.is_idle()
             && self.leadership.is_idle()
             && self.snapshots.is_idle(core)
+            && self.scrub.is_idle()
             && self.comparer.is_idle(core)
     }
 

@@ -8,6 +8,8 @@
 //!   then treats as urgent.
 //! - A staged backup is deleted when its entry is compacted, which is urgent anyway (R27).
 //!
+//! A further group has no schedule: the pass of group 0 reads its files, and only damage wakes it.
+//!
 //! Invariants:
 //! - At most one pass runs at a time, and at most one repair for each file.
 //! - A finding raises an alarm until its file is replaced or gone.
@@ -31,6 +33,8 @@ const REPEAT_WITHIN: Duration = Duration::from_secs(3600);
 
 /// The first entry after the bootstrap, and so the lowest index of a regular snapshot.
 const FIRST_ENTRY: Index = 2;
+
+const REPLACED: &str = "a damaged file was replaced";
 
 #[derive(Debug)]
 struct Finding {
@@ -91,12 +95,23 @@ impl Scrub {
         }
         self.repair(core, snapshots);
         if self.is_due(core) {
-            self.schedule = Schedule::Running { generation: snapshots.generation() };
-            core.out.push(Effect::Scrub(Order::Verify(Pass {
-                newest: snapshots::readable(core).map(|meta| meta.position),
-                backups: core.replacements.entries.values().copied().collect(),
-                damaged: self.findings.iter().map(|finding| finding.file).collect(),
-            })));
+            let pass = self.begin(core, snapshots);
+            core.out.push(Effect::Scrub(Order::Verify(pass)));
+        }
+    }
+
+    /// Whether no repair waits for a tick.
+    #[cfg(feature = "groups")]
+    pub(super) fn is_idle(&self) -> bool {
+        self.findings.is_empty()
+    }
+
+    fn begin(&mut self, core: &Core, snapshots: &Snapshots) -> Pass {
+        self.schedule = Schedule::Running { generation: snapshots.generation() };
+        Pass {
+            newest: snapshots::readable(core).map(|meta| meta.position),
+            backups: core.replacements.entries.values().copied().collect(),
+            damaged: self.findings.iter().map(|finding| finding.file).collect(),
         }
     }
 
@@ -118,6 +133,8 @@ impl Scrub {
 
     pub(super) fn on_report(&mut self, core: &mut Core, snapshots: &Snapshots, report: Report) {
         match report {
+            #[cfg(feature = "groups")]
+            Report::Reached(reply) => reply.send(Ok(self.begin(core, snapshots))),
             Report::Damaged { file, missing, what } => {
                 if missing && !self.must_exist(core, snapshots, file) {
                     return;
@@ -170,7 +187,11 @@ impl Scrub {
     fn repair(&mut self, core: &mut Core, snapshots: &mut Snapshots) {
         let repaired = self.findings.extract_if(.., |f| f.is_repaired(core, snapshots));
         for finding in repaired.collect::<Vec<_>>() {
-            slog::info!(core.logger, "a damaged file was replaced"; "damage" => &finding.what);
+            // The operator waits for this line, and a further group logs its info as debug.
+            match core.hosting.is_hosted() {
+                true => slog::warn!(core.logger, "{}", REPLACED; "damage" => &finding.what),
+                false => slog::info!(core.logger, "{}", REPLACED; "damage" => &finding.what),
+            }
             core.status_changed = true;
         }
         let has_snapshot = snapshots.newest() > 0;

@@ -1,5 +1,7 @@
 //! What the node asks the driver to verify and repair, and what the driver reports (R36).
 
+#[cfg(feature = "groups")]
+use crate::call::reply::Reply;
 use crate::storage::log::Repair;
 use crate::types::{BackupId, Position};
 
@@ -36,6 +38,9 @@ pub(crate) struct Pass {
 /// What the driver reports.
 #[derive(Debug)]
 pub(crate) enum Report {
+    /// The pass of group 0 has reached this further group, and asks for its files.
+    #[cfg(feature = "groups")]
+    Reached(Reply<Pass>),
     /// `what` names the path and the damage. A `missing` file may have been deleted on purpose.
     Damaged {
         file: FileId,

@@ -10,6 +10,7 @@ mod sweep;
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
+use std::path::PathBuf;
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -20,14 +21,15 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::life::{self, Life, Place, Wanted};
-use super::shared::GroupsState;
-use super::{rollout, steering};
+use super::shared::{GroupsState, Settings};
+use super::{erasure, rollout, steering};
 use crate::base::internal::groups::About;
 use crate::base::lock::lock;
 use crate::base::zoo::{self, Bug};
 use crate::consensus::multi_raft::catalogue::Catalogue;
 use crate::consensus::multi_raft::catalogue::records::Entry;
 use crate::error::{Error, Result};
+use crate::offline;
 use crate::runtime::driver::data_dir::{BOOTSTRAP, bootstrap_batch};
 use crate::runtime::driver::multi_raft_io::census;
 use crate::runtime::driver::replica_handle::further::Operations;
@@ -79,15 +81,29 @@ pub(super) async fn run(shared: &Arc<GroupsState>) {
 
 /// The periodic work of the node.
 async fn watch_node(shared: &Arc<GroupsState>) -> Infallible {
-    drop(shared.hub.attached().await);
+    let dir = shared.hub.attached().await.dir;
     let Some(settings) = shared.settings.get() else { return std::future::pending().await };
+    record_kinds(shared, settings, dir.clone()).await;
     tokio::select! {
         biased;
         never = steering::run(shared, settings) => never,
         never = report::run(shared, settings) => never,
         never = leaps::run(shared) => never,
+        never = erasure::run(shared, settings, &dir) => never,
         never = sweep::run(shared) => never,
         never = shared.hub.watch_disks(&shared.root.group) => never,
+    }
+}
+
+/// Records for `raftctl inspect` which kinds need the directories of their replicas.
+async fn record_kinds(shared: &GroupsState, settings: &Settings, dir: PathBuf) {
+    let kinds = settings.kinds.iter().filter(|(_, opener)| !opener.shares_database());
+    let (kinds, vfs) = (Vec::from_iter(kinds.map(|(kind, _)| kind.clone())), settings.vfs.clone());
+    // The log's thread holds the lock of the directory.
+    let written = shared.hub.read(move |_| offline::groups::record_kinds(&*vfs, &dir, &kinds));
+    if let Err(Error::Storage(error)) = written.await {
+        slog::warn!(shared.hub.host.logger, "the kinds could not be recorded for `raftctl inspect`; \
+            the next start tries again"; "error" => %error);
     }
 }
 

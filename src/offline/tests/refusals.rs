@@ -144,7 +144,6 @@ fn the_directory_of_many_groups_is_inspected_and_otherwise_refused() {
     let no_backup = std::io::empty();
     let all = [
         survey(&[dir]).map(drop),
-        entries(dir, ..).map(drop),
         super::super::recover(dir, &forced).map(drop),
         restore_backup_from(no_backup, dir, 1, "new:1").map(drop),
         std::fs::remove_file(dir.join("identity"))

@@ -23,7 +23,6 @@ mod log_writer;
 pub(crate) mod metrics;
 #[cfg(feature = "groups")]
 pub(crate) mod multi_raft_io;
-pub(crate) mod pace;
 mod parts;
 pub(crate) mod reachability;
 pub(crate) mod replica_handle;

@@ -3,6 +3,7 @@
 //! [`crate::consensus::node::scrub`] decides when, and what to do about damage. Invariants:
 //! - A task exists only during a pass. It holds one chunk at a time, and no open file between two
 //!   reads. Dropping the [`Scrubber`] ends it.
+//! - The pass of group 0 covers the further groups, one at a time, so the rate holds for the node.
 //! - Every pass ends with `Report::Finished`.
 //! - A file is reported only if two reads in a row have found damage. An error that says nothing
 //!   about the contents, such as a lack of file descriptors, is no damage.
@@ -17,13 +18,14 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep_until};
 
 use super::log_writer::{FileChecks, LogQueue};
-use super::pace::Pace;
 use super::replica_handle::ReplicaHandle;
 use crate::base::lock::lock;
 use crate::base::tasks;
 use crate::consensus::node::event::Event;
 use crate::consensus::node::scrub_io::{FileId, Order, Pass, Report};
 use crate::error::StorageError;
+use crate::runtime::host::Phase;
+use crate::runtime::host::pace::Pace;
 use crate::storage::log::{FileCheck, Repair};
 use crate::storage::snapshot::CHUNK;
 use crate::storage::snapshot::dir::SnapshotDir;
@@ -85,6 +87,49 @@ impl Reading {
     async fn run(mut self, pass: Pass, log: oneshot::Receiver<FileChecks>) {
         // The channel closes only if the log has ended, and then the node stops.
         let Ok(log) = log.await else { return };
+        self.verify(pass, log).await;
+        #[cfg(feature = "groups")]
+        self.verify_further_groups().await;
+        info!(self.group.logger, "files verified"; "bytes" => self.bytes,
+            "complete" => self.complete);
+        self.finish();
+    }
+
+    fn finish(&self) {
+        self.group.inbox.complete(Event::Scrub(Report::Finished { complete: self.complete }));
+    }
+
+    #[cfg(feature = "groups")]
+    async fn verify_further_groups(&mut self) {
+        let mut replicas = self.group.further.get().map_or_else(Vec::new, |all| all.replicas());
+        // Each start begins elsewhere, because the node may never run as long as a pass takes.
+        let boot = self.group.view().identity.map_or(0, |identity| identity.boot);
+        let first = crate::types::digest::mix(boot, 1) % replicas.len().max(1) as u64;
+        replicas.rotate_left(first as usize);
+        for replica in replicas {
+            let Some(group) = replica.upgrade() else { continue };
+            // A replica without a directory has its snapshot in the log.
+            let dir = group.snapshots.get().filter(|dir| !dir.is_in_memory());
+            let Some(dir) = dir.cloned() else { continue };
+            let (reply, pass) = crate::call::reply::reply(None);
+            group.inbox.complete(Event::Scrub(Report::Reached(reply)));
+            let mut reading = Self { group, dir, ..*self };
+            let pass = tokio::select! {
+                biased;
+                () = reading.group.reached(Phase::Stopping) => continue,
+                pass = pass.wait(self.group.config.request_timeout) => pass,
+            };
+            match pass {
+                Ok(pass) => reading.verify(pass, Vec::new()).await,
+                Err(error) => reading.skip(&error.to_string()),
+            }
+            reading.finish();
+            (self.bytes, self.complete) = (reading.bytes, reading.complete);
+        }
+    }
+
+    /// Reads the files of one replica, and reports the damaged ones to it.
+    async fn verify(&mut self, pass: Pass, log: FileChecks) {
         // The log comes first: a snapshot can take hours, and the node may not run that long.
         let mut files: Vec<_> = log.into_iter().map(|(id, c)| (FileId::Log(id), c)).collect();
         for position in self.snapshots(pass.newest).await {
@@ -98,9 +143,6 @@ impl Reading {
                 Err(reason) => self.skip(&reason),
             }
         }
-        info!(self.group.logger, "files verified"; "bytes" => self.bytes,
-            "complete" => self.complete);
-        self.group.inbox.complete(Event::Scrub(Report::Finished { complete: self.complete }));
     }
 
     /// The newest snapshot, whether or not it has a file, and all other files. A start falls back on
@@ -149,6 +191,10 @@ impl Reading {
     }
 
     fn skip(&mut self, reason: &str) {
+        // The files of a replica that is moved or deleted go away.
+        if self.group.phase() >= Phase::Stopping {
+            return;
+        }
         // One line for each pass: without file descriptors, every file fails.
         if std::mem::replace(&mut self.complete, false) {
             warn!(self.group.logger, "a file could not be verified; it will be tried again";

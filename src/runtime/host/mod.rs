@@ -10,6 +10,7 @@ pub(crate) mod bootstrap_inbox;
 pub(crate) mod caller;
 pub(crate) mod fatal;
 pub(crate) mod introduction;
+pub(crate) mod pace;
 pub(crate) mod peer_reports;
 mod scope;
 mod view;
@@ -52,6 +53,7 @@ pub(crate) struct Host {
     pub(crate) has_groups: AtomicBool,
     /// Whether it is still loading the replicas of its further groups.
     pub(crate) is_loading: AtomicBool,
+    pub(crate) rates: pace::Rates,
     caller: RwLock<Option<Caller>>,
     reports: Mutex<PeerReports>,
     boot_counters: Mutex<BootCounters>,
@@ -68,6 +70,7 @@ pub(crate) struct Host {
 impl Host {
     pub(crate) fn new(config: Config, logger: Logger) -> Arc<Self> {
         Arc::new(Self {
+            rates: pace::Rates::new(&config),
             scope: Scope::new(Arc::new(config), logger),
             bootstrap: BootstrapInbox::default(),
             has_groups: AtomicBool::new(false),

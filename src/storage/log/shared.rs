@@ -5,6 +5,8 @@
 //! from an earlier one. The log decides nothing about replicas. It only decides when to copy the
 //! live records of its oldest segment to its end ("carrying"), so that no replica pins a segment.
 
+use std::path::{Path, PathBuf};
+
 use bytes::Bytes;
 
 use super::{LogBatch, ReadBack, Recovered};
@@ -22,6 +24,22 @@ pub(crate) const MAX_SMALL_SNAPSHOT: usize = 32 << 10;
 pub(crate) struct ReplicaId {
     pub(crate) group: GroupId,
     pub(crate) raft_id: RaftId,
+}
+
+impl ReplicaId {
+    /// The directory inside a data directory that holds the directories of the replicas.
+    pub(crate) const DIRS: &str = "groups";
+
+    /// The directory for the files that it has beside the log.
+    pub(crate) fn dir(self, data_dir: &Path) -> PathBuf {
+        data_dir.join(Self::DIRS).join(format!("{}-{}", self.group, self.raft_id))
+    }
+
+    /// The replica whose directory has this name.
+    pub(crate) fn of_dir(name: &str) -> Option<Self> {
+        let (group, raft_id) = name.split_once('-')?;
+        Some(Self { group: group.parse().ok()?, raft_id: raft_id.parse().ok()? })
+    }
 }
 
 /// One atomic change of one replica.
@@ -110,6 +128,10 @@ pub(crate) trait SharedLog {
     /// # Errors
     /// As `LogStorage::append`.
     fn carry(&mut self) -> Result<bool, StorageError>;
+
+    /// Has [`SharedLog::carry`] remove every file that may hold bytes of a replica that was dropped
+    /// so far. Returns whether the previous erasure has ended; if not, this one follows it.
+    fn erase(&mut self) -> bool;
 
     fn usage(&self) -> Usage;
 }

@@ -1,1 +1,300 @@
-//! The files of groups.
+//! The files of groups: the offline tools, the background check, erasure, and the rates of a node.
+
+use std::fs;
+use std::io::{Seek, SeekFrom, Write};
+use std::path::{Path, PathBuf};
+use std::time::{Duration, SystemTime};
+
+use futures::future::{join_all, try_join_all};
+use raftline::groups::{Group, Kind, Raw, Stats};
+use raftline::testing::advance_wall_clock;
+use raftline::testing::cluster::Cluster;
+use raftline::{Checks, Config, Context, Groups, Queries, StateMachine, offline};
+use serde::{Deserialize, Serialize};
+use slog::Level::{Error, Info, Warning};
+use tempfile::TempDir;
+use tokio::time::Instant;
+
+use super::append;
+use super::nodes::{SEGMENT, copies};
+use crate::raftctl::raftctl;
+use crate::support::{
+    ANY_PORT, Calls, Journal, Lines, Running, assert_contains, assert_fails, config, logger,
+    on_disk, within_limit,
+};
+
+const SECRET: &str = "the data of a tenant";
+const VERIFIED: &str = "files verified";
+/// A snapshot of this size is a file, and not a record of the log.
+const LARGE: usize = 40_000;
+
+/// Replies with the agreed time.
+#[derive(Serialize, Deserialize)]
+struct Clock(u8);
+
+impl StateMachine for Clock {
+    type Command = ();
+    type Reply = SystemTime;
+    fn apply(&mut self, (): (), context: &Context) -> SystemTime {
+        context.time
+    }
+}
+
+impl Queries for Clock {
+    type Query = ();
+    type Answer = ();
+    fn query(&self, (): ()) {}
+}
+
+/// A cluster of one node, which verifies its files continuously.
+struct Node {
+    running: Running,
+    journals: Kind<Raw>,
+    clocks: Kind<Clock>,
+    stats: Stats,
+    lines: Lines,
+}
+
+impl Node {
+    fn start(config: Config, adapt: fn(Groups) -> Groups) -> Self {
+        let lines = Lines::default();
+        let config = Config { log_segment_size: SEGMENT, admin_without_tls: true, ..config };
+        let checks = Checks::default().scrub_every(Duration::ZERO).compare_every(None);
+        let node = Groups::new(ANY_PORT, lines.logger(), config).unwrap();
+        let mut node = adapt(node.replicas(1).with_checks(checks));
+        let journals = node.stores("journal", copies(Journal::default()));
+        let clocks = node.typed("clock", |_| Clock(0));
+        let (mailbox, stats) = (node.mailbox(), node.stats());
+        let addr = node.listen_addr().unwrap().to_owned();
+        let task = tokio::spawn(node.start(1, [""; 0]));
+        Self { running: Running { id: 1, addr, mailbox, task }, journals, clocks, stats, lines }
+    }
+
+    /// Creates a group with one command, and a snapshot of it.
+    async fn fill(&self, name: &str, command: impl Into<Vec<u8>>) -> Group<Raw> {
+        let group = self.journals.open(name).await.unwrap();
+        append(&group, "first", command).await;
+        group.mailbox().unwrap().snapshot_now().await.unwrap();
+        group
+    }
+
+    /// Checks a condition after each pass over the files. A pass writes nothing.
+    async fn until(&self, mut holds: impl FnMut() -> bool) {
+        let passes = async {
+            while !holds() {
+                self.lines.until_count(Info, VERIFIED, self.lines.count(Info, VERIFIED) + 1).await;
+            }
+        };
+        within_limit(passes).await;
+    }
+}
+
+fn large_secret() -> String {
+    SECRET.repeat(LARGE / SECRET.len())
+}
+
+/// The files below `path` that hold [`SECRET`].
+fn with_secret(path: &Path) -> Vec<PathBuf> {
+    if let Ok(dir) = fs::read_dir(path) {
+        return dir.flatten().flat_map(|entry| with_secret(&entry.path())).collect();
+    }
+    let holds = String::from_utf8_lossy(&fs::read(path).unwrap_or_default()).contains(SECRET);
+    Vec::from_iter(holds.then(|| path.to_owned()))
+}
+
+fn damage_snapshot(dir: &Path) {
+    let path = with_secret(&dir.join("groups")).into_iter().max().unwrap();
+    let mut file = fs::File::options().write(true).open(path).unwrap();
+    file.seek(SeekFrom::End(-1000)).unwrap();
+    file.write_all(b"#").unwrap();
+}
+
+fn remove_snapshots(dir: &Path) {
+    fs::remove_dir_all(dir.join("groups")).unwrap();
+}
+
+fn without_trailing_entries(dir: &TempDir) -> Config {
+    Config { snapshot_trailing_entries: 0, ..on_disk(dir) }
+}
+
+#[tokio::test]
+async fn inspect_names_the_group_whose_snapshot_is_damaged_or_missing() {
+    let dir = TempDir::new().unwrap();
+    let node = Node::start(without_trailing_entries(&dir), |node| node);
+    node.fill("large", large_secret()).await;
+    node.fill("small", "x").await;
+    node.until(|| node.stats.awake() == 0).await;
+    let at = node.running.stop().await;
+    assert_eq!(
+        raftctl(dir.path(), &at, "inspect .", 0).await["groups"][1]["name"],
+        "journal/small"
+    );
+
+    for (harm, what) in [(damage_snapshot as fn(&Path), "checksum"), (remove_snapshots, "missing")]
+    {
+        harm(dir.path());
+        let all = raftctl(dir.path(), &at, "inspect .", 3).await;
+        assert_contains(&all["damage"], &["journal/large", what, "raftctl resync"]);
+        assert!(all["groups"][0]["is_damaged"] == true && all["groups"][1]["is_damaged"] == false);
+        raftctl(dir.path(), &at, "inspect . --group journal/large", 3).await;
+        raftctl(dir.path(), &at, "inspect . --group catalogue", 0).await;
+        let small = offline::inspect_group(&dir, "journal/small").unwrap();
+        assert!(small.is_sound() && small.snapshots[0].relied, "{small}");
+    }
+}
+
+#[tokio::test]
+async fn entries_prints_the_log_of_the_group_that_has_the_name_now() {
+    let dir = TempDir::new().unwrap();
+    let node = Node::start(on_disk(&dir), |node| node);
+    append(&node.journals.open("a").await.unwrap(), "k", "old").await;
+    node.journals.delete("a").await.unwrap();
+    let index = node.journals.open("a").await.unwrap().propose_indexed("new").await.unwrap().index;
+    append(&node.journals.open("b").await.unwrap(), "k", "other").await;
+    let at = node.running.stop().await;
+
+    let line = format!("entries . --group journal/a --from {index} --to {index}");
+    assert_eq!(raftctl(dir.path(), &at, &line, 0).await["commands"][0]["data"]["text"], "new");
+    assert!(offline::group_entries(&dir, "catalogue", ..).unwrap().count() > 3);
+    assert_fails(offline::group_entries(&dir, "journal/c", ..), "no replica of \"journal/c\"");
+    assert_fails(offline::entries(&dir, ..), "--group");
+}
+
+#[tokio::test]
+async fn r36_a_sleeping_group_replaces_its_snapshot_and_only_damage_wakes_it() {
+    let remove_file = |dir: &Path| {
+        fs::remove_file(with_secret(&dir.join("groups")).into_iter().max().unwrap()).unwrap();
+    };
+    for harm in [damage_snapshot as fn(&Path), remove_file] {
+        let dir = TempDir::new().unwrap();
+        let node = Node::start(without_trailing_entries(&dir), |node| node);
+        node.fill("a", large_secret()).await;
+        node.fill("small", "x").await;
+        let mut passes_asleep = 0;
+        node.until(|| {
+            passes_asleep = if node.stats.awake() == 0 { passes_asleep + 1 } else { 0 };
+            passes_asleep == 10
+        })
+        .await;
+        harm(dir.path());
+        node.lines.until(Warning, "a damaged file was replaced").await;
+        node.until(|| node.stats.awake() == 0).await;
+        assert_eq!(node.lines.count(Error, "a file is damaged"), 1);
+        node.running.crash().await;
+
+        let node = Node::start(on_disk(&dir), |node| node);
+        let group = node.journals.open("a").await.unwrap();
+        assert_eq!(group.query("0").await.unwrap(), large_secret().as_bytes());
+        node.running.stop().await;
+    }
+}
+
+#[tokio::test]
+async fn a_deleted_group_leaves_every_file_of_an_idle_node_also_after_a_crash() {
+    let soon: fn(Groups) -> Groups = |node| node.erase_within(Duration::from_secs(2));
+    for crashes in [false, true] {
+        let dir = TempDir::new().unwrap();
+        let mut node = Node::start(on_disk(&dir), if crashes { |node| node } else { soon });
+        let kept = node.fill("kept", "x").await;
+        let large = node.fill("large", large_secret()).await;
+        node.fill("small", SECRET).await;
+        // What replicas leave behind that move away after a resync.
+        let [stays, _] = [(kept.id(), "x"), (large.id(), SECRET)].map(|(id, state)| {
+            let path = dir.path().join(format!("groups/{id}-77/before-resync-2-00000001.snap"));
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            fs::write(&path, state).unwrap();
+            path
+        });
+        node.journals.delete("large").await.unwrap();
+        node.journals.delete("small").await.unwrap();
+        if crashes {
+            node.running.crash().await;
+            assert!(with_secret(dir.path()).len() > 1);
+            node = Node::start(on_disk(&dir), soon);
+        }
+        node.until(|| with_secret(dir.path()).is_empty()).await;
+        node.running.crash().await;
+        assert!(stays.exists());
+
+        let node = Node::start(on_disk(&dir), soon);
+        assert_eq!(node.journals.open("kept").await.unwrap().query("0").await.unwrap(), b"x");
+        node.running.stop().await;
+    }
+}
+
+#[tokio::test]
+async fn reset_time_sets_the_time_of_one_group_or_of_all_back() {
+    const YEAR: Duration = Duration::from_secs(365 * 24 * 3600);
+    let times = async |node: &Node| {
+        let time = async |name| node.clocks.open(name).await.unwrap().propose(()).await.unwrap();
+        [time("a").await, time("b").await]
+    };
+    // Only a node on this thread sees the wrong clock.
+    advance_wall_clock(YEAR);
+    let dir = TempDir::new().unwrap();
+    let node = Node::start(Config { own_thread: false, ..on_disk(&dir) }, |node| node);
+    let limit = times(&node).await[0] - YEAR / 2;
+    node.running.stop().await;
+
+    let node = Node::start(Config { own_thread: true, ..on_disk(&dir) }, |node| node);
+    let are_ahead = async || times(&node).await.map(|time| time > limit);
+    assert_eq!(are_ahead().await, [true, true]);
+    // The node has another port now, which raftctl takes from the members.
+    node.running.until(|status| status.members[0].addr == node.running.addr).await;
+    raftctl(dir.path(), &node.running.addr, "reset-time --group clock/a", 0).await;
+    assert_eq!(are_ahead().await, [false, true]);
+    raftctl(dir.path(), &node.running.addr, "reset-time", 0).await;
+    assert_eq!(are_ahead().await, [false, false]);
+    node.running.stop().await;
+}
+
+/// A rate sets only a lower bound on the time, which a slow machine cannot miss.
+fn assert_within_rate(began: Instant, bytes: usize, rate: u64) {
+    let took = began.elapsed().as_secs_f64();
+    assert!(took >= 0.9 * bytes as f64 / rate as f64, "{bytes} bytes in {took} s");
+}
+
+#[tokio::test]
+async fn all_groups_of_a_node_share_its_capture_rate() {
+    let (dir, count, size, capture_rate) = (TempDir::new().unwrap(), 24, 200_000, 1 << 20);
+    let mut node =
+        Groups::new(ANY_PORT, logger(), Config { capture_rate, ..on_disk(&dir) }).unwrap();
+    let kind = node.stores("journal", copies(Journal { commands: vec![vec![7; size]] }));
+    let program = async {
+        let open = async |n: usize| {
+            let group = kind.open(&n.to_string()).await.unwrap();
+            append(&group, "k", "x").await;
+            group.mailbox().unwrap()
+        };
+        let (groups, began) = (join_all((0..count).map(open)).await, Instant::now());
+        try_join_all(groups.iter().map(|group| group.snapshot_now())).await?;
+        assert_within_rate(began, count * size, capture_rate);
+        Ok(())
+    };
+    node.start_with(1, [""; 0], program).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn all_groups_of_a_node_share_its_snapshot_rate() {
+    let (count, size, snapshot_rate) = (20, 2000, 4 << 10);
+    let config = Config { snapshot_rate, ..config() };
+    let mut cluster = Cluster::groups(1, config, |_, mut groups| {
+        let kind = groups.stores("journal", copies(Journal::default()));
+        (groups, kind)
+    });
+    cluster.start(3).await.unwrap();
+    for n in 0..count {
+        let group = cluster.handle(1).unwrap().open(&n.to_string()).await.unwrap();
+        append(&group, "k", vec![7; size]).await;
+    }
+    cluster.stop(3).await.unwrap();
+    cluster.wipe(3).unwrap();
+    let began = Instant::now();
+    let wiped = cluster.restart(3).unwrap();
+    wiped.until(|status| status.health().level == raftline::Level::Healthy).await;
+    // Both other nodes send.
+    assert_within_rate(began, count * size, 2 * snapshot_rate);
+    for id in cluster.running() {
+        cluster.stop(id).await.unwrap();
+    }
+}

@@ -15,6 +15,7 @@ use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::time::Duration;
 
 use slog::{info, warn};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use tokio::time::Instant;
 
 use crate::base::lock::lock;
@@ -22,8 +23,8 @@ use crate::base::zoo::{self, Bug};
 use crate::consensus::node::event::Event;
 use crate::consensus::replica::batch::{panicked, reason_of};
 use crate::error::{Error, Result, StorageError};
-use crate::runtime::driver::pace::Pace;
 use crate::runtime::driver::replica_handle::ReplicaHandle;
+use crate::runtime::host::pace::Pace;
 use crate::storage::snapshot::dir::{SnapshotDir, SnapshotWriter};
 use crate::store::stream::{Capture, Snapshot};
 use crate::types::{Membership, Position, SnapshotMeta};
@@ -43,6 +44,10 @@ struct Pending {
     group: Arc<ReplicaHandle>,
     /// The written snapshot, or the reason for the failure.
     written: Result<SnapshotMeta, String>,
+    /// Its turn among the snapshots of the node. So a view that hangs loses it after [`STALL`].
+    turn: Option<OwnedSemaphorePermit>,
+    /// Dropping this ends the wait for a turn.
+    waiter: Option<oneshot::Sender<()>>,
 }
 
 impl Drop for Pending {
@@ -83,9 +88,8 @@ struct State {
 }
 
 impl SnapshotSlot {
-    /// `rate` limits writes, in bytes per second. 0: unlimited.
-    pub(crate) fn new(rate: u64) -> Self {
-        Self { pace: Pace::new(rate), ..Self::default() }
+    pub(crate) fn new(pace: Pace) -> Self {
+        Self { pace, ..Self::default() }
     }
 
     /// Occupies the slot until the guard is dropped. If another snapshot is still being written,
@@ -99,6 +103,8 @@ impl SnapshotSlot {
             position,
             group: group.clone(),
             written: Err(reason.to_owned()),
+            turn: None,
+            waiter: None,
         };
         let mut state = lock(&self.state);
         if state.taken {
@@ -155,6 +161,34 @@ impl SnapshotSlot {
 pub(crate) struct SlotGuard(Arc<SnapshotSlot>);
 
 impl SlotGuard {
+    /// Takes one of the node's turns if one is free, and returns whether it has.
+    pub(super) fn try_turn(&self, turns: Arc<Semaphore>) -> bool {
+        turns.try_acquire_owned().map(|turn| self.hold(turn)).is_ok()
+    }
+
+    /// Waits until the snapshot has a turn, or is cancelled. The wait does not count as a stall.
+    pub(super) async fn await_turn(&self, turns: Arc<Semaphore>) {
+        let (waiter, cancelled) = oneshot::channel();
+        {
+            let mut state = lock(&self.0.state);
+            let Some(pending) = &mut state.pending else { return };
+            pending.waiter = Some(waiter);
+            state.last_progress = None;
+        }
+        tokio::select! {
+            biased;
+            _ = cancelled => {}
+            Ok(turn) = turns.acquire_owned() => self.hold(turn),
+        }
+    }
+
+    fn hold(&self, turn: OwnedSemaphorePermit) {
+        let mut state = lock(&self.0.state);
+        let Some(pending) = &mut state.pending else { return };
+        pending.turn = Some(turn);
+        state.last_progress = Some(Instant::now());
+    }
+
     /// Writes the Store's view of its state to a snapshot file, and reports the result. Blocks on
     /// the disk and on the view.
     pub(crate) fn write(

@@ -14,7 +14,7 @@ use crate::base::lock::lock;
 use crate::consensus::node::event::{Digested, Event};
 use crate::consensus::replica::batch::{panicked, reason_of};
 use crate::error::Error;
-use crate::runtime::driver::pace::Pace;
+use crate::runtime::host::pace::Pace;
 use crate::store::Store;
 use crate::store::digest::DigestView;
 use crate::types::digest::RoundId;

@@ -126,7 +126,7 @@ impl Applier {
     ) -> Arc<Self> {
         let config = &group.config;
         let slow_calls = SlowCallMonitor::new(config.slow_apply, group.logger.clone());
-        let slot = Arc::new(SnapshotSlot::new(config.capture_rate));
+        let slot = Arc::new(SnapshotSlot::new(group.host.rates.capturing.clone()));
         let (queue, is_pooled) = Default::default();
         Arc::new(Self { group, snapshots, disk, queue, slow_calls, slot, is_pooled })
     }

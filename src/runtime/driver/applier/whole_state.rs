@@ -9,6 +9,7 @@ use futures::future::BoxFuture;
 use slog::{info, warn};
 use tokio::runtime::Handle;
 
+use super::capture::SlotGuard;
 use super::{Applier, Task, still_shared};
 use crate::base::tasks;
 use crate::consensus::node::event::Event;
@@ -23,7 +24,7 @@ use crate::status::alarm::Kind;
 use crate::storage::snapshot::SnapshotReader;
 use crate::storage::snapshot::dir::SnapshotDir;
 use crate::store::Store;
-use crate::store::stream::Snapshot;
+use crate::store::stream::{Capture, Snapshot};
 use crate::types::{BackupId, Index, Membership, Position, SnapshotMeta};
 
 /// How a restore ended.
@@ -55,15 +56,30 @@ impl<S: Store> Task<S> {
         }
         let call = self.read_state(is_slow, |store| store.capture());
         let reason = match slow_calls.watch("capture", position.index, 0, call).await {
-            Ok(Ok(capture)) => {
-                return self
-                    .in_background(move |dir, group| guard.write(dir, membership, capture, group));
-            }
+            Ok(Ok(capture)) => return self.write_snapshot(guard, membership, capture),
             Ok(Err(error)) => reason_of(error),
             Err(panic) => panicked("capture", &*panic),
         };
         group.capture_failed.store(true, Ordering::Relaxed);
         slot.cancel(&format!("the Store failed to capture its state: {reason}"));
+    }
+
+    /// Writes a view in the background, once it has a turn among the snapshots of the node.
+    fn write_snapshot(&mut self, guard: SlotGuard, membership: Membership, capture: Capture) {
+        let turns = self.shared.group.host.rates.capture_turns.clone();
+        if guard.try_turn(turns.clone()) {
+            return self
+                .in_background(move |dir, group| guard.write(dir, membership, capture, group));
+        }
+        while self.writes.try_join_next().is_some() {}
+        let shared = self.shared.clone();
+        let queued = async move {
+            guard.await_turn(turns).await;
+            let write = move || guard.write(&shared.snapshots, membership, capture, &shared.group);
+            // If the write never runs, the drop of the guard reports that.
+            let _ = tasks::blocking(write).await;
+        };
+        self.writes.spawn(queued.boxed());
     }
 
     /// If the Store panics here, the call that follows reports that.

@@ -18,9 +18,6 @@ use crate::storage::snapshot::dir::SnapshotDir;
 use crate::storage::snapshot::dir::is_snapshot_name;
 use crate::storage::vfs::{self, OpenMode, Vfs, VfsFile, VfsLock};
 
-/// The directory inside a data directory that holds the directories of the replicas.
-const GROUPS: &str = "groups";
-
 type Content = Arc<Mutex<Vec<u8>>>;
 
 /// A file layer for the one directory of a replica.
@@ -56,7 +53,7 @@ impl Files {
     }
 
     pub(crate) fn path_of(data_dir: &Path, id: ReplicaId) -> PathBuf {
-        data_dir.join(GROUPS).join(format!("{}-{}", id.group, id.raft_id))
+        id.dir(data_dir)
     }
 
     pub(crate) fn path(&self) -> &Path {
@@ -228,6 +225,14 @@ impl Vfs for Files {
 
     fn free_space(&self, _: &Path) -> Option<u64> {
         self.0.disk.free_space(self.0.path.parent()?.parent()?)
+    }
+
+    fn read_uncached(&self, path: &Path, offset: u64, count: usize) -> io::Result<Vec<u8>> {
+        let Some(content) = self.0.find(path) else {
+            return self.0.disk.read_uncached(path, offset, count);
+        };
+        let offset = usize::try_from(offset).unwrap_or(usize::MAX);
+        Ok(lock(&content).iter().skip(offset).take(count).copied().collect())
     }
 
     fn is_in_memory(&self) -> bool {

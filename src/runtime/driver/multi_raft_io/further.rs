@@ -1,6 +1,6 @@
 //! What group 0 asks of the further groups.
 
-use std::sync::Arc;
+use std::sync::{Arc, PoisonError, Weak};
 
 use async_trait::async_trait;
 use bytes::Buf;
@@ -8,6 +8,7 @@ use tokio::time::timeout;
 
 use super::calls::no_replica;
 use super::{Hub, Order};
+use crate::runtime::driver::replica_handle::ReplicaHandle;
 use crate::runtime::driver::replica_handle::further::{Further, Operations};
 use crate::transport::{Refusal, SnapshotStream};
 use crate::types::{Message, RaftId};
@@ -37,6 +38,11 @@ impl Further for Hub {
         if timeout(self.host.config.election_timeout() * HANDOVER_TIMEOUTS, handed).await.is_err() {
             slog::warn!(self.host.logger, "the leadership of some groups could not be handed over");
         }
+    }
+
+    fn replicas(&self) -> Vec<Weak<ReplicaHandle>> {
+        let hosted = self.hosted.read().unwrap_or_else(PoisonError::into_inner);
+        hosted.values().map(|hosted| Arc::downgrade(&hosted.group)).collect()
     }
 
     fn operations(&self) -> Option<Arc<dyn Operations>> {

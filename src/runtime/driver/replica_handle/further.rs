@@ -35,6 +35,9 @@ pub(crate) trait Further: Any + std::fmt::Debug + Send + Sync {
     /// Transfers the leadership of each group that this node leads, because it stops.
     async fn hand_over(&self);
 
+    /// Their replicas that run here.
+    fn replicas(&self) -> Vec<std::sync::Weak<ReplicaHandle>>;
+
     /// None unless the node runs.
     fn operations(&self) -> Option<Arc<dyn Operations>>;
 }

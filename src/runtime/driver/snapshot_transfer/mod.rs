@@ -23,7 +23,6 @@ use slog::{info, warn};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
-use super::pace::Pace;
 use super::replica_handle::ReplicaHandle;
 use super::replica_handle::link::Link;
 use crate::base::lock::lock;
@@ -73,7 +72,6 @@ pub(crate) struct Snapshotter {
     turns: Arc<Turns>,
     /// The snapshot index of each outgoing transfer.
     in_use: Mutex<Vec<Index>>,
-    pace: Pace,
     incoming: Arc<Incoming>,
     /// Starts the task that removes a partial file if it is not resumed.
     expiry: Once,
@@ -88,9 +86,8 @@ impl Snapshotter {
         link: Arc<dyn Link>,
         turns: Arc<Turns>,
     ) -> Arc<Self> {
-        let pace = Pace::new(group.config.snapshot_rate);
         let ((in_use, incoming, tasks), expiry) = (Default::default(), Once::new());
-        Arc::new(Self { group, snapshots, link, turns, in_use, pace, incoming, expiry, tasks })
+        Arc::new(Self { group, snapshots, link, turns, in_use, incoming, expiry, tasks })
     }
 
     /// Streams a `MsgSnapshot` and the file it names to a peer, then posts `SnapshotSent`. Never
@@ -252,7 +249,8 @@ impl Sending {
 
     /// Returns how many bytes it has sent.
     async fn send(&self, mut message: Message, reading: &Arc<Reading>) -> Result<u64, String> {
-        let Snapshotter { group, snapshots, link, pace, .. } = &*self.snapshotter;
+        let Snapshotter { group, snapshots, link, .. } = &*self.snapshotter;
+        let pace = &group.host.rates.sending;
         let (snapshots, position, to) = (snapshots.clone(), self.position, self.to);
         let opened = blocking(move || snapshots.open_numbered(position)).await?;
         let (mut reader, file) = opened.map_err(|e| reading.fail(position, &e))?;

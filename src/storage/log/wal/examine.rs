@@ -21,6 +21,8 @@ use super::segment::{SegmentHeader, Start, slot_of};
 use super::{StorageError, corrupt, explain, frame, io_error};
 use crate::base::protocol::NEWEST;
 use crate::base::sort::Sort;
+#[cfg(feature = "groups")]
+use crate::storage::log::shared::{Listed, Loaded, ReplicaId};
 use crate::storage::log::{Recovered, SnapshotRecord};
 use crate::storage::vfs::{OpenMode, Vfs, VfsLock};
 use crate::types::{Entry, HardState, Identity, Index};
@@ -45,6 +47,21 @@ pub(crate) struct Examined {
     pub(crate) sealed: bool,
     /// In the log of many groups: the number of replicas besides that of group 0.
     pub(crate) replicas: Option<usize>,
+    #[cfg(feature = "groups")]
+    index: Box<SharedIndex>,
+}
+
+#[cfg(feature = "groups")]
+impl Examined {
+    /// The replicas besides that of group 0, in the order of their ids.
+    pub(crate) fn listing(&self) -> Vec<Listed> {
+        self.index.listing().replicas
+    }
+
+    /// As `SharedLog::load_replica`.
+    pub(crate) fn load(&self, vfs: &dyn Vfs, id: ReplicaId) -> Result<Loaded, StorageError> {
+        self.index.load(vfs, id)
+    }
 }
 
 /// One file of a log, as far as it can be read on its own.
@@ -235,10 +252,16 @@ pub(crate) fn examine_as(
 fn examine_stored(vfs: &dyn Vfs, dir: &Path, stored: &Stored) -> Result<Examined, StorageError> {
     let Read { recovered, found, .. } = read(vfs, dir, stored, false, NEWEST)?;
     #[cfg(feature = "groups")]
-    let replicas = found.index.map(|index| index.count());
+    let replicas = found.index.as_ref().map(|index| index.count());
     #[cfg(not(feature = "groups"))]
     let replicas = None;
-    Ok(Examined { recovered, sealed: found.sealed, replicas })
+    Ok(Examined {
+        recovered,
+        sealed: found.sealed,
+        replicas,
+        #[cfg(feature = "groups")]
+        index: found.index.unwrap_or_default(),
+    })
 }
 
 /// The identity of a directory. None if there is no identity file.

@@ -75,6 +75,21 @@ impl Stream {
         }))
     }
 
+    /// The wanted entries of a replica that was loaded from a shared log.
+    #[cfg(feature = "groups")]
+    pub(crate) fn of_loaded(
+        vfs: Arc<dyn Vfs>,
+        incarnation: crate::types::Incarnation,
+        mut log: crate::storage::log::Recovered,
+        wanted: RangeInclusive<Index>,
+    ) -> Self {
+        let held = log.compacted.index.saturating_add(1)..=log.last_position().index;
+        log.entries.retain(|entry| wanted.contains(&entry.index));
+        let (salt, commit) = (Salt::of(incarnation), log.hard_state.commit);
+        let ((segments, current), tail) = (Default::default(), log.entries.into_iter());
+        Self { vfs, salt, held, commit, unread: wanted, segments, current, tail }
+    }
+
     /// Reads the next segment that has wanted entries, if there is one.
     fn refill(&mut self) -> Result<(), StorageError> {
         let (first, last) = self.unread.clone().into_inner();

@@ -29,6 +29,8 @@ pub(crate) enum Call {
     Append(Vec<LogBatch>, Vec<Record>),
     Compact(Position),
     Carry,
+    /// Begins an erasure, if a replica was dropped.
+    Erase,
 }
 
 impl Model {
@@ -79,13 +81,14 @@ impl Model {
                 apply_compaction(&mut self.own, *through);
                 passes(self);
             }
-            Call::Carry => {}
+            Call::Carry | Call::Erase => {}
         }
     }
 
     /// A call that fits. The groups with high numbers are rarely named, so they are carried.
     pub(crate) fn random_call(&self, rng: &mut Rng) -> Call {
         match (rng.below(20), compaction(rng, &self.own)) {
+            (0, _) if rng.one_in(8) => return Call::Erase,
             (0, _) => return Call::Carry,
             (1, Some(through)) => return Call::Compact(through),
             _ => {}

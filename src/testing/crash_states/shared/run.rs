@@ -45,6 +45,10 @@ impl Run {
         match call {
             Call::Append(own, records) => self.wal.append_all(own, records)?,
             Call::Compact(through) => self.wal.compact(*through)?,
+            Call::Erase => {
+                self.wal.erase();
+                self.wal.carry()?;
+            }
             Call::Carry => drop(self.wal.carry()?),
         }
         self.model.call(call, |_| {});
@@ -55,6 +59,10 @@ impl Run {
     pub(crate) fn walk(&mut self, rng: &mut Rng, calls: u64) -> Result<(), String> {
         for _ in 0..calls {
             let call = self.model.random_call(rng);
+            // Early erasures would keep the log too small to carry by itself.
+            if matches!(call, Call::Erase) && self.wal.usage().carried == 0 {
+                continue;
+            }
             self.call(&call).map_err(|e| format!("{e}, in {call:?}"))?;
         }
         Ok(())

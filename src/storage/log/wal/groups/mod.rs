@@ -9,6 +9,7 @@
 
 mod carry;
 mod encode;
+mod erasure;
 #[cfg(any(test, feature = "internal"))]
 pub(crate) mod fuzz;
 #[cfg(test)]
@@ -46,6 +47,7 @@ impl Wal {
     pub(super) fn adopt_index(&mut self, found: &mut Found) {
         let (Some(groups), Some(index)) = (&mut self.groups, found.index.take()) else { return };
         groups.index = *index;
+        groups.erasure.is_needed = true;
         let last_write: usize = found.shared.iter().map(|(.., payload)| payload.len()).sum();
         groups.loaded_size = found.closed.iter().map(|s| s.end).sum::<u64>() + last_write as u64;
         // The next segment begins with the state, and then repeats these frames.
@@ -148,7 +150,10 @@ impl SharedLog for Wal {
         self.retryable_change(|wal| {
             wal.record_has_log()?;
             let (groups, writer) = wal.halves()?;
-            groups.append(writer, records.len() + 1, fill)
+            groups.append(writer, records.len() + 1, fill)?;
+            let drops = |r: &Record| matches!(r, Record::Dropping { .. } | Record::Dropped { .. });
+            groups.erasure.is_needed |= records.iter().any(drops);
+            Ok(())
         })
     }
 
@@ -167,6 +172,11 @@ impl SharedLog for Wal {
             })?;
         }
         Ok(is_due)
+    }
+
+    fn erase(&mut self) -> bool {
+        // A log without a writer has not begun any erasure.
+        self.halves().map_or(true, |(groups, writer)| groups.erase(writer))
     }
 
     fn usage(&self) -> Usage {

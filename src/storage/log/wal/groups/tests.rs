@@ -13,7 +13,7 @@ use crate::testing::crash_states::script::{at, entries, identity, vote};
 use crate::testing::crash_states::shared::model::Call;
 use crate::testing::crash_states::shared::run::{DIR, Run};
 use crate::testing::log_suite;
-use crate::testing::vfs::FaultyVfs;
+use crate::testing::vfs::{CrashStyle, FaultyVfs};
 use crate::types::{Identity, Incarnation};
 
 const SEGMENT: u64 = 8 << 10;
@@ -123,6 +123,72 @@ fn a_dropped_replica_leaves_nothing_but_the_index_of_the_catalogue() {
         }
     }
     assert_eq!((run.wal.listing().catalogue, run.wal.listing().replicas.len()), (99, 1));
+}
+
+const SECRET: &[u8] = b"the data of a tenant";
+
+fn holds_secret(run: &Run) -> bool {
+    files(&run.vfs).iter().any(|(_, bytes)| bytes.windows(SECRET.len()).any(|w| w == SECRET))
+}
+
+/// Spreads the data of a replica over live segments, reused ones and spare files, and drops it.
+fn with_dropped_secret() -> Run {
+    let (mut run, mut batch) = (quiet(10, 20, 100), entries(1, 1, 1, 0));
+    batch.entries[0].data = SECRET.repeat(20).into();
+    (0..600).for_each(|_| write(&mut run, [append(2, batch.clone())]));
+    write(&mut run, [Record::Dropping { replica: id(2), catalogue: 99 }]);
+    run
+}
+
+/// Returns how many bytes were carried.
+fn erase(run: &mut Run) -> u64 {
+    let before = run.wal.usage().carried;
+    run.wal.erase();
+    while run.wal.carry().unwrap() {}
+    run.wal.usage().carried - before
+}
+
+#[test]
+fn an_erasure_leaves_no_byte_of_a_dropped_replica_and_copies_the_others_once() {
+    let mut run = with_dropped_secret();
+    assert!(holds_secret(&run));
+    assert!(erase(&mut run) <= run.wal.usage().live * 11 / 10);
+    assert!(!holds_secret(&run));
+    let before = files(&run.vfs);
+    erase(&mut run);
+    assert!(files(&run.vfs) == before, "nothing was dropped since");
+
+    let carried = run.wal.usage().carried;
+    for group in 3..8 {
+        write(&mut run, [Record::Dropped { replica: id(group) }]);
+        run.wal.carry().unwrap();
+    }
+    assert_eq!(run.wal.usage().carried, carried, "the drops wait for one erasure");
+    require_restart(&run);
+}
+
+#[test]
+fn a_start_repeats_an_erasure_that_a_power_loss_has_interrupted_or_undone() {
+    for steps in [0, 1, 5, 100] {
+        let mut run = with_dropped_secret();
+        run.wal.erase();
+        (0..steps).for_each(|_| run.call(&Call::Carry).unwrap());
+        let mut again = Run::start(&run.vfs.crash(CrashStyle::LoseAll), SEGMENT).unwrap();
+        assert_eq!(again.model, run.model);
+        erase(&mut again);
+        assert!(!holds_secret(&again), "after {steps} steps");
+        require_restart(&again);
+    }
+}
+
+#[test]
+fn an_erasure_waits_for_disk_space_and_reports_that_it_is_late() {
+    let mut run = quiet(3, 5, 10);
+    write(&mut run, [Record::Dropped { replica: id(2) }]);
+    run.vfs.leave_room(Some(0));
+    assert_eq!((erase(&mut run), run.wal.erase()), (0, false));
+    run.vfs.leave_room(None);
+    assert!(erase(&mut run) > 0 && run.wal.erase());
 }
 
 #[test]

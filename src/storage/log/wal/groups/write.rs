@@ -12,6 +12,7 @@ use std::{io, mem};
 
 use super::carry::{self, Budget, Progress, Step, Unreadable};
 use super::encode::Draft;
+use super::erasure::Erasure;
 use crate::base::zoo::{self, Bug};
 use crate::error::StorageError;
 use crate::storage::log::shared::Usage;
@@ -50,6 +51,7 @@ pub(in crate::storage::log::wal) struct Groups {
     horizon: u64,
     /// The segments up to this generation are carried in any case, because it is damaged.
     forced: u64,
+    pub(super) erasure: Erasure,
     /// What has stopped carrying, and the newest generation then. The next segment tries again.
     stall: Option<(u64, Unreadable)>,
     /// How much the log can write, if the disk is short.
@@ -82,6 +84,7 @@ impl Groups {
             carried: 0,
             horizon: 0,
             forced: 0,
+            erasure: Erasure::default(),
             stall: None,
             short: None,
             measured: 0,
@@ -157,10 +160,18 @@ impl Groups {
 
     /// Carries one step if that is due, and frees what it can. Returns whether more is due.
     pub(super) fn carry(&mut self, writer: &mut Writer) -> Result<bool, StorageError> {
+        self.erasure.begin(writer)?;
         let before = (self.progress, self.carried);
         self.write(writer, &[])?;
         release(writer)?;
         Ok(before != (self.progress, self.carried) && self.budget(writer, 0).is_some())
+    }
+
+    /// As `SharedLog::erase`.
+    pub(super) fn erase(&mut self, writer: &Writer) -> bool {
+        // An idle log begins no segment, and the record may have been replaced since.
+        self.stall = None;
+        self.erasure.request(writer)
     }
 
     /// Carries up to one segment's worth, towards freeing the damaged segment of this generation.
@@ -216,7 +227,7 @@ impl Groups {
         };
         let is_due = is_due && (new > 0 || oldest.generation <= self.horizon);
         let is_stalled = self.stall.as_ref().is_some_and(|(at, _)| *at == newest(writer));
-        if !(is_due || oldest.generation <= self.forced) || is_stalled {
+        if !(is_due || oldest.generation <= self.forced.max(writer.erased_through)) || is_stalled {
             return None;
         }
         let limit = match self.short {

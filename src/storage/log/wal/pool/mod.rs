@@ -160,6 +160,16 @@ impl Pool {
         Ok(())
     }
 
+    /// Removes all spare files, so that the next segment is a file without old records.
+    #[cfg(feature = "groups")]
+    pub(super) fn remove_spares(&mut self) -> Result<(), StorageError> {
+        while let Some((path, _)) = self.spares.last() {
+            remove(&*self.vfs, path)?;
+            self.spares.pop();
+        }
+        Ok(())
+    }
+
     fn is_preparing(&self) -> bool {
         self.preparing.as_ref().is_some_and(|preparing| !preparing.thread.is_finished())
     }
@@ -280,7 +290,8 @@ impl Pool {
         self.spares = files;
     }
 
-    /// Keeps a file that the log no longer needs as a spare, or removes it.
+    /// Keeps a file that the log no longer needs as a spare, or removes it. With a `length` of 0
+    /// it is always removed.
     pub(super) fn recycle(&mut self, path: PathBuf, length: u64) -> Result<(), StorageError> {
         let is_low = self.is_low();
         if !is_low {

@@ -72,6 +72,9 @@ pub(super) struct Writer {
     pub(super) closed: VecDeque<Segment>,
     /// The oldest generation that holds live items of a shared log. `u64::MAX` if there is none.
     pub(super) pinned: u64,
+    /// The files of the segments up to this generation are never reused, because they may hold
+    /// bytes of dropped replicas.
+    pub(super) erased_through: u64,
     current: Option<Current>,
     /// A file for the next segment, if the caller had to be sure of one, as for the first.
     pub(super) first: Option<Fresh>,
@@ -104,6 +107,7 @@ impl Writer {
             state: State::default(),
             closed: VecDeque::new(),
             pinned: u64::MAX,
+            erased_through: 0,
             current: None,
             first: None,
             link: Link::default(),
@@ -268,7 +272,9 @@ impl Writer {
         let freed = self.closed.drain(..count.min(self.closed.len()));
         let freed =
             freed.filter(|segment| self.scrubbing.free(&*self.vfs, self.incarnation, segment));
-        self.pool.recycle_all(freed.map(|segment| (segment.path, segment.length)).collect())
+        let reusable =
+            |s: Segment| (s.path, if s.generation > self.erased_through { s.length } else { 0 });
+        self.pool.recycle_all(freed.map(reusable).collect())
     }
 
     /// The segments that the log needs, oldest first, each with the end of what is synced.

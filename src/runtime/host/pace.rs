@@ -1,5 +1,5 @@
 //! Rate limits for sending snapshots to all peers together (`Config::snapshot_rate`), and for
-//! writing one (`Config::capture_rate`).
+//! writing them (`Config::capture_rate`). All replicas of a node share both.
 //!
 //! A low rate shrinks the chunks instead of lengthening the pauses, so that neither end mistakes a
 //! slow transfer for a stalled one.
@@ -8,9 +8,11 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures::StreamExt;
+use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep_until};
 
 use crate::base::lock::lock;
+use crate::config::Config;
 use crate::transport::SnapshotStream;
 
 /// Minimum number of chunks per second.
@@ -18,6 +20,29 @@ const CHUNKS_PER_SECOND: u64 = 32;
 /// A transfer may catch up on this much lost time, because reads take time and timers fire late.
 /// Longer idle time earns no credit, so no burst follows a pause.
 const SLACK: Duration = Duration::from_millis(20);
+/// The most snapshots that a node writes at a time while their rate is limited. Each holds a
+/// blocking thread of the user's runtime while it rests. Further ones wait without a thread.
+const MAX_PACED_CAPTURES: usize = 16;
+
+/// The limits of a node's snapshots.
+#[derive(Debug)]
+pub(crate) struct Rates {
+    pub(crate) sending: Pace,
+    pub(crate) capturing: Pace,
+    pub(crate) capture_turns: Arc<Semaphore>,
+}
+
+impl Rates {
+    pub(super) fn new(config: &Config) -> Self {
+        let is_paced = config.capture_rate > 0;
+        let turns = if is_paced { MAX_PACED_CAPTURES } else { Semaphore::MAX_PERMITS };
+        Self {
+            sending: Pace::new(config.snapshot_rate),
+            capturing: Pace::new(config.capture_rate),
+            capture_turns: Arc::new(Semaphore::new(turns)),
+        }
+    }
+}
 
 /// A rate limiter. Clones share the limit.
 #[derive(Clone, Debug, Default)]
@@ -58,7 +83,7 @@ impl Pace {
     }
 
     /// How long a thread must sleep before it writes `bytes` more. Ignores a paused tokio clock.
-    pub(super) fn rest(&self, bytes: usize) -> Duration {
+    pub(crate) fn rest(&self, bytes: usize) -> Duration {
         if self.rate == 0 {
             return Duration::ZERO;
         }

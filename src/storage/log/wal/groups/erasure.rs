@@ -1,0 +1,54 @@
+//! Erasure: removes the bytes of dropped replicas from the files of the log.
+//!
+//! A reused file keeps old bytes behind its end, so any file may hold them. An erasure removes the
+//! spare files and continues the log in a new one. The older segments are then carried, and removed
+//! instead of reused.
+//!
+//! Invariants:
+//! - One erasure serves all drops before it, and carries each live byte once.
+//! - Nothing about it is durable. Every start assumes that there are such bytes, which also covers
+//!   an interrupted erasure, and a removal that a power loss has undone.
+
+use crate::error::StorageError;
+use crate::storage::log::wal::is_full;
+use crate::storage::log::wal::writer::Writer;
+
+#[derive(Debug, Default)]
+pub(super) struct Erasure {
+    /// Whether there may be bytes of dropped replicas that no erasure has begun to remove.
+    pub(super) is_needed: bool,
+    is_requested: bool,
+}
+
+fn is_running(writer: &Writer) -> bool {
+    writer.closed.front().is_some_and(|oldest| oldest.generation <= writer.erased_through)
+}
+
+impl Erasure {
+    /// As `SharedLog::erase`.
+    pub(super) fn request(&mut self, writer: &Writer) -> bool {
+        let was_waiting = std::mem::replace(&mut self.is_requested, self.is_needed);
+        !was_waiting && !is_running(writer)
+    }
+
+    /// Begins the erasure that was requested, if it can. Otherwise the next call tries again.
+    pub(super) fn begin(&mut self, writer: &mut Writer) -> Result<(), StorageError> {
+        let Some(newest) = writer.end().map(|(segment, _)| segment.generation) else {
+            return Ok(());
+        };
+        // On a full disk, a spare file may be impossible to replace.
+        if !self.is_requested || is_running(writer) || writer.pool.require_whole_segment().is_err()
+        {
+            return Ok(());
+        }
+        writer.pool.remove_spares()?;
+        match writer.reserve_next() {
+            Err(error) if is_full(&error) => return Ok(()),
+            reserved => reserved?,
+        }
+        writer.roll()?;
+        writer.erased_through = newest;
+        *self = Self::default();
+        Ok(())
+    }
+}
