@@ -254,3 +254,13 @@ tests:
       - expr: count by (alertname, kind) (ALERTS{alertstate="firing"})
         eval_time: 8m
         exp_samples: []
+
+  - name: the disk of a shared database is full, and that of the log is not
+    interval: 1m
+    input_series:
+      - {series: 'raftline_disk_full{job="kv",node="1"}', values: 0x9}
+      - {series: 'raftline_store_disk_full{job="kv",node="1"}', values: 1x9}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="RaftlineDiskFull",alertstate="firing"})
+        eval_time: 8m
+        exp_samples: [{value: 1}]

@@ -39,7 +39,7 @@ groups:
           summary: A write of the log takes more than 100 ms on node {{ $labels.node }}
           remedy: See what else uses the disk, or move the data directory to a faster one.
       - alert: RaftlineDiskFull
-        expr: raftline_disk_full == 1
+        expr: raftline_disk_full == 1 or raftline_store_disk_full == 1
         for: 30s
         labels: {severity: critical}
         annotations:

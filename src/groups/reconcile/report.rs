@@ -13,6 +13,7 @@ use crate::groups::shared::{GroupsState, Settings};
 use crate::runtime::driver::metrics::ledger::LedgerGauges;
 use crate::runtime::driver::multi_raft_io::census;
 use crate::status::Level;
+use crate::status::alarm::Kind;
 use crate::storage::log::shared::GroupId;
 
 /// With this many unhealthy groups, as after a start, they are visited once per election timeout.
@@ -70,7 +71,8 @@ pub(super) async fn run(shared: &GroupsState, settings: &Settings) -> Infallible
         let counts = &hub.counts;
         let [total, live, carried] =
             [&counts.log_bytes, &counts.live_bytes, &counts.carried_bytes].map(|n| n.load(Relaxed));
-        of_node.show([root.group.ready().is_ok().into(), total, live, carried]);
+        let is_full = root.group.alarm(Kind::StoreDiskLow).is_some();
+        of_node.show([root.group.ready().is_ok().into(), is_full.into(), total, live, carried]);
         for (kind, gauges, tally) in &kinds {
             let own = [&tally.counts.replicas, &tally.counts.awake, &tally.counts.leaders];
             let [replicas, awake, leaders] = own.map(|count| count.load(Relaxed));

@@ -129,8 +129,9 @@ impl Drop for Share {
 }
 
 /// The name and the help text of each gauge of the node, and of a kind.
-const NODE: [(&str, &str); 4] = [
+const NODE: [(&str, &str); 5] = [
     ("raftline_ready", "1 if this node can serve"),
+    ("raftline_store_disk_full", "1 if a disk of the Stores has too little space for commands"),
     ("raftline_shared_log_bytes", "Size of the log of all groups"),
     ("raftline_shared_log_live_bytes", "The part of it that a start needs"),
     ("raftline_shared_log_carried_bytes", "Copied to its end since the start"),
@@ -152,8 +153,8 @@ impl Metrics {
         Self { history, ..Self::with(&self.labels, self.labels.and("kind", kind)) }
     }
 
-    /// Whether the node is ready; total, live and carried bytes of its log.
-    pub(crate) fn node_gauges(&self) -> Gauges<4> {
+    /// Whether the node is ready, and its Stores lack space; total, live and carried bytes of its log.
+    pub(crate) fn node_gauges(&self) -> Gauges<5> {
         Gauges::new(&self.labels, NODE)
     }
 
