@@ -18,7 +18,7 @@ const PATIENCE: Duration = Duration::from_secs(30);
 
 impl World {
     /// Makes a call of an operator through this node until it succeeds.
-    async fn order<F>(&mut self, id: NodeId, call: impl Fn(Cluster) -> F)
+    pub(super) async fn order<F>(&mut self, id: NodeId, call: impl Fn(Cluster) -> F)
     where
         F: Future<Output = Result<()>> + Send + 'static,
     {

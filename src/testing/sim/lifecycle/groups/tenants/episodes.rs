@@ -130,7 +130,8 @@ impl Tenants {
             }
         }
         self.work(7_000).await;
-        self.world.machines.values().for_each(|machine| machine.disk.leave_room(None));
+        // A disk without a limit reports no free space, so the node would keep its last measurement.
+        self.world.machines.values().for_each(|machine| machine.disk.leave_room(Some(1 << 40)));
     }
 
     /// T3: all nodes of one group lose their disks. Other groups may keep a replica.
@@ -152,14 +153,25 @@ impl Tenants {
         let holders = |group| Vec::from_iter(self.world.replicas(group).into_keys());
         let placed = Vec::from_iter(groups.iter().map(|(group, ..)| holders(*group)));
         let Some(lost) = placed.first() else { return };
+        let left = Vec::from_iter(self.world.ids().into_iter().filter(|id| !lost.contains(id)));
         for id in lost {
             self.world.kill(*id).await;
             *self.world.at(*id) = Machine { release: Some(self.release), ..Machine::default() };
         }
-        self.heal();
-        self.pass(4).await;
+        // Otherwise the empty nodes are refused, because groups would lose their quorum.
+        self.pass(2).await;
+        for &id in lost {
+            self.world
+                .order(left[0], |cluster| async move { cluster.force_remove(id).await })
+                .await;
+        }
+        if self.world.rng.one_in(2) {
+            self.heal();
+            self.pass(3).await;
+        }
         for ((group, name, backup), nodes) in groups.into_iter().zip(&placed) {
-            let (id, backup) = (self.world.any(), backup.expect("invariant: it has been taken"));
+            let (id, backup) =
+                (self.world.rng.pick(&left), backup.expect("invariant: it has been taken"));
             if nodes.iter().all(|node| lost.contains(node)) {
                 self.world.note("lost groups", id);
                 let restored =
@@ -167,7 +179,14 @@ impl Tenants {
                 assert!(restored == group, "T3: the restored {name} has another id");
             } else if nodes.iter().any(|node| lost.contains(node)) {
                 let recover = |_, run: &mut Self| {
-                    let cluster = run.world.cluster().expect("invariant: all nodes run");
+                    let cluster = run
+                        .world
+                        .at(id)
+                        .process
+                        .as_ref()
+                        .expect("invariant: it runs")
+                        .cluster
+                        .clone();
                     async move { cluster.recover(&format!("{}/{name}", kind_of(name))).await }
                 };
                 self.insist("G12", (id, name), recover).await;

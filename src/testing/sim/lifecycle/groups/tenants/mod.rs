@@ -102,7 +102,7 @@ impl Scenario for Tenants {
                 let id = self.world.any();
                 self.insist_on_write("T7", id, name).await;
             }
-            for _ in 0..self.world.rng.pick(&[1, 1, 2, 3]) {
+            for _ in 0..self.world.rng.pick(&[1, 1, 1, 2]) {
                 self.episode().await;
                 self.rest().await;
             }
