@@ -65,6 +65,8 @@ async fn eventually(node: &Mailbox, holds: impl AsyncFn() -> bool) {
     let mut status = node.watch();
     let reached = async {
         while !holds().await {
+            // A slow check would always find a newer status, and never let other tasks run.
+            status.mark_unchanged();
             status.changed().await.unwrap();
         }
     };

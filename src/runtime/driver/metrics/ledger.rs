@@ -58,9 +58,12 @@ impl Figures {
         let (difference, hangs) = (known.difference.as_ref(), status.store == StoreState::Hanging);
         let led = if status.role == Role::Leader { &status.members[..] } else { &[] };
         let of_member = |member: &MemberStatus| {
+            // A new leader may fall asleep before a member that has not answered is overdue.
+            let is_silent =
+                member.reachable == Some(false) || (member.voter && member.acknowledges.is_none());
             let figures = [
                 member.lag.unwrap_or(0),
-                (member.reachable == Some(false)).into(),
+                is_silent.into(),
                 difference.is_some_and(|found| found.majority.contains(&member.id)).into(),
                 difference.is_some_and(|found| found.is_in_minority(member.id)).into(),
             ];

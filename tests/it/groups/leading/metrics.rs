@@ -8,7 +8,7 @@ use crate::soundness::until_outvoted;
 
 #[tokio::test]
 async fn the_metrics_of_a_kind_show_its_writes_differences_and_elections() {
-    let recorder = PrometheusBuilder::new().build_recorder();
+    let recorder = PrometheusBuilder::new().set_buckets(&[1.0]).unwrap().build_recorder();
     let (exporter, _installed) =
         (recorder.handle(), metrics::set_default_local_recorder(&recorder));
     let of_kind = |name, more| sum(&exporter, name, &format!(r#"kind="counter"{more}"#));
@@ -51,7 +51,7 @@ async fn the_metrics_of_a_kind_show_its_writes_differences_and_elections() {
 
 #[tokio::test]
 async fn the_metrics_count_stores_that_hang_or_fail_on_a_node_that_stays_ready() {
-    let recorder = PrometheusBuilder::new().build_recorder();
+    let recorder = PrometheusBuilder::new().set_buckets(&[1.0]).unwrap().build_recorder();
     let (exporter, _installed) =
         (recorder.handle(), metrics::set_default_local_recorder(&recorder));
     let of_kind = |name| sum(&exporter, name, r#"kind="faulty""#);
