@@ -136,8 +136,11 @@ fn others(core: &Core) -> impl Iterator<Item = RaftId> {
 /// Whether a member has not responded to this leader for an election timeout. It may still be
 /// active: if only one direction is broken, its campaigns arrive.
 fn is_missing(core: &Core, id: RaftId) -> bool {
-    let responded = core.peers[id].report.as_ref().map_or(0, |report| report.tick);
-    core.tick - responded.max(core.election.led_since) > core.limits.election_tick
+    let peer = &core.peers[id];
+    // A learner that waits for its first snapshot sends only responses, and those have no report.
+    let is_empty = core.matched(id) == 0 && !core.incoming_voters().contains(&id);
+    let responded = if is_empty { peer.heard } else { peer.report.as_ref().map(|r| r.tick) };
+    core.tick - responded.unwrap_or(0).max(core.election.led_since) > core.limits.election_tick
 }
 
 fn send(core: &mut Core, probe: Probe, is_for: impl Fn(&Core, RaftId) -> bool) {
