@@ -386,3 +386,16 @@ fn a_failed_snapshot_is_retried_although_none_is_due() {
     let status = c.node(1).status();
     assert_eq!((status.snapshot, &*status.snapshot_failure), (status.commit, ""));
 }
+
+#[test]
+fn r30_a_slow_first_snapshot_is_no_broken_link() {
+    let mut c = Cluster::compacting(4).led(3);
+    c.tick_all(5);
+    c.write(8);
+    c.change(1, super::calls::join(4, true), "join");
+    c.drive(1);
+    c.add(4, 4, crate::testing::stepped::disk::incarnation(4, 0), false);
+    let (term, _in_transit) = (c.core(1).term(), c.next_snapshot());
+    c.tick_all(60);
+    assert_eq!((c.leader(), c.core(1).term()), (Some(1), term));
+}
