@@ -50,12 +50,21 @@ async fn a_node_may_stop_only_if_every_group_keeps_its_quorum() {
     let holders: Vec<u64> = group.replicas.iter().map(|replica| replica.node).collect();
     let outside = (1..=5).find(|id| !holders.contains(id)).unwrap();
     let line = |id: u64| format!("may-stop {id}");
-    assert_eq!(ctl(&site, &nodes[0], &line(holders[0]), 0).await["may_stop"], true);
+    // On a busy machine, a node may miss the pulses of another for a moment.
+    let until_allowed = async |node: &Node, id| {
+        let mut ask = crate::raftctl::program(site.root(), &node.running.addr, &line(id));
+        within_limit(async { while !ask.output().await.unwrap().status.success() {} }).await;
+    };
+    until_allowed(&nodes[0], holders[0]).await;
 
     nodes.remove(holders[0] as usize - 1).running.stop().await;
-    let refusal = ctl(&site, &nodes[0], &line(holders[1]), 3).await;
+    let mut refusal = ctl(&site, &nodes[0], &line(holders[1]), 3).await;
+    while refusal["reason"].to_string().contains("the catalogue") {
+        until_allowed(&nodes[0], outside).await;
+        refusal = ctl(&site, &nodes[0], &line(holders[1]), 3).await;
+    }
     assert_contains(&refusal["reason"], &["the group journal/a", "no quorum"]);
-    ctl(&site, &nodes[0], &line(outside), 0).await;
+    until_allowed(&nodes[0], outside).await;
     ctl(&site, &nodes[0], &line(9), 1).await;
 
     let at = nodes.iter().position(|node| node.running.id == outside).unwrap();

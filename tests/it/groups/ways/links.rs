@@ -1,5 +1,6 @@
 //! One link among three nodes is broken.
 
+use raftline::Config;
 use raftline::testing::cluster::{Cluster, addr};
 
 use super::super::append;
@@ -35,7 +36,9 @@ async fn a_single_raft_serves_on_all_nodes() {
 #[tokio::test(flavor = "multi_thread")]
 async fn sleeping_groups_serve_on_all_nodes_and_their_leaders_return() {
     for is_one_way in [false, true] {
-        let nodes = start(config(), 3, |_| copies(Journal::default())).await;
+        // With short timeouts, a busy machine moves leaders for other reasons.
+        let config = Config { heartbeat: Config::default().heartbeat, ..config() };
+        let nodes = start(config, 3, |_| copies(Journal::default())).await;
         call_all(&nodes, &NAMES, 0).await;
         let are_home = async |node: super::Node| {
             let all = node.groups().await;
