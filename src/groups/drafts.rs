@@ -28,6 +28,10 @@ struct Job {
 }
 
 impl Drafts {
+    pub(super) fn count(&self) -> usize {
+        lock(&self.0).len()
+    }
+
     pub(super) fn is_running(&self, call: u64) -> bool {
         lock(&self.0).contains_key(&call)
     }

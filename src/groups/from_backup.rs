@@ -108,6 +108,8 @@ impl Untyped {
             let founder = self.restored(id, first).await;
             let rate = Some(shared.config.snapshot_rate / 2).filter(|rate| *rate > 0);
             let seconds = meta.size / rate.unwrap_or(u64::MAX).min(SLOWEST_RATE);
+            // The calls on this node share its rate.
+            let seconds = seconds.saturating_mul(shared.drafts.count() as u64);
             let allowed = Duration::from_secs(seconds).saturating_add(began.elapsed() * 2);
             self.spread(&self.target(id, name).await, &founder, allowed).await
         };

@@ -3,6 +3,7 @@
 //! A value becomes a backup in memory at the position of its origin, and `from_backup` does the
 //! rest. Invariant: a group gets every key of its origin that is not assigned to another group.
 
+use std::any::TypeId;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::path::Path;
@@ -37,14 +38,16 @@ pub fn read_backup<T: Serialize + DeserializeOwned>(path: impl AsRef<Path>) -> R
     read_backup_with_codec::<T, MessagePack>(path)
 }
 
-/// Like [`read_backup`], for a state with another codec.
+/// Like [`read_backup`], for a state with another codec. The keys come without their replies.
 ///
 /// # Errors
 /// As [`read_backup`].
 pub fn read_backup_with_codec<T: Serialize + DeserializeOwned, C: Codec>(
     path: impl AsRef<Path>,
 ) -> Result<(T, Origin)> {
-    let (state, origin) = Origin::read(path.as_ref())?;
+    // MessagePack might decode the reply of another codec as a wrong value.
+    let (state, origin) =
+        Origin::read(path.as_ref(), TypeId::of::<C>() == TypeId::of::<MessagePack>())?;
     let state = value::decode::<T, C>(&state).map_err(|reason| {
         Error::Invalid(format!(
             "the backup cannot be read as {} ({reason}): use the type of the state in memory that \
@@ -73,10 +76,10 @@ impl fmt::Debug for Origin {
 }
 
 impl Origin {
-    fn read(path: &Path) -> Result<(Vec<u8>, Self)> {
+    fn read(path: &Path, keeps_replies: bool) -> Result<(Vec<u8>, Self)> {
         let reader = BackupReader::open(path).map_err(|error| unreadable(&error))?;
         let (meta, label) = (Some(reader.meta().clone()), reader.label().clone());
-        let (keys, state) = Carried::read(reader.into_body())
+        let (keys, state) = Carried::read(reader.into_body(), keeps_replies)
             .map_err(|error| Error::Invalid(format!("the backup cannot be read: {error}")))?;
         Ok((
             state,

@@ -17,10 +17,11 @@ use prost::Message as _;
 
 use super::core::Core;
 use super::effect::Effect;
+use super::snapshots::pins;
 use super::successor::is_good_choice;
 use crate::base::internal::Attachment;
 use crate::base::internal::attachment::Probe;
-use crate::base::protocol::LINK_PROBES;
+use crate::base::protocol::{LINK_PROBES, VITALS};
 use crate::types::{Message, MessageType, RaftId};
 
 /// For how many election timeouts a voter must reach more members before it takes over. A member
@@ -66,8 +67,9 @@ impl Bridge {
         let is_member = |id| others(core).any(|other| other == id);
         match probe {
             Probe::Ask(_) if from == leader => send(core, Probe::Ping(true), |_, id| id != from),
-            // With a stalled disk, this member may answer no leader.
-            Probe::Ping(_) if !core.is_disk_stalled() => {
+            // With a stalled disk, this member may answer no leader. Before its first snapshot it
+            // sends no reports, so every leader misses it.
+            Probe::Ping(_) if !core.is_disk_stalled() && core.protocol() >= VITALS => {
                 core.out.push(Effect::Send(vec![message(core, from, Probe::Pong(true))]));
             }
             Probe::Pong(_) if is_member(from) => {
@@ -96,7 +98,8 @@ impl Bridge {
         let (best, found) = (self.search(core)?, self.found?);
         let (count, last) = self.attempts;
         let count = if found < last + (RESET_TIMEOUTS << count) * timeout { count } else { 0 };
-        if is_transferring || core.stopping || tick - found < (WAIT_TIMEOUTS << count) * timeout {
+        let is_busy = is_transferring || core.stopping || pins::must_keep_leading(core);
+        if is_busy || tick - found < (WAIT_TIMEOUTS << count) * timeout {
             return None;
         }
         for (voter, member, _) in std::mem::take(&mut self.reached) {

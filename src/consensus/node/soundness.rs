@@ -26,6 +26,8 @@ pub(super) enum Check {
 pub(super) struct Misses {
     pub(super) of: Move,
     pub(super) count: u32,
+    /// How many of them have come since the old replica last gave a digest.
+    pub(super) in_a_row: u32,
     /// The next one does not begin before this tick.
     pub(super) retry_at: u64,
 }

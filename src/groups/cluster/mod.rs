@@ -126,6 +126,7 @@ impl Cluster {
         let (raft_id, _) = self.member(node).await?;
         let surveyed = survey::ask_flaws_without(&self.shared, raft_id).await;
         let view = self.shared.hub.host.view();
+        let is_disputed = self.shared.root.difference().is_some_and(|d| d.majority.is_empty());
         let (catalogue, differing) =
             (self.shared.catalogue.read(), lock(&self.shared.root.group.replicas).minority.clone());
         let stays = |id: &&RaftId| surveyed.nodes.contains(id) && !differing.contains(id);
@@ -140,7 +141,9 @@ impl Cluster {
                 "the catalogue".to_owned()
             }
             [] => {
-                let Some(group) = surveyed.irreplaceable_on(&catalogue, raft_id) else {
+                let own =
+                    (is_disputed || differing.contains(&raft_id)).then(|| "the catalogue".into());
+                let Some(group) = surveyed.irreplaceable_on(&catalogue, raft_id).or(own) else {
                     return Ok(());
                 };
                 return Err(not_ready(format!(

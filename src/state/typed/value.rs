@@ -4,8 +4,9 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::codec::{Subject, Unchecked, decode_noting};
-use super::{Codec, MessagePack, StateMachine, digest, encode_state, write_state};
+use super::{Codec, MessagePack, StateMachine, encode_state, write_state};
 use crate::base::protocol;
+use crate::store::digest::DigestView;
 use crate::store::stream::BoxError;
 
 /// # Errors
@@ -26,5 +27,6 @@ pub(crate) fn decode<T: Serialize + DeserializeOwned, C: Codec>(bytes: &[u8]) ->
 /// depend on the order of a `HashMap`.
 pub(crate) fn encode<M: StateMachine>(state: &M, out: &mut Vec<u8>) -> Result<u64, BoxError> {
     write_state::<M, MessagePack>(encode_state::<M, MessagePack>(state)?, out, protocol::GROUPS)?;
-    digest::view_of(state)?.compute()
+    // Not `feed_digest`, which may leave parts out.
+    DigestView::in_place(|hasher| hasher.serialize(state))?.compute()
 }

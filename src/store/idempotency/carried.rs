@@ -2,7 +2,7 @@
 
 use std::io::{self, Read, Write};
 
-use super::cache::IdempotencyCache;
+use super::cache::{IdempotencyCache, is_horizon};
 use super::section::{self, MAGIC};
 use crate::store::stream::BoxError;
 
@@ -11,10 +11,17 @@ use crate::store::stream::BoxError;
 pub(crate) struct Carried(IdempotencyCache);
 
 impl Carried {
-    /// Splits the body of a snapshot into its keys and its state.
-    pub(crate) fn read(body: impl Read + Send + 'static) -> io::Result<(Self, Vec<u8>)> {
-        let (((records, _), mut rest), mut state) = (section::read(Box::new(body))?, Vec::new());
+    /// Splits the body of a snapshot into its keys and its state. Without `keeps_replies`, a retry
+    /// learns only that its command was applied.
+    pub(crate) fn read(
+        body: impl Read + Send + 'static,
+        keeps_replies: bool,
+    ) -> io::Result<(Self, Vec<u8>)> {
+        let (((mut records, _), mut rest), mut state) =
+            (section::read(Box::new(body))?, Vec::new());
         rest.read_to_end(&mut state)?;
+        let replies = records.iter_mut().filter(|kept| !keeps_replies && !is_horizon(kept));
+        replies.for_each(|kept| kept.answer = None);
         Ok((Self(IdempotencyCache::restored(records, true)), state))
     }
 

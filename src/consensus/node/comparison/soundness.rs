@@ -99,12 +99,18 @@ impl Core {
             let left_out = found.left_out.iter().find(|(node, _)| *node == self.node_of(id));
             left_out.map(|(_, why)| *why).filter(|why| !is_final(why))
         };
-        let misses = self.soundness.misses;
-        let count = if misses.of == ends { misses.count.saturating_add(1) } else { 1 };
-        let (lacks_new, may_retry) = (missing(to).is_some(), count < MAX_MISSES);
+        let misses = Some(self.soundness.misses).filter(|m| m.of == ends).unwrap_or_default();
+        let is_kept = from != 0 && !self.is_released(from);
+        let in_a_row = match missing(from) {
+            None if is_kept => 0,
+            Some(LeftOut::Unreachable) if self.may_return(from) => misses.in_a_row,
+            Some(_) | None => misses.in_a_row.saturating_add(1),
+        };
+        let count = misses.count.saturating_add(1);
+        let (lacks_new, may_retry) = (missing(to).is_some(), in_a_row < MAX_MISSES);
         // Only a working replica is worth keeping for ever. The round has waited for a slow one.
         let repeats = match missing(from) {
-            _ if from == 0 || self.is_released(from) => lacks_new && may_retry,
+            _ if !is_kept => lacks_new && may_retry,
             None => lacks_new,
             Some(LeftOut::Unreachable) if self.may_return(from) => true,
             Some(LeftOut::Unreachable | LeftOut::TooSlow) => lacks_new && may_retry,
@@ -112,7 +118,10 @@ impl Core {
         };
         let pause = 2_u64.saturating_pow(count - 1).min(LONGEST_PAUSE_TIMEOUTS);
         (self.soundness.check, self.soundness.misses) = match repeats {
-            true => (Check::None, Misses { of: ends, count, retry_at: self.after_timeouts(pause) }),
+            true => (
+                Check::None,
+                Misses { of: ends, count, in_a_row, retry_at: self.after_timeouts(pause) },
+            ),
             false => (Check::Done(ends), Misses::default()),
         };
     }

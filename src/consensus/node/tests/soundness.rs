@@ -217,6 +217,14 @@ fn a_move_ends_although_its_old_replica_never_gives_a_digest() {
 }
 
 #[test]
+fn the_failed_digests_of_a_new_replica_do_not_count_against_the_old_one() {
+    let mut c = moving(4, |c| c.at(4).store.digests_fail = true);
+    assert_eq!(outcome(&mut c, 200), None);
+    c.at(3).store.digests_fail = true;
+    assert_eq!(outcome(&mut c, 400), None);
+}
+
+#[test]
 fn a_working_replica_is_not_removed_while_another_is_down() {
     let mut c = moving(0, |c| c.crash(4));
     assert_eq!(outcome(&mut c, 400), None);

@@ -227,8 +227,11 @@ impl SlotGuard {
         let reader = writer.read_back()?;
         let SnapshotMeta { position, size, .. } = *reader.meta();
         let body = Watched { body: reader.into_body(), slot: self.0.clone() };
-        (group.check_snapshot)(&mut Snapshot::new(position.index, size, body)).map_err(|error| {
-            Error::fatal(format!("the Store cannot read its own snapshot: {}", reason_of(error)))
+        (group.check_snapshot)(&mut Snapshot::new(position.index, size, body)).or_else(|error| {
+            // A fault of the disk must not count as damage of the Store.
+            writer.read_back()?.verify()?;
+            let reason = format!("the Store cannot read its own snapshot: {}", reason_of(error));
+            Err(Error::fatal(reason))
         })
     }
 }

@@ -89,7 +89,10 @@ impl Observer {
     }
 
     pub(crate) fn heard(&mut self, from: RaftId, message: &Message) {
+        // A probe of a link has the same type, and no applied index.
+        let is_probe = message.aside.applied == 0 && message.vitals.is_some();
         if message.answers_heartbeat()
+            && !is_probe
             && let Some((context, left)) = self.heartbeats.get(&from)
             && *context == message.inner.context
         {

@@ -37,8 +37,7 @@ impl Erasure {
             return Ok(());
         };
         // On a full disk, a spare file may be impossible to replace.
-        if !self.is_requested || is_running(writer) || writer.pool.require_whole_segment().is_err()
-        {
+        if !self.is_requested || is_running(writer) || !writer.pool.can_replace_spares() {
             return Ok(());
         }
         writer.pool.remove_spares()?;

@@ -377,6 +377,12 @@ impl Pool {
         Some((free, filled + self.spares.iter().map(|(_, length)| length).sum::<u64>()))
     }
 
+    /// Whether the free space alone holds the next segment and a spare file.
+    #[cfg(feature = "groups")]
+    pub(super) fn can_replace_spares(&self) -> bool {
+        self.vfs.free_space(&self.dir).is_none_or(|free| free / 2 >= self.segment_size)
+    }
+
     /// Checks that the free space and the spare files together have the size of a segment.
     pub(super) fn require_whole_segment(&mut self) -> Result<(), StorageError> {
         let space = self.free_and_spare().map(|(free, spare)| free.saturating_add(spare));
