@@ -198,7 +198,9 @@ async fn ready(State(mailbox): State<Mailbox>) -> (StatusCode, String) {
 /// Returns 503 if the cluster or one of the node's groups is unavailable, so that a monitor need not
 /// parse the body.
 async fn health(State(mailbox): State<Mailbox>) -> Answer<(StatusCode, String)> {
-    let health = mailbox.status().await?.health();
+    // This fails if the node no longer answers.
+    mailbox.status().await?;
+    let health = mailbox.health();
     let code = match health.level {
         Level::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
         _ => StatusCode::OK,

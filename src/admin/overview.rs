@@ -35,7 +35,7 @@ impl Mailbox {
     /// disk blocks the event loop.
     fn own_view(&self, charts: bool) -> Verbatim {
         let status = self.group.status.borrow().clone();
-        let health = status.health_for(Audience::Operator, &self.group.alarms(&status));
+        let health = self.group.health_in(&status, Audience::Operator);
         let view = self.group.view();
         let members = view.membership.iter().flat_map(|m| &m.members);
         let weights = members.map(|m| (m.node_id.to_string(), m.leader_weight())).collect();

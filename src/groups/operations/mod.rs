@@ -53,6 +53,12 @@ impl Operations for GroupsState {
         Cluster::new(self).with_timeout(timeout).rebuild(group, node).await
     }
 
+    fn spare(&self) -> Option<usize> {
+        let catalogue = self.catalogue.read();
+        let groups = catalogue.entries().filter(|entry| entry.is_visible());
+        groups.map(|entry| entry.staying().count().saturating_sub(1) / 2).min()
+    }
+
     async fn answer(&self, question: Bytes) -> Result<Bytes> {
         survey::answer(self, question).await
     }

@@ -106,6 +106,18 @@ async fn a_routed_call_ends_with_the_cause_of_its_refusals() {
     assert!(matches!((write.await, read.await), (Error::NotReady { .. }, Error::NotReady { .. })));
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn no_more_nodes_may_fail_than_the_smallest_group_tolerates() {
+    let nodes = start(config(), 1, |_| copies(Faulty(Arc::new(Semaphore::new(0))))).await;
+    open(&nodes, 1, "a").await;
+    until(&nodes, 1, async |_| {
+        let health = nodes.mailbox(nodes.leader().await.unwrap()).unwrap().health();
+        let is_told = health.spare == Some(0) && health.summary.ends_with("may fail: 0");
+        health.level == Level::Healthy && is_told
+    })
+    .await;
+}
+
 async fn relayed(through: &str, to: u64, command: Command) -> String {
     let order = Command::Relay(to, 60, command.encode()).encode();
     let transport = GrpcTransport::mounted(GrpcOptions::default());

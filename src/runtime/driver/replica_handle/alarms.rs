@@ -28,8 +28,23 @@ pub(super) struct Alarms {
 impl ReplicaHandle {
     /// The health in the published status.
     pub(crate) fn health(&self, audience: Audience) -> HealthReport {
-        let status = self.status.borrow();
-        status.health_for(audience, &self.alarms(&status))
+        let status = self.status.borrow().clone();
+        self.health_in(&status, audience)
+    }
+
+    /// With many groups, no more voters may fail than the smallest group tolerates.
+    pub(crate) fn health_in(&self, status: &Status, audience: Audience) -> HealthReport {
+        let mut health = status.health_for(audience, &self.alarms(status));
+        if let Some(voters) = health.spare.filter(|spare| *spare > 0)
+            && let Some(replicas) = self.operations().and_then(|groups| groups.spare())
+        {
+            let failed = status.members.iter().filter(|m| m.reachable == Some(false)).count();
+            let spare = voters.min(replicas.saturating_sub(failed));
+            let count = |spare: usize| format!("may fail: {spare}");
+            health.summary = health.summary.replace(&count(voters), &count(spare));
+            health.spare = Some(spare);
+        }
+        health
     }
 
     /// As `Mailbox::ready`.

@@ -71,6 +71,9 @@ pub(crate) trait Operations: Send + Sync {
         timeout: Duration,
     ) -> Result<Option<(Index, NodeId)>>;
 
+    /// How many failures the group with the fewest replicas tolerates. None without groups.
+    fn spare(&self) -> Option<usize>;
+
     /// Answers the question of another node about the replicas on this one.
     #[cfg(feature = "groups")]
     async fn answer(&self, question: Bytes) -> Result<Bytes>;

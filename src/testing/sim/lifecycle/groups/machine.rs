@@ -76,6 +76,11 @@ impl Machine {
         let node = node.expect("a valid configuration").on_disk(Arc::new(self.disk.clone()));
         let node = node.replicas(setup.replicas).repair_after(setup.repair_after);
         let mut node = node.zone(&format!("z{}", id % setup.zones)).with_checks(setup.checks);
+        // Every other node verifies its files and erases its log often enough for a run to see it.
+        if id.is_multiple_of(2) {
+            let period = Duration::from_secs(5);
+            node = node.erase_within(period).with_checks(setup.checks.scrub_every(period));
+        }
         let samples = setup.lab.as_ref().map(|lab| node.stores(KIND, lab.factory(id)));
         let program = self.release.map(|release| release.register(&mut node)).unwrap_or_default();
         let cluster = node.cluster();
