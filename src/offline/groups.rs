@@ -123,7 +123,9 @@ fn read_kinds(vfs: &dyn Vfs, dir: &Path) -> Result<Vec<String>, StorageError> {
     }
 }
 
-fn open(vfs: &dyn Vfs, dir: &Path) -> Result<(Option<Box<dyn VfsLock>>, Examined, Identity)> {
+type Lock = Option<Box<dyn VfsLock>>;
+
+fn open(vfs: &dyn Vfs, dir: &Path) -> Result<(Lock, Examined, Identity)> {
     require_dir(vfs, dir)?;
     let no_log = || refuse(dir, "it holds no log; check the path");
     if !examine::exists(vfs, dir)? {

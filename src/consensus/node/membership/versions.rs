@@ -36,14 +36,6 @@ pub(super) fn forget_silent(core: &mut Core) {
     }
 }
 
-/// Whether this leader of one of many groups may not have applied a raise that its predecessor has
-/// used. Its commands would then get lower tokens than earlier ones (R50).
-pub(in crate::consensus::node) fn may_be_outdated(core: &Core) -> bool {
-    core.hosting.is_hosted()
-        && core.protocol() < GROUP_IDENTITY
-        && core.raw.raft.raft_log.applied < core.commit().min(core.election.inherited)
-}
-
 /// Whether this leader can raise a version now.
 #[cfg(feature = "groups")]
 pub(in crate::consensus::node) fn is_behind(core: &Core) -> bool {

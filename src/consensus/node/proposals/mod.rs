@@ -21,10 +21,10 @@ use bytes::Bytes;
 use super::core::Core;
 use super::envelope::{self, Blocks, V2};
 use super::event::{Again, Applied, Proposal};
-use super::membership::versions;
 use super::replay::Replay;
 use super::{backpressure, clocks};
 use crate::base::pb;
+use crate::base::protocol::GROUP_IDENTITY;
 use crate::base::zoo::{self, Bug};
 use crate::call::reply::Reply;
 use crate::error::Error;
@@ -328,6 +328,14 @@ fn add_to_runs(runs: &mut Vec<pb::Run>, again: &Again, own: &Sender) {
     runs.push(run);
 }
 
+/// Whether this leader of one of many groups may not have applied a raise that its predecessor has
+/// used. Its commands would then get lower tokens than earlier ones (R50).
+fn may_be_outdated(core: &Core) -> bool {
+    core.hosting.is_hosted()
+        && core.protocol() < GROUP_IDENTITY
+        && core.raw.raft.raft_log.applied < core.commit().min(core.election.inherited)
+}
+
 /// Methods that accept or refuse proposals, and append them to the log.
 impl Proposals {
     /// Queues a command of a local caller, or one that another member has forwarded.
@@ -376,7 +384,7 @@ impl Proposals {
         if !core.is_leader() || core.raw.raft.lead_transferee.is_some() || !self.has_queued() {
             return false;
         }
-        if versions::may_be_outdated(core) {
+        if may_be_outdated(core) {
             return false;
         }
         let (node, bound) = (core.identity.node_id, core.config.max_apply_lag);
