@@ -21,7 +21,7 @@ use super::snapshots::pins;
 use super::successor::is_good_choice;
 use crate::base::internal::Attachment;
 use crate::base::internal::attachment::Probe;
-use crate::base::protocol::{LINK_PROBES, VITALS};
+use crate::base::protocol::LINK_PROBES;
 use crate::types::{Message, MessageType, RaftId};
 
 /// For how many election timeouts a voter must reach more members before it takes over. A member
@@ -67,9 +67,8 @@ impl Bridge {
         let is_member = |id| others(core).any(|other| other == id);
         match probe {
             Probe::Ask(_) if from == leader => send(core, Probe::Ping(true), |_, id| id != from),
-            // With a stalled disk, this member may answer no leader. Before its first snapshot it
-            // sends no reports, so every leader misses it.
-            Probe::Ping(_) if !core.is_disk_stalled() && core.protocol() >= VITALS => {
+            // With a stalled disk, this member may answer no leader.
+            Probe::Ping(_) if !core.is_disk_stalled() => {
                 core.out.push(Effect::Send(vec![message(core, from, Probe::Pong(true))]));
             }
             Probe::Pong(_) if is_member(from) => {
