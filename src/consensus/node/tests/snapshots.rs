@@ -392,9 +392,9 @@ fn r30_a_slow_first_snapshot_is_no_broken_link() {
     let mut c = Cluster::compacting(4).led(3);
     c.tick_all(5);
     c.write(8);
-    c.change(1, super::calls::join(4, true), "join");
+    c.change(1, join(4, true), "join");
     c.drive(1);
-    c.add(4, 4, crate::testing::stepped::disk::incarnation(4, 0), false);
+    c.add(4, 4, incarnation(4, 0), false);
     let (term, _in_transit) = (c.core(1).term(), c.next_snapshot());
     c.tick_all(60);
     assert_eq!((c.leader(), c.core(1).term()), (Some(1), term));
