@@ -155,7 +155,8 @@ impl Client {
     pub(super) async fn back_up(self) -> Result<()> {
         let Some(group) = self.clone().visit(false, None).await? else { return Ok(()) };
         let (began, file) = (self.now(), File::default());
-        group.mailbox()?.backup(file.clone()).await?;
+        let taken = async { group.mailbox()?.backup(file.clone()).await };
+        taken.await.inspect_err(|e| _ = self.end(began, "failed backups", e))?;
         let bytes = lock(&file.0);
         self.answered(began, "backups", Call::Read, group.id(), rows_in(&bytes));
         lock(&self.backups).push((self.name, bytes[..].into()));
