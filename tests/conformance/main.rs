@@ -23,10 +23,6 @@ use futures::FutureExt;
 use cases::{CASES, Case, Scope};
 use site::Site;
 
-/// The cells that must fail: the end of their names, a part of the failure, and its cause. A cell
-/// that passes fails the run until it is removed here.
-const KNOWN_FAILURES: &[(&str, &str, &str)] = &[];
-
 /// A cell that takes longer hangs.
 const LIMIT: Duration = Duration::from_secs(90);
 /// How many clusters run at a time. They mostly wait for their timers.
@@ -89,7 +85,6 @@ struct Row {
 enum Verdict {
     Passed,
     Failed,
-    KnownFailure,
     NotApplicable,
 }
 
@@ -172,11 +167,10 @@ fn main() -> ExitCode {
     let count = |wanted| verdicts.iter().filter(|verdict| **verdict == wanted).count();
     let failed = count(Verdict::Failed);
     println!(
-        "\ntest result: {}. {} passed; {failed} failed; {} known failures; {} not applicable; \
+        "\ntest result: {}. {} passed; {failed} failed; {} not applicable; \
          finished in {:.1?}\n",
         if failed == 0 { "ok" } else { "FAILED" },
         count(Verdict::Passed),
-        count(Verdict::KnownFailure),
         count(Verdict::NotApplicable),
         began.elapsed(),
     );
@@ -191,7 +185,7 @@ async fn run_row(Row { state, way, cells }: Row, verdicts: &Mutex<Vec<Verdict>>)
             None => {
                 let began = Instant::now();
                 let result = run_cell(&mut site, state, way, case).await;
-                judge(&name, result, began.elapsed())
+                judge(result, began.elapsed())
             }
         };
         println!("test {name} ... {text}");
@@ -232,16 +226,9 @@ async fn end(site: &mut Option<Site>) {
     }
 }
 
-fn judge(name: &str, result: Result<(), String>, took: Duration) -> (Verdict, String) {
-    let known = KNOWN_FAILURES.iter().find(|(end, ..)| name.ends_with(end));
-    match (result, known) {
-        (Ok(()), None) => (Verdict::Passed, format!("ok ({took:.1?})")),
-        (Ok(()), Some(_)) => {
-            (Verdict::Failed, "FAILED: it passes, so remove it from KNOWN_FAILURES".to_owned())
-        }
-        (Err(failure), Some((_, expected, cause))) if failure.contains(expected) => {
-            (Verdict::KnownFailure, format!("known failure: {cause}"))
-        }
-        (Err(failure), _) => (Verdict::Failed, format!("FAILED ({took:.1?}): {failure}")),
+fn judge(result: Result<(), String>, took: Duration) -> (Verdict, String) {
+    match result {
+        Ok(()) => (Verdict::Passed, format!("ok ({took:.1?})")),
+        Err(failure) => (Verdict::Failed, format!("FAILED ({took:.1?}): {failure}")),
     }
 }

@@ -1,5 +1,6 @@
 //! Full disks. A reserve that is larger than the free space makes a real disk count as full.
 
+use std::io::Write;
 use std::path::{Path, PathBuf};
 
 use raftline::groups::{Replica, StoreFactory};
@@ -107,7 +108,10 @@ impl StoreFactory for OnDisk {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_disk_of_a_store_counts_in_health_placement_and_leadership() {
     let small = Path::new("/dev/shm");
-    let Some(room) = RealVfs.free_space(small).filter(|room| 2 * room < free()) else { return };
+    let Some(room) = RealVfs.free_space(small).filter(|room| 2 * room < free()) else {
+        // Past the capture of the test harness.
+        return writeln!(std::io::stderr(), "SKIPPED: {small:?} is no smaller disk").unwrap();
+    };
     let config = Config { disk_reserve: room / 2 * 3, ..config() };
     let nodes = start(config, 3, move |id| OnDisk((id == 1).then(|| small.into()), None)).await;
     let group = open(&nodes, 1, "a").await;
