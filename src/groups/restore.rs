@@ -7,6 +7,8 @@
 use std::io::Read;
 use std::path::Path;
 
+use futures::FutureExt;
+
 use super::catalogue::propose;
 use super::drafts::{Backup, Founding, unreadable};
 use super::group::{Group, Target};
@@ -115,7 +117,8 @@ impl Untyped {
 
     async fn replace(&self, target: &Target, members: Membership, backup: Backup) -> Result<()> {
         let (hub, root, began) = (&self.shared.hub, self.root(), Time::now());
-        let link = hub.lane(&hub.attached().await, ReplicaId { group: target.id, raft_id: 0 });
+        let attached = hub.attached().now_or_never().ok_or(Error::ShuttingDown)?;
+        let link = hub.lane(&attached, ReplicaId { group: target.id, raft_id: 0 });
         let restore = Restore::new(root.group.clone(), members, Some(link))?;
         let index = root.coordinate(restore, target.id, backup).await?;
         let allowed = self.timeout + began.elapsed() * (1 + RESTORE_FACTOR);
