@@ -53,7 +53,8 @@ impl World {
             let members = others.iter().filter_map(|other| world.machines[other].members(group));
             members.map(|(_, members)| members).all(|m| m.by_node(id).is_none())
         };
-        self.demand(20, |world| match groups.iter().find(|group| !is_repaired(world, **group)) {
+        // A move waits 20 election timeouts for a silent replica, to compare it (R49).
+        self.demand(40, |world| match groups.iter().find(|group| !is_repaired(world, **group)) {
             Some(group) => Err(format!("G11: the group {group} is not repaired")),
             None => Ok(()),
         })

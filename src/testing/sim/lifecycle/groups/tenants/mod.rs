@@ -87,6 +87,8 @@ impl Scenario for Tenants {
         let release = Release { version: rng.pick(&[0, 1]), protocol, has_new_kind };
         (setup.replicas, setup.founders) = (replicas, (1..=nodes).map(addr_of).collect());
         setup.config.disk_reserve = RESERVE;
+        // A node that was full gets no replica for this long, and a rest must outlast that.
+        setup.repair_after = setup.repair_after.min(Duration::from_secs(20));
         let machine = || Machine { release: Some(release), ..Machine::default() };
         (world.machines, world.last_id) = ((1..=nodes).map(|id| (id, machine())).collect(), nodes);
         let (history, backups, agreed, roots, lacking) = Default::default();
