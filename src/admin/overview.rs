@@ -11,6 +11,7 @@ use super::wire::{Command, OnGroups, Overview, Replicas, View};
 use crate::base::lock::lock;
 use crate::base::pb::{self, outcome, response};
 use crate::base::tasks::join_all;
+use crate::call::reply::clock;
 use crate::error::Leader;
 use crate::mailbox::Mailbox;
 use crate::status::Audience;
@@ -51,7 +52,10 @@ impl Mailbox {
     }
 
     /// This node's view if it is the leader.
-    pub(super) fn view_as_leader(&self) -> Option<Verbatim> {
+    pub(super) async fn view_as_leader(&self) -> Option<Verbatim> {
+        if let Some(groups) = self.group.operations().filter(|_| self.group.leads()) {
+            clock::timeout(GROUPS_TIMEOUT / 2, groups.survey()).await;
+        }
         self.group.leads().then(|| self.own_view(true))
     }
 
@@ -80,7 +84,7 @@ impl Mailbox {
                 groups.execute(summary, GROUPS_TIMEOUT).await.ok().map(Verbatim)
             };
             let (leader, others, groups) = tokio::join!(leader, join_all(others), groups);
-            let leader = leader.or_else(|| self.view_as_leader());
+            let leader = if leader.is_some() { leader } else { self.view_as_leader().await };
             let (others, node) = (others.into_iter().flatten().collect(), self.own_view(true));
             json(&Overview { leader, others, node, words: words.to_vec(), groups })
         })

@@ -49,12 +49,16 @@ pub(super) struct Recent {
 impl Recent {
     /// The last survey, if it is younger than `age`. Otherwise asks for a new one.
     pub(super) fn get(&self, age: Duration) -> Option<Arc<Surveyed>> {
-        let mut last = lock(&self.last);
-        last.take_if(|(at, _)| at.elapsed() > age);
+        let last = lock(&self.last).clone().filter(|(at, _)| at.elapsed() <= age);
         if last.is_none() {
             self.wanted.notify_one();
         }
-        last.as_ref().map(|(_, surveyed)| surveyed.clone())
+        last.map(|(_, surveyed)| surveyed)
+    }
+
+    /// As [`Recent::get`], but returns an older survey until the new one is there.
+    pub(super) fn latest(&self, age: Duration) -> Option<Arc<Surveyed>> {
+        self.get(age).or_else(|| Some(lock(&self.last).clone()?.1))
     }
 
     /// Returns when [`Recent::get`] has asked for a survey.

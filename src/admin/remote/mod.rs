@@ -74,7 +74,7 @@ impl Remote {
             Command::Relay(to, seconds, order) => {
                 return self.relay(to, order, limit(seconds)).await;
             }
-            Command::View => Ok(json(&node.view_as_leader()).into()),
+            Command::View => Ok(json(&node.view_as_leader().await).into()),
             Command::Trouble => Ok(json(&node.trouble()).into()),
             Command::Overview => Ok(node.overview(&[]).await.into()),
             Command::Piece(id) => self.download.next_piece(id).await,

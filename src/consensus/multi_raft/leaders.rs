@@ -31,6 +31,8 @@ pub(super) struct Return {
     term: Term,
     /// The replica that a transfer is to make the leader of the term after that; 0: none.
     transferee: RaftId,
+    /// The leader of that term has missed a member, so its transfer may be due to a broken link.
+    was_probed: bool,
     attempts: u32,
     /// The next attempt begins at this tick of the node.
     not_before: u64,
@@ -45,6 +47,7 @@ impl Return {
     }
 
     pub(super) fn on_message(&mut self, message: &Message) {
+        self.was_probed |= message.asks_for_probes();
         if let Some(transferee) = message.transferee_after(self.term) {
             self.transferee = transferee;
         }
@@ -100,7 +103,7 @@ impl Return {
         }
         let was_transferred = term == self.term + 1 && leader == self.transferee;
         (self.term, self.transferee) = (term, 0);
-        if !was_transferred {
+        if std::mem::take(&mut self.was_probed) || !was_transferred {
             self.renew();
         }
     }

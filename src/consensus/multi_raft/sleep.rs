@@ -123,7 +123,8 @@ impl Sleep {
         // The status stays as it is during the sleep, so it must show the silence by then.
         let is_silent =
             |id| !pulses.hears(id) && !node.is_active(id) && !zoo::has(Bug::SilentAwaited);
-        let is_settled = |id| accepts(id) || answered(id, None) || is_silent(id);
+        let is_absent = |id| answered(id, None) && !node.is_active(id);
+        let is_settled = |id| accepts(id) || is_absent(id) || is_silent(id);
         if node.is_quorum_with(accepts) && node.others().all(is_settled) {
             return true;
         }

@@ -55,6 +55,14 @@ pub(super) fn probe_in(message: &Message) -> Option<Probe> {
     Attachment::decode(&bytes[..]).ok()?.probe
 }
 
+impl Message {
+    /// Whether a leader asks for probes with it, and so may hand over because of a broken link.
+    #[cfg(feature = "groups")]
+    pub(crate) fn asks_for_probes(&self) -> bool {
+        matches!(probe_in(self), Some(Probe::Ask(_)))
+    }
+}
+
 impl Bridge {
     /// Whether a transfer is about to begin, so that this leader must not sleep.
     #[cfg(feature = "groups")]

@@ -157,7 +157,8 @@ impl Cluster {
         };
         Err(not_ready(format!(
             "without node {node}, {what} would have no quorum of sound replicas that hear each \
-             other and have disk space: wait for the other nodes, or see `raftctl status` at each. \
+             other and have disk space: `raftctl groups --unhealthy` names the replicas to repair. \
+             If it names none, wait for the other nodes, or see `raftctl status` at each. \
              A group with fewer than three replicas needs `raftctl drain {node}` first"
         )))
     }

@@ -419,6 +419,10 @@ fn cause_of(error: &Error) -> String {
              if the command itself is the cause, and no replica has applied it: `raftctl retry \
              --group KIND/NAME --skip {index}`"
         ),
+        Error::Config { field: "skip_apply", reason } => format!(
+            "{stopped}: {reason}. With many groups there is no such setting: `raftctl retry` without \
+             --skip, or `raftctl resync`"
+        ),
         other => format!("{stopped}: {other}"),
     }
 }

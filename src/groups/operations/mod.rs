@@ -14,7 +14,7 @@ use super::shared::GroupsState;
 use super::{names, survey};
 use crate::admin::remote::unknown;
 use crate::admin::wire::OnGroups;
-use crate::consensus::multi_raft::catalogue::records::{Duty, NodeRecord};
+use crate::consensus::multi_raft::catalogue::records::{Duty, Entry, NodeRecord};
 use crate::consensus::multi_raft::node_of;
 use crate::consensus::node::event::Change;
 use crate::error::Result;
@@ -54,9 +54,17 @@ impl Operations for GroupsState {
     }
 
     fn spare(&self) -> Option<usize> {
-        let catalogue = self.catalogue.read();
-        let groups = catalogue.entries().filter(|entry| entry.is_visible());
-        groups.map(|entry| entry.staying().count().saturating_sub(1) / 2).min()
+        let surveyed = self.surveyed.latest(self.config.election_timeout());
+        let spare = |entry: &Entry| {
+            let is_broken = |id: &_| surveyed.iter().any(|s| s.flaws.is_broken(entry.id, *id));
+            let tolerated = entry.staying().count().saturating_sub(1) / 2;
+            tolerated.saturating_sub(entry.staying().filter(is_broken).count())
+        };
+        self.catalogue.read().entries().filter(|entry| entry.is_visible()).map(spare).min()
+    }
+
+    async fn survey(&self) {
+        self.surveyed.set(survey::ask_flaws(self).await);
     }
 
     async fn answer(&self, question: Bytes) -> Result<Bytes> {

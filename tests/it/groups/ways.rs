@@ -118,6 +118,44 @@ async fn no_more_nodes_may_fail_than_the_smallest_group_tolerates() {
     .await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn no_node_may_fail_while_a_replica_has_failed_and_its_leader_reports_that() {
+    let nodes = start(config(), 3, |id| copies(FailsOn(id == 3))).await;
+    open(&nodes, 3, "a").await.query("").await.unwrap();
+    nodes.handle(1).unwrap().cluster.prefer_leader("k/a", 1).await.unwrap();
+    until(&nodes, 1, async |node| node.groups().await[0].leader == Some(1)).await;
+    open(&nodes, 1, "a").await.propose_once("1", "x").await.unwrap();
+    until(&nodes, 1, async |_| {
+        let health = |id| nodes.mailbox(id).unwrap().health();
+        let is_reported = [1, 2].iter().any(|id| health(*id).level == Level::AtRisk);
+        is_reported && health(nodes.leader().await.unwrap()).spare.unwrap_or(0) == 0
+    })
+    .await;
+}
+
+/// If true, it fails at every command.
+#[derive(Clone)]
+struct FailsOn(bool);
+
+#[raftline::async_trait]
+impl raftline::Store for FailsOn {
+    async fn apply(&mut self, _: &[u8]) -> raftline::Result<Vec<u8>> {
+        if self.0 { Err(Error::fatal("broken")) } else { Ok(Vec::new()) }
+    }
+
+    async fn query(&self, _: &[u8]) -> raftline::Result<Vec<u8>> {
+        Ok(Vec::new())
+    }
+
+    async fn snapshot(&self) -> raftline::Result<Vec<u8>> {
+        Ok(Vec::new())
+    }
+
+    async fn restore(&mut self, _: &[u8]) -> raftline::Result<()> {
+        Ok(())
+    }
+}
+
 async fn relayed(through: &str, to: u64, command: Command) -> String {
     let order = Command::Relay(to, 60, command.encode()).encode();
     let transport = GrpcTransport::mounted(GrpcOptions::default());

@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use crate::base::lock::lock;
 use crate::base::sort::Sort;
 use crate::status::alarm::{Alarm, Kind};
-use crate::status::{Audience, Cause, HealthReport, Level, Status};
+use crate::status::{Audience, Cause, Finding, HealthReport, Level, Status};
 use crate::storage::log::shared::GroupId;
 
 /// Stands for all groups of the node.
@@ -192,7 +192,10 @@ fn cause_of(health: &HealthReport) -> String {
         let mut causes = health.problems.iter().map(|problem| problem.cause);
         health.spare.is_none() && causes.any(|c| matches!(c, Cause::NoLeader | Cause::NoQuorum))
     };
-    match health.problems.first().filter(|_| is_count) {
+    // The summary of a difference names neither the replica nor the entry.
+    let differs = |p: &&Finding| matches!(p.cause, Cause::Alarm(Kind::ReplicaDiffers));
+    match health.problems.first().filter(|p| is_count || differs(p)) {
+        Some(p) if !is_count => format!("{}: {}", health.summary, p.what),
         Some(p) if p.cause == Cause::MemberSilent => format!("not heard from node {}", p.node),
         Some(p) if p.cause == Cause::StoreBehind => {
             format!("the Store of node {} does not keep up", p.node)

@@ -71,8 +71,11 @@ pub(crate) trait Operations: Send + Sync {
         timeout: Duration,
     ) -> Result<Option<(Index, NodeId)>>;
 
-    /// How many failures the group with the fewest replicas tolerates. None without groups.
+    /// How many failures the weakest group tolerates, as of the last survey. None without groups.
     fn spare(&self) -> Option<usize>;
+
+    /// Asks the nodes which replicas are not sound.
+    async fn survey(&self);
 
     /// Answers the question of another node about the replicas on this one.
     #[cfg(feature = "groups")]
