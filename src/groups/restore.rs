@@ -34,6 +34,15 @@ use crate::types::Membership;
 /// The Stores may take this many times as long to restore a backup as to receive and check it.
 const RESTORE_FACTOR: u32 = 4;
 
+/// What a restore may do that is refused by default.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Consent {
+    /// The backup may be of another cluster or name.
+    pub(super) foreign: bool,
+    /// If no replica works, those that have failed are deleted.
+    pub(super) drop_failed: bool,
+}
+
 impl<T> Kind<T> {
     /// Replaces the state of a group or a shard by a backup of it. **Every write since the backup is
     /// undone.** The group keeps its id, so its handles stay valid; its tokens keep growing, and its
@@ -70,7 +79,7 @@ impl<T> Kind<T> {
         backup: impl Read + Send + 'static,
     ) -> Result<Group<T>> {
         let open = move || BackupReader::new(backup, Path::new(STREAM)).map(Backup::of);
-        Box::pin(self.kind.restore(name, Box::new(open), false)).await.map(Group::new)
+        Box::pin(self.kind.restore(name, Box::new(open), Consent::default())).await.map(Group::new)
     }
 }
 
@@ -78,7 +87,7 @@ impl Untyped {
     async fn restore_file(&self, name: &str, path: &Path, foreign: bool) -> Result<Target> {
         let path = path.to_owned();
         let open = Box::new(move || BackupReader::open(&path).map(Backup::of));
-        Box::pin(self.restore(name, open, foreign)).await
+        Box::pin(self.restore(name, open, Consent { foreign, drop_failed: false })).await
     }
 
     /// `open` may block.
@@ -86,7 +95,7 @@ impl Untyped {
         &self,
         name: &str,
         open: Box<dyn FnOnce() -> Result<Backup, StorageError> + Send>,
-        foreign: bool,
+        Consent { foreign, drop_failed }: Consent,
     ) -> Result<Target> {
         names::check_restored(name)?;
         let (shared, root) = (&*self.shared, self.root());
@@ -102,7 +111,7 @@ impl Untyped {
             Question { groups: vec![entry.id], lists_members: true, ..Question::default() };
         let target = self.target(entry.id, name).await;
         let reports = survey::ask(shared, &question, self.timeout).await;
-        let members = members(&shared.catalogue.read(), &entry, &reports)?;
+        let members = members(&shared.catalogue.read(), &entry, &reports, drop_failed)?;
         match members {
             Some(members) if members.protocol < GROUP_IDENTITY => {
                 return Err(not_ready(
@@ -164,8 +173,13 @@ impl Untyped {
 }
 
 /// The newest membership that a replica knows. None if no replica has a state, or can get one.
-fn members(catalogue: &Catalogue, entry: &Entry, reports: &Reports) -> Result<Option<Membership>> {
-    let mut known = Vec::new();
+fn members(
+    catalogue: &Catalogue,
+    entry: &Entry,
+    reports: &Reports,
+    drop_failed: bool,
+) -> Result<Option<Membership>> {
+    let (mut known, mut failed) = (Vec::new(), None);
     for id in entry.replicas.iter().copied().filter(|id| catalogue.is_member(*id)) {
         let row = reports.get(&node_of(id)).and_then(|report| report.rows.get(&entry.id));
         let node = catalogue.node_id_of(id);
@@ -176,16 +190,18 @@ fn members(catalogue: &Catalogue, entry: &Entry, reports: &Reports) -> Result<Op
             )));
         };
         // Its data may be intact, and it may run again. That of an earlier refill never had any.
-        if row.has_failed && !(entry.replicas == [id] && entry.refill.is_some() && entry.awaits(id))
-        {
-            return Err(not_ready(format!(
-                "every replica needs the backup, and the one on node {node} has failed: `raftctl \
-                 status --group` shows how to repair it"
-            )));
-        }
+        let is_unfilled = entry.replicas == [id] && entry.refill.is_some() && entry.awaits(id);
+        failed = failed.or((row.has_failed && !is_unfilled).then_some(node));
         if !row.membership.is_empty() {
             known.push(Membership::decode(row.membership.clone().into()).map_err(Error::fatal)?);
         }
+    }
+    if let Some(node) = failed.filter(|_| !(drop_failed && known.is_empty())) {
+        return Err(not_ready(format!(
+            "every replica needs the backup, and the one on node {node} has failed: `raftctl status \
+             --group` shows how to repair it. If all are beyond repair, `raftctl restore --replace \
+             --drop-failed` deletes them first"
+        )));
     }
     Ok(known.into_iter().max_by_key(|members| members.index))
 }

@@ -139,7 +139,7 @@ commands! {
         /// Answers with the id of an upload.
         Restore(group: Name) = "restore",
         /// As `Restore`, and replaces the state of a group that exists.
-        Replace(foreign: bool, group: Name) = "replace",
+        Replace(foreign: bool, drop_failed: bool, group: Name) = "replace",
         /// Answers with the nodes whose replicas start again.
         Retry(skip: Vec<Index>, group: Name) = "retry",
         /// An older raftctl would take the answer to `Action::State` for that of all groups.

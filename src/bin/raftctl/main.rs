@@ -111,6 +111,9 @@ enum Command {
         /// With many groups: also replace the state of those that exist.
         #[arg(long, conflicts_with_all = ["dir", "node", "addr"])]
         replace: bool,
+        /// If every replica of a group has failed, delete them all before its backup is read.
+        #[arg(long, requires = "replace")]
+        drop_failed: bool,
         /// Do not ask before the state of the running cluster is replaced.
         #[arg(long)]
         yes: bool,
@@ -175,13 +178,14 @@ async fn run(cli: Cli, out: &mut impl Write) -> Result<u8, BoxError> {
         }
         Command::AtRest(command) => report(at_rest::run(command), json, out),
         Command::Entries(args) => entries::run(args, group, json, out),
-        Command::Restore { backup, dir, node, addr, foreign, replace, yes } => {
+        Command::Restore { backup, dir, node, addr, foreign, replace, drop_failed, yes } => {
             match (dir, node, addr) {
                 (Some(dir), Some(node), Some(addr)) => {
                     report(at_rest::restore(&backup, &dir, node, &addr), json, out)
                 }
                 _ => {
-                    let command = running::Command::Restore { backup, foreign, replace, yes };
+                    let command =
+                        running::Command::Restore { backup, foreign, replace, drop_failed, yes };
                     running::run(command, &target, group, json, out).await
                 }
             }

@@ -18,6 +18,7 @@ use crate::groups::cluster::{Cluster, Selection};
 use crate::groups::drafts::Backup;
 use crate::groups::kind::{Untyped, not_ready};
 use crate::groups::names;
+use crate::groups::restore::Consent;
 use crate::groups::survey::{self, Question};
 use crate::mailbox::Mailbox;
 use crate::offline::STREAM;
@@ -95,7 +96,9 @@ pub(super) async fn execute(cluster: &Cluster, command: OnGroups) -> Result<Byte
             mailbox.read(None, Freshness::AtLeast(index)).await.map(drop).map(done)?
         }
         C::Restore(group) => json(&begin_restore(cluster, &group, None)?),
-        C::Replace(foreign, group) => json(&begin_restore(cluster, &group, Some(foreign))?),
+        C::Replace(foreign, drop_failed, group) => {
+            json(&begin_restore(cluster, &group, Some(Consent { foreign, drop_failed }))?)
+        }
         C::Retry(skip, group) => json(&cluster.retry(&group, &skip).await?),
         C::CompareCatalogue => on_state(OnState::Compare, shared.root.clone()).await?,
         C::State(command, group) => {
@@ -184,14 +187,14 @@ async fn longest_log(cluster: &Cluster, group: GroupId) -> Result<NodeId> {
 }
 
 /// Begins an upload that creates this group. Its last answer is the id of the group. With
-/// `replace` it may replace a state, and if that is true, also by a foreign backup.
-fn begin_restore(cluster: &Cluster, group: &str, replace: Option<bool>) -> Result<u64> {
+/// `replace` it may replace a state.
+fn begin_restore(cluster: &Cluster, group: &str, replace: Option<Consent>) -> Result<u64> {
     let (kind, name) = kind_of(cluster, group)?;
     let name = name.to_owned();
     let restore = move |file: Box<dyn Read + Send>| async move {
         let open = move || BackupReader::new(file, Path::new(STREAM)).map(Backup::of);
         let restored = match replace {
-            Some(foreign) => kind.restore(&name, Box::new(open), foreign).await,
+            Some(consent) => kind.restore(&name, Box::new(open), consent).await,
             None => kind.create_from(&name, Box::new(open)).await,
         };
         Ok(restored?.id)

@@ -87,12 +87,14 @@ async fn raftctl_replaces_a_group_only_with_the_flag_and_a_confirmation() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn r52_a_restore_drops_no_replica_that_has_failed() {
+async fn r52_a_restore_drops_failed_replicas_only_on_request() {
     let (site, nodes) = Site::start(1, 1).await;
     let (group, path) = (nodes[0].faulty.open("a").await.unwrap(), site.root().join("b"));
     group.mailbox().unwrap().backup(File::create(&path).unwrap()).await.unwrap();
     assert!(group.mailbox().unwrap().propose("panic").await.is_err());
     nodes[0].until_health(Level::Unavailable).await;
     assert_err!(nodes[0].faulty.restore("a", &path).await, Error::NotReady { .. });
+    ctl(&site, &nodes[0], "restore b --group faulty/a --replace --drop-failed --yes", 0).await;
+    group.query("").await.unwrap();
     stop(nodes).await;
 }

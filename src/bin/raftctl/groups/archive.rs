@@ -232,6 +232,7 @@ pub(super) enum Mode {
     Create,
     Replace {
         foreign: bool,
+        drop_failed: bool,
     },
 }
 
@@ -242,7 +243,9 @@ async fn create(node: &Connection, group: &str, file: &Path, mode: Mode) -> Resu
     let before = node.on_groups::<GroupStatus>(OnGroups::Group(group.into())).await;
     let begin = match mode {
         Mode::Create => OnGroups::Restore(group.into()),
-        Mode::Replace { foreign } => OnGroups::Replace(foreign, group.into()),
+        Mode::Replace { foreign, drop_failed } => {
+            OnGroups::Replace(foreign, drop_failed, group.into())
+        }
     };
     let id = node.on_groups(begin).await?;
     let command = |chunk| Command::Groups(1, OnGroups::Upload(id, chunk));

@@ -221,8 +221,12 @@ pub(crate) async fn instead(
         (C::Backup { file, survivors, whole_logs, .. }, Some(group)) => {
             archive::back_up_one(node, group, file, Source::of(*survivors, *whole_logs)).await?
         }
-        (C::Restore { backup, foreign, replace, .. }, group) => {
-            let mode = if *replace { Mode::Replace { foreign: *foreign } } else { Mode::Create };
+        (C::Restore { backup, foreign, replace, drop_failed, .. }, group) => {
+            let mode = if *replace {
+                Mode::Replace { foreign: *foreign, drop_failed: *drop_failed }
+            } else {
+                Mode::Create
+            };
             match group {
                 Some(group) => archive::restore_one(node, group, backup, mode).await?,
                 None => archive::restore_all(node, backup, mode).await?,
