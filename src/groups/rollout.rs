@@ -104,7 +104,10 @@ impl GroupsState {
     fn agreed_versions(&self) -> (u32, u32) {
         // A group must not use the new protocol before the catalogue does.
         let is_known = !self.records_programs() || self.catalogue.read().is_upgraded();
-        (if is_known { self.hub.host.view().protocol() } else { 0 }, self.root.program_version())
+        (
+            if is_known { self.hub.host.view().protocol() } else { 0 },
+            self.root.group.status.borrow().program_version,
+        )
     }
 
     /// Passes the agreed versions to the replica of this group.
