@@ -11,6 +11,7 @@ use tokio::sync::watch;
 
 use super::append;
 use super::identity::{kind, placement, stamp, start};
+use super::nodes::copies;
 use crate::support::{Calls, Journal, assert_times_out, config, within_limit};
 
 const SHORT: Duration = Duration::from_millis(500);
@@ -66,12 +67,15 @@ async fn r51_a_kind_waits_for_every_node_and_then_avoids_one_that_was_rolled_bac
     let has_kind = is_upgraded.clone();
     let mut nodes = Cluster::groups(1, config(), move |id, mut node| {
         let name = if id != 3 || has_kind.load(SeqCst) { "new" } else { "other" };
-        let handles: (Kind<Raw>, _) =
-            (node.stores(name, Deleting(id, deleting.clone())), node.cluster());
+        let handles: (Kind<Raw>, _, _) = (
+            node.stores(name, Deleting(id, deleting.clone())),
+            node.cluster(),
+            node.stores("old", copies(Journal::default())),
+        );
         (node, handles)
     });
     nodes.start(3).await.unwrap();
-    let (new, cluster) = nodes.handle(1).unwrap();
+    let (new, cluster, _) = nodes.handle(1).unwrap();
     assert_times_out(SHORT, async |t| new.with_timeout(t).open("a").await, "the nodes [3]").await;
     is_upgraded.store(true, SeqCst);
     restart(&mut nodes, 3).await;
@@ -94,7 +98,8 @@ async fn r51_a_kind_waits_for_every_node_and_then_avoids_one_that_was_rolled_bac
         }
     })
     .await;
-    new.open("c").await.unwrap();
+    // With a later record in its log, that node does not replay the delete.
+    append(&nodes.handle(3).unwrap().2.open("c").await.unwrap(), "1", "x").await;
     is_upgraded.store(true, SeqCst);
     restart(&mut nodes, 3).await;
     within_limit(deleted.wait_for(|nodes| nodes.contains(&3))).await.unwrap();
