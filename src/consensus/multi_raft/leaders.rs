@@ -33,6 +33,9 @@ pub(super) struct Return {
     transferee: RaftId,
     /// The leader of that term has missed a member, so its transfer may be due to a broken link.
     was_probed: bool,
+    /// This replica leads by such a transfer. The old leader may also have had a newer catalogue, in
+    /// which this replica is preferred, so a pause comes before the first attempt.
+    must_pause: bool,
     attempts: u32,
     /// The next attempt begins at this tick of the node.
     not_before: u64,
@@ -44,6 +47,7 @@ impl Return {
     /// The node of the preferred leader has failed, or declines to lead.
     pub(super) fn renew(&mut self) {
         (self.is_done, self.attempts, self.not_before, self.until) = (false, 0, 0, None);
+        self.must_pause = false;
     }
 
     pub(super) fn on_message(&mut self, message: &Message) {
@@ -105,11 +109,15 @@ impl Return {
         (self.term, self.transferee) = (term, 0);
         if std::mem::take(&mut self.was_probed) || !was_transferred {
             self.renew();
+            self.must_pause = was_transferred && node.is_leader();
         }
     }
 
     /// Called before each step of the replica. `timeout` is the election timeout in ticks.
     pub(super) fn step(&mut self, node: &mut Node, pulses: &Pulses, timeout: u64, ticks: bool) {
+        if std::mem::take(&mut self.must_pause) {
+            self.not_before = pulses.tick + PAUSE_TIMEOUTS * timeout;
+        }
         if !self.is_due(node, pulses) || pulses.tick < self.not_before {
             self.until = None;
             return;

@@ -265,3 +265,10 @@ fn names_keep_their_promises_and_a_seed_repeats_its_run() {
     assert!(report.failure.is_none(), "{:?}", report.failure);
     assert!(report.counts.of("acknowledged writes") > 0 && report.counts.of("deletes") > 0);
 }
+
+/// In this seed, a replica with an older catalogue gets the leadership after a member was missed.
+#[test]
+fn leadership_stays_with_a_new_preferred_leader() {
+    let report = check(9_100_711..9_100_712, 1, false);
+    assert!(report.failure.is_none(), "{:?}", report.failure);
+}
