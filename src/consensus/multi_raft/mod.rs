@@ -404,6 +404,7 @@ impl MultiRaft {
         let readiness = if is_full { Readiness::Full } else { Readiness::Ready };
         if ![readiness, Readiness::Stopping].contains(&self.common.pulses.readiness) {
             self.common.pulses.readiness = readiness;
+            self.wake_outdated();
             out.heard = Some(self.heard());
         }
         if has_filled {

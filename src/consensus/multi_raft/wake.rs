@@ -6,6 +6,7 @@
 //! | a node comes back | replicas without a leader at once; leaders a few hundred on each tick |
 //! | a node has become steady | the leaders that are to return their leadership to it, a few hundred on each tick |
 //! | a disk of this node becomes full | its leaders, a few hundred on each tick |
+//! | a node has disk space again | the leaders that have not raised their versions, a few hundred on each tick |
 //! | the snapshot file of a database is no longer needed | its replica, which deletes it |
 //! | a leader stops or steps down, and its node keeps running | its followers, which are told until each has answered |
 //! | a timer of a state is due, or this node's clock has jumped | the leader |
@@ -121,6 +122,7 @@ impl MultiRaft {
                 News::Steady => {
                     let due = self.slots.values().filter(|s| s.back.awaits(s.replica.node(), node));
                     self.wakes.leaders.extend(due.map(|slot| slot.id.group));
+                    self.wake_outdated();
                 }
             }
         }
@@ -130,6 +132,12 @@ impl MultiRaft {
     /// The leaders of a node whose disk has become full must wake to hand over.
     pub(super) fn wake_leaders(&mut self) {
         let leaders = self.slots.values().filter(|s| s.replica.node().leads_others());
+        self.wakes.leaders.extend(leaders.map(|slot| slot.id.group));
+    }
+
+    /// A full disk keeps a leader from raising its versions, but not from falling asleep.
+    pub(super) fn wake_outdated(&mut self) {
+        let leaders = self.slots.values().filter(|s| s.replica.node().leads_below_agreed());
         self.wakes.leaders.extend(leaders.map(|slot| slot.id.group));
     }
 

@@ -41,7 +41,16 @@ impl Node {
         let agreed = &mut self.core.hosting.agreed;
         (agreed.protocol, agreed.program) =
             (agreed.protocol.max(protocol), agreed.program.max(program));
-        self.core.is_leader() && versions::is_behind(&self.core)
+        self.leads_below_agreed() || (self.is_leader() && versions::is_behind(&self.core))
+    }
+
+    /// Whether this leader has not reached the agreed versions. It ignores the disks, because a
+    /// replica that sleeps has no current measurements.
+    pub(crate) fn leads_below_agreed(&self) -> bool {
+        let (core, agreed) = (&self.core, self.core.hosting.agreed);
+        core.is_leader()
+            && (core.protocol() < agreed.protocol
+                || core.sessions.current.program() < agreed.program)
     }
 
     /// Makes this the group 0 of a node with many groups.

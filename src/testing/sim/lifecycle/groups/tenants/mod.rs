@@ -272,3 +272,10 @@ fn leadership_stays_with_a_new_preferred_leader() {
     let report = check(9_100_711..9_100_712, 1, false);
     assert!(report.failure.is_none(), "{:?}", report.failure);
 }
+
+/// In this seed, a group is created on a full disk, and falls asleep.
+#[test]
+fn r51_a_sleeping_group_raises_its_version_once_the_disk_has_space() {
+    let report = check(9_102_271..9_102_272, 1, false);
+    assert!(report.failure.is_none(), "{:?}", report.failure);
+}
