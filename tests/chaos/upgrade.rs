@@ -1,7 +1,6 @@
 //! A rolling upgrade under load, from an earlier release to the current build. One node is rolled
-//! back, must be left out of comparisons without an alarm, and is upgraded again. Then the cluster
-//! raises its protocol version, after which the earlier release must refuse to start. A release with
-//! the current protocol version must instead take part in the comparison.
+//! back, must agree in a comparison or be too old for it, and is upgraded again. Then the cluster
+//! raises its protocol version, after which a release with an older one must refuse to start.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -27,6 +26,8 @@ use crate::run::{ended, finish, recover};
 use crate::verdict::verify;
 
 const NODES: u64 = 3;
+/// The protocol version of the first release that takes part in comparisons.
+const COMPARES: u64 = 3;
 /// Think time between two operations of a client.
 const THINK: Duration = Duration::from_millis(10);
 /// Minimum number of acknowledged writes between two steps.
@@ -125,7 +126,7 @@ async fn replace_all(
     }
     let back = 1 + rng.below(NODES);
     replace(cluster, work, rng, back, (old, &[])).await?;
-    replicas::agree_except(cluster, is_older.then_some(back).as_slice()).await?;
+    replicas::agree_except(cluster, (version < COMPARES).then_some(back).as_slice()).await?;
     replace(cluster, work, rng, back, (new, held)).await?;
     for id in &ids {
         // The version must not rise while any member still has `--max-protocol`.
