@@ -175,6 +175,8 @@ impl Store for Sample {
         if how.fails {
             return Err(Error::fatal("it cannot restore"));
         }
+        // The snapshot covers the command at which it hung, so nothing could show that fault now.
+        truth.fault.take_if(|fault| *fault == Fault::Hangs);
         (truth.taint, truth.restored) = (taint, Some(serial));
         state.overwritten.push((self.key.0, self.key.1, before, taint));
         Ok(())
