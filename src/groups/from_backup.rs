@@ -213,7 +213,9 @@ impl Untyped {
                 "the new group is unconfirmed ({error}): call create_from again"
             ))
         })?;
-        if self.shared.exists(id) { Ok(()) } else { Err(discarded()) }
+        let gone = "the new group was deleted, or removed before it was finished: call create_from \
+                    again if it is still needed";
+        if self.shared.exists(id) { Ok(()) } else { Err(Error::unknown(gone)) }
     }
 
     pub(super) async fn pause(&self) {

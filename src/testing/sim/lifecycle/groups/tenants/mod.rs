@@ -279,3 +279,10 @@ fn r51_a_sleeping_group_raises_its_version_once_the_disk_has_space() {
     let report = check(9_102_271..9_102_272, 1, false);
     assert!(report.failure.is_none(), "{:?}", report.failure);
 }
+
+/// In this seed, a restored group is deleted before its founder learns that it was published.
+#[test]
+fn r52_a_restore_that_others_have_seen_is_not_reported_as_undone() {
+    let report = check(9_402_329..9_402_330, 1, false);
+    assert!(report.failure.is_none(), "{:?}", report.failure);
+}
