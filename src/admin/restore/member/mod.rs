@@ -108,7 +108,13 @@ pub(crate) async fn serve(group: &Arc<ReplicaHandle>, request: pb::Restore) -> R
         // Wait for the Store's check of the backup for only half the request timeout, so that the
         // response arrives before the coordinator gives up.
         Some(Finished { trial, .. }) => {
-            trial.passed(group.config.request_timeout / 2).await.map(|()| 0)
+            let passed = trial.passed(group.config.request_timeout / 2).await;
+            // A change of the members removes the file, maybe before the Store has read it.
+            let is_void = group.view().membership.as_ref().is_some_and(|m| m.index > membership);
+            if passed.is_err() && is_void {
+                return refuse("the members have changed meanwhile: restore it again");
+            }
+            passed.map(|()| 0)
         }
         None => Ok(0),
     }

@@ -106,3 +106,15 @@ async fn a_backup_gets_no_entry_while_its_check_runs_or_after_it_has_failed() {
         assert!(rig.take(7, [step]).await.contains("another format"));
     }
 }
+
+#[tokio::test]
+async fn a_check_that_fails_after_a_change_of_the_members_does_not_blame_the_backup() {
+    static GROUP: std::sync::OnceLock<Arc<ReplicaHandle>> = std::sync::OnceLock::new();
+    let rig = Rig::checking(Config::default(), |_| {
+        GROUP.get().unwrap().update_view(|view| view.membership = Some(membership(6, &[1])));
+        Err("no file".into())
+    });
+    GROUP.get_or_init(|| rig.0.clone());
+    let refusal = rig.take(7, [begin(), piece(0, BODY), Step::Finish(true)]).await;
+    assert!(refusal.contains("restore it again"), "{refusal}");
+}
