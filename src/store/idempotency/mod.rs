@@ -59,7 +59,7 @@ pub(crate) struct IdempotentStore<S: ?Sized> {
 /// The oldest remembered key.
 #[derive(Debug, Default)]
 pub(crate) struct OldestKey {
-    /// Its agreed time, in milliseconds since 1970. 0: there is none.
+    /// The agreed time of the key, in milliseconds since 1970. 0 if the cache is empty.
     millis: AtomicU64,
     /// Whether the next new key evicts it.
     is_full: AtomicBool,
