@@ -61,6 +61,7 @@
 //!
 //! The repository has a manual: `README.md` lists its pages.
 
+#![cfg_attr(not(feature = "sqlite"), forbid(unsafe_code))]
 #![warn(clippy::self_named_module_files)]
 
 mod admin;
