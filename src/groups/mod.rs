@@ -118,6 +118,9 @@ pub struct Groups {
     settings: Settings,
     /// They close with the node, although handles outlive it.
     databases: Vec<Arc<database::Access>>,
+    /// Shared by all replicas that have a database of their own.
+    #[cfg(any(feature = "redb", feature = "sqlite"))]
+    budget: Arc<crate::state::typed::database::Budget>,
     /// The first mistake in a call that returns no error. The start returns it.
     mistake: Option<Error>,
 }
@@ -168,7 +171,15 @@ impl Groups {
         let hub = Hub::new(&root.group, token);
         let shared = Arc::new(GroupsState::new(hub, root, catalogue, config, token));
         let settings = Settings::new(raft.vfs());
-        Ok(Self { raft, shared, settings, databases: Vec::new(), mistake: None })
+        Ok(Self {
+            #[cfg(any(feature = "redb", feature = "sqlite"))]
+            budget: Self::budget(&shared),
+            raft,
+            shared,
+            settings,
+            databases: Vec::new(),
+            mistake: None,
+        })
     }
 
     /// Sets how many replicas a group gets that this node creates, from 1 to 9. In a smaller cluster
@@ -310,7 +321,7 @@ impl Groups {
         id: NodeId,
         peers: Vec<String>,
     ) -> futures::future::BoxFuture<'static, Result<()>> {
-        let Self { raft, shared, mut settings, databases, mistake } = self;
+        let Self { raft, shared, mut settings, databases, mistake, .. } = self;
         // The pass of group 0 verifies the files of all groups, so no other has a schedule.
         settings.checks = lock(&shared.root.group.checks).scrub_every(None);
         let node = async move {

@@ -17,6 +17,7 @@
 
 mod context;
 pub(crate) mod cursor;
+pub(crate) mod demands;
 pub(crate) mod digest;
 pub(crate) mod durable;
 pub(crate) mod feed;

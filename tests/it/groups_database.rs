@@ -3,9 +3,12 @@
 //! The tests run on one thread, which the Stores share. So a Store that blocked would stop them.
 
 mod backups;
+mod budget;
 mod counters;
 mod lists;
+mod reads;
 mod typed;
+mod workers;
 
 use std::path::Path;
 use std::sync::Arc;

@@ -1,6 +1,7 @@
 //! A typed state machine in redb, and the layer that it shares with SQLite.
 
 mod cluster;
+mod keys;
 mod kit;
 
 use std::collections::{BTreeMap, HashMap};

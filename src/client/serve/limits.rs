@@ -34,6 +34,7 @@ use crate::base::logger::Throttle;
 use crate::client::failure::Failure;
 use crate::error::{Error, Result};
 use crate::mailbox::Mailbox;
+use crate::storage::vfs::max_open_files;
 use crate::transport::grpc::outside::InUse;
 use crate::types::NodeId;
 
@@ -160,17 +161,6 @@ impl Limits {
             sleep(GAUGE_INTERVAL).await;
         }
     }
-}
-
-#[cfg(unix)]
-fn max_open_files() -> usize {
-    let limit = rustix::process::getrlimit(rustix::process::Resource::Nofile).current;
-    limit.and_then(|limit| limit.try_into().ok()).unwrap_or(usize::MAX)
-}
-
-#[cfg(not(unix))]
-fn max_open_files() -> usize {
-    usize::MAX
 }
 
 /// An extension of each request, which counts against the limits until it is dropped.

@@ -303,7 +303,8 @@ impl Served {
         // A state in memory knows only the index of its last command, not that of a snapshot.
         let least = least.max(self.mailbox.group.status.borrow().applied);
         self.limits.check_responses()?;
-        let answered = AssertUnwindSafe(typed.answer(&request.query)).catch_unwind().await;
+        let answering = AssertUnwindSafe(typed.answer(&request.query)).catch_unwind();
+        let answered = timeout_at(deadline, answering).await.map_err(|_| Error::Timeout)?;
         let (answer, index) =
             answered.map_err(|panic| panicked("query", &*panic))?.map_err(|error| {
                 match error.outcome() {

@@ -11,23 +11,48 @@ use async_trait::async_trait;
 use crate::base::tasks;
 use crate::error::{Error, Result};
 use crate::groups::factory::{Opened, Opener, Replica};
-use crate::groups::{Groups, Kind};
+use crate::groups::shared::GroupsState;
+use crate::groups::{Groups, Kind, invalid};
 use crate::runtime::driver::replica_handle::Check;
+use crate::runtime::host::Phase;
 #[cfg(feature = "redb")]
 use crate::state::redb::{self, Redb};
 #[cfg(feature = "sqlite")]
 use crate::state::sqlite::{self, Sqlite};
-use crate::state::typed::database::{Answering, Database};
+use crate::state::typed::database::{Answering, Budget, Database, open_within};
+use crate::storage::vfs::max_open_files;
 use crate::store::Store;
 use crate::store::durable::Durable;
 
+/// A database that is unused for this many election timeouts is closed.
+const IDLE_ELECTION_TIMEOUTS: u32 = 30;
+
 impl Groups {
+    pub(in crate::groups) fn budget(shared: &GroupsState) -> Arc<Budget> {
+        let host = Arc::downgrade(&shared.hub.host);
+        let is_stopping = move || host.upgrade().is_none_or(|h| h.phase() >= Phase::Stopping);
+        let idle = shared.config.election_timeout().saturating_mul(IDLE_ELECTION_TIMEOUTS);
+        Arc::new(Budget::new(max_open_files(), idle, is_stopping))
+    }
+
+    /// How many databases of the kinds in SQLite and redb this node keeps open, each with its page
+    /// cache. To open another, it closes the least recently used one that is idle. It keeps fewer
+    /// if they would take more than a third of the limit of open files. Default: 256.
+    #[must_use]
+    pub fn max_open_databases(mut self, count: usize) -> Self {
+        match count {
+            0 => self.note(invalid("max_open_databases", "must be at least 1")),
+            _ => self.budget.set_max_open(count),
+        }
+        self
+    }
+
     /// Registers a kind of groups whose state is a [`sqlite::StateMachine`]. `machine` gets the name
     /// of a group, on each node with a replica and at every start. The name of the kind is as for
     /// [`Groups::typed`].
     ///
-    /// Each replica has its own database file, which stays open while the group sleeps. For
-    /// thousands of groups on a node, use [`Groups::database`].
+    /// Each replica has its own database file, which is opened on demand: see
+    /// [`Groups::max_open_databases`]. For thousands of busy groups, use [`Groups::database`].
     ///
     /// Each group runs its migrations before the first call that follows the upgrade of the last
     /// node. For these groups, `Config::program_version` is raised to the last migration.
@@ -39,16 +64,16 @@ impl Groups {
     ) -> Kind<Sqlite<M>> {
         let open = move |dir: &Path, name: &str| sqlite::open(dir, machine(name));
         let last_migration = M::MIGRATIONS.last().map(|(version, _)| *version);
-        self.register(kind, Arc::new(OwnFile { open: Arc::new(open), last_migration }))
+        let (open, budget) = (Arc::new(open), self.budget.clone());
+        self.register(kind, Arc::new(OwnFile { open, budget, last_migration }))
     }
 
     /// Registers a kind of groups whose state is a [`redb::StateMachine`]. `machine` gets the name
     /// of a group, on each node with a replica and at every start. The name of the kind is as for
     /// [`Groups::typed`].
     ///
-    /// Each replica has its own database file, which stays open while the group sleeps, and its own
-    /// [`CACHE_BYTES`](redb::StateMachine::CACHE_BYTES). For thousands of groups on a node, use
-    /// [`Groups::database`].
+    /// Each replica has its own database file, which is opened on demand: see
+    /// [`Groups::max_open_databases`]. For thousands of busy groups, use [`Groups::database`].
     #[cfg(feature = "redb")]
     pub fn redb<M: redb::Queries>(
         &mut self,
@@ -56,7 +81,8 @@ impl Groups {
         machine: impl Fn(&str) -> M + Send + Sync + 'static,
     ) -> Kind<Redb<M>> {
         let open = move |dir: &Path, name: &str| redb::open(dir, machine(name));
-        self.register(kind, Arc::new(OwnFile { open: Arc::new(open), last_migration: None }))
+        let (open, budget) = (Arc::new(open), self.budget.clone());
+        self.register(kind, Arc::new(OwnFile { open, budget, last_migration: None }))
     }
 }
 
@@ -65,6 +91,7 @@ type Open<T> = dyn Fn(&Path, &str) -> Result<Durable<Database<T>>> + Send + Sync
 
 struct OwnFile<T: Answering> {
     open: Arc<Open<T>>,
+    budget: Arc<Budget>,
     last_migration: Option<u32>,
 }
 
@@ -88,8 +115,13 @@ impl<T: Answering> Opener for OwnFile<T> {
     }
 
     async fn open(&self, replica: &Replica) -> Result<Opened> {
-        let (open, replica) = (self.open.clone(), replica.clone());
-        let opened = tasks::blocking(move || open(replica.dir(), replica.name())).await;
+        let (open, replica, budget) = (self.open.clone(), replica.clone(), self.budget.clone());
+        let turn = self.budget.opens.clone().acquire_owned().await;
+        let opened = tasks::blocking(move || {
+            let _turn = turn;
+            open_within(budget, || open(replica.dir(), replica.name()))
+        })
+        .await;
         let store =
             opened.map_err(|why| Error::fatal(format!("cannot open the database: {why}")))??;
         let (reader, has_schema) = (store.reader(), self.last_migration.is_some());

@@ -23,6 +23,7 @@ use crate::storage::log::FreeSpace;
 use crate::storage::snapshot::dir::SnapshotDir;
 use crate::storage::vfs::{RealVfs, Vfs};
 use crate::store::Store;
+use crate::store::demands::Growth;
 
 /// The pause before the Store's task checks again for disk space or a file descriptor.
 pub(super) const RETRY: Duration = Duration::from_millis(200);
@@ -37,6 +38,7 @@ struct Watched {
     path: Option<PathBuf>,
     snapshots: SnapshotDir,
     reserve: u64,
+    growth: Option<Arc<Growth>>,
     /// The bytes that the Store is waiting to write.
     awaited: AtomicU64,
     is_waiting: AtomicBool,
@@ -49,7 +51,8 @@ impl StoreDisk {
         let watched = (reserve > 0 && store.applied().is_some()).then(|| {
             let (path, snapshots) = (store.disk_path(), snapshots.clone());
             let (awaited, is_waiting) = Default::default();
-            Arc::new(Watched { path, snapshots, reserve, awaited, is_waiting })
+            let growth = store.internals().and_then(|store| store.demands().growth);
+            Arc::new(Watched { path, snapshots, reserve, growth, awaited, is_waiting })
         });
         Self(watched)
     }
@@ -63,7 +66,20 @@ impl StoreDisk {
         self.0.as_ref()?.path.as_deref()
     }
 
-    pub(super) fn room(&self) -> Option<FreeSpace> {
+    fn growth(&self) -> Option<&Growth> {
+        self.0.as_ref()?.growth.as_deref()
+    }
+
+    /// What is left of this space beside the next growth of the Store's file.
+    pub(super) fn usable(&self, space: FreeSpace) -> FreeSpace {
+        self.growth().map_or(space, |growth| FreeSpace { free: growth.usable(space.free), ..space })
+    }
+
+    fn room(&self) -> Option<FreeSpace> {
+        self.measure().map(|space| self.usable(space))
+    }
+
+    pub(super) fn measure(&self) -> Option<FreeSpace> {
         let Watched { path, snapshots, reserve, .. } = self.0.as_deref()?;
         let free = path.as_ref().map_or_else(|| snapshots.free_space(), |p| RealVfs.free_space(p));
         Some(FreeSpace { free: free?, reserve: *reserve })
@@ -71,9 +87,11 @@ impl StoreDisk {
 
     /// Why the Store must not write now. None: it may.
     pub(crate) fn lack(&self) -> Option<String> {
-        let (room, awaited) = (self.room()?, self.0.as_ref()?.awaited.load(Ordering::Relaxed));
-        let left = FreeSpace { free: room.free.saturating_sub(awaited), ..room };
+        let (room, awaited) = (self.measure()?, self.0.as_ref()?.awaited.load(Ordering::Relaxed));
+        let left = FreeSpace { free: self.usable(room).free.saturating_sub(awaited), ..room };
         left.is_exhausted().then(|| {
+            let next = self.growth().map_or(0, |growth| growth.next.load(Ordering::Relaxed));
+            let awaited = awaited.saturating_add(next);
             let (free, needed) = (room.free >> 10, awaited.saturating_add(room.reserve / 4) >> 10);
             format!(
                 "the disk of the Store has {free} KiB free, and the Store needs {needed} KiB for \
@@ -105,6 +123,8 @@ impl StoreDisk {
         size: u64,
         stops: impl Fn() -> bool,
     ) -> Result<(), StorageError> {
+        // A file that doubles may take twice what it holds.
+        let size = if self.growth().is_some() { size.saturating_mul(2) } else { size };
         // A Store that names no path may be on a larger disk than the one that is measured.
         self.wait(if self.path().is_some() { size } else { 0 }, stops).await
     }

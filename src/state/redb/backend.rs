@@ -2,24 +2,32 @@
 
 use std::io::Write;
 use std::marker::PhantomData;
-use std::path::Path;
-use std::sync::Arc;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex};
 use std::time::SystemTime;
 
 use redb::{ReadTransaction, ReadableDatabase, ReadableTable, TableHandle};
 
-use super::smooth::Smooth;
+use super::shrinking::Usage;
+use super::smooth::{SYNC_BYTES, Smooth};
 use super::tables::{self, RECORDS, mark_table};
 use super::{Queries, Redb, StateMachine, Transaction, snapshot};
+use crate::base::lock::lock;
+use crate::base::protocol::DATABASE_RULES;
 use crate::error::{Error, Result};
 use crate::state::typed::database::{self, Answering, Backend, Link, Outcome, Readers, Records};
+use crate::storage::vfs::{RealVfs, Vfs};
+use crate::store::demands::Growth;
 use crate::store::digest::StateHasher;
 use crate::store::durable::Mark;
 use crate::store::stream::{BoxError, Snapshot};
 use crate::store::{Command, Context};
 
 pub(crate) struct OpenDatabase<M> {
-    db: Arc<redb::Database>,
+    /// None while it is closed.
+    db: Mutex<Option<Arc<redb::Database>>>,
+    path: PathBuf,
+    usage: Arc<Usage>,
     machine: Arc<M>,
 }
 
@@ -27,11 +35,15 @@ pub(crate) struct View<M> {
     pub(super) tx: ReadTransaction,
     /// Shows [`Smooth`] that a long view is open.
     _guard: Option<Arc<()>>,
+    /// A read keeps the database open after its node has stopped.
+    _db: Option<Arc<redb::Database>>,
     machine: PhantomData<fn() -> M>,
 }
 
 pub(crate) struct Writer<M> {
     db: Smooth,
+    path: PathBuf,
+    growth: Option<Arc<Growth>>,
     machine: Arc<M>,
 }
 
@@ -45,9 +57,11 @@ pub(super) fn open<M: StateMachine>(
     path: &Path,
     machine: M,
 ) -> Result<(OpenDatabase<M>, Writer<M>), BoxError> {
-    let (db, machine) = (Smooth::open(path, M::CACHE_BYTES)?, Arc::new(machine));
-    tables::prepare::<M>(&db)?;
-    Ok((OpenDatabase { db: db.shared(), machine: machine.clone() }, Writer { db, machine }))
+    let (usage, machine) = (Usage::probe(path), Arc::new(machine));
+    let shared = OpenDatabase { db: Mutex::default(), path: path.to_owned(), usage, machine };
+    let writer = Redb::<M>::reopen(&shared)?;
+    tables::prepare::<M>(&writer.db)?;
+    Ok((shared, writer))
 }
 
 fn read_mark<M: StateMachine>(tx: &ReadTransaction) -> Result<Option<Mark>, BoxError> {
@@ -67,6 +81,17 @@ impl<M: StateMachine> Backend for Redb<M> {
         &self.0
     }
 
+    fn descriptors(_views: usize) -> usize {
+        2
+    }
+
+    fn reopen(shared: &OpenDatabase<M>) -> Result<Writer<M>, BoxError> {
+        let db = Smooth::open(&shared.path, M::CACHE_BYTES, shared.usage.clone())?;
+        *lock(&shared.db) = Some(db.shared());
+        let (path, growth) = (shared.path.clone(), shared.growth());
+        Ok(Writer { db, path, growth, machine: shared.machine.clone() })
+    }
+
     fn check_snapshot(snapshot: &mut Snapshot) -> Result<(), BoxError> {
         snapshot::read::<M>(snapshot, None)
     }
@@ -82,8 +107,17 @@ impl<M: StateMachine> Readers for OpenDatabase<M> {
     type View = View<M>;
 
     fn view(&self) -> Result<View<M>> {
-        let tx = self.db.begin_read().map_err(Error::fatal)?;
-        Ok(View { tx, _guard: None, machine: PhantomData })
+        let db = lock(&self.db).clone().ok_or(Error::ShuttingDown)?;
+        let tx = db.begin_read().map_err(Error::fatal)?;
+        Ok(View { tx, _guard: None, _db: Some(db), machine: PhantomData })
+    }
+
+    fn close(&self) {
+        *lock(&self.db) = None;
+    }
+
+    fn growth(&self) -> Option<Arc<Growth>> {
+        self.usage.growth.clone()
     }
 }
 
@@ -119,7 +153,14 @@ impl<M: StateMachine> database::Writer<Redb<M>> for Writer<M> {
 
     fn freeze(&mut self) -> Result<View<M>> {
         let (tx, guard) = self.db.freeze()?;
-        Ok(View { tx, _guard: Some(guard), machine: PhantomData })
+        Ok(View { tx, _guard: Some(guard), _db: None, machine: PhantomData })
+    }
+
+    /// A close writes the unsynced commits, and would lose them on a full disk.
+    fn can_close(&self) -> bool {
+        let usable = |free| self.growth.as_ref().map_or(free, |growth| growth.usable(free));
+        let is_enough = |free| usable(free) > 2 * SYNC_BYTES as u64;
+        !self.db.has_unsynced_commits() || RealVfs.free_space(&self.path).is_none_or(is_enough)
     }
 
     /// No staged table exists before: the start has deleted them, and a failure stops the node.
@@ -143,6 +184,7 @@ impl<M: StateMachine> database::Writer<Redb<M>> for Writer<M> {
 impl<M: StateMachine> Batch<'_, M> {
     /// Undoes the last call of the state machine, if its result is a refusal.
     fn undo_refusal<T>(&mut self, result: Result<T>) -> Result<T> {
+        self.tx.keeps_keys = false;
         let Err(Error::Rejected(reason) | Error::Invalid(reason)) = result else { return result };
         self.is_aborted = !self.tx.undo()?;
         Err(Error::Rejected(reason))
@@ -180,6 +222,7 @@ impl<M: StateMachine> Records for Batch<'_, M> {
 
 impl<M: StateMachine> database::Transaction<Redb<M>> for Batch<'_, M> {
     fn apply(&mut self, command: M::Command, context: &Context) -> Result<M::Reply> {
+        self.tx.keeps_keys = context.protocol >= DATABASE_RULES;
         let reply = self.tx.run(|tx| self.writer.machine.apply(tx, command, context));
         self.undo_refusal(reply)
     }
@@ -197,6 +240,7 @@ impl<M: StateMachine> database::Transaction<Redb<M>> for Batch<'_, M> {
     }
 
     fn wake(&mut self, context: &Context) -> Result<Option<M::Reply>> {
+        self.tx.keeps_keys = context.protocol >= DATABASE_RULES;
         let reply = self.tx.run(|tx| self.writer.machine.wake(tx, context));
         self.undo_refusal(reply)
     }

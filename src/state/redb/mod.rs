@@ -83,7 +83,8 @@ pub trait StateMachine: Send + Sync + 'static {
     /// The formats of a hand-written Store that this state machine replaces. Default: none.
     const PREDECESSOR: Option<&dyn Predecessor> = None;
 
-    /// Changes the tables. It must be deterministic, and have no effect outside of `tx`.
+    /// Changes the tables. It must be deterministic, and have no effect outside of `tx`. It runs
+    /// at most twice for a command: a second time if a later refusal aborts their transaction.
     ///
     /// # Errors
     /// A refusal ([`Error::Rejected`], [`Error::Invalid`], or `?` on a `String` or `&str`) goes to

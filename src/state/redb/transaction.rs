@@ -4,16 +4,20 @@
 //! and `remove` note the old row. After any other change, only aborting the transaction undoes the
 //! command.
 //!
-//! Invariant: every mutable access to a table is either noted or marks the command as untracked.
+//! Invariants:
+//! - Every mutable access to a table is either noted or marks the command as untracked.
+//! - Keys may be equal although their bytes differ. A row keeps the bytes of its key, whereas redb
+//!   keeps or replaces them depending on the state of the page.
 
+use std::any::TypeId;
 use std::borrow::Borrow;
 use std::cell::{OnceCell, RefCell};
 use std::fmt;
 use std::ops::{Deref, DerefMut};
 
 use redb::{
-    AccessGuard, Key, MultimapTableDefinition, MultimapTableHandle, StorageError, TableDefinition,
-    TableError, TableHandle, Value, WriteTransaction,
+    AccessGuard, Key, MultimapTableDefinition, MultimapTableHandle, ReadableTable, StorageError,
+    TableDefinition, TableError, TableHandle, Value, WriteTransaction,
 };
 
 use super::tables::{self, AnyTable, Tables};
@@ -25,6 +29,8 @@ const MAX_UNDO_BYTES: usize = 4 << 20;
 /// The transaction in which a command is applied. The library commits it.
 pub struct Transaction {
     pub(super) tx: WriteTransaction,
+    /// Whether rows keep the bytes of their keys. They do not in entries of older protocols (R53).
+    pub(super) keeps_keys: bool,
     tables: Tables,
     undo: RefCell<Undo>,
     /// Why a table could not be opened, even if the state machine has ignored that.
@@ -47,7 +53,7 @@ struct OldRow {
 
 impl Transaction {
     pub(super) fn new(tx: WriteTransaction, tables: Tables) -> Self {
-        Self { tx, tables, undo: RefCell::default(), fault: OnceCell::new() }
+        Self { tx, keeps_keys: false, tables, undo: RefCell::default(), fault: OnceCell::new() }
     }
 
     /// Opens a table.
@@ -61,7 +67,8 @@ impl Transaction {
     ) -> Result<Table<'_, K, V>> {
         let listed = self.listed(definition.name())?;
         let table = self.tx.open_table(definition).map_err(|error| self.failed(&error))?;
-        Ok(Table { table, listed, undo: &self.undo })
+        let looks_up_keys = self.keeps_keys && !has_one_encoding::<K>();
+        Ok(Table { table, listed, undo: &self.undo, looks_up_keys })
     }
 
     /// Opens a multimap table.
@@ -119,17 +126,26 @@ impl Transaction {
     }
 }
 
+/// Whether equal keys of this type are known to have equal bytes, which saves a lookup.
+fn has_one_encoding<K: 'static>() -> bool {
+    let numbers = [TypeId::of::<u32>(), TypeId::of::<u64>(), TypeId::of::<u128>()];
+    let bytes = [TypeId::of::<&str>(), TypeId::of::<String>(), TypeId::of::<&[u8]>()];
+    let others = [TypeId::of::<()>(), TypeId::of::<i64>(), TypeId::of::<(u64, u64)>()];
+    [numbers, bytes, others].as_flattened().contains(&TypeId::of::<K>())
+}
+
 impl Undo {
     fn note<K: Key + 'static, V: Value + 'static>(
         &mut self,
         table: &'static dyn AnyTable,
         key: &K::SelfType<'_>,
+        stored: Option<Vec<u8>>,
         old: Option<&AccessGuard<'_, V>>,
     ) {
         if self.is_untracked {
             return;
         }
-        let key = K::as_bytes(key).as_ref().to_vec();
+        let key = stored.unwrap_or_else(|| K::as_bytes(key).as_ref().to_vec());
         let value = old.map(|old| V::as_bytes(&old.value()).as_ref().to_vec());
         self.bytes += size_of::<OldRow>() + key.len() + value.as_ref().map_or(0, Vec::len);
         self.rows.push(OldRow { table, key, value });
@@ -140,16 +156,27 @@ impl Undo {
 /// An open table. It has all methods of [`redb::Table`].
 ///
 /// A refusal undoes every change. That is cheap after [`Table::insert`] and [`Table::remove`].
-/// After any other change the library applies the whole batch again without the refused command, so
-/// make frequent refusals before such a change.
+/// After any other change the library aborts the transaction, and applies the commands before the
+/// refused one again. A command runs at most twice.
 pub struct Table<'a, K: Key + 'static, V: Value + 'static> {
     table: redb::Table<'a, K, V>,
     listed: &'static dyn AnyTable,
+    looks_up_keys: bool,
     undo: &'a RefCell<Undo>,
 }
 
 impl<K: Key + 'static, V: Value + 'static> Table<'_, K, V> {
-    /// Inserts or replaces a row, and returns the old value.
+    /// The bytes of the stored key that equals this one, if they may be different ones.
+    fn stored_key(&self, key: &K::SelfType<'_>) -> Result<Option<Vec<u8>>, StorageError> {
+        if !self.looks_up_keys {
+            return Ok(None);
+        }
+        let row = self.table.range(key..=key)?.next().transpose()?;
+        Ok(row.map(|(key, _)| K::as_bytes(&key.value()).as_ref().to_vec()))
+    }
+
+    /// Inserts a row or replaces its value, and returns the old value. As in a `BTreeMap`, a row
+    /// keeps its key.
     ///
     /// # Errors
     /// As [`redb::Table::insert`].
@@ -159,8 +186,12 @@ impl<K: Key + 'static, V: Value + 'static> Table<'_, K, V> {
         value: impl Borrow<V::SelfType<'v>>,
     ) -> Result<Option<AccessGuard<'_, V>>, StorageError> {
         let key: &K::SelfType<'k> = key.borrow();
-        let old = self.table.insert(key, value)?;
-        self.undo.borrow_mut().note::<K, V>(self.listed, key, old.as_ref());
+        let stored = self.stored_key(key)?;
+        let old = match &stored {
+            Some(stored) => self.table.insert(K::from_bytes(stored), value)?,
+            None => self.table.insert(key, value)?,
+        };
+        self.undo.borrow_mut().note::<K, V>(self.listed, key, stored, old.as_ref());
         Ok(old)
     }
 
@@ -173,8 +204,9 @@ impl<K: Key + 'static, V: Value + 'static> Table<'_, K, V> {
         key: impl Borrow<K::SelfType<'k>>,
     ) -> Result<Option<AccessGuard<'_, V>>, StorageError> {
         let key: &K::SelfType<'k> = key.borrow();
+        let stored = self.stored_key(key)?;
         let old = self.table.remove(key)?;
-        self.undo.borrow_mut().note::<K, V>(self.listed, key, old.as_ref());
+        self.undo.borrow_mut().note::<K, V>(self.listed, key, stored, old.as_ref());
         Ok(old)
     }
 }
@@ -196,8 +228,7 @@ impl<K: Key + 'static, V: Value + 'static> DerefMut for Table<'_, K, V> {
 
 /// An open multimap table. It has all methods of [`redb::MultimapTable`].
 ///
-/// A refusal after a change applies the whole batch again without the refused command, so make
-/// frequent refusals first.
+/// A refusal after a change aborts the transaction, as described at [`Table`].
 pub struct MultimapTable<'a, K: Key + 'static, V: Key + 'static> {
     table: redb::MultimapTable<'a, K, V>,
     undo: &'a RefCell<Undo>,

@@ -59,6 +59,15 @@ impl<M: StateMachine> Backend for Sqlite<M> {
         &self.0
     }
 
+    /// Each connection opens the database and the WAL, and all share the index of the WAL.
+    fn descriptors(views: usize) -> usize {
+        3 + 2 * views
+    }
+
+    fn reopen(readers: &Readers<M>) -> Result<Writer<M>, BoxError> {
+        Writer::open(readers.clone())
+    }
+
     fn check_snapshot(snapshot: &mut Snapshot) -> Result<(), BoxError> {
         writer::check_snapshot::<M>(snapshot)
     }
@@ -81,6 +90,10 @@ impl<M: StateMachine> database::Writer<Sqlite<M>> for Writer<M> {
 
     fn restore(&mut self, snapshot: &mut Snapshot, mark: Mark) -> Result<(), BoxError> {
         self.replace(snapshot, mark)
+    }
+
+    fn admit_reads(&mut self) -> Result<()> {
+        self.limit_wal().map_err(Error::Fatal)
     }
 }
 

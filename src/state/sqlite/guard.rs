@@ -13,6 +13,7 @@ use rusqlite::hooks::{Action, AuthAction, AuthContext, Authorization};
 use sha2::{Digest as _, Sha256};
 
 use super::errors::note_rollback;
+use crate::state::typed::database::Interrupt;
 use crate::store::Context;
 
 /// The names of the library's tables and savepoints begin with this.
@@ -87,6 +88,8 @@ pub(super) struct Call {
     pub(super) violation: Option<String>,
     /// Whether SQLite has rolled the whole transaction back.
     pub(super) is_aborted: bool,
+    /// Ends a read. A statement that is too short for the progress handler is not prepared.
+    pub(super) interrupt: Option<Interrupt>,
 }
 
 /// Shared between a connection's callbacks and its owner.
@@ -105,6 +108,7 @@ impl Guard {
                     call.violation.get_or_insert(reason);
                     Authorization::Deny
                 }
+                None if call.is_interrupted() => Authorization::Deny,
                 None => Authorization::Allow,
             }
         }))
@@ -165,7 +169,7 @@ impl Guard {
 }
 
 /// The methods that install hooks return `()` in older versions of rusqlite.
-trait IntoResult {
+pub(super) trait IntoResult {
     fn into_result(self) -> rusqlite::Result<()>;
 }
 

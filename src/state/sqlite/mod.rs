@@ -49,6 +49,7 @@ mod progress;
 mod readers;
 mod schema;
 mod transaction;
+mod wal;
 mod writer;
 
 use std::fmt;

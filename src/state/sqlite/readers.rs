@@ -8,25 +8,29 @@ use std::sync::{Arc, Mutex, Weak};
 
 use rusqlite::{Connection, OpenFlags};
 
-use super::guard::{Call, Guard, Mode};
+use super::guard::{Call, Guard, IntoResult, Mode};
 use super::progress::Progress;
+use super::wal::{self, Place, Wal};
 use super::{StateMachine, Transaction, dump, schema};
 use crate::base::lock::lock;
 use crate::error::{Error, Result};
 use crate::mailbox::Mailbox;
-use crate::state::typed::database;
+use crate::state::typed::database::{self, Interrupt};
 use crate::store::digest::StateHasher;
 use crate::store::durable::Mark;
 use crate::store::stream::BoxError;
 
 /// How many prepared statements each connection keeps. It drops the least recently used.
 const CACHED_STATEMENTS: usize = 256;
+/// A read looks for an interrupt after this many instructions of SQLite's virtual machine.
+const INSTRUCTIONS_PER_CHECK: i32 = 1000;
 
 /// What the writer and the handles of one database share.
 pub(crate) struct OpenDatabase<M> {
     pub(super) machine: M,
     pub(super) path: PathBuf,
     pub(super) progress: Arc<Progress>,
+    pub(super) wal: Wal,
     /// The connections without a view. The layer limits the number of views.
     idle: Arc<Mutex<Vec<Reader>>>,
 }
@@ -34,7 +38,8 @@ pub(crate) struct OpenDatabase<M> {
 pub(super) type Readers<M> = Arc<OpenDatabase<M>>;
 
 pub(super) fn new<M>(machine: M, path: PathBuf) -> Readers<M> {
-    Arc::new(OpenDatabase { machine, path, progress: Arc::default(), idle: Arc::default() })
+    let (progress, wal, idle) = Default::default();
+    Arc::new(OpenDatabase { machine, path, progress, wal, idle })
 }
 
 impl<M: StateMachine> OpenDatabase<M> {
@@ -50,13 +55,17 @@ impl<M: StateMachine> OpenDatabase<M> {
         Ok(db)
     }
 
-    fn open_view(&self) -> Result<View, BoxError> {
+    fn open_view(&self, place: Place, interrupt: Option<Interrupt>) -> Result<View, BoxError> {
         let idle = lock(&self.idle).pop();
         let mut reader = match idle {
             Some(reader) => reader,
             None => {
                 let mut db = self.connect(OpenFlags::SQLITE_OPEN_READ_ONLY)?;
-                Reader { guard: Guard::install(&mut db)?, db, schema_version: 0 }
+                let guard = Guard::install(&mut db)?;
+                let own = guard.clone();
+                let is_interrupted = move || own.call().is_interrupted();
+                db.progress_handler(INSTRUCTIONS_PER_CHECK, Some(is_interrupted)).into_result()?;
+                Reader { guard, db, schema_version: 0 }
             }
         };
         // The comments keep the program from finding these statements in the cache.
@@ -70,7 +79,8 @@ impl<M: StateMachine> OpenDatabase<M> {
             reader.db.flush_prepared_statement_cache();
         }
         let mark = mark.as_deref().map(Mark::from_bytes).transpose()?;
-        Ok(View { reader: Some(reader), idle: Arc::downgrade(&self.idle), mark })
+        let idle = Arc::downgrade(&self.idle);
+        Ok(View { reader: Some(reader), idle, mark, interrupt, _place: place })
     }
 }
 
@@ -78,11 +88,27 @@ impl<M: StateMachine> database::Readers for Readers<M> {
     type View = View;
 
     fn view(&self) -> Result<View> {
-        Ok(self.open_view()?)
+        Ok(self.open_view(self.wal.enter(), None)?)
+    }
+
+    fn view_for(&self, read: &Interrupt) -> Result<Option<View>> {
+        let Some(place) = self.wal.admit(read) else { return Ok(None) };
+        Ok(Some(self.open_view(place, Some(read.clone()))?))
+    }
+
+    fn close(&self) {
+        lock(&self.idle).clear();
     }
 
     fn attach(&self, mailbox: &Mailbox) {
         self.progress.attach(mailbox);
+    }
+}
+
+impl Call {
+    /// Never true for a statement of the library, so that it can end the transaction.
+    pub(super) fn is_interrupted(&self) -> bool {
+        self.mode == Mode::Read && self.interrupt.as_ref().is_some_and(Interrupt::is_raised)
     }
 }
 
@@ -99,6 +125,9 @@ pub(crate) struct View {
     reader: Option<Reader>,
     idle: Weak<Mutex<Vec<Reader>>>,
     mark: Option<Mark>,
+    /// Set for a read of the program.
+    interrupt: Option<Interrupt>,
+    _place: Place,
 }
 
 impl View {
@@ -110,8 +139,12 @@ impl View {
     pub(super) fn read<R>(&self, read: impl FnOnce(&Transaction<'_>) -> Result<R>) -> Result<R> {
         let Reader { db, guard, schema_version } = self.reader()?;
         let tx = Transaction { db, schema_version: *schema_version };
-        let (result, call) =
-            guard.restrict(Call { mode: Mode::Read, ..Call::default() }, || read(&tx));
+        let call = Call { mode: Mode::Read, interrupt: self.interrupt.clone(), ..Call::default() };
+        let (result, call) = guard.restrict(call, || read(&tx));
+        // The program may have taken the error for the end of its rows.
+        if call.is_interrupted() {
+            return Err(wal::interrupted());
+        }
         call.violation.map_or(result, |violation| Err(Error::Rejected(violation)))
     }
 

@@ -5,7 +5,6 @@
 //! - A restore is one transaction, so a crash and every reader see the old state or the new one.
 
 use std::io::BufReader;
-use std::path::PathBuf;
 use std::time::Duration;
 
 use rusqlite::config::DbConfig;
@@ -36,12 +35,8 @@ const SEQUENCE: &str = "
     CREATE TABLE raftline_sequence(id INTEGER PRIMARY KEY AUTOINCREMENT);
     DROP TABLE raftline_sequence";
 
-/// Whenever the WAL has grown by this much, the writer waits for the current reads to end, for at
-/// most [`WAL_PATIENCE`]. SQLite reuses the WAL only at a moment without readers in it.
-const WAL_STEP: u64 = 64 << 20;
-const WAL_PATIENCE: Duration = Duration::from_millis(100);
 /// How long a write waits for a lock that another program holds, before the node stops.
-const BUSY_TIMEOUT: Duration = Duration::from_secs(5);
+pub(super) const BUSY_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A page cache of 16 MiB, and a checkpoint after as much WAL. A WAL that a long view or a restore
 /// has grown is cut back to 64 MiB.
@@ -56,9 +51,6 @@ pub(crate) struct Writer<M> {
     pub(super) guard: Guard,
     /// The schema of the last commit.
     pub(super) schema: Schema,
-    wal: PathBuf,
-    /// The size of the WAL after the last attempt to empty it, or less if it has shrunk since.
-    wal_floor: u64,
 }
 
 impl<M: StateMachine> Writer<M> {
@@ -82,8 +74,7 @@ impl<M: StateMachine> Writer<M> {
         functions::install(&db, &guard)?;
         let schema = Schema::read(&db, M::extend)?;
         schema::check_known(&schema.migrations, M::MIGRATIONS)?;
-        let wal = shared.path.with_extension("db-wal");
-        let mut writer = Self { shared, db, guard, schema: Schema::default(), wal, wal_floor: 0 };
+        let mut writer = Self { shared, db, guard, schema: Schema::default() };
         writer.publish(schema);
         Ok(writer)
     }
@@ -92,20 +83,6 @@ impl<M: StateMachine> Writer<M> {
     pub(super) fn publish(&mut self, schema: Schema) {
         self.shared.progress.set_count(schema.migrations.len());
         self.schema = schema;
-    }
-
-    /// Empties a WAL that overlapping reads have kept from being reused. Call it after a commit.
-    pub(super) fn limit_wal(&mut self) -> Result<(), BoxError> {
-        let size = self.wal.metadata()?.len();
-        self.wal_floor = self.wal_floor.min(size);
-        if size - self.wal_floor > WAL_STEP {
-            self.db.busy_timeout(WAL_PATIENCE)?;
-            // A view that stays open is reported in the row, not as an error.
-            self.db.query_row("PRAGMA wal_checkpoint(TRUNCATE)", [], |_| Ok(()))?;
-            self.db.busy_timeout(BUSY_TIMEOUT)?;
-            self.wal_floor = self.wal.metadata()?.len();
-        }
-        Ok(())
     }
 
     /// Uses a connection of its own, which has no guard.

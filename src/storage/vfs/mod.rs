@@ -24,8 +24,17 @@ use std::{fmt, io};
 
 pub use memory::MemVfs;
 pub use real::RealVfs;
+#[cfg(any(feature = "redb", feature = "sqlite"))]
+pub(crate) use real::check_free_descriptors;
+#[cfg(any(
+    feature = "client",
+    all(feature = "groups", any(feature = "redb", feature = "sqlite"))
+))]
+pub(crate) use real::max_open_files;
 #[cfg(any(test, feature = "testing"))]
 pub(crate) use real::out_of_files;
+#[cfg(feature = "redb")]
+pub(crate) use real::shared::SharedFile;
 pub(crate) use real::{check_descriptors, is_media_error, is_out_of_files};
 
 /// The mode in which a file is opened.

@@ -9,6 +9,7 @@ use std::time::SystemTime;
 
 use sha2::{Digest as _, Sha256};
 
+use super::demands::Demands;
 use super::stream::{BoxError, Capture};
 use super::wake::Journal;
 use super::{Command, Store};
@@ -212,6 +213,11 @@ pub trait Internals {
     /// Whether `capture` and `digest` would now compute for long before they return (R41).
     fn is_slow_to_read(&self) -> bool {
         false
+    }
+
+    /// What it needs from its node. The result never changes.
+    fn demands(&self) -> Demands {
+        Demands::default()
     }
 }
 

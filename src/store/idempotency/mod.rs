@@ -19,6 +19,7 @@ use std::time::{Duration, SystemTime};
 
 use async_trait::async_trait;
 
+use super::demands::Demands;
 use super::digest::{DigestView, Internals, ReplyDigests};
 use super::feed::Feed;
 use super::skipping::{self, Handling, SkippedKey, SkippedKeys};
@@ -370,6 +371,10 @@ impl<S: Store + ?Sized> Internals for IdempotentStore<S> {
 
     fn is_slow_to_read(&self) -> bool {
         self.store.internals().is_some_and(Internals::is_slow_to_read)
+    }
+
+    fn demands(&self) -> Demands {
+        self.store.internals().map(Internals::demands).unwrap_or_default()
     }
 }
 

@@ -40,6 +40,11 @@ impl Drop for Latest {
 
 impl<S: Store> Task<S> {
     pub(super) async fn digest(&mut self, round: RoundId) {
+        let Ok(turn) = self.view_turn().await else {
+            // A busy node is no fault of this replica.
+            let digested = Digested::Superseded;
+            return self.shared.group.inbox.complete(Event::Digested { round, digested });
+        };
         let view = match self.view(round).await {
             Ok(view) => view,
             Err(digested) => {
@@ -60,6 +65,7 @@ impl<S: Store> Task<S> {
                 Ok(Err(error)) => Digested::Failed(reason_of(Error::Fatal(error))),
                 Err(panic) => Digested::Failed(panicked("the Store's view", &*panic)),
             };
+            drop(turn);
             group.inbox.complete(Event::Digested { round, digested });
         });
     }

@@ -8,10 +8,12 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use slog::{info, warn};
 use tokio::runtime::Handle;
+use tokio::sync::OwnedSemaphorePermit;
 
 use super::capture::SlotGuard;
 use super::{Applier, Task, still_shared};
 use crate::base::tasks;
+use crate::call::reply::clock;
 use crate::consensus::node::event::Event;
 use crate::consensus::replica::batch::{Panic, panicked, reason_of};
 use crate::consensus::replica::suspects::{Culprit, Failure};
@@ -54,9 +56,13 @@ impl<S: Store> Task<S> {
         if let Some(reason) = disk.lack() {
             return slot.cancel(&reason);
         }
+        let turn = match self.view_turn().await {
+            Ok(turn) => turn,
+            Err(reason) => return slot.cancel(&reason),
+        };
         let call = self.read_state(is_slow, |store| store.capture());
         let reason = match slow_calls.watch("capture", position.index, 0, call).await {
-            Ok(Ok(capture)) => return self.write_snapshot(guard, membership, capture),
+            Ok(Ok(capture)) => return self.write_snapshot(guard, membership, capture, turn),
             Ok(Err(error)) => reason_of(error),
             Err(panic) => panicked("capture", &*panic),
         };
@@ -64,12 +70,31 @@ impl<S: Store> Task<S> {
         slot.cancel(&format!("the Store failed to capture its state: {reason}"));
     }
 
+    /// Waits for a turn, if the node limits the views of this Store. Commands wait meanwhile, so it
+    /// gives up before they time out.
+    pub(super) async fn view_turn(&self) -> Result<Option<OwnedSemaphorePermit>, String> {
+        let turns = self.store.internals().and_then(|store| store.demands().views);
+        let Some(turns) = turns else { return Ok(None) };
+        let patience = self.shared.group.config.request_timeout / 2;
+        let turn = clock::timeout(patience, turns.acquire_owned()).await;
+        let busy = "this node is busy with the snapshots and comparisons of other groups: retry";
+        turn.map(Result::ok).ok_or_else(|| busy.to_owned())
+    }
+
     /// Writes a view in the background, once it has a turn among the snapshots of the node.
-    fn write_snapshot(&mut self, guard: SlotGuard, membership: Membership, capture: Capture) {
+    fn write_snapshot(
+        &mut self,
+        guard: SlotGuard,
+        membership: Membership,
+        capture: Capture,
+        view_turn: Option<OwnedSemaphorePermit>,
+    ) {
         let turns = self.shared.group.host.rates.capture_turns.clone();
         if guard.try_turn(turns.clone()) {
-            return self
-                .in_background(move |dir, group| guard.write(dir, membership, capture, group));
+            return self.in_background(move |dir, group| {
+                guard.write(dir, membership, capture, group);
+                drop(view_turn);
+            });
         }
         while self.writes.try_join_next().is_some() {}
         let shared = self.shared.clone();
@@ -78,6 +103,7 @@ impl<S: Store> Task<S> {
             let write = move || guard.write(&shared.snapshots, membership, capture, &shared.group);
             // If the write never runs, the drop of the guard reports that.
             let _ = tasks::blocking(write).await;
+            drop(view_turn);
         };
         self.writes.spawn(queued.boxed());
     }

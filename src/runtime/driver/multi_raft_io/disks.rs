@@ -64,14 +64,20 @@ impl Disks {
         let stores: Vec<_> = lock(&self.stores).iter().filter_map(first).collect();
         let databases = lock(&self.databases).clone();
         let of_store = |(volume, disk): (Volume, StoreDisk)| {
-            Some((volume, (disk.room()?, disk.path().map(Path::to_owned))))
+            let space = disk.measure()?;
+            let stores = lock(&self.stores);
+            let usable = stores.get(&volume)?.values().map(|store| store.usable(space));
+            Some((
+                volume,
+                (usable.min_by_key(|space| space.free)?, disk.path().map(Path::to_owned)),
+            ))
         };
         let of_database = |path: PathBuf| {
             let space = FreeSpace { free: RealVfs.free_space(&path)?, reserve };
             Some((volume_of(&path)?, (space, Some(path))))
         };
         let databases = databases.into_iter().filter_map(of_database);
-        stores.into_iter().filter_map(of_store).chain(databases).collect()
+        databases.chain(stores.into_iter().filter_map(of_store)).collect()
     }
 }
 

@@ -9,14 +9,13 @@
 //!   in steps.
 
 use std::collections::VecDeque;
-use std::fs;
 use std::path::Path;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 
 use redb::{Database, Durability, ReadTransaction, ReadableDatabase, WriteTransaction};
 
-use super::shrinking::Shrinking;
+use super::shrinking::{Shrinking, Usage};
 use crate::storage::vfs::{OpenMode, RealVfs, Vfs};
 use crate::store::stream::BoxError;
 
@@ -36,8 +35,7 @@ pub(super) struct Smooth {
     commits: u64,
     /// The number of commits that write about [`SYNC_BYTES`].
     commits_per_sync: u64,
-    /// The bytes written since the last sync.
-    written: Arc<AtomicU64>,
+    usage: Arc<Usage>,
     /// Lives as long as any view is open. Those of a snapshot and a comparison may overlap.
     view: Weak<()>,
     db: Arc<Database>,
@@ -45,15 +43,18 @@ pub(super) struct Smooth {
 
 impl Smooth {
     /// Opens a database, or creates it. `cache`: bytes of memory for its pages.
-    pub(super) fn open(path: &Path, cache: usize) -> Result<Self, BoxError> {
+    pub(super) fn open(path: &Path, cache: usize, usage: Arc<Usage>) -> Result<Self, BoxError> {
         if !path.try_exists()? {
             create(path)?;
         }
-        let written = Arc::<AtomicU64>::default();
-        let file = Shrinking::open(path, written.clone())?;
+        let file = Shrinking::open(path, usage.clone())?;
         let db = Arc::new(Database::builder().set_cache_size(cache).create_with_backend(file)?);
         let (steps, view) = Default::default();
-        Ok(Self { steps, syncs: 0, commits: 0, commits_per_sync: 1, written, view, db })
+        Ok(Self { steps, syncs: 0, commits: 0, commits_per_sync: 1, usage, view, db })
+    }
+
+    pub(super) fn has_unsynced_commits(&self) -> bool {
+        self.commits > 0
     }
 
     pub(super) fn begin_read(&self) -> Result<ReadTransaction, BoxError> {
@@ -85,7 +86,7 @@ impl Smooth {
     pub(super) fn commit(&mut self, mut tx: WriteTransaction) -> Result<(), BoxError> {
         // redb writes changed pages when they fill half of its cache. Then the commits have grown,
         // and the sync is due.
-        let is_much = self.written.load(Ordering::Relaxed) >= SYNC_BYTES as u64;
+        let is_much = self.usage.written.load(Ordering::Relaxed) >= SYNC_BYTES as u64;
         if is_much || self.commits + 1 >= self.commits_per_sync.min(MAX_UNSYNCED) {
             return self.sync(tx);
         }
@@ -106,7 +107,7 @@ impl Smooth {
         }
         tx.commit()?;
         let commits = std::mem::take(&mut self.commits) + 1;
-        let written = self.written.swap(0, Ordering::Relaxed).max(1);
+        let written = self.usage.written.swap(0, Ordering::Relaxed).max(1);
         // It grows slowly, because a few commits predict little about the next ones.
         self.commits_per_sync = (commits * SYNC_BYTES as u64 / written).clamp(1, 2 * commits);
         Ok(())
@@ -115,16 +116,21 @@ impl Smooth {
 
 /// redb cannot open a partly created file, so the file gets its name only when it is complete.
 fn create(path: &Path) -> Result<(), BoxError> {
+    // The rename must not replace a file that another process has created meanwhile.
+    let guard = path.with_extension("lock");
+    let lock = RealVfs.lock(&guard)?.ok_or("another process is creating it")?;
     let new = std::path::absolute(path.with_extension("new"))?;
-    if new.try_exists()? {
-        fs::remove_file(&new)?;
+    if !path.try_exists()? {
+        if new.try_exists()? {
+            RealVfs.remove(&new)?;
+        }
+        // Like the log, the state is for its owner only.
+        RealVfs.open(&new, OpenMode::Create)?;
+        Database::builder().create_with_backend(Shrinking::open(&new, Arc::default())?)?.close()?;
+        RealVfs.rename(&new, path)?;
     }
-    // Like the log, the state is for its owner only.
-    RealVfs.open(&new, OpenMode::Create)?;
-    Database::create(&new)?.close()?;
-    // Unlike a rename, a link replaces no file that another process has created meanwhile.
-    fs::hard_link(&new, path)?;
-    fs::remove_file(&new)?;
+    drop(lock);
+    RealVfs.remove(&guard)?;
     Ok(RealVfs.sync_dir(&new.with_file_name(""))?)
 }
 

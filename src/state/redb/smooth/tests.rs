@@ -1,3 +1,5 @@
+use std::fs;
+
 #[cfg(unix)]
 use redb::ReadableTableMetadata;
 use redb::TableDefinition;
@@ -11,13 +13,13 @@ const LARGE: TableDefinition<u64, &[u8]> = TableDefinition::new("large");
 /// A new database, and the directory that holds its file `db`.
 fn database() -> (tempfile::TempDir, Smooth) {
     let dir = tempfile::tempdir().unwrap();
-    let db = Smooth::open(&dir.path().join("db"), 1 << 20).unwrap();
+    let db = Smooth::open(&dir.path().join("db"), 1 << 20, Arc::default()).unwrap();
     (dir, db)
 }
 
 /// The value of row 0 in the database at `path`.
 fn first_row(path: &Path) -> u64 {
-    let db = Smooth::open(path, 1 << 20).unwrap();
+    let db = Smooth::open(path, 1 << 20, Arc::default()).unwrap();
     db.begin_read().unwrap().open_table(ROWS).unwrap().get_owned(0).unwrap().unwrap().value()
 }
 
@@ -61,13 +63,13 @@ fn a_view_keeps_no_pages_of_the_commits_between_two_syncs() {
 fn undone(cache: usize, sizes: &[usize]) -> Vec<u64> {
     let dir = tempfile::tempdir().unwrap();
     let (path, copy) = (dir.path().join("db"), dir.path().join("copy"));
-    let mut db = Smooth::open(&path, cache).unwrap();
+    let mut db = Smooth::open(&path, cache, Arc::default()).unwrap();
     let undone = (1..).zip(sizes).map(|(count, size)| {
         let tx = db.begin_write().unwrap();
         tx.open_table(LARGE).unwrap().insert(count, vec![7; *size].as_slice()).unwrap();
         db.commit(tx).unwrap();
         fs::copy(&path, &copy).unwrap();
-        let found = Smooth::open(&copy, 1 << 20).unwrap();
+        let found = Smooth::open(&copy, 1 << 20, Arc::default()).unwrap();
         let kept = found.begin_read().unwrap().open_table(LARGE).unwrap().len().unwrap();
         count - kept
     });
@@ -86,7 +88,7 @@ fn small_commits_share_a_sync_and_large_ones_do_not() {
 #[test]
 fn a_database_that_is_open_cannot_be_opened_again() {
     let dir = tempfile::tempdir().unwrap();
-    let open = || Smooth::open(&dir.path().join("db"), 1 << 20);
+    let open = || Smooth::open(&dir.path().join("db"), 1 << 20, Arc::default());
     let first = open().unwrap();
     assert!(open().is_err());
     drop(first);
@@ -132,7 +134,7 @@ fn a_database_opens_after_a_kill_or_a_close_while_its_file_shrinks() {
     let dir = tempfile::tempdir().unwrap();
     let (path, copy) = (dir.path().join("db"), dir.path().join("copy"));
     let len = || path.metadata().unwrap().len();
-    let mut db = Smooth::open(&path, 1 << 20).unwrap();
+    let mut db = Smooth::open(&path, 1 << 20, Arc::default()).unwrap();
     let tx = db.begin_write().unwrap();
     for key in 0..60 {
         tx.open_table(LARGE).unwrap().insert(key, vec![7; 1_000_000].as_slice()).unwrap();
@@ -157,7 +159,7 @@ fn a_database_opens_after_a_kill_or_a_close_while_its_file_shrinks() {
 fn a_database_opens_if_it_is_marked_as_clean_and_its_file_was_not_cut() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("db");
-    let mut db = Smooth::open(&path, 1 << 20).unwrap();
+    let mut db = Smooth::open(&path, 1 << 20, Arc::default()).unwrap();
     let tx = db.begin_write().unwrap();
     tx.open_table(ROWS).unwrap().insert(0, 7).unwrap();
     db.sync(tx).unwrap();
@@ -172,7 +174,7 @@ fn a_database_opens_if_it_is_marked_as_clean_and_its_file_was_not_cut() {
 fn a_database_whose_creation_broke_off_is_created_again() {
     let dir = tempfile::tempdir().unwrap();
     fs::write(dir.path().join("db.new"), [0; 4096]).unwrap();
-    Smooth::open(&dir.path().join("db"), 1 << 20).unwrap();
+    Smooth::open(&dir.path().join("db"), 1 << 20, Arc::default()).unwrap();
     let names: Vec<_> =
         dir.path().read_dir().unwrap().map(|file| file.unwrap().file_name()).collect();
     assert_eq!(names, ["db"]);
@@ -183,6 +185,22 @@ fn a_database_whose_creation_broke_off_is_created_again() {
 fn a_database_is_for_its_owner_only() {
     use std::os::unix::fs::PermissionsExt;
     let dir = tempfile::tempdir().unwrap();
-    Smooth::open(&dir.path().join("db"), 1 << 20).unwrap();
+    Smooth::open(&dir.path().join("db"), 1 << 20, Arc::default()).unwrap();
     assert_eq!(dir.path().join("db").metadata().unwrap().permissions().mode() & 0o777, 0o600);
+}
+
+#[test]
+fn the_next_doubling_is_needed_once_the_last_one_is_used() {
+    use redb::StorageBackend;
+    let dir = tempfile::tempdir().unwrap();
+    fs::write(dir.path().join("db"), [0; 100]).unwrap();
+    let usage = Arc::new(Usage { growth: Some(Arc::default()), ..Usage::default() });
+    let file = Shrinking::open(&dir.path().join("db"), usage.clone()).unwrap();
+    let usable = || usage.growth.as_ref().unwrap().usable(150);
+    assert_eq!(usable(), 50);
+    file.set_len(200).unwrap();
+    file.write(0, &[7; 100]).unwrap();
+    assert_eq!(usable(), 100);
+    file.write(100, &[7; 90]).unwrap();
+    assert_eq!(usable(), 10);
 }

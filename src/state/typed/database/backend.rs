@@ -5,12 +5,14 @@
 //! - *records*, a table from bytes to bytes. They are replicated state like the user's rows.
 
 use std::io::Write;
+use std::sync::Arc;
 use std::time::SystemTime;
 
-use super::{Link, Outcome};
+use super::{Interrupt, Link, Outcome};
 use crate::error::{Error, Result};
 use crate::mailbox::Mailbox;
 use crate::state::typed::Replicated;
+use crate::store::demands::Growth;
 use crate::store::digest::StateHasher;
 use crate::store::durable::Mark;
 use crate::store::stream::{BoxError, Snapshot};
@@ -25,6 +27,12 @@ pub(crate) trait Backend: Replicated + Sized {
 
     fn link(&self) -> &Link<Self::Readers>;
 
+    /// The file descriptors of an open database that has had this many views at once.
+    fn descriptors(views: usize) -> usize;
+
+    /// Opens the database again, after [`Readers::close`] and the drop of its writer.
+    fn reopen(readers: &Self::Readers) -> Result<Self::Writer, BoxError>;
+
     /// Reads everything that [`Writer::restore`] would read.
     fn check_snapshot(snapshot: &mut Snapshot) -> Result<(), BoxError>;
 
@@ -38,9 +46,22 @@ pub(crate) trait Backend: Replicated + Sized {
 pub(crate) trait Readers: Send + Sync + 'static {
     type View: View;
 
-    /// Begins a read transaction on the last commit. It may block. The layer runs at most
-    /// [`MAX_READS`](super::reads::MAX_READS) reads at once.
+    /// Begins a read transaction on the last commit. It may block.
     fn view(&self) -> Result<Self::View>;
+
+    /// Likewise, for a read of the program, which should end early if it is interrupted. None if
+    /// reads must wait for a commit, or for [`Writer::admit_reads`].
+    fn view_for(&self, _read: &Interrupt) -> Result<Option<Self::View>> {
+        self.view().map(Some)
+    }
+
+    /// Releases all files and caches that neither the writer nor a view holds.
+    fn close(&self);
+
+    /// Set if the file takes disk space in large steps.
+    fn growth(&self) -> Option<Arc<Growth>> {
+        None
+    }
 
     /// Called with the node of this database whenever a handle is created.
     fn attach(&self, _mailbox: &Mailbox) {}
@@ -59,7 +80,7 @@ pub(crate) trait View: Send + 'static {
 
 pub(crate) type ViewOf<T> = <<T as Backend>::Readers as Readers>::View;
 
-/// The part of an open database that only the apply task uses.
+/// The part of an open database that one thread uses at a time.
 pub(crate) trait Writer<T: Backend>: Send + 'static {
     type Transaction<'a>: Transaction<T>
     where
@@ -74,6 +95,16 @@ pub(crate) trait Writer<T: Backend>: Send + 'static {
     /// Replaces the user's tables, the records and the mark, atomically, durably and in bounded
     /// memory. Reads may run meanwhile.
     fn restore(&mut self, snapshot: &mut Snapshot, mark: Mark) -> Result<(), BoxError>;
+
+    /// Whether dropping it now would keep all commits.
+    fn can_close(&self) -> bool {
+        true
+    }
+
+    /// Does the work for which [`Readers::view_for`] holds reads back, if that is possible by now.
+    fn admit_reads(&mut self) -> Result<()> {
+        Ok(())
+    }
 }
 
 /// Access to the records in a write transaction.

@@ -8,16 +8,19 @@
 
 mod backend;
 mod batch;
+mod budget;
+mod files;
 mod keys;
 mod reads;
 #[cfg(feature = "sqlite")]
 mod reserved;
+mod turns;
 
 use std::fmt;
 use std::marker::PhantomData;
 use std::net::ToSocketAddrs;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::SystemTime;
 
 use slog::Logger;
@@ -31,18 +34,22 @@ use crate::raft::Raft;
 use crate::state::typed::Handle;
 use crate::storage::vfs::{RealVfs, Vfs};
 use crate::store::Command;
+use crate::store::demands::Demands;
 use crate::store::digest::{DigestView, Internals, ReplyDigests};
 use crate::store::durable::{Durable, DurableStore, Mark};
 use crate::store::stream::{BoxError, Capture, Snapshot};
 use crate::store::wake::Journal;
 pub(crate) use backend::{Backend, Readers, Records, Transaction, View, ViewOf, Writer};
 use batch::Progress;
+pub(crate) use budget::Budget;
+use budget::{Account, Lease};
+use files::Files;
 pub(crate) use keys::hash_record;
-use reads::Pool;
 pub use reads::Reader;
 pub(crate) use reads::{Answering, Link};
 #[cfg(feature = "sqlite")]
 pub(crate) use reserved::{propose_first, propose_reserved};
+pub(crate) use turns::Interrupt;
 
 /// The commands of a backend begin with these bytes. No MessagePack or JSON value does.
 const RESERVED: &[u8] = b"\xc1\x00raftline.database:";
@@ -56,9 +63,7 @@ type AnswerBytes<T> = fn(&<T as Backend>::Readers, &[u8]) -> Result<Vec<u8>>;
 /// open one, wrapped in [`Durable`].
 #[expect(private_bounds, reason = "only this crate adds databases")]
 pub struct Database<T: Backend, C = MessagePack> {
-    pool: Arc<Pool<T::Readers>>,
-    /// Only one task uses it. The lock makes it `Sync`.
-    writer: Mutex<T::Writer>,
+    files: Arc<Files<T>>,
     directory: PathBuf,
     progress: Progress,
     /// None until [`Durable::answering_queries`].
@@ -79,10 +84,23 @@ pub(crate) fn store<T: Backend, C: Codec>(
     readers: T::Readers,
     mut writer: T::Writer,
 ) -> Result<Durable<Database<T, C>>> {
-    let progress = Progress::at::<T>(readers.view()?.mark()?, &mut writer)?;
-    let (writer, directory) = (Mutex::new(writer), directory.to_owned());
-    let (pool, codec) = (Arc::new(Pool::new(readers)), PhantomData);
-    Durable::new(Database { pool, writer, directory, progress, answer: None, codec })
+    let mark = readers.view()?.mark()?;
+    let progress = Progress::at::<T>(mark, &mut writer)?;
+    let (files, directory) = (Files::new(readers, writer, mark), directory.to_owned());
+    Durable::new(Database { files, directory, progress, answer: None, codec: PhantomData })
+}
+
+/// Opens a database once the budget has room for it. From then on it may be closed between uses.
+#[cfg_attr(not(feature = "groups"), expect(dead_code, reason = "only groups share a budget"))]
+pub(crate) fn open_within<T: Backend>(
+    budget: Arc<Budget>,
+    open: impl FnMut() -> Result<Durable<Database<T>>>,
+) -> Result<Durable<Database<T>>> {
+    let account = Account::new(budget, T::descriptors);
+    let _lease = account.lease(None)?;
+    let store = account.budget.retry(None, open)?;
+    store.store().files.pool.join(account);
+    Ok(store)
 }
 
 /// A node and its handle.
@@ -117,16 +135,44 @@ impl<T: Backend, C> fmt::Debug for Database<T, C> {
     }
 }
 
+impl<T: Backend, C> Drop for Database<T, C> {
+    fn drop(&mut self) {
+        self.files.shut();
+    }
+}
+
+/// A view for a snapshot or a comparison, which keeps its database open.
+struct Frozen<T: Backend> {
+    view: ViewOf<T>,
+    _lease: Option<Lease>,
+}
+
+impl<T: Backend> Frozen<T> {
+    fn of(files: &Files<T>) -> Result<Self> {
+        let _lease = files.pool.lease(None)?;
+        let view = files.pool.retry(None, || files.with_writer(|writer| writer.freeze()))?;
+        Ok(Self { view, _lease })
+    }
+
+    /// A closure that names the field would not capture the lease.
+    fn view(&self) -> &ViewOf<T> {
+        &self.view
+    }
+}
+
 impl<T: Backend, C: Codec> DurableStore for Database<T, C> {
     fn mark(&self) -> Result<Option<Mark>, BoxError> {
-        self.pool.readers.view()?.mark()
+        Ok(*lock(&self.files.mark))
     }
 
     fn apply(&mut self, batch: &[Command<'_>], mark: Mark) -> Result<Vec<Outcome>, BoxError> {
+        let (_lease, _applying) = (self.files.pool.lease(None)?, self.files.pool.begin_apply());
         let was_refused = self.progress.refused_wake.is_some();
-        let outcomes = self.progress.apply::<T, C>(&mut lock(&self.writer), batch, mark)?;
+        let outcomes =
+            self.files.with_writer(|writer| self.progress.apply::<T, C>(writer, batch, mark))?;
+        *lock(&self.files.mark) = Some(mark);
         if was_refused || self.progress.refused_wake.is_some() {
-            self.pool.report_wake(self.progress.refused_wake.as_deref());
+            self.files.pool.report_wake(self.progress.refused_wake.as_deref());
         }
         Ok(outcomes)
     }
@@ -134,29 +180,35 @@ impl<T: Backend, C: Codec> DurableStore for Database<T, C> {
     fn query(&self, query: &[u8]) -> Result<Vec<u8>, BoxError> {
         let refusal = "this state machine is read with typed::Handle::read, not with queries";
         let answer = self.answer.ok_or_else(|| Error::rejected(refusal))?;
-        Ok(answer(&self.pool.readers, query)?)
+        let _lease = self.files.pool.lease(None)?;
+        Ok(answer(&self.files.pool.readers, query)?)
     }
 
     fn capture(&self) -> Result<Capture, BoxError> {
-        let view = lock(&self.writer).freeze()?;
-        Ok(Capture::new(move |out| view.write_snapshot(out)))
+        let frozen = Frozen::of(&self.files)?;
+        Ok(Capture::new(move |out| frozen.view().write_snapshot(out)))
     }
 
     fn digest(&self) -> Result<Option<DigestView>, BoxError> {
-        let view = lock(&self.writer).freeze()?;
-        Ok(Some(DigestView::new(move |hasher| view.digest(hasher))))
+        let frozen = Frozen::of(&self.files)?;
+        Ok(Some(DigestView::new(move |hasher| frozen.view().digest(hasher))))
     }
 
     fn restore(&mut self, snapshot: &mut Snapshot, mark: Mark) -> Result<(), BoxError> {
-        let mut writer = lock(&self.writer);
-        writer.restore(snapshot, mark)?;
-        self.progress = Progress::at::<T>(Some(mark), &mut writer)?;
-        self.pool.report_wake(None);
+        let _lease = self.files.pool.lease(None)?;
+        // A restore may open further files, and cannot be repeated.
+        self.files.pool.budget().map(|budget| budget.await_descriptors(None)).transpose()?;
+        self.files.with_writer(|writer| writer.restore(snapshot, mark))?;
+        *lock(&self.files.mark) = Some(mark);
+        self.progress = self.files.with_writer(|writer| Progress::at::<T>(Some(mark), writer))?;
+        self.files.pool.report_wake(None);
         Ok(())
     }
 
     fn sync_through(&mut self, mark: Mark) -> Result<bool, BoxError> {
-        lock(&self.writer).begin()?.commit(mark, true)?;
+        let _lease = self.files.pool.lease(None)?;
+        self.files.with_writer(|writer| writer.begin()?.commit(mark, true))?;
+        *lock(&self.files.mark) = Some(mark);
         Ok(true)
     }
 
@@ -212,5 +264,10 @@ impl<T: Backend, C: Codec> Internals for Database<T, C> {
 
     fn journal(&self) -> &Journal {
         &self.progress.journal
+    }
+
+    fn demands(&self) -> Demands {
+        let pool = &self.files.pool;
+        Demands { growth: pool.readers.growth(), views: pool.budget().map(|b| b.views.clone()) }
     }
 }

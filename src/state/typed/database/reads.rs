@@ -1,15 +1,26 @@
 //! Reads of a database, which run beside its writes on threads that may block.
 //!
-//! Invariant: the index of a read is taken from the mark in its own transaction.
+//! Invariants:
+//! - The index of a read is taken from the mark in its own transaction.
+//! - A read begins within the timeout of its call, and is interrupted when its caller has gone.
+//! - A read never sees a part of an entry.
 
 use std::fmt;
 use std::marker::PhantomData;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::{Arc, OnceLock, RwLock, Weak};
+use std::pin::pin;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Condvar, Mutex, OnceLock, RwLock, Weak};
+use std::time::Duration;
 
-use tokio::sync::{Semaphore, oneshot};
+use tokio::sync::oneshot;
 
+use super::budget::{Account, Budget, Lease};
+use super::files::{Closable, POLL, wait};
+use super::turns::{Interrupt, MAX_READS, Turns};
 use super::{Backend, Database, Readers, View, ViewOf};
+use crate::base::lock::lock;
+use crate::call::reply::clock::{self, Time};
 use crate::error::{Error, Result};
 use crate::mailbox::Mailbox;
 use crate::state::typed::codec::{Subject, decode_as, encode_reply};
@@ -19,23 +30,129 @@ use crate::store::durable::{Durable, Mark, partly_applied};
 use crate::store::panic_text;
 use crate::types::Index;
 
-/// How many reads of one database run at once. Further reads wait, so that they cannot take all
-/// blocking threads of the runtime. Documented in docs/databases.md.
-pub(crate) const MAX_READS: usize = 16;
 /// A longer refusal of a wake is truncated in the health, in characters.
 const MAX_REASON: usize = 500;
 
-/// The readers of a database, and the permits for [`MAX_READS`] reads.
+/// The readers of a database, and what their reads wait for.
 pub(crate) struct Pool<R> {
     pub(crate) readers: R,
-    permits: Arc<Semaphore>,
+    files: Weak<dyn Closable>,
+    /// Set if the database belongs to a group. Any other stays open.
+    account: OnceLock<Arc<Account>>,
+    turns: OnceLock<Arc<Turns>>,
+    applies: Mutex<Applies>,
+    /// Signals a change of `applies`.
+    changed: Condvar,
     /// The node, once the database has a handle.
     mailbox: OnceLock<Mailbox>,
 }
 
-impl<R> Pool<R> {
-    pub(super) fn new(readers: R) -> Self {
-        Self { readers, permits: Arc::new(Semaphore::new(MAX_READS)), mailbox: OnceLock::new() }
+/// An apply may commit a part of an entry before it commits the rest.
+#[derive(Default)]
+struct Applies {
+    is_running: bool,
+    /// The reads that have met such a part. They take their views before the next apply begins.
+    waiting: usize,
+}
+
+/// Exists while an apply runs.
+pub(super) struct Applying<'a, R>(&'a Pool<R>);
+
+impl<R> Drop for Applying<'_, R> {
+    fn drop(&mut self) {
+        let mut applies = lock(&self.0.applies);
+        applies.is_running = false;
+        if applies.waiting > 0 {
+            self.0.changed.notify_all();
+        }
+    }
+}
+
+impl<R: Readers> Pool<R> {
+    pub(super) fn new(readers: R, files: Weak<impl Closable + 'static>) -> Self {
+        let (account, turns, applies, changed, mailbox) = Default::default();
+        Self { readers, files, account, turns, applies, changed, mailbox }
+    }
+
+    /// Puts the database under a budget, before its first read.
+    pub(super) fn join(&self, account: Arc<Account>) {
+        account.files.get_or_init(|| self.files.clone());
+        self.turns.get_or_init(|| Turns::new(account.budget.reads, Some(&account.budget.threads)));
+        self.account.get_or_init(|| account);
+    }
+
+    pub(super) fn budget(&self) -> Option<&Budget> {
+        self.account.get().map(|account| &*account.budget)
+    }
+
+    fn files(&self) -> Result<Arc<dyn Closable>> {
+        self.files.upgrade().ok_or(Error::ShuttingDown)
+    }
+
+    /// Opens the database if it is closed, and keeps it open. It blocks.
+    pub(super) fn lease(&self, read: Option<&Interrupt>) -> Result<Option<Lease>> {
+        let Some(account) = self.account.get() else { return Ok(None) };
+        let lease = account.lease(read)?;
+        self.retry(read, || self.files()?.open())?;
+        Ok(Some(lease))
+    }
+
+    /// [`Budget::retry`], if there is a budget.
+    pub(super) fn retry<V>(
+        &self,
+        read: Option<&Interrupt>,
+        mut open: impl FnMut() -> Result<V>,
+    ) -> Result<V> {
+        match self.budget() {
+            Some(budget) => budget.retry(read, open),
+            None => open(),
+        }
+    }
+
+    pub(super) fn begin_apply(&self) -> Applying<'_, R> {
+        let mut applies = lock(&self.applies);
+        while applies.waiting > 0 {
+            applies = wait(&self.changed, applies, POLL);
+        }
+        applies.is_running = true;
+        Applying(self)
+    }
+
+    /// Takes a view at the end of the running apply.
+    fn view_between_applies(&self, read: &Interrupt) -> Result<Option<R::View>> {
+        let mut applies = lock(&self.applies);
+        applies.waiting += 1;
+        while applies.is_running && !read.is_raised() {
+            applies = wait(&self.changed, applies, POLL);
+        }
+        applies.waiting -= 1;
+        self.changed.notify_all();
+        read.check()?;
+        self.readers.view_for(read)
+    }
+
+    /// Waits for a view of whole entries, and returns it with its index.
+    fn whole_view(&self, read: &Interrupt) -> Result<(R::View, Index)> {
+        let mut was_partial = false;
+        loop {
+            read.check()?;
+            let view = self.retry(Some(read), || match was_partial {
+                true => self.view_between_applies(read),
+                false => self.readers.view_for(read),
+            })?;
+            let Some(view) = view else {
+                self.files()?.admit_reads()?;
+                std::thread::sleep(POLL);
+                continue;
+            };
+            let mark = view.mark()?;
+            if !mark.is_some_and(Mark::is_partial) {
+                return Ok((view, mark.map_or(0, Mark::index)));
+            }
+            if std::mem::replace(&mut was_partial, true) {
+                return Err(partly_applied());
+            }
+        }
     }
 
     /// Raises the alarm for a refused wake, or clears it.
@@ -92,7 +209,7 @@ impl<T: Backend, C: Codec> Durable<Database<T, C>> {
     /// Call it before you pass this Store to a constructor of [`Raft`](crate::Raft), and
     /// [`Reader::handle`] afterwards.
     pub fn reader(&self) -> Reader<T, C> {
-        Reader { link: Arc::downgrade(&self.store().pool), codec: PhantomData }
+        Reader { link: Arc::downgrade(&self.store().files.pool), codec: PhantomData }
     }
 
     /// Lets [`Mailbox::query`] and the test kit send encoded queries. Unlike [`Handle::query`],
@@ -129,9 +246,11 @@ impl<T, C: Codec> Handle<T, C> {
     where
         T: Backend,
     {
+        let began = Time::now();
         let least = self.mailbox.read_index().await?;
         T::migrate(self).await?;
-        let (result, index) = self.peek_view(read).await?;
+        let left = self.mailbox.timeout().saturating_sub(began.elapsed());
+        let (result, index) = self.view_within(left, read).await?;
         // An entry without commands does not move the mark.
         Ok((result, index.max(least)))
     }
@@ -144,23 +263,42 @@ impl<T, C: Codec> Handle<T, C> {
     where
         T: Backend,
     {
+        self.view_within(self.mailbox.timeout(), read).await
+    }
+
+    /// Fails unless `read` begins within `limit`. It then runs for as long as its caller waits.
+    async fn view_within<R: Send + 'static>(
+        &self,
+        limit: Duration,
+        read: impl FnOnce(&T::Readers, &ViewOf<T>) -> Result<R> + Send + 'static,
+    ) -> Result<(R, Index)>
+    where
+        T: Backend,
+    {
         self.mailbox.group.check_not_isolated()?;
-        let (link, permits) = {
+        let (link, turns) = {
             let pool = self.pool()?;
-            (Arc::downgrade(&pool), pool.permits.clone())
+            (Arc::downgrade(&pool), pool.turns.get_or_init(|| Turns::new(MAX_READS, None)).clone())
         };
-        let permit = permits.acquire_owned().await.map_err(|_| Error::ShuttingDown)?;
-        run_blocking(move || {
-            let _permit = permit;
-            let pool = link.upgrade().ok_or(Error::ShuttingDown)?;
-            let view = pool.readers.view()?;
-            let mark = view.mark()?;
-            if mark.is_some_and(Mark::is_partial) {
-                return Err(partly_applied());
-            }
-            Ok((read(&pool.readers, &view)?, mark.map_or(0, Mark::index)))
-        })
-        .await
+        let caller = Caller::default();
+        let (interrupt, has_begun) = (caller.interrupt.clone(), caller.has_begun.clone());
+        let mut result = pin!(async move {
+            let turn = turns.take().await;
+            run_blocking(move || {
+                let _turn = turn;
+                let pool = link.upgrade().ok_or(Error::ShuttingDown)?;
+                let _lease = pool.lease(Some(&interrupt))?;
+                let (view, index) = pool.whole_view(&interrupt)?;
+                has_begun.store(true, Ordering::Relaxed);
+                Ok((read(&pool.readers, &view)?, index))
+            })
+            .await
+        });
+        match clock::timeout(limit, &mut result).await {
+            Some(result) => result,
+            None if caller.has_begun.load(Ordering::Relaxed) => result.await,
+            None => Err(Error::Timeout),
+        }
     }
 
     /// Implements `Queryable::answer_locally`.
@@ -170,6 +308,19 @@ impl<T, C: Codec> Handle<T, C> {
     {
         T::migrate(self).await?;
         self.peek_view(|readers, view| T::answer(readers, view, query)).await
+    }
+}
+
+/// The caller's side of a read. Dropping it interrupts the read.
+#[derive(Default)]
+struct Caller {
+    interrupt: Interrupt,
+    has_begun: Arc<AtomicBool>,
+}
+
+impl Drop for Caller {
+    fn drop(&mut self) {
+        self.interrupt.raise();
     }
 }
 

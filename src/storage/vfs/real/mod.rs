@@ -9,6 +9,8 @@
 
 #[cfg(any(windows, test))]
 mod busy;
+#[cfg(feature = "redb")]
+pub(super) mod shared;
 
 #[cfg(test)]
 mod tests;
@@ -96,10 +98,25 @@ pub(crate) fn out_of_files() -> io::Error {
 /// # Errors
 /// Only those for which [`is_out_of_files`] is true.
 pub(crate) fn check_descriptors() -> io::Result<()> {
+    check_free_descriptors(2)
+}
+
+/// As [`check_descriptors`], for this many.
+pub(crate) fn check_free_descriptors(count: usize) -> io::Result<()> {
     // Opening the null device tests for a free descriptor even in a sandbox that forbids the path,
     // because the system allocates the descriptor before it checks the path.
-    let open = || File::open(os::NULL_DEVICE);
-    [open(), open()].into_iter().filter_map(Result::err).find(is_out_of_files).map_or(Ok(()), Err)
+    let opened: Vec<_> = (0..count).map(|_| File::open(os::NULL_DEVICE)).collect();
+    opened.into_iter().filter_map(Result::err).find(is_out_of_files).map_or(Ok(()), Err)
+}
+
+/// How many files the process may open.
+#[cfg(any(feature = "client", all(feature = "groups", any(feature = "redb", feature = "sqlite"))))]
+pub(crate) fn max_open_files() -> usize {
+    #[cfg(unix)]
+    if let Some(limit) = rustix::process::getrlimit(rustix::process::Resource::Nofile).current {
+        return limit.try_into().unwrap_or(usize::MAX);
+    }
+    usize::MAX
 }
 
 /// Adds a remedy to the error if the file system does not support locks.

@@ -51,9 +51,19 @@ pub(crate) enum Call {
     AskHeld { from: RaftId, file: u64 },
     /// An encoded call for this node, whose answer is passed back. Release 0.3 refuses it.
     Relay(RaftId, Bytes),
+    /// The caller of the query with this id has gone. Release 0.3 refuses it.
+    Cancel(u64),
 }
 
 impl Call {
+    /// Whether it runs a query of the program, which may take long and changes nothing.
+    pub(super) fn can_be_cancelled(&self, group: u64) -> bool {
+        if let Self::Relay(_, call) = self {
+            return group != 0 && matches!(Self::decode(call.clone()), Ok(Self::Query(..)));
+        }
+        group != 0 && matches!(self, Self::Query(..))
+    }
+
     pub(super) fn encode(self) -> Bytes {
         let (number, frame, bytes) = match self {
             Self::Request(request, gate) => {
@@ -76,6 +86,7 @@ impl Call {
             Self::Snapshot(message, body) => (0, Frame::Snapshot(message), body),
             Self::AskHeld { from, file } => (from, Frame::AskHeld(file), Bytes::new()),
             Self::Relay(to, call) => (to, Frame::End, call),
+            Self::Cancel(id) => (id, Frame::Held(Default::default()), Bytes::new()),
         };
         join(number, frame, &bytes)
     }
@@ -103,6 +114,7 @@ impl Call {
             (Frame::Snapshot(message), _) => Self::Snapshot(message, bytes),
             (Frame::AskHeld(file), from) => Self::AskHeld { from, file },
             (Frame::End, to) if !bytes.is_empty() => Self::Relay(to, bytes),
+            (Frame::Held(_), id) => Self::Cancel(id),
             _ => return Err(unknown_kind()),
         })
     }

@@ -69,7 +69,8 @@ pub(super) async fn pass_on(
     body: Bytes,
 ) -> Result<Frame, Refusal> {
     let call = Call::decode(body)?;
-    if matches!(call, Call::Relay(..) | Call::Snapshot(..) | Call::AskHeld { .. }) {
+    if matches!(call, Call::Relay(..) | Call::Snapshot(..) | Call::AskHeld { .. } | Call::Cancel(_))
+    {
         return Err(unknown_kind());
     }
     // The receiver may wait at a gate, and then for the command.

@@ -43,6 +43,8 @@ pub(super) struct Pending {
     waiting: BTreeMap<u64, (RaftId, oneshot::Sender<Bytes>)>,
     /// By receiver: the relay of the last request that has failed (0: none), and when.
     failed_ways: BTreeMap<RaftId, (RaftId, Time)>,
+    /// The queries that this node is answering, by sender and id. Removing one cancels it.
+    queries: BTreeMap<(RaftId, u64), oneshot::Sender<()>>,
     is_closed: bool,
 }
 
@@ -52,6 +54,7 @@ impl Pending {
             last_id: token,
             waiting: BTreeMap::new(),
             failed_ways: BTreeMap::new(),
+            queries: BTreeMap::new(),
             is_closed: false,
         }
     }
@@ -68,12 +71,17 @@ impl Pending {
     }
 }
 
-/// Forgets a request whose caller has gone away.
-struct Forget<'a>(&'a Hub, u64);
+/// Forgets a request whose caller has gone away. For a query it has the group, and cancels it.
+struct Forget<'a>(&'a Hub, u64, Option<GroupId>);
 
 impl Drop for Forget<'_> {
     fn drop(&mut self) {
-        lock(&self.0.calls).waiting.remove(&self.1);
+        let mut calls = lock(&self.0.calls);
+        if let Some(((node, _), group)) = calls.waiting.remove(&self.1).zip(self.2) {
+            calls.last_id = calls.last_id.wrapping_add(1);
+            let cancel = Rpc::Call { id: calls.last_id, body: Call::Cancel(self.1).encode() };
+            self.0.order(Order::Send(node, group, cancel));
+        }
     }
 }
 
@@ -94,6 +102,7 @@ impl Hub {
         call: Call,
     ) -> Result<Frame, TransportError> {
         let addr = || format!("the node with raft id {node}");
+        let queried = call.can_be_cancelled(group).then_some(group);
         let ((give, response), body) = (oneshot::channel(), call.encode());
         let id = {
             let mut calls = lock(&self.calls);
@@ -109,7 +118,7 @@ impl Hub {
             self.order(Order::Send(node, group, Rpc::Call { id, body }));
             id
         };
-        let _forget = Forget(self, id);
+        let _forget = Forget(self, id, queried);
         let lost = |reason: String| TransportError::Lost { addr: addr(), reason };
         let body =
             response.await.map_err(|_| lost("it went silent, or has restarted".to_owned()))?;
@@ -134,9 +143,13 @@ pub(super) fn receive(hub: &Arc<Hub>, node: RaftId, group: GroupId, rpc: Rpc) {
             }
         }
         Rpc::Call { id, body } => {
-            let hub = hub.clone();
-            tasks::spawn(async move {
-                let call = Call::decode(body);
+            let call = Call::decode(body);
+            if let Ok(Call::Cancel(query)) = call {
+                return drop(lock(&hub.calls).queries.remove(&(node, query)));
+            }
+            let is_query = call.as_ref().is_ok_and(|call| call.can_be_cancelled(group));
+            let (query, hub) = (is_query.then(|| hub.clone()), hub.clone());
+            let respond = async move {
                 let may_write = matches!(call, Ok(Call::Request(..) | Call::Relay(..)));
                 let response = match call {
                     Err(malformed) => Err(malformed),
@@ -153,6 +166,16 @@ pub(super) fn receive(hub: &Arc<Hub>, node: RaftId, group: GroupId, rpc: Rpc) {
                     body = Frame::Response(outcomes::refused(&error, None)).encode();
                 }
                 hub.order(Order::Send(node, group, Rpc::Return { id, body }));
+            };
+            let Some(hub) = query else { return drop(tasks::spawn(respond)) };
+            let (cancel, cancelled) = oneshot::channel();
+            lock(&hub.calls).queries.insert((node, id), cancel);
+            tasks::spawn(async move {
+                tokio::select! {
+                    biased;
+                    _ = cancelled => {}
+                    () = respond => drop(lock(&hub.calls).queries.remove(&(node, id))),
+                }
             });
         }
     }
@@ -204,7 +227,7 @@ async fn answer(hub: &Hub, group: GroupId, node: RaftId, call: Call) -> Result<F
         Call::AskHeld { from, file } if node_of(from) == node => {
             hosted.handler.snapshot_held(from, file).map(Frame::Held)
         }
-        Call::AskHeld { .. } | Call::Relay(..) => Err(unknown_kind()),
+        Call::AskHeld { .. } | Call::Relay(..) | Call::Cancel(_) => Err(unknown_kind()),
     }
 }
 

@@ -1,0 +1,115 @@
+//! Keeps reads from growing the WAL without a bound.
+//!
+//! SQLite reuses the WAL only at a moment without readers in it, and reads that overlap never leave
+//! one. So new reads are held back until the running ones have ended.
+//!
+//! Invariant: a write never waits for a read.
+
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+use slab::Slab;
+
+use super::StateMachine;
+use super::writer::{BUSY_TIMEOUT, Writer};
+use crate::base::lock::lock;
+use crate::error::Error;
+use crate::state::typed::database::Interrupt;
+use crate::store::stream::BoxError;
+
+/// Whenever the WAL has grown by this much, new reads are held back for at most [`HOLD`].
+const STEP: u64 = 64 << 20;
+const HOLD: Duration = Duration::from_secs(1);
+/// After this many steps the running reads are interrupted, and get [`LAST_HOLD`] to return.
+const MAX_STEPS: u32 = 4;
+const LAST_HOLD: Duration = Duration::from_secs(10);
+
+/// The views of a database, and the growth that they have caused.
+#[derive(Clone, Default)]
+pub(super) struct Wal(Arc<Mutex<State>>);
+
+#[derive(Default)]
+struct State {
+    /// None stands for a view of the library, as of a snapshot, which is never interrupted.
+    views: Slab<Option<Interrupt>>,
+    /// The size at the last step, or less if the WAL has shrunk since.
+    floor: u64,
+    /// The steps since it has last shrunk.
+    steps: u32,
+    /// Until when new reads are held back. It is set as long as the WAL waits to be emptied.
+    hold: Option<Instant>,
+}
+
+/// The place of a view in the WAL.
+pub(super) struct Place(Wal, usize);
+
+impl Drop for Place {
+    fn drop(&mut self) {
+        lock(&self.0.0).views.try_remove(self.1);
+    }
+}
+
+impl Wal {
+    /// Registers a view of the library.
+    pub(super) fn enter(&self) -> Place {
+        Place(self.clone(), lock(&self.0).views.insert(None))
+    }
+
+    /// Registers a read. None while reads are held back.
+    pub(super) fn admit(&self, read: &Interrupt) -> Option<Place> {
+        let mut state = lock(&self.0);
+        let is_held = state.hold.is_some_and(|end| Instant::now() < end && !state.is_frozen());
+        (!is_held).then(|| Place(self.clone(), state.views.insert(Some(read.clone()))))
+    }
+}
+
+impl State {
+    /// Whether the WAL would grow without reads too.
+    fn is_frozen(&self) -> bool {
+        self.views.iter().any(|(_, read)| read.is_none())
+    }
+
+    /// Takes the size of the WAL, and returns whether to empty it now.
+    fn is_due(&mut self, size: u64) -> bool {
+        if size < self.floor {
+            (self.floor, self.steps, self.hold) = (size, 0, None);
+        }
+        if size - self.floor > STEP && !self.is_frozen() {
+            (self.floor, self.steps) = (size, self.steps + 1);
+            self.hold =
+                Some(Instant::now() + if self.steps == MAX_STEPS { LAST_HOLD } else { HOLD });
+            if self.steps >= MAX_STEPS {
+                self.views.iter().filter_map(|(_, read)| read.as_ref()).for_each(Interrupt::raise);
+            }
+        }
+        self.hold.is_some() && self.views.is_empty()
+    }
+}
+
+impl<M: StateMachine> Writer<M> {
+    /// Empties a WAL that has grown, once it has no readers. Call it after each commit.
+    pub(super) fn limit_wal(&mut self) -> Result<(), BoxError> {
+        let (state, path) = (&self.shared.wal.0, self.shared.path.with_extension("db-wal"));
+        let size = path.metadata()?.len();
+        if !lock(state).is_due(size) {
+            return Ok(());
+        }
+        self.db.busy_timeout(Duration::ZERO)?;
+        // A reader in another program is reported in the row, not as an error.
+        let emptied = self.db.query_row("PRAGMA wal_checkpoint(TRUNCATE)", [], |_| Ok(()));
+        self.db.busy_timeout(BUSY_TIMEOUT)?;
+        let (size, mut state) = (path.metadata()?.len(), lock(state));
+        (state.floor, state.steps, state.hold) = (size, 0, None);
+        Ok(emptied?)
+    }
+}
+
+/// The error of an interrupted read. If its caller still waits, the WAL is the cause.
+pub(super) fn interrupted() -> Error {
+    let reason = format!(
+        "the read was interrupted, because SQLite's WAL has grown by {} MiB while reads were open: \
+         retry, or split it into shorter reads",
+        (STEP >> 20) * u64::from(MAX_STEPS)
+    );
+    Error::NotReady { reason }
+}

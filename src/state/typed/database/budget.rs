@@ -1,0 +1,307 @@
+//! What the databases of a node's groups share: file descriptors, caches and threads.
+//!
+//! Each use of a database holds a [`Lease`]. A database without one may be closed, which frees its
+//! descriptors, its caches and its WAL. Single connections are never closed, because SQLite keeps
+//! the descriptor of one until the last connection to that file is gone.
+//!
+//! Invariants:
+//! - A database is never closed during a lease, or under the lock of the ledger.
+//! - A write never waits for a read, a snapshot or a hung Store of another group. It exceeds the
+//!   budget instead, which is why that is only a part of what the process may open.
+
+use std::collections::BTreeMap;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, Weak};
+use std::time::{Duration, Instant};
+
+use tokio::sync::Semaphore;
+
+use super::files::{Closable, POLL, wait};
+use super::turns::{Interrupt, MAX_READS, Threads};
+use crate::base::lock::lock;
+use crate::base::tasks;
+use crate::error::{Error, Result};
+use crate::storage::vfs;
+
+/// The default of `Groups::max_open_databases`.
+const MAX_OPEN: usize = 256;
+/// The budget is the limit of open files, divided by this.
+const SHARE: usize = 3;
+/// Stands for a greater limit of open files, and for none.
+const MAX_DESCRIPTORS: usize = 1 << 30;
+/// The reads of one database, and the views and first opens of the node, each get one turn for this
+/// many descriptors.
+const DESCRIPTORS_PER_TURN: usize = 16;
+/// This many databases can be written at a time, however much of the budget the others hold.
+const MIN_WRITERS: usize = 4;
+/// A database that is busy for longer is not waited for.
+const SLOW: Duration = Duration::from_secs(1);
+/// How many descriptors it takes to open a database, with a margin.
+const TO_OPEN: usize = 8;
+/// An open that has failed this often although descriptors were free has another cause.
+const TRIES: usize = 3;
+
+/// The budget of one node. Documented in docs/databases.md.
+pub(crate) struct Budget {
+    descriptors: usize,
+    /// A database that is unused for this long is closed.
+    idle: Duration,
+    is_stopping: Box<dyn Fn() -> bool + Send + Sync>,
+    pub(super) threads: Threads,
+    /// How many reads of one database run at once.
+    pub(super) reads: usize,
+    /// The turns for the views of snapshots and comparisons.
+    pub(super) views: Arc<Semaphore>,
+    /// The turns for the first open of a database, which takes a blocking thread.
+    #[cfg(feature = "groups")]
+    pub(crate) opens: Arc<Semaphore>,
+    last_id: AtomicU64,
+    ledger: Mutex<Ledger>,
+    released: Condvar,
+    emptied: Condvar,
+}
+
+#[derive(Default)]
+struct Ledger {
+    open: BTreeMap<u64, Entry>,
+    /// Each database costs at least this, which limits their number and so their caches.
+    least_cost: usize,
+    waiters: usize,
+    has_sweeper: bool,
+}
+
+struct Entry {
+    account: Weak<Account>,
+    /// The most descriptors that it has needed since it was opened.
+    cost: usize,
+    leases: usize,
+    /// How many of the leases are for reads.
+    reads: usize,
+    used: Instant,
+    is_closing: bool,
+    /// Whether the last attempt to close it was declined.
+    has_declined: bool,
+}
+
+impl Ledger {
+    fn cost(&self, counts: impl Fn(u64, &Entry) -> bool) -> usize {
+        self.open.iter().filter(|(id, entry)| counts(**id, entry)).map(|(_, e)| e.cost).sum()
+    }
+
+    /// The least recently used database that can be closed, and for how long it was unused.
+    fn oldest(&self, except: Option<u64>) -> Option<(u64, Duration)> {
+        let is_idle = |e: &Entry| {
+            e.leases == 0 && !e.is_closing && (!e.has_declined || e.used.elapsed() > SLOW)
+        };
+        let idle = self.open.iter().filter(|(id, entry)| Some(**id) != except && is_idle(entry));
+        idle.min_by_key(|(_, entry)| entry.used).map(|(id, entry)| (*id, entry.used.elapsed()))
+    }
+
+    /// How many databases are likely to be free in a moment.
+    fn briefly_busy(&self) -> usize {
+        let is_busy = |e: &&Entry| e.is_closing || (e.leases > 0 && e.reads == 0);
+        self.open.values().filter(is_busy).filter(|entry| entry.used.elapsed() < SLOW).count()
+    }
+}
+
+impl Budget {
+    /// `open_files` is the limit of the process.
+    #[cfg_attr(not(feature = "groups"), expect(dead_code, reason = "only groups share a budget"))]
+    pub(crate) fn new(
+        open_files: usize,
+        idle: Duration,
+        is_stopping: impl Fn() -> bool + Send + Sync + 'static,
+    ) -> Self {
+        let descriptors = open_files.min(MAX_DESCRIPTORS) / SHARE;
+        let turns = (descriptors / DESCRIPTORS_PER_TURN).clamp(2, MAX_READS);
+        let budget = Self {
+            descriptors,
+            idle,
+            is_stopping: Box::new(is_stopping),
+            threads: Threads::new(),
+            reads: turns,
+            views: Arc::new(Semaphore::new(turns)),
+            #[cfg(feature = "groups")]
+            opens: Arc::new(Semaphore::new(turns)),
+            last_id: AtomicU64::new(0),
+            ledger: Mutex::default(),
+            released: Condvar::new(),
+            emptied: Condvar::new(),
+        };
+        budget.set_max_open(MAX_OPEN);
+        budget
+    }
+
+    pub(crate) fn set_max_open(&self, count: usize) {
+        lock(&self.ledger).least_cost = self.descriptors / count.saturating_add(1) + 1;
+    }
+
+    fn close<'a>(&'a self, mut ledger: MutexGuard<'a, Ledger>, id: u64) -> MutexGuard<'a, Ledger> {
+        let Some(entry) = ledger.open.get_mut(&id) else { return ledger };
+        (entry.is_closing, entry.used) = (true, Instant::now());
+        let account = entry.account.clone();
+        drop(ledger);
+        let files = account.upgrade().and_then(|account| account.files.get()?.upgrade());
+        // After a panic, the next open finds out whether commits are lost.
+        let closed = catch_unwind(AssertUnwindSafe(|| files.is_none_or(|files| files.close())));
+        let mut ledger = lock(&self.ledger);
+        if closed.unwrap_or(true) {
+            ledger.open.remove(&id);
+        } else if let Some(entry) = ledger.open.get_mut(&id) {
+            (entry.is_closing, entry.has_declined, entry.used) = (false, true, Instant::now());
+        }
+        self.released.notify_all();
+        ledger
+    }
+
+    /// Closes the databases of quiet groups, as long as any database is open.
+    fn sweep(&self) {
+        let mut ledger = lock(&self.ledger);
+        while !ledger.open.is_empty() {
+            ledger = match ledger.oldest(None) {
+                Some((id, unused)) if unused >= self.idle => self.close(ledger, id),
+                Some((_, unused)) => wait(&self.emptied, ledger, self.idle - unused),
+                None => wait(&self.emptied, ledger, self.idle),
+            };
+        }
+        ledger.has_sweeper = false;
+    }
+
+    /// Closes idle databases, and waits, until the process can open a database. Returns whether it
+    /// could not at first.
+    pub(super) fn await_descriptors(&self, read: Option<&Interrupt>) -> Result<bool> {
+        let mut has_lacked = false;
+        while let Err(lack) = vfs::check_free_descriptors(TO_OPEN) {
+            has_lacked = true;
+            read.map_or(Ok(()), Interrupt::check)?;
+            if (self.is_stopping)() {
+                return Err(Error::fatal(format!("cannot open the database: {lack}")));
+            }
+            let ledger = lock(&self.ledger);
+            drop(match ledger.oldest(None) {
+                Some((id, _)) => self.close(ledger, id),
+                // Each check takes the last descriptors of the process for a moment.
+                None => wait(&self.released, ledger, 10 * POLL),
+            });
+        }
+        Ok(has_lacked)
+    }
+
+    /// Repeats a call that opens files, as long as a lack of descriptors may be why it fails. SQLite
+    /// does not report that cause.
+    pub(super) fn retry<R>(
+        &self,
+        read: Option<&Interrupt>,
+        mut open: impl FnMut() -> Result<R>,
+    ) -> Result<R> {
+        let mut tries = 0;
+        loop {
+            let error = match open() {
+                Err(error) if !error.is_retryable() => error,
+                result => return result,
+            };
+            tries = if self.await_descriptors(read)? { 0 } else { tries + 1 };
+            if tries == TRIES {
+                return Err(error);
+            }
+            std::thread::sleep(POLL);
+        }
+    }
+}
+
+/// The part of one database in a budget.
+pub(super) struct Account {
+    pub(super) budget: Arc<Budget>,
+    /// Set after the first open.
+    pub(super) files: OnceLock<Weak<dyn Closable>>,
+    id: u64,
+    /// [`Backend::descriptors`](super::Backend::descriptors).
+    descriptors: fn(usize) -> usize,
+}
+
+impl Account {
+    pub(super) fn new(budget: Arc<Budget>, descriptors: fn(usize) -> usize) -> Arc<Self> {
+        let id = budget.last_id.fetch_add(1, Ordering::Relaxed);
+        Arc::new(Self { budget, files: OnceLock::new(), id, descriptors })
+    }
+
+    /// Makes room for one more use of this database. It blocks, and fails only for a read that is
+    /// interrupted.
+    pub(super) fn lease(self: &Arc<Self>, read: Option<&Interrupt>) -> Result<Lease> {
+        let (budget, id) = (&self.budget, self.id);
+        let mut ledger = lock(&budget.ledger);
+        let cost = loop {
+            read.map_or(Ok(()), Interrupt::check)?;
+            let own = ledger.open.get(&id);
+            let (held, leases, reads) = own.map_or((0, 0, 0), |e| (e.cost, e.leases, e.reads));
+            let cost = (self.descriptors)(leases + 1).max(ledger.least_cost).max(held);
+            // Busy groups leave a quarter for the first reads of others, and those one for writes.
+            let share = budget.descriptors / 4 * if reads == 0 { 3 } else { 2 };
+            let must_wait = own.is_some_and(|entry| entry.is_closing)
+                || (read.is_some() && ledger.cost(|of, e| of != id && e.reads > 0) > share);
+            if !must_wait {
+                if cost == held || ledger.cost(|of, _| of != id) + cost <= budget.descriptors {
+                    break cost;
+                }
+                if let Some((oldest, _)) = ledger.oldest(Some(id)) {
+                    ledger = budget.close(ledger, oldest);
+                    continue;
+                }
+                if ledger.briefly_busy() < MIN_WRITERS {
+                    break cost;
+                }
+            }
+            ledger.waiters += 1;
+            ledger = wait(&budget.released, ledger, 10 * POLL);
+            ledger.waiters -= 1;
+        };
+        let used = Instant::now();
+        let entry = ledger.open.entry(id).or_insert_with(|| {
+            let (account, is_closing, has_declined) = (Arc::downgrade(self), false, false);
+            Entry { account, cost, leases: 0, reads: 0, used, is_closing, has_declined }
+        });
+        entry.cost = cost;
+        if entry.leases == 0 {
+            entry.used = used;
+        }
+        entry.leases += 1;
+        entry.reads += usize::from(read.is_some());
+        if !ledger.has_sweeper {
+            let budget = budget.clone();
+            let sweep = move || budget.sweep();
+            ledger.has_sweeper = tasks::service_thread("raftline-close", sweep).is_ok();
+        }
+        Ok(Lease { account: self.clone(), is_read: read.is_some() })
+    }
+}
+
+impl Drop for Account {
+    fn drop(&mut self) {
+        lock(&self.budget.ledger).open.remove(&self.id);
+        self.budget.emptied.notify_all();
+    }
+}
+
+/// Keeps a database from being closed.
+pub(super) struct Lease {
+    account: Arc<Account>,
+    is_read: bool,
+}
+
+impl Drop for Lease {
+    fn drop(&mut self) {
+        let budget = &self.account.budget;
+        let mut ledger = lock(&budget.ledger);
+        if let Some(entry) = ledger.open.get_mut(&self.account.id) {
+            entry.leases -= 1;
+            entry.reads -= usize::from(self.is_read);
+            if entry.leases == 0 {
+                entry.used = Instant::now();
+            }
+        }
+        if ledger.waiters > 0 {
+            budget.released.notify_all();
+        }
+    }
+}

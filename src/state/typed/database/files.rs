@@ -1,0 +1,132 @@
+//! The writer of a database, whose files a [`Budget`](super::Budget) may close between two uses.
+//!
+//! Invariants:
+//! - A database that is opened again has the mark with which it was closed, or it is not used.
+//! - Once its Store is dropped, a database is never opened again.
+
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use super::reads::Pool;
+use super::{Backend, Readers, Records, View, Writer};
+use crate::base::lock::lock;
+use crate::error::{Error, Result};
+use crate::store::durable::Mark;
+
+/// How often a thread that waits looks for what is not signalled, such as an interrupt.
+pub(super) const POLL: Duration = Duration::from_millis(10);
+
+pub(super) fn wait<'a, T>(
+    signal: &Condvar,
+    guard: MutexGuard<'a, T>,
+    limit: Duration,
+) -> MutexGuard<'a, T> {
+    signal.wait_timeout(guard, limit).unwrap_or_else(PoisonError::into_inner).0
+}
+
+/// [`Files`] of any backend.
+pub(super) trait Closable: Send + Sync {
+    /// Opens the database, unless it is open.
+    fn open(&self) -> Result<()>;
+
+    /// Returns false if the database must stay open for now.
+    fn close(&self) -> bool;
+
+    /// Calls [`Writer::admit_reads`], unless the writer is busy.
+    fn admit_reads(&self) -> Result<()>;
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum State {
+    Open,
+    Closed,
+    Dropped,
+}
+
+pub(super) struct Files<T: Backend> {
+    pub(super) pool: Arc<Pool<T::Readers>>,
+    /// The mark of the last commit.
+    pub(super) mark: Mutex<Option<Mark>>,
+    /// Locked before `writer`. Reads need only this lock, so they do not wait for an apply.
+    state: Mutex<State>,
+    writer: Mutex<Option<T::Writer>>,
+}
+
+impl<T: Backend> Files<T> {
+    pub(super) fn new(readers: T::Readers, writer: T::Writer, mark: Option<Mark>) -> Arc<Self> {
+        Arc::new_cyclic(|files: &std::sync::Weak<Self>| Self {
+            pool: Arc::new(Pool::new(readers, files.clone())),
+            mark: Mutex::new(mark),
+            state: Mutex::new(State::Open),
+            writer: Mutex::new(Some(writer)),
+        })
+    }
+
+    /// Uses the writer. The caller holds a lease.
+    pub(super) fn with_writer<R, E: From<Error>>(
+        &self,
+        work: impl FnOnce(&mut T::Writer) -> Result<R, E>,
+    ) -> Result<R, E> {
+        work(lock(&self.writer).as_mut().ok_or(Error::ShuttingDown)?)
+    }
+
+    /// Closes the database for good. Running reads keep their part of it.
+    pub(super) fn shut(&self) {
+        let mut state = lock(&self.state);
+        *state = State::Dropped;
+        self.release(lock(&self.writer).take());
+    }
+
+    /// The writer goes last, because only it can remove SQLite's WAL.
+    fn release(&self, writer: Option<T::Writer>) {
+        self.pool.readers.close();
+        drop(writer);
+    }
+
+    fn verify(&self, writer: &mut T::Writer) -> Result<()> {
+        // If SQLite cannot open a file for writing, it silently opens it for reading.
+        writer.begin()?.record(&[])?;
+        let (found, closed) = (self.pool.readers.view()?.mark()?, *lock(&self.mark));
+        if found == closed {
+            return Ok(());
+        }
+        let [found, closed] = [found, closed].map(|mark| mark.map_or(0, Mark::index));
+        Err(Error::fatal(format!(
+            "the database was closed at index {closed}, and now holds another state, at index \
+             {found}: check its disk, and restart the node"
+        )))
+    }
+}
+
+impl<T: Backend> Closable for Files<T> {
+    fn open(&self) -> Result<()> {
+        let mut state = lock(&self.state);
+        match *state {
+            State::Open => return Ok(()),
+            State::Dropped => return Err(Error::ShuttingDown),
+            State::Closed => {}
+        }
+        let mut writer = T::reopen(&self.pool.readers)
+            .map_err(|why| Error::fatal(format!("cannot open the database again: {why}")))?;
+        if let Err(error) = self.verify(&mut writer) {
+            self.release(Some(writer));
+            return Err(error);
+        }
+        (*state, *lock(&self.writer)) = (State::Open, Some(writer));
+        Ok(())
+    }
+
+    fn close(&self) -> bool {
+        let (mut state, mut writer) = (lock(&self.state), lock(&self.writer));
+        if let Some(writer) = writer.take_if(|writer| writer.can_close()) {
+            *state = State::Closed;
+            self.release(Some(writer));
+        }
+        writer.is_none()
+    }
+
+    fn admit_reads(&self) -> Result<()> {
+        let Ok(mut writer) = self.writer.try_lock() else { return Ok(()) };
+        writer.as_mut().ok_or(Error::ShuttingDown)?.admit_reads()
+    }
+}

@@ -1,0 +1,81 @@
+//! Which reads may run, and how one is ended early.
+//!
+//! Invariant: half of a node's threads for reads are kept for the first read of each database, so
+//! busy groups do not starve a quiet one.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+use crate::error::{Error, Result};
+
+/// How many reads of one database run at once. Further reads wait, until their timeout.
+pub(super) const MAX_READS: usize = 16;
+/// Likewise for all databases of a node. It is a quarter of tokio's blocking threads.
+const MAX_READS_OF_A_NODE: usize = 128;
+
+/// The permits of a node.
+pub(super) struct Threads {
+    all: Arc<Semaphore>,
+    further: Arc<Semaphore>,
+}
+
+impl Threads {
+    pub(super) fn new() -> Self {
+        Self { all: permits(MAX_READS_OF_A_NODE), further: permits(MAX_READS_OF_A_NODE / 2) }
+    }
+}
+
+fn permits(count: usize) -> Arc<Semaphore> {
+    Arc::new(Semaphore::new(count))
+}
+
+/// The permits of a database.
+pub(super) struct Turns {
+    first: Arc<Semaphore>,
+    further: Arc<Semaphore>,
+    node: Option<Threads>,
+}
+
+impl Turns {
+    pub(super) fn new(reads: usize, node: Option<&Threads>) -> Arc<Self> {
+        let node = node.map(|n| Threads { all: n.all.clone(), further: n.further.clone() });
+        Arc::new(Self { first: permits(1), further: permits(reads - 1), node })
+    }
+
+    /// Waits until a read may take a thread. It is cancel safe.
+    pub(super) async fn take(&self) -> [Option<OwnedSemaphorePermit>; 3] {
+        let node = self.node.as_ref();
+        let further =
+            async { (take(Some(&self.further)).await, take(node.map(|n| &n.further)).await) };
+        let (own, further) = tokio::select! {
+            biased;
+            first = take(Some(&self.first)) => (first, None),
+            both = further => both,
+        };
+        [own, further, take(node.map(|n| &n.all)).await]
+    }
+}
+
+async fn take(permits: Option<&Arc<Semaphore>>) -> Option<OwnedSemaphorePermit> {
+    permits?.clone().acquire_owned().await.ok()
+}
+
+/// Ends one read. It belongs to that read, so it cannot hit the next user of a connection.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Interrupt(Arc<AtomicBool>);
+
+impl Interrupt {
+    pub(crate) fn raise(&self) {
+        self.0.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn is_raised(&self) -> bool {
+        self.0.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn check(&self) -> Result<()> {
+        if self.is_raised() { Err(Error::Timeout) } else { Ok(()) }
+    }
+}
