@@ -1,17 +1,19 @@
 //! Versions and kinds belong to the cluster (R51).
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
 use std::time::Duration;
 
+use raftline::groups::cluster::Selection;
 use raftline::groups::{Raw, Replica, StoreFactory};
 use raftline::testing::cluster::Cluster;
 use raftline::{Config, Groups, Kind, NodeId, Result, async_trait};
 use tokio::sync::watch;
 
 use super::append;
-use super::identity::{kind, placement, stamp, start};
+use super::identity::{Stamps, kind, placement, stamp, start};
 use super::nodes::copies;
+use super::operators::have;
 use crate::support::{Calls, Journal, assert_times_out, config, within_limit};
 
 const SHORT: Duration = Duration::from_millis(500);
@@ -103,4 +105,36 @@ async fn r51_a_kind_waits_for_every_node_and_then_avoids_one_that_was_rolled_bac
     is_upgraded.store(true, SeqCst);
     restart(&mut nodes, 3).await;
     within_limit(deleted.wait_for(|nodes| nodes.contains(&3))).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn r51_the_replica_of_a_wiped_node_that_lacks_the_kind_goes_to_another_node() {
+    let rolled_back = Arc::new(AtomicU64::new(0));
+    let lacking = rolled_back.clone();
+    let mut nodes = Cluster::groups(1, config(), move |id, mut node| {
+        let name = if id == lacking.load(SeqCst) { "other" } else { "k" };
+        let handles = (node.typed(name, |_| Stamps::default()), node.cluster());
+        (node, handles)
+    });
+    nodes.start(4).await.unwrap();
+    stamp(&kind(&nodes, 1).open("a").await.unwrap(), "1").await;
+    let (holders, outside) = placement(&nodes, "k/a").await;
+    rolled_back.store(holders[2], SeqCst);
+    nodes.stop(holders[2]).await.unwrap();
+    nodes.wipe(holders[2]).unwrap();
+    nodes.restart(holders[2]).unwrap();
+
+    let (kind, cluster) = nodes.handle(outside).unwrap();
+    let has_moved = async || {
+        let all = cluster.groups(Selection::All, "", 1).await;
+        have(3)(&all) && all.iter().flat_map(|g| &g.replicas).any(|r| r.node == outside)
+    };
+    let mut status = nodes.mailbox(outside).unwrap().watch();
+    within_limit(async {
+        while !has_moved().await {
+            drop(tokio::time::timeout(SHORT, status.changed()).await);
+        }
+    })
+    .await;
+    assert_eq!(stamp(&kind.open("a").await.unwrap(), "2").await.count, 2);
 }

@@ -17,6 +17,7 @@ use crate::base::zoo::{self, Bug};
 impl Catalogue {
     /// Records the members of group 0. A new directory inherits the zone and the duty of the one that
     /// it replaces, and gets its replicas at once, so that it is not healthy before it has them.
+    /// Its program is not known yet, so the planner moves those of a kind that it turns out to lack.
     pub(super) fn set_nodes(&mut self, new: Nodes, changed: &mut Vec<GroupId>) {
         if new.membership <= self.membership {
             return;
@@ -50,6 +51,7 @@ impl Catalogue {
         for lost in entry.replicas.iter().copied().filter(is_lost).collect::<Vec<_>>() {
             let heir = self.nodes.get(&node_of(lost)).and_then(|old| self.node(old.node_id));
             let heir = heir.filter(|n| n.is_active() && entry.replica_on(n.raft_id).is_none());
+            let heir = heir.filter(|node| !self.lacks(node.raft_id, &entry.kind));
             let successor = heir.map_or(0, |node| entry.add_replica(node.raft_id));
             entry.lost.extend((successor == 0 && !entry.awaits(lost)).then_some(lost));
             entry.unlist(lost, successor);

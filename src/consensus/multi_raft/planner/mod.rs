@@ -108,7 +108,7 @@ pub(crate) enum Reason {
     /// The new replica of a move has failed, or is on a node that is lost, full or draining. Or the
     /// old one has turned out to differ, or to be needed.
     Cancel,
-    /// A replica is on a lost node.
+    /// A replica is on a lost node, or a new one is on a node that lacks its kind.
     Repair,
     Drain,
     /// The group has too few replicas, or too many.
@@ -343,7 +343,10 @@ impl<'a> Planner<'a> {
         is_outage: bool,
     ) -> Result<Option<(Reason, RaftId)>, Obstacle> {
         let find = |wanted: &dyn Fn(RaftId) -> bool| entry.staying().find(|id| wanted(*id));
+        // A voter stays on such a node, because it has a state and runs again after an upgrade.
+        let cannot_start = |id| entry.awaits(id) && self.catalogue.lacks(node_of(id), &entry.kind);
         let lost = find(&|id| self.situation.of(id) == Condition::Lost);
+        let lost = lost.or_else(|| find(&cannot_start));
         let drained = find(&|id| !active.contains(&node_of(id)));
         let (count, wanted) = (entry.replicas.len(), entry.wanted as usize);
         // Which replica is spare shows only once all vote.
