@@ -196,6 +196,11 @@ impl<T> ClientGroup<T> {
         self.client.calls.group.as_ref().map_or(0, |group| group.id)
     }
 
+    /// As [`Group::cursor`](crate::groups::Group::cursor).
+    pub fn cursor(&self, index: Index) -> Cursor {
+        Cursor::in_group(self.id(), index)
+    }
+
     /// The same handle with another timeout than that of the client.
     #[must_use]
     pub fn with_timeout(&self, timeout: Duration) -> Self {
@@ -353,11 +358,11 @@ impl ClientGroup<Raw> {
         self.client.calls.query(query.into().into(), consistency).await
     }
 
-    /// The commands that the group applies above this index: see [`Client::changes`].
-    pub fn changes(
+    /// The commands that the group applies after a position: see [`Client::changes`].
+    pub fn changes<P: Into<Cursor>>(
         &self,
-        after: Index,
-    ) -> impl Stream<Item = Result<feed::Change, ChangesError>> + Send + Unpin + use<> {
+        after: P,
+    ) -> impl Stream<Item = Result<feed::Change, ChangesError>> + Send + Unpin + use<P> {
         self.client.calls.records(after.into()).map_ok(|record| record.change)
     }
 }

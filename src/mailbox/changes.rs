@@ -37,6 +37,12 @@ impl Mailbox {
         self.records(after.into()).try_filter(|record| ready(!record.is_wake)).map_ok(|r| r.change)
     }
 
+    /// The position after the entry with this index, such as that of a read. Unlike the index, it
+    /// names the group of this replica, so a later group of the same name reports [`Missed`] for it.
+    pub fn cursor(&self, index: Index) -> Cursor {
+        Cursor::in_group(self.group.group_id, index)
+    }
+
     /// Keeps the last 16 MiB of changes from now on, although nobody has subscribed yet. Call it
     /// before the node starts, so that a consumer can resume on this node, and misses nothing
     /// between its read and its subscription.
@@ -150,7 +156,7 @@ impl Mailbox {
         let (applied, mut after) = (self.group.status.borrow().applied, position);
         while applied > position.index() {
             match self.group.feed.has_changes(after) {
-                Ok(false) => return applied.into(),
+                Ok(false) => return self.cursor(applied),
                 Err(Missed { through }) if self.is_empty_gap(after, through).await => {
                     after = through.into();
                 }

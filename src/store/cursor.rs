@@ -13,10 +13,13 @@ use crate::types::{Index, Term};
 
 /// In place of an offset: after everything in the entry.
 const END: u32 = u32::MAX;
+/// In place of the term, in a cursor that knows only its group. No group reaches it.
+const NO_TERM: Term = u32::MAX as Term;
 
 /// A position between two changes, from which a consumer resumes on any node of the cluster. Each
 /// typed change has one. A log index converts into the position after that entry. With many
 /// groups, the cursor of a change is valid only in its own group: any other reports `Missed`.
+/// A bare index names no group, so convert it with the method `cursor` of the group's handle.
 ///
 /// Store it as text, as bytes or with serde; these forms do not sort. Cursors compare by their
 /// place in the log, so a later one is greater, except across a recovery.
@@ -25,7 +28,7 @@ const END: u32 = u32::MAX;
 pub struct Cursor {
     index: Index,
     offset: u32,
-    /// As in the token of the change, or 0 if it is unknown.
+    /// As in the token of the change, or 0 if neither term nor group is known.
     term: Term,
 }
 
@@ -53,6 +56,12 @@ impl Cursor {
         Self { index, offset, term }
     }
 
+    /// The position after this entry of a group. That of group 0 is the bare index.
+    pub(crate) fn in_group(group: u64, index: Index) -> Self {
+        let term = if group == 0 { 0 } else { token::qualify(NO_TERM, group) };
+        Self { term, ..index.into() }
+    }
+
     /// The position after all changes of the same entry.
     pub(super) fn end_of_entry(self) -> Self {
         Self { offset: END, ..self }
@@ -65,7 +74,7 @@ impl Cursor {
 
     /// Whether this is the position of a change, and was not made from an index.
     pub(super) fn has_term(self) -> bool {
-        self.term > 0
+        self.term > 0 && self.term >> u32::BITS != NO_TERM
     }
 
     /// Whether it is known to be a position in another group than this one.
@@ -77,8 +86,8 @@ impl Cursor {
     /// Whether no log can hold both positions, because terms never decrease along a log. One is
     /// then from before a recovery that has lost its entry.
     pub(super) fn conflicts_with(self, other: Self) -> bool {
-        let decreases = |a: Self, b: Self| a.index <= b.index && a.term > b.term && b.term > 0;
-        decreases(self, other) || decreases(other, self)
+        let decreases = |a: Self, b: Self| a.index <= b.index && a.term > b.term;
+        self.has_term() && other.has_term() && (decreases(self, other) || decreases(other, self))
     }
 
     fn as_token(self) -> Token {

@@ -199,7 +199,7 @@ async fn r39_neither_a_handle_nor_a_repeated_deletion_reaches_a_later_group() {
     let nodes = Setup::of(1, 1).start().await;
     let lists = lists_at(&nodes[0].addr);
     let old = lists.open("a").await.unwrap();
-    old.propose(1).await.unwrap();
+    let cursor = old.cursor(old.propose_indexed(1).await.unwrap().1);
     lists.delete("a").await.unwrap();
     assert_err!(lists.delete("a").await, Error::NoSuchGroup { .. });
     let new = lists.open("a").await.unwrap();
@@ -209,6 +209,9 @@ async fn r39_neither_a_handle_nor_a_repeated_deletion_reaches_a_later_group() {
     let repeated = wire::GroupRequest { group, ..Default::default() };
     connect(&nodes[0].addr).await.delete_group(repeated).await.unwrap();
     assert_eq!(new.propose(3).await.unwrap(), 1);
+    while new.propose_indexed(4).await.unwrap().1 <= cursor.index() {}
+    let next = within_limit(futures::StreamExt::next(&mut new.changes(cursor))).await;
+    assert!(matches!(next, Some(Err(raftline::ChangesError::Missed(_)))));
 }
 
 #[tokio::test]

@@ -75,6 +75,12 @@ impl<T> Group<T> {
         self.target.current().id
     }
 
+    /// The position after the entry with this index, such as that of a query. Store this and not
+    /// the index: it names the group, so a later one with the same name reports `Missed`.
+    pub fn cursor(&self, index: Index) -> Cursor {
+        Cursor::in_group(self.id(), index)
+    }
+
     /// The same handle with another timeout than `Config::request_timeout`.
     #[must_use]
     pub fn with_timeout(&self, timeout: Duration) -> Self {
@@ -177,7 +183,7 @@ impl<M: Queryable> Group<M> {
 
     /// Returns what the group applies after a position, each change once and in order, on any node
     /// and while replicas fail or move. `after` is the [`Change::position`] of the last change that
-    /// you have handled, or the index that [`Group::query_with`] has returned. The stream ends only
+    /// you have handled, or the [`Group::cursor`] of the index of a query. The stream ends only
     /// after an error, and keeps no group awake.
     ///
     /// The replicas keep changes from this call on. To resume at an earlier position, call
@@ -279,12 +285,12 @@ impl Group<Raw> {
         Box::pin(call.read_elsewhere(query.into(), consistency)).await
     }
 
-    /// The commands that the group applies above this index, on any node: see [`Mailbox::changes`].
+    /// The commands that the group applies after a position, on any node: see [`Mailbox::changes`].
     /// The stream ends only after an error.
-    pub fn changes(
+    pub fn changes<P: Into<Cursor>>(
         &self,
-        after: Index,
-    ) -> impl Stream<Item = Result<feed::Change, ChangesError>> + Send + Unpin + use<> {
+        after: P,
+    ) -> impl Stream<Item = Result<feed::Change, ChangesError>> + Send + Unpin + use<P> {
         self.records(after.into()).map_ok(|record| record.change)
     }
 }

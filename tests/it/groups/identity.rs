@@ -7,7 +7,8 @@ use futures::StreamExt;
 use raftline::groups::cluster::Selection;
 use raftline::testing::cluster::Cluster;
 use raftline::{
-    ChangesError, Config, Context, Error, Group, Groups, Kind, NodeId, Queries, StateMachine, Token,
+    ChangesError, Config, Consistency, Context, Cursor, Error, Group, Groups, Kind, NodeId,
+    Queries, StateMachine, Token,
 };
 use serde::{Deserialize, Serialize};
 
@@ -194,4 +195,27 @@ async fn r50_a_group_is_not_gone_before_its_delete_is_complete() {
     nodes.heal();
     assert_err!(group.query(()).await, Error::NoSuchGroup { .. });
     assert!(kind.list().await.unwrap().is_empty());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn r50_the_cursor_of_a_read_is_valid_only_until_its_group_is_deleted() {
+    let nodes = start(1, 1, config()).await;
+    let old = kind(&nodes, 1).open("a").await.unwrap();
+    stamp(&old, "1").await;
+    let (_, index) = old.query_with((), Consistency::Linearizable).await.unwrap();
+    let cursors = [old.cursor(index), old.local().unwrap().mailbox().cursor(index)];
+    let stored = cursors.map(|cursor| cursor.to_string().parse::<Cursor>().unwrap());
+    let second = stamp(&old, "2").await;
+    for cursor in stored {
+        let next = within_limit(old.changes(cursor).next()).await.unwrap().unwrap();
+        assert_eq!(next.context.token(), second.token);
+    }
+
+    kind(&nodes, 1).delete("a").await.unwrap();
+    let new = kind(&nodes, 1).open("a").await.unwrap();
+    while new.propose_indexed(0).await.unwrap().1 <= index {}
+    for cursor in stored {
+        let next = within_limit(new.changes(cursor).next()).await.unwrap();
+        assert!(matches!(next, Err(ChangesError::Missed(_))));
+    }
 }
