@@ -80,6 +80,17 @@ impl Untyped {
     }
 
     pub(super) async fn create_with(&self, name: &str, backup: Backup) -> Result<Target> {
+        self.try_create(name, backup).await?.ok_or_else(|| {
+            Error::Invalid(format!(
+                "the group {:?} exists, and was not created from this backup: choose another \
+                 name, or replace its state with Kind::restore or `raftctl restore --replace`",
+                names::full(&self.name, name)
+            ))
+        })
+    }
+
+    /// None if the name belongs to a group of another origin.
+    pub(super) async fn try_create(&self, name: &str, backup: Backup) -> Result<Option<Target>> {
         let shards = names::check_restored(name)?;
         let (meta, shared) = (backup.meta.clone(), &*self.shared);
         self.root().await_versions(meta.membership.protocol, 0).await?;
@@ -92,14 +103,8 @@ impl Untyped {
         let id = self.directory().create(name, shards, Some(draft)).await?;
         let found = shared.catalogue.read().group(id).map(|e| (e.draft, e.source == source));
         match found.ok_or_else(discarded)? {
-            (None, true) => return Ok(self.target(id, name).await),
-            (None, false) => {
-                return Err(Error::Invalid(format!(
-                    "the group {:?} exists, and was not created from this backup: choose another \
-                     name, or replace its state with Kind::restore or `raftctl restore --replace`",
-                    names::full(&self.name, name)
-                )));
-            }
+            (None, true) => return Ok(Some(self.target(id, name).await)),
+            (None, false) => return Ok(None),
             (Some(_), _) => {}
         }
         let first = founding.position.index;
@@ -119,7 +124,7 @@ impl Untyped {
             filled = filled => filled?,
         }
         self.publish(id).await?;
-        Ok(self.target(id, name).await)
+        Ok(Some(self.target(id, name).await))
     }
 
     /// A term above those that the source of a backup may have reached since.

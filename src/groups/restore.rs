@@ -17,6 +17,7 @@ use super::names;
 use super::survey::{self, Question, Reports};
 use crate::admin::chunks::on_thread;
 use crate::admin::restore::Restore;
+use crate::admin::wire::quoted;
 use crate::base::protocol::GROUP_IDENTITY;
 use crate::base::system::wall_clock;
 use crate::base::zoo::{self, Bug};
@@ -54,8 +55,8 @@ impl<T> Kind<T> {
     ///
     /// # Errors
     /// `Invalid` if the file is damaged, is of another cluster or name, or a Store cannot read it;
-    /// `NotReady` or `Membership` if a replica does not take it, or the group moves meanwhile.
-    /// Only after `Unknown` may the state have been replaced.
+    /// `NotReady` or `Membership` if a replica does not take it, or the group moves or is created
+    /// meanwhile. Only after `Unknown` may the state have been replaced.
     #[doc(alias = "replace", alias = "rollback")]
     pub async fn restore(&self, name: &str, backup: impl AsRef<Path>) -> Result<Group<T>> {
         self.kind.restore_file(name, backup.as_ref(), false).await.map(Group::new)
@@ -106,7 +107,11 @@ impl Untyped {
         }
         let id = self.directory().find(name).await?;
         let entry = id.and_then(|id| shared.catalogue.read().group(id).cloned());
-        let Some(entry) = entry else { return self.create_with(name, backup).await };
+        let Some(entry) = entry else {
+            let raced = "another call has created the group meanwhile, and nothing was replaced: \
+                         restore the backup again";
+            return self.try_create(name, backup).await?.ok_or_else(|| not_ready(raced));
+        };
         let question =
             Question { groups: vec![entry.id], lists_members: true, ..Question::default() };
         let target = self.target(entry.id, name).await;
@@ -140,7 +145,8 @@ impl Untyped {
                 Err(error) => {
                     return Err(Error::unknown(format!(
                         "entry {index} replaces the state, but the group has not answered since \
-                         ({error}): see `raftctl status --group`"
+                         ({error}): see `raftctl status --group {}`",
+                        quoted(&names::full(&self.name, &target.name))
                     )));
                 }
             }
@@ -197,9 +203,10 @@ fn members(
         }
     }
     if let Some(node) = failed.filter(|_| !(drop_failed && known.is_empty())) {
+        let group = quoted(&names::full(&entry.kind, &entry.name));
         return Err(not_ready(format!(
             "every replica needs the backup, and the one on node {node} has failed: `raftctl status \
-             --group` shows how to repair it. If all are beyond repair, `raftctl restore --replace \
+             --group {group}` shows how to repair it. If all are beyond repair, `raftctl restore --replace \
              --drop-failed` deletes them first"
         )));
     }

@@ -31,8 +31,8 @@ const MAX_KINDS: usize = 1 << 20;
 const CATALOGUE: &str = "catalogue";
 
 const REPLICA_REMEDY: &str = "The node starts, but not this replica. Put back an intact copy of the \
-    file, or start the node and run `raftctl resync NODE --group KIND/NAME`, which needs a quorum of \
-    the other replicas. Without one, restore a backup of the group";
+    file, or start the node and run `raftctl resync NODE --group` with the name of this group, \
+    which needs a quorum of the other replicas. Without one, restore a backup of the group";
 
 /// As [`inspect`](super::inspect()), for the replica of one group, which is named `KIND/NAME` or
 /// `catalogue`. It verifies the whole log, and the snapshots of this group.

@@ -372,3 +372,36 @@ async fn a_node_with_many_groups_has_no_backup_of_its_own() {
     let refusal = nodes[0].running.backup(Vec::new()).await.unwrap_err();
     assert_contains(refusal, &["raftctl backup DIR", "Kind::create_from"]);
 }
+
+#[tokio::test]
+async fn a_restore_that_loses_the_race_for_a_new_name_can_be_repeated() {
+    let (site, nodes) = Site::start(1).await;
+    let (journals, backup) = (&nodes[0].journals, site.journal_backup(20).await);
+    let creation = nodes[0].begin_and_hold(&site.journal_backup(10).await).await;
+    let release = async {
+        let open = async |timeout| journals.with_timeout(timeout).open("a").await;
+        assert_times_out(Duration::from_millis(500), open, "is being created from a backup").await;
+        nodes[0].restores.send_replace(Restores::Pass);
+        creation.await.unwrap().unwrap();
+    };
+    // On a busy machine, the restore may begin only after the creation.
+    if let (Err(error), ()) = tokio::join!(journals.restore_foreign("a", &backup), release) {
+        assert!(error.is_retryable(), "{error}");
+        journals.restore_foreign("a", &backup).await.unwrap();
+    }
+    nodes[0].assert_holds("a", 20).await;
+}
+
+#[tokio::test]
+async fn a_raft_refuses_the_backup_of_a_group_because_its_tokens_would_fall() {
+    let (site, nodes) = Site::start(1).await;
+    let group = nodes[0].journals.open("a").await.unwrap();
+    group.propose("x").await.unwrap();
+    let backup = site.backup(&group.mailbox().unwrap(), "a.backup").await;
+    let raft = isolated(Journal::default(), volatile()).spawn_lead(1);
+    assert_fails(raft.restore_foreign(&backup).await, "lower tokens");
+    let dir = site.path("new");
+    assert_fails(raftline::offline::restore_backup(&backup, &dir, 1, "a:1"), "lower tokens");
+    assert!(!dir.exists());
+    raft.stop().await;
+}

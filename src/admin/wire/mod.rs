@@ -13,3 +13,9 @@ mod tests;
 pub use super::facts::{GroupStatus, NodeStatus, ReplicaState, ReplicaStatus, Selection};
 pub use answers::{Absent, Compared, Overview, Page, Replicas, Summary, View};
 pub use commands::{Action, Command, NOT_UNDERSTOOD, Name, OnGroups, OnState};
+
+/// Quotes a name for a POSIX shell. Operators paste remedies, and a name may come from any client.
+pub fn quoted(name: &str) -> String {
+    let is_safe = name.chars().all(|c| c.is_ascii_alphanumeric() || "/-_.".contains(c));
+    if is_safe { name.to_owned() } else { format!("'{}'", name.replace('\'', r"'\''")) }
+}

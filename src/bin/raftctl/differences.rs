@@ -1,6 +1,6 @@
 //! Describes the differences between replicas, and how to repair them.
 
-use raftline::admin_wire::{Absent, Compared};
+use raftline::admin_wire::{Absent, Compared, quoted};
 use raftline::{Difference, Index, LeftOut, NodeId};
 use serde_json::{Value, json};
 
@@ -78,7 +78,7 @@ pub(crate) fn result(code: u8) -> &'static str {
 
 /// How to repair the members that differ from a quorum. None: no quorum agrees.
 fn remedy(minority: Option<&[NodeId]>, name: Option<&str>) -> String {
-    let flag = name.map(|name| format!(" --group {}", quoted(name))).unwrap_or_default();
+    let flag = name.map(|name| format!(" --group {}", quoted(&plain(name)))).unwrap_or_default();
     let Some(minority) = minority else {
         return format!(
             "no quorum agrees. If a member is down, start it and compare again. Otherwise apply is \
@@ -93,12 +93,6 @@ fn remedy(minority: Option<&[NodeId]>, name: Option<&str>) -> String {
          right, run {}",
         commands.join(", then ")
     )
-}
-
-/// Quotes a name for a POSIX shell. Operators paste remedies, and a name may come from any client.
-fn quoted(name: &str) -> String {
-    let is_safe = name.chars().all(|c| c.is_ascii_alphanumeric() || "/-_.".contains(c));
-    if is_safe { name.to_owned() } else { format!("'{}'", plain(name).replace('\'', r"'\''")) }
 }
 
 /// How to make a member that was left out take part.

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Cluster, GroupStatus, NodeStatus, Plan, ReplicaState, ReplicaStatus, Selection, Step};
 use crate::admin::chunks::on_thread;
+use crate::admin::wire::quoted;
 use crate::base::sort::Sort;
 use crate::consensus::multi_raft::catalogue::Catalogue;
 use crate::consensus::multi_raft::catalogue::records::{Entry, NodeRecord};
@@ -187,13 +188,15 @@ fn status(
         .map_or((Level::Healthy, String::new()), |((level, _), cause)| (level, cause));
     // A replica that is unavailable does not make its group so.
     let level = if serves { level.min(Level::AtRisk) } else { level };
+    let name = names::full(&entry.kind, &entry.name);
+    let remedy = if level == Level::Healthy { "" } else { remedy(&replicas, level, is_disputed) };
+    let remedy = remedy.replace("KIND/NAME", &quoted(&name));
     GroupStatus {
-        name: names::full(&entry.kind, &entry.name),
+        name,
         id: entry.id,
         level,
         cause,
-        remedy: if level == Level::Healthy { "" } else { remedy(&replicas, level, is_disputed) }
-            .to_owned(),
+        remedy,
         leader: leader.map(|(id, _)| catalogue.node_id_of(id)),
         preferred: catalogue.node_id_of(entry.leader),
         is_pinned: entry.is_pinned,
@@ -228,6 +231,7 @@ fn takes_calls(entry: &Entry, reports: &Reports, leader: &Row) -> bool {
     works(replica) && is_quorum(voters) && (outgoing.is_empty() || is_quorum(outgoing))
 }
 
+/// The caller replaces `KIND/NAME`.
 fn remedy(replicas: &[ReplicaStatus], level: Level, is_disputed: bool) -> &'static str {
     let count = |state| replicas.iter().filter(|replica| replica.state == state).count();
     let has_quorum =
@@ -281,7 +285,7 @@ fn describe(step: &planner::Step) -> &'static str {
         Reason::Cancel => {
             "cancel: the target has failed, or is lost, full or draining; or a replica differs"
         }
-        Reason::Repair => "repair: the node is lost",
+        Reason::Repair => "repair: the node is lost, or lacks the kind",
         Reason::Drain => "drain",
         Reason::Count if step.to == 0 => "too many replicas",
         Reason::Count => "too few replicas",

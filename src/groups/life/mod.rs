@@ -24,6 +24,7 @@ use tokio::sync::{Semaphore, oneshot, watch};
 use super::factory::{Opener, Replica};
 use super::names;
 use super::shared::{GroupsState, Settings};
+use crate::admin::wire::quoted;
 use crate::base::internal::groups::About;
 use crate::base::zoo::{self, Bug};
 use crate::call::retry::Retry;
@@ -287,7 +288,7 @@ impl Life {
             return None;
         }
         if shared.hub.host.phase() < Phase::Stopping && !zoo::has(Bug::FailureUnreported) {
-            let cause = cause_of(&error);
+            let cause = cause_of(&error, &quoted(&self.name()));
             // Also for a draft, which may be published before its call has seen the failure.
             shared.hub.census.report(group, Level::Unavailable, cause.clone());
             if !founder::take_failure(shared, self.id, &error) {
@@ -411,13 +412,13 @@ impl Life {
 }
 
 /// Describes a failure. The remedies of a Store's failure name the settings of a single `Raft`.
-fn cause_of(error: &Error) -> String {
+fn cause_of(error: &Error, group: &str) -> String {
     let stopped = "its replica on this node has stopped";
     match error {
         Error::StoreFailed { index, reason, remedy } if *remedy == SKIP_REMEDY => format!(
             "{stopped}: the store failed at index {index}: {reason}. Fix the Store and restart. Only \
              if the command itself is the cause, and no replica has applied it: `raftctl retry \
-             --group KIND/NAME --skip {index}`"
+             --group {group} --skip {index}`"
         ),
         Error::Config { field: "skip_apply", reason } => format!(
             "{stopped}: {reason}. With many groups there is no such setting: `raftctl retry` without \

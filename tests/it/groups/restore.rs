@@ -7,7 +7,7 @@ use raftline::{Error, Level, NodeId, offline};
 
 use super::identity::{Nodes, kind, placement, stamp, start};
 use super::nodes::{Site, stop};
-use super::operators::ctl;
+use super::operators::{ctl, until};
 use super::{append, length};
 use crate::support::{assert_contains, assert_err, config, within_limit};
 
@@ -96,5 +96,16 @@ async fn r52_a_restore_drops_failed_replicas_only_on_request() {
     assert_err!(nodes[0].faulty.restore("a", &path).await, Error::NotReady { .. });
     ctl(&site, &nodes[0], "restore b --group faulty/a --replace --drop-failed --yes", 0).await;
     group.query("").await.unwrap();
+    stop(nodes).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_remedy_for_a_failed_replica_names_its_group_as_a_shell_reads_it() {
+    let (_site, nodes) = Site::start(1, 1).await;
+    let group = nodes[0].faulty.open("zoe's shop").await.unwrap();
+    assert!(group.mailbox().unwrap().propose("panic").await.is_err());
+    let all = until(&nodes[0], |all| all[0].remedy.contains("retry")).await;
+    assert_contains(&all[0].remedy, &[r"`raftctl retry --group 'faulty/zoe'\''s shop'`"]);
+    assert!(!format!("{all:?}").contains("KIND/NAME"), "{all:?}");
     stop(nodes).await;
 }

@@ -14,7 +14,7 @@ use crate::error::legacy::NO_SPACE_FOR_BACKUP;
 use crate::error::{Error, Result};
 use crate::runtime::driver::data_dir::blocking;
 use crate::runtime::driver::replica_handle::{KeyTracking, ReplicaHandle, wrong_receiver};
-use crate::runtime::driver::staging::Finished;
+use crate::runtime::driver::staging::{Finished, LATE};
 use crate::runtime::host::Phase;
 use crate::storage::snapshot::dir::SnapshotDir;
 use crate::types::{BackupId, Index};
@@ -112,7 +112,7 @@ pub(crate) async fn serve(group: &Arc<ReplicaHandle>, request: pb::Restore) -> R
             // A change of the members removes the file, maybe before the Store has read it.
             let is_void = group.view().membership.as_ref().is_some_and(|m| m.index > membership);
             if passed.is_err() && is_void {
-                return refuse("the members have changed meanwhile: restore it again");
+                return refuse(LATE);
             }
             passed.map(|()| 0)
         }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use raftline::admin_wire::{GroupStatus, NodeStatus, ReplicaState, ReplicaStatus, Summary};
+use raftline::admin_wire::{GroupStatus, NodeStatus, ReplicaState, ReplicaStatus, Summary, quoted};
 use serde_json::json;
 
 use super::super::answers::{Plan, Step};
@@ -57,8 +57,11 @@ pub(crate) fn groups(groups: &[GroupStatus], further: usize) -> String {
     if further > 0 {
         lines.push(format!("{further} more after {last}: use --after, or --limit."));
     }
-    if groups.iter().any(|group| !group.remedy.is_empty()) {
-        lines.push("`raftctl status --group KIND/NAME` says how to fix a group.".to_owned());
+    let mut unwell = groups.iter().filter(|group| !group.remedy.is_empty());
+    if let Some(first) = unwell.next() {
+        let name = quoted(&text(&first.name));
+        let others = if unwell.next().is_some() { ", and likewise for the others" } else { "" };
+        lines.push(format!("`raftctl status --group {name}` says how to fix that group{others}."));
     }
     lines.join("\n")
 }
