@@ -11,7 +11,7 @@ use crate::raftctl::replicas::{Counter, is_spoilt};
 use crate::raftctl::{config_of, raftctl};
 use crate::support::{
     ANY_PORT, Calls, Running, Spawn, addrs, assert_contains, assert_err, crash_all, in_memory,
-    logger, on_disk, one_cluster, steady, stop_all,
+    logger, on_disk, one_cluster, steady, stop_all, within_limit,
 };
 
 #[tokio::test(flavor = "multi_thread")]
@@ -44,7 +44,7 @@ fn start(root: &Path, network: &MemoryNetwork, id: u64, store: Counter) -> Runni
     node.with_checks(Checks::default().compare_every(None)).spawn_start(id, &addrs(3))
 }
 
-/// Three nodes after two commands. Node 3 differs, and so does its snapshot.
+/// Three nodes after two commands. Node 3 differs, and has no snapshot of that state.
 async fn with_a_difference(root: &Path, network: &MemoryNetwork) -> [Running; 3] {
     let stores = <[Counter; 3]>::default();
     let nodes = [1, 2, 3].map(|id| start(root, network, id, stores[id as usize - 1].clone()));
@@ -58,7 +58,6 @@ async fn with_a_difference(root: &Path, network: &MemoryNetwork) -> [Running; 3]
     nodes[1].reports("replica-differs").await;
     nodes[0].put("b").await;
     nodes[2].count().await;
-    nodes[2].snapshot_now().await.unwrap();
     nodes
 }
 
@@ -76,6 +75,7 @@ async fn r49_a_difference_survives_a_restart_and_its_state_the_snapshot_of_the_l
     let (root, network) = (tempfile::tempdir().unwrap(), MemoryNetwork::new(1));
     let dir = |id: u64| root.path().join(id.to_string());
     let nodes = with_a_difference(root.path(), &network).await;
+    nodes[2].snapshot_now().await.unwrap();
     stop_all(nodes.into_iter().rev()).await;
     assert_eq!(
         [1, 2, 3].map(|id| offline::inspect(dir(id)).unwrap().differs),
@@ -101,4 +101,20 @@ async fn r49_a_difference_survives_a_restart_and_its_state_the_snapshot_of_the_l
     offline::inspect_backup(kept[0].path()).unwrap();
     assert!(is_spoilt(kept[0].path()));
     crash_all(nodes.into_iter().chain([lagging])).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn r49_a_restart_heals_a_state_in_memory_whose_snapshot_is_sound() {
+    let (root, network) = (tempfile::tempdir().unwrap(), MemoryNetwork::new(1));
+    let [first, second, third] = with_a_difference(root.path(), &network).await;
+    third.stop().await;
+    let third = start(root.path(), &network, 3, Counter::default());
+    assert_eq!(third.count().await, 2);
+    within_limit(async {
+        while first.difference().is_some() {
+            drop(first.compare().await);
+        }
+    })
+    .await;
+    crash_all([first, second, third]).await;
 }
