@@ -12,7 +12,9 @@ use crate::call::reply::{Waiter, reply};
 use crate::consensus::node::Node;
 use crate::consensus::node::effect::{Effect, Job};
 use crate::consensus::node::event::{Again, Applied, Event, Proposal};
+use crate::consensus::node::scrub_io::{FileId, Report};
 use crate::consensus::replica::input::Input;
+use crate::storage::log::Repair;
 use crate::testing::stepped::disk::{Disk, membership, voters};
 use crate::types::{MessageType, Position};
 
@@ -467,4 +469,17 @@ fn r43_a_leader_that_is_woken_by_a_follower_sends_a_heartbeat_without_a_tick() {
     c.node(1).on_signal(2, 1, Signal::Wake);
     c.settle();
     assert_eq!(c.seen(2, 1).applied, committed);
+}
+
+#[test]
+fn r36_a_replica_stays_awake_until_its_damaged_file_is_repaired() {
+    let (mut c, file) = (Cluster::new(&Config::default()), FileId::Log(1));
+    let damaged = Report::Damaged { file, missing: false, what: "a flipped bit".to_owned() };
+    for (report, sleeps) in [(damaged, false), (Report::Repair { file, state: Repair::Done }, true)]
+    {
+        c.seen(1, 1).inbox.completions.push(Event::Scrub(report));
+        c.node(1).notify(1);
+        (0..40).for_each(|_| c.tick());
+        assert_eq!(c.is_asleep(1), sleeps);
+    }
 }
