@@ -69,6 +69,8 @@ mod flawed;
 #[cfg(any(test, feature = "internal"))]
 #[doc(hidden)]
 pub mod fuzz;
+#[cfg(any(test, feature = "internal"))]
+mod hooks;
 pub mod linearizability;
 pub mod log_suite;
 mod recording;
@@ -83,6 +85,9 @@ mod watch;
 #[cfg(any(test, feature = "internal"))]
 #[doc(hidden)]
 pub use crate::base::system::advance_wall_clock;
+#[cfg(any(test, feature = "internal"))]
+#[doc(hidden)]
+pub use hooks::{paced_bytes, set_free_space};
 pub use recording::{Recording, RecordingError};
 /// A small seeded generator: the same seed gives the same run everywhere.
 pub mod rng {

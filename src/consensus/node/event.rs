@@ -106,6 +106,9 @@ pub(crate) enum Event {
     CaptureReplaced,
     /// A snapshot of this node's Store was not taken, because applies would wait long for it.
     CaptureDeclined,
+    /// A snapshot of this node's Store was not taken, because too many other groups were writing
+    /// theirs. A turn is now reserved for it.
+    CaptureTurn,
     /// Asks for a snapshot that holds everything that the Store has been given until now.
     Snapshot { reply: Reply<SnapshotMeta> },
     /// The file of the snapshot at this position cannot be read.

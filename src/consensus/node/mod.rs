@@ -119,8 +119,7 @@ impl Node {
     /// Takes one event. [`Node::poll`] returns its effects.
     pub(crate) fn handle(&mut self, event: Event) {
         use Event as E;
-        // These events write the hard state. The entries up to its commit index must be written
-        // first, or a crash in between would leave a log that ends before the commit index (H8).
+        // These events write a commit index. After a crash, the log must not end before it (H8).
         if let E::Installed { .. } | E::SnapshotBuilt { .. } | E::Synced { .. } | E::Stop = event {
             self.drain();
         }
@@ -161,6 +160,7 @@ impl Node {
             E::SnapshotFailed { reason } => self.on_snapshot_failed(reason),
             E::CaptureReplaced => snapshots.on_capture_replaced(),
             E::CaptureDeclined => snapshots.on_capture_declined(core),
+            E::CaptureTurn => snapshots.on_capture_turn(),
             E::Synced { position } => snapshots.on_checkpoint(core, position),
             E::SyncDeclined => snapshots.on_checkpoint_declined(core),
             E::SnapshotSent { to, how } => snapshots.on_sent(core, to, how),

@@ -28,6 +28,11 @@ use crate::store::demands::Growth;
 /// The pause before the Store's task checks again for disk space or a file descriptor.
 pub(super) const RETRY: Duration = Duration::from_millis(200);
 
+/// The free space that tests have set for the paths of Stores.
+#[cfg(any(test, feature = "internal"))]
+pub(crate) static FREE_SPACE: Mutex<std::collections::BTreeMap<PathBuf, u64>> =
+    Mutex::new(std::collections::BTreeMap::new());
+
 /// The disk of a Store that is durable by itself. The default value represents a Store in memory.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct StoreDisk(Option<Arc<Watched>>);
@@ -81,6 +86,10 @@ impl StoreDisk {
 
     pub(super) fn measure(&self) -> Option<FreeSpace> {
         let Watched { path, snapshots, reserve, .. } = self.0.as_deref()?;
+        #[cfg(any(test, feature = "internal"))]
+        if let Some(free) = path.as_ref().and_then(|path| lock(&FREE_SPACE).get(path).copied()) {
+            return Some(FreeSpace { free, reserve: *reserve });
+        }
         let free = path.as_ref().map_or_else(|| snapshots.free_space(), |p| RealVfs.free_space(p));
         Some(FreeSpace { free: free?, reserve: *reserve })
     }

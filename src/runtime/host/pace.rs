@@ -8,10 +8,11 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures::StreamExt;
-use tokio::sync::Semaphore;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use tokio::time::{Instant, sleep_until};
 
 use crate::base::lock::lock;
+use crate::call::reply::clock;
 use crate::config::Config;
 use crate::transport::SnapshotStream;
 
@@ -20,16 +21,19 @@ const CHUNKS_PER_SECOND: u64 = 32;
 /// A transfer may catch up on this much lost time, because reads take time and timers fire late.
 /// Longer idle time earns no credit, so no burst follows a pause.
 const SLACK: Duration = Duration::from_millis(20);
-/// The most snapshots that a node writes at a time while their rate is limited. Each holds a
-/// blocking thread of the user's runtime while it rests. Further ones wait without a thread.
+/// The most snapshots that a node takes at a time while their rate is limited. Each holds a view of
+/// its Store, and a blocking thread of the user's runtime. Further ones wait without either.
 const MAX_PACED_CAPTURES: usize = 16;
+/// A turn that is not used within this time passes on: its snapshot may no longer be needed, or its
+/// Store may hang.
+const TURN_RESERVED_FOR: Duration = Duration::from_secs(30);
 
 /// The limits of a node's snapshots.
 #[derive(Debug)]
 pub(crate) struct Rates {
     pub(crate) sending: Pace,
     pub(crate) capturing: Pace,
-    pub(crate) capture_turns: Arc<Semaphore>,
+    capture_turns: Arc<Semaphore>,
 }
 
 impl Rates {
@@ -42,6 +46,44 @@ impl Rates {
             capture_turns: Arc::new(Semaphore::new(turns)),
         }
     }
+
+    /// The turn to take a snapshot: the one that is reserved for the ticket, or else a free one.
+    pub(crate) fn try_turn(&self, ticket: Option<Ticket>) -> Option<OwnedSemaphorePermit> {
+        let reserved = ticket.as_ref().and_then(|ticket| lock(&ticket.turn).take());
+        reserved.or_else(|| self.capture_turns.clone().try_acquire_owned().ok())
+    }
+
+    /// Queues for a turn. The future calls `notify` once one is reserved for the ticket.
+    pub(crate) fn queue<F: FnOnce()>(
+        &self,
+        notify: F,
+    ) -> (Ticket, impl Future<Output = ()> + use<F>) {
+        let (turns, (_held, dropped)) = (self.capture_turns.clone(), oneshot::channel());
+        let ticket = Ticket { turn: Arc::default(), _held };
+        let reserved = ticket.turn.clone();
+        let reserve = async move {
+            let turn = turns.acquire_owned().await.ok();
+            *lock(&reserved) = turn;
+            notify();
+            clock::sleep(TURN_RESERVED_FOR).await;
+            *lock(&reserved) = None;
+        };
+        let wait = async move {
+            tokio::select! {
+                biased;
+                _ = dropped => {}
+                () = reserve => {}
+            }
+        };
+        (ticket, wait)
+    }
+}
+
+/// A place in the queue of snapshots. Dropping it ends the wait, and frees a reserved turn.
+#[derive(Debug)]
+pub(crate) struct Ticket {
+    turn: Arc<Mutex<Option<OwnedSemaphorePermit>>>,
+    _held: oneshot::Sender<()>,
 }
 
 /// A rate limiter. Clones share the limit.
@@ -51,11 +93,14 @@ pub(crate) struct Pace {
     rate: u64,
     /// When the most recently scheduled chunk may be sent.
     booked: Arc<Mutex<Option<Instant>>>,
+    /// The bytes that were scheduled so far.
+    #[cfg(any(test, feature = "internal"))]
+    pub(crate) total: Arc<Mutex<usize>>,
 }
 
 impl Pace {
     pub(crate) fn new(rate: u64) -> Self {
-        Self { rate, booked: Arc::default() }
+        Self { rate, ..Self::default() }
     }
 
     /// The size of a chunk in bytes, up to `largest`.
@@ -93,6 +138,10 @@ impl Pace {
 
     /// Reserves `bytes`, and returns when they may be sent.
     fn book(&self, now: Instant, bytes: usize) -> Instant {
+        #[cfg(any(test, feature = "internal"))]
+        {
+            *lock(&self.total) += bytes;
+        }
         let earliest = now.checked_sub(SLACK).unwrap_or(now);
         let mut booked = lock(&self.booked);
         let begin = booked.map_or(now, |last| last.max(earliest));

@@ -3,17 +3,22 @@
 use std::fs;
 use std::io::{Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use futures::FutureExt;
 use futures::future::{join_all, try_join_all};
 use raftline::groups::{Group, Kind, Raw, Stats};
-use raftline::testing::advance_wall_clock;
 use raftline::testing::cluster::Cluster;
-use raftline::{Checks, Config, Context, Groups, Queries, StateMachine, offline};
+use raftline::testing::{advance_wall_clock, paced_bytes};
+use raftline::{
+    Capture, Checks, Config, Context, Groups, Queries, Result, StateMachine, Store, async_trait,
+    offline,
+};
 use serde::{Deserialize, Serialize};
 use slog::Level::{Error, Info, Warning};
 use tempfile::TempDir;
-use tokio::time::Instant;
+use tokio::sync::RwLock;
 
 use super::append;
 use super::nodes::{SEGMENT, copies};
@@ -248,27 +253,65 @@ async fn reset_time_sets_the_time_of_one_group_or_of_all_back() {
     node.running.stop().await;
 }
 
-/// A rate sets only a lower bound on the time, which a slow machine cannot miss.
-fn assert_within_rate(began: Instant, bytes: usize, rate: u64) {
-    let took = began.elapsed().as_secs_f64();
-    assert!(took >= 0.9 * bytes as f64 / rate as f64, "{bytes} bytes in {took} s");
+/// Each of its views holds a reference to `views`, and is written only while `gate` is open.
+#[derive(Clone, Default)]
+struct Viewed {
+    views: Arc<Arc<()>>,
+    gate: Arc<RwLock<()>>,
+}
+
+#[async_trait]
+impl Store for Viewed {
+    async fn apply(&mut self, _: &[u8]) -> Result<Vec<u8>> {
+        Ok(Vec::new())
+    }
+
+    async fn query(&self, _: &[u8]) -> Result<Vec<u8>> {
+        Ok(Vec::new())
+    }
+
+    async fn snapshot(&self) -> Result<Vec<u8>> {
+        Ok(Vec::new())
+    }
+
+    async fn restore(&mut self, _: &[u8]) -> Result<()> {
+        Ok(())
+    }
+
+    async fn capture(&self) -> Result<Capture> {
+        let (view, gate) = (Arc::clone(&*self.views), self.gate.clone());
+        Ok(Capture::new(move |out| {
+            drop((gate.blocking_read(), view));
+            Ok(out.write_all(&vec![7; LARGE])?)
+        }))
+    }
 }
 
 #[tokio::test]
-async fn all_groups_of_a_node_share_its_capture_rate() {
-    let (dir, count, size, capture_rate) = (TempDir::new().unwrap(), 24, 200_000, 1 << 20);
-    let mut node =
-        Groups::new(ANY_PORT, logger(), Config { capture_rate, ..on_disk(&dir) }).unwrap();
-    let kind = node.stores("journal", copies(Journal { commands: vec![vec![7; size]] }));
+async fn all_groups_of_a_node_share_its_capture_rate_and_wait_for_it_without_a_view() {
+    let (dir, store, count) = (TempDir::new().unwrap(), Viewed::default(), 40);
+    let config = Config { capture_rate: 8 << 20, ..on_disk(&dir) };
+    let mut node = Groups::new(ANY_PORT, logger(), config).unwrap();
+    let (kind, root) = (node.stores("k", copies(store.clone())), node.mailbox());
     let program = async {
-        let open = async |n: usize| {
-            let group = kind.open(&n.to_string()).await.unwrap();
-            append(&group, "k", "x").await;
-            group.mailbox().unwrap()
-        };
-        let (groups, began) = (join_all((0..count).map(open)).await, Instant::now());
-        try_join_all(groups.iter().map(|group| group.snapshot_now())).await?;
-        assert_within_rate(began, count * size, capture_rate);
+        let open = async |n: usize| kind.open(&n.to_string()).await.unwrap();
+        let groups = join_all((0..count).map(open)).await;
+        let write = async || try_join_all(groups.iter().map(|group| group.propose("x"))).await;
+        write().await?;
+        let closed = store.gate.write().await;
+        write().await?;
+        let replicas = Vec::from_iter(groups.iter().map(|group| group.mailbox().unwrap()));
+        let mut snapshots = Vec::from_iter(replicas.iter().map(|r| Box::pin(r.snapshot_now())));
+        for snapshot in &mut snapshots {
+            assert!(tokio::task::unconstrained(snapshot).now_or_never().is_none());
+        }
+        // These commands are behind the captures in the queue of each Store.
+        write().await?;
+        let views = Arc::strong_count(&*store.views) - 1;
+        assert!((1..=16).contains(&views), "{views} views");
+        drop(closed);
+        try_join_all(snapshots).await?;
+        assert!(paced_bytes(&root).0 >= count * LARGE);
         Ok(())
     };
     node.start_with(1, [""; 0], program).await.unwrap();
@@ -276,7 +319,7 @@ async fn all_groups_of_a_node_share_its_capture_rate() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn all_groups_of_a_node_share_its_snapshot_rate() {
-    let (count, size, snapshot_rate) = (20, 2000, 4 << 10);
+    let (count, size, snapshot_rate) = (20, 2000, 1 << 20);
     let config = Config { snapshot_rate, ..config() };
     let mut cluster = Cluster::groups(1, config, |_, mut groups| {
         let kind = groups.stores("journal", copies(Journal::default()));
@@ -289,11 +332,10 @@ async fn all_groups_of_a_node_share_its_snapshot_rate() {
     }
     cluster.stop(3).await.unwrap();
     cluster.wipe(3).unwrap();
-    let began = Instant::now();
     let wiped = cluster.restart(3).unwrap();
     wiped.until(|status| status.health().level == raftline::Level::Healthy).await;
-    // Both other nodes send.
-    assert_within_rate(began, count * size, 2 * snapshot_rate);
+    let sent = |id| paced_bytes(&cluster.mailbox(id).unwrap()).1;
+    assert!(sent(1) + sent(2) >= count * size, "{} and {} bytes", sent(1), sent(2));
     for id in cluster.running() {
         cluster.stop(id).await.unwrap();
     }

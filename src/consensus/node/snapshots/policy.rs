@@ -32,13 +32,21 @@ pub(super) struct Schedule {
     /// The earliest tick for a periodic snapshot. After a snapshot was taken for a peer, the next
     /// one waits, so that the transfer can begin and pin its file (R24).
     pub(super) periodic_after: u64,
+    /// A snapshot has waited for its turn, and begins again in the next poll. Its first attempt has
+    /// advanced the ticks above, so they do not apply.
+    has_turn: bool,
 }
 
 impl Snapshots {
+    pub(in crate::consensus::node) fn on_capture_turn(&mut self) {
+        (self.capturing, self.schedule.has_turn) = (false, true);
+    }
+
     /// Asks the Store for a snapshot or a checkpoint if one is due.
     pub(in crate::consensus::node) fn maybe_capture(&mut self, core: &mut Core) {
         self.answer_requests(core);
         let (tick, emitted) = (core.tick, core.store.emitted);
+        let has_turn = std::mem::take(&mut self.schedule.has_turn);
         let requested = !self.requests.is_empty();
         let paused = tick < self.schedule.retry_after && !requested;
         // If every snapshot fails, a checkpoint between two attempts still compacts the log.
@@ -60,7 +68,8 @@ impl Snapshots {
         let current = || core.cache().snapshot_meta().is_some_and(|m| m.position.index >= emitted);
         let wanted =
             !paused && core.cache().take_wanted() && core.is_leader() && !lost && !current();
-        let needs_file = wanted || replaces || requested;
+        let resumes = has_turn && emitted >= newest && (lost || !current());
+        let needs_file = wanted || replaces || requested || resumes;
         // Index 1 is the bootstrap entry. It holds no commands, so it never needs a snapshot.
         if core.store.installing.is_some() || emitted < 2 || !(due || needs_file) {
             return self.on_not_due(core);

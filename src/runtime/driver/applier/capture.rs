@@ -15,7 +15,7 @@ use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::time::Duration;
 
 use slog::{info, warn};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
+use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 
 use crate::base::lock::lock;
@@ -24,7 +24,7 @@ use crate::consensus::node::event::Event;
 use crate::consensus::replica::batch::{panicked, reason_of};
 use crate::error::{Error, Result, StorageError};
 use crate::runtime::driver::replica_handle::ReplicaHandle;
-use crate::runtime::host::pace::Pace;
+use crate::runtime::host::pace::{Pace, Ticket};
 use crate::storage::snapshot::dir::{SnapshotDir, SnapshotWriter};
 use crate::store::stream::{Capture, Snapshot};
 use crate::types::{Membership, Position, SnapshotMeta};
@@ -45,9 +45,7 @@ struct Pending {
     /// The written snapshot, or the reason for the failure.
     written: Result<SnapshotMeta, String>,
     /// Its turn among the snapshots of the node. So a view that hangs loses it after [`STALL`].
-    turn: Option<OwnedSemaphorePermit>,
-    /// Dropping this ends the wait for a turn.
-    waiter: Option<oneshot::Sender<()>>,
+    _turn: OwnedSemaphorePermit,
 }
 
 impl Drop for Pending {
@@ -75,6 +73,8 @@ pub(crate) struct SnapshotSlot {
     /// Wakes a rate-limited writer when its snapshot is cancelled.
     cancelled: Condvar,
     pace: Pace,
+    /// Set while a snapshot waits for its turn among those of the node.
+    pub(super) ticket: Mutex<Option<Ticket>>,
 }
 
 #[derive(Debug, Default)]
@@ -98,13 +98,13 @@ impl SnapshotSlot {
         self: &Arc<Self>,
         position: Position,
         group: &Arc<ReplicaHandle>,
+        turn: OwnedSemaphorePermit,
     ) -> Option<SlotGuard> {
         let pending = |reason: &str| Pending {
             position,
             group: group.clone(),
             written: Err(reason.to_owned()),
-            turn: None,
-            waiter: None,
+            _turn: turn,
         };
         let mut state = lock(&self.state);
         if state.taken {
@@ -129,6 +129,7 @@ impl SnapshotSlot {
 
     /// Reports the failure to the node now. The writer fails at its next write.
     pub(crate) fn cancel(&self, reason: &str) {
+        *lock(&self.ticket) = None;
         let pending = {
             let mut state = lock(&self.state);
             state.last_progress = None;
@@ -161,34 +162,6 @@ impl SnapshotSlot {
 pub(crate) struct SlotGuard(Arc<SnapshotSlot>);
 
 impl SlotGuard {
-    /// Takes one of the node's turns if one is free, and returns whether it has.
-    pub(super) fn try_turn(&self, turns: Arc<Semaphore>) -> bool {
-        turns.try_acquire_owned().map(|turn| self.hold(turn)).is_ok()
-    }
-
-    /// Waits until the snapshot has a turn, or is cancelled. The wait does not count as a stall.
-    pub(super) async fn await_turn(&self, turns: Arc<Semaphore>) {
-        let (waiter, cancelled) = oneshot::channel();
-        {
-            let mut state = lock(&self.0.state);
-            let Some(pending) = &mut state.pending else { return };
-            pending.waiter = Some(waiter);
-            state.last_progress = None;
-        }
-        tokio::select! {
-            biased;
-            _ = cancelled => {}
-            Ok(turn) = turns.acquire_owned() => self.hold(turn),
-        }
-    }
-
-    fn hold(&self, turn: OwnedSemaphorePermit) {
-        let mut state = lock(&self.0.state);
-        let Some(pending) = &mut state.pending else { return };
-        pending.turn = Some(turn);
-        state.last_progress = Some(Instant::now());
-    }
-
     /// Writes the Store's view of its state to a snapshot file, and reports the result. Blocks on
     /// the disk and on the view.
     pub(crate) fn write(

@@ -10,8 +10,8 @@ use slog::{info, warn};
 use tokio::runtime::Handle;
 use tokio::sync::OwnedSemaphorePermit;
 
-use super::capture::SlotGuard;
 use super::{Applier, Task, still_shared};
+use crate::base::lock::lock;
 use crate::base::tasks;
 use crate::call::reply::clock;
 use crate::consensus::node::event::Event;
@@ -26,7 +26,7 @@ use crate::status::alarm::Kind;
 use crate::storage::snapshot::SnapshotReader;
 use crate::storage::snapshot::dir::SnapshotDir;
 use crate::store::Store;
-use crate::store::stream::{Capture, Snapshot};
+use crate::store::stream::Snapshot;
 use crate::types::{BackupId, Index, Membership, Position, SnapshotMeta};
 
 /// How a restore ended.
@@ -47,22 +47,29 @@ impl<S: Store> Task<S> {
     ) {
         self.applied = self.applied.max(position.index);
         let Applier { group, disk, slot, slow_calls, .. } = &*self.shared;
+        let ticket = lock(&slot.ticket).take();
         let is_slow = self.is_slow_to_read();
         if is_slow && may_decline && group.snapshot_handover.load(Ordering::Relaxed) {
             return group.inbox.complete(Event::CaptureDeclined);
         }
-        let Some(guard) = slot.acquire(position, group) else { return };
+        let Some(turn) = group.host.rates.try_turn(ticket) else { return self.await_turn() };
+        let Some(guard) = slot.acquire(position, group, turn) else { return };
         // A database may need disk space even to create a view.
         if let Some(reason) = disk.lack() {
             return slot.cancel(&reason);
         }
-        let turn = match self.view_turn().await {
+        let view_turn = match self.view_turn().await {
             Ok(turn) => turn,
             Err(reason) => return slot.cancel(&reason),
         };
         let call = self.read_state(is_slow, |store| store.capture());
         let reason = match slow_calls.watch("capture", position.index, 0, call).await {
-            Ok(Ok(capture)) => return self.write_snapshot(guard, membership, capture, turn),
+            Ok(Ok(capture)) => {
+                return self.in_background(move |dir, group| {
+                    guard.write(dir, membership, capture, group);
+                    drop(view_turn);
+                });
+            }
             Ok(Err(error)) => reason_of(error),
             Err(panic) => panicked("capture", &*panic),
         };
@@ -81,31 +88,15 @@ impl<S: Store> Task<S> {
         turn.map(Result::ok).ok_or_else(|| busy.to_owned())
     }
 
-    /// Writes a view in the background, once it has a turn among the snapshots of the node.
-    fn write_snapshot(
-        &mut self,
-        guard: SlotGuard,
-        membership: Membership,
-        capture: Capture,
-        view_turn: Option<OwnedSemaphorePermit>,
-    ) {
-        let turns = self.shared.group.host.rates.capture_turns.clone();
-        if guard.try_turn(turns.clone()) {
-            return self.in_background(move |dir, group| {
-                guard.write(dir, membership, capture, group);
-                drop(view_turn);
-            });
-        }
+    /// Waits in the background for a turn among the snapshots of the node. Applies continue, so the
+    /// node then orders the capture again, at its current position.
+    fn await_turn(&mut self) {
         while self.writes.try_join_next().is_some() {}
-        let shared = self.shared.clone();
-        let queued = async move {
-            guard.await_turn(turns).await;
-            let write = move || guard.write(&shared.snapshots, membership, capture, &shared.group);
-            // If the write never runs, the drop of the guard reports that.
-            let _ = tasks::blocking(write).await;
-            drop(view_turn);
-        };
-        self.writes.spawn(queued.boxed());
+        let Applier { group, slot, .. } = &*self.shared;
+        let inbox = group.inbox.clone();
+        let (ticket, wait) = group.host.rates.queue(move || inbox.complete(Event::CaptureTurn));
+        *lock(&slot.ticket) = Some(ticket);
+        self.writes.spawn(wait.boxed());
     }
 
     /// If the Store panics here, the call that follows reports that.

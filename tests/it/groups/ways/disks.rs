@@ -1,10 +1,10 @@
 //! Full disks. A reserve that is larger than the free space makes a real disk count as full.
 
-use std::io::Write;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use raftline::groups::{Replica, StoreFactory};
 use raftline::testing::cluster::Cluster;
+use raftline::testing::set_free_space;
 use raftline::vfs::{RealVfs, Vfs};
 use raftline::{
     BoxError, Capture, Command, Config, Durable, DurableStore, Error, Mark, Result, Snapshot,
@@ -104,19 +104,16 @@ impl StoreFactory for OnDisk {
     }
 }
 
-/// It needs a second, smaller disk, which most Linux machines have. Nothing is written there.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_disk_of_a_store_counts_in_health_placement_and_leadership() {
-    let small = Path::new("/dev/shm");
-    let Some(room) = RealVfs.free_space(small).filter(|room| 2 * room < free()) else {
-        // Past the capture of the test harness.
-        return writeln!(std::io::stderr(), "SKIPPED: {small:?} is no smaller disk").unwrap();
-    };
-    let config = Config { disk_reserve: room / 2 * 3, ..config() };
-    let nodes = start(config, 3, move |id| OnDisk((id == 1).then(|| small.into()), None)).await;
+    let (small, disk_reserve) = (tempfile::tempdir().unwrap(), 3 << 20);
+    set_free_space(small.path(), 2 << 20);
+    let (config, path) = (Config { disk_reserve, ..config() }, small.path().to_owned());
+    let nodes = start(config, 3, move |id| OnDisk((id == 1).then(|| path.clone()), None)).await;
     let group = open(&nodes, 1, "a").await;
     nodes.handle(1).unwrap().cluster.prefer_leader("k/a", 1).await.unwrap();
-    nodes.mailbox(1).unwrap().reports("[store-disk-low 1] the disk of /dev/shm").await;
+    let alarm = format!("[store-disk-low 1] the disk of {}", small.path().display());
+    nodes.mailbox(1).unwrap().reports(&alarm).await;
     until(&nodes, 2, async |node| node.cluster.nodes().await[0].is_full).await;
     until(&nodes, 1, async |node| {
         group.propose("x").await.is_ok() && node.groups().await[0].leader > Some(1)
