@@ -141,8 +141,11 @@ pub struct Report {
     /// The index of the member's newest snapshot file; 0 if it has none.
     #[prost(uint64, tag = "6")]
     pub snapshot: u64,
+    /// The version of SQLite, such as 3037002, if the member keeps a state in it.
+    #[prost(uint32, tag = "7")]
+    pub sqlite: u32,
 }
-/// The clock problems that a leader has found. Heartbeats carry them, so every member reports them.
+/// The problems that a leader has found. Heartbeats carry them, so every member reports them.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Findings {
     #[prost(message, repeated, tag = "1")]
@@ -151,6 +154,20 @@ pub struct Findings {
     /// 0 if that is below `clocks::MAX_SKEW`.
     #[prost(uint64, tag = "2")]
     pub time_ahead: u64,
+    #[prost(message, repeated, tag = "3")]
+    pub older: ::prost::alloc::vec::Vec<OlderSqlite>,
+}
+/// A member that runs an older SQLite than the member `reference`. Both are named by their node ids.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct OlderSqlite {
+    #[prost(uint64, tag = "1")]
+    pub node: u64,
+    #[prost(uint32, tag = "2")]
+    pub version: u32,
+    #[prost(uint64, tag = "3")]
+    pub reference: u64,
+    #[prost(uint32, tag = "4")]
+    pub newest: u32,
 }
 /// A member whose clock differs from the time that a quorum's clocks have reached.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

@@ -62,6 +62,7 @@ pub(super) struct Core {
     pub(super) store: StoreQueue,
     pub(super) disk: DiskSpace,
     pub(super) hosting: Hosting,
+    pub(super) database: super::event::Database,
     /// The effects to return from the next poll, except those for the Store.
     pub(super) out: Vec<Effect>,
     pub(super) spares: Spares,

@@ -115,6 +115,9 @@ pub(crate) enum Event {
     SnapshotUnreadable { position: Position },
     /// A result of the verification of files.
     Scrub(super::scrub_io::Report),
+    /// The state is in SQLite, and its migrations have come this far.
+    #[cfg_attr(not(any(test, feature = "sqlite")), expect(dead_code, reason = "only for SQLite"))]
+    Database(Database),
     /// Asks for the current status.
     Status { reply: Reply<Condition> },
     /// The node will stop: it takes no new requests.
@@ -152,6 +155,17 @@ pub(crate) enum ResyncStep {
     Release { replica: RaftId },
     /// The file of the source's snapshot is durable here.
     Install { ticket: u64, source: NodeId, meta: Box<SnapshotMeta>, sessions: Box<Sessions> },
+}
+
+/// What a node knows about a state in SQLite.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Database {
+    /// The version of the library, such as 3037002. 0: none to report.
+    pub(crate) sqlite: u32,
+    /// The last migration that the state has had. 0: none.
+    pub(crate) schema: u32,
+    /// The next migration of the program.
+    pub(crate) pending: Option<u32>,
 }
 
 /// The connectivity problems of a node.

@@ -21,6 +21,7 @@ pub(crate) mod comparison;
 pub(crate) mod conf_change;
 pub(crate) mod context;
 mod core;
+mod database;
 mod deduplication;
 #[cfg(feature = "groups")]
 pub(crate) mod deferral;
@@ -141,13 +142,12 @@ impl Node {
             E::PeerExited { peer } => self.on_exited(peer),
             E::PeerStarted { peer } => self.on_started(peer),
             E::Links(links) => self.vitals.links = links,
+            E::Database(database) => database::on_changed(core, database),
             E::Persisted { number } => self.on_persisted(number),
             E::Applied { index } => self.on_applied(index),
             E::Replied { index, digest } => comparer.on_replied(index, digest),
             E::Deadline(deadline) => self.timers.on_deadline(deadline),
-            E::HasNoCommands { after, through, reply } => {
-                reply.send(Ok(core.sessions.has_no_commands(after, through)));
-            }
+            E::HasNoCommands { after, through, reply } => self.on_gap(after, through, reply),
             E::Digested { round, digested } => comparer.on_digested(core, round, digested),
             E::Compare { reply } => comparer.request(core, reply),
             E::Kept(is_kept) => core.soundness.on_kept(is_kept),
@@ -258,6 +258,10 @@ impl Node {
     fn on_applied(&mut self, index: Index) {
         self.core.store.applied = self.core.store.applied.max(index);
         self.comparer.on_applied(index);
+    }
+
+    fn on_gap(&self, after: Index, through: Index, reply: Reply<bool>) {
+        reply.send(Ok(self.core.sessions.has_no_commands(after, through)));
     }
 
     fn on_installed(&mut self, index: Index) {

@@ -219,6 +219,7 @@ impl Node {
                 store: StoreQueue::new(applied, store_floor, boot.store_applied.is_some()),
                 disk: Default::default(),
                 hosting: Default::default(),
+                database: Default::default(),
                 out: Vec::new(),
                 spares: Default::default(),
                 spare_proposed: Default::default(),

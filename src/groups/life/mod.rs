@@ -227,14 +227,14 @@ impl Life {
         remains: &mut Remains,
         wanted: &mut watch::Receiver<Wanted>,
     ) -> Option<Vec<Index>> {
-        let retried = match stop {
+        let (retried, listed) = match stop {
             Stop::Ended => return None,
-            Stop::Recovers => None,
-            Stop::Failed(error) => Some(self.fail(*error)?),
+            Stop::Restarts { skip } => (None, skip),
+            Stop::Failed(error) => (Some(self.fail(*error)?), Vec::new()),
         };
         let restart = async {
             let (skip, ()) = tokio::join!(biased; OptionFuture::from(retried), &mut remains.closed);
-            skip.map_or(Some(Vec::new()), Result::ok)
+            skip.map_or(Some(listed), Result::ok)
         };
         let skip = tokio::select! {
             biased;

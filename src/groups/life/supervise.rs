@@ -19,14 +19,17 @@ use crate::runtime::driver::multi_raft_io::hosted::Running;
 use crate::runtime::driver::replica_handle::ReplicaHandle;
 use crate::status::{Role, Status};
 use crate::storage::log::shared::ReplicaId;
+use crate::types::Index;
 
 /// Why a replica no longer runs.
 pub(super) enum Stop {
     /// It is to be dropped, or the node stops.
     Ended,
     Failed(Box<Error>),
-    /// It is to start again as the only voter.
-    Recovers,
+    /// It is to start again as the only voter, or to skip an entry at which it hangs.
+    Restarts {
+        skip: Vec<Index>,
+    },
 }
 
 impl Life {
@@ -43,7 +46,7 @@ impl Life {
             let placement = match wanted.borrow_and_update().clone() {
                 Wanted::Drop { .. } => break Stop::Ended,
                 Wanted::Run { recovery, .. } if recovery::is_due(&group, recovery) => {
-                    break Stop::Recovers;
+                    break Stop::Restarts { skip: Vec::new() };
                 }
                 Wanted::Run { placement, .. } => placement,
             };

@@ -65,7 +65,7 @@ pub enum Kind {
     TimerOverdue,
     /// The last `wake` of a state in a database was refused, and its deadline stays due.
     WakeRefused,
-    /// A migration of the SQLite schema has failed, so this node refuses calls.
+    /// A migration of the SQLite schema has failed, so the commands that need it are refused.
     MigrationFailed,
     /// Some of the many groups of this node are degraded.
     GroupsDegraded,
@@ -75,10 +75,16 @@ pub enum Kind {
     GroupsUnavailable,
     /// A file in the data directory is damaged, and is not replaced yet.
     FileDamaged,
+    /// The first migrations of a SQLite database have failed, so this node refuses calls.
+    NoSchema,
+    /// A member runs an older SQLite than another one.
+    OlderSqlite,
+    /// A command, a migration or a wake of a state in SQLite has not returned.
+    CommandHangs,
 }
 
 impl Kind {
-    const COUNT: usize = Self::FileDamaged as usize + 1;
+    const COUNT: usize = Self::CommandHangs as usize + 1;
 
     pub(crate) fn level(self) -> Level {
         self.wording().level

@@ -197,10 +197,13 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
         kind: Kind::MigrationFailed,
         code: "migration-failed",
         level: Level::Unavailable,
-        summary: "a migration has failed, so this node refuses calls",
-        remedy: "fix the migration, give it a higher version, and deploy that program: \
-            docs/sqlite.md",
-        command: None,
+        summary: "a migration has failed, so the commands that need it are refused",
+        remedy: "repair the rows and call Handle::retry_migration, or deploy a fixed migration or \
+            the old program: docs/recovery.md",
+        command: Some(
+            "repair the rows and run raftctl retry, with --group for a group; or deploy a fixed \
+            migration or the old program: docs/recovery.md",
+        ),
     },
     Wording {
         kind: Kind::GroupsDegraded,
@@ -233,6 +236,33 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
         summary: "a file in the data directory is damaged",
         remedy: "the node replaces the file by itself, so do not restart it meanwhile; check the \
             disk",
+        command: None,
+    },
+    Wording {
+        kind: Kind::NoSchema,
+        code: "no-schema",
+        level: Level::Unavailable,
+        summary: "the first migrations have failed, so this node refuses calls",
+        remedy: "fix the migration, and deploy that program on every node",
+        command: None,
+    },
+    Wording {
+        kind: Kind::OlderSqlite,
+        code: "older-sqlite",
+        // A rolling upgrade waits for this level before it replaces the next node.
+        level: Level::Healthy,
+        summary: "a member runs an older SQLite than another one",
+        remedy: "finish the rollout before you use newer SQL, and build every node with the \
+            feature bundled of rusqlite",
+        command: None,
+    },
+    Wording {
+        kind: Kind::CommandHangs,
+        code: "command-hangs",
+        level: Level::Degraded,
+        summary: "a call of the state machine has not returned",
+        remedy: "wait if it is only slow, as a migration may be; a restart alone runs it again: \
+            docs/recovery.md",
         command: None,
     },
 ];

@@ -48,6 +48,7 @@ impl Findings {
             );
             alarms.push(Alarm { kind: Kind::TimeAhead, node: 0, detail });
         }
+        alarms.extend(self.older.iter().map(|older| older.alarm()));
         alarms
     }
 }
@@ -115,7 +116,7 @@ pub(super) fn compare(core: &Core) -> Findings {
     });
     let ahead = core.sessions.current.time().saturating_sub(time);
     let time_ahead = if ahead > MAX_SKEW { ahead } else { 0 };
-    Findings { skews: skews.take(MAX_LISTED).collect(), time_ahead }
+    Findings { skews: skews.take(MAX_LISTED).collect(), time_ahead, ..Findings::default() }
 }
 
 /// Sets the agreed time back to the quorum time if it is ahead. Returns the entry that does it,

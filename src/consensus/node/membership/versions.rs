@@ -16,6 +16,7 @@ use crate::base::pb;
 use crate::base::protocol::{GROUP_IDENTITY, OLDEST};
 use crate::base::zoo::{self, Bug};
 use crate::consensus::node::core::Core;
+use crate::consensus::node::database;
 use crate::consensus::node::envelope::{self, Packer, V2};
 use crate::consensus::node::peers::Versions;
 use crate::error::Error;
@@ -70,7 +71,8 @@ fn next_program(core: &Core) -> Option<u32> {
         || (is_older(agreed.protocol) && is_older(core.protocol()))
         || zoo::has(Bug::GroupRunsAhead);
     let of_members = if is_own_choice { lowest(core, |v| v.program) } else { None };
-    of_members.max(Some(agreed.program.min(core.limits.program))).filter(|v| *v > known)
+    let common = of_members.unwrap_or(0).max(agreed.program.min(core.limits.program));
+    Some(database::limit_program(core, common)).filter(|v| *v > known)
 }
 
 /// Raises the protocol version if all members support a newer one. Returns whether that was

@@ -22,6 +22,7 @@ mod clocks;
 mod cluster;
 mod comparison;
 mod copies;
+mod database;
 mod failover;
 mod forwards;
 mod invariants;

@@ -11,11 +11,11 @@
 
 use prost::Message as _;
 
-use super::clocks;
 use super::comparison::Comparer;
 use super::core::Core;
 use super::event::Links;
 use super::peers::{MAX_LISTED, Received, Versions};
+use super::{clocks, database};
 use crate::base::internal::{Attachment, Findings, Range, Report};
 use crate::base::protocol::{VITALS, or_oldest};
 use crate::status::Level;
@@ -120,6 +120,7 @@ impl Vitals {
             was_uncallable: core.tick < self.uncallable_until,
             slow_snapshot: core.store.slow_snapshot,
             snapshot: core.cache().snapshot_meta().map_or(0, |meta| meta.position.index),
+            sqlite: core.database.sqlite,
         })
     }
 
@@ -173,10 +174,11 @@ impl Vitals {
         }
     }
 
-    /// On a leader, compares the clocks. Without a leader, forgets the last findings.
+    /// On a leader, compares clocks and versions of SQLite. Without a leader, forgets the findings.
     pub(super) fn tick(&mut self, core: &mut Core) {
         if core.is_leader() {
-            self.set_findings(core, clocks::compare(core));
+            let findings = Findings { older: database::compare(core), ..clocks::compare(core) };
+            self.set_findings(core, findings);
         } else if core.raw.raft.leader_id == 0 {
             self.set_findings(core, Findings::default());
         }
@@ -224,7 +226,9 @@ impl Vitals {
         let is_new = |a: &&Alarm| !before.iter().any(|b| (a.kind, a.node) == (b.kind, b.node));
         for alarm in now.iter().filter(is_new).filter(|_| !core.hosting.is_hosted()) {
             core.status_changed = true;
-            slog::warn!(core.logger, "clock skew detected: check the health of this node";
+            let is_clock = alarm.kind != Kind::OlderSqlite;
+            let what = if is_clock { "clock skew detected" } else { alarm.kind.summary() };
+            slog::warn!(core.logger, "{}: check the health of this node", what;
                 "reason" => &alarm.detail);
         }
     }
