@@ -197,11 +197,19 @@ pub(super) fn prepare<M: StateMachine>(db: &Smooth) -> Result<(), BoxError> {
         may_delete(table.name(), view.open_untyped_multimap_table(table.clone())?.is_empty()?)?;
         tx.delete_multimap_table(table)?;
     }
+    let before = view.list_tables()?.count() + view.list_multimap_tables()?.count();
+    let count =
+        || Ok::<_, BoxError>(tx.list_tables()?.count() + tx.list_multimap_tables()?.count());
+    let kept = count()?;
     drop(view);
     for table in replicated(M::TABLES) {
         table.fill(&tx, table.table_name(), &mut std::iter::empty())?;
     }
     tx.open_table(mark)?;
+    // A close has trimmed the file, so even an empty commit may double it, which a full disk refuses.
+    if [kept, count()?] == [before; 2] {
+        return Ok(tx.abort()?);
+    }
     Ok(tx.commit()?)
 }
 

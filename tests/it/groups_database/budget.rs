@@ -101,10 +101,11 @@ async fn groups_work_with_few_descriptors_and_outlast_a_lack_of_them() {
     };
     join_all((0..groups).map(views)).await;
 
+    // After one round, the first groups are closed.
     let mut taken = Vec::new();
-    for name in 0..groups {
+    for (step, name) in (0..groups).chain(0..3).enumerate() {
         let group = node.sqlite.open(&name.to_string()).await.unwrap();
-        if name < 3 {
+        if step >= groups {
             taken.extend(std::iter::from_fn(|| std::fs::File::open("/dev/null").ok()));
         }
         assert_eq!(group.query(Query::Quick).await.unwrap(), 2);
