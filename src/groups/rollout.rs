@@ -17,6 +17,11 @@ use crate::consensus::multi_raft::catalogue::Catalogue;
 use crate::consensus::multi_raft::catalogue::records::{Command, NodeRecord, Program, Programs};
 use crate::error::Result;
 use crate::storage::log::shared::GroupId;
+#[cfg(feature = "sqlite")]
+use crate::{
+    consensus::node::event::{Database, Event},
+    runtime::driver::replica_handle::database::Allowed,
+};
 
 /// The most replicas that get new versions in one heartbeat. Each leader among them wakes.
 const RAISED_AT_ONCE: usize = 250;
@@ -113,13 +118,29 @@ impl GroupsState {
     /// Passes the agreed versions to the replica of this group.
     pub(super) fn pass_versions(&self, group: GroupId) {
         let (protocol, program) = self.agreed_versions();
-        let catalogue = self.catalogue.read();
-        let migration = catalogue.group(group).and_then(|e| catalogue.agreed().get(&e.kind));
-        self.hub.set_agreed(group, (protocol, program.max(migration.copied().unwrap_or(0))));
+        let kind = self.catalogue.read().group(group).map(|entry| entry.kind.clone());
+        let agreed = |kind: &String| self.catalogue.read().agreed().get(kind).copied();
+        let migration = kind.as_ref().and_then(agreed).unwrap_or(0);
+        #[cfg(feature = "sqlite")]
+        if let Some(hosted) = self.hub.hosted(group) {
+            // The catalogue does not know the migrations of a `StoreFactory`.
+            let opener = kind.and_then(|kind| self.settings.get()?.kinds.get(&kind));
+            let is_known =
+                self.records_programs() && opener.is_none_or(|o| o.program_version() > 0);
+            let allowed = if is_known { Allowed::UpTo(migration) } else { Allowed::Confirmed };
+            hosted.group.allow_migrations(allowed);
+        }
+        self.hub.set_agreed(group, (protocol, program.max(migration)));
     }
 }
 
 pub(super) async fn record(shared: &GroupsState) -> Infallible {
+    // Only the kinds in SQLite have migrations.
+    #[cfg(feature = "sqlite")]
+    if shared.settings.get().is_some_and(|all| all.program().kinds.values().any(|last| *last > 0)) {
+        let database = Database { sqlite: crate::state::sqlite::version(), ..Database::default() };
+        shared.root.group.inbox.complete(Event::Database(database));
+    }
     loop {
         if let Err(error) = shared.record_programs().await {
             debug!(shared.hub.host.logger, "the programs are not recorded yet"; "reason" => %error);

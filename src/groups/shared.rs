@@ -89,6 +89,9 @@ pub(super) struct GroupsState {
     pub(super) transfers: Transfers,
     /// Held while this node surveys the programs of all.
     pub(super) recording: tokio::sync::Mutex<()>,
+    /// Held while a group migrates without a call, so that a rollout occupies one Store at a time.
+    #[cfg(feature = "sqlite")]
+    pub(super) migrating: tokio::sync::Mutex<()>,
     pub(super) notices: Notices,
     tallies: Mutex<BTreeMap<String, Arc<Tally>>>,
     arrivals: Mutex<Arrivals>,
@@ -122,6 +125,8 @@ impl GroupsState {
             surveyed: Recent::default(),
             transfers,
             recording: tokio::sync::Mutex::default(),
+            #[cfg(feature = "sqlite")]
+            migrating: tokio::sync::Mutex::default(),
             notices: Notices::default(),
             tallies,
             arrivals,

@@ -157,6 +157,11 @@ impl Mailbox {
 
     /// The version of the program that every member must run before a command with a key.
     pub(crate) fn program_for_keys(&self) -> u32 {
+        // Every program with a state in SQLite knows keys.
+        #[cfg(feature = "sqlite")]
+        if self.group.database.calls().is_some() {
+            return 0;
+        }
         let is_first = matches!(self.group.key_tracking, KeyTracking::Store)
             && !self.group.status.borrow().uses_keys;
         if is_first { self.group.config.program_version } else { 0 }
@@ -172,6 +177,10 @@ impl Mailbox {
     /// Returns what is left of the deadline.
     pub(crate) async fn await_versions(&self, protocol: u32, program: u32) -> Result<Duration> {
         self.check_caller()?;
+        #[cfg(feature = "sqlite")]
+        if let Some(migrated) = self.group.database.gate(program, self.timeout) {
+            return self.with_timeout(migrated.await?).wait_for_versions(protocol, program).await;
+        }
         if has_versions(&self.group.status.borrow(), protocol, program) {
             return Ok(self.timeout);
         }

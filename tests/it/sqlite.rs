@@ -2,8 +2,10 @@
 
 mod cluster;
 mod commands;
+mod hangs;
 mod kit;
 mod migrations;
+mod rollouts;
 mod snapshots;
 mod values;
 mod wakes;
@@ -54,7 +56,8 @@ const EDITED: u8 = 5;
 
 /// A version of a program. It runs the statements of a command, and replies with their rows. A
 /// statement that begins with `try ` may fail, one with `execute ` uses that method, and one with
-/// `bare ` the bare connection. A command that begins with `v1 ` or `v2 ` needs that version.
+/// `bare ` the bare connection, on which one with `ignore ` may fail. A command that
+/// begins with `v1 ` or `v2 ` needs that version.
 struct Program<const V: u8>;
 
 impl<const V: u8> StateMachine for Program<V> {
@@ -104,6 +107,10 @@ fn run(tx: &Transaction, script: &str) -> Result<String> {
         }
         if let Some(sql) = sql.strip_prefix("execute ") {
             tx.execute(sql, [])?;
+            continue;
+        }
+        if let Some(sql) = sql.strip_prefix("ignore ") {
+            drop(rusqlite::Connection::execute_batch(tx, sql));
             continue;
         }
         if let Some(sql) = sql.strip_prefix("bare ") {

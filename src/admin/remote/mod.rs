@@ -113,6 +113,7 @@ impl Remote {
             Action::Transfer(to) => mailbox.transfer_leadership(to).await?,
             Action::Address(id, addr) => mailbox.update_member(id, Some(addr), None).await?,
             Action::Prefer(id, weight) => mailbox.set_leader_weight(id, weight).await?,
+            Action::RetryMigration => node.group.retry_migration(limit).await?,
             Action::Restore(foreign) => {
                 let restore =
                     move |file| async move { mailbox.restore_stream(file, foreign).await };

@@ -82,6 +82,7 @@ commands! {
         Prefer(id: NodeId, weight: u32) = "prefer",
         /// Answers with the id of an upload.
         Restore(foreign: bool) = "restore",
+        RetryMigration = "retry-migration",
         State(command: OnState) = "",
     }
 

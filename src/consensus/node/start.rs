@@ -169,7 +169,7 @@ impl Node {
         seed: u64,
         logger: &slog::Logger,
     ) -> Result<Self, Error> {
-        let raft_id = boot.raft_id()?;
+        let (raft_id, limits) = (boot.raft_id()?, Limits::new(config, boot.speaks));
         boot.check_versions(config)?;
         let (install, has_restarted) = (boot.install(), boot.has_restarted());
         let store_floor = boot.store_floor(install.as_ref())?;
@@ -180,7 +180,6 @@ impl Node {
         let installing = boot.snapshot.as_ref().is_some_and(|(record, _)| record.installing);
         let snapshots = Snapshots::new(boot.snapshot.as_ref().map(|(_, meta)| meta));
         let raw = boot.take_engine(config, hs, logger)?;
-        let limits = Limits::new(config, boot.speaks);
         let token = if zoo::has(Bug::TokenFromSeed) { seed } else { boot.token };
         let (start, nonce) = (boot.identity.boot, nonce(&boot.identity, token));
         let mut node = Self {

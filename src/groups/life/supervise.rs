@@ -42,6 +42,16 @@ impl Life {
         let group = running.group.clone();
         let ended =
             |failure: Option<Error>| failure.map_or(Stop::Ended, |e| Stop::Failed(e.into()));
+        let mut database = std::pin::pin!(async {
+            #[cfg(feature = "sqlite")]
+            tokio::select! {
+                biased;
+                skip = group.database.skip_requested() => Stop::Restarts { skip },
+                never = group.database.maintain(&self.shared().migrating) => match never {},
+            }
+            #[cfg(not(feature = "sqlite"))]
+            pending::<Stop>().await
+        });
         let stop = loop {
             let placement = match wanted.borrow_and_update().clone() {
                 Wanted::Drop { .. } => break Stop::Ended,
@@ -54,6 +64,7 @@ impl Life {
             tokio::select! {
                 biased;
                 failure = running.ended() => break ended(failure),
+                stop = &mut database => break stop,
                 never = self.report(&group, placement.as_deref()) => match never {},
                 changed = wanted.changed() => if changed.is_err() {
                     // The requests in flight may still finish.

@@ -164,6 +164,10 @@ pub(super) async fn answer(shared: &GroupsState, question: Bytes) -> Result<Byte
         }
         if question.retries {
             shared.retry(group, &question.skip);
+            #[cfg(feature = "sqlite")]
+            if let Some(hosted) = hub.hosted(group) {
+                row.has_failed |= hosted.group.database.retry(&question.skip);
+            }
         }
         if let Some(hosted) = hub.hosted(group).filter(|_| question.releases != 0) {
             let release = ResyncStep::Release { replica: question.releases };

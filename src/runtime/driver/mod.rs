@@ -206,11 +206,18 @@ impl Driver {
             pace.set_missed_tick_behavior(MissedTickBehavior::Skip);
             pace
         };
+        let migrations = async {
+            #[cfg(feature = "sqlite")]
+            return self.group.database.maintain(&tokio::sync::Mutex::default()).await;
+            #[cfg(not(feature = "sqlite"))]
+            std::future::pending::<Infallible>().await
+        };
         tokio::select! {
             biased;
             error = self.group.fatal.wait() => Err(error),
             () = self.group.reached(Phase::Stopping) => Ok(()),
             never = self.monitor(log, oldest_key, pace()) => match never {},
+            never = migrations => match never {},
             never = reachability::watch(&self.group, pace()) => match never {},
         }
     }

@@ -83,6 +83,8 @@ impl<'a, M: StateMachine> Batch<'a, M> {
                  migrations first",
             ));
         }
+        let _call =
+            self.writer.shared.progress.calls.begin((kind != Work::Wake).then_some(context));
         self.undoable(|batch| {
             let before = batch.writer.db.total_changes();
             let (value, _) = batch.call(kind, Some(Agreed::new(context)), work)?;
@@ -102,6 +104,7 @@ impl<'a, M: StateMachine> Batch<'a, M> {
         if self.lacks_schema() {
             return Ok(None);
         }
+        let _call = self.writer.shared.progress.calls.begin(None);
         let before = self.db()?.total_changes();
         match self.call(Work::Wake, None, M::next_wake) {
             Ok((deadline, _)) if self.writer.db.total_changes() == before => Ok(deadline),
@@ -113,6 +116,7 @@ impl<'a, M: StateMachine> Batch<'a, M> {
 
     /// Runs those of `migrations` that the database has not had: all of them, or none.
     pub(super) fn migrate(&mut self, migrations: &[Applied], context: &Context) -> Result<()> {
+        let _call = self.writer.shared.progress.begin_attempt(context);
         let done = &self.schema().migrations;
         let differs =
             |(own, (version, sql)): &(&Applied, &Applied)| !schema::is_same(own, *version, sql);
@@ -293,6 +297,7 @@ impl<'a, M: StateMachine> Batch<'a, M> {
     }
 
     pub(super) fn finish(mut self, mark: Option<Mark>, sync: bool) -> Result<()> {
+        self.writer.shared.progress.calls.check()?;
         if sync && self.has_begun {
             // The sync of the next commit covers this one, which holds the same mark.
             self.commit_with(mark)?;

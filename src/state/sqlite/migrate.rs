@@ -1,25 +1,32 @@
-//! Proposes the migrations of a program, before the first call that could need them.
+//! Proposes the migrations of a program, once all members know them.
 //!
 //! The command carries the SQL of every migration up to the new one. So a replay of the log runs
 //! what ran the first time, even if a failed migration was fixed in the meantime.
 //!
 //! Invariants:
-//! - A migration is proposed only once every member has its version. The exception is an empty
-//!   database in a cluster that cannot agree on any version. No older program has served it, and
-//!   one that does not know the migrations stops at them.
+//! - A migration that has failed is not proposed again until the operator asks for it, the node
+//!   restarts, the state is replaced, or the cluster uses newer rules. The old schema is served.
 //! - A node proposes one at a time, and only after it has applied all that is committed. So a slow
 //!   migration is not queued again by each caller.
 
-use std::sync::Arc;
+use std::convert::Infallible;
+use std::time::Duration;
 
-use super::progress::{self, Progress};
+use async_trait::async_trait;
+use bytes::Bytes;
+
+use super::agreement::{self, Agreement, Answer};
+use super::progress::Progress;
 use super::schema::{Applied, Migrations};
 use super::{Sqlite, StateMachine};
-use crate::base::protocol::GROUP_IDENTITY;
+use crate::base::lock::lock;
 use crate::call::reply::clock::{self, Time};
+use crate::config::LONGEST_TIMEOUT;
 use crate::error::{Error, Outcome, Result};
 use crate::mailbox::Mailbox;
+use crate::runtime::driver::replica_handle::database::{Allowed, Schema, make_sync};
 use crate::state::typed::{Codec, Handle, MessagePack, database};
+use crate::types::Index;
 
 /// The migrations that a cluster may run once every member has this program version.
 pub(super) fn up_to(known: Migrations, version: u32) -> Vec<Applied> {
@@ -32,81 +39,220 @@ pub(super) fn decode(payload: &[u8]) -> Result<Vec<Applied>, String> {
     MessagePack::decode(payload).map_err(|reason| format!("not a list of migrations: {reason}"))
 }
 
+/// Runs the migrations that are due, before a call.
 pub(super) async fn run<M: StateMachine, C: Codec>(handle: &Handle<Sqlite<M>, C>) -> Result<()> {
-    let migrator = {
+    let progress = {
         let progress = &handle.pool()?.readers.progress;
         if progress.count() == M::MIGRATIONS.len() {
             return Ok(());
         }
-        let mailbox = handle.mailbox();
-        let deadline = Time::now() + mailbox.timeout();
-        Migrator { known: M::MIGRATIONS, progress: progress.clone(), mailbox, deadline }
+        progress.clone()
     };
+    let migrator = Migrator::new(&progress, handle.mailbox(), handle.mailbox().timeout());
     // Boxed, so that it does not enlarge the future of every call.
-    Box::pin(migrator.run()).await
+    make_sync(Box::pin(migrator.run(Ask::Once))).await
+}
+
+#[async_trait]
+impl Schema for Progress {
+    fn digests(&self) -> Bytes {
+        self.digests.get_or_init(|| agreement::digests(self.enabled())).clone()
+    }
+
+    fn delays(&self, needs: u32) -> bool {
+        // A version that the cluster has reached without a migration does not imply it.
+        let is_ahead = || self.mailbox().is_ok_and(|mailbox| needs > mailbox.program_version());
+        self.pending().iter().any(|(own, _)| *own == needs || (*own < needs && is_ahead()))
+    }
+
+    async fn migrate_for(&self, needs: u32, timeout: Duration) -> Result<Duration> {
+        let migrator = Migrator::new(self, self.mailbox()?, timeout);
+        if self.check().is_err() {
+            // A retry through another node may have succeeded.
+            migrator.bounded().read_index().await?;
+        }
+        loop {
+            migrator.run(Ask::Again).await?;
+            if !self.delays(needs) {
+                return Ok(migrator.bounded().timeout());
+            }
+            self.check()?;
+            migrator.pause().await?;
+        }
+    }
+
+    async fn maintain(&self, turn: &tokio::sync::Mutex<()>) -> Infallible {
+        let Ok(mailbox) = self.mailbox() else { return std::future::pending().await };
+        let (group, mut status) = (&mailbox.group, mailbox.watch());
+        let migrator = || Migrator::new(self, mailbox, group.config.request_timeout);
+        loop {
+            let has_leader = status.borrow_and_update().has_leader();
+            let may_propose = if group.is_further() { group.leads() } else { has_leader };
+            // An empty database waits for its first call.
+            if !may_propose || self.count() == 0 || !migrator().is_due(Ask::Again) {
+                // The sender lives in `group`, so the wait cannot fail.
+                _ = status.changed().await;
+                continue;
+            }
+            let _turn = turn.lock().await;
+            if let Err(error) = migrator().run(Ask::Again).await {
+                slog::debug!(group.logger, "the schema is not migrated yet"; "reason" => %error);
+            }
+            if migrator().is_due(Ask::Again) {
+                // The turn is kept, so a node asks once per heartbeat however many groups wait.
+                clock::sleep(group.config.heartbeat).await;
+            }
+        }
+    }
+
+    fn allow_retry(&self) -> bool {
+        self.unblock()
+    }
+}
+
+/// Whether to ask the members although one has not confirmed the migration the last time.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Ask {
+    Once,
+    Again,
 }
 
 /// One call that has found the schema older than the program.
 struct Migrator<'a> {
-    known: Migrations,
-    progress: Arc<Progress>,
+    progress: &'a Progress,
     mailbox: &'a Mailbox,
     deadline: Time,
 }
 
-impl Migrator<'_> {
-    async fn run(self) -> Result<()> {
-        let Some(next) = self.due() else { return Ok(()) };
-        self.mailbox.check_caller()?;
-        let unfinished =
-            |why| Error::NotReady { reason: format!("migration {next} has not finished: {why}") };
-        let Some(_turn) = clock::timeout(self.bounded().timeout(), self.progress.turn.lock()).await
-        else {
-            return Err(unfinished("an earlier call still waits for it".to_owned()));
-        };
-        match self.propose().await {
-            // The caller's own command has not been proposed.
-            Err(error) if error.outcome() == Outcome::Unknown => Err(unfinished(error.to_string())),
-            result => result,
-        }
+impl<'a> Migrator<'a> {
+    fn new(progress: &'a Progress, mailbox: &'a Mailbox, timeout: Duration) -> Self {
+        Self { progress, mailbox, deadline: Time::now() + timeout.min(LONGEST_TIMEOUT) }
     }
 
-    /// The version of the next migration. None if the call should go on with the present schema.
-    fn due(&self) -> Option<u32> {
-        let count = self.progress.count();
-        let (next, _) = self.known.get(count)?;
-        let may_be_agreed = match self.mailbox.program_version() {
-            0 => self.progress.patience.get().is_none_or(|end| Time::now() < *end),
-            agreed => agreed >= *next,
-        };
-        (count == 0 || may_be_agreed).then_some(*next)
-    }
-
-    async fn propose(&self) -> Result<()> {
-        if self.due().is_none() {
+    /// Succeeds if the call can go on, with the new schema or the old one.
+    async fn run(&self, ask: Ask) -> Result<()> {
+        if !self.is_due(ask) {
             return Ok(());
         }
-        let index = self.bounded().read_index().await?;
-        self.await_agreement().await?;
-        let Some(next) = self.due() else { return Ok(()) };
-        self.progress.check()?;
-        let own = self.mailbox.group.config.program_version;
-        // One of many groups gets its version from the catalogue, and must not run ahead of it (R51).
-        let group = &self.mailbox.group;
-        let is_agreed = self.mailbox.program_version() > 0
-            || (group.is_further() && group.view().protocol() >= GROUP_IDENTITY);
-        let proposed = if !is_agreed && self.progress.count() == 0 && own >= next {
-            database::propose_first(&self.bounded(), &self.payload(own)?, index).await
-        } else {
-            self.bounded().await_versions(0, next).await?;
-            let payload = self.payload(self.mailbox.program_version())?;
-            database::propose_reserved(&self.bounded(), &payload).await
+        self.mailbox.check_caller()?;
+        let Some(_turn) = clock::timeout(self.bounded().timeout(), self.progress.turn.lock()).await
+        else {
+            return Err(self.unfinished("an earlier call still waits for it"));
         };
-        match proposed {
-            Ok(()) | Err(Error::ReplyLost) => self.bounded().read_index().await.map(drop),
-            Err(Error::Rejected(reason)) => Err(progress::failure(&reason)),
-            Err(error) => Err(error),
+        match self.progress.count() {
+            0 => self.create().await,
+            _ => self.upgrade(ask).await,
         }
+    }
+
+    fn is_due(&self, ask: Ask) -> bool {
+        let Self { progress, .. } = self;
+        let (count, agreed) = (progress.count(), Some(self.agreed()));
+        let may_ask = ask == Ask::Again || *lock(&progress.unconfirmed_at) != agreed;
+        let is_allowed = || !progress.pending().is_empty() && self.common(&[]) > count;
+        count == 0 || (may_ask && is_allowed() && progress.check().is_ok())
+    }
+
+    /// Runs the first migrations, without which no call can go on.
+    async fn create(&self) -> Result<()> {
+        let index = self.bounded().read_index().await?;
+        // A replica that lagged may have a schema now.
+        if self.progress.count() == 0 {
+            self.await_agreement().await?;
+        }
+        while self.progress.count() == 0 {
+            self.progress.check()?;
+            match self.confirmed().await? {
+                Some(count) => self.propose(count, index).await?,
+                None if self.progress.count() == 0 => self.pause().await?,
+                None => {}
+            }
+        }
+        self.upgrade(Ask::Once).await
+    }
+
+    async fn upgrade(&self, ask: Ask) -> Result<()> {
+        // The first question needs no leader. The second one goes to the current members.
+        if !self.is_due(ask) || self.confirmed().await?.is_none() {
+            return Ok(());
+        }
+        self.bounded().read_index().await?;
+        let Some(count) = self.confirmed().await? else { return Ok(()) };
+        let index = self.bounded().read_index().await?;
+        if self.is_due(Ask::Again) { self.propose(count, index).await } else { Ok(()) }
+    }
+
+    /// How many migrations all members know, if that is more than the state has had.
+    async fn confirmed(&self) -> Result<Option<usize>> {
+        let (agreed, poll) = (self.agreed(), agreement::poll(&self.mailbox.group));
+        let answers = clock::timeout(self.bounded().timeout(), poll).await;
+        let count = self.common(&answers.ok_or_else(|| self.unconfirmed())?);
+        let is_more = count > self.progress.count();
+        *lock(&self.progress.unconfirmed_at) = (!is_more).then_some(agreed);
+        Ok(is_more.then_some(count))
+    }
+
+    fn common(&self, answers: &[Answer]) -> usize {
+        let (Self { progress, mailbox, .. }, (agreed, allowed)) = (self, self.agreed());
+        let (known, digests, done) = (progress.enabled(), progress.digests(), progress.count());
+        let own = mailbox.group.config.program_version;
+        let count = Agreement { known, digests, done, own, agreed, allowed }.count(answers);
+        // What a restore has undone was confirmed before.
+        count.max(progress.highest()).min(known.len())
+    }
+
+    fn agreed(&self) -> (u32, Allowed) {
+        (self.mailbox.program_version(), self.mailbox.group.allowed_migrations())
+    }
+
+    /// Proposes the first `count` migrations. This node has applied the log up to `index`.
+    async fn propose(&self, count: usize, index: Index) -> Result<()> {
+        let (before, protocol) = (self.progress.count(), self.mailbox.group.view().protocol());
+        let migrations = up_to(self.progress.enabled().get(..count).unwrap_or_default(), u32::MAX);
+        let payload = MessagePack::encode(&migrations).map_err(Error::Invalid)?;
+        let proposed = match before == 0 && self.mailbox.program_version() == 0 {
+            true => database::propose_first(&self.bounded(), &payload, index).await,
+            false => database::propose_reserved(&self.bounded(), &payload).await,
+        };
+        let refusal = match proposed {
+            Ok(()) | Err(Error::ReplyLost) => None,
+            Err(Error::Rejected(reason)) => Some(reason),
+            Err(error @ Error::TooLarge { .. }) => {
+                Some(format!("the migrations do not fit into one entry: {error}"))
+            }
+            // The caller's own command has not been proposed.
+            Err(error) if error.outcome() == Outcome::Unknown => {
+                return Err(self.unfinished(&error.to_string()));
+            }
+            Err(error) => return Err(error),
+        };
+        if let Some(reason) = refusal {
+            self.progress.set_refused(before, reason, protocol);
+        }
+        self.bounded().read_index().await.map(drop)
+    }
+
+    /// Waits before the members are asked again.
+    async fn pause(&self) -> Result<()> {
+        let time = self.bounded().timeout().min(self.mailbox.group.config.heartbeat);
+        match self.mailbox.with_timeout(time).wait_for(|_| false).await {
+            Err(Error::Timeout) if Time::now() < self.deadline => Ok(()),
+            Err(Error::Timeout) => Err(self.unconfirmed()),
+            waited => waited.map(drop),
+        }
+    }
+
+    fn unconfirmed(&self) -> Error {
+        self.unfinished(
+            "every member must be running a program that has it, with at least that \
+             Config::program_version",
+        )
+    }
+
+    fn unfinished(&self, why: &str) -> Error {
+        let known = self.progress.known.get().copied().unwrap_or_default();
+        let next = known.get(self.progress.count()).or(known.last()).map_or(0, |(next, _)| *next);
+        Error::NotReady { reason: format!("migration {next} has not finished: {why}") }
     }
 
     /// A new cluster agrees on its program version shortly after its start, unless a member is
@@ -119,10 +265,6 @@ impl Migrator<'_> {
             Err(Error::Timeout) if end <= self.deadline => Ok(()),
             waited => waited.map(drop),
         }
-    }
-
-    fn payload(&self, version: u32) -> Result<Vec<u8>> {
-        MessagePack::encode(&up_to(self.known, version)).map_err(Error::Invalid)
     }
 
     /// The mailbox, with the rest of the deadline.

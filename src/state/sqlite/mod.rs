@@ -36,6 +36,7 @@
 //! Add `rusqlite` to your own dependencies, usually with its feature `bundled`. `docs/sqlite.md` is
 //! the manual.
 
+mod agreement;
 mod backend;
 mod batch;
 mod dump;
@@ -90,7 +91,7 @@ pub trait StateMachine: Send + Sync + 'static {
     /// The SQL that creates and changes the schema, each with the [`Config::program_version`] that
     /// introduces it. Versions begin at 1, and increase.
     ///
-    /// Every replica runs a migration at the same log index, once all members have its version.
+    /// Every replica runs a migration at the same log index, once all members know it.
     /// Never edit or remove one that has run: append another. See [`Transaction::schema_version`].
     const MIGRATIONS: &'static [(u32, &'static str)];
 
@@ -218,10 +219,17 @@ pub fn open_migrated<M: StateMachine>(directory: impl AsRef<Path>, machine: M) -
     database::store(directory.as_ref(), writer.shared.clone(), writer)
 }
 
+/// The version of the SQLite library, such as 3037002.
+pub(crate) fn version() -> u32 {
+    rusqlite::version_number().unsigned_abs()
+}
+
 fn open_writer<M: StateMachine>(directory: &Path, machine: M) -> Result<Writer<M>> {
     schema::check_order(M::MIGRATIONS).map_err(Error::Invalid)?;
     database::create_directory(directory)?;
-    Writer::open(readers::new(machine, directory.join(FILE))).map_err(|reason| Error::DataDir {
+    let shared = readers::new(machine, directory.join(FILE));
+    shared.progress.known.get_or_init(|| M::MIGRATIONS);
+    Writer::open(shared).map_err(|reason| Error::DataDir {
         dir: directory.to_owned(),
         reason: format!("cannot open {FILE}: {reason}"),
     })
@@ -254,7 +262,7 @@ impl<M: StateMachine, C: Codec> Handle<Sqlite<M>, C> {
     ///
     /// # Errors
     /// As [`Mailbox::read_index`](crate::Mailbox::read_index), or the error of `read`. `Invalid` if
-    /// a migration has failed.
+    /// the first migrations have failed.
     pub async fn read<R: Send + 'static>(
         &self,
         read: impl FnOnce(&Transaction<'_>) -> Result<R> + Send + 'static,
@@ -284,5 +292,16 @@ impl<M: StateMachine, C: Codec> Handle<Sqlite<M>, C> {
         read: impl FnOnce(&Transaction<'_>) -> Result<R> + Send + 'static,
     ) -> Result<R> {
         Ok(self.peek_view(|_, view| view.read(read)).await?.0)
+    }
+
+    /// Runs a migration again that has failed, as `raftctl retry` does. Call it after a command has
+    /// repaired the rows. It succeeds once the schema is current.
+    ///
+    /// # Errors
+    /// `Invalid` if the migration fails again. `NotReady` if it has not run by the deadline.
+    pub async fn retry_migration(&self) -> Result<()> {
+        self.mailbox().check_caller()?;
+        self.pool()?;
+        self.mailbox().group.retry_migration(self.mailbox().timeout()).await
     }
 }

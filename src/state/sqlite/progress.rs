@@ -3,56 +3,153 @@
 //! Invariant: the writer records each result. So it is known on every node, and also if the caller
 //! that has proposed the migration has gone.
 
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Mutex, OnceLock};
+use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, OnceLock};
 
+use bytes::Bytes;
+use rusqlite::Connection;
+
+use super::schema::Migrations;
 use crate::base::lock::lock;
+use crate::base::protocol::DATABASE_RULES;
 use crate::call::reply::clock::Time;
+use crate::consensus::node::event::{Database, Event};
 use crate::error::{Error, Result};
 use crate::mailbox::Mailbox;
+use crate::runtime::driver::replica_handle::database::Allowed;
+use crate::runtime::driver::replica_handle::database::calls::{Calls, Running};
 use crate::status::alarm::Kind;
+use crate::store::Context;
+
+/// After this many of its instructions, SQLite asks whether to interrupt a statement.
+const INSTRUCTIONS_PER_CHECK: i32 = 10_000;
 
 #[derive(Default)]
 pub(super) struct Progress {
+    /// The migrations of the program.
+    pub(super) known: OnceLock<Migrations>,
+    pub(super) digests: OnceLock<Bytes>,
     /// The number of migrations in the last commit.
     count: AtomicUsize,
-    /// Why the next migration has failed. It would fail again until the state is replaced.
-    failure: Mutex<Option<String>>,
+    /// The highest count of this run, which a restore does not lower.
+    highest: AtomicUsize,
+    /// Why the next migration has failed.
+    failure: Mutex<Option<Failure>>,
+    /// The protocol version of the last entry with migrations.
+    attempted_with: AtomicU32,
     /// The node, once the database has a handle.
     mailbox: OnceLock<Mailbox>,
     /// Held by the call that proposes a migration.
     pub(super) turn: tokio::sync::Mutex<()>,
     /// Until when calls wait for a new cluster to agree on a program version.
     pub(super) patience: OnceLock<Time>,
+    /// The agreed versions when a member last failed to confirm the next migration. Calls do not ask
+    /// again until those change.
+    pub(super) unconfirmed_at: Mutex<Option<(u32, Allowed)>>,
+    pub(super) calls: Arc<Calls>,
+}
+
+struct Failure {
+    reason: String,
+    /// The protocol version of the attempt. 0 if it was only a trial, or is to be repeated.
+    protocol: u32,
 }
 
 impl Progress {
-    pub(super) fn attach(&self, mailbox: &Mailbox) {
-        let failure = lock(&self.failure);
-        self.mailbox.get_or_init(|| mailbox.clone());
-        self.set_alarm(failure.clone());
+    pub(super) fn attach(self: &Arc<Self>, mailbox: &Mailbox) {
+        if self.mailbox.set(mailbox.clone()).is_ok() {
+            mailbox.group.database.attach(Arc::<Self>::downgrade(self), self.calls.clone());
+            self.change(|_| ());
+        }
+    }
+
+    /// Lets a replica that stops interrupt the calls on this connection. Unlike `sqlite3_interrupt`,
+    /// a handler cannot be missed between two statements, and never hits a commit.
+    pub(super) fn watch(&self, db: &mut Connection) {
+        let calls = self.calls.clone();
+        // It fails only for a connection that rusqlite has not opened.
+        _ = db.progress_handler(INSTRUCTIONS_PER_CHECK, Some(move || calls.interrupts()));
+    }
+
+    pub(super) fn mailbox(&self) -> Result<&Mailbox> {
+        self.mailbox.get().ok_or(Error::ShuttingDown)
+    }
+
+    /// The migrations of the program, up to its `Config::program_version`.
+    pub(super) fn enabled(&self) -> Migrations {
+        let own = self.mailbox.get().map_or(0, |mailbox| mailbox.group.config.program_version);
+        let known = self.known.get().copied().unwrap_or_default();
+        known.split_at(known.partition_point(|(version, _)| *version <= own)).0
+    }
+
+    pub(super) fn pending(&self) -> Migrations {
+        self.enabled().get(self.count()..).unwrap_or_default()
     }
 
     pub(super) fn count(&self) -> usize {
         self.count.load(Ordering::Acquire)
     }
 
-    /// Records the number of migrations after a start, a migration or a restore.
+    pub(super) fn highest(&self) -> usize {
+        self.highest.load(Ordering::Acquire)
+    }
+
+    /// Records the number of migrations in the database. The same number changes nothing.
     pub(super) fn set_count(&self, count: usize) {
-        self.set_failure(None);
-        self.count.store(count, Ordering::Release);
-    }
-
-    pub(super) fn set_failure(&self, reason: Option<String>) {
-        let mut failure = lock(&self.failure);
-        failure.clone_from(&reason);
-        self.set_alarm(reason);
-    }
-
-    fn set_alarm(&self, reason: Option<String>) {
-        if let Some(mailbox) = self.mailbox.get() {
-            mailbox.group.set_alarm(Kind::MigrationFailed, reason);
+        if count != self.count() {
+            self.change(|failure| {
+                self.highest.fetch_max(count, Ordering::AcqRel);
+                self.count.store(count, Ordering::Release);
+                *failure = None;
+            });
         }
+    }
+
+    /// Call it before the migrations of a log entry run.
+    pub(super) fn begin_attempt(&self, context: &Context) -> Running {
+        self.attempted_with.store(context.protocol, Ordering::Relaxed);
+        self.calls.begin(Some(context))
+    }
+
+    /// Records why the next migration has failed, or with None that the state was replaced. Before
+    /// the first [`Progress::begin_attempt`], a failure only raises the alarm.
+    pub(super) fn set_failure(&self, reason: Option<String>) {
+        let protocol = self.attempted_with.load(Ordering::Relaxed);
+        self.change(|failure| *failure = reason.map(|reason| Failure { reason, protocol }));
+    }
+
+    /// Records that the migrations after the first `count` were refused, perhaps before the writer
+    /// saw them.
+    pub(super) fn set_refused(&self, count: usize, reason: String, protocol: u32) {
+        self.change(|failure| {
+            if count == self.count() && failure.as_ref().is_none_or(|f| f.protocol < protocol) {
+                *failure = Some(Failure { reason, protocol });
+            }
+        });
+    }
+
+    /// Allows one more attempt, and keeps the alarm. Returns false if no migration has failed.
+    pub(super) fn unblock(&self) -> bool {
+        self.change(|failure| failure.as_mut().map(|failure| failure.protocol = 0).is_some())
+    }
+
+    /// Makes a change, and reports the result to the node.
+    fn change<T>(&self, change: impl FnOnce(&mut Option<Failure>) -> T) -> T {
+        let mut failure = lock(&self.failure);
+        let result = change(&mut failure);
+        *lock(&self.unconfirmed_at) = None;
+        let Some(Mailbox { group, .. }) = self.mailbox.get() else { return result };
+        group.set_alarm(Kind::MigrationFailed, failure.as_ref().map(|f| f.reason.clone()));
+        let refuses = self.count() == 0 && failure.as_ref().is_some_and(|f| f.protocol > 0);
+        group.set_alarm(Kind::NoSchema, refuses.then(|| "the database has no tables".to_owned()));
+        let version = |(version, _): &(u32, &str)| *version;
+        group.inbox.complete(Event::Database(Database {
+            // SQLite belongs to the node, so group 0 reports it once for all.
+            sqlite: if group.is_further() { 0 } else { super::version() },
+            schema: self.enabled().iter().take(self.count()).next_back().map_or(0, version),
+            pending: self.pending().first().map(version),
+        }));
+        result
     }
 
     pub(super) fn log_migration(&self, before: u32, version: u32) {
@@ -62,16 +159,17 @@ impl Progress {
         }
     }
 
-    /// Fails if the next migration has failed.
+    /// Fails if the next migration has failed under the rules that the cluster uses now.
     pub(super) fn check(&self) -> Result<()> {
-        lock(&self.failure).as_deref().map_or(Ok(()), |reason| Err(failure(reason)))
+        let rules = self.mailbox()?.group.view().protocol().min(DATABASE_RULES);
+        match &*lock(&self.failure) {
+            Some(Failure { reason, protocol }) if *protocol >= rules => {
+                Err(Error::Invalid(format!(
+                    "{reason}. This call needs that migration, and had no effect. Repair the rows and \
+                 run `raftctl retry`, or deploy a program with a fixed migration"
+                )))
+            }
+            _ => Ok(()),
+        }
     }
-}
-
-/// The error of a call that needs a migration which has failed.
-pub(super) fn failure(reason: &str) -> Error {
-    Error::Invalid(format!(
-        "{reason}. This call had no effect. Fix the migration, give it a higher version, and \
-         deploy that program"
-    ))
 }

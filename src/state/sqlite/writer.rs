@@ -70,6 +70,7 @@ impl<M: StateMachine> Writer<M> {
         db.set_db_config(DbConfig::SQLITE_DBCONFIG_DEFENSIVE, true)?;
         // Otherwise a query plan, and so the order of rows, depends on the bound values.
         db.set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_QPSG, true)?;
+        shared.progress.watch(&mut db);
         let guard = Guard::install_for_writes(&mut db)?;
         functions::install(&db, &guard)?;
         let schema = Schema::read(&db, M::extend)?;
@@ -105,6 +106,7 @@ impl<M: StateMachine> Writer<M> {
         // A cached statement would fail only when it runs, and not when it is prepared.
         self.db.flush_prepared_statement_cache();
         self.publish(Schema::read(&self.db, M::extend)?);
+        self.shared.progress.set_failure(None);
         Ok(())
     }
 }

@@ -196,7 +196,7 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
     Wording {
         kind: Kind::MigrationFailed,
         code: "migration-failed",
-        level: Level::Unavailable,
+        level: Level::Degraded,
         summary: "a migration has failed, so the commands that need it are refused",
         remedy: "repair the rows and call Handle::retry_migration, or deploy a fixed migration or \
             the old program: docs/recovery.md",

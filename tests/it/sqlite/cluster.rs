@@ -94,14 +94,14 @@ async fn a_failed_migration_loses_nothing_and_can_be_fixed_even_if_commits_are_l
     let (database, earlier) = (dir.path().join("sqlite/state.db"), dir.path().join("earlier"));
 
     let node = alone::<BROKEN>(dir.path());
-    node.0.until(|status| status.program_version == 2).await;
+    node.0.reports("migration-failed").await;
     for _ in 0..2 {
-        let error = node.1.propose("DELETE FROM days".to_owned()).await.unwrap_err();
+        let error = node.1.propose("v2 DELETE FROM days".to_owned()).await.unwrap_err();
         assert!(matches!(error, Error::Invalid(_)), "{error}");
         assert_contains(error, &["migration 2 failed, and changed nothing: UNIQUE"]);
     }
     let health = node.0.status().await.unwrap().health;
-    assert_contains(health, &["unavailable", "migration-failed", "UNIQUE"]);
+    assert_contains(health, &["degraded", "migration-failed", "UNIQUE"]);
     node.0.stop().await;
     fs::copy(&database, &earlier).unwrap();
 

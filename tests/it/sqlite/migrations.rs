@@ -97,7 +97,7 @@ async fn a_migration_that_fails_after_its_callers_have_gone_runs_once_and_is_rep
         () = BEGUN.notified() => {}
     }
     END.wait();
-    node.reports("migration-failed").await;
+    node.reports("no-schema").await;
     let error = assert_err!(handle.propose(()).await, Error::Invalid(_));
     assert_contains(error, &["migration 1 failed", "CHECK"]);
     assert_eq!(RUNS.load(Ordering::Relaxed), 1);

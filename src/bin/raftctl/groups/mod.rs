@@ -71,8 +71,10 @@ pub(crate) enum Command {
         yes: bool,
     },
     /// Restart the failed replicas of --group, or of all groups, without restarting their nodes.
+    ///
+    /// Also runs the failed SQLite migration of --group, or of a single Raft, again.
     Retry {
-        /// Skip the command in this log entry that makes the Store fail. The error names the index.
+        /// Skip the command in this log entry that makes the Store fail, or SQLite hang.
         #[arg(long, value_name = "INDEX")]
         skip: Vec<Index>,
     },
@@ -107,6 +109,10 @@ pub(crate) async fn run(
     let needs_quorum =
         !matches!(command, Command::Groups { .. } | Command::Plan | Command::Retry { .. });
     match (command, group) {
+        (Command::Retry { skip }, None) if skip.is_empty() && !node.has_groups() => {
+            node.act::<u64>(wire::Action::RetryMigration).await?;
+            Ok(Output { code: 0, text: "The schema is current.".to_owned(), facts: json!({}) })
+        }
         _ if !node.has_groups() => Err(NO_GROUPS.into()),
         _ if needs_quorum && lacks_quorum(node).await => Err(tables::NO_QUORUM.into()),
         (Command::Groups { unhealthy, busiest, moving, after, limit }, None) => {
@@ -352,7 +358,7 @@ async fn retry(node: &Connection, group: Option<&str>, skip: &[Index]) -> Result
     let text = match restarted {
         0 => "No replica has failed on a node that answers.".to_owned(),
         _ => format!(
-            "{restarted} replicas are starting again. `groups --unhealthy` shows the result; repeat this for any that fails later."
+            "{restarted} replicas are trying again. `groups --unhealthy` shows the result; repeat this for any that fails later."
         ),
     };
     Ok(Output { code: 0, text, facts: json!({ "restarted": restarted }) })

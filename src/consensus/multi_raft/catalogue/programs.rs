@@ -3,7 +3,8 @@
 //! Invariants:
 //! - The agreement changes only with a survey that every node has answered. An older record may be
 //!   that of a program which was rolled back since.
-//! - While a kind has groups, it stays agreed, and its version never falls.
+//! - While a kind has groups, it stays agreed, and its version falls only if all nodes were
+//!   rolled back, as after a migration that has failed.
 
 use std::collections::BTreeMap;
 
@@ -42,6 +43,8 @@ impl Catalogue {
         let version = |kind: &String| {
             let common = programs().map(|program| program.kinds.get(kind)).min().flatten();
             let binding = self.agreed.get(kind).filter(|_| self.names.contains_key(kind));
+            let newest = programs().filter_map(|program| program.kinds.get(kind)).max();
+            let binding = binding.min(newest.or(binding));
             Some((kind.clone(), *common.max(binding)?))
         };
         let kinds = programs().take(1).flat_map(|program| program.kinds.keys());

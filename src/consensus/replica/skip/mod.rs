@@ -119,7 +119,8 @@ impl Skips {
                 Note::Listed(index) => drop(new.accepted.insert(index)),
                 Note::Unsettled { first, last } => drop(new.unsettled.insert((first, last))),
                 Note::Applying { first, last } => {
-                    new.failure = Some((first, last, if first == last { ALL } else { 0 }));
+                    // A command that hangs in this call has a more exact note.
+                    new.failure.get_or_insert((first, last, if first == last { ALL } else { 0 }));
                 }
                 // The disk was the cause.
                 Note::Failed { unapplied: 0, .. } | Note::SkippedKey(_) => {}

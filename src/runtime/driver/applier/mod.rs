@@ -7,7 +7,7 @@
 //! Invariants:
 //! - jobs run in the order they were pushed, except those that a newer snapshot from a peer
 //!   supersedes before they start ([`StoreQueue`]). An `apply` is never cancelled, timed out or
-//!   repeated;
+//!   repeated, except that a replica which stops interrupts SQL that hangs;
 //! - the Store is not called again after it has failed to apply, restore or sync;
 //! - a command is skipped only after the skip is recorded durably, and then in every later run;
 //! - a batch holds whole log entries. An entry counts as applied, and its proposers get their
@@ -23,6 +23,8 @@
 
 pub(crate) mod capture;
 mod digest;
+#[cfg(feature = "sqlite")]
+mod hangs;
 mod keep;
 pub(crate) mod notes;
 #[cfg(feature = "groups")]
@@ -116,6 +118,8 @@ pub(crate) struct Applier {
     slot: Arc<SnapshotSlot>,
     /// Whether the task shares its threads with those of other groups.
     is_pooled: AtomicBool,
+    #[cfg(feature = "sqlite")]
+    hangs: hangs::Hangs,
 }
 
 impl Applier {
@@ -127,8 +131,17 @@ impl Applier {
         let config = &group.config;
         let slow_calls = SlowCallMonitor::new(config.slow_apply, group.logger.clone());
         let slot = Arc::new(SnapshotSlot::new(group.host.rates.capturing.clone()));
-        let (queue, is_pooled) = Default::default();
-        Arc::new(Self { group, snapshots, disk, queue, slow_calls, slot, is_pooled })
+        Arc::new(Self {
+            group,
+            snapshots,
+            disk,
+            queue: StoreQueue::default(),
+            slow_calls,
+            slot,
+            is_pooled: AtomicBool::new(false),
+            #[cfg(feature = "sqlite")]
+            hangs: hangs::Hangs::default(),
+        })
     }
 
     /// Starts the task in the current runtime. `holds` is dropped after the Store, which tells its
@@ -159,6 +172,8 @@ impl Applier {
             suspects if group.is_further() => suspects.without_replay_notes(),
             suspects => suspects,
         };
+        #[cfg(feature = "sqlite")]
+        self.hangs.notes.get_or_init(|| notes.clone());
         // Created outside the task, so that it also reports a runtime that never polls the task.
         let exit = ExitGuard { applier: self.clone(), finished: false };
         let blocks = store.blocks();
@@ -202,18 +217,22 @@ impl Applier {
 
     /// Warns if the Store or its runtime has been busy for too long, and cancels a stalled
     /// snapshot. Call it periodically, from a thread that the Store cannot block.
-    pub(crate) fn check_progress(&self) {
+    pub(crate) fn check_progress(self: &Arc<Self>) {
         // A wait for free space has an alarm of its own. A wait for a thread of the pool is caused
         // by other Stores, and not by the runtime.
         let is_excused = || self.disk.is_waiting() || self.is_pooled.load(Ordering::Relaxed);
         let waits_since = self.queue.waits_since().filter(|_| !is_excused());
         self.slow_calls.check_progress(waits_since);
         self.slot.check_progress();
+        #[cfg(feature = "sqlite")]
+        self.check_hang();
     }
 
     /// Ends the task after the jobs that are already queued. Later jobs are dropped.
     pub(crate) fn finish(&self) {
         self.queue.close();
+        #[cfg(feature = "sqlite")]
+        self.interrupt_hang();
     }
 }
 
@@ -245,7 +264,7 @@ impl Drop for ExitGuard {
 async fn supervise<S: Store>(mut task: Task<S>, mut exit: ExitGuard) -> Option<S> {
     let fatal = exit.applier.group.fatal.clone();
     let ran = match task.run().await {
-        // The node was stopped while it waited for the verdict on a skip.
+        // The node was stopped while it waited for the verdict on a skip, or while SQL hung.
         Ok(()) | Err(Error::ShuttingDown) => Ok(()),
         Err(error) => Err(error),
     };
@@ -367,6 +386,8 @@ impl<S: Store> Task<S> {
                 answers
             }
         };
+        #[cfg(feature = "sqlite")]
+        self.shared.settle_hang()?;
         let (answers, failure) = examine(&proposals, answers);
         self.work += proposals.len();
         let was_called = !proposals.is_empty();

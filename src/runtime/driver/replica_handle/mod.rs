@@ -5,6 +5,8 @@
 //! inbox. Everything that belongs to the process is in the [`Host`].
 
 mod alarms;
+#[cfg(feature = "sqlite")]
+pub(crate) mod database;
 pub(crate) mod further;
 mod idempotency;
 pub(crate) mod link;
@@ -85,6 +87,8 @@ pub(crate) struct ReplicaHandle {
     /// What the apply task knows about skipped entries. None until it runs.
     pub(crate) skips: Mutex<Option<Skips>>,
     pub(crate) staging: Staging,
+    #[cfg(feature = "sqlite")]
+    pub(crate) database: database::Database,
     /// In a further group: its kind and name.
     pub(crate) name: Box<str>,
     /// The metric handles. None until the node knows its id.
@@ -135,6 +139,8 @@ impl ReplicaHandle {
             capture_failed: AtomicBool::new(false),
             unkept_at: AtomicU64::new(0),
             staging: Staging::default(),
+            #[cfg(feature = "sqlite")]
+            database: database::Database::default(),
             name: Box::default(),
             metrics: OnceLock::new(),
             #[cfg(feature = "groups")]
@@ -377,6 +383,18 @@ impl ReplicaHandle {
         let (reply, waiter) = reply(Some(self.admission.reserve()?));
         self.inbox.request(event(reply));
         waiter.wait(timeout).await
+    }
+
+    /// Allows another attempt at a migration that has failed, and waits until none is pending.
+    #[cfg_attr(not(feature = "sqlite"), expect(unused_variables, reason = "only SQLite migrates"))]
+    pub(crate) async fn retry_migration(&self, timeout: Duration) -> Result<()> {
+        #[cfg(feature = "sqlite")]
+        if let Some(schema) = self.database.schema() {
+            schema.allow_retry();
+            return schema.migrate_for(u32::MAX, timeout).await.map(drop);
+        }
+        let reason = "there is nothing to retry: this node has neither many groups nor migrations";
+        Err(Error::Invalid(reason.to_owned()))
     }
 
     /// Stops the event loop immediately, and fails all waiting and future requests.

@@ -16,9 +16,8 @@ pub(crate) async fn propose_reserved(mailbox: &Mailbox, payload: &[u8]) -> Resul
 /// Proposes the first command of a cluster that has not agreed on a program version. This node has
 /// applied the log up to `index`.
 ///
-/// Until the log holds a key, `Mailbox::propose_once` waits for that agreement, in case an older
-/// program does not know keys. Every program with this backend does. So this command has a key, and
-/// does not wait.
+/// Until the log holds a key, `Mailbox::propose_once` of release 0.3 waits for that agreement. So
+/// this command has a key, and does not wait.
 pub(crate) async fn propose_first(mailbox: &Mailbox, payload: &[u8], index: Index) -> Result<()> {
     let left = mailbox.await_versions(V2, 0).await?;
     let key = [RESERVED, &index.to_be_bytes()].concat();

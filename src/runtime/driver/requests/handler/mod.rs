@@ -218,6 +218,12 @@ impl PeerHandler {
         {
             return Ok(standing);
         }
+        #[cfg(feature = "sqlite")]
+        if !request.cluster_id.is_empty()
+            && let Some(known) = self.group.known_migrations(&request.order)
+        {
+            return Ok(known);
+        }
         let Some(kind) = request.kind else {
             let unknown = "this node does not know this kind of request: upgrade it";
             return match (&self.orders, request.restore) {

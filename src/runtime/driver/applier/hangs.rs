@@ -1,0 +1,108 @@
+//! Names the command at which a state in SQLite hangs, in the health and in the data directory.
+//!
+//! The note is that of a failure at this command. So however the run ends, the next one can skip
+//! exactly that command, if a quorum has hung at it (R35).
+//!
+//! Invariant: if the command ends after all, its note is removed before it counts as applied.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, OnceLock};
+use std::time::Duration;
+
+use slog::warn;
+
+use super::Applier;
+use super::notes::{Note, Notes};
+use crate::base::lock::lock;
+use crate::base::tasks;
+use crate::consensus::replica::suspects::Culprit;
+use crate::error::Result;
+use crate::runtime::driver::replica_handle::database::calls::Call;
+use crate::status::alarm::Kind;
+
+/// A call hangs once it has taken this long, and an election timeout.
+const LEAST_PATIENCE: Duration = Duration::from_secs(1);
+
+#[derive(Debug, Default)]
+pub(super) struct Hangs {
+    pub(super) notes: OnceLock<Notes>,
+    /// The call that the note and the alarm name. It is locked while they change.
+    reported: Mutex<Option<Call>>,
+    is_report_queued: AtomicBool,
+}
+
+impl Applier {
+    fn patience(&self) -> Duration {
+        self.group.config.election_timeout().max(LEAST_PATIENCE)
+    }
+
+    fn hanging(&self) -> Option<Call> {
+        self.group.database.calls()?.running().filter(|call| call.began.elapsed() > self.patience())
+    }
+
+    /// Never blocks; must be called in the node's runtime.
+    pub(super) fn check_hang(self: &Arc<Self>) {
+        let Ok(reported) = self.hangs.reported.try_lock().map(|call| *call) else { return };
+        if reported != self.hanging() && !self.hangs.is_report_queued.swap(true, Ordering::AcqRel) {
+            let applier = self.clone();
+            let report = move || {
+                applier.report_hang();
+                applier.hangs.is_report_queued.store(false, Ordering::Release);
+            };
+            tasks::spawn(async move { drop(tasks::blocking(report).await) });
+        }
+    }
+
+    /// The replica stops, so it does not wait for a call that hangs.
+    pub(super) fn interrupt_hang(&self) {
+        if let Some(calls) = self.group.database.calls() {
+            calls.stop(self.patience());
+        }
+    }
+
+    /// Call it on the thread of the Store, after each batch.
+    ///
+    /// # Errors
+    /// `ShuttingDown` if the batch was interrupted.
+    pub(super) fn settle_hang(&self) -> Result<()> {
+        let Some(calls) = self.group.database.calls() else { return Ok(()) };
+        self.report_hang();
+        calls.check()
+    }
+
+    /// Brings the note and the alarm up to date. It may block on the disk.
+    fn report_hang(&self) {
+        let mut reported = lock(&self.hangs.reported);
+        let hanging = self.hanging();
+        let before = std::mem::replace(&mut *reported, hanging);
+        if before == hanging {
+            return;
+        }
+        let (add, remove) = (hanging.and_then(note), before.and_then(note));
+        if let Some(notes) = self.hangs.notes.get().filter(|_| add != remove)
+            && let Err(error) = notes.change(add.as_slice(), remove.as_slice())
+        {
+            warn!(self.group.logger, "cannot record in the data directory which command hangs, \
+                so this node may not count towards the quorum for a skip"; "error" => %error);
+        }
+        self.group.set_alarm(Kind::CommandHangs, hanging.map(|call| self.describe(call)));
+    }
+
+    fn describe(&self, call: Call) -> String {
+        let Some((index, position)) = call.command else {
+            return "wake or next_wake has not returned. If it is endless, start a fixed program"
+                .to_owned();
+        };
+        let way = match self.group.is_further() {
+            true => format!("run `raftctl retry --group KIND/NAME --skip {index}`"),
+            false => format!("restart every node with {index} in Config::skip_apply"),
+        };
+        format!("command {position} of entry {index} has not returned. If it is endless, {way}")
+    }
+}
+
+fn note(call: Call) -> Option<Note> {
+    let (index, position) = call.command?;
+    let culprit = Culprit::Command(position);
+    Some(Note::Failed { first: index, last: index, unapplied: index, culprit })
+}

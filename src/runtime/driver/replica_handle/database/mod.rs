@@ -1,0 +1,154 @@
+//! The link from a replica to its state in SQLite, which the driver cannot import.
+
+pub(crate) mod calls;
+
+use std::convert::Infallible;
+use std::future::{pending, poll_fn};
+use std::sync::{Arc, Mutex, OnceLock, Weak};
+use std::time::Duration;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use tokio::sync::Notify;
+
+use super::ReplicaHandle;
+use crate::base::lock::lock;
+use crate::base::pb::{self, outcome, response};
+use crate::error::Result;
+#[cfg(feature = "groups")]
+use crate::types::Index;
+use calls::Calls;
+
+/// Asks a member for the migrations of its program. The raft id of the receiver follows, as u64 LE.
+/// It is the `order` of an `Info` request, which earlier releases ignore.
+pub(crate) const KNOWN_MIGRATIONS: &[u8] = b"migrations ";
+
+/// The migrations of a replica.
+#[async_trait]
+pub(crate) trait Schema: Send + Sync {
+    /// The answer to [`KNOWN_MIGRATIONS`].
+    fn digests(&self) -> Bytes;
+
+    /// Whether a command that needs this version of the program must wait for a migration.
+    fn delays(&self, needs: u32) -> bool;
+
+    /// Waits for the migrations of such a command, and returns the rest of the timeout.
+    ///
+    /// # Errors
+    /// `Invalid` if one has failed; `NotReady` at the timeout.
+    async fn migrate_for(&self, needs: u32, timeout: Duration) -> Result<Duration>;
+
+    /// Proposes each migration once it is due, while it holds the `turn` of its node.
+    async fn maintain(&self, turn: &tokio::sync::Mutex<()>) -> Infallible;
+
+    /// Allows one more attempt at a migration that has failed. Returns false if none has.
+    fn allow_retry(&self) -> bool;
+}
+
+/// Which migrations the catalogue allows a group to run (R51).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Allowed {
+    /// All nodes have agreed on those up to this version.
+    UpTo(u32),
+    /// No catalogue knows the migrations, so all members must confirm them.
+    Confirmed,
+}
+
+/// It is empty unless the state is in SQLite, and has a handle.
+#[derive(Default)]
+pub(crate) struct Database {
+    /// The schema holds the replica, so this reference is weak.
+    parts: OnceLock<(Weak<dyn Schema>, Arc<Calls>)>,
+    attached: Notify,
+    allowed: Mutex<Option<Allowed>>,
+    /// The entries that the operator wants to skip, while one of them is being applied.
+    #[cfg(feature = "groups")]
+    skip: (Mutex<Vec<Index>>, Notify),
+}
+
+/// The futures of public calls are `Sync`, and those of requests to members are not.
+pub(crate) fn make_sync<T>(future: BoxFuture<'_, T>) -> impl Future<Output = T> + Send + Sync {
+    let future = Mutex::new(future);
+    poll_fn(move |context| lock(&future).as_mut().poll(context))
+}
+
+impl Database {
+    pub(crate) fn attach(&self, schema: Weak<dyn Schema>, calls: Arc<Calls>) {
+        self.parts.get_or_init(|| (schema, calls));
+        self.attached.notify_one();
+    }
+
+    pub(crate) fn schema(&self) -> Option<Arc<dyn Schema>> {
+        self.parts.get()?.0.upgrade()
+    }
+
+    pub(crate) fn calls(&self) -> Option<&Calls> {
+        self.parts.get().map(|(_, calls)| &**calls)
+    }
+
+    /// As [`Schema::migrate_for`]. None if the command need not wait.
+    pub(crate) fn gate(
+        &self,
+        needs: u32,
+        timeout: Duration,
+    ) -> Option<impl Future<Output = Result<Duration>> + Send + Sync> {
+        let schema = (needs > 0).then(|| self.schema())?.filter(|schema| schema.delays(needs))?;
+        Some(make_sync(Box::pin(async move { schema.migrate_for(needs, timeout).await })))
+    }
+
+    /// As [`Schema::maintain`].
+    pub(crate) async fn maintain(&self, turn: &tokio::sync::Mutex<()>) -> Infallible {
+        if self.parts.get().is_none() {
+            self.attached.notified().await;
+        }
+        let Some(schema) = self.schema() else { return pending().await };
+        schema.maintain(turn).await
+    }
+
+    /// Carries out `raftctl retry` for a replica that runs. Returns whether that has an effect.
+    #[cfg(feature = "groups")]
+    pub(crate) fn retry(&self, skip: &[Index]) -> bool {
+        if skip.is_empty() {
+            return self.schema().is_some_and(|schema| schema.allow_retry());
+        }
+        let command = self.calls().and_then(|calls| calls.running()?.command);
+        let is_listed = command.is_some_and(|(index, _)| skip.contains(&index));
+        if is_listed {
+            *lock(&self.skip.0) = skip.to_vec();
+            self.skip.1.notify_one();
+        }
+        is_listed
+    }
+
+    /// Waits until the replica is to start again, and returns the entries that it may skip then.
+    #[cfg(feature = "groups")]
+    pub(crate) async fn skip_requested(&self) -> Vec<Index> {
+        self.skip.1.notified().await;
+        lock(&self.skip.0).clone()
+    }
+}
+
+impl ReplicaHandle {
+    pub(crate) fn allowed_migrations(&self) -> Allowed {
+        let initial = if self.is_further() { Allowed::UpTo(0) } else { Allowed::Confirmed };
+        lock(&self.database.allowed).unwrap_or(initial)
+    }
+
+    #[cfg(feature = "groups")]
+    pub(crate) fn allow_migrations(&self, allowed: Allowed) {
+        let before = lock(&self.database.allowed).replace(allowed);
+        if before != Some(allowed) && self.database.parts.get().is_some() {
+            // `Schema::maintain` watches the status.
+            self.set_status(|_| ());
+        }
+    }
+
+    /// Answers [`KNOWN_MIGRATIONS`]. None if the order is something else, or for another member.
+    pub(crate) fn known_migrations(&self, order: &[u8]) -> Option<response::Kind> {
+        let (to, (_, own)) = (order.strip_prefix(KNOWN_MIGRATIONS)?, self.view().cluster()?);
+        let schema = self.database.schema().filter(|_| to == own.to_le_bytes())?;
+        let outcome = pb::Outcome { index: 0, kind: Some(outcome::Kind::Reply(schema.digests())) };
+        Some(response::Kind::Proposed(pb::Proposed { outcomes: vec![outcome] }))
+    }
+}

@@ -1,0 +1,143 @@
+//! Finds out how many migrations all members know. One that lacks a migration stops at it.
+//!
+//! The members compare digests, because a number proves nothing: it may be below the version of the
+//! old program, and a migration that has failed may have been edited.
+
+use bytes::Bytes;
+
+use super::schema::Migrations;
+use crate::base::pb::{self, outcome, request, response};
+use crate::base::tasks::join_all;
+use crate::error::Leader;
+use crate::runtime::driver::replica_handle::ReplicaHandle;
+use crate::runtime::driver::replica_handle::database::{Allowed, KNOWN_MIGRATIONS};
+use crate::types::Member;
+use crate::types::digest::mix_bytes;
+
+/// Eight bytes for each migration. Line ends depend on the checkout, so they are left out.
+pub(super) fn digests(migrations: Migrations) -> Bytes {
+    let digest = |(version, sql): &(u32, &str)| {
+        sql.lines().map(str::as_bytes).fold(u64::from(*version), mix_bytes).to_le_bytes()
+    };
+    migrations.iter().flat_map(digest).collect()
+}
+
+/// What a member has answered.
+pub(super) enum Answer {
+    Digests(Bytes),
+    /// It runs release 0.3, or its database has no handle. Its program has at least this version.
+    Version(u32),
+    Silent,
+}
+
+/// Asks all other members at once.
+pub(super) async fn poll(group: &ReplicaHandle) -> Vec<Answer> {
+    let view = group.view();
+    let own = view.identity.map_or(0, |identity| identity.node_id);
+    let members = view.membership.iter().flat_map(|membership| &membership.members);
+    let asked: Vec<_> =
+        members.filter(|m| m.node_id != own && m.has_joined()).map(|m| ask(group, m)).collect();
+    join_all(asked).await
+}
+
+async fn ask(group: &ReplicaHandle, member: &Member) -> Answer {
+    let request = pb::Request {
+        kind: Some(request::Kind::Info(pb::Info {})),
+        order: [KNOWN_MIGRATIONS, &member.raft_id.to_le_bytes()].concat().into(),
+        ..pb::Request::default()
+    };
+    let to = group.view().reach(Leader { id: member.node_id, addr: member.addr.clone() });
+    match group.send(&to, request, group.config.election_timeout()).await {
+        Ok(response::Kind::Proposed(mut answer)) => {
+            match answer.outcomes.pop().and_then(|o| o.kind) {
+                Some(outcome::Kind::Reply(digests)) => Answer::Digests(digests),
+                _ => Answer::Silent,
+            }
+        }
+        Ok(response::Kind::Info(info)) if info.raft_id == member.raft_id => {
+            let status = group.status.borrow();
+            let listed = status.members.iter().rfind(|m| m.id == member.node_id);
+            Answer::Version(
+                listed.and_then(|m| m.program_version).unwrap_or(status.program_version),
+            )
+        }
+        _ => Answer::Silent,
+    }
+}
+
+/// What this node knows without the answers.
+pub(super) struct Agreement {
+    pub(super) known: Migrations,
+    pub(super) digests: Bytes,
+    /// How many migrations the state has had.
+    pub(super) done: usize,
+    /// The version of this program, and that of the cluster.
+    pub(super) own: u32,
+    pub(super) agreed: u32,
+    pub(super) allowed: Allowed,
+}
+
+impl Agreement {
+    /// How many migrations the state may have.
+    pub(super) fn count(&self, answers: &[Answer]) -> usize {
+        let allowed = match self.allowed {
+            Allowed::UpTo(version) => self.up_to(version),
+            Allowed::Confirmed => self.known.len(),
+        };
+        answers.iter().map(|answer| self.known_by(answer)).fold(allowed, usize::min)
+    }
+
+    fn known_by(&self, answer: &Answer) -> usize {
+        match answer {
+            Answer::Digests(theirs) => {
+                let pending = self.digests.chunks(8).zip(theirs.chunks(8)).skip(self.done);
+                self.done + pending.take_while(|(own, other)| own == other).count()
+            }
+            // A group does not wait for its members (R51).
+            _ if self.allowed != Allowed::Confirmed => self.known.len(),
+            // Nor does a new cluster, which no older program has served.
+            _ if self.done == 0 && self.agreed == 0 => self.known.len(),
+            _ if self.done == 0 => self.implied_by(self.agreed).max(1),
+            Answer::Version(version) => self.implied_by(*version),
+            Answer::Silent => 0,
+        }
+    }
+
+    /// The version of an older program tells its migrations only if those are numbered by it.
+    fn implied_by(&self, version: u32) -> usize {
+        let is_numbered = self.known.last().is_some_and(|(last, _)| *last == self.own);
+        if is_numbered || version >= self.own { self.up_to(version) } else { 0 }
+    }
+
+    fn up_to(&self, version: u32) -> usize {
+        self.known.partition_point(|(own, _)| *own <= version)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn after_the_first(own: u32, agreed: u32, allowed: Allowed) -> Agreement {
+        let known: Migrations = &[(1, "a"), (2, "b")];
+        Agreement { known, digests: digests(known), done: 1, own, agreed, allowed }
+    }
+
+    #[test]
+    fn a_member_of_an_earlier_release_is_judged_by_the_version_of_its_program() {
+        for (own, agreed, theirs, is_due) in
+            [(2, 1, 1, false), (2, 1, 2, true), (6, 5, 5, false), (6, 5, 6, true)]
+        {
+            let agreement = after_the_first(own, agreed, Allowed::Confirmed);
+            assert_eq!(agreement.count(&[Answer::Version(theirs)]) == 2, is_due, "{own} {theirs}");
+        }
+    }
+
+    #[test]
+    fn r51_a_group_follows_the_catalogue_unless_a_member_has_another_migration() {
+        let edited = Answer::Digests(digests(&[(1, "a"), (2, "c")]));
+        assert_eq!(after_the_first(6, 5, Allowed::UpTo(1)).count(&[]), 1);
+        assert_eq!(after_the_first(6, 5, Allowed::UpTo(2)).count(&[Answer::Silent]), 2);
+        assert_eq!(after_the_first(6, 5, Allowed::UpTo(2)).count(&[edited]), 1);
+    }
+}
