@@ -100,16 +100,18 @@ async fn groups_work_with_few_descriptors_and_outlast_a_lack_of_them() {
         group.mailbox().unwrap().compare().await.unwrap();
     };
     join_all((0..groups).map(views)).await;
+    node.stop().await;
 
-    // After one round, the first groups are closed.
-    let mut taken = Vec::new();
-    for (step, name) in (0..groups).chain(0..3).enumerate() {
-        let group = node.sqlite.open(&name.to_string()).await.unwrap();
-        if step >= groups {
-            taken.extend(std::iter::from_fn(|| std::fs::File::open("/dev/null").ok()));
-        }
-        assert_eq!(group.query(Query::Quick).await.unwrap(), 2);
-        taken.clear();
+    // Only databases in redb stay open, and closing one frees too few descriptors for SQLite.
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::alone(dir.path(), 8);
+    node.add(0, 1).await;
+    let closed = node.sqlite.open("0").await.unwrap();
+    for name in 1..=8 {
+        node.redb.open(&name.to_string()).await.unwrap().propose(0).await.unwrap();
     }
+    let taken = Vec::from_iter(std::iter::from_fn(|| std::fs::File::open("/dev/null").ok()));
+    assert_eq!(closed.query(Query::Quick).await.unwrap(), 1);
+    drop(taken);
     node.stop().await;
 }
