@@ -51,6 +51,13 @@ impl Context {
         Self { group, ..self }
     }
 
+    /// The same context for an entry of this protocol version.
+    #[cfg(feature = "internal")]
+    #[must_use]
+    pub fn with_protocol(self, protocol: u32) -> Self {
+        Self { protocol, ..self }
+    }
+
     /// With many groups, the id of the one that applies the command, as `Group::id` returns it. In a
     /// single `Raft` it is 0.
     pub fn group(&self) -> u64 {

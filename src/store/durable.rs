@@ -55,6 +55,15 @@ impl Mark {
         Self { directory: Incarnation::from_u128(directory), index }
     }
 
+    /// The mark of the state between two commands of the batch that ends with this whole mark.
+    #[cfg(any(feature = "redb", feature = "sqlite"))]
+    pub(crate) fn between(self, last: &super::Context, next: &super::Context) -> Self {
+        match last.index == next.index {
+            true => Self::new(self.directory, last.index.saturating_sub(1), last.offset),
+            false => Self::new(self.directory, last.index, 0),
+        }
+    }
+
     /// The inverse of [`Mark::new`]. None if the mark is of another directory.
     pub(crate) fn commands(self, directory: Incarnation) -> Option<u32> {
         let [own, other] = [self.directory, directory].map(|id| u128::from_be_bytes(id.to_bytes()));

@@ -137,6 +137,9 @@ pub struct Snapshot {
     is_of_replica: bool,
     /// Whether the body is small and in memory, so that reading it needs no blocking thread.
     pub(crate) is_in_memory: bool,
+    /// For the check of a backup: a directory for temporary files.
+    #[cfg_attr(not(feature = "sqlite"), allow(dead_code, reason = "only SQLite needs it"))]
+    pub(crate) scratch: Option<std::path::PathBuf>,
     /// The first read error.
     failure: Option<String>,
 }
@@ -145,7 +148,21 @@ impl Snapshot {
     /// Creates a snapshot of `size` bytes that was taken at `index`, for testing a Store.
     pub fn new(index: Index, size: u64, body: impl Read + Send + 'static) -> Self {
         let body = Box::new(body);
-        Self { index, size, body, is_of_replica: false, is_in_memory: false, failure: None }
+        Self {
+            index,
+            size,
+            body,
+            is_of_replica: false,
+            is_in_memory: false,
+            scratch: None,
+            failure: None,
+        }
+    }
+
+    /// Lets the check of a backup restore it on trial, in the directory of this file.
+    pub(crate) fn beside(mut self, file: &std::path::Path) -> Self {
+        self.scratch = file.parent().map(Into::into);
+        self
     }
 
     /// Sets [`Snapshot::is_of_replica`], for testing a Store.

@@ -2,10 +2,15 @@
 
 mod cluster;
 mod commands;
+mod costs;
+mod differential;
+mod errors;
 mod hangs;
+mod imports;
 mod kit;
 mod migrations;
 mod rollouts;
+mod scripts;
 mod snapshots;
 mod values;
 mod wakes;
@@ -50,20 +55,27 @@ const SECOND: (u32, &str) = (
      UPDATE audit SET at = random()",
 );
 
+const TIMERS: (u32, &str) = (1, "CREATE TABLE timers(due INTEGER PRIMARY KEY)");
+/// A program for [`Replica::with`].
+const BARE: u8 = 20;
+const TOOLS: u8 = 21;
 const BROKEN: u8 = 3;
 const FIXED: u8 = 4;
 const EDITED: u8 = 5;
 
 /// A version of a program. It runs the statements of a command, and replies with their rows. A
 /// statement that begins with `try ` may fail, one with `execute ` uses that method, and one with
-/// `bare ` the bare connection, on which one with `ignore ` may fail. A command that
-/// begins with `v1 ` or `v2 ` needs that version.
+/// `bare ` the bare connection, on which one with `ignore ` may fail. `discard ` hides an error from
+/// the library, and `A => B` runs B for each row of A. A command that begins with `v1 ` or `v2 `
+/// needs that version.
 struct Program<const V: u8>;
 
 impl<const V: u8> StateMachine for Program<V> {
     type Command = String;
     type Reply = String;
     const MIGRATIONS: &[(u32, &str)] = match V {
+        BARE => &[TIMERS],
+        TOOLS => scripts::OF_TOOLS,
         1 => &[FIRST],
         BROKEN => &[FIRST, (2, "DELETE FROM audit; CREATE UNIQUE INDEX one ON days(day)")],
         FIXED => &[FIRST, (3, "CREATE INDEX one ON days(day)")],
@@ -117,20 +129,33 @@ fn run(tx: &Transaction, script: &str) -> Result<String> {
             tx.execute_batch(sql)?;
             continue;
         }
-        let mut statement = tx.prepare_cached(sql)?;
-        let columns = statement.column_count();
-        let mut rows = statement.query([])?;
-        while let Some(row) = rows.next()? {
-            values.extend((0..columns).map(|n| match row.get_ref_unwrap(n) {
-                ValueRef::Null => "null".to_owned(),
-                ValueRef::Integer(integer) => integer.to_string(),
-                ValueRef::Real(real) => format!("{real:?}"),
-                ValueRef::Text(text) => text.escape_ascii().to_string(),
-                ValueRef::Blob(blob) => format!("{blob:?}"),
-            }));
-        }
+        select(&|sql| tx.prepare_cached(sql), sql, &mut values)?;
     }
     Ok(values.join(" "))
+}
+
+type Prepare<'a, 'b> = &'b dyn Fn(&str) -> rusqlite::Result<rusqlite::CachedStatement<'a>>;
+
+/// Runs a statement, and appends the values of its rows.
+fn select(prepare: Prepare, sql: &str, values: &mut Vec<String>) -> rusqlite::Result<()> {
+    if let Some(sql) = sql.strip_prefix("discard ") {
+        return select(prepare, sql, values).or(Ok(()));
+    }
+    let (sql, each) = sql.split_once(" => ").map_or((sql, None), |(a, b)| (a, Some(b)));
+    let mut statement = prepare(sql)?;
+    let columns = statement.column_count();
+    let mut rows = statement.query([])?;
+    while let Some(row) = rows.next()? {
+        values.extend((0..columns).map(|n| match row.get_ref_unwrap(n) {
+            ValueRef::Null => "null".to_owned(),
+            ValueRef::Integer(integer) => integer.to_string(),
+            ValueRef::Real(real) => format!("{real:?}"),
+            ValueRef::Text(text) => text.escape_ascii().to_string(),
+            ValueRef::Blob(blob) => format!("{blob:?}"),
+        }));
+        each.map_or(Ok(()), |each| select(prepare, each, values))?;
+    }
+    Ok(())
 }
 
 fn encode(script: &str) -> Vec<u8> {
@@ -144,6 +169,24 @@ const NOW: Duration = Duration::from_millis(1_000_000_000_250);
 struct Replica<const V: u8 = 1> {
     store: sqlite::Store<Program<V>>,
     index: Index,
+    protocol: u32,
+}
+
+/// The protocol version of 0.3.0.
+const RELEASED: u32 = 3;
+
+/// A connection past the library.
+fn outside(dir: &Path) -> rusqlite::Connection {
+    rusqlite::Connection::open(dir.join("state.db")).unwrap()
+}
+
+impl Replica<BARE> {
+    /// A replica that also has this schema.
+    async fn with(dir: &Path, schema: &str) -> Self {
+        drop(Self::open(dir).await);
+        outside(dir).execute_batch(schema).unwrap();
+        Self::open(dir).await
+    }
 }
 
 impl<const V: u8> Replica<V> {
@@ -154,7 +197,7 @@ impl<const V: u8> Replica<V> {
     async fn of(store: sqlite::Store<Program<V>>) -> Self {
         let mut store = store.answering_queries();
         store.belongs_to(Incarnation::from_u128(1)).await.unwrap();
-        Self { index: store.applied().unwrap(), store }
+        Self { index: store.applied().unwrap(), store, protocol: RELEASED + 1 }
     }
 
     /// Applies one batch, with an entry for each script.
@@ -162,7 +205,10 @@ impl<const V: u8> Replica<V> {
         let data: Vec<_> = scripts.iter().map(|script| encode(script)).collect();
         let commands = data.iter().map(|data| {
             self.index += 1;
-            Command::new(data, Context::new(self.index, SystemTime::UNIX_EPOCH + NOW))
+            Command::new(
+                data,
+                Context::new(self.index, SystemTime::UNIX_EPOCH + NOW).with_protocol(self.protocol),
+            )
         });
         let commands: Vec<_> = commands.collect();
         let replies = self.store.apply_commands(&commands).await.into_iter();

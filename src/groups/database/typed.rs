@@ -62,7 +62,15 @@ impl Groups {
         kind: &str,
         machine: impl Fn(&str) -> M + Send + Sync + 'static,
     ) -> Kind<Sqlite<M>> {
-        let open = move |dir: &Path, name: &str| sqlite::open(dir, machine(name));
+        let (open, node) = (sqlite::opener(), self.shared.root.group.fatal.clone());
+        let open = move |dir: &Path, name: &str| match open(dir, machine(name)) {
+            // A node stays ready without some of its groups, so the rollout would go on.
+            Err(Error::Config { field, reason }) => {
+                node.report(Error::Config { field, reason: reason.clone() });
+                Err(Error::Config { field, reason })
+            }
+            opened => opened,
+        };
         let last_migration = M::MIGRATIONS.last().map(|(version, _)| *version);
         let (open, budget) = (Arc::new(open), self.budget.clone());
         self.register(kind, Arc::new(OwnFile { open, budget, last_migration }))

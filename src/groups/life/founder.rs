@@ -60,8 +60,10 @@ pub(super) async fn fill(
     let dir =
         SnapshotDir::peek(files.clone(), files.path()).with_reserve(shared.config.disk_reserve);
     let (path, waiting) = (dir.path(position), caller.clone());
-    let write =
-        move || Ok(copy(backup, dir.create(position, membership)?, position, check, &waiting));
+    let write = move || {
+        let check = |snapshot: Snapshot| check(&mut snapshot.beside(&dir.path(position)));
+        Ok(copy(backup, dir.create(position, membership)?, position, check, &waiting))
+    };
     tokio::select! {
         biased;
         // The thread may hang in a read of a pipe. It writes nothing after that.
@@ -85,7 +87,7 @@ fn copy(
     backup: Backup,
     mut writer: SnapshotWriter,
     position: Position,
-    check: SnapshotCheck,
+    check: impl FnOnce(Snapshot) -> Result<()>,
     caller: &mpsc::Sender<Error>,
 ) -> Result<()> {
     let size = backup.meta.size;
@@ -96,9 +98,8 @@ fn copy(
         is_wanted()?;
         writer.write(&chunk)?;
     }
-    let mut snapshot = Snapshot::new(position.index, size, writer.read_back()?.into_body());
-    check(&mut snapshot).map_err(|error| foreign(&reason_of(error)))?;
-    drop(snapshot);
+    let snapshot = Snapshot::new(position.index, size, writer.read_back()?.into_body());
+    check(snapshot).map_err(|error| foreign(&reason_of(error)))?;
     is_wanted()?;
     Ok(writer.finish().map(drop)?)
 }

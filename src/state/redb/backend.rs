@@ -231,11 +231,23 @@ impl<M: StateMachine> database::Transaction<Redb<M>> for Batch<'_, M> {
         self.is_aborted
     }
 
+    /// So no command runs more than twice, however many are refused.
+    fn should_commit(&self, is_repeated: bool) -> bool {
+        is_repeated
+    }
+
+    fn commit_part(self, mark: Mark) -> Result<()> {
+        let mut tx = self.tx.tx;
+        tx.open_table(mark_table::<M>())?.insert((), mark.to_bytes().as_slice())?;
+        tx.set_durability(redb::Durability::None).map_err(Error::fatal)?;
+        tx.commit().map_err(Error::fatal)
+    }
+
     fn next_wake(&mut self) -> Result<Option<SystemTime>> {
-        let deadline = self.tx.run(|tx| self.writer.machine.next_wake(tx))?;
+        let deadline = self.tx.run(|tx| self.writer.machine.next_wake(tx));
         match self.tx.has_written() {
             true => Err(Error::fatal("next_wake has changed a table: do that in wake")),
-            false => Ok(deadline),
+            false => self.undo_refusal(deadline),
         }
     }
 

@@ -6,6 +6,7 @@
 use bytes::Bytes;
 
 use super::schema::Migrations;
+use super::tokens;
 use crate::base::pb::{self, outcome, request, response};
 use crate::base::tasks::join_all;
 use crate::error::Leader;
@@ -14,10 +15,11 @@ use crate::runtime::driver::replica_handle::database::{Allowed, KNOWN_MIGRATIONS
 use crate::types::Member;
 use crate::types::digest::mix_bytes;
 
-/// Eight bytes for each migration. Line ends depend on the checkout, so they are left out.
+/// Eight bytes for each migration, which its comments and its layout do not change.
 pub(super) fn digests(migrations: Migrations) -> Bytes {
     let digest = |(version, sql): &(u32, &str)| {
-        sql.lines().map(str::as_bytes).fold(u64::from(*version), mix_bytes).to_le_bytes()
+        let mix = |digest, token: tokens::Token<'_>| mix_bytes(digest, token.meaning().as_bytes());
+        tokens::of(sql).fold(u64::from(*version), mix).to_le_bytes()
     };
     migrations.iter().flat_map(digest).collect()
 }

@@ -2,7 +2,8 @@
 
 use std::time::SystemTime;
 
-use super::batch::{Batch, Work};
+use super::batch::Batch;
+use super::call::Work;
 use super::readers::{Readers, View};
 use super::writer::{self, Writer};
 use super::{Queries, Sqlite, StateMachine, migrate, schema};
@@ -81,6 +82,7 @@ impl<M: StateMachine> database::Writer<Sqlite<M>> for Writer<M> {
     type Transaction<'a> = Batch<'a, M>;
 
     fn begin(&mut self) -> Result<Batch<'_, M>> {
+        self.reconnect_if_stale()?;
         Ok(Batch::new(self))
     }
 
@@ -101,6 +103,18 @@ impl<M: StateMachine> database::Transaction<Sqlite<M>> for Batch<'_, M> {
     fn apply(&mut self, command: M::Command, context: &Context) -> Result<M::Reply> {
         let work = Work::Command { needs: M::needs(&command) };
         self.change(work, context, |machine, tx| machine.apply(tx, command, context))
+    }
+
+    fn begin_entry(&mut self, context: &Context) -> Result<()> {
+        self.enter(context)
+    }
+
+    fn should_commit(&self, _: bool) -> bool {
+        self.writer.is_stale
+    }
+
+    fn commit_part(self, mark: Mark) -> Result<()> {
+        self.finish(Some(mark), false)
     }
 
     fn is_aborted(&self) -> bool {

@@ -10,13 +10,12 @@ use rusqlite::config::DbConfig;
 use rusqlite::types::{Value, ValueRef};
 use rusqlite::{Connection, params_from_iter};
 
-use super::functions;
-use super::guard::{Guard, is_reserved};
+use super::guard::{Guard, Rules, is_reserved};
 use super::schema::{self, Applied, Object, quote};
+use super::{functions, script, tokens};
 use crate::store::stream::BoxError;
 
 const SIGNATURE: &[u8; 6] = b"SQLite";
-const VERSION: u8 = 1;
 
 const END: u8 = 0;
 const MIGRATION: u8 = 1;
@@ -39,10 +38,11 @@ const SEQUENCE: &str = "sqlite_sequence";
 pub(super) fn write(
     db: &Connection,
     migrations: &[Applied],
+    format: Rules,
     out: &mut dyn Write,
 ) -> Result<(), BoxError> {
     out.write_all(SIGNATURE)?;
-    out.write_all(&[VERSION])?;
+    out.write_all(&[format as u8])?;
     for (version, sql) in migrations {
         out.write_all(&[MIGRATION])?;
         out.write_all(&version.to_le_bytes())?;
@@ -56,7 +56,7 @@ pub(super) fn write(
     }
     // The rows of a virtual table are in its shadow tables, which are among these.
     for table in objects.iter().filter(|object| object.has_rows()) {
-        let (columns, order) = schema::layout(db, &table.name)?;
+        let (columns, order) = schema::layout(db, &table.name, format)?;
         write_rows(db, &table.name, &columns, &order, out)?;
     }
     if has_sequence(db)? {
@@ -65,10 +65,26 @@ pub(super) fn write(
     Ok(())
 }
 
-pub(super) fn write_record(out: &mut dyn Write, key: &[u8], value: &[u8]) -> Result<(), BoxError> {
-    out.write_all(&[RECORD])?;
-    put(out, key)?;
-    put(out, value)
+/// Writes the layer's records, and the end.
+pub(super) fn write_records(db: &Connection, out: &mut dyn Write) -> Result<(), BoxError> {
+    for_each_record(db, |key, value| {
+        out.write_all(&[RECORD])?;
+        put(out, key)?;
+        put(out, value)
+    })?;
+    write_end(out)
+}
+
+pub(super) fn for_each_record(
+    db: &Connection,
+    mut visit: impl FnMut(&[u8], &[u8]) -> Result<(), BoxError>,
+) -> Result<(), BoxError> {
+    let mut select = db.prepare("SELECT key, value FROM raftline_records ORDER BY key")?;
+    let mut rows = select.query([])?;
+    while let Some(row) = rows.next()? {
+        visit(row.get_ref(0)?.as_blob()?, row.get_ref(1)?.as_blob()?)?;
+    }
+    Ok(())
 }
 
 pub(super) fn write_end(out: &mut dyn Write) -> Result<(), BoxError> {
@@ -133,47 +149,32 @@ pub(super) struct Loader<'a> {
     input: &'a mut dyn Read,
     /// The tag of the record that comes next.
     next: u8,
+    format: Rules,
+    pub(super) migrations: Vec<Applied>,
 }
 
 impl<'a> Loader<'a> {
-    /// Reads the head of the stream, and returns its migrations.
-    pub(super) fn open(input: &'a mut dyn Read) -> Result<(Self, Vec<Applied>), BoxError> {
-        let mut loader = Self { input, next: END };
+    /// Reads the head of the stream.
+    pub(super) fn open(input: &'a mut dyn Read) -> Result<Self, BoxError> {
+        let mut loader = Self { input, next: END, format: Rules::Current, migrations: Vec::new() };
         if loader.array()? != *SIGNATURE {
             return Err("the snapshot is not that of a state machine in SQLite".into());
         }
-        let [version] = loader.array()?;
-        if version != VERSION {
-            return Err(format!(
-                "the snapshot has format {version}, and this release of raftline reads format \
-                 {VERSION}: upgrade it"
-            )
-            .into());
-        }
-        let mut migrations = Vec::new();
+        let [format] = loader.array()?;
+        loader.format = Rules::of_format(format.into())?;
         while loader.advance()? == MIGRATION {
-            migrations.push((u32::from_le_bytes(loader.array()?), loader.text()?));
+            let migration = (u32::from_le_bytes(loader.array()?), loader.text()?);
+            loader.migrations.push(migration);
         }
-        Ok((loader, migrations))
+        Ok(loader)
     }
 
-    /// Creates the schema in `db`, which must come from [`configure`] and hold no objects of the
-    /// program. Without `inserts`, the rows are only parsed.
+    /// Fills `db`, which must come from [`configure`], and hold only the library's empty tables.
+    /// Without `inserts`, the rows are only parsed.
     pub(super) fn load(mut self, db: &Connection, inserts: bool) -> Result<(), BoxError> {
-        while self.next == OBJECT {
-            let ([is_virtual], name, sql) = (self.array()?, self.text()?, self.text()?);
-            let created = match is_virtual {
-                0 => db.execute(&sql, []).map(drop),
-                // The statement would also create the shadow tables, which follow in the stream.
-                _ => edit_schema(
-                    db,
-                    "INSERT INTO sqlite_master VALUES('table',?1,?1,0,?2)",
-                    &[&name, &sql],
-                ),
-            };
-            created.map_err(|e| format!("cannot create {name}: {e}"))?;
-            self.advance()?;
-        }
+        schema::set_format(db, self.format)?;
+        self.migrations.iter().try_for_each(|migration| schema::record(db, migration))?;
+        let generating = self.load_objects(db)?;
         let mut has_counters = false;
         while self.next == TABLE {
             let table = self.text()?;
@@ -184,10 +185,14 @@ impl<'a> Loader<'a> {
                 has_counters = true;
                 db.execute("DELETE FROM sqlite_sequence", [])?;
             }
-            self.load_rows(db, &table, inserts)?;
+            self.load_rows(db, &table, inserts).map_err(|e| format!("cannot fill {table}: {e}"))?;
         }
         if !has_counters && has_sequence(db)? {
             db.execute("DELETE FROM sqlite_sequence", [])?;
+        }
+        for (name, sql) in generating {
+            let update = "UPDATE sqlite_master SET sql = ?2 WHERE type = 'table' AND name = ?1";
+            edit_schema(db, update, &[&name, &sql])?;
         }
         while self.next == RECORD {
             let (key, value) = (self.bytes()?, self.bytes()?);
@@ -198,6 +203,25 @@ impl<'a> Loader<'a> {
             self.advance()?;
         }
         if self.next == END && self.input.read(&mut [0])? == 0 { Ok(()) } else { Err(malformed()) }
+    }
+
+    /// Returns the name and the real SQL of each table whose stored generated columns were created
+    /// as ordinary ones. Computing those again could give other values.
+    fn load_objects(&mut self, db: &Connection) -> Result<Vec<(String, String)>, BoxError> {
+        let mut generating = Vec::new();
+        while self.next == OBJECT {
+            let ([is_virtual], name, sql) = (self.array()?, self.text()?, self.text()?);
+            let plain = without_stored(&sql).filter(|_| self.format == Rules::Current);
+            let created = match is_virtual {
+                0 => db.execute(plain.as_ref().unwrap_or(&sql), []).map(drop),
+                // The statement would also create the shadow tables, which follow in the stream.
+                _ => edit_schema(db, script::DECLARE, &[&name, &sql]),
+            };
+            created.map_err(|e| format!("cannot create {name}: {e}"))?;
+            generating.extend(plain.map(|_| (name, sql)));
+            self.advance()?;
+        }
+        Ok(generating)
     }
 
     fn load_rows(&mut self, db: &Connection, table: &str, inserts: bool) -> Result<(), BoxError> {
@@ -263,6 +287,21 @@ impl<'a> Loader<'a> {
     }
 }
 
+/// A `CREATE TABLE` with ordinary columns in place of its stored generated ones, if it has any.
+fn without_stored(sql: &str) -> Option<String> {
+    let mut plain = sql.starts_with("CREATE TABLE").then(|| sql.to_owned())?;
+    for clause in tokens::generated(sql).into_iter().rev() {
+        let kind = tokens::of(sql.get(clause.end..)?).next();
+        let Some(kind) = kind.filter(|kind| kind.is("stored")) else { continue };
+        let start = match tokens::of(sql.get(..clause.start)?).collect::<Vec<_>>().as_slice() {
+            [.., first, second] if first.is("generated") && second.is("always") => first.start,
+            _ => clause.start,
+        };
+        plain = [plain.get(..start)?, " NULL ", plain.get(clause.end + kind.end()..)?].concat();
+    }
+    (plain != sql).then_some(plain)
+}
+
 fn malformed() -> BoxError {
     "the snapshot of the database is malformed".into()
 }
@@ -288,8 +327,8 @@ pub(super) fn clear(db: &Connection) -> rusqlite::Result<()> {
     Ok(())
 }
 
-fn edit_schema(db: &Connection, sql: &str, values: &[&str]) -> rusqlite::Result<()> {
+pub(super) fn edit_schema(db: &Connection, sql: &str, values: &[&str]) -> rusqlite::Result<()> {
     db.execute_batch("PRAGMA writable_schema = ON")?;
     db.execute(sql, params_from_iter(values))?;
-    db.execute_batch("PRAGMA writable_schema = RESET")
+    db.execute_batch(script::RELOAD)
 }

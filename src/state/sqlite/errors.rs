@@ -5,8 +5,10 @@
 
 use std::cell::RefCell;
 
-use rusqlite::{Error as Sql, ErrorCode as Code};
+use rusqlite::{Error as Sql, ffi};
 
+use super::guard::Rules;
+use super::native;
 use crate::error::Error;
 
 /// The cause of an error.
@@ -19,20 +21,21 @@ pub(super) enum Cause {
     Data,
     /// The statement, which may have been written for another schema.
     Statement,
+    /// The order of the program's calls, such as a savepoint inside a running statement. The writer
+    /// holds all locks during a call, so no other connection is the cause.
+    Usage,
+    /// A full disk, or a counter that is exhausted.
+    Full,
+    /// A virtual table is damaged, or the program has not kept it equal to its content.
+    VirtualTable,
+    /// An index is damaged, or its expression has changed its result.
+    Index,
 }
 
 impl Cause {
     pub(super) fn of(error: &Sql) -> Self {
         match error {
-            Sql::SqliteFailure(failure, _) => match failure.code {
-                Code::ConstraintViolation => Self::Constraint,
-                Code::TypeMismatch | Code::TooBig | Code::AuthorizationForStatementDenied => {
-                    Self::Data
-                }
-                // `Unknown` is SQLITE_ERROR.
-                Code::Unknown | Code::ParameterOutOfRange => Self::Statement,
-                _ => Self::Local,
-            },
+            Sql::SqliteFailure(failure, _) => Self::of_code(failure.extended_code.into()),
             Sql::QueryReturnedNoRows
             | Sql::FromSqlConversionFailure(..)
             | Sql::IntegralValueOutOfRange(..)
@@ -43,8 +46,36 @@ impl Cause {
             _ => Self::Statement,
         }
     }
+
+    fn of_code(extended: i32) -> Self {
+        match (extended, extended & 0xff) {
+            (_, ffi::SQLITE_CONSTRAINT) => Self::Constraint,
+            (_, ffi::SQLITE_MISMATCH | ffi::SQLITE_TOOBIG | ffi::SQLITE_AUTH) => Self::Data,
+            (_, ffi::SQLITE_ERROR | ffi::SQLITE_RANGE) => Self::Statement,
+            // The extended codes of BUSY and READONLY are about files and other connections.
+            (ffi::SQLITE_BUSY | ffi::SQLITE_READONLY | ffi::SQLITE_MISUSE, _)
+            | (ffi::SQLITE_LOCKED | LOCKED_VTAB, _)
+            | (_, ffi::SQLITE_ABORT) => Self::Usage,
+            (ffi::SQLITE_FULL, _) => Self::Full,
+            (ffi::SQLITE_CORRUPT_VTAB, _) => Self::VirtualTable,
+            (CORRUPT_INDEX, _) => Self::Index,
+            // INTERNAL, PERM, NOMEM, INTERRUPT, IOERR, CORRUPT, NOTFOUND, CANTOPEN, PROTOCOL,
+            // SCHEMA, NOLFS, NOTADB, and any code of a later version.
+            _ => Self::Local,
+        }
+    }
+
+    /// Whether it is a refusal under all rules, and on any connection.
+    pub(super) fn is_refusal(self) -> bool {
+        matches!(self, Self::Constraint | Self::Data | Self::Statement)
+    }
 }
 
+/// Older versions of rusqlite lack these two.
+const LOCKED_VTAB: i32 = ffi::SQLITE_LOCKED | 2 << 8;
+const CORRUPT_INDEX: i32 = ffi::SQLITE_CORRUPT | 3 << 8;
+/// [`brief`] truncates a longer text, in characters.
+const MAX_BRIEF: usize = 300;
 /// How many [`Misfit`]s of one call are noted. Later ones count as errors of the data.
 const MAX_MISFITS: usize = 64;
 
@@ -69,7 +100,10 @@ pub(super) enum Source {
 /// The errors during one call into the program.
 #[derive(Debug, Default)]
 pub(super) struct Seen {
+    rules: Rules,
     pub(super) local: Option<String>,
+    /// The first error of each cause that needs a check before it counts as a refusal.
+    pub(super) doubts: Vec<(Cause, String)>,
     pub(super) misfits: Vec<Misfit>,
     /// The first conflict since the transaction was rolled back, if it was.
     pub(super) constraint: Option<String>,
@@ -79,15 +113,31 @@ pub(super) struct Seen {
     fitting: Option<String>,
 }
 
+impl Seen {
+    fn cause(&self, error: &Sql) -> Cause {
+        let cause = Cause::of(error);
+        if cause.is_refusal() || self.rules == Rules::Current { cause } else { Cause::Local }
+    }
+}
+
 thread_local! {
     /// A conversion by `?` has no access to the transaction.
     static SEEN: RefCell<Seen> = RefCell::default();
 }
 
 /// Runs `work`, and returns the errors that were noted meanwhile.
-pub(super) fn watching<T>(work: impl FnOnce() -> T) -> (T, Seen) {
-    SEEN.take();
-    (work(), SEEN.take())
+pub(super) fn watching<T>(rules: Rules, work: impl FnOnce() -> T) -> (T, Seen) {
+    SEEN.set(Seen { rules, ..Seen::default() });
+    native::take_io_failure();
+    let (result, mut seen) = (work(), SEEN.take());
+    seen.local = seen.local.or(native::take_io_failure().map(|failure| failure.to_string()));
+    (result, seen)
+}
+
+/// The start of a text that may hold a whole file.
+pub(super) fn brief(text: &str) -> String {
+    let cut = text.char_indices().nth(MAX_BRIEF).and_then(|(end, _)| text.get(..end));
+    cut.map_or_else(|| text.to_owned(), |start| format!("{start}..."))
 }
 
 pub(super) fn note_connection() {
@@ -105,7 +155,7 @@ pub(super) fn note(error: &Sql, source: Option<Source>) {
         Sql::InvalidColumnIndex(_) | Sql::InvalidColumnName(_) => Some(Source::Column),
         _ => source,
     };
-    SEEN.with_borrow_mut(|seen| match (Cause::of(error), source) {
+    SEEN.with_borrow_mut(|seen| match (seen.cause(error), source) {
         (Cause::Local, _) => _ = seen.local.get_or_insert_with(|| error.to_string()),
         (Cause::Constraint, _) => _ = seen.constraint.get_or_insert_with(|| error.to_string()),
         (Cause::Statement, Some(source)) => {
@@ -119,7 +169,12 @@ pub(super) fn note(error: &Sql, source: Option<Source>) {
             }
         }
         (Cause::Statement, None) => seen.fitting = Some(error.to_string()),
-        (Cause::Data, _) => {}
+        (cause @ (Cause::Full | Cause::VirtualTable | Cause::Index), _) => {
+            if seen.doubts.iter().all(|(known, _)| *known != cause) {
+                seen.doubts.push((cause, error.to_string()));
+            }
+        }
+        (Cause::Data | Cause::Usage, _) => {}
     });
 }
 
@@ -128,9 +183,9 @@ pub(super) fn note(error: &Sql, source: Option<Source>) {
 impl From<Sql> for Error {
     fn from(error: Sql) -> Self {
         note(&error, SEEN.with_borrow(|seen| seen.used_connection).then_some(Source::Connection));
-        match Cause::of(&error) {
-            Cause::Local => Self::fatal(error),
-            Cause::Constraint | Cause::Data | Cause::Statement => Self::Rejected(error.to_string()),
+        match SEEN.with_borrow(|seen| seen.cause(&error)) == Cause::Local {
+            true => Self::fatal(error),
+            false => Self::Rejected(error.to_string()),
         }
     }
 }

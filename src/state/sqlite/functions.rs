@@ -4,9 +4,9 @@
 //! defaults of columns. Their results are part of the replicated state, so they must never change
 //! from one release to the next.
 //!
-//! Invariant: an argument of a date function never causes an error where there is no caller to refuse:
-//! in `wake`, `next_wake` and a restore. It may be stored data, so the result is NULL, as for any
-//! other invalid date.
+//! Invariant: an argument of a date function never causes an error in `wake`, `next_wake` or a
+//! restore. It may be stored data, so if it cannot be used, the result is NULL, as for any other
+//! invalid date.
 
 use std::cell::OnceCell;
 
@@ -14,7 +14,7 @@ use rusqlite::functions::{self, FunctionFlags};
 use rusqlite::types::{Value, ValueRef};
 use rusqlite::{Connection, Result, params_from_iter};
 
-use super::guard::{Agreed, Guard};
+use super::guard::{Agreed, Guard, Rules};
 
 /// The date functions, with the position of the first time value and the number of time values.
 /// Modifiers follow them.
@@ -133,7 +133,14 @@ impl Builtin {
         if !has_time_value {
             arguments.push(Value::Text("now".to_owned()));
         }
-        if arguments.iter().skip(first + count).any(|value| is(value, &["localtime", "utc"])) {
+        let is_zone = |value: &Value| is(value, &["localtime", "utc"]);
+        let has_zone = arguments.iter().skip(first + count).any(is_zone);
+        if has_zone && self.guard.call().rules == Rules::Current {
+            // The time zone of every replica is UTC.
+            let modifiers = arguments.split_off(first + count);
+            arguments.extend(modifiers.into_iter().filter(|value| !is_zone(value)));
+            self.guard.call().used_now.insert(self.name);
+        } else if has_zone {
             let reason = "'localtime' and 'utc' depend on the time zone of a node: store UTC, and \
                 convert it in reads";
             let can_refuse = self.guard.call().can_refuse;

@@ -13,6 +13,7 @@ use rusqlite::hooks::{Action, AuthAction, AuthContext, Authorization};
 use sha2::{Digest as _, Sha256};
 
 use super::errors::note_rollback;
+use crate::base::protocol::DATABASE_RULES;
 use crate::state::typed::database::Interrupt;
 use crate::store::Context;
 
@@ -34,6 +35,33 @@ const OF_MODULES: &[&str] = &["data_version", "page_size"];
 /// Tables that expose the layout of the file, or the state of the connection.
 const LOCAL_TABLES: &[&str] = &["dbstat", "sqlite_dbpage", "sqlite_memstat", "sqlite_stmt"];
 
+/// How many changed rows of a table one call remembers. After more, the whole table is checked.
+pub(super) const MAX_WATCHED_ROWS: usize = 1 << 16;
+
+/// Decides the result of an entry (R53). Its number is the format of a file or a snapshot.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Rules {
+    /// Those of 0.3.0.
+    #[default]
+    Original = 1,
+    Current = 2,
+}
+
+impl Rules {
+    pub(super) fn of(context: &Context) -> Self {
+        if context.protocol >= DATABASE_RULES { Self::Current } else { Self::Original }
+    }
+
+    pub(super) fn of_format(format: i64) -> Result<Self, String> {
+        let known = [Self::Original, Self::Current].into_iter().find(|own| *own as i64 == format);
+        known.ok_or_else(|| {
+            format!(
+                "it has format {format}, which this release of raftline cannot read: upgrade it"
+            )
+        })
+    }
+}
+
 /// The origin of the SQL that a connection is running.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Mode {
@@ -47,7 +75,7 @@ pub(super) enum Mode {
 }
 
 /// The time and the random numbers of one command.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Agreed {
     pub(super) millis: i64,
     seed: u64,
@@ -76,14 +104,17 @@ impl Agreed {
 #[derive(Debug, Default)]
 pub(super) struct Call {
     pub(super) mode: Mode,
+    pub(super) rules: Rules,
     /// None if the call has no log entry.
     pub(super) agreed: Option<Agreed>,
     /// Whether a date function refuses a value that cannot be replicated. Otherwise it gives NULL.
     pub(super) can_refuse: bool,
-    /// The date functions that an index or a generated column uses.
+    /// The date functions that must not take the current time.
     pub(super) stored_dates: Vec<&'static str>,
-    /// The date functions that were evaluated with the current time.
+    /// The date functions that were evaluated with the current time or a time zone.
     pub(super) used_now: BTreeSet<&'static str>,
+    /// The tables to watch, each with the rows that were inserted or updated.
+    pub(super) changed: Vec<(String, Vec<i64>)>,
     /// The first violation.
     pub(super) violation: Option<String>,
     /// Whether SQLite has rolled the whole transaction back.
@@ -103,6 +134,9 @@ impl Guard {
         let own = guard.clone();
         db.authorizer(Some(move |context: AuthContext<'_>| {
             let mut call = own.call();
+            if let Some(verdict) = exception(&call, &context.action) {
+                return verdict;
+            }
             match forbidden(call.mode, &context.action) {
                 Some(reason) => {
                     call.violation.get_or_insert(reason);
@@ -133,8 +167,16 @@ impl Guard {
         .into_result()?;
         let own = guard.clone();
         db.update_hook(Some(move |action, _: &str, table: &str, rowid| {
-            if rowid == i64::MAX && action != Action::SQLITE_DELETE {
+            if action == Action::SQLITE_DELETE {
+                return;
+            }
+            if rowid == i64::MAX {
                 own.violate(largest_rowid(table));
+            }
+            if let Some((_, rowids)) = own.call().changed.iter_mut().find(|(t, _)| t == table)
+                && rowids.len() < MAX_WATCHED_ROWS
+            {
+                rowids.push(rowid);
             }
         }))
         .into_result()?;
@@ -149,6 +191,14 @@ impl Guard {
     pub(super) fn violate(&self, reason: String) -> rusqlite::Error {
         self.call().violation.get_or_insert_with(|| reason.clone());
         rusqlite::Error::UserFunctionError(reason.into())
+    }
+
+    /// Runs SQL of the library in the middle of a call.
+    pub(super) fn lifted<T>(&self, work: impl FnOnce() -> T) -> T {
+        let mode = std::mem::take(&mut self.call().mode);
+        let result = work();
+        self.call().mode = mode;
+        result
     }
 
     /// Runs `work` with the restrictions of `call`, and returns what was recorded meanwhile.
@@ -198,6 +248,34 @@ pub(super) fn is_reserved(name: &str) -> bool {
 
 fn is_one_of(name: &str, names: &[&str]) -> bool {
     names.iter().any(|listed| listed.eq_ignore_ascii_case(name))
+}
+
+/// Where `Rules::Current` and reads differ from [`forbidden`].
+fn exception(call: &Call, action: &AuthAction<'_>) -> Option<Authorization> {
+    use AuthAction as A;
+    if call.rules == Rules::Original && call.mode != Mode::Read {
+        return None;
+    }
+    match *action {
+        A::Pragma { pragma_name, pragma_value: None } if is_one_of(pragma_name, &["encoding"]) => {
+            Some(Authorization::Allow)
+        }
+        // It counts the commits of other connections. FTS5 does without, as only this one writes.
+        A::Pragma { pragma_name, .. } if is_one_of(pragma_name, &["data_version"]) => {
+            (call.mode != Mode::Read).then_some(Authorization::Ignore)
+        }
+        A::CreateTempTable { table_name: name }
+        | A::CreateTempIndex { table_name: name, .. }
+        | A::CreateTempTrigger { table_name: name, .. }
+        | A::CreateTempView { view_name: name }
+        | A::DropTempTable { table_name: name }
+        | A::DropTempIndex { table_name: name, .. }
+        | A::DropTempTrigger { table_name: name, .. }
+        | A::DropTempView { view_name: name } => {
+            (call.mode == Mode::Migration && !is_reserved(name)).then_some(Authorization::Allow)
+        }
+        _ => None,
+    }
 }
 
 /// Why this action is not allowed, or None if it is.

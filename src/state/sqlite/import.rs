@@ -1,21 +1,26 @@
 //! Turns a database that exists already into a backup.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, BufWriter, Write};
 use std::path::Path;
 use std::sync::Arc;
 
 use rusqlite::{Connection, OpenFlags};
 
-use super::{StateMachine, dump, migrate, schema};
+use super::guard::Rules;
+use super::schema::Object;
+use super::trial::{self, Trial};
+use super::{StateMachine, dump, migrate, modules, native, schema, tokens, writer};
 use crate::base::protocol::NEWEST;
 use crate::error::{Error, Result};
 use crate::storage::snapshot::CHUNK;
 use crate::storage::snapshot::dir::{SnapshotDir, SnapshotWriter};
 use crate::storage::vfs::RealVfs;
-use crate::store::stream::BoxError;
+use crate::store::stream::{BoxError, Snapshot};
 use crate::types::{ClusterId, ConfState, Membership, Position};
 
-/// Writes the contents of an ordinary SQLite `database` to the new file `backup`.
+/// Writes the contents of a SQLite `database` to the new file `backup`. It may be an ordinary one,
+/// or the `state.db` of a node.
 /// [`offline::restore_backup`](crate::offline::restore_backup) or `raftctl` then makes that the
 /// first state of a cluster. The database is only read, in one transaction.
 ///
@@ -23,8 +28,9 @@ use crate::types::{ClusterId, ConfState, Membership, Position};
 /// database has already. The cluster runs only the later ones.
 ///
 /// # Errors
-/// `Invalid` if a file cannot be read or written, if `backup` exists, or if the database violates a
-/// foreign key or uses a reserved name. There is then no new backup.
+/// `Invalid` if a file cannot be read or written, if `backup` exists, or if the database is
+/// damaged, violates a constraint, uses a reserved name or lacks the schema of that version.
+/// There is then no new backup.
 pub fn import<M: StateMachine>(
     database: impl AsRef<Path>,
     schema_version: u32,
@@ -46,16 +52,19 @@ fn write_backup<M: StateMachine>(path: &Path, version: u32, backup: &Path) -> Re
     if backup.try_exists()? {
         return Err("that file exists: remove it, or choose another name".into());
     }
-    let db = Connection::open_with_flags(path, OpenFlags::SQLITE_OPEN_READ_ONLY)?;
+    let directory = backup.parent().filter(|parent| *parent != Path::new(""));
+    let directory = directory.unwrap_or(Path::new("."));
+    let db = native::open(path, OpenFlags::SQLITE_OPEN_READ_ONLY, directory)?;
     M::extend(&db)?;
     db.execute_batch("BEGIN")?;
-    if schema::count_reserved(&db)? > 0 {
-        return Err("it has tables whose names begin with raftline_, which are reserved".into());
-    }
-    schema::verify(&db, &[])?;
+    let is_own = schema::count_reserved(&db)? > 0;
+    if is_own { check_own::<M>(&db, version) } else { check_schema::<M>(&db, migrations.len()) }?;
+    trial::check(&db, M::MIGRATIONS.get(migrations.len()..).unwrap_or_default(), M::extend)?;
+    schema::verify(&db, &[], Rules::Current)?;
+    modules::check_integrity(&db, None)
+        .map_err(|found| format!("it fails PRAGMA integrity_check ({found}): repair it first"))?;
 
-    let directory = backup.parent().filter(|parent| *parent != Path::new(""));
-    let directory = SnapshotDir::peek(Arc::new(RealVfs), directory.unwrap_or(Path::new(".")));
+    let directory = SnapshotDir::peek(Arc::new(RealVfs), directory);
     let membership = Membership {
         cluster_id: ClusterId::random().map_err(|error| error.to_string())?,
         index: 1,
@@ -67,12 +76,77 @@ fn write_backup<M: StateMachine>(path: &Path, version: u32, backup: &Path) -> Re
     let position = Position { index: 1, term: 1 };
     let mut file = directory.create(position, membership)?;
     let mut out = BufWriter::with_capacity(CHUNK, Body(&mut file));
-    dump::write(&db, &migrations, &mut out)?;
-    dump::write_end(&mut out)?;
+    dump::write(&db, &migrations, Rules::Current, &mut out)?;
+    if is_own { dump::write_records(&db, &mut out) } else { dump::write_end(&mut out) }?;
     out.flush()?;
     drop(out);
+    let written = Snapshot::new(position.index, file.written().0, file.read_back()?.into_body());
+    writer::check_snapshot::<M>(&mut written.beside(backup))?;
     file.finish_as(Some(backup.to_owned()))?;
     Ok(())
+}
+
+/// Checks the migrations that the database of a node has had.
+fn check_own<M: StateMachine>(db: &Connection, version: u32) -> Result<(), BoxError> {
+    let applied = schema::migrations(db).map_err(|error| {
+        format!("it has tables whose names begin with raftline_, which are reserved ({error})")
+    })?;
+    schema::format(db)?;
+    schema::check_known(&applied, M::MIGRATIONS)?;
+    match applied.last().map_or(0, |(last, _)| *last) {
+        last if last == version => Ok(()),
+        last => Err(format!("it has the schema of version {last}: pass that version").into()),
+    }
+}
+
+/// Checks that `db` has what the first `count` migrations create, and nothing that they drop. It
+/// may have more, such as the table of a migration tool.
+fn check_schema<M: StateMachine>(db: &Connection, count: usize) -> Result<(), BoxError> {
+    let (trial, mut names) = (Trial::empty(M::extend)?, BTreeSet::new());
+    for migration in M::MIGRATIONS.iter().take(count) {
+        trial.migrate(*migration)?;
+        names.extend(by_name(&trial.db)?.into_keys());
+    }
+    let (expected, found) = (by_name(&trial.db)?, by_name(db)?);
+    for name in names {
+        let fault = match (expected.get(&name), found.get(&name)) {
+            (None, None) => continue,
+            (Some(_), None) => format!("it lacks the {name}"),
+            (None, Some(_)) => format!("it has the {name}, which a migration drops"),
+            (Some(own), Some(other)) => match [describe(&trial.db, own)?, describe(db, other)?] {
+                [own, other] if own.eq_ignore_ascii_case(&other) => continue,
+                [own, other] => format!("its {name} has [{other}] in place of [{own}]"),
+            },
+        };
+        return Err(format!("{fault}: pass the version whose schema it has").into());
+    }
+    Ok(())
+}
+
+/// Leaves out shadow tables, which change with the version of SQLite.
+fn by_name(db: &Connection) -> rusqlite::Result<BTreeMap<String, Object>> {
+    let named =
+        |object: Object| (format!("{} {}", object.kind, object.name.to_lowercase()), object);
+    Ok(schema::declared_objects(db)?.into_iter().map(named).collect())
+}
+
+/// What must be equal. The SQL of a table differs by whether its columns were added later.
+fn describe(db: &Connection, object: &Object) -> rusqlite::Result<String> {
+    if !object.has_rows() {
+        return Ok(tokens::of(&object.sql).map(|t| t.unquoted()).collect::<Vec<_>>().join(" "));
+    }
+    let mut select = db.prepare(
+        "SELECT trim(name || ' ' || replace(type, ' ', '')) || iif(`notnull`, ' NOT NULL', '')
+            || iif(pk, ' KEY', '') || iif(hidden, ' GENERATED', '')
+            || ifnull(' DEFAULT ' || replace(dflt_value, ' ', ''), '') FROM pragma_table_xinfo(?1)
+         UNION ALL SELECT * FROM (
+            SELECT `from` || ' REFERENCES ' || `table` || ' ON DELETE ' || on_delete
+            FROM pragma_foreign_key_list(?1)
+            UNION SELECT 'UNIQUE ' || (SELECT group_concat(name) FROM pragma_index_info(i.name))
+            FROM pragma_index_list(?1) AS i WHERE origin = 'u')",
+    )?;
+    let parts = select.query_map([&object.name], |row| row.get(0))?;
+    Ok(parts.collect::<Result<Vec<String>, _>>()?.join(", "))
 }
 
 struct Body<'a>(&'a mut SnapshotWriter);

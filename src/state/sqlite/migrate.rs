@@ -32,7 +32,7 @@ use crate::types::Index;
 pub(super) fn up_to(known: Migrations, version: u32) -> Vec<Applied> {
     let due = known.iter().take_while(|(needs, _)| *needs <= version);
     // Line ends depend on the checkout, and would become part of the schema.
-    due.map(|(needs, sql)| (*needs, sql.replace("\r\n", "\n"))).collect()
+    due.map(|(needs, sql)| (*needs, super::tokens::with_line_feeds(sql))).collect()
 }
 
 pub(super) fn decode(payload: &[u8]) -> Result<Vec<Applied>, String> {

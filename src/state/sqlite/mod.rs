@@ -39,17 +39,26 @@
 mod agreement;
 mod backend;
 mod batch;
+mod call;
+mod checks;
 mod dump;
 mod errors;
 mod functions;
 mod guard;
 mod import;
 mod migrate;
+mod migration;
+mod modules;
+mod native;
 mod pending;
 mod progress;
 mod readers;
 mod schema;
+mod script;
+mod tokens;
 mod transaction;
+mod trial;
+mod vacuum;
 mod wal;
 mod writer;
 
@@ -125,7 +134,8 @@ pub trait StateMachine: Send + Sync + 'static {
     /// NULL for `'now'`. It is not called before the first migration. Default: never.
     ///
     /// # Errors
-    /// Any error stops this node.
+    /// After a refusal, such as for a stored value of the wrong type, no timer runs until a command
+    /// removes the cause, and the health shows `wake-refused`. Any other error stops this node.
     fn next_wake(&self, tx: &Transaction<'_>) -> Result<Option<SystemTime>> {
         let _ = tx;
         Ok(None)
@@ -133,8 +143,7 @@ pub trait StateMachine: Send + Sync + 'static {
 
     /// Handles everything that is due at [`Context::time`], as
     /// [`StateMachine::wake`](crate::StateMachine::wake) does. A reply goes to the consumers of
-    /// [`Handle::changes`]. A date function gives NULL for a value that would refuse a command,
-    /// such as `'utc'`.
+    /// [`Handle::changes`].
     ///
     /// # Errors
     /// As for `apply`. A refusal, such as a violated constraint, undoes the wake and leaves the
@@ -188,6 +197,7 @@ pub type Store<M, C = MessagePack> = Durable<Database<Sqlite<M>, C>>;
 ///
 /// # Errors
 /// If the database cannot be opened, or has had a migration that this program does not have.
+/// `Config` if a later migration fails on an empty copy of its schema.
 pub fn open<M: StateMachine>(directory: impl AsRef<Path>, machine: M) -> Result<Store<M>> {
     open_with_codec(directory, machine)
 }
@@ -201,7 +211,25 @@ pub fn open_with_codec<M: StateMachine, C: Codec>(
     machine: M,
 ) -> Result<Store<M, C>> {
     let writer = open_writer(directory.as_ref(), machine)?;
+    writer.try_pending()?;
     database::store(directory.as_ref(), writer.shared.clone(), writer)
+}
+
+/// Opens the databases of a kind of groups. The migrations are tried once, from an empty database.
+/// Only if that fails does each database try those that it lacks.
+#[cfg(feature = "groups")]
+pub(crate) fn opener<M: StateMachine>() -> impl Fn(&Path, M) -> Result<Store<M>> {
+    let passes = std::sync::LazyLock::new(|| {
+        let trial = trial::Trial::empty(M::extend);
+        trial.is_ok_and(|trial| M::MIGRATIONS.iter().all(|next| trial.migrate(*next).is_ok()))
+    });
+    move |directory, machine| {
+        let writer = open_writer(directory, machine)?;
+        if !*passes {
+            writer.try_pending()?;
+        }
+        database::store(directory, writer.shared.clone(), writer)
+    }
 }
 
 /// Like [`open`], and runs all migrations at once, outside of the log. This is for `store_suite`
@@ -214,6 +242,7 @@ pub fn open_migrated<M: StateMachine>(directory: impl AsRef<Path>, machine: M) -
     let mut writer = open_writer(directory.as_ref(), machine)?;
     let mut batch = batch::Batch::new(&mut writer);
     let context = Context::new(0, SystemTime::UNIX_EPOCH);
+    batch.enter(&context)?;
     batch.migrate(&migrate::up_to(M::MIGRATIONS, u32::MAX), &context)?;
     batch.finish(None, false)?;
     database::store(directory.as_ref(), writer.shared.clone(), writer)

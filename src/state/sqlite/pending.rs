@@ -1,41 +1,43 @@
 //! Finds out whether SQL has failed only because a migration of the program has not run yet.
 //!
 //! Such a failure must stop the node, because an older program may have applied the command. Any
-//! other failure is a refusal, as it is without a pending migration. The pending migrations are
-//! tried on an empty database in memory.
+//! other failure is a refusal, as it is without a pending migration.
 
 use rusqlite::Connection;
 
-use super::StateMachine;
 use super::errors::{Misfit, Source};
-use super::guard::{Call, Guard, Mode};
+use super::schema::{Extend, Migrations};
+use super::tokens;
+use super::trial::Trial;
+use crate::store::stream::BoxError;
 
-/// The first of `misfits` that one of the migrations after the first `done` may cure.
-pub(super) fn curable<M: StateMachine>(done: usize, misfits: &[Misfit]) -> Option<&Misfit> {
-    // If the trial fails, stopping is the safe choice.
-    try_migrations::<M>(done, misfits).unwrap_or(misfits.first())
-}
+/// How the errors begin that quote a value and not a name: those of searches, and of JSON paths.
+const OF_VALUES: &[&str] = &[
+    "bad JSON path",
+    "expected integer",
+    "fts5:",
+    "JSON path error",
+    "malformed MATCH",
+    "parse error in rank",
+    "unknown special query",
+];
 
-fn try_migrations<M: StateMachine>(
-    done: usize,
-    misfits: &[Misfit],
-) -> rusqlite::Result<Option<&Misfit>> {
-    let mut trial = Connection::open_in_memory()?;
-    M::extend(&trial)?;
-    trial.execute_batch("PRAGMA foreign_keys = OFF; BEGIN")?;
-    let guard = Guard::install(&mut trial)?;
-    let migrate = || {
-        for (n, (_, migration)) in M::MIGRATIONS.iter().enumerate() {
-            trial.execute_batch(migration)?;
-            for misfit in misfits.iter().filter(|_| n >= done) {
-                if cures(&trial, migration, misfit)? {
-                    return Ok(Some(misfit));
-                }
+/// The first of `misfits` that one of the `pending` migrations may cure.
+pub(super) fn curable<'a>(
+    db: &Connection,
+    (pending, extend): (Migrations, Extend),
+    misfits: &'a [Misfit],
+) -> Result<Option<&'a Misfit>, BoxError> {
+    let trial = Trial::of(db, extend)?;
+    for &(version, sql) in pending {
+        trial.migrate((version, sql))?;
+        for misfit in misfits {
+            if cures(&trial.db, sql, misfit)? {
+                return Ok(Some(misfit));
             }
         }
-        Ok(None)
-    };
-    guard.restrict(Call { mode: Mode::Migration, ..Call::default() }, migrate).0
+    }
+    Ok(None)
 }
 
 /// `trial` has just had `migration`.
@@ -43,14 +45,16 @@ fn cures(trial: &Connection, migration: &str, misfit: &Misfit) -> rusqlite::Resu
     match &misfit.source {
         Source::Statement(sql) => Ok(trial.prepare(sql).is_ok()),
         Source::Column => Ok(true),
+        Source::Connection if OF_VALUES.iter().any(|start| misfit.message.starts_with(start)) => {
+            Ok(false)
+        }
         // The statement is unknown, but the error names the table or the column that does not fit.
         Source::Connection => {
             let mut is_name = trial.prepare(
                 "SELECT 1 FROM sqlite_master AS t WHERE t.name = ?1 COLLATE NOCASE OR (type = 'table'
                  AND EXISTS (SELECT 1 FROM pragma_table_xinfo(t.name) WHERE name = ?1 COLLATE NOCASE))",
             )?;
-            // rusqlite may append " in " and the whole SQL. A value, such as a JSON path that a
-            // caller has sent, is in single quotes.
+            // rusqlite may append " in " and the whole SQL. A value is in single quotes.
             let message = misfit.message.split(" in ").next().unwrap_or_default();
             for word in words(message.split('\'').next().unwrap_or_default()) {
                 if words(migration).any(|own| own.eq_ignore_ascii_case(word))
@@ -62,6 +66,14 @@ fn cures(trial: &Connection, migration: &str, misfit: &Misfit) -> rusqlite::Resu
             Ok(false)
         }
     }
+}
+
+/// Whether this statement, which has compiled, fails with `message` when it runs. FTS5 reports a
+/// search for `e-mail` exactly as SQLite reports a statement with an unknown column `mail`.
+pub(super) fn repeats(db: &Connection, sql: &str, message: &str) -> bool {
+    let verbs = ["select", "with", "insert", "replace", "update", "delete"];
+    tokens::of(sql).next().is_some_and(|verb| verbs.iter().any(|listed| verb.is(listed)))
+        && super::script::exhaust(db, sql).is_err_and(|error| error.to_string() == message)
 }
 
 fn words(text: &str) -> impl Iterator<Item = &str> {

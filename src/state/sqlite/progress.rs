@@ -152,6 +152,12 @@ impl Progress {
         result
     }
 
+    pub(super) fn log_failed_vacuum(&self, reason: &str) {
+        if let Some(mailbox) = self.mailbox.get() {
+            slog::warn!(mailbox.group.logger, "cannot shrink the database yet"; "reason" => reason);
+        }
+    }
+
     pub(super) fn log_migration(&self, before: u32, version: u32) {
         if let Some(mailbox) = self.mailbox.get() {
             slog::info!(mailbox.group.logger, "the schema was migrated";

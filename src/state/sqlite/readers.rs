@@ -45,14 +45,23 @@ pub(super) fn new<M>(machine: M, path: PathBuf) -> Readers<M> {
 impl<M: StateMachine> OpenDatabase<M> {
     /// Opens a connection with the settings that must not depend on how SQLite was built.
     pub(super) fn connect(&self, flags: OpenFlags) -> rusqlite::Result<Connection> {
-        let db = Connection::open_with_flags(&self.path, flags | OpenFlags::SQLITE_OPEN_NO_MUTEX)?;
+        let db = super::native::open(
+            &self.path,
+            flags | OpenFlags::SQLITE_OPEN_NO_MUTEX,
+            self.directory(),
+        )?;
         db.set_prepared_statement_cache_capacity(CACHED_STATEMENTS);
         M::extend(&db)?;
         db.execute_batch(
             "PRAGMA foreign_keys = ON; PRAGMA recursive_triggers = OFF; PRAGMA trusted_schema = ON;
-             PRAGMA automatic_index = ON; PRAGMA fullfsync = ON; PRAGMA mmap_size = 0",
+             PRAGMA automatic_index = ON; PRAGMA fullfsync = ON",
         )?;
+        db.pragma_update_and_check(None, "mmap_size", 0, |_| Ok(()))?;
         Ok(db)
+    }
+
+    pub(super) fn directory(&self) -> &std::path::Path {
+        self.path.parent().unwrap_or(&self.path)
     }
 
     fn open_view(&self, place: Place, interrupt: Option<Interrupt>) -> Result<View, BoxError> {
@@ -150,20 +159,7 @@ impl View {
 
     fn write_tables(&self, out: &mut dyn Write) -> Result<(), BoxError> {
         let db = &self.reader()?.db;
-        dump::write(db, &schema::migrations(db)?, out)
-    }
-
-    fn for_each_record(
-        &self,
-        mut visit: impl FnMut(&[u8], &[u8]) -> Result<(), BoxError>,
-    ) -> Result<(), BoxError> {
-        let sql = "SELECT key, value FROM raftline_records ORDER BY key";
-        let mut select = self.reader()?.db.prepare(sql)?;
-        let mut rows = select.query([])?;
-        while let Some(row) = rows.next()? {
-            visit(row.get_ref(0)?.as_blob()?, row.get_ref(1)?.as_blob()?)?;
-        }
-        Ok(())
+        dump::write(db, &schema::migrations(db)?, schema::format(db)?, out)
     }
 }
 
@@ -174,8 +170,7 @@ impl database::View for View {
 
     fn write_snapshot(&self, out: &mut dyn Write) -> Result<(), BoxError> {
         self.write_tables(out)?;
-        self.for_each_record(|key, value| dump::write_record(out, key, value))?;
-        dump::write_end(out)
+        dump::write_records(&self.reader()?.db, out)
     }
 
     fn digest(&self, hasher: &mut StateHasher<'_>) -> Result<(), BoxError> {
@@ -183,7 +178,9 @@ impl database::View for View {
         self.write_tables(&mut buffered)?;
         buffered.flush()?;
         drop(buffered);
-        self.for_each_record(|key, value| Ok(database::hash_record(hasher, key, value)?))
+        dump::for_each_record(&self.reader()?.db, |key, value| {
+            Ok(database::hash_record(hasher, key, value)?)
+        })
     }
 }
 

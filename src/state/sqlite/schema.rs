@@ -1,13 +1,13 @@
 //! Reads the schema of a database, and compares its migrations with those of the program.
 //!
-//! Invariant: the migrations of a state are the first ones of the program, with the same text.
+//! Invariant: the migrations of a state are the first ones of the program, with the same tokens.
 
 use rusqlite::Connection;
-use rusqlite::functions::FunctionFlags;
 
-use super::errors::Cause;
+use super::errors::{Cause, brief};
 use super::functions::DATES;
-use super::guard::{TEMPORARY, is_reserved, largest_rowid};
+use super::guard::{Rules, TEMPORARY, is_reserved, largest_rowid};
+use super::tokens;
 use crate::store::stream::BoxError;
 
 /// The migrations of a program: the version that introduced each, and its SQL.
@@ -22,6 +22,8 @@ pub(super) type Extend = fn(&Connection) -> rusqlite::Result<()>;
 pub(super) struct Object {
     pub(super) kind: String,
     pub(super) name: String,
+    /// The table of an index or a trigger. Otherwise the name.
+    pub(super) table: String,
     pub(super) sql: String,
     pub(super) is_virtual: bool,
 }
@@ -29,6 +31,23 @@ pub(super) struct Object {
 impl Object {
     pub(super) fn has_rows(&self) -> bool {
         self.kind == "table" && !self.is_virtual
+    }
+
+    /// The module of a virtual table, in lower case.
+    pub(super) fn module(&self) -> Option<String> {
+        let mut tokens = tokens::of(&self.sql).take_while(|_| self.is_virtual);
+        tokens.find(|token| token.is("using"))?;
+        Some(tokens.next()?.unquoted().to_ascii_lowercase())
+    }
+
+    /// The parts of its SQL whose results are stored, or must be repeatable.
+    fn stored_expressions(&self) -> Vec<&str> {
+        let ranges = match tokens::of(&self.sql).find(|token| token.is("(")) {
+            Some(open) if self.kind == "index" => Vec::from_iter(Some(open.start..self.sql.len())),
+            Some(_) if self.has_rows() => tokens::generated(&self.sql),
+            Some(_) | None => Vec::new(),
+        };
+        ranges.into_iter().filter_map(|range| self.sql.get(range)).collect()
     }
 
     fn mentions(&self, word: &str) -> bool {
@@ -42,45 +61,62 @@ pub(super) struct Schema {
     pub(super) migrations: Vec<Applied>,
     /// The tables that may have a deferred foreign key.
     pub(super) deferring: Vec<String>,
-    /// The date functions that an index or a generated column uses.
-    pub(super) stored_dates: Vec<&'static str>,
+    pub(super) stored_dates: Vec<StoredDate>,
+    /// The virtual tables, each with its module.
+    pub(super) modules: Vec<(String, String)>,
+    /// Those that may merge at a commit.
+    pub(super) merging: Vec<String>,
+}
+
+/// A call of a date function in an index or a generated column.
+#[derive(Debug)]
+pub(super) struct StoredDate {
+    pub(super) function: &'static str,
+    pub(super) expression: String,
+    pub(super) table: String,
+    /// The name of the table's rowid, if it has one.
+    pub(super) rowid: Option<String>,
 }
 
 impl Schema {
-    pub(super) fn read(db: &Connection, extend: Extend) -> rusqlite::Result<Self> {
+    pub(super) fn read(db: &Connection) -> Result<Self, BoxError> {
         let objects = objects(db)?;
-        let defers =
-            |o: &&Object| o.has_rows() && o.mentions("deferrable") && o.mentions("deferred");
-        let deferring = objects.iter().filter(defers);
-        let mut stored_dates = Vec::new();
-        for &(name, ..) in DATES {
-            if is_stored(name, &objects, extend)? {
-                stored_dates.push(name);
+        let mut schema = Self { migrations: migrations(db)?, ..Self::default() };
+        for object @ Object { name, .. } in &objects {
+            if object.has_rows() && object.mentions("deferrable") && object.mentions("deferred") {
+                schema.deferring.push(name.clone());
+            }
+            for sql in object.stored_expressions() {
+                schema.add_dates(db, &object.table, sql)?;
+            }
+            let Some(module) = object.module() else { continue };
+            let has_settings = objects.iter().any(|o| o.name.strip_suffix("_stat") == Some(name));
+            if has_settings && (module == "fts3" || module == "fts4") {
+                schema.merging.push(name.clone());
+            }
+            schema.modules.push((name.clone(), module));
+        }
+        Ok(schema)
+    }
+
+    fn add_dates(&mut self, db: &Connection, table: &str, sql: &str) -> Result<(), BoxError> {
+        for &(function, ..) in DATES {
+            for call in tokens::calls(sql, |word| word.names(function)) {
+                let (columns, order) = layout(db, table, Rules::Current)?;
+                self.stored_dates.push(StoredDate {
+                    function,
+                    expression: sql.get(call).unwrap_or_default().to_owned(),
+                    table: table.to_owned(),
+                    rowid: (columns.first() == Some(&order)).then_some(order),
+                });
             }
         }
-        let deferring = deferring.map(|table| table.name.clone()).collect();
-        Ok(Self { migrations: migrations(db)?, deferring, stored_dates })
+        Ok(())
     }
 
     /// The version of the last migration, or 0.
     pub(super) fn version(&self) -> u32 {
         self.migrations.last().map_or(0, |(version, _)| *version)
-    }
-}
-
-/// Whether an index or a generated column calls `function`. SQLite refuses to create those if the
-/// function is not deterministic, and has no other way to report it.
-fn is_stored(function: &str, objects: &[Object], extend: Extend) -> rusqlite::Result<bool> {
-    let storing = || objects.iter().filter(|o| o.has_rows() || o.kind == "index");
-    if !storing().any(|object| object.mentions(function)) {
-        return Ok(false);
-    }
-    let trial = Connection::open_in_memory()?;
-    extend(&trial)?;
-    trial.create_scalar_function(function, -1, FunctionFlags::SQLITE_UTF8, |_| Ok(false))?;
-    match storing().try_for_each(|object| trial.execute_batch(&object.sql)) {
-        Err(error) if Cause::of(&error) == Cause::Local => Err(error),
-        created => Ok(created.is_err()),
     }
 }
 
@@ -96,10 +132,17 @@ pub(super) fn objects(db: &Connection) -> rusqlite::Result<Vec<Object>> {
     )?;
     let objects = select.query_map([], |row| {
         let (kind, name, sql, is_virtual) = (row.get(0)?, row.get(1)?, row.get(2)?, row.get(3)?);
-        let is_own = is_reserved(&row.get::<_, String>(4)?);
-        Ok((!is_own).then_some(Object { kind, name, sql, is_virtual }))
+        let table: String = row.get(4)?;
+        Ok((!is_reserved(&table)).then_some(Object { kind, name, table, sql, is_virtual }))
     })?;
     objects.filter_map(Result::transpose).collect()
+}
+
+/// The objects without the shadow tables, which a virtual table creates for itself.
+pub(super) fn declared_objects(db: &Connection) -> rusqlite::Result<Vec<Object>> {
+    let mut select = db.prepare("SELECT name FROM pragma_table_list WHERE type = 'shadow'")?;
+    let shadows: Vec<String> = select.query_map([], |row| row.get(0))?.collect::<Result<_, _>>()?;
+    Ok(objects(db)?.into_iter().filter(|object| !shadows.contains(&object.table)).collect())
 }
 
 /// The number of objects with a reserved name.
@@ -108,12 +151,18 @@ pub(super) fn count_reserved(db: &Connection) -> rusqlite::Result<i64> {
     db.query_row(sql, [], |row| row.get(0))
 }
 
-/// The stored columns of a table, including its rowid, and the `ORDER BY` terms of its key.
-pub(super) fn layout(db: &Connection, table: &str) -> Result<(Vec<String>, String), BoxError> {
+/// The columns of a table in a snapshot, including its rowid, and the `ORDER BY` terms of its key.
+pub(super) fn layout(
+    db: &Connection,
+    table: &str,
+    format: Rules,
+) -> Result<(Vec<String>, String), BoxError> {
     let mut select = db.prepare("SELECT name, hidden FROM pragma_table_xinfo(?) ORDER BY cid")?;
     let all = select.query_map([table], |row| Ok((row.get(0)?, row.get(1)?)))?;
     let all: Vec<(String, i64)> = all.collect::<Result<_, _>>()?;
-    let stored = all.iter().filter(|(_, generated)| *generated == 0).map(|(name, _)| name.clone());
+    // 3 is a stored generated column.
+    let is_kept = |hidden| hidden == 0 || (hidden == 3 && format == Rules::Current);
+    let stored = all.iter().filter(|(_, hidden)| is_kept(*hidden)).map(|(name, _)| name.clone());
 
     // For the name of a table, this pragma returns rows only if the table is WITHOUT ROWID.
     let mut select =
@@ -150,7 +199,7 @@ fn verify_virtual_columns(db: &Connection, table: &str) -> Result<(), BoxError> 
         let column = column?;
         let sql = format!("SELECT count({}) FROM {}", quote(&column), quote(table));
         match db.query_row(&sql, [], |_| Ok(())) {
-            Err(error) if Cause::of(&error) != Cause::Local => {
+            Err(error) if Cause::of(&error).is_refusal() => {
                 let what = format!("the generated column {column} of {table}");
                 return Err(format!("{what} cannot be computed for every row: {error}").into());
             }
@@ -161,12 +210,13 @@ fn verify_virtual_columns(db: &Connection, table: &str) -> Result<(), BoxError> 
 }
 
 /// Checks that a migrated or imported database can be replicated. It had the objects `before`.
-pub(super) fn verify(db: &Connection, before: &[Object]) -> Result<(), BoxError> {
-    if db.prepare("SELECT 1 FROM sqlite_temp_master")?.exists([])? {
+pub(super) fn verify(db: &Connection, before: &[Object], rules: Rules) -> Result<(), BoxError> {
+    let temporary = "SELECT 1 FROM sqlite_temp_master WHERE name != 'raftline_probe'";
+    if rules == Rules::Original && db.prepare(temporary)?.exists([])? {
         return Err(TEMPORARY.into());
     }
     for table in objects(db)?.iter().filter(|object| object.has_rows()) {
-        let (columns, order) = layout(db, &table.name)?;
+        let (columns, order) = layout(db, &table.name, rules)?;
         let sql = format!("SELECT 1 FROM {} WHERE {order} = ?", quote(&table.name));
         if columns.first() == Some(&order) && db.prepare(&sql)?.exists([i64::MAX])? {
             return Err(largest_rowid(&table.name).into());
@@ -174,11 +224,44 @@ pub(super) fn verify(db: &Connection, before: &[Object]) -> Result<(), BoxError>
         if !before.contains(table) {
             verify_virtual_columns(db, &table.name)?;
         }
-        if let Some(violation) = dangling(db, &table.name)? {
-            return Err(violation.into());
+        match dangling(db, &table.name) {
+            // The key refers to no unique columns. SQLite refuses only the writes that it concerns.
+            Err(error) if rules == Rules::Current && Cause::of(&error) == Cause::Statement => {}
+            checked => checked?.map_or(Ok(()), Err)?,
         }
     }
     Ok(())
+}
+
+/// SQLite numbers columns of one name from `id:1` to `id:4`, and any further one at random.
+pub(super) fn verify_names(db: &Connection, before: &[Object], sql: &str) -> Result<(), BoxError> {
+    let mut select = db.prepare(
+        "SELECT name FROM pragma_table_info(?) WHERE name GLOB '*:[0-9][0-9]*' OR name GLOB '*:[05-9]'",
+    )?;
+    for table in objects(db)?.iter().filter(|o| o.has_rows() && !before.contains(o)) {
+        for name in select.query_map([&table.name], |row| row.get::<_, String>(0))? {
+            let name = name?;
+            if !sql.contains(&name) && !before.iter().any(|object| object.sql.contains(&name)) {
+                return Err(format!(
+                    "several columns of {} have one name, so SQLite would rename them at random: \
+                     name each with AS",
+                    table.name
+                )
+                .into());
+            }
+        }
+    }
+    Ok(())
+}
+
+/// The newest rules under which an entry was applied. It decides the format of snapshots and
+/// digests, so it is a part of the replicated state.
+pub(super) fn format(db: &Connection) -> Result<Rules, BoxError> {
+    Ok(Rules::of_format(db.query_row("PRAGMA user_version", [], |row| row.get(0))?)?)
+}
+
+pub(super) fn set_format(db: &Connection, format: Rules) -> rusqlite::Result<()> {
+    db.execute_batch(&format!("PRAGMA user_version = {}", format as u8))
 }
 
 pub(super) fn migrations(db: &Connection) -> rusqlite::Result<Vec<Applied>> {
@@ -199,30 +282,29 @@ pub(super) fn check_order(known: Migrations) -> Result<(), String> {
     }
 }
 
-/// A checkout on Windows may change the line ends of an included file.
-pub(super) fn is_same((version, sql): &Applied, other: u32, text: &str) -> bool {
-    *version == other && sql.lines().eq(text.lines())
-}
-
 /// Checks that the program knows every migration that a state has had.
 pub(super) fn check_known(applied: &[Applied], known: Migrations) -> Result<(), String> {
-    for (n, migration @ (version, sql)) in applied.iter().enumerate() {
-        match known.get(n) {
-            Some((own, text)) if is_same(migration, *own, text) => {}
-            Some((own, _)) => {
-                return Err(format!(
-                    "migration {own} of this program differs from migration {version} of the \
-                     cluster. A migration that has run must never be edited or removed: put it \
-                     back, and append a new one. The cluster ran: {sql}"
-                ));
+    for (n, (version, sql)) in applied.iter().enumerate() {
+        let Some((own, text)) = known.get(n) else {
+            return Err(format!(
+                "the state has migration {version}, which this program does not know: run version \
+                 {version} of the program, or a later one"
+            ));
+        };
+        let place = match tokens::difference(text, sql) {
+            None if own == version => continue,
+            None => "in its number".to_owned(),
+            Some((here, there)) => {
+                let ran = sql.lines().nth(tokens::line(sql, there) - 1).unwrap_or_default();
+                let (line, ran) = (tokens::line(text, here), brief(ran.trim()));
+                format!("in line {line}, where the cluster ran {ran:?}")
             }
-            None => {
-                return Err(format!(
-                    "the state has migration {version}, which this program does not know: run \
-                     version {version} of the program, or a later one"
-                ));
-            }
-        }
+        };
+        return Err(format!(
+            "migration {own} of this program differs from migration {version} of the cluster \
+             {place}. A migration that has run must never be edited or removed: put it back, and \
+             append a new one"
+        ));
     }
     Ok(())
 }

@@ -5,23 +5,25 @@
 //! - A restore is one transaction, so a crash and every reader see the old state or the new one.
 
 use std::io::BufReader;
+use std::path::Path;
 use std::time::Duration;
 
 use rusqlite::config::DbConfig;
 use rusqlite::{Connection, OpenFlags};
 
 use super::dump::{self, Loader};
-use super::guard::Guard;
+use super::guard::{Guard, Rules};
 use super::readers::Readers;
-use super::schema::{self, Schema};
-use super::{StateMachine, functions};
+use super::schema::{self, Extend, Schema};
+use super::{StateMachine, checks, functions, modules, native, script};
 use crate::store::durable::Mark;
 use crate::store::stream::{BoxError, Snapshot};
 
-/// The version of the library's tables, stored as `user_version`.
-const FORMAT: i64 = 1;
-/// `writable_schema = RESET` needs SQLite 3.35.
-const OLDEST_SQLITE: i32 = 3_035_000;
+/// The oldest version that `.ci/sqlite-versions` tests.
+const OLDEST_SQLITE: i32 = 3_040_000;
+
+/// The size of a page decides the layout of FTS and R*Tree tables.
+const LAYOUT: &str = "PRAGMA page_size = 4096; PRAGMA auto_vacuum = INCREMENTAL";
 
 const TABLES: &str = "
     CREATE TABLE raftline_mark(mark BLOB, commits INTEGER NOT NULL);
@@ -31,7 +33,7 @@ const TABLES: &str = "
     CREATE TABLE raftline_scratch(id INTEGER PRIMARY KEY)";
 
 /// SQLite keeps `sqlite_sequence` once it exists, so every replica has it from the start.
-const SEQUENCE: &str = "
+pub(super) const SEQUENCE: &str = "
     CREATE TABLE raftline_sequence(id INTEGER PRIMARY KEY AUTOINCREMENT);
     DROP TABLE raftline_sequence";
 
@@ -51,6 +53,14 @@ pub(crate) struct Writer<M> {
     pub(super) guard: Guard,
     /// The schema of the last commit.
     pub(super) schema: Schema,
+    /// The format of the last commit.
+    pub(super) format: Rules,
+    /// The rules that the connection is set up for.
+    pub(super) rules: Rules,
+    /// Whether a migration, a restore or a check may have left state in the connection.
+    pub(super) is_stale: bool,
+    /// A vacuum that has failed is not tried again for this many commits.
+    pub(super) vacuum_delay: u32,
 }
 
 impl<M: StateMachine> Writer<M> {
@@ -58,26 +68,66 @@ impl<M: StateMachine> Writer<M> {
         if rusqlite::version_number() < OLDEST_SQLITE {
             let found = rusqlite::version();
             return Err(format!(
-                "SQLite {found} is older than 3.35: enable the feature `bundled` of rusqlite"
+                "SQLite {found} is older than 3.40: enable the feature `bundled` of rusqlite"
             )
             .into());
         }
+        let (db, guard) = Self::connect(&shared)?;
+        let (format, schema) = (schema::format(&db)?, Schema::read(&db)?);
+        schema::check_known(&schema.migrations, M::MIGRATIONS)?;
+        let mut writer = Self {
+            shared,
+            db,
+            guard,
+            schema: Schema::default(),
+            format,
+            rules: format,
+            is_stale: false,
+            vacuum_delay: 0,
+        };
+        writer.publish(schema);
+        writer.prepare()?;
+        Ok(writer)
+    }
+
+    fn connect(shared: &Readers<M>) -> Result<(Connection, Guard), BoxError> {
         let flags = OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_CREATE;
         let mut db = shared.connect(flags)?;
         db.busy_timeout(BUSY_TIMEOUT)?;
         initialize(&db)?;
-        db.execute_batch(SETTINGS)?;
+        tune(&db)?;
         db.set_db_config(DbConfig::SQLITE_DBCONFIG_DEFENSIVE, true)?;
-        // Otherwise a query plan, and so the order of rows, depends on the bound values.
-        db.set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_QPSG, true)?;
         shared.progress.watch(&mut db);
         let guard = Guard::install_for_writes(&mut db)?;
         functions::install(&db, &guard)?;
-        let schema = Schema::read(&db, M::extend)?;
-        schema::check_known(&schema.migrations, M::MIGRATIONS)?;
-        let mut writer = Self { shared, db, guard, schema: Schema::default() };
-        writer.publish(schema);
-        Ok(writer)
+        Ok((db, guard))
+    }
+
+    /// Sets a new connection up for the schema.
+    fn prepare(&mut self) -> rusqlite::Result<()> {
+        checks::prepare(&self.db, &self.schema)?;
+        self.adopt(self.format)
+    }
+
+    /// Makes the connection equal to that of a replica that has just started.
+    pub(super) fn reconnect_if_stale(&mut self) -> Result<(), BoxError> {
+        if self.is_stale {
+            (self.db, self.guard) = Self::connect(&self.shared)?;
+            self.prepare()?;
+            self.is_stale = false;
+        }
+        Ok(())
+    }
+
+    pub(super) fn adopt(&mut self, rules: Rules) -> rusqlite::Result<()> {
+        self.rules = rules;
+        self.db.flush_prepared_statement_cache();
+        // Without this, a query plan depends on the bound values. Those are equal on all replicas.
+        self.db.set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_QPSG, rules == Rules::Original)?;
+        match rules {
+            Rules::Original => Ok(()),
+            Rules::Current => modules::connect(&self.db, &self.schema),
+        }
     }
 
     /// Takes over the schema of a commit.
@@ -89,38 +139,65 @@ impl<M: StateMachine> Writer<M> {
     /// Uses a connection of its own, which has no guard.
     pub(super) fn replace(&mut self, snapshot: &mut Snapshot, mark: Mark) -> Result<(), BoxError> {
         let mut input = BufReader::new(snapshot);
-        let (loader, migrations) = Loader::open(&mut input)?;
-        schema::check_known(&migrations, M::MIGRATIONS)?;
+        let loader = Loader::open(&mut input)?;
+        schema::check_known(&loader.migrations, M::MIGRATIONS)?;
         let db = self.shared.connect(OpenFlags::SQLITE_OPEN_READ_WRITE)?;
-        db.execute_batch(SETTINGS)?;
+        tune(&db)?;
         dump::configure(&db)?;
+        script::exhaust(&db, "PRAGMA secure_delete = OFF")?;
         db.execute_batch(
-            "PRAGMA synchronous = FULL; PRAGMA secure_delete = OFF; BEGIN IMMEDIATE;
+            "PRAGMA synchronous = FULL; BEGIN IMMEDIATE;
              DELETE FROM raftline_migrations; DELETE FROM raftline_records",
         )?;
         dump::clear(&db)?;
-        migrations.iter().try_for_each(|migration| schema::record(&db, migration))?;
         loader.load(&db, true)?;
         write_mark(&db, mark)?;
         db.execute_batch("COMMIT")?;
-        // A cached statement would fail only when it runs, and not when it is prepared.
-        self.db.flush_prepared_statement_cache();
-        self.publish(Schema::read(&self.db, M::extend)?);
+        (self.format, self.is_stale) = (schema::format(&db)?, true);
+        self.publish(Schema::read(&db)?);
         self.shared.progress.set_failure(None);
+        drop(db);
+        self.reconnect_if_stale()?;
+        self.vacuum(super::vacuum::free_pages(&self.db)?);
         Ok(())
     }
 }
 
-/// Reads a snapshot as a restore would, and creates its schema in memory.
+/// In some builds of rusqlite, `execute_batch` refuses a pragma that returns its value.
+fn tune(db: &Connection) -> rusqlite::Result<()> {
+    SETTINGS.split(';').try_for_each(|pragma| script::exhaust(db, pragma))
+}
+
+/// Restores a backup into a temporary database. Of any other snapshot it creates only the schema,
+/// because the rows are from a working replica.
 pub(super) fn check_snapshot<M: StateMachine>(snapshot: &mut Snapshot) -> Result<(), BoxError> {
+    let directory = snapshot.scratch.clone();
     let mut input = BufReader::new(snapshot);
-    let (loader, migrations) = Loader::open(&mut input)?;
-    schema::check_known(&migrations, M::MIGRATIONS)?;
-    let db = Connection::open_in_memory()?;
-    M::extend(&db)?;
+    let loader = Loader::open(&mut input)?;
+    schema::check_known(&loader.migrations, M::MIGRATIONS)?;
+    let db = scratch(directory.as_deref(), M::extend)?;
+    loader.load(&db, directory.is_some())?;
+    let schema = Schema::read(&db)?;
+    if directory.is_some() {
+        modules::connect(&db, &schema)?;
+        modules::stop_merges(&db, &schema)?;
+    }
+    Ok(())
+}
+
+/// An empty database for a [`Loader`], inside a transaction. It is a temporary file in `directory`,
+/// or else in memory.
+pub(super) fn scratch(directory: Option<&Path>, extend: Extend) -> rusqlite::Result<Connection> {
+    let db = match directory {
+        Some(directory) => native::open(Path::new(""), OpenFlags::default(), directory)?,
+        None => Connection::open_in_memory()?,
+    };
+    extend(&db)?;
     dump::configure(&db)?;
-    db.execute_batch(SEQUENCE)?;
-    loader.load(&db, false)
+    db.execute_batch(&format!(
+        "{LAYOUT}; PRAGMA cache_size = -16384; BEGIN; {TABLES}; {SEQUENCE}"
+    ))?;
+    Ok(db)
 }
 
 /// The counter changes the page even if the mark is the same. SQLite would not sync otherwise.
@@ -137,20 +214,17 @@ fn initialize(db: &Connection) -> Result<(), BoxError> {
             raftline::sqlite::import to make it the first state of a cluster"
             .into());
     }
+    if is_empty {
+        db.execute_batch(LAYOUT)?;
+    }
     let mode: String = db.query_row("PRAGMA journal_mode = WAL", [], |row| row.get(0))?;
     if mode != "wal" {
         return Err("its file system does not support SQLite's WAL mode: use a local disk".into());
     }
     if is_empty {
-        db.execute_batch(&format!(
-            "BEGIN; {TABLES}; {SEQUENCE}; PRAGMA user_version = {FORMAT}; COMMIT"
-        ))?;
+        db.execute_batch(&format!("BEGIN; {TABLES}; {SEQUENCE}"))?;
+        schema::set_format(db, Rules::Original)?;
+        db.execute_batch("COMMIT")?;
     }
-    match db.query_row("PRAGMA user_version", [], |row| row.get(0))? {
-        FORMAT => Ok(()),
-        other => Err(format!(
-            "it has format {other}, and this release of raftline reads format {FORMAT}: upgrade it"
-        )
-        .into()),
-    }
+    Ok(())
 }

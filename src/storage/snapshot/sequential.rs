@@ -72,6 +72,9 @@ fn no_backup<R: Read>(mut input: Input<R>, mut sample: Vec<u8>) -> Result<Reader
             "it is {format}: unpack it first, or pass it through a pipe, as in `{command} \
              FILE | raftctl verify -` or `restore -`"
         ),
+        None if sample.starts_with(b"SQLite format 3\0") => {
+            "it is a SQLite database: make a backup of it with raftline::sqlite::import".to_owned()
+        }
         None if sample.is_empty() => return Err(input.corrupt(0, "it is empty")),
         None => return Err(input.corrupt(0, "it is not a backup: the signature is missing")),
     };

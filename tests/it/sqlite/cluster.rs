@@ -98,7 +98,7 @@ async fn a_failed_migration_loses_nothing_and_can_be_fixed_even_if_commits_are_l
     for _ in 0..2 {
         let error = node.1.propose("v2 DELETE FROM days".to_owned()).await.unwrap_err();
         assert!(matches!(error, Error::Invalid(_)), "{error}");
-        assert_contains(error, &["migration 2 failed, and changed nothing: UNIQUE"]);
+        assert_contains(error, &["migration 2 failed, and changed nothing: line 1: UNIQUE"]);
     }
     let health = node.0.status().await.unwrap().health;
     assert_contains(health, &["degraded", "migration-failed", "UNIQUE"]);

@@ -2,7 +2,7 @@
 
 use raftline::{Error, sqlite};
 
-use super::{Replica, assert_refused};
+use super::{RELEASED, Replica, assert_refused};
 
 #[tokio::test]
 async fn a_refused_command_rolls_back_alone_however_entries_are_batched() {
@@ -68,6 +68,8 @@ async fn time_and_random_numbers_are_agreed() {
         ("datetime(CAST('now' AS BLOB), '+1 day')", "2001-09-10 01:46:40"),
         ("timediff('2001-09-10', 'now')", "+0000-00-00 22:13:19.750"),
         ("date(86400, 'unixepoch'), date('never'), date(NULL)", "1970-01-02 null null"),
+        ("time('now', 'LocalTime', '+1 hour'), time('12:00', 'utc')", "02:46:40 12:00:00"),
+        ("julianday('now', 'start of day')", "2452161.5"),
         ("julianday(CURRENT_DATE)", "2452161.5"),
     ] {
         assert_eq!(a.apply(&format!("SELECT {sql}")).await.unwrap(), expected, "{sql}");
@@ -94,7 +96,6 @@ async fn sql_that_cannot_be_replicated_is_refused_even_if_its_error_is_ignored()
         ("SELECT count(*) FROM dbstat", "differs"),
         ("SELECT sqlite_version()", "differs"),
         ("SELECT total_changes()", "differs"),
-        ("SELECT datetime(0, 'LocalTime')", "time zone"),
         ("INSERT INTO days VALUES('now')", "index"),
         ("INSERT INTO days(rowid) VALUES(9223372036854775807)", "largest"),
     ] {
@@ -142,4 +143,40 @@ async fn a_full_disk_stops_the_node_even_if_its_error_is_ignored() {
     let context = raftline::Context::new(1, std::time::UNIX_EPOCH);
     let reply = store.apply_commands(&[raftline::Command::new(&[0xc0], context)]).await.remove(0);
     assert!(matches!(&reply, Err(Error::Fatal(e)) if e.to_string().contains("full")), "{reply:?}");
+}
+
+#[tokio::test]
+async fn r53_an_entry_of_an_older_version_is_refused_as_it_was_then() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut replica = Replica::<1>::open(dir.path()).await;
+    for (sql, part) in [
+        ("SELECT datetime(0, 'localtime')", "time zone"),
+        ("SELECT julianday('now')", "index"),
+        ("PRAGMA encoding", "PRAGMA"),
+    ] {
+        replica.protocol = RELEASED;
+        assert_refused(&replica.apply(sql).await, part);
+        replica.protocol = RELEASED + 1;
+        replica.apply(sql).await.unwrap();
+    }
+    assert_eq!(replica.apply("PRAGMA data_version").await.unwrap(), "");
+}
+
+#[tokio::test]
+async fn the_current_time_is_refused_only_where_it_would_be_indexed() {
+    for options in ["", "WITHOUT ROWID"] {
+        let dir = tempfile::tempdir().unwrap();
+        let schema = format!(
+            "CREATE TABLE t(id PRIMARY KEY, at DEFAULT (datetime('now')), by DEFAULT '+0 days',
+                 due, day AS (date(trim(due))) STORED) {options};
+             CREATE INDEX i ON t(datetime(at, by))"
+        );
+        let mut replica = Replica::with(dir.path(), &schema).await;
+        let insert = "INSERT INTO t(id, due) VALUES(1, date('now')) RETURNING at, day";
+        assert_eq!(replica.apply(insert).await.unwrap(), "2001-09-09 01:46:40 2001-09-09");
+        for change in ["at = 'now'", "by = 'localtime'", "due = ' now'"] {
+            let refused = replica.apply(&format!("UPDATE t SET {change}")).await;
+            assert_refused(&refused, "non-deterministic");
+        }
+    }
 }

@@ -138,6 +138,8 @@ async fn a_value_that_names_a_column_of_a_pending_migration_does_not_stop_the_no
     let mut replica = behind::<2>(dir.path()).await;
     for sql in [
         "bare DELETE FROM days; execute DELETE FROM texts WHERE texts MATCH 'price:1'",
+        "bare DELETE FROM texts WHERE texts MATCH 'half-price'",
+        "bare DELETE FROM texts WHERE texts MATCH '*price'",
         "bare INSERT INTO days VALUES(json_extract('{}', 'price'))",
     ] {
         assert_refused(&replica.apply(sql).await, "price");
@@ -150,6 +152,7 @@ async fn sql_for_a_newer_schema_stops_the_node_instead_of_being_refused() {
         "try SELECT nothing FROM; SELECT price FROM items",
         "try INSERT INTO audit VALUES(1, 2)",
         "bare SELECT price FROM items",
+        "bare INSERT INTO texts VALUES('half-price'); bare UPDATE items SET price = 1",
         "bare INSERT INTO audit VALUES(1, 2)",
     ] {
         let dir = tempfile::tempdir().unwrap();

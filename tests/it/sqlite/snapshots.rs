@@ -2,7 +2,7 @@
 
 use raftline::{Store, sqlite};
 
-use super::{EDITED, Program, Replica, snapshot};
+use super::{BARE, EDITED, Program, RELEASED, Replica, outside, snapshot};
 use crate::support::assert_contains;
 
 /// Each script changes another part of the state.
@@ -88,7 +88,7 @@ async fn a_snapshot_that_cannot_be_restored_fails_its_check() {
         checked.unwrap_err().to_string()
     };
     assert_contains(check(&newer), &["migration 2, which this program does not know"]);
-    assert_contains(check(&[b"SQLite\x02", &bytes[7..]].concat()), &["format 2"]);
+    assert_contains(check(&[b"SQLite\x03", &bytes[7..]].concat()), &["format 3"]);
     assert_contains(check(&[&bytes[..], b"x"].concat()), &["malformed"]);
     (0..bytes.len()).step_by(397).for_each(|length| drop(check(&bytes[..length])));
 }
@@ -136,4 +136,29 @@ async fn a_view_of_a_damaged_database_is_an_error() {
     let db = rusqlite::Connection::open(dir.path().join("state.db")).unwrap();
     db.execute_batch("UPDATE raftline_mark SET mark = x'00'").unwrap();
     assert_contains(sqlite::open(dir.path(), Program::<1>).unwrap_err(), &["invalid mark"]);
+}
+
+/// A node of 0.3.0 must read the snapshot, and get the same digest.
+#[tokio::test]
+async fn r53_stored_columns_are_copied_and_compared_from_the_first_new_entry_on() {
+    let schema =
+        "CREATE TABLE t(a, v AS (a), b TEXT GENERATED ALWAYS AS (json_array(a)) STORED UNIQUE, c)";
+    let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    drop(Replica::with(dirs[0].path(), schema).await);
+    outside(dirs[0].path()).execute_batch("PRAGMA user_version = 1").unwrap();
+    let mut from = Replica::<BARE>::of(sqlite::open(dirs[0].path(), Program).unwrap()).await;
+    let mut to = Replica::<BARE>::open(dirs[1].path()).await;
+    from.protocol = RELEASED;
+    from.apply("INSERT INTO t(a, c) VALUES(json('[1]'), 2)").await.unwrap();
+    assert!(from.snapshot().await.starts_with(b"SQLite\x01"));
+    to.restore(1, &from.snapshot().await).await.unwrap();
+    assert_eq!(to.digest().await, from.digest().await);
+
+    from.protocol = RELEASED + 1;
+    assert_ne!(from.apply("SELECT b FROM t").await.ok(), to.apply("SELECT b FROM t").await.ok());
+    assert_ne!(to.digest().await, from.digest().await);
+    to.restore(2, &from.snapshot().await).await.unwrap();
+    assert_eq!(to.digest().await, from.digest().await);
+    let next = "INSERT INTO t(a) VALUES(3); SELECT * FROM t";
+    assert_eq!(to.apply(next).await.unwrap(), "[1] [1] [[1]] 2 3 3 [3] null");
 }

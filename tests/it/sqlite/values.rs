@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use raftline::sqlite::{self, StateMachine, Transaction};
 use raftline::{Command, Context, Error, Result, Store};
 
-use super::{NOW, encode, run, snapshot};
+use super::{NOW, RELEASED, encode, run, snapshot};
 use crate::support::{assert_contains, assert_err, assert_fails};
 
 const TABLES: (u32, &str) = (
@@ -42,8 +42,10 @@ impl StateMachine for Jobs {
     }
 }
 
+/// Applies an entry that 0.3.0 has written.
 async fn apply(store: &mut sqlite::Store<Jobs>, script: &str) -> Result<Vec<u8>> {
-    let context = Context::new(store.applied().unwrap() + 1, UNIX_EPOCH + NOW);
+    let context =
+        Context::new(store.applied().unwrap() + 1, UNIX_EPOCH + NOW).with_protocol(RELEASED);
     store.apply_commands(&[Command::new(&encode(script), context)]).await.remove(0)
 }
 

@@ -88,3 +88,22 @@ async fn r38_health_names_a_refused_wake_until_a_command_removes_the_cause() {
     }
     node.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn r53_health_names_a_refused_next_wake_also_after_a_restart() {
+    let dir = tempfile::tempdir().unwrap();
+    for is_first in [true, false] {
+        let (raft, handle) =
+            Raft::sqlite(ANY_PORT, super::Program::<1>, logger(), on_disk(dir.path())).unwrap();
+        let node = raft.spawn_start(1, &[]);
+        if is_first {
+            handle.propose("INSERT INTO timers VALUES(-1)".to_owned()).await.unwrap();
+        }
+        assert_contains(node.reports("wake-refused").await.health, &["next_wake", "-1"]);
+        if !is_first {
+            handle.propose("DELETE FROM timers".to_owned()).await.unwrap();
+            node.until(|status| status.health.starts_with("healthy")).await;
+        }
+        node.stop().await;
+    }
+}

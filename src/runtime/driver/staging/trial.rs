@@ -33,8 +33,9 @@ impl Trial {
         let (done, result) = watch::channel(None);
         tasks::thread("raftline-trial", move || {
             let checked = dir.open_backup(backup).map_err(Error::from).and_then(|reader| {
-                let (index, size) = (reader.meta().position.index, reader.meta().size);
-                check(&mut Snapshot::new(index, size, reader.into_body()))
+                let (position, size) = (reader.meta().position, reader.meta().size);
+                let snapshot = Snapshot::new(position.index, size, reader.into_body());
+                check(&mut snapshot.beside(&dir.path(position)))
             });
             done.send_replace(Some(checked.map_err(reason_of)));
         })?;

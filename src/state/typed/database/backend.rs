@@ -144,12 +144,25 @@ pub(crate) trait Transaction<T: Backend>: Records {
     /// this transaction, and applies the batch again with that command refused in advance.
     fn is_aborted(&self) -> bool;
 
+    /// Called before the wake and the commands of each entry.
+    fn begin_entry(&mut self, _context: &Context) -> Result<()> {
+        Ok(())
+    }
+
+    /// Asked after each command: whether the next one should get another transaction.
+    /// `is_repeated`: this one has caught up with a transaction that was aborted.
+    fn should_commit(&self, is_repeated: bool) -> bool;
+
+    /// Commits the first commands of a batch, without a sync.
+    fn commit_part(self, mark: Mark) -> Result<()>;
+
     /// Applies a command from `propose_reserved`. A refusal is as for `apply`.
     fn apply_reserved(&mut self, _payload: &[u8], _context: &Context) -> Result<Vec<u8>> {
         Err(Error::fatal("the log holds a command for another kind of database"))
     }
 
     /// Runs the user's `next_wake`. Called after each entry and each restore, and at the start.
+    /// `Error::Rejected` is an error that every replica gets.
     fn next_wake(&mut self) -> Result<Option<SystemTime>>;
 
     /// Runs the user's `wake`. A refusal is as for `apply`.

@@ -1,7 +1,7 @@
-//! Applies a batch of commands in one transaction.
+//! Applies a batch of commands in as few transactions as the backend allows.
 //!
 //! Invariant: a refused command leaves nothing but the outcome for its key, and a refused wake
-//! nothing at all. If the backend can only undo one together with the whole transaction, the batch
+//! nothing at all. If the backend can only undo one together with the whole transaction, that
 //! runs again without it.
 
 use std::collections::BTreeMap;
@@ -10,6 +10,7 @@ use std::time::SystemTime;
 
 use super::keys::Keys;
 use super::{Backend, Outcome, RESERVED, Transaction, Writer};
+use crate::base::protocol::DATABASE_RULES;
 use crate::error::{Error, Result};
 use crate::state::typed::codec::{decode_stored, encode_reply};
 use crate::state::typed::{Codec, UNKNOWN_COMMAND, lost_reply, wake};
@@ -27,7 +28,7 @@ pub(super) struct Progress {
     pub(super) deadline: Option<SystemTime>,
     pub(super) replies: ReplyDigests,
     pub(super) journal: Journal,
-    /// Why the last wake was refused, while the deadline stays due.
+    /// Why `next_wake` was refused, or the last wake while the deadline stays due.
     pub(super) refused_wake: Option<String>,
 }
 
@@ -40,8 +41,25 @@ impl Progress {
         // When the database is opened, this runs on the caller's thread.
         let deadline = catch_unwind(AssertUnwindSafe(|| tx.next_wake())).map_err(|panic| {
             Error::fatal(format!("next_wake panicked: {}", panic_text(&*panic)))
-        })??;
-        Ok(Self { deadline, journal, ..Self::default() })
+        })?;
+        let mut progress = Self { journal, ..Self::default() };
+        progress.set_deadline(deadline, DATABASE_RULES)?;
+        Ok(progress)
+    }
+
+    /// Takes the result of `next_wake`, and returns false for a refusal. That stops the timers until
+    /// a command removes its cause (R53).
+    fn set_deadline(&mut self, found: Result<Option<SystemTime>>, protocol: u32) -> Result<bool> {
+        let Err(Error::Rejected(reason)) = found else {
+            self.deadline = found?;
+            return Ok(true);
+        };
+        let reason = format!("next_wake failed: {reason}");
+        if protocol < DATABASE_RULES {
+            return Err(Error::fatal(reason));
+        }
+        (self.deadline, self.refused_wake) = (None, Some(reason));
+        Ok(false)
     }
 
     /// Applies and commits a batch.
@@ -55,21 +73,31 @@ impl Progress {
         if self.journal.begin(batch) {
             self.replies.clear();
         }
-        let mut refused = BTreeMap::new();
+        let (mut refused, mut all, mut rest) = (BTreeMap::new(), Vec::new(), batch);
         loop {
             let mut attempt = Attempt {
                 tx: writer.begin()?,
                 progress: self.clone(),
                 keys: Keys::default(),
-                outcomes: Vec::with_capacity(batch.len()),
+                outcomes: Vec::new(),
+                is_repeated: false,
                 refused: &mut refused,
             };
-            if attempt.apply_batch::<T, C>(batch)? {
-                let Attempt { mut tx, progress, keys, outcomes, .. } = attempt;
-                keys.save(&mut tx)?;
-                tx.commit(mark, false)?;
-                *self = progress;
-                return Ok(outcomes);
+            if !attempt.apply_batch::<T, C>(rest)? {
+                continue;
+            }
+            let Attempt { mut tx, progress, keys, outcomes, .. } = attempt;
+            let (done, left) = rest.split_at(outcomes.len());
+            keys.save(&mut tx)?;
+            match done.last().zip(left.first()) {
+                Some((last, next)) => tx.commit_part(mark.between(&last.context, &next.context))?,
+                None => tx.commit(mark, false)?,
+            }
+            (*self, rest) = (progress, left);
+            all.extend(outcomes);
+            refused.clear();
+            if rest.is_empty() {
+                return Ok(all);
             }
         }
     }
@@ -79,7 +107,7 @@ impl Progress {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Step {
     Wake(Index),
-    /// By its position in the batch.
+    /// By its position in the transaction.
     Command(usize),
 }
 
@@ -89,30 +117,42 @@ struct Attempt<'a, X> {
     progress: Progress,
     keys: Keys,
     outcomes: Vec<Outcome>,
+    /// Whether it has passed one of `refused`.
+    is_repeated: bool,
     /// The refusals that have aborted earlier attempts.
     refused: &'a mut BTreeMap<Step, String>,
 }
 
 impl<X> Attempt<'_, X> {
-    /// Returns false if a refusal has aborted the transaction.
+    /// Applies commands until the transaction should end. Returns false if a refusal has aborted it.
     fn apply_batch<T: Backend, C: Codec>(&mut self, batch: &[Command<'_>]) -> Result<bool>
     where
         X: Transaction<T>,
     {
         for entry in batch.chunk_by(|a, b| a.context.index == b.context.index) {
             let Some(first) = entry.first() else { continue };
+            let Context { protocol, time, .. } = first.context;
+            self.tx.begin_entry(&first.context)?;
             if let Some(context) = self.progress.journal.wake_before(first, self.progress.deadline)
                 && !self.wake::<T, C>(context)?
             {
                 return Ok(false);
             }
-            for command in entry {
+            for (count, command) in (1..).zip(entry) {
                 let Some(outcome) = self.apply_once::<T, C>(command)? else { return Ok(false) };
                 self.outcomes.push(outcome);
+                let may_split = count < entry.len() && protocol >= DATABASE_RULES;
+                if may_split && self.tx.should_commit(self.is_repeated) {
+                    return Ok(true);
+                }
             }
-            self.progress.deadline = self.tx.next_wake()?;
-            if self.progress.deadline.is_none_or(|deadline| deadline > first.context.time) {
+            if self.progress.set_deadline(self.tx.next_wake(), protocol)?
+                && self.progress.deadline.is_none_or(|deadline| deadline > time)
+            {
                 self.progress.refused_wake = None;
+            }
+            if self.tx.should_commit(self.is_repeated) {
+                break;
             }
         }
         Ok(true)
@@ -125,9 +165,12 @@ impl<X> Attempt<'_, X> {
         X: Transaction<T>,
     {
         let (step, failed) = (Step::Wake(context.index), |why| wake::failed(context.index, why));
+        self.is_repeated |= self.refused.contains_key(&step);
         let wake = || match self.tx.wake(&context) {
             // If `wake` leaves a state on which `next_wake` fails, no command must be blamed.
-            Ok(reply) => self.tx.next_wake().map(|_| Ok(reply)),
+            Ok(reply) => {
+                self.progress.set_deadline(self.tx.next_wake(), context.protocol).map(|_| Ok(reply))
+            }
             Err(Error::Rejected(reason)) => Ok(Err(reason)),
             Err(failure) => Err(failure),
         };
@@ -172,6 +215,7 @@ impl<X> Attempt<'_, X> {
             // Like a repeat, it is left out of the change feed.
             self.progress.journal.repeated(command);
         }
+        self.is_repeated |= self.refused.contains_key(&step);
         let applied = match (self.refused.get(&step), reserved) {
             (Some(reason), _) => Err(Error::rejected(reason)),
             (None, Some(payload)) => self.tx.apply_reserved(payload, context).map(|reply| {

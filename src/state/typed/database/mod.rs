@@ -1,9 +1,9 @@
 //! Typed state machines in a database: one layer over [`DurableStore`] for every [`Backend`].
 //!
 //! Invariants:
-//! - The commands of a batch, the replies for their keys and the mark are in one transaction.
+//! - The commands of a batch, the replies for their keys and the mark are committed together.
 //! - Only a refusal becomes a reply. Any other error, and a command that does not decode, stops the
-//!   node, and nothing of its batch is committed.
+//!   node, and nothing of its transaction is committed.
 //! - What an entry does depends only on the state before it, not on how entries are batched.
 
 mod backend;
@@ -87,6 +87,7 @@ pub(crate) fn store<T: Backend, C: Codec>(
     let mark = readers.view()?.mark()?;
     let progress = Progress::at::<T>(mark, &mut writer)?;
     let (files, directory) = (Files::new(readers, writer, mark), directory.to_owned());
+    files.pool.report_wake(progress.refused_wake.as_deref());
     Durable::new(Database { files, directory, progress, answer: None, codec: PhantomData })
 }
 
@@ -201,7 +202,7 @@ impl<T: Backend, C: Codec> DurableStore for Database<T, C> {
         self.files.with_writer(|writer| writer.restore(snapshot, mark))?;
         *lock(&self.files.mark) = Some(mark);
         self.progress = self.files.with_writer(|writer| Progress::at::<T>(Some(mark), writer))?;
-        self.files.pool.report_wake(None);
+        self.files.pool.report_wake(self.progress.refused_wake.as_deref());
         Ok(())
     }
 

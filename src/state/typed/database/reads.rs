@@ -45,6 +45,8 @@ pub(crate) struct Pool<R> {
     changed: Condvar,
     /// The node, once the database has a handle.
     mailbox: OnceLock<Mailbox>,
+    /// Why no timer runs. That may be known before the node is.
+    refused_wake: Mutex<Option<String>>,
 }
 
 /// An apply may commit a part of an entry before it commits the rest.
@@ -70,8 +72,8 @@ impl<R> Drop for Applying<'_, R> {
 
 impl<R: Readers> Pool<R> {
     pub(super) fn new(readers: R, files: Weak<impl Closable + 'static>) -> Self {
-        let (account, turns, applies, changed, mailbox) = Default::default();
-        Self { readers, files, account, turns, applies, changed, mailbox }
+        let (account, turns, applies, changed, mailbox, refused_wake) = Default::default();
+        Self { readers, files, account, turns, applies, changed, mailbox, refused_wake }
     }
 
     /// Puts the database under a budget, before its first read.
@@ -157,9 +159,10 @@ impl<R: Readers> Pool<R> {
 
     /// Raises the alarm for a refused wake, or clears it.
     pub(super) fn report_wake(&self, refusal: Option<&str>) {
+        let mut reason = lock(&self.refused_wake);
+        *reason = refusal.map(|reason| reason.chars().take(MAX_REASON).collect());
         if let Some(mailbox) = self.mailbox.get() {
-            let reason = refusal.map(|reason| reason.chars().take(MAX_REASON).collect());
-            mailbox.group.set_alarm(Kind::WakeRefused, reason);
+            mailbox.group.set_alarm(Kind::WakeRefused, reason.clone());
         }
     }
 }
@@ -196,6 +199,7 @@ impl<T: Backend, C: Codec> Reader<T, C> {
     pub fn handle(&self, mailbox: Mailbox) -> Handle<T, C> {
         if let Some(pool) = self.link.upgrade() {
             pool.mailbox.get_or_init(|| mailbox.clone());
+            mailbox.group.set_alarm(Kind::WakeRefused, lock(&pool.refused_wake).clone());
             pool.readers.attach(&mailbox);
         }
         let state =

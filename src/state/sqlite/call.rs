@@ -1,0 +1,173 @@
+//! Calls the program under the guard, and decides whether the result is a reply, a refusal or a
+//! failure of this replica.
+//!
+//! Invariants:
+//! - A program that cannot run its SQL on an older schema stops. A refusal would differ from what
+//!   the older program has done.
+//! - Neither `needs` nor a migration that has not run decides whether a command is applied. Both
+//!   may differ between the programs that apply one log.
+
+use std::collections::VecDeque;
+
+use super::batch::Batch;
+use super::errors::{self, Cause, Misfit, Source};
+use super::guard::{Agreed, Call, Mode, Rules};
+use super::schema::Migrations;
+use super::writer::Writer;
+use super::{StateMachine, Transaction, native, pending};
+use crate::error::{Error, Result};
+
+/// What a call into the program does.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Work {
+    Migration,
+    Command {
+        needs: u32,
+    },
+    /// `wake` or `next_wake`, whose values are stored ones.
+    Wake,
+}
+
+impl<M: StateMachine> Batch<'_, M> {
+    pub(super) fn call<T>(
+        &mut self,
+        kind: Work,
+        agreed: Option<Agreed>,
+        work: impl FnOnce(&M, &Transaction<'_>) -> Result<T>,
+    ) -> Result<(T, Call)> {
+        let (Writer { shared, db, guard, rules, .. }, schema) = (&*self.writer, self.schema());
+        let (rules, tx) = (*rules, Transaction { db, schema_version: schema.version() });
+        let flushes = rules == Rules::Current && agreed.is_some() && !schema.modules.is_empty();
+        let traces = !self.pending().is_empty() && !schema.modules.is_empty();
+        let work = || {
+            let value = work(&shared.machine, &tx)?;
+            if flushes && !db.is_autocommit() {
+                // FTS writes its index at a savepoint. An error there belongs to this call.
+                guard.lifted(|| db.prepare_cached("SAVEPOINT raftline_flush")?.execute([]))?;
+            }
+            Ok(value)
+        };
+        let work = || if traces { native::tracing(db, work) } else { (work(), VecDeque::new()) };
+        let (((result, traced), mut call), mut seen) =
+            errors::watching(rules, || guard.restrict(self.restrictions(kind, agreed), work));
+        self.is_aborted |= call.is_aborted;
+        let mut result = match result {
+            Err(Error::Invalid(reason) | Error::Rejected(reason)) => Err(reason),
+            Err(failure) => return Err(failure),
+            Ok(value) => Ok(value),
+        };
+        if let Some(failure) = seen.local {
+            return Err(Error::fatal(failure));
+        }
+        self.doubts = seen.doubts;
+        if let Some(violation) = call.violation.take() {
+            return Err(Error::Rejected(violation));
+        }
+        self.drop_searches(&mut seen.misfits, &traced, &call)?;
+        if let Some(missing) = self.missing_migration(kind, &seen.misfits)? {
+            result = result.map_err(|reason| {
+                format!(
+                    "the command needs migration {missing}, which the state has not had \
+                     ({reason}): propose it again, with a new key if it had one"
+                )
+            });
+        }
+        if let Some((cause, error)) = self.doubts.first() {
+            let error = result.err().unwrap_or_else(|| error.clone());
+            return Err(Error::Rejected(format!("{error} ({})", explain(*cause))));
+        }
+        let conflict = match seen.constraint {
+            _ if !call.is_aborted => return Ok((result.map_err(Error::Rejected)?, call)),
+            Some(conflict) => conflict,
+            // No file has failed.
+            None if rules == Rules::Current => "a conflict has rolled the command back".to_owned(),
+            None => {
+                return Err(Error::fatal(
+                    "SQLite has rolled the transaction back, and the program has discarded the \
+                     cause: propagate the errors of statements with `?`",
+                ));
+            }
+        };
+        Err(Error::Rejected(result.err().unwrap_or(conflict)))
+    }
+
+    fn restrictions(&self, kind: Work, agreed: Option<Agreed>) -> Call {
+        let (rules, dates) = (self.writer.rules, self.schema().stored_dates.iter());
+        let mode = if kind == Work::Migration { Mode::Migration } else { Mode::Command };
+        let mut call =
+            Call { mode, rules, agreed, can_refuse: kind != Work::Wake, ..Call::default() };
+        match rules {
+            Rules::Original => call.stored_dates.extend(dates.map(|date| date.function)),
+            // A migration may rename tables, so all rows are checked.
+            Rules::Current if kind == Work::Migration => {}
+            Rules::Current => call.changed.extend(dates.map(|d| (d.table.clone(), Vec::new()))),
+        }
+        call
+    }
+
+    fn pending(&self) -> Migrations {
+        M::MIGRATIONS.get(self.schema().migrations.len()..).unwrap_or_default()
+    }
+
+    /// Removes the errors that one of the `traced` statements gives when it runs again.
+    fn drop_searches(
+        &self,
+        misfits: &mut Vec<Misfit>,
+        traced: &VecDeque<String>,
+        call: &Call,
+    ) -> Result<()> {
+        let is_ambiguous = |misfit: &Misfit| {
+            matches!(misfit.source, Source::Connection)
+                && misfit.message.starts_with("no such column")
+        };
+        let is_due = call.mode == Mode::Command && !call.is_aborted && !traced.is_empty();
+        if !is_due || !misfits.iter().any(is_ambiguous) {
+            return Ok(());
+        }
+        let Writer { db, guard, .. } = &*self.writer;
+        db.execute_batch("SAVEPOINT raftline_again").map_err(Error::fatal)?;
+        guard.restrict(self.restrictions(Work::Wake, call.agreed.clone()), || {
+            let repeats =
+                |m: &Misfit| traced.iter().any(|sql| pending::repeats(db, sql, &m.message));
+            misfits.retain(|misfit| !is_ambiguous(misfit) || !repeats(misfit));
+        });
+        db.execute_batch("ROLLBACK TO raftline_again; RELEASE raftline_again").map_err(Error::fatal)
+    }
+
+    /// The migration that a failed command has waited for, if a restore has undone it since.
+    ///
+    /// # Errors
+    /// If SQL for a pending migration has failed in a call that an older program also makes.
+    fn missing_migration(&self, kind: Work, misfits: &[Misfit]) -> Result<Option<u32>> {
+        let (pending, version) = (self.pending(), self.schema().version());
+        let Some(&(next, _)) = pending.first().filter(|_| !misfits.is_empty()) else {
+            return Ok(None);
+        };
+        let curable = match kind {
+            Work::Migration => return Ok(None),
+            Work::Command { needs } if next <= needs => return Ok(Some(next)),
+            Work::Command { .. } | Work::Wake => {
+                pending::curable(&self.writer.db, (pending, M::extend), misfits)
+            }
+        };
+        // If the trial fails, stopping is the safe choice.
+        let Some(Misfit { message, .. }) = curable.unwrap_or(misfits.first()) else {
+            return Ok(None);
+        };
+        Err(Error::fatal(format!(
+            "the SQL of this program fails on the schema of version {version}, which the state has \
+             at this point of the log ({message}). Check Transaction::schema_version, do what \
+             version {version} did, and restart; nothing is lost. See docs/sqlite.md"
+        )))
+    }
+}
+
+/// SQLite's own text for these causes blames the disk.
+fn explain(cause: Cause) -> &'static str {
+    if cause == Cause::Full {
+        "the disk is not full: a counter such as that of AUTOINCREMENT is exhausted"
+    } else {
+        "the file is intact, but an index does not match its content: 'rebuild' a full-text index, \
+         or REINDEX"
+    }
+}

@@ -1,0 +1,83 @@
+//! What SQLite would check during a statement or at a commit, and the library must check at the end
+//! of each command: deferred foreign keys, and the current time in an index.
+
+use rusqlite::Connection;
+
+use super::errors::Cause;
+use super::guard::{Call, Guard, MAX_WATCHED_ROWS};
+use super::native;
+use super::schema::{self, Schema, StoredDate, quote};
+use crate::error::{Error, Result};
+
+/// Creates the table for [`deferred_keys`]. Call it outside of a transaction.
+pub(super) fn prepare(db: &Connection, schema: &Schema) -> rusqlite::Result<()> {
+    let sql = "CREATE TEMP TABLE raftline_probe(
+        id INTEGER PRIMARY KEY, parent REFERENCES raftline_probe DEFERRABLE INITIALLY DEFERRED)";
+    if schema.deferring.is_empty() { Ok(()) } else { db.execute_batch(sql) }
+}
+
+/// Refuses a command after which a commit would fail. It reads no table.
+pub(super) fn deferred_keys(db: &Connection) -> Result<()> {
+    // A count below zero fails a commit too, but SQLite does not report it. One more violation shows
+    // whether the count was zero.
+    if !native::has_violations(db)? {
+        db.prepare_cached("INSERT INTO raftline_probe VALUES(0, 1)")?.execute([])?;
+        if native::has_violations(db)? {
+            db.prepare_cached("DELETE FROM raftline_probe WHERE id = 0")?.execute([])?;
+            return Ok(());
+        }
+    }
+    Err(Error::rejected("FOREIGN KEY constraint failed"))
+}
+
+/// Refuses a call that has put the current time or a time zone into an index or a generated column,
+/// where it could not be computed again. A date function cannot tell where it is called from, so
+/// those expressions are computed once more for the changed rows.
+pub(super) fn stored_dates(
+    db: &Connection,
+    guard: &Guard,
+    schema: &Schema,
+    call: &Call,
+) -> Result<()> {
+    for date in schema.stored_dates.iter().filter(|date| call.used_now.contains(date.function)) {
+        let changed = call.changed.iter().find(|(table, _)| *table == date.table);
+        let rowids = changed.map(|(_, rowids)| &rowids[..]).filter(|r| r.len() < MAX_WATCHED_ROWS);
+        let stored_dates = vec![date.function];
+        let strict = Call { can_refuse: true, stored_dates, ..Call::default() };
+        let (computed, strict) = guard.restrict(strict, || compute(db, date, rowids));
+        computed?;
+        if strict.violation.is_some() {
+            return Err(Error::Rejected(format!(
+                "non-deterministic use of {}() in an index or a generated column of {}",
+                date.function, date.table
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// Computes the expression for these rows, or for all.
+fn compute(db: &Connection, date: &StoredDate, rowids: Option<&[i64]>) -> Result<()> {
+    let StoredDate { table, expression, rowid, .. } = date;
+    let sql = format!("SELECT count({expression}) FROM {} NOT INDEXED", quote(table));
+    let select = |sql: &str, rowid: Option<i64>| {
+        let mut select = db.prepare_cached(sql).map_err(Error::fatal)?;
+        match select.exists(rusqlite::params_from_iter(rowid)) {
+            Err(error) if !Cause::of(&error).is_refusal() => Err(Error::fatal(error)),
+            // The guard has recorded a violation. After any other error, nothing is stored.
+            Ok(_) | Err(_) => Ok(()),
+        }
+    };
+    // SQLite does not report the changed rows of a table WITHOUT ROWID.
+    let Some((name, rowids)) = rowid.as_ref().zip(rowids) else { return select(&sql, None) };
+    let sql = format!("{sql} WHERE {name} = ?");
+    rowids.iter().try_for_each(|rowid| select(&sql, Some(*rowid)))
+}
+
+/// The check of deferred keys under `Rules::Original`.
+pub(super) fn scan_deferred_keys(db: &Connection, schema: &Schema) -> Result<()> {
+    for table in &schema.deferring {
+        schema::dangling(db, table).map_err(Error::fatal)?.map_or(Ok(()), Err)?;
+    }
+    Ok(())
+}

@@ -1,0 +1,136 @@
+//! Applies the command that migrates a database. `migrate` proposes it.
+//!
+//! Invariant: the next command gets another transaction and another connection, so it cannot tell
+//! whether its replica has run the migration, or has restored its result.
+
+use super::batch::Batch;
+use super::call::Work;
+use super::errors::Cause;
+use super::guard::{Agreed, Call, Rules};
+use super::schema::{self, Applied, Schema};
+use super::script::{self, Rows, enforce_foreign_keys};
+use super::{StateMachine, Transaction, checks, functions, tokens};
+use crate::error::{Error, Result};
+use crate::store::Context;
+use crate::store::stream::BoxError;
+
+/// SQLite has no codes for these errors. The trial at the start of a program finds its own.
+const UNREGISTERED: &[&str] =
+    &["no such function", "unknown function", "no such collation", "no such module"];
+
+impl<M: StateMachine> Batch<'_, M> {
+    /// Runs those of `migrations` that the database has not had: all of them, or none.
+    pub(super) fn migrate(&mut self, migrations: &[Applied], context: &Context) -> Result<()> {
+        let _call = self.writer.shared.progress.begin_attempt(context);
+        let done = &self.schema().migrations;
+        let differs = |((own, ran), (version, sql)): &(&Applied, &Applied)| match self.writer.rules
+        {
+            Rules::Original => own != version || ran.lines().ne(sql.lines()),
+            Rules::Current => own != version || tokens::difference(ran, sql).is_some(),
+        };
+        if let Some(((version, _), _)) = done.iter().zip(migrations).find(differs) {
+            return Err(Error::Rejected(format!(
+                "the proposed migrations differ from migration {version}, which the cluster has run"
+            )));
+        }
+        let missing = migrations.get(done.len()..).unwrap_or_default();
+        if missing.is_empty() {
+            return Ok(());
+        }
+        self.writer.is_stale = true;
+        if self.writer.rules == Rules::Current {
+            // The virtual tables forget the earlier commands of this transaction.
+            self.stop_merges()?;
+            self.db()?.execute_batch(script::RELOAD).map_err(Error::fatal)?;
+        }
+        enforce_foreign_keys(self.db()?, false).map_err(Error::fatal)?;
+        let migrated = self.undoable(|batch| batch.run_migrations(missing, context));
+        enforce_foreign_keys(&self.writer.db, true).map_err(Error::fatal)?;
+        // A cached statement would fail only when it runs, and not when it is prepared.
+        self.writer.db.flush_prepared_statement_cache();
+        let schema = migrated.map_err(|error| self.failed(migrations, error))?;
+        // Checked only now, so that a program with a fix can replay the failed attempt.
+        schema::check_known(&schema.migrations, M::MIGRATIONS).map_err(Error::fatal)?;
+        self.migrated = Some(schema);
+        Ok(())
+    }
+
+    /// Records the failure of a migration of this program, and returns the error of its command.
+    fn failed(&self, migrations: &[Applied], error: Error) -> Error {
+        let Error::Rejected(reason) = &error else { return error };
+        let newest = migrations.last().map_or(0, |(version, _)| *version);
+        // It may have succeeded elsewhere, with a function that only a newer program registers. That
+        // program has not waited for this member, or this one was rolled back since.
+        let may_have_run = match self.lacks_schema() {
+            true => M::MIGRATIONS.iter().all(|(own, _)| *own < newest),
+            false => {
+                self.writer.rules == Rules::Current
+                    && UNREGISTERED.iter().any(|error| reason.contains(error))
+            }
+        };
+        if schema::check_known(migrations, M::MIGRATIONS).is_ok() {
+            self.writer.shared.progress.set_failure(Some(reason.clone()));
+        } else if may_have_run {
+            return Error::fatal(format!(
+                "{reason}. This program does not know that migration: run version {newest} of the \
+                 program, or a later one"
+            ));
+        }
+        error
+    }
+
+    fn run_migrations(&mut self, missing: &[Applied], context: &Context) -> Result<Schema> {
+        let (mut schema, mut agreed) = (Schema::default(), Some(Agreed::new(context)));
+        for migration in missing {
+            schema = self.run_migration(migration, &mut agreed).map_err(|error| match error {
+                Error::Rejected(reason) => Error::Rejected(format!(
+                    "migration {} failed, and changed nothing: {reason}",
+                    migration.0
+                )),
+                failure => failure,
+            })?;
+        }
+        Ok(schema)
+    }
+
+    fn run_migration(
+        &mut self,
+        migration @ (_, sql): &Applied,
+        agreed: &mut Option<Agreed>,
+    ) -> Result<Schema> {
+        let (rules, guard) = (self.writer.rules, self.writer.guard.clone());
+        let reserved = schema::count_reserved(&self.writer.db).map_err(Error::fatal)?;
+        let before = schema::objects(&self.writer.db).map_err(Error::fatal)?;
+        let work = |_: &M, tx: &Transaction<'_>| match rules {
+            Rules::Original => Ok(tx.execute_batch(sql)?),
+            Rules::Current => script::run(tx.db, &guard, sql, Rows::Change),
+        };
+        let ((), mut call) = self.call(Work::Migration, agreed.take(), work)?;
+        *agreed = call.agreed.take();
+        let db = &self.writer.db;
+        if schema::count_reserved(db).map_err(Error::fatal)? != reserved {
+            return Err(Error::rejected("names that begin with raftline_ are reserved"));
+        }
+        let checks = Call { can_refuse: true, ..Call::default() };
+        guard.restrict(checks, || schema::verify(db, &before, rules)).0.map_err(refusal)?;
+        schema::record(db, migration)?;
+        let schema = Schema::read(db).map_err(Error::Fatal)?;
+        if rules == Rules::Current {
+            schema::verify_names(db, &before, sql).map_err(refusal)?;
+            return checks::stored_dates(db, &guard, &schema, &call).map(|()| schema);
+        }
+        let is_stored = |used: &&str| schema.stored_dates.iter().any(|date| date.function == *used);
+        match call.used_now.into_iter().find(is_stored) {
+            None => Ok(schema),
+            Some(function) => Err(Error::Rejected(functions::stored_now(function))),
+        }
+    }
+}
+
+/// A failed check is a refusal, unless this replica could not carry it out.
+fn refusal(error: BoxError) -> Error {
+    match error.downcast_ref().map(Cause::of) {
+        Some(cause) if !cause.is_refusal() => Error::Fatal(error),
+        _ => Error::Rejected(error.to_string()),
+    }
+}

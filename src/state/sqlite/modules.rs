@@ -1,0 +1,98 @@
+//! Keeps what virtual tables hold in a connection from changing the results of commands, and tells
+//! damage from a misused index.
+
+use rusqlite::Connection;
+
+use super::errors::Cause;
+use super::schema::{Object, Schema, quote};
+use super::script::exhaust;
+use super::tokens;
+use crate::store::stream::BoxError;
+
+/// Connects each virtual table, so that the guard never sees the SQL that a module runs for that.
+pub(super) fn connect(db: &Connection, schema: &Schema) -> rusqlite::Result<()> {
+    for (table, _) in &schema.modules {
+        match db.prepare(&format!("SELECT * FROM {}", quote(table))) {
+            Err(error) if Cause::of(&error) == Cause::Local => return Err(error),
+            // Each command that uses the table gets any other error.
+            Ok(_) | Err(_) => {}
+        }
+    }
+    Ok(())
+}
+
+/// FTS3 and FTS4 merge at a commit, by the size of the transaction. This turns that off in the
+/// connection only, so the stored setting stays. They still merge a level when it is full.
+pub(super) fn stop_merges(db: &Connection, schema: &Schema) -> rusqlite::Result<()> {
+    for table in schema.merging.iter().map(|table| quote(table)) {
+        let stop = format!("INSERT INTO {table}({table}) VALUES('automerge=0')");
+        db.prepare_cached("SAVEPOINT raftline_merges")?.execute([])?;
+        let stopped = db.prepare_cached(&stop).and_then(|mut stop| stop.execute([]));
+        // A table that cannot connect does not merge.
+        if stopped.as_ref().is_err_and(|error| Cause::of(error) != Cause::Statement) {
+            return stopped.map(drop);
+        }
+        db.execute_batch("ROLLBACK TO raftline_merges; RELEASE raftline_merges")?;
+    }
+    Ok(())
+}
+
+/// Runs `PRAGMA integrity_check` on one table and its indexes, or on the whole file.
+pub(super) fn check_integrity(db: &Connection, table: Option<&str>) -> Result<(), BoxError> {
+    let sql = format!("PRAGMA integrity_check({})", table.map_or("1".to_owned(), quote));
+    // A row was checked when it was written, perhaps against the time.
+    db.execute_batch("PRAGMA ignore_check_constraints = ON")?;
+    let verdict = db.query_row(&sql, [], |row| row.get(0));
+    db.execute_batch("PRAGMA ignore_check_constraints = OFF")?;
+    expect_ok(verdict?)
+}
+
+fn expect_ok(verdict: String) -> Result<(), BoxError> {
+    if verdict == "ok" { Ok(()) } else { Err(verdict.into()) }
+}
+
+/// Checks each virtual table by itself, and the tables that it reads. It does not compare an index
+/// with external content, because keeping those equal is the job of the program.
+pub(super) fn verify(db: &Connection, objects: &[Object]) -> Result<(), BoxError> {
+    let mut readers: Vec<&Object> = objects.iter().filter(|object| object.is_virtual).collect();
+    let mut next = 0;
+    while let Some(&reader) = readers.get(next) {
+        next += 1;
+        let is_read = |object: &&Object| {
+            object.name.rsplit_once('_').is_some_and(|(owner, _)| owner == reader.name)
+                || tokens::of(&reader.sql).any(|token| token.names(&object.name))
+        };
+        for object in objects.iter().filter(is_read) {
+            if object.has_rows() {
+                check_integrity(db, Some(&object.name))?;
+            } else if object.kind == "view" && !readers.contains(&object) {
+                readers.push(object);
+            }
+        }
+        verify_module(db, reader).map_err(|error| format!("{}: {error}", reader.name))?;
+    }
+    Ok(())
+}
+
+fn verify_module(db: &Connection, object: &Object) -> Result<(), BoxError> {
+    let table = quote(&object.name);
+    let is_external = tokens::of(&object.sql)
+        .zip(tokens::of(&object.sql).skip(1))
+        .any(|(option, sign)| option.is("content") && sign.is("="));
+    match object.module().as_deref() {
+        // Its own check would compare the content. This reads the whole index.
+        Some("fts4") if is_external => {
+            let create = "CREATE VIRTUAL TABLE temp.raftline_terms USING fts4aux";
+            db.execute_batch(&format!("{create}(main, {table})"))?;
+            exhaust(db, "SELECT sum(occurrences) FROM raftline_terms")?;
+            Ok(db.execute_batch("DROP TABLE raftline_terms")?)
+        }
+        Some("fts3" | "fts4" | "fts5") => {
+            Ok(exhaust(db, &format!("INSERT INTO {table}({table}) VALUES('integrity-check')"))?)
+        }
+        Some("rtree" | "rtree_i32") => {
+            expect_ok(db.query_row("SELECT rtreecheck(?)", [&object.name], |row| row.get(0))?)
+        }
+        _ => Ok(()),
+    }
+}

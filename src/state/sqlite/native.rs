@@ -1,0 +1,247 @@
+//! The calls of SQLite's C interface that rusqlite lacks. No other module has unsafe code.
+//!
+//! It changes no setting of the process, so the host program's own connections are unaffected.
+//!
+//! Invariants:
+//! - Each connection has a VFS of its own, which is never the default, and outlives its files.
+//! - No callback panics.
+#![expect(unsafe_code, reason = "rusqlite has no safe call for a VFS or for sqlite3_db_status")]
+
+use std::cell::Cell;
+use std::collections::VecDeque;
+use std::ffi::{CStr, CString, c_char, c_int, c_uint, c_void};
+use std::path::Path;
+use std::ptr::null_mut;
+use std::sync::Arc;
+
+use rusqlite::ffi::{self, sqlite3_file, sqlite3_io_methods, sqlite3_vfs};
+use rusqlite::functions::FunctionFlags;
+use rusqlite::{Connection, Error, OpenFlags, Result};
+
+/// The room for the path of a temporary file, in bytes. SQLite opens no database with a longer one.
+const MAX_PATH: usize = 1100;
+/// SQLite expects this many zeros before and after the name of a file.
+const PADDING: usize = 4;
+/// How many statements [`tracing`] keeps. It drops the oldest.
+const MAX_TRACED: usize = 8;
+
+thread_local! {
+    static IO_FAILURE: Cell<Option<c_int>> = const { Cell::new(None) };
+}
+
+/// The VFS of the platform, with another `xOpen`. Its other methods use only the copied fields.
+#[repr(C)]
+struct Vfs {
+    methods: sqlite3_vfs,
+    platform: *mut sqlite3_vfs,
+    name: CString,
+    /// The path of a temporary file, without its random end.
+    prefix: Vec<u8>,
+}
+
+/// Follows the platform's part of an open file.
+#[repr(C)]
+struct Tail {
+    methods: sqlite3_io_methods,
+    platform: *const sqlite3_io_methods,
+    path: [u8; MAX_PATH],
+}
+
+/// Owns a [`Vfs`] that SQLite knows.
+struct Registered(*mut Vfs);
+
+// SAFETY: only SQLite changes the VFS, under a global mutex.
+unsafe impl Send for Registered {}
+// SAFETY: a shared reference gives no access.
+unsafe impl Sync for Registered {}
+
+impl Drop for Registered {
+    fn drop(&mut self) {
+        // SAFETY: the pointer is from `Box::into_raw`, and the connection has closed its files.
+        unsafe {
+            ffi::sqlite3_vfs_unregister(self.0.cast());
+            drop(Box::from_raw(self.0));
+        }
+    }
+}
+
+/// Opens a database whose journals, sorts and temporary tables are in `directory`. With an empty
+/// `path`, the database itself is such a file.
+pub(super) fn open(path: &Path, flags: OpenFlags, directory: &Path) -> Result<Connection> {
+    let name = format!("raftline_{}", random().ok_or_else(|| failure(ffi::SQLITE_CANTOPEN))?);
+    let vfs = Arc::new(register(&name, directory)?);
+    let db = Connection::open_with_flags_and_vfs(path, flags, name.as_str())?;
+    // SQLite drops the functions of a connection after its files, so this one keeps the VFS alive.
+    let kept = vfs.clone();
+    db.create_scalar_function(name.as_str(), 0, FunctionFlags::SQLITE_UTF8, move |_| {
+        Ok(Arc::strong_count(&kept) > 0)
+    })?;
+    db.execute_batch("PRAGMA temp_store = FILE")?;
+    Ok(db)
+}
+
+fn register(name: &str, directory: &Path) -> Result<Registered> {
+    let prefix = std::path::absolute(directory.join("temporary-"))
+        .map_err(|_| Error::InvalidPath(directory.to_owned()))?;
+    let (prefix, name) = (prefix.into_os_string().into_encoded_bytes(), CString::new(name)?);
+    // SAFETY: the VFS of the platform is static. Ours stays at its address until it is
+    // unregistered, as does its name. The mutex guards the link in the VFS that is copied.
+    unsafe {
+        let platform =
+            ffi::sqlite3_vfs_find(if cfg!(windows) { c"win32" } else { c"unix" }.as_ptr());
+        if platform.is_null() {
+            return Err(failure(ffi::SQLITE_CANTOPEN));
+        }
+        let mutex = ffi::sqlite3_mutex_alloc(ffi::SQLITE_MUTEX_STATIC_MASTER);
+        ffi::sqlite3_mutex_enter(mutex);
+        let mut methods = *platform;
+        ffi::sqlite3_mutex_leave(mutex);
+        methods.szOsFile = (tail_offset(methods.szOsFile) + size_of::<Tail>()) as c_int;
+        methods.xOpen = Some(open_file);
+        let vfs = Registered(Box::into_raw(Box::new(Vfs { methods, platform, name, prefix })));
+        (*vfs.0).methods.zName = (*vfs.0).name.as_ptr();
+        check(ffi::sqlite3_vfs_register(vfs.0.cast(), 0)).map(|()| vfs)
+    }
+}
+
+fn tail_offset(platform_size: c_int) -> usize {
+    (platform_size as usize).next_multiple_of(align_of::<Tail>())
+}
+
+fn random() -> Option<String> {
+    getrandom::u64().ok().map(|number| format!("{number:016x}"))
+}
+
+fn temporary_path(prefix: &[u8]) -> Option<[u8; MAX_PATH]> {
+    let padded = [&[0; PADDING], prefix, random()?.as_bytes(), &[0; PADDING]].concat();
+    let mut path = [0; MAX_PATH];
+    path.get_mut(..padded.len())?.copy_from_slice(&padded);
+    Some(path)
+}
+
+/// Replaces a method of a file by one that also notes its failure.
+macro_rules! watch {
+    ($methods:ident.$method:ident($($argument:ident: $type:ty),*)) => {{
+        unsafe extern "C" fn watched(file: *mut sqlite3_file, $($argument: $type),*) -> c_int {
+            // SAFETY: SQLite has found this function in `pMethods`, which is the start of a `Tail`.
+            unsafe {
+                let platform = (*(*file).pMethods.cast::<Tail>()).platform;
+                let method = (*platform).$method;
+                noted(method.map_or(ffi::SQLITE_IOERR, |method| method(file, $($argument),*)))
+            }
+        }
+        if $methods.$method.is_some() {
+            $methods.$method = Some(watched);
+        }
+    }};
+}
+
+fn watching(mut methods: sqlite3_io_methods) -> sqlite3_io_methods {
+    watch!(methods.xRead(bytes: *mut c_void, length: c_int, offset: i64));
+    watch!(methods.xWrite(bytes: *const c_void, length: c_int, offset: i64));
+    watch!(methods.xTruncate(size: i64));
+    watch!(methods.xSync(flags: c_int));
+    watch!(methods.xFileSize(size: *mut i64));
+    watch!(methods.xShmMap(page: c_int, size: c_int, extend: c_int, mapped: *mut *mut c_void));
+    methods
+}
+
+unsafe extern "C" fn open_file(
+    vfs: *mut sqlite3_vfs,
+    mut path: *const c_char,
+    file: *mut sqlite3_file,
+    flags: c_int,
+    opened_as: *mut c_int,
+) -> c_int {
+    // SAFETY: `vfs` is the start of a `Vfs`. `file` has `szOsFile` aligned bytes, which stay at
+    // their address until the file is closed, as its methods and its path must.
+    unsafe {
+        let (platform, prefix) = ((*vfs.cast::<Vfs>()).platform, &(*vfs.cast::<Vfs>()).prefix);
+        let tail = file.byte_add(tail_offset((*platform).szOsFile)).cast::<Tail>();
+        (*file).pMethods = std::ptr::null();
+        if path.is_null() {
+            let Some(own) = temporary_path(prefix) else { return noted(ffi::SQLITE_CANTOPEN) };
+            (*tail).path = own;
+            path = (&raw const (*tail).path).byte_add(PADDING).cast();
+        }
+        let Some(open) = (*platform).xOpen else { return noted(ffi::SQLITE_CANTOPEN) };
+        let code = open(platform, path, file, flags, opened_as);
+        if let Some(methods) = (*file).pMethods.as_ref() {
+            ((*tail).platform, (*tail).methods) = (methods, watching(*methods));
+            (*file).pMethods = tail.cast();
+        }
+        noted(code)
+    }
+}
+
+fn noted(code: c_int) -> c_int {
+    if code != ffi::SQLITE_OK && code != ffi::SQLITE_IOERR_SHORT_READ {
+        IO_FAILURE.set(Some(code));
+    }
+    code
+}
+
+/// The last failure of a file on this thread, since the previous call.
+pub(super) fn take_io_failure() -> Option<Error> {
+    IO_FAILURE.take().map(failure)
+}
+
+/// Whether SQLite's count of violated deferred foreign keys is above zero.
+pub(super) fn has_violations(db: &Connection) -> Result<bool> {
+    let (mut current, mut highest, counter) = (0, 0, ffi::SQLITE_DBSTATUS_DEFERRED_FKS);
+    // SAFETY: the connection is open, and no other thread has it.
+    check(unsafe { ffi::sqlite3_db_status(db.handle(), counter, &mut current, &mut highest, 0) })?;
+    Ok(current > 0)
+}
+
+type Traced = Cell<VecDeque<String>>;
+
+/// Runs `work`. Also returns the last statements that it has started, with their bound values.
+pub(super) fn tracing<T>(db: &Connection, work: impl FnOnce() -> T) -> (T, VecDeque<String>) {
+    struct Stop<'a>(&'a Connection);
+    impl Drop for Stop<'_> {
+        fn drop(&mut self) {
+            // SAFETY: the connection is open, and no other thread has it.
+            unsafe { ffi::sqlite3_trace_v2(self.0.handle(), 0, None, null_mut()) };
+        }
+    }
+    let traced = Traced::default();
+    let (_stop, context) = (Stop(db), (&raw const traced).cast_mut().cast());
+    // SAFETY: `_stop` removes the callback before `traced` is dropped, also after a panic.
+    unsafe {
+        ffi::sqlite3_trace_v2(db.handle(), ffi::SQLITE_TRACE_STMT as _, Some(trace), context)
+    };
+    (work(), traced.take())
+}
+
+unsafe extern "C" fn trace(
+    _: c_uint,
+    traced: *mut c_void,
+    statement: *mut c_void,
+    text: *mut c_void,
+) -> c_int {
+    // SAFETY: for this event SQLite passes the context from `tracing` and a running statement. The
+    // expanded text is ours to free.
+    unsafe {
+        // Triggers and the statements of modules come with another text.
+        let is_direct = ffi::sqlite3_sql(statement.cast()) == text.cast_const().cast();
+        let sql = if is_direct { ffi::sqlite3_expanded_sql(statement.cast()) } else { null_mut() };
+        if !sql.is_null() {
+            let traced = &*traced.cast::<Traced>();
+            let mut all = traced.take();
+            all.truncate(MAX_TRACED - 1);
+            all.push_front(CStr::from_ptr(sql).to_string_lossy().into_owned());
+            traced.set(all);
+            ffi::sqlite3_free(sql.cast());
+        }
+    }
+    0
+}
+
+fn check(code: c_int) -> Result<()> {
+    if code == ffi::SQLITE_OK { Ok(()) } else { Err(failure(code)) }
+}
+
+fn failure(code: c_int) -> Error {
+    Error::SqliteFailure(ffi::Error::new(code), None)
+}

@@ -1,0 +1,225 @@
+//! Runs the text of one migration, in the forms that migration tools and the shell write.
+//!
+//! The library has the transaction and the settings of the file, so statements about those are left
+//! out. Invariant: a script that succeeds leaves no setting and no temporary object behind.
+
+use rusqlite::Connection;
+use rusqlite::config::DbConfig;
+
+use super::errors::{Cause, brief};
+use super::guard::{Guard, is_reserved};
+use super::schema::quote;
+use super::tokens::{self, Token};
+use crate::error::{Error, Result};
+
+/// The pragmas that change what the rest of a script does. They are off at its start.
+const SWITCHES: &[&str] = &["ignore_check_constraints", "legacy_alter_table", "recursive_triggers"];
+/// The words before the table of a statement.
+const PREAMBLE: &[&str] = &["table", "if", "not", "exists", "into", "from", "virtual", "main", "."];
+/// How the names of the shadow tables of FTS and R*Tree end.
+const SHADOWS: &str = "config content data docsize idx node parent rowid segdir segments stat";
+
+/// What happens to the statements that read or change rows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Rows {
+    Change,
+    /// They are only compiled, because on empty tables their results would mean nothing.
+    Skip,
+}
+
+struct Script<'a> {
+    db: &'a Connection,
+    guard: &'a Guard,
+    rows: Rows,
+    /// Whether the script has turned foreign keys on, and so their actions.
+    cascades: bool,
+    /// The virtual tables of a dump, in lower case. They cannot connect without their rows.
+    declared: Vec<String>,
+    /// The tables that it has created and that may be shadow tables, while they are surely empty.
+    listed: Vec<String>,
+}
+
+/// Call it in a transaction, under `Mode::Migration`. It leaves foreign keys off, and unchecked.
+pub(super) fn run(db: &Connection, guard: &Guard, sql: &str, rows: Rows) -> Result<()> {
+    let mut script =
+        Script { db, guard, rows, cascades: false, declared: Vec::new(), listed: Vec::new() };
+    script.library("PRAGMA defer_foreign_keys = ON")?;
+    for (start, statement) in tokens::statements(sql) {
+        let result = script.run(statement).map_err(Error::from);
+        let violation = guard.call().violation.take();
+        match (result, violation) {
+            (Ok(()), None) => {}
+            (Ok(()) | Err(Error::Rejected(_)), Some(reason))
+            | (Err(Error::Rejected(reason)), None) => {
+                // rusqlite appends the statement to a syntax error.
+                let place = format!(" in {statement} at offset ");
+                let (reason, offset) = reason.split_once(&place).unwrap_or((&reason, ""));
+                let line = tokens::line(sql, start + offset.parse().unwrap_or(0));
+                return Err(Error::Rejected(format!("line {line}: {}", brief(reason))));
+            }
+            (Err(failure), _) => return Err(failure),
+        }
+    }
+    Ok(guard.lifted(|| script.clean_up())?)
+}
+
+/// Unlike the pragma, this switch works inside a transaction.
+pub(super) fn enforce_foreign_keys(db: &Connection, on: bool) -> rusqlite::Result<()> {
+    db.set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_FKEY, on).map(drop)
+}
+
+impl Script<'_> {
+    fn run(&mut self, sql: &str) -> rusqlite::Result<()> {
+        let head: Vec<_> = tokens::of(sql).take(32).collect();
+        let Some((verb, rest)) = head.split_first() else { return Ok(()) };
+        let table = rest.iter().find(|token| !PREAMBLE.iter().any(|word| token.is(word)));
+        let table = table.map(|name| name.unquoted().to_ascii_lowercase()).unwrap_or_default();
+        let owner = table.rsplit_once('_').map(|(owner, _)| owner.to_owned());
+        let is_declared = owner.is_some_and(|owner| self.declared.contains(&owner));
+        if !verb.is("create") {
+            self.listed.clear();
+        }
+        match verb.text.to_ascii_lowercase().as_str() {
+            // Only the syntax is checked: a missing semicolon must not drop the next statement.
+            "begin" | "commit" | "end" | "vacuum" | "analyze" => {
+                self.guard.lifted(|| self.db.prepare(sql).map(drop))
+            }
+            "pragma" => self.pragma(sql, rest),
+            _ if table.starts_with("sqlite_stat") => Ok(()),
+            "create" if table == "sqlite_sequence" || self.is_shadow(rest, &table)? => Ok(()),
+            "create" => self.create(sql, rest, table),
+            // With foreign keys on, the usual way to rebuild a table would delete the rows that
+            // refer to it.
+            "alter" | "drop" | "savepoint" | "release" | "rollback" => {
+                self.library(FLUSH)?;
+                self.execute(sql, false)
+            }
+            "insert" if table == "sqlite_master" || table == "sqlite_schema" => {
+                self.declare(sql, rest)
+            }
+            _ if self.rows == Rows::Skip && !is_declared => self.db.prepare(sql).map(drop),
+            _ => self.execute(sql, self.cascades),
+        }
+    }
+
+    /// After a `VACUUM`, `.schema` lists the shadow tables before their virtual table.
+    fn create(&mut self, sql: &str, tokens: &[Token<'_>], table: String) -> rusqlite::Result<()> {
+        let is = |kind| tokens.first().is_some_and(|token| token.is(kind));
+        if is("table")
+            && !self.db.prepare(EXISTS)?.exists([&table])?
+            && !tokens.iter().any(|t| t.is("as"))
+        {
+            self.listed.push(table.clone());
+        }
+        self.library(FLUSH)?;
+        match self.execute(sql, false) {
+            Err(error) if is("virtual") && Cause::of(&error) == Cause::Statement => {
+                let shadows = SHADOWS.split(' ').map(|end| format!("{table}_{end}"));
+                for shadow in shadows.filter(|shadow| self.listed.contains(shadow)) {
+                    self.execute(&format!("DROP TABLE {}", quote(&shadow)), false)?;
+                }
+                self.execute(sql, false)
+            }
+            created => created,
+        }
+    }
+
+    fn execute(&self, sql: &str, cascades: bool) -> rusqlite::Result<()> {
+        enforce_foreign_keys(self.db, cascades)?;
+        exhaust(self.db, sql)
+    }
+
+    fn library(&self, sql: &str) -> rusqlite::Result<()> {
+        self.guard.lifted(|| self.db.execute_batch(sql))
+    }
+
+    fn pragma(&mut self, sql: &str, tokens: &[Token<'_>]) -> rusqlite::Result<()> {
+        let mut parts =
+            tokens.iter().skip(tokens.iter().position(|t| t.is(".")).map_or(0, |n| n + 1));
+        let name = parts.next().map(|name| name.unquoted().to_ascii_lowercase());
+        let values: Vec<_> = parts.filter(|token| !"=()+-".contains(token.text)).collect();
+        let is_on = |value: &Token<'_>| ["1", "on", "true", "yes"].iter().any(|on| value.names(on));
+        match (name.as_deref().unwrap_or_default(), values.as_slice()) {
+            ("foreign_keys", [value]) => self.cascades = is_on(value),
+            (name, [value]) if SWITCHES.contains(&name) => {
+                self.library(&format!("PRAGMA {name} = {}", is_on(value)))?;
+            }
+            ("writable_schema", [value]) if !is_on(value) => {
+                self.library(&[FLUSH, RELOAD].join(";"))?
+            }
+            // The guard or the parser refuses these.
+            ("case_sensitive_like", [value]) if is_on(value) => exhaust(self.db, sql)?,
+            (_, [_, _, ..]) => exhaust(self.db, sql)?,
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// `.schema` also lists the tables that a virtual table creates for itself.
+    fn is_shadow(&self, tokens: &[Token<'_>], table: &str) -> rusqlite::Result<bool> {
+        if !tokens.first().is_some_and(|kind| kind.is("table")) {
+            return Ok(false);
+        }
+        let sql = "SELECT 1 FROM sqlite_master AS t WHERE name = ? COLLATE NOCASE
+            AND (SELECT type FROM pragma_table_list(t.name)) = 'shadow'";
+        self.guard.lifted(|| self.db.prepare(sql)?.exists([table]))
+    }
+
+    /// `.dump` writes a virtual table into the schema, and then fills its shadow tables as ordinary
+    /// ones. SQLite refuses any other such statement.
+    fn declare(&mut self, insert: &str, tokens: &[Token<'_>]) -> rusqlite::Result<()> {
+        let sql = tokens.iter().nth_back(1).map(Token::unquoted).unwrap_or_default();
+        let name = sql.strip_prefix("CREATE VIRTUAL TABLE ").and_then(|rest| {
+            let mut tokens = tokens::of(rest);
+            tokens.next().filter(|_| tokens.next().is_some_and(|word| word.is("using")))
+        });
+        let Some(name) = name.as_ref().map(Token::unquoted) else {
+            return exhaust(self.db, insert);
+        };
+        self.db.prepare(&sql)?;
+        self.declared.push(name.to_ascii_lowercase());
+        let defend = |on| self.db.set_db_config(DbConfig::SQLITE_DBCONFIG_DEFENSIVE, on);
+        self.guard.lifted(|| {
+            defend(false)?;
+            self.db.execute_batch("PRAGMA writable_schema = ON")?;
+            let declared = self.db.execute(DECLARE, [&*name, &*sql]);
+            self.db.execute_batch("PRAGMA writable_schema = OFF")?;
+            defend(true).and(declared)?;
+            // Other connections reload the schema only after an ordinary change.
+            self.db.execute_batch("CREATE VIEW raftline_view AS SELECT 1; DROP VIEW raftline_view")
+        })
+    }
+
+    fn clean_up(&self) -> rusqlite::Result<()> {
+        self.db.execute_batch(FLUSH)?;
+        enforce_foreign_keys(self.db, false)?;
+        let sql = "SELECT type, name FROM sqlite_temp_master WHERE name NOT GLOB 'sqlite_*'";
+        let mut select = self.db.prepare(sql)?;
+        let objects = select.query_map([], |row| Ok((row.get(0)?, row.get(1)?)))?;
+        let objects: Vec<(String, String)> = objects.collect::<rusqlite::Result<_>>()?;
+        for (kind, name) in objects.iter().filter(|(_, name)| !is_reserved(name)) {
+            self.db.execute_batch(&format!("DROP {kind} IF EXISTS temp.{}", quote(name)))?;
+        }
+        // Turning the last one off also clears the count of violated keys.
+        for name in SWITCHES.iter().chain(&["defer_foreign_keys"]) {
+            self.db.execute_batch(&format!("PRAGMA {name} = OFF"))?;
+        }
+        self.db.execute_batch(RELOAD)
+    }
+}
+
+const EXISTS: &str = "SELECT 1 FROM sqlite_master WHERE name = ? COLLATE NOCASE";
+/// Makes FTS write what it holds in memory, before a change of the schema disconnects it.
+const FLUSH: &str = "SAVEPOINT raftline_flush; RELEASE raftline_flush";
+/// Adds a virtual table to the schema without creating its shadow tables.
+pub(super) const DECLARE: &str = "INSERT INTO sqlite_master VALUES('table', ?1, ?1, 0, ?2)";
+/// Reads the schema again, and disconnects the virtual tables.
+pub(super) const RELOAD: &str = "PRAGMA writable_schema = RESET";
+
+/// Runs a statement to its end. `execute_batch` stops at the first row, or refuses it.
+pub(super) fn exhaust(db: &Connection, sql: &str) -> rusqlite::Result<()> {
+    let mut statement = db.prepare(sql)?;
+    let mut rows = statement.raw_query();
+    while rows.next()?.is_some() {}
+    Ok(())
+}

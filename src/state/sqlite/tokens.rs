@@ -1,0 +1,160 @@
+//! Splits SQL into tokens and statements. SQLite offers neither without compiling the text.
+//!
+//! It never decides whether SQL is valid. The statements of a migration depend on it, so its results
+//! must not change from one release to the next.
+
+use std::borrow::Cow;
+use std::ops::Range;
+
+/// A word, a number, a quoted text, or one other character.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Token<'a> {
+    pub(super) text: &'a str,
+    /// Its offset in the SQL, in bytes.
+    pub(super) start: usize,
+}
+
+impl<'a> Token<'a> {
+    pub(super) fn end(&self) -> usize {
+        self.start + self.text.len()
+    }
+
+    /// Whether it is this keyword or sign.
+    pub(super) fn is(&self, word: &str) -> bool {
+        self.text.eq_ignore_ascii_case(word)
+    }
+
+    /// The name or the string without its quotes.
+    pub(super) fn unquoted(&self) -> Cow<'a, str> {
+        let inner = self.text.get(1..self.text.len().saturating_sub(1)).unwrap_or_default();
+        match self.text.get(..1) {
+            Some("[") => inner.into(),
+            Some(quote @ ("'" | "\"" | "`")) => inner.replace(&quote.repeat(2), quote).into(),
+            _ => self.text.into(),
+        }
+    }
+
+    pub(super) fn names(&self, name: &str) -> bool {
+        self.unquoted().eq_ignore_ascii_case(name)
+    }
+
+    /// Line ends may change with a checkout, and the case of a word with a formatter.
+    pub(super) fn meaning(&self) -> String {
+        match self.text.starts_with(['\'', '"']) {
+            true => self.text.replace("\r\n", "\n"),
+            false => self.text.to_ascii_lowercase(),
+        }
+    }
+}
+
+/// The tokens, without spaces, comments and byte order marks.
+pub(super) fn of(sql: &str) -> impl Iterator<Item = Token<'_>> {
+    let mut rest = sql;
+    std::iter::from_fn(move || {
+        rest = skip_spaces(rest);
+        let is_word = |c: char| c.is_ascii_alphanumeric() || "_$".contains(c) || !c.is_ascii();
+        let mut chars = rest.chars();
+        let tail = match chars.next()? {
+            '[' => after(rest, "]"),
+            quote @ ('\'' | '"' | '`') => {
+                let mut tail = rest;
+                while let Some(inner) = tail.strip_prefix(quote) {
+                    tail = inner.split_once(quote).map_or("", |(_, tail)| tail);
+                }
+                tail
+            }
+            first if is_word(first) => rest.trim_start_matches(is_word),
+            _ => chars.as_str(),
+        };
+        let (start, end) = (sql.len() - rest.len(), sql.len() - tail.len());
+        rest = tail;
+        Some(Token { text: sql.get(start..end)?, start })
+    })
+}
+
+fn skip_spaces(mut sql: &str) -> &str {
+    loop {
+        sql = sql.trim_start_matches(|c: char| c.is_ascii_whitespace() || c == '\u{feff}');
+        sql = match sql.split_at_checked(2) {
+            Some(("--", comment)) => after(comment, "\n"),
+            Some(("/*", comment)) => after(comment, "*/"),
+            _ => return sql,
+        };
+    }
+}
+
+fn after<'a>(text: &'a str, end: &str) -> &'a str {
+    text.split_once(end).map_or("", |(_, rest)| rest)
+}
+
+/// The statements without their last semicolon, each with its offset.
+pub(super) fn statements(sql: &str) -> impl Iterator<Item = (usize, &str)> {
+    let mut tokens = of(sql);
+    std::iter::from_fn(move || {
+        let first = tokens.find(|token| !token.is(";"))?;
+        let kind = of(sql.get(first.end()..)?).find(|t| !t.is("temp") && !t.is("temporary"));
+        let is_trigger = first.is("create") && kind.is_some_and(|kind| kind.is("trigger"));
+        let (mut previous, mut last, mut end) = (first, first, sql.len());
+        for token in tokens.by_ref() {
+            if token.is(";") && (!is_trigger || (previous.is(";") && last.is("end"))) {
+                end = token.start;
+                break;
+            }
+            (previous, last) = (last, token);
+        }
+        Some((first.start, sql.get(first.start..end)?))
+    })
+}
+
+/// The line of this offset, from 1.
+pub(super) fn line(sql: &str, offset: usize) -> usize {
+    1 + sql.bytes().take(offset).filter(|byte| *byte == b'\n').count()
+}
+
+/// The offsets at which two texts first differ in more than their layout and their comments.
+pub(super) fn difference(a: &str, b: &str) -> Option<(usize, usize)> {
+    if a == b {
+        return None;
+    }
+    let [mut left, mut right] = [a, b].map(|sql| of(sql).filter(|token| !token.is(";")));
+    loop {
+        match (left.next(), right.next()) {
+            (None, None) => return None,
+            (Some(x), Some(y)) if x.text == y.text || x.meaning() == y.meaning() => {}
+            (x, y) => {
+                return Some((x.map_or(a.len(), |x| x.start), y.map_or(b.len(), |y| y.start)));
+            }
+        }
+    }
+}
+
+/// Turns CRLF into LF, except inside of strings and names.
+pub(super) fn with_line_feeds(sql: &str) -> String {
+    let (mut changed, mut done) = (String::with_capacity(sql.len()), 0);
+    let end = Token { text: "", start: sql.len() };
+    for token in of(sql).filter(|token| token.text.contains('\r')).chain([end]) {
+        changed += &sql.get(done..token.start).unwrap_or_default().replace("\r\n", "\n");
+        changed += token.text;
+        done = token.end();
+    }
+    changed
+}
+
+/// Each place where `word` stands before an opening parenthesis, up to the closing one.
+pub(super) fn calls(sql: &str, is_word: impl Fn(&Token<'_>) -> bool) -> Vec<Range<usize>> {
+    let (mut found, mut open, mut previous) = (Vec::new(), Vec::new(), None::<Token<'_>>);
+    for token in of(sql) {
+        if token.is("(") {
+            open.push(previous.filter(&is_word));
+        } else if token.is(")") {
+            found.extend(open.pop().flatten().map(|word| word.start..token.end()));
+        }
+        previous = Some(token);
+    }
+    found
+}
+
+/// The clauses `AS (..)` of the generated columns in a `CREATE TABLE`.
+pub(super) fn generated(sql: &str) -> Vec<Range<usize>> {
+    calls(sql, |word| word.is("as"))
+}

@@ -1,0 +1,88 @@
+//! Tries migrations on an empty copy of a schema, in memory.
+//!
+//! Invariant: a trial fails only for a mistake that no rows could cure.
+
+use rusqlite::Connection;
+use rusqlite::config::DbConfig;
+
+use super::guard::{Call, Guard, Mode, Rules};
+use super::schema::{self, Extend, Migrations};
+use super::script::{self, Rows};
+use super::writer::{SEQUENCE, Writer};
+use super::{StateMachine, dump, errors};
+use crate::error::{Error, Result};
+use crate::store::stream::BoxError;
+
+pub(super) struct Trial {
+    pub(super) db: Connection,
+    guard: Guard,
+}
+
+impl Trial {
+    pub(super) fn empty(extend: Extend) -> rusqlite::Result<Self> {
+        let mut db = Connection::open_in_memory()?;
+        extend(&db)?;
+        db.execute_batch("PRAGMA temp_store = MEMORY; PRAGMA foreign_keys = OFF; BEGIN")?;
+        db.execute_batch(SEQUENCE)?;
+        Ok(Self { guard: Guard::install(&mut db)?, db })
+    }
+
+    /// Copies the schema of `original`.
+    pub(super) fn of(original: &Connection, extend: Extend) -> rusqlite::Result<Self> {
+        let (trial, mut objects) = (Self::empty(extend)?, schema::declared_objects(original)?);
+        trial.db.set_db_config(DbConfig::SQLITE_DBCONFIG_DEFENSIVE, false)?;
+        // A virtual table may read the table of its content.
+        objects.sort_by_key(|object| object.is_virtual);
+        for object in objects {
+            match trial.db.execute_batch(&object.sql) {
+                // Its module may be missing, as it then is for the original.
+                Err(_) if object.is_virtual => {
+                    dump::edit_schema(&trial.db, script::DECLARE, &[&object.name, &object.sql])?;
+                }
+                created => created?,
+            }
+        }
+        Ok(trial)
+    }
+
+    pub(super) fn migrate(&self, (version, sql): (u32, &str)) -> Result<(), BoxError> {
+        let Self { db, guard } = self;
+        db.set_db_config(DbConfig::SQLITE_DBCONFIG_DEFENSIVE, true)?;
+        let before = schema::objects(db)?;
+        let call = Call { mode: Mode::Migration, rules: Rules::Current, ..Call::default() };
+        let run = || guard.restrict(call, || script::run(db, guard, sql, Rows::Skip)).0;
+        let checked = match errors::watching(Rules::Current, run).0 {
+            Ok(()) => schema::verify(db, &before, Rules::Current)
+                .and_then(|()| schema::verify_names(db, &before, sql)),
+            Err(Error::Rejected(reason)) => Err(reason.into()),
+            Err(failure) => Err(failure.into()),
+        };
+        checked.map_err(|reason| format!("migration {version} would fail: {reason}").into())
+    }
+}
+
+/// Tries `pending` on the schema of `db`.
+pub(super) fn check(db: &Connection, pending: Migrations, extend: Extend) -> Result<(), BoxError> {
+    if pending.is_empty() {
+        return Ok(());
+    }
+    let trial = Trial::of(db, extend)?;
+    pending.iter().try_for_each(|migration| trial.migrate(*migration))
+}
+
+impl<M: StateMachine> Writer<M> {
+    /// Refuses the start of a program with a mistake in a migration that has not run.
+    pub(super) fn try_pending(&self) -> Result<()> {
+        let done = self.schema.migrations.len();
+        match check(&self.db, M::MIGRATIONS.get(done..).unwrap_or_default(), M::extend) {
+            Ok(()) => {}
+            // It may be about to get an imported state, for which that migration never runs.
+            Err(reason) if done == 0 => self.shared.progress.set_failure(Some(reason.to_string())),
+            Err(reason) => {
+                let reason = format!("{reason}. Fix it; the database is unchanged");
+                return Err(Error::Config { field: "MIGRATIONS", reason });
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,86 @@
+//! Gives the free pages of a database back to the file system.
+//!
+//! It never runs `VACUUM`, which may change rowids and the order of the schema.
+
+use rusqlite::Connection;
+use rusqlite::backup::{Backup, StepResult};
+
+use super::dump::{self, Loader};
+use super::guard::Rules;
+use super::script::exhaust;
+use super::writer::{self, Writer};
+use super::{StateMachine, schema};
+use crate::store::stream::BoxError;
+
+/// A file shrinks if at least this many pages, and more than half of all, are free.
+const MIN_FREE: u32 = 256;
+/// With up to this many pages in use (32 MiB), a file shrinks at once.
+const SMALL: u32 = 8192;
+/// A larger one shrinks by this many pages after each commit.
+const STEP: u32 = 256;
+/// The number of commits between a failed vacuum and the next attempt.
+const RETRY_AFTER: u32 = 1000;
+
+pub(super) fn free_pages(db: &Connection) -> rusqlite::Result<u32> {
+    number(db, "PRAGMA freelist_count -- library")
+}
+
+/// The value of a pragma.
+pub(super) fn number(db: &Connection, pragma: &str) -> rusqlite::Result<u32> {
+    db.prepare_cached(pragma)?.query_row([], |row| row.get(0))
+}
+
+impl<M: StateMachine> Writer<M> {
+    /// Call it after a commit that has left `free` pages. A failure changes nothing, and is likely
+    /// on a full disk, so it does not stop the node.
+    pub(super) fn vacuum(&mut self, free: u32) {
+        self.vacuum_delay = self.vacuum_delay.saturating_sub(1);
+        if free >= MIN_FREE
+            && self.vacuum_delay == 0
+            && let Err(error) = self.shrink(free)
+        {
+            self.vacuum_delay = RETRY_AFTER;
+            self.shared.progress.log_failed_vacuum(&error.to_string());
+        }
+    }
+
+    fn shrink(&mut self, free: u32) -> Result<(), BoxError> {
+        let used = number(&self.db, "PRAGMA page_count -- library")?.saturating_sub(free);
+        if free <= used {
+            return Ok(());
+        }
+        match (number(&self.db, "PRAGMA auto_vacuum -- library")? > 0, used <= SMALL) {
+            (true, false) => {
+                return Ok(exhaust(&self.db, &format!("PRAGMA incremental_vacuum({STEP})"))?);
+            }
+            // Unlike the steps, this does not search the free list for each page.
+            (true, true) => {
+                let shrunk = self.db.execute_batch("PRAGMA auto_vacuum = FULL");
+                self.db.execute_batch("PRAGMA auto_vacuum = INCREMENTAL").and(shrunk)?;
+            }
+            (false, true) => self.rewrite()?,
+            (false, false) => return Ok(()),
+        }
+        Ok(exhaust(&self.db, "PRAGMA wal_checkpoint(PASSIVE)")?)
+    }
+
+    /// SQLite cannot move the pages of a file of 0.3.0. This replaces them in one transaction, by
+    /// those of a copy in which it can.
+    fn rewrite(&mut self) -> Result<(), BoxError> {
+        let mut bytes = Vec::new();
+        dump::write(&self.db, &self.schema.migrations, Rules::Current, &mut bytes)?;
+        dump::write_records(&self.db, &mut bytes)?;
+        let copy = writer::scratch(Some(self.shared.directory()), M::extend)?;
+        Loader::open(&mut bytes.as_slice())?.load(&copy, true)?;
+        let mark: Option<Vec<u8>> =
+            self.db.query_row("SELECT mark FROM raftline_mark", [], |row| row.get(0))?;
+        copy.execute("UPDATE raftline_mark SET mark = ?", [mark])?;
+        schema::set_format(&copy, self.format)?;
+        copy.execute_batch("COMMIT")?;
+        self.is_stale = true;
+        match Backup::new(&copy, &mut self.db)?.step(-1)? {
+            StepResult::Done => Ok(()),
+            _ => Err("another program has locked the database".into()),
+        }
+    }
+}
