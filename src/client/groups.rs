@@ -277,6 +277,10 @@ impl<M: Queryable> ClientGroup<M> {
 
 impl<M: Queryable<Command: Send, Reply: Send>> TypedHandle for ClientGroup<M> {
     own_methods!();
+
+    fn cursor(&self, index: Index) -> Cursor {
+        Self::cursor(self, index)
+    }
 }
 
 impl<M: Queryable<Command: Send, Reply: Send>> Locator for ClientKind<M> {

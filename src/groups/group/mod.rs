@@ -216,6 +216,10 @@ impl<M: Queryable> Group<M> {
 
 impl<M: Queryable<Command: Send, Reply: Send>> TypedHandle for Group<M> {
     own_methods!();
+
+    fn cursor(&self, index: Index) -> Cursor {
+        Self::cursor(self, index)
+    }
 }
 
 impl Group<Raw> {

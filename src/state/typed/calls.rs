@@ -73,6 +73,12 @@ pub trait TypedHandle: Clone + Send + Sync + 'static {
         consistency: Consistency,
     ) -> impl Future<Output = Result<(Answer<Self>, Index)>> + Send;
 
+    /// The position after the entry with this index. Unlike the index, it names its group: see
+    /// [`Mailbox::cursor`](crate::Mailbox::cursor).
+    fn cursor(&self, index: Index) -> Cursor {
+        index.into()
+    }
+
     /// What is applied after a position or an index: see [`Handle::changes`].
     fn changes(
         &self,
@@ -155,6 +161,10 @@ pub(crate) use own_methods;
 
 impl<M: Queryable<Command: Send, Reply: Send>, C: Codec> TypedHandle for Handle<M, C> {
     own_methods!();
+
+    fn cursor(&self, index: Index) -> Cursor {
+        self.mailbox().cursor(index)
+    }
 }
 
 impl<M: Queryable<Command: Send, Reply: Send>, C: Codec> Locator for Handle<M, C> {
