@@ -118,7 +118,6 @@ pub(super) fn restore<R: Read>(
     }
     super::require_one_group(&**vfs, dir)?;
     let reader = open()?;
-    numbering::check_single(reader.meta(), reader.label())?;
     let mut wal = Wal::open(vfs.clone(), dir, WAL)?;
     let found = wal.load()?;
     let mut identity = restored_identity(dir, &found, node_id)?;

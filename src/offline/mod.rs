@@ -214,8 +214,7 @@ pub fn inspect_backup_from(backup: impl Read) -> Result<Backup> {
 ///
 /// # Errors
 /// `Storage` if the backup is damaged, or the directory cannot be written. `DataDir` if the
-/// directory is in use or holds data of a node, or the address is not valid. `Invalid` for the
-/// backup of one of many groups, whose tokens the new cluster could not continue.
+/// directory is in use or holds data of a node, or the address is not valid.
 pub fn restore_backup(
     backup: impl AsRef<Path>,
     dir: impl AsRef<Path>,

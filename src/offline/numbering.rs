@@ -8,10 +8,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use crate::base::internal::BackupLabel;
-use crate::base::protocol::GROUP_IDENTITY;
-use crate::error::{Error, Result};
-use crate::types::{Index, SnapshotMeta, Term};
+use crate::types::{Index, Term};
 
 /// The clock readings that are trusted, in seconds since 1970: the years 2020 to 2096. An index
 /// derived from one fits into a JSON number (2^53), and a term derived from one is below the limit
@@ -52,19 +49,6 @@ pub(crate) fn index_above(known: Index, now: Duration) -> Index {
 /// Elections alone never reach such a term.
 pub(crate) fn is_raised(term: Term) -> bool {
     term >= TERM_STEP
-}
-
-/// Checks that a single `Raft` can continue above the tokens in a backup. Those that name a group
-/// lie above every plain term (R50).
-pub(crate) fn check_single(backup: &SnapshotMeta, label: &BackupLabel) -> Result<()> {
-    if label.group == 0 || backup.membership.protocol < GROUP_IDENTITY {
-        return Ok(());
-    }
-    Err(Error::Invalid(format!(
-        "the backup is of the group {:?}, and a single Raft would hand out lower tokens than those \
-         in its state: restore it as a group, with Kind::create_from or `raftctl restore --group`",
-        label.name
-    )))
 }
 
 fn above(known: u64, now: Duration, ticks: u64, step: u64) -> u64 {

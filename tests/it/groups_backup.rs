@@ -391,17 +391,3 @@ async fn a_restore_that_loses_the_race_for_a_new_name_can_be_repeated() {
     }
     nodes[0].assert_holds("a", 20).await;
 }
-
-#[tokio::test]
-async fn a_raft_refuses_the_backup_of_a_group_because_its_tokens_would_fall() {
-    let (site, nodes) = Site::start(1).await;
-    let group = nodes[0].journals.open("a").await.unwrap();
-    group.propose("x").await.unwrap();
-    let backup = site.backup(&group.mailbox().unwrap(), "a.backup").await;
-    let raft = isolated(Journal::default(), volatile()).spawn_lead(1);
-    assert_fails(raft.restore_foreign(&backup).await, "lower tokens");
-    let dir = site.path("new");
-    assert_fails(raftline::offline::restore_backup(&backup, &dir, 1, "a:1"), "lower tokens");
-    assert!(!dir.exists());
-    raft.stop().await;
-}

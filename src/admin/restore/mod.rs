@@ -17,7 +17,7 @@ use crate::consensus::node::envelope::V2;
 use crate::consensus::node::event::Freshness;
 use crate::error::{Error, Result, StorageError};
 use crate::mailbox::{Call, Mailbox};
-use crate::offline::{STREAM, numbering};
+use crate::offline::STREAM;
 use crate::storage::snapshot::sequential::BackupReader;
 use crate::types::{Index, SnapshotMeta};
 pub(crate) use coordinator::Restore;
@@ -82,8 +82,7 @@ impl Mailbox {
     /// [`offline::restore_backup`](crate::offline::restore_backup) raises both.
     ///
     /// # Errors
-    /// As [`Mailbox::restore`]. A single `Raft` returns `Invalid` for the backup of one of many
-    /// groups, because its tokens would fall.
+    /// As [`Mailbox::restore`].
     pub async fn restore_foreign(&self, backup: impl AsRef<Path>) -> Result<Index> {
         self.restore_file(backup.as_ref(), true).await
     }
@@ -170,9 +169,6 @@ impl Mailbox {
 
     fn replace_state(&self, backup: Incoming, foreign: bool) -> Call<'_, Index> {
         Box::pin(async move {
-            if !self.group.is_further() && !self.group.is_catalogue() {
-                numbering::check_single(&backup.meta, &backup.label)?;
-            }
             // Wait until every member supports the backup's protocol version. A member on an older
             // release would accept the file, and then stop when it has to restore it.
             let least = if self.group.is_further() { GROUP_IDENTITY } else { V2 };
