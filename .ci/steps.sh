@@ -5,8 +5,8 @@
 declare -A lanes=(
   [quick]='format scripts main-job build tests clients short-simulations short-chaos lints released-programs'
   [faults]='optimised clusters found operations statefulset gate growth released-builds upgrades simulations guard'
-  [matrix]='dependencies alerts workflows generated features docs lowest dependent platforms'
-  [long]='shared-runtime fuzzers wine'
+  [matrix]='dependencies alerts workflows generated features docs lowest oldest-sqlite dependent platforms'
+  [long]='shared-runtime all-sqlites fuzzers wine'
 )
 
 # The order of the steps if whole lanes share a machine: builds run beside the steps that mostly wait. A build locks
@@ -24,7 +24,8 @@ schedule_quick() {
 schedule_full() {
   beside optimised platforms
   run format scripts dependencies alerts workflows main-job build clients short-chaos tests
-  run short-simulations lints released-programs generated features docs lowest dependent released-builds
+  run short-simulations lints released-programs generated features docs lowest oldest-sqlite
+  run dependent released-builds
   await
   beside simulations
   run clusters found operations statefulset gate growth upgrades
@@ -243,6 +244,8 @@ step_docs() { RUSTDOCFLAGS='-D warnings' cargo doc --locked --no-deps -p raftlin
 # Without the patch, as in a dependent program.
 step_lowest() { env -u PROTOC cargo check --locked --manifest-path .ci/lowest/Cargo.toml --target-dir "$target/lowest"; }
 
+step_oldest_sqlite() { .ci/sqlite-versions; }
+
 step_dependent() { .ci/dependent; }
 
 step_platforms() { .ci/platforms --check; }
@@ -250,6 +253,8 @@ step_platforms() { .ci/platforms --check; }
 # The lane `long`: before a release.
 
 step_shared_runtime() { RAFTLINE_SHARED_RUNTIME=1 cargo test --locked --test it; }
+
+step_all_sqlites() { .ci/sqlite-versions --all; }
 
 step_fuzzers() {
   # libFuzzer is C++. The fuzzers run for less time than a full optimisation would take.

@@ -3,6 +3,7 @@
 mod cluster;
 mod keys;
 mod kit;
+mod refusals;
 
 use std::collections::{BTreeMap, HashMap};
 use std::io::Cursor;

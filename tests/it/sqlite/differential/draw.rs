@@ -85,7 +85,7 @@ const OPTIONAL: &[Part] = &[
              wrapped TEXT {|GENERATED ALWAYS} AS (json_array(id, body)) STORED) {|WITHOUT ROWID};
          CREATE INDEX by_event ON events({kind|wrapped|date(at)|id / 3.0})",
         &[
-            "REPLACE INTO events VALUES(#, {json('[#]')|'[#.1]'|json_array('@')|'['}, {'2001-01-01'|#|'now'}) RETURNING *",
+            "REPLACE INTO events VALUES(#, {json('[#]')|'[#.1]'|json_array('@')|'['}, {'2001-01-01'|#}) RETURNING *",
             "UPDATE events SET {id = #|body = json('[#]')} WHERE kind = # AND date('now') > '2000'",
             "DELETE FROM events WHERE id = # RETURNING wrapped",
         ],
@@ -131,7 +131,13 @@ impl Schema {
             };
             fill(&step, rng)
         });
-        steps.collect::<Vec<_>>().join("; ")
+        let mut steps: Vec<_> = steps.collect();
+        // The library looks for an indexed 'now' at the end of a command, so it comes last. It
+        // accepts a command that removes such a row again, which SQLite does not.
+        if self.sql.contains("events") && rng.one_in(30) {
+            steps.push(fill("UPDATE events SET at = 'now' WHERE id = #", rng));
+        }
+        steps.join("; ")
     }
 }
 
