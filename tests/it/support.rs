@@ -1,10 +1,11 @@
 //! Stores, configuration and helpers shared by the integration tests.
 
+mod asserts;
 mod hooks;
 mod nodes;
 mod simulation;
 
-use std::fmt::{Debug, Display};
+use std::fmt::Debug;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -12,6 +13,7 @@ use std::time::Duration;
 use raftline::{Config, Durability, Error, Result, Store, async_trait};
 use tokio::sync::{Notify, Semaphore};
 
+pub(crate) use asserts::{assert_contains, assert_err, assert_fails};
 pub(crate) use hooks::{Hooks, hooked};
 pub(crate) use nodes::*;
 pub(crate) use simulation::simulate_database;
@@ -115,31 +117,6 @@ pub(crate) async fn assert_times_out<T: Debug>(
         assert!(timeout <= DEADLINE, "{part:?} is not in: {error}");
     }
 }
-
-/// Asserts that a text, such as an error message, contains all of these parts.
-#[track_caller]
-pub(crate) fn assert_contains(text: impl Display, parts: &[&str]) {
-    let text = text.to_string();
-    for part in parts {
-        assert!(text.contains(part), "{part:?} is not in: {text}");
-    }
-}
-
-/// Asserts that a result is an error whose message contains `part`.
-#[track_caller]
-pub(crate) fn assert_fails(result: Result<impl Debug, impl Display>, part: &str) {
-    assert_contains(result.unwrap_err(), &[part]);
-}
-
-/// Asserts that a result is an error that matches a pattern, and returns the error.
-macro_rules! assert_err {
-    ($result:expr, $($pattern:tt)+) => {{
-        let error = $result.unwrap_err();
-        assert!(matches!(&error, $($pattern)+), "{error:?}");
-        error
-    }};
-}
-pub(crate) use assert_err;
 
 /// Retries a membership change that is refused because it would lose the quorum. On a busy machine,
 /// a healthy member can briefly seem unreachable.

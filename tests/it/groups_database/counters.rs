@@ -43,7 +43,8 @@ impl<const RELEASE: u32> sqlite::StateMachine for Counter<RELEASE> {
     const MIGRATIONS: &[(u32, &str)] = match RELEASE {
         1 => &[FIRST],
         2 => &[FIRST, (2, "UPDATE count SET n = n + 100")],
-        _ => &[FIRST, (3, "UPDATE missing SET n = 0")],
+        3 => &[FIRST, (3, "UPDATE count SET n = json('{')")],
+        _ => &[FIRST, (4, "UPDATE missing SET n = 0")],
     };
 
     fn apply(&self, tx: &sqlite::Transaction, command: String, _: &Context) -> Result<u32> {

@@ -258,10 +258,23 @@ async fn a_failed_migration_is_named_to_callers_on_every_node() {
     stop_all(nodes).await;
     let nodes = site.start_all::<Sqlite<Counter<3>>>().await;
     for group in here_and_elsewhere(&nodes, "shop").await.iter().rev() {
-        assert_fails(group.propose("add".to_owned()).await, "no such table: missing");
-        assert_fails(group.query(()).await, "no such table: missing");
+        assert_fails(group.propose("add".to_owned()).await, "malformed JSON");
+        assert_eq!(group.query(()).await.unwrap(), 1);
     }
     stop_all(nodes).await;
+}
+
+#[tokio::test]
+async fn a_mistake_in_a_pending_migration_ends_the_start_of_the_node() {
+    let site = Site::new(1, 1);
+    let node = site.start::<Sqlite<Counter>>(1);
+    add(&node.open("shop").await).await;
+    node.stop().await;
+    let ended = within_limit(site.start::<Sqlite<Counter<4>>>(1).task).await.unwrap();
+    assert_fails(ended, "migration 4 would fail: line 1: no such table: missing");
+    let node = site.start::<Sqlite<Counter>>(1);
+    assert_eq!(add(&node.open("shop").await).await, 2);
+    node.stop().await;
 }
 
 #[tokio::test]
