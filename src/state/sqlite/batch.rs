@@ -62,7 +62,7 @@ impl<'a, M: StateMachine> Batch<'a, M> {
         if rules == self.writer.rules {
             Ok(())
         } else {
-            self.writer.adopt(rules).map_err(Error::fatal)
+            self.writer.adopt(rules).map_err(Error::Fatal)
         }
     }
 
@@ -130,6 +130,8 @@ impl<'a, M: StateMachine> Batch<'a, M> {
 
     /// Runs `work` in a savepoint, which a refusal rolls back.
     pub(super) fn undoable<T>(&mut self, work: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
+        self.db()?;
+        self.stop_merges()?;
         run(self.db()?, "SAVEPOINT raftline_command -- library", [])?;
         self.reset_counters()?;
         let result = work(self);

@@ -44,7 +44,7 @@ pub(super) fn stored_dates(
         let rowids = changed.map(|(_, rowids)| &rowids[..]).filter(|r| r.len() < MAX_WATCHED_ROWS);
         let stored_dates = vec![date.function];
         let strict = Call { can_refuse: true, stored_dates, ..Call::default() };
-        let (computed, strict) = guard.restrict(strict, || compute(db, date, rowids));
+        let (computed, strict) = guard.restrict(strict, || compute(db, guard, date, rowids));
         computed?;
         if strict.violation.is_some() {
             return Err(Error::Rejected(format!(
@@ -57,21 +57,30 @@ pub(super) fn stored_dates(
 }
 
 /// Computes the expression for these rows, or for all.
-fn compute(db: &Connection, date: &StoredDate, rowids: Option<&[i64]>) -> Result<()> {
+fn compute(db: &Connection, guard: &Guard, date: &StoredDate, rowids: Option<&[i64]>) -> Result<()> {
     let StoredDate { table, expression, rowid, .. } = date;
-    let sql = format!("SELECT count({expression}) FROM {} NOT INDEXED", quote(table));
-    let select = |sql: &str, rowid: Option<i64>| {
-        let mut select = db.prepare_cached(sql).map_err(Error::fatal)?;
-        match select.exists(rusqlite::params_from_iter(rowid)) {
-            Err(error) if !Cause::of(&error).is_refusal() => Err(Error::fatal(error)),
+    let sql = format!("SELECT {expression} FROM {} NOT INDEXED", quote(table));
+    // Returns how many rows have passed before one has failed, if one has.
+    let select = |clause: &str, value: i64| {
+        let mut select = db.prepare_cached(&format!("{sql} {clause}")).map_err(Error::fatal)?;
+        let rows = select.query_map([value], |_| Ok(())).map_err(Error::fatal)?;
+        match (0..).zip(rows).find_map(|(passed, row)| Some((passed, row.err()?))) {
+            Some((_, error)) if !Cause::of(&error).is_refusal() => Err(Error::fatal(error)),
             // The guard has recorded a violation. After any other error, nothing is stored.
-            Ok(_) | Err(_) => Ok(()),
+            failed => Ok(failed.map(|(passed, _)| passed)),
         }
     };
     // SQLite does not report the changed rows of a table WITHOUT ROWID.
-    let Some((name, rowids)) = rowid.as_ref().zip(rowids) else { return select(&sql, None) };
-    let sql = format!("{sql} WHERE {name} = ?");
-    rowids.iter().try_for_each(|rowid| select(&sql, Some(*rowid)))
+    if let Some((name, rowids)) = rowid.as_ref().zip(rowids) {
+        let clause = format!("WHERE {name} = ?");
+        return rowids.iter().try_for_each(|rowid| select(&clause, *rowid).map(drop));
+    }
+    let mut done = 0_i64;
+    while guard.call().violation.is_none() {
+        let Some(passed): Option<i64> = select("LIMIT -1 OFFSET ?", done)? else { break };
+        done += passed + 1;
+    }
+    Ok(())
 }
 
 /// The check of deferred keys under `Rules::Original`.

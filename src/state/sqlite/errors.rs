@@ -115,8 +115,16 @@ pub(super) struct Seen {
 
 impl Seen {
     fn cause(&self, error: &Sql) -> Cause {
-        let cause = Cause::of(error);
-        if cause.is_refusal() || self.rules == Rules::Current { cause } else { Cause::Local }
+        match (Cause::of(error), self.rules) {
+            // FTS5 has no code of its own for this damage.
+            (Cause::Statement, Rules::Current)
+                if error.to_string().starts_with("invalid fts5 file format") =>
+            {
+                Cause::VirtualTable
+            }
+            (cause, Rules::Original) if !cause.is_refusal() => Cause::Local,
+            (cause, _) => cause,
+        }
     }
 }
 

@@ -29,7 +29,7 @@ use crate::types::{ClusterId, ConfState, Membership, Position};
 ///
 /// # Errors
 /// `Invalid` if a file cannot be read or written, if `backup` exists, or if the database is
-/// damaged, violates a constraint, uses a reserved name or lacks the schema of that version.
+/// damaged, violates a key, uses a reserved name or lacks the schema of that version.
 /// There is then no new backup.
 pub fn import<M: StateMachine>(
     database: impl AsRef<Path>,
@@ -133,7 +133,7 @@ fn by_name(db: &Connection) -> rusqlite::Result<BTreeMap<String, Object>> {
 /// What must be equal. The SQL of a table differs by whether its columns were added later.
 fn describe(db: &Connection, object: &Object) -> rusqlite::Result<String> {
     if !object.has_rows() {
-        return Ok(tokens::of(&object.sql).map(|t| t.unquoted()).collect::<Vec<_>>().join(" "));
+        return Ok(words(&object.sql));
     }
     let mut select = db.prepare(
         "SELECT trim(name || ' ' || replace(type, ' ', '')) || iif(`notnull`, ' NOT NULL', '')
@@ -146,7 +146,22 @@ fn describe(db: &Connection, object: &Object) -> rusqlite::Result<String> {
             FROM pragma_index_list(?1) AS i WHERE origin = 'u')",
     )?;
     let parts = select.query_map([&object.name], |row| row.get(0))?;
-    Ok(parts.collect::<Result<Vec<String>, _>>()?.join(", "))
+    let parts: Vec<String> = parts.collect::<Result<_, _>>()?;
+    Ok([parts, clauses(&object.sql)].concat().join(", "))
+}
+
+/// What no pragma reports of a table: its checks, generated columns, collations and options.
+fn clauses(sql: &str) -> Vec<String> {
+    let mut ranges = tokens::calls(sql, |word| word.is("check") || word.is("as"));
+    let pairs = tokens::of(sql).zip(tokens::of(sql).skip(1));
+    ranges.extend(pairs.filter(|(word, _)| word.is("collate")).map(|(a, b)| a.start..b.end()));
+    ranges.extend(tokens::of(sql).filter(|t| t.is(")")).last().map(|last| last.end()..sql.len()));
+    let clauses = ranges.into_iter().filter_map(|range| Some(words(sql.get(range)?).to_lowercase()));
+    clauses.filter(|clause| !clause.is_empty()).collect::<BTreeSet<_>>().into_iter().collect()
+}
+
+fn words(sql: &str) -> String {
+    tokens::of(sql).map(|token| token.unquoted()).collect::<Vec<_>>().join(" ")
 }
 
 struct Body<'a>(&'a mut SnapshotWriter);

@@ -4,25 +4,36 @@
 use rusqlite::Connection;
 
 use super::errors::Cause;
-use super::schema::{Object, Schema, quote};
+use super::schema::{self, Object, Schema, quote};
 use super::script::exhaust;
 use super::tokens;
 use crate::store::stream::BoxError;
 
 /// Connects each virtual table, so that the guard never sees the SQL that a module runs for that.
-pub(super) fn connect(db: &Connection, schema: &Schema) -> rusqlite::Result<()> {
-    for (table, _) in &schema.modules {
+pub(super) fn connect(db: &Connection, schema: &Schema) -> Result<(), BoxError> {
+    for table in &schema.modules {
         match db.prepare(&format!("SELECT * FROM {}", quote(table))) {
-            Err(error) if Cause::of(&error) == Cause::Local => return Err(error),
-            // Each command that uses the table gets any other error.
-            Ok(_) | Err(_) => {}
+            Err(error) if Cause::of(&error) == Cause::Local => return Err(error.into()),
+            // Each command that uses the table gets this error, so it must not come from damage.
+            Err(_) => {
+                for shadow in schema::objects(db)?.iter().filter(|o| belongs_to(o, table)) {
+                    check_integrity(db, Some(&shadow.name))?;
+                }
+            }
+            Ok(_) => {}
         }
     }
     Ok(())
 }
 
-/// FTS3 and FTS4 merge at a commit, by the size of the transaction. This turns that off in the
-/// connection only, so the stored setting stays. They still merge a level when it is full.
+/// Whether it has the name of a shadow table of `owner`.
+fn belongs_to(object: &Object, owner: &str) -> bool {
+    object.has_rows() && object.name.rsplit_once('_').is_some_and(|(start, _)| start == owner)
+}
+
+/// FTS3 and FTS4 merge by the size of the transaction: at a commit, and in older versions at a
+/// savepoint. This turns that off in the connection only, so the stored setting stays. They still
+/// merge a level when it is full.
 pub(super) fn stop_merges(db: &Connection, schema: &Schema) -> rusqlite::Result<()> {
     for table in schema.merging.iter().map(|table| quote(table)) {
         let stop = format!("INSERT INTO {table}({table}) VALUES('automerge=0')");
@@ -32,7 +43,8 @@ pub(super) fn stop_merges(db: &Connection, schema: &Schema) -> rusqlite::Result<
         if stopped.as_ref().is_err_and(|error| Cause::of(error) != Cause::Statement) {
             return stopped.map(drop);
         }
-        db.execute_batch("ROLLBACK TO raftline_merges; RELEASE raftline_merges")?;
+        db.prepare_cached("ROLLBACK TO raftline_merges")?.execute([])?;
+        db.prepare_cached("RELEASE raftline_merges")?.execute([])?;
     }
     Ok(())
 }
@@ -59,7 +71,7 @@ pub(super) fn verify(db: &Connection, objects: &[Object]) -> Result<(), BoxError
     while let Some(&reader) = readers.get(next) {
         next += 1;
         let is_read = |object: &&Object| {
-            object.name.rsplit_once('_').is_some_and(|(owner, _)| owner == reader.name)
+            belongs_to(object, &reader.name)
                 || tokens::of(&reader.sql).any(|token| token.names(&object.name))
         };
         for object in objects.iter().filter(is_read) {

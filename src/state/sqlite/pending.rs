@@ -11,15 +11,18 @@ use super::tokens;
 use super::trial::Trial;
 use crate::store::stream::BoxError;
 
-/// How the errors begin that quote a value and not a name: those of searches, and of JSON paths.
-const OF_VALUES: &[&str] = &[
-    "bad JSON path",
-    "expected integer",
-    "fts5:",
-    "JSON path error",
-    "malformed MATCH",
-    "parse error in rank",
-    "unknown special query",
+/// How the errors begin that name a table or a column. Any other may quote the value of a caller.
+const OF_SCHEMAS: &[&str] = &[
+    "ambiguous column",
+    "cannot INSERT into",
+    "cannot UPDATE",
+    "cannot join using",
+    "cannot modify",
+    "foreign key mismatch",
+    "no such column",
+    "no such index",
+    "no such table",
+    "table ",
 ];
 
 /// The first of `misfits` that one of the `pending` migrations may cure.
@@ -45,7 +48,7 @@ fn cures(trial: &Connection, migration: &str, misfit: &Misfit) -> rusqlite::Resu
     match &misfit.source {
         Source::Statement(sql) => Ok(trial.prepare(sql).is_ok()),
         Source::Column => Ok(true),
-        Source::Connection if OF_VALUES.iter().any(|start| misfit.message.starts_with(start)) => {
+        Source::Connection if !OF_SCHEMAS.iter().any(|start| misfit.message.starts_with(start)) => {
             Ok(false)
         }
         // The statement is unknown, but the error names the table or the column that does not fit.

@@ -62,8 +62,8 @@ pub(super) struct Schema {
     /// The tables that may have a deferred foreign key.
     pub(super) deferring: Vec<String>,
     pub(super) stored_dates: Vec<StoredDate>,
-    /// The virtual tables, each with its module.
-    pub(super) modules: Vec<(String, String)>,
+    /// The virtual tables.
+    pub(super) modules: Vec<String>,
     /// Those that may merge at a commit.
     pub(super) merging: Vec<String>,
 }
@@ -94,7 +94,7 @@ impl Schema {
             if has_settings && (module == "fts3" || module == "fts4") {
                 schema.merging.push(name.clone());
             }
-            schema.modules.push((name.clone(), module));
+            schema.modules.push(name.clone());
         }
         Ok(schema)
     }

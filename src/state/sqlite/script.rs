@@ -33,6 +33,8 @@ struct Script<'a> {
     rows: Rows,
     /// Whether the script has turned foreign keys on, and so their actions.
     cascades: bool,
+    /// Whether it is between its own `BEGIN` and `COMMIT`, where SQLite ignores that pragma.
+    has_begun: bool,
     /// The virtual tables of a dump, in lower case. They cannot connect without their rows.
     declared: Vec<String>,
     /// The tables that it has created and that may be shadow tables, while they are surely empty.
@@ -42,7 +44,7 @@ struct Script<'a> {
 /// Call it in a transaction, under `Mode::Migration`. It leaves foreign keys off, and unchecked.
 pub(super) fn run(db: &Connection, guard: &Guard, sql: &str, rows: Rows) -> Result<()> {
     let mut script =
-        Script { db, guard, rows, cascades: false, declared: Vec::new(), listed: Vec::new() };
+        Script { db, guard, rows, cascades: false, has_begun: false, declared: Vec::new(), listed: Vec::new() };
     script.library("PRAGMA defer_foreign_keys = ON")?;
     for (start, statement) in tokens::statements(sql) {
         let result = script.run(statement).map_err(Error::from);
@@ -82,6 +84,7 @@ impl Script<'_> {
         match verb.text.to_ascii_lowercase().as_str() {
             // Only the syntax is checked: a missing semicolon must not drop the next statement.
             "begin" | "commit" | "end" | "vacuum" | "analyze" => {
+                self.has_begun = verb.is("begin") || (self.has_begun && verb.is("analyze"));
                 self.guard.lifted(|| self.db.prepare(sql).map(drop))
             }
             "pragma" => self.pragma(sql, rest),
@@ -140,7 +143,7 @@ impl Script<'_> {
         let values: Vec<_> = parts.filter(|token| !"=()+-".contains(token.text)).collect();
         let is_on = |value: &Token<'_>| ["1", "on", "true", "yes"].iter().any(|on| value.names(on));
         match (name.as_deref().unwrap_or_default(), values.as_slice()) {
-            ("foreign_keys", [value]) => self.cascades = is_on(value),
+            ("foreign_keys", [value]) if !self.has_begun => self.cascades = is_on(value),
             (name, [value]) if SWITCHES.contains(&name) => {
                 self.library(&format!("PRAGMA {name} = {}", is_on(value)))?;
             }

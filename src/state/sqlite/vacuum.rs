@@ -67,6 +67,7 @@ impl<M: StateMachine> Writer<M> {
     /// SQLite cannot move the pages of a file of 0.3.0. This replaces them in one transaction, by
     /// those of a copy in which it can.
     fn rewrite(&mut self) -> Result<(), BoxError> {
+        self.reconnect_if_stale()?;
         let mut bytes = Vec::new();
         dump::write(&self.db, &self.schema.migrations, Rules::Current, &mut bytes)?;
         dump::write_records(&self.db, &mut bytes)?;

@@ -104,7 +104,7 @@ impl<M: StateMachine> Writer<M> {
     }
 
     /// Sets a new connection up for the schema.
-    fn prepare(&mut self) -> rusqlite::Result<()> {
+    fn prepare(&mut self) -> Result<(), BoxError> {
         checks::prepare(&self.db, &self.schema)?;
         self.adopt(self.format)
     }
@@ -119,7 +119,7 @@ impl<M: StateMachine> Writer<M> {
         Ok(())
     }
 
-    pub(super) fn adopt(&mut self, rules: Rules) -> rusqlite::Result<()> {
+    pub(super) fn adopt(&mut self, rules: Rules) -> Result<(), BoxError> {
         self.rules = rules;
         self.db.flush_prepared_statement_cache();
         // Without this, a query plan depends on the bound values. Those are equal on all replicas.

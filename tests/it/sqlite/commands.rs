@@ -169,7 +169,8 @@ async fn the_current_time_is_refused_only_where_it_would_be_indexed() {
         let schema = format!(
             "CREATE TABLE t(id PRIMARY KEY, at DEFAULT (datetime('now')), by DEFAULT '+0 days',
                  due, day AS (date(trim(due))) STORED) {options};
-             CREATE INDEX i ON t(datetime(at, by))"
+             CREATE INDEX i ON t(datetime(at, by));
+             CREATE INDEX j ON t(time(due ->> 0)) WHERE json_valid(due)"
         );
         let mut replica = Replica::with(dir.path(), &schema).await;
         let insert = "INSERT INTO t(id, due) VALUES(1, date('now')) RETURNING at, day";
@@ -178,5 +179,8 @@ async fn the_current_time_is_refused_only_where_it_would_be_indexed() {
             let refused = replica.apply(&format!("UPDATE t SET {change}")).await;
             assert_refused(&refused, "non-deterministic");
         }
+        // The expression of the partial index fails on the first row.
+        let second = "INSERT INTO t(id, due) VALUES(2, json_array('now'))";
+        assert_refused(&replica.apply(second).await, "non-deterministic use of time()");
     }
 }

@@ -57,6 +57,7 @@ async fn r53_damage_of_one_file_is_never_a_refusal() {
     for (damage, sql) in [
         ("DELETE FROM words_data WHERE id > 10", "SELECT body FROM words('red')"),
         ("DELETE FROM words_data WHERE id > 10", "try INSERT INTO tags SELECT * FROM words('red')"),
+        ("DELETE FROM words_config", "SELECT body FROM words('red')"),
         ("UPDATE boxes_rowid SET nodeno = 7", "DELETE FROM boxes WHERE id = 1"),
         (other_index, "DELETE FROM notes WHERE id = 1"),
     ] {

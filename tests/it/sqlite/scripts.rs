@@ -50,6 +50,8 @@ pub(super) const OF_TOOLS: &[(u32, &str)] = &[
          PRAGMA defer_foreign_keys=ON; PRAGMA legacy_alter_table(1);--> statement-breakpoint
          CREATE TABLE `new`(id INTEGER PRIMARY KEY AUTOINCREMENT, name NOT NULL);
          INSERT INTO new SELECT * FROM users; DROP TABLE users; ALTER TABLE new RENAME TO users;
+         PRAGMA foreign_keys = OFF; BEGIN; PRAGMA foreign_keys = ON; REPLACE INTO users VALUES(1, 'a');
+         COMMIT; PRAGMA foreign_keys = ON; DROP TABLE IF EXISTS large;
          CREATE TEMP TABLE timers(id INTEGER PRIMARY KEY AUTOINCREMENT); INSERT INTO timers VALUES(2);
          DELETE FROM users WHERE id IN timers; PRAGMA foreign_key_check; VACUUM; END",
     ),
@@ -83,7 +85,9 @@ async fn the_files_of_tools_run_unedited() {
 #[tokio::test]
 async fn r53_a_migration_leaves_nothing_in_the_connection_of_the_next_command() {
     let dir = tempfile::tempdir().unwrap();
-    drop(Replica::<BARE>::open(dir.path()).await);
+    // The migration frees most of a file of 0.3.0, which is then rewritten.
+    let old = "PRAGMA auto_vacuum = NONE; VACUUM; CREATE TABLE large AS SELECT zeroblob(2e6)";
+    drop(Replica::with(dir.path(), old).await);
     let mut replica = Replica::<TOOLS>::of(sqlite::open(dir.path(), Program).unwrap()).await;
     assert_eq!(migrate(&mut replica, OF_TOOLS, CONTENTS).await.unwrap(), EXPECTED);
     assert_refused(&replica.apply("INSERT INTO posts(user) VALUES(7)").await, "FOREIGN KEY");
