@@ -94,7 +94,7 @@ impl Cluster {
     pub(super) fn settle(&mut self) -> bool {
         self.ask::<()>(&Command::Watch);
         let groups = self.groups;
-        self.wait("all groups have a leader and sleep", |s| s.led == groups && s.awake == 0)
+        self.wait("all groups have a leader and sleep", |s| s.led == groups && s.sleeps())
     }
 
     /// Waits until the leaders are spread evenly. Until then, they move away from their clients.

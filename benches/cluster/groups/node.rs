@@ -87,6 +87,13 @@ pub(super) struct State {
     pub(super) health: String,
 }
 
+impl State {
+    /// The comparisons wake the groups in turn, so of thousands a few are always awake.
+    pub(super) fn sleeps(&self) -> bool {
+        self.awake <= self.replicas / 200
+    }
+}
+
 /// Closed-loop clients, which write to random groups among those that their node leads. The counts
 /// are those of the cluster: each node takes the share of the groups that it leads.
 #[derive(Clone, Copy, Serialize, Deserialize)]

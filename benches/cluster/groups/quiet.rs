@@ -98,7 +98,7 @@ pub(super) fn tasks(args: &GroupsArgs, table: &mut Table) {
     let mib = |cluster: &Cluster| worst(cluster.nodes.iter().map(Proc::resident_mib));
     let plain = mib(&filled(&[]));
     let mut cluster = filled(&[Command::Lead, Command::Subscribe]);
-    let sleep = cluster.wait("all tasks wait", |s| s.waiting_tasks == s.leads && s.awake == 0);
+    let sleep = cluster.wait("all tasks wait", |s| s.waiting_tasks == s.leads && s.sleeps());
     let with_tasks = if sleep { mib(&cluster) } else { f64::NAN };
     println!("tasks: {} groups that were each watched once, and have a leader task", args.groups);
     let what = format!("memory, {with_tasks:.0} MiB against {plain:.0}");

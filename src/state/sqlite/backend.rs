@@ -2,8 +2,7 @@
 
 use std::time::SystemTime;
 
-use super::batch::Batch;
-use super::call::Work;
+use super::batch::{Batch, Work};
 use super::readers::{Readers, View};
 use super::writer::{self, Writer};
 use super::{Queries, Sqlite, StateMachine, migrate, schema};

@@ -57,7 +57,12 @@ pub(super) fn stored_dates(
 }
 
 /// Computes the expression for these rows, or for all.
-fn compute(db: &Connection, guard: &Guard, date: &StoredDate, rowids: Option<&[i64]>) -> Result<()> {
+fn compute(
+    db: &Connection,
+    guard: &Guard,
+    date: &StoredDate,
+    rowids: Option<&[i64]>,
+) -> Result<()> {
     let StoredDate { table, expression, rowid, .. } = date;
     let sql = format!("SELECT {expression} FROM {} NOT INDEXED", quote(table));
     // Returns how many rows have passed before one has failed, if one has.

@@ -10,7 +10,8 @@ use rusqlite::config::DbConfig;
 use rusqlite::types::{Value, ValueRef};
 use rusqlite::{Connection, params_from_iter};
 
-use super::guard::{Guard, Rules, is_reserved};
+use super::guard::{Guard, is_reserved};
+use super::rules::Rules;
 use super::schema::{self, Applied, Object, quote};
 use super::{functions, script, tokens};
 use crate::store::stream::BoxError;

@@ -7,8 +7,8 @@ use std::cell::RefCell;
 
 use rusqlite::{Error as Sql, ffi};
 
-use super::guard::Rules;
 use super::native;
+use super::rules::Rules;
 use crate::error::Error;
 
 /// The cause of an error.

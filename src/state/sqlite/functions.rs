@@ -14,7 +14,8 @@ use rusqlite::functions::{self, FunctionFlags};
 use rusqlite::types::{Value, ValueRef};
 use rusqlite::{Connection, Result, params_from_iter};
 
-use super::guard::{Agreed, Guard, Rules};
+use super::guard::{Agreed, Guard};
+use super::rules::Rules;
 
 /// The date functions, with the position of the first time value and the number of time values.
 /// Modifiers follow them.

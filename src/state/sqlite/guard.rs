@@ -13,7 +13,7 @@ use rusqlite::hooks::{Action, AuthAction, AuthContext, Authorization};
 use sha2::{Digest as _, Sha256};
 
 use super::errors::note_rollback;
-use crate::base::protocol::DATABASE_RULES;
+use super::rules::Rules;
 use crate::state::typed::database::Interrupt;
 use crate::store::Context;
 
@@ -37,30 +37,6 @@ const LOCAL_TABLES: &[&str] = &["dbstat", "sqlite_dbpage", "sqlite_memstat", "sq
 
 /// How many changed rows of a table one call remembers. After more, the whole table is checked.
 pub(super) const MAX_WATCHED_ROWS: usize = 1 << 16;
-
-/// Decides the result of an entry (R53). Its number is the format of a file or a snapshot.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Rules {
-    /// Those of 0.3.0.
-    #[default]
-    Original = 1,
-    Current = 2,
-}
-
-impl Rules {
-    pub(super) fn of(context: &Context) -> Self {
-        if context.protocol >= DATABASE_RULES { Self::Current } else { Self::Original }
-    }
-
-    pub(super) fn of_format(format: i64) -> Result<Self, String> {
-        let known = [Self::Original, Self::Current].into_iter().find(|own| *own as i64 == format);
-        known.ok_or_else(|| {
-            format!(
-                "it has format {format}, which this release of raftline cannot read: upgrade it"
-            )
-        })
-    }
-}
 
 /// The origin of the SQL that a connection is running.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use rusqlite::{Connection, OpenFlags};
 
-use super::guard::Rules;
+use super::rules::Rules;
 use super::schema::Object;
 use super::trial::{self, Trial};
 use super::{StateMachine, dump, migrate, modules, native, schema, tokens, writer};
@@ -156,7 +156,8 @@ fn clauses(sql: &str) -> Vec<String> {
     let pairs = tokens::of(sql).zip(tokens::of(sql).skip(1));
     ranges.extend(pairs.filter(|(word, _)| word.is("collate")).map(|(a, b)| a.start..b.end()));
     ranges.extend(tokens::of(sql).filter(|t| t.is(")")).last().map(|last| last.end()..sql.len()));
-    let clauses = ranges.into_iter().filter_map(|range| Some(words(sql.get(range)?).to_lowercase()));
+    let clauses =
+        ranges.into_iter().filter_map(|range| Some(words(sql.get(range)?).to_lowercase()));
     clauses.filter(|clause| !clause.is_empty()).collect::<BTreeSet<_>>().into_iter().collect()
 }
 

@@ -39,7 +39,6 @@
 mod agreement;
 mod backend;
 mod batch;
-mod call;
 mod checks;
 mod dump;
 mod errors;
@@ -47,18 +46,17 @@ mod functions;
 mod guard;
 mod import;
 mod migrate;
-mod migration;
 mod modules;
 mod native;
 mod pending;
 mod progress;
 mod readers;
+mod rules;
 mod schema;
 mod script;
 mod tokens;
 mod transaction;
 mod trial;
-mod vacuum;
 mod wal;
 mod writer;
 

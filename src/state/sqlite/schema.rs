@@ -6,7 +6,8 @@ use rusqlite::Connection;
 
 use super::errors::{Cause, brief};
 use super::functions::DATES;
-use super::guard::{Rules, TEMPORARY, is_reserved, largest_rowid};
+use super::guard::{TEMPORARY, is_reserved, largest_rowid};
+use super::rules::Rules;
 use super::tokens;
 use crate::store::stream::BoxError;
 

@@ -43,8 +43,15 @@ struct Script<'a> {
 
 /// Call it in a transaction, under `Mode::Migration`. It leaves foreign keys off, and unchecked.
 pub(super) fn run(db: &Connection, guard: &Guard, sql: &str, rows: Rows) -> Result<()> {
-    let mut script =
-        Script { db, guard, rows, cascades: false, has_begun: false, declared: Vec::new(), listed: Vec::new() };
+    let mut script = Script {
+        db,
+        guard,
+        rows,
+        cascades: false,
+        has_begun: false,
+        declared: Vec::new(),
+        listed: Vec::new(),
+    };
     script.library("PRAGMA defer_foreign_keys = ON")?;
     for (start, statement) in tokens::statements(sql) {
         let result = script.run(statement).map_err(Error::from);

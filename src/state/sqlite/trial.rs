@@ -5,7 +5,8 @@
 use rusqlite::Connection;
 use rusqlite::config::DbConfig;
 
-use super::guard::{Call, Guard, Mode, Rules};
+use super::guard::{Call, Guard, Mode};
+use super::rules::Rules;
 use super::schema::{self, Extend, Migrations};
 use super::script::{self, Rows};
 use super::writer::{SEQUENCE, Writer};

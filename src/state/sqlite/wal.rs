@@ -5,18 +5,20 @@
 //!
 //! Invariant: a write never waits for a read.
 
+use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use rusqlite::Connection;
 use slab::Slab;
 
-use super::StateMachine;
-use super::writer::{BUSY_TIMEOUT, Writer};
 use crate::base::lock::lock;
 use crate::error::Error;
 use crate::state::typed::database::Interrupt;
 use crate::store::stream::BoxError;
 
+/// How long a write waits for a lock that another program holds, before the node stops.
+pub(super) const BUSY_TIMEOUT: Duration = Duration::from_secs(5);
 /// Whenever the WAL has grown by this much, new reads are held back for at most [`HOLD`].
 const STEP: u64 = 64 << 20;
 const HOLD: Duration = Duration::from_secs(1);
@@ -86,18 +88,18 @@ impl State {
     }
 }
 
-impl<M: StateMachine> Writer<M> {
+impl Wal {
     /// Empties a WAL that has grown, once it has no readers. Call it after each commit.
-    pub(super) fn limit_wal(&mut self) -> Result<(), BoxError> {
-        let (state, path) = (&self.shared.wal.0, self.shared.path.with_extension("db-wal"));
+    pub(super) fn limit(&self, db: &Connection, database: &Path) -> Result<(), BoxError> {
+        let (state, path) = (&self.0, database.with_extension("db-wal"));
         let size = path.metadata()?.len();
         if !lock(state).is_due(size) {
             return Ok(());
         }
-        self.db.busy_timeout(Duration::ZERO)?;
+        db.busy_timeout(Duration::ZERO)?;
         // A reader in another program is reported in the row, not as an error.
-        let emptied = self.db.query_row("PRAGMA wal_checkpoint(TRUNCATE)", [], |_| Ok(()));
-        self.db.busy_timeout(BUSY_TIMEOUT)?;
+        let emptied = db.query_row("PRAGMA wal_checkpoint(TRUNCATE)", [], |_| Ok(()));
+        db.busy_timeout(BUSY_TIMEOUT)?;
         let (size, mut state) = (path.metadata()?.len(), lock(state));
         (state.floor, state.steps, state.hold) = (size, 0, None);
         Ok(emptied?)

@@ -20,7 +20,11 @@ fn import(dir: &Path, version: u32) -> Result<()> {
 fn a_file_needs_the_schema_of_its_version_and_its_integrity() {
     for (scripts, version, fault) in [
         (&[][..], 1, Some("it lacks the")),
-        (&[FIRST.1], 2, Some("its table audit has [name] in place of [name, at, check ( at is not 0 )]")),
+        (
+            &[FIRST.1],
+            2,
+            Some("its table audit has [name] in place of [name, at, check ( at is not 0 )]"),
+        ),
         (&[FIRST.1, SECOND.1], 1, Some("its table audit")),
         (&[FIRST.1, SECOND.1, "CREATE VIEW names AS SELECT 1"], 2, Some("a migration drops")),
         (&[FIRST.1, "CREATE TABLE rebuilt(a)"], 1, Some("migration 2 would fail")),

@@ -12,12 +12,11 @@
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, Weak};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
 use tokio::sync::Semaphore;
 
-use super::files::{Closable, POLL, wait};
 use super::turns::{Interrupt, MAX_READS, Threads};
 use crate::base::lock::lock;
 use crate::base::tasks;
@@ -41,6 +40,28 @@ const SLOW: Duration = Duration::from_secs(1);
 const TO_OPEN: usize = 8;
 /// An open that has failed this often although descriptors were free has another cause.
 const TRIES: usize = 3;
+/// How often a thread that waits looks for what is not signalled, such as an interrupt.
+pub(super) const POLL: Duration = Duration::from_millis(10);
+
+pub(super) fn wait<'a, T>(
+    signal: &Condvar,
+    guard: MutexGuard<'a, T>,
+    limit: Duration,
+) -> MutexGuard<'a, T> {
+    signal.wait_timeout(guard, limit).unwrap_or_else(PoisonError::into_inner).0
+}
+
+/// The files of a database, whatever its backend.
+pub(super) trait Closable: Send + Sync {
+    /// Opens the database, unless it is open.
+    fn open(&self) -> Result<()>;
+
+    /// Returns false if the database must stay open for now.
+    fn close(&self) -> bool;
+
+    /// Calls `Writer::admit_reads`, unless the writer is busy.
+    fn admit_reads(&self) -> Result<()>;
+}
 
 /// The budget of one node. Documented in docs/databases.md.
 pub(crate) struct Budget {

@@ -4,37 +4,14 @@
 //! - A database that is opened again has the mark with which it was closed, or it is not used.
 //! - Once its Store is dropped, a database is never opened again.
 
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
+use std::sync::{Arc, Mutex};
 
+use super::budget::Closable;
 use super::reads::Pool;
 use super::{Backend, Readers, Records, View, Writer};
 use crate::base::lock::lock;
 use crate::error::{Error, Result};
 use crate::store::durable::Mark;
-
-/// How often a thread that waits looks for what is not signalled, such as an interrupt.
-pub(super) const POLL: Duration = Duration::from_millis(10);
-
-pub(super) fn wait<'a, T>(
-    signal: &Condvar,
-    guard: MutexGuard<'a, T>,
-    limit: Duration,
-) -> MutexGuard<'a, T> {
-    signal.wait_timeout(guard, limit).unwrap_or_else(PoisonError::into_inner).0
-}
-
-/// [`Files`] of any backend.
-pub(super) trait Closable: Send + Sync {
-    /// Opens the database, unless it is open.
-    fn open(&self) -> Result<()>;
-
-    /// Returns false if the database must stay open for now.
-    fn close(&self) -> bool;
-
-    /// Calls [`Writer::admit_reads`], unless the writer is busy.
-    fn admit_reads(&self) -> Result<()>;
-}
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum State {

@@ -15,8 +15,7 @@ use std::time::Duration;
 
 use tokio::sync::oneshot;
 
-use super::budget::{Account, Budget, Lease};
-use super::files::{Closable, POLL, wait};
+use super::budget::{Account, Budget, Closable, Lease, POLL, wait};
 use super::turns::{Interrupt, MAX_READS, Turns};
 use super::{Backend, Database, Readers, View, ViewOf};
 use crate::base::lock::lock;

@@ -6,16 +6,19 @@
 //!   each command, and the counters of the connection are reset before it.
 //! - An error that may be damage becomes a refusal only after the file has passed a check.
 
+mod call;
+mod migration;
+
 use std::time::SystemTime;
 
 use rusqlite::{Connection, OptionalExtension, Params};
 
-use super::call::Work;
 use super::errors::Cause;
-use super::guard::{Agreed, Rules};
+use super::guard::Agreed;
+use super::rules::Rules;
 use super::schema::{self, Schema};
-use super::writer::{Writer, write_mark};
-use super::{StateMachine, Transaction, checks, modules, vacuum};
+use super::writer::{Writer, vacuum, write_mark};
+use super::{StateMachine, Transaction, checks, modules};
 use crate::error::{Error, Result};
 use crate::state::typed::database::Records;
 use crate::store::Context;
@@ -28,15 +31,26 @@ const UNLIMITED_PAGES: u32 = (1 << 30) - 1;
 pub(crate) struct Batch<'a, M> {
     pub(super) writer: &'a mut Writer<M>,
     /// The schema after a migration in this batch.
-    pub(super) migrated: Option<Schema>,
+    migrated: Option<Schema>,
     format: Rules,
     /// The errors of the last call that may be faults of this replica.
-    pub(super) doubts: Vec<(Cause, String)>,
+    doubts: Vec<(Cause, String)>,
     /// Whether a conflict with `ROLLBACK` has ended the transaction.
     pub(super) is_aborted: bool,
     /// Whether `BEGIN` has run. It is delayed, because a commit with a sync needs a setting that
     /// cannot change inside a transaction.
     has_begun: bool,
+}
+
+/// What a call into the program does.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Work {
+    Migration,
+    Command {
+        needs: u32,
+    },
+    /// `wake` or `next_wake`, whose values are stored ones.
+    Wake,
 }
 
 /// Runs a statement of the library. Its errors are never refusals. The guard does not see a cached
@@ -66,14 +80,14 @@ impl<'a, M: StateMachine> Batch<'a, M> {
         }
     }
 
-    pub(super) fn db(&mut self) -> Result<&Connection> {
+    fn db(&mut self) -> Result<&Connection> {
         if !std::mem::replace(&mut self.has_begun, true) {
             run(&self.writer.db, "BEGIN IMMEDIATE -- library", [])?;
         }
         Ok(&self.writer.db)
     }
 
-    pub(super) fn schema(&self) -> &Schema {
+    fn schema(&self) -> &Schema {
         self.migrated.as_ref().unwrap_or(&self.writer.schema)
     }
 
@@ -108,7 +122,7 @@ impl<'a, M: StateMachine> Batch<'a, M> {
         })
     }
 
-    pub(super) fn lacks_schema(&self) -> bool {
+    fn lacks_schema(&self) -> bool {
         self.schema().migrations.is_empty()
     }
 
@@ -129,7 +143,7 @@ impl<'a, M: StateMachine> Batch<'a, M> {
     }
 
     /// Runs `work` in a savepoint, which a refusal rolls back.
-    pub(super) fn undoable<T>(&mut self, work: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
+    fn undoable<T>(&mut self, work: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
         self.db()?;
         self.stop_merges()?;
         run(self.db()?, "SAVEPOINT raftline_command -- library", [])?;
@@ -207,7 +221,7 @@ impl<'a, M: StateMachine> Batch<'a, M> {
         self.writer.limit_wal().map_err(Error::Fatal)
     }
 
-    pub(super) fn stop_merges(&mut self) -> Result<()> {
+    fn stop_merges(&mut self) -> Result<()> {
         match self.writer.rules == Rules::Current && self.has_begun {
             true => modules::stop_merges(&self.writer.db, self.schema()).map_err(Error::fatal),
             false => Ok(()),

@@ -4,17 +4,20 @@
 //! - Commits are not synced. The database is in WAL mode, so a crash undoes only the last ones.
 //! - A restore is one transaction, so a crash and every reader see the old state or the new one.
 
+pub(super) mod vacuum;
+
 use std::io::BufReader;
 use std::path::Path;
-use std::time::Duration;
 
 use rusqlite::config::DbConfig;
 use rusqlite::{Connection, OpenFlags};
 
 use super::dump::{self, Loader};
-use super::guard::{Guard, Rules};
+use super::guard::Guard;
 use super::readers::Readers;
+use super::rules::Rules;
 use super::schema::{self, Extend, Schema};
+use super::wal::BUSY_TIMEOUT;
 use super::{StateMachine, checks, functions, modules, native, script};
 use crate::store::durable::Mark;
 use crate::store::stream::{BoxError, Snapshot};
@@ -37,9 +40,6 @@ pub(super) const SEQUENCE: &str = "
     CREATE TABLE raftline_sequence(id INTEGER PRIMARY KEY AUTOINCREMENT);
     DROP TABLE raftline_sequence";
 
-/// How long a write waits for a lock that another program holds, before the node stops.
-pub(super) const BUSY_TIMEOUT: Duration = Duration::from_secs(5);
-
 /// A page cache of 16 MiB, and a checkpoint after as much WAL. A WAL that a long view or a restore
 /// has grown is cut back to 64 MiB.
 const SETTINGS: &str = "
@@ -60,7 +60,7 @@ pub(crate) struct Writer<M> {
     /// Whether a migration, a restore or a check may have left state in the connection.
     pub(super) is_stale: bool,
     /// A vacuum that has failed is not tried again for this many commits.
-    pub(super) vacuum_delay: u32,
+    vacuum_delay: u32,
 }
 
 impl<M: StateMachine> Writer<M> {
@@ -136,6 +136,10 @@ impl<M: StateMachine> Writer<M> {
         self.schema = schema;
     }
 
+    pub(super) fn limit_wal(&self) -> Result<(), BoxError> {
+        self.shared.wal.limit(&self.db, &self.shared.path)
+    }
+
     /// Uses a connection of its own, which has no guard.
     pub(super) fn replace(&mut self, snapshot: &mut Snapshot, mark: Mark) -> Result<(), BoxError> {
         let mut input = BufReader::new(snapshot);
@@ -158,7 +162,7 @@ impl<M: StateMachine> Writer<M> {
         self.shared.progress.set_failure(None);
         drop(db);
         self.reconnect_if_stale()?;
-        self.vacuum(super::vacuum::free_pages(&self.db)?);
+        self.vacuum(vacuum::free_pages(&self.db)?);
         Ok(())
     }
 }
@@ -187,7 +191,7 @@ pub(super) fn check_snapshot<M: StateMachine>(snapshot: &mut Snapshot) -> Result
 
 /// An empty database for a [`Loader`], inside a transaction. It is a temporary file in `directory`,
 /// or else in memory.
-pub(super) fn scratch(directory: Option<&Path>, extend: Extend) -> rusqlite::Result<Connection> {
+fn scratch(directory: Option<&Path>, extend: Extend) -> rusqlite::Result<Connection> {
     let db = match directory {
         Some(directory) => native::open(Path::new(""), OpenFlags::default(), directory)?,
         None => Connection::open_in_memory()?,

@@ -9,24 +9,14 @@
 
 use std::collections::VecDeque;
 
-use super::batch::Batch;
-use super::errors::{self, Cause, Misfit, Source};
-use super::guard::{Agreed, Call, Mode, Rules};
-use super::schema::Migrations;
-use super::writer::Writer;
-use super::{StateMachine, Transaction, native, pending};
+use super::{Batch, Work};
 use crate::error::{Error, Result};
-
-/// What a call into the program does.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Work {
-    Migration,
-    Command {
-        needs: u32,
-    },
-    /// `wake` or `next_wake`, whose values are stored ones.
-    Wake,
-}
+use crate::state::sqlite::errors::{self, Cause, Misfit, Source};
+use crate::state::sqlite::guard::{Agreed, Call, Mode};
+use crate::state::sqlite::rules::Rules;
+use crate::state::sqlite::schema::Migrations;
+use crate::state::sqlite::writer::Writer;
+use crate::state::sqlite::{StateMachine, Transaction, native, pending};
 
 impl<M: StateMachine> Batch<'_, M> {
     pub(super) fn call<T>(

@@ -5,11 +5,11 @@
 use rusqlite::Connection;
 use rusqlite::backup::{Backup, StepResult};
 
-use super::dump::{self, Loader};
-use super::guard::Rules;
-use super::script::exhaust;
-use super::writer::{self, Writer};
-use super::{StateMachine, schema};
+use super::{Writer, scratch};
+use crate::state::sqlite::dump::{self, Loader};
+use crate::state::sqlite::rules::Rules;
+use crate::state::sqlite::script::exhaust;
+use crate::state::sqlite::{StateMachine, schema};
 use crate::store::stream::BoxError;
 
 /// A file shrinks if at least this many pages, and more than half of all, are free.
@@ -21,19 +21,19 @@ const STEP: u32 = 256;
 /// The number of commits between a failed vacuum and the next attempt.
 const RETRY_AFTER: u32 = 1000;
 
-pub(super) fn free_pages(db: &Connection) -> rusqlite::Result<u32> {
+pub(in crate::state::sqlite) fn free_pages(db: &Connection) -> rusqlite::Result<u32> {
     number(db, "PRAGMA freelist_count -- library")
 }
 
 /// The value of a pragma.
-pub(super) fn number(db: &Connection, pragma: &str) -> rusqlite::Result<u32> {
+pub(in crate::state::sqlite) fn number(db: &Connection, pragma: &str) -> rusqlite::Result<u32> {
     db.prepare_cached(pragma)?.query_row([], |row| row.get(0))
 }
 
 impl<M: StateMachine> Writer<M> {
     /// Call it after a commit that has left `free` pages. A failure changes nothing, and is likely
     /// on a full disk, so it does not stop the node.
-    pub(super) fn vacuum(&mut self, free: u32) {
+    pub(in crate::state::sqlite) fn vacuum(&mut self, free: u32) {
         self.vacuum_delay = self.vacuum_delay.saturating_sub(1);
         if free >= MIN_FREE
             && self.vacuum_delay == 0
@@ -71,7 +71,7 @@ impl<M: StateMachine> Writer<M> {
         let mut bytes = Vec::new();
         dump::write(&self.db, &self.schema.migrations, Rules::Current, &mut bytes)?;
         dump::write_records(&self.db, &mut bytes)?;
-        let copy = writer::scratch(Some(self.shared.directory()), M::extend)?;
+        let copy = scratch(Some(self.shared.directory()), M::extend)?;
         Loader::open(&mut bytes.as_slice())?.load(&copy, true)?;
         let mark: Option<Vec<u8>> =
             self.db.query_row("SELECT mark FROM raftline_mark", [], |row| row.get(0))?;

@@ -3,14 +3,14 @@
 //! Invariant: the next command gets another transaction and another connection, so it cannot tell
 //! whether its replica has run the migration, or has restored its result.
 
-use super::batch::Batch;
-use super::call::Work;
-use super::errors::Cause;
-use super::guard::{Agreed, Call, Rules};
-use super::schema::{self, Applied, Schema};
-use super::script::{self, Rows, enforce_foreign_keys};
-use super::{StateMachine, Transaction, checks, functions, tokens};
+use super::{Batch, Work};
 use crate::error::{Error, Result};
+use crate::state::sqlite::errors::Cause;
+use crate::state::sqlite::guard::{Agreed, Call};
+use crate::state::sqlite::rules::Rules;
+use crate::state::sqlite::schema::{self, Applied, Schema};
+use crate::state::sqlite::script::{self, Rows, enforce_foreign_keys};
+use crate::state::sqlite::{StateMachine, Transaction, checks, functions, tokens};
 use crate::store::Context;
 use crate::store::stream::BoxError;
 
@@ -20,7 +20,11 @@ const UNREGISTERED: &[&str] =
 
 impl<M: StateMachine> Batch<'_, M> {
     /// Runs those of `migrations` that the database has not had: all of them, or none.
-    pub(super) fn migrate(&mut self, migrations: &[Applied], context: &Context) -> Result<()> {
+    pub(in crate::state::sqlite) fn migrate(
+        &mut self,
+        migrations: &[Applied],
+        context: &Context,
+    ) -> Result<()> {
         let _call = self.writer.shared.progress.begin_attempt(context);
         let done = &self.schema().migrations;
         let differs = |((own, ran), (version, sql)): &(&Applied, &Applied)| match self.writer.rules
