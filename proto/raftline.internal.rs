@@ -471,6 +471,9 @@ pub struct Standing {
     /// The index of the next entry above this one of which it has skipped commands.
     #[prost(uint64, optional, tag = "7")]
     pub next_skip: ::core::option::Option<u64>,
+    /// That call has only taken too long, so another member may have finished it.
+    #[prost(bool, tag = "8")]
+    pub has_hung: bool,
 }
 /// The sender of an Info request. It is the `order` of that request, behind the prefix "introduction ".
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

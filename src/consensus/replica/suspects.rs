@@ -66,6 +66,8 @@ pub(crate) enum Culprit {
     Command(u32),
     /// It failed in a call of its own.
     Isolated(u32),
+    /// It has not returned in time, which it may have on a faster member.
+    Hung(u32),
     /// Unknown, and the entry cannot be split.
     Entry,
 }
@@ -139,7 +141,7 @@ impl Suspects {
                     new.earlier = Some(first..=last);
                     new.split = match culprit {
                         Culprit::Sought | Culprit::Isolated(_) | Culprit::Entry => Some(first),
-                        Culprit::Unknown | Culprit::Command(_) => None,
+                        Culprit::Unknown | Culprit::Command(_) | Culprit::Hung(_) => None,
                     };
                     if unapplied > 0 {
                         new.unapplied = new.unapplied.min(unapplied);

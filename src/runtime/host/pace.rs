@@ -33,7 +33,7 @@ const TURN_RESERVED_FOR: Duration = Duration::from_secs(30);
 pub(crate) struct Rates {
     pub(crate) sending: Pace,
     pub(crate) capturing: Pace,
-    capture_turns: Arc<Semaphore>,
+    pub(crate) capture_turns: Arc<Semaphore>,
 }
 
 impl Rates {
@@ -46,19 +46,31 @@ impl Rates {
             capture_turns: Arc::new(Semaphore::new(turns)),
         }
     }
+}
 
+/// A place in the queue of snapshots. Dropping it ends the wait, and frees a reserved turn.
+#[derive(Debug)]
+pub(crate) struct Ticket {
+    turn: Arc<Mutex<Option<OwnedSemaphorePermit>>>,
+    _held: oneshot::Sender<()>,
+}
+
+impl Ticket {
     /// The turn to take a snapshot: the one that is reserved for the ticket, or else a free one.
-    pub(crate) fn try_turn(&self, ticket: Option<Ticket>) -> Option<OwnedSemaphorePermit> {
+    pub(crate) fn redeem(
+        ticket: Option<Self>,
+        turns: &Arc<Semaphore>,
+    ) -> Option<OwnedSemaphorePermit> {
         let reserved = ticket.as_ref().and_then(|ticket| lock(&ticket.turn).take());
-        reserved.or_else(|| self.capture_turns.clone().try_acquire_owned().ok())
+        reserved.or_else(|| turns.clone().try_acquire_owned().ok())
     }
 
     /// Queues for a turn. The future calls `notify` once one is reserved for the ticket.
     pub(crate) fn queue<F: FnOnce()>(
-        &self,
+        turns: Arc<Semaphore>,
         notify: F,
     ) -> (Ticket, impl Future<Output = ()> + use<F>) {
-        let (turns, (_held, dropped)) = (self.capture_turns.clone(), oneshot::channel());
+        let (_held, dropped) = oneshot::channel();
         let ticket = Ticket { turn: Arc::default(), _held };
         let reserved = ticket.turn.clone();
         let reserve = async move {
@@ -77,13 +89,6 @@ impl Rates {
         };
         (ticket, wait)
     }
-}
-
-/// A place in the queue of snapshots. Dropping it ends the wait, and frees a reserved turn.
-#[derive(Debug)]
-pub(crate) struct Ticket {
-    turn: Arc<Mutex<Option<OwnedSemaphorePermit>>>,
-    _held: oneshot::Sender<()>,
 }
 
 /// A rate limiter. Clones share the limit.

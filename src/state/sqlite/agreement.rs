@@ -12,14 +12,14 @@ use crate::base::tasks::join_all;
 use crate::error::Leader;
 use crate::runtime::driver::replica_handle::ReplicaHandle;
 use crate::runtime::driver::replica_handle::database::{Allowed, KNOWN_MIGRATIONS};
-use crate::types::Member;
 use crate::types::digest::mix_bytes;
+use crate::types::{Member, NodeId};
 
 /// Eight bytes for each migration, which its comments and its layout do not change.
 pub(super) fn digests(migrations: Migrations) -> Bytes {
     let digest = |(version, sql): &(u32, &str)| {
         let mix = |digest, token: tokens::Token<'_>| mix_bytes(digest, token.meaning().as_bytes());
-        tokens::of(sql).fold(u64::from(*version), mix).to_le_bytes()
+        tokens::of(sql).filter(|token| !token.is(";")).fold(u64::from(*version), mix).to_le_bytes()
     };
     migrations.iter().flat_map(digest).collect()
 }
@@ -32,14 +32,23 @@ pub(super) enum Answer {
     Silent,
 }
 
-/// Asks all other members at once.
-pub(super) async fn poll(group: &ReplicaHandle) -> Vec<Answer> {
+impl Answer {
+    /// Whether the member has other migrations, and not only fewer or more.
+    pub(super) fn contradicts(&self, own: &[u8]) -> bool {
+        matches!(self, Self::Digests(theirs) if theirs.iter().zip(own).any(|(a, b)| a != b))
+    }
+}
+
+/// Asks all other members at once, and returns their ids and their answers.
+pub(super) async fn poll(group: &ReplicaHandle) -> (Vec<NodeId>, Vec<Answer>) {
     let view = group.view();
     let own = view.identity.map_or(0, |identity| identity.node_id);
     let members = view.membership.iter().flat_map(|membership| &membership.members);
-    let asked: Vec<_> =
-        members.filter(|m| m.node_id != own && m.has_joined()).map(|m| ask(group, m)).collect();
-    join_all(asked).await
+    let (nodes, asked): (Vec<_>, Vec<_>) = members
+        .filter(|m| m.node_id != own && m.has_joined())
+        .map(|m| (m.node_id, ask(group, m)))
+        .unzip();
+    (nodes, join_all(asked).await)
 }
 
 async fn ask(group: &ReplicaHandle, member: &Member) -> Answer {

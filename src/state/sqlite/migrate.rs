@@ -179,14 +179,24 @@ impl<'a> Migrator<'a> {
         self.bounded().read_index().await?;
         let Some(count) = self.confirmed().await? else { return Ok(()) };
         let index = self.bounded().read_index().await?;
-        if self.is_due(Ask::Again) { self.propose(count, index).await } else { Ok(()) }
+        if !self.is_due(Ask::Again) {
+            return Ok(());
+        }
+        match self.propose(count, index).await {
+            // Reads go on with the old schema, and `maintain` tries again.
+            Err(Error::DiskFull { .. }) if ask == Ask::Once => Ok(()),
+            proposed => proposed,
+        }
     }
 
     /// How many migrations all members know, if that is more than the state has had.
     async fn confirmed(&self) -> Result<Option<usize>> {
         let (agreed, poll) = (self.agreed(), agreement::poll(&self.mailbox.group));
         let answers = clock::timeout(self.bounded().timeout(), poll).await;
-        let count = self.common(&answers.ok_or_else(|| self.unconfirmed())?);
+        let (nodes, answers) = answers.ok_or_else(|| self.unconfirmed())?;
+        let (count, own) = (self.common(&answers), self.progress.digests());
+        let conflict = nodes.iter().zip(&answers).find(|(_, answer)| answer.contradicts(&own));
+        self.progress.set_conflict(conflict.map(|(node, _)| *node));
         let is_more = count > self.progress.count();
         *lock(&self.progress.unconfirmed_at) = (!is_more).then_some(agreed);
         Ok(is_more.then_some(count))

@@ -20,6 +20,7 @@ use crate::runtime::driver::replica_handle::database::Allowed;
 use crate::runtime::driver::replica_handle::database::calls::{Calls, Running};
 use crate::status::alarm::Kind;
 use crate::store::Context;
+use crate::types::NodeId;
 
 /// After this many of its instructions, SQLite asks whether to interrupt a statement.
 const INSTRUCTIONS_PER_CHECK: i32 = 10_000;
@@ -35,6 +36,8 @@ pub(super) struct Progress {
     highest: AtomicUsize,
     /// Why the next migration has failed.
     failure: Mutex<Option<Failure>>,
+    /// A member whose program has another text for it.
+    conflict: Mutex<Option<NodeId>>,
     /// The protocol version of the last entry with migrations.
     attempted_with: AtomicU32,
     /// The node, once the database has a handle.
@@ -100,7 +103,7 @@ impl Progress {
             self.change(|failure| {
                 self.highest.fetch_max(count, Ordering::AcqRel);
                 self.count.store(count, Ordering::Release);
-                *failure = None;
+                (*failure, *lock(&self.conflict)) = (None, None);
             });
         }
     }
@@ -128,6 +131,12 @@ impl Progress {
         });
     }
 
+    pub(super) fn set_conflict(&self, node: Option<NodeId>) {
+        if *lock(&self.conflict) != node {
+            self.change(|_| *lock(&self.conflict) = node.filter(|_| !self.pending().is_empty()));
+        }
+    }
+
     /// Allows one more attempt, and keeps the alarm. Returns false if no migration has failed.
     pub(super) fn unblock(&self) -> bool {
         self.change(|failure| failure.as_mut().map(|failure| failure.protocol = 0).is_some())
@@ -139,7 +148,13 @@ impl Progress {
         let result = change(&mut failure);
         *lock(&self.unconfirmed_at) = None;
         let Some(Mailbox { group, .. }) = self.mailbox.get() else { return result };
-        group.set_alarm(Kind::MigrationFailed, failure.as_ref().map(|f| f.reason.clone()));
+        let conflict = lock(&self.conflict).map(|node| {
+            format!("node {node} has another text for a pending migration: deploy one program")
+        });
+        group.set_alarm(
+            Kind::MigrationFailed,
+            conflict.or(failure.as_ref().map(|f| f.reason.clone())),
+        );
         let refuses = self.count() == 0 && failure.as_ref().is_some_and(|f| f.protocol > 0);
         group.set_alarm(Kind::NoSchema, refuses.then(|| "the database has no tables".to_owned()));
         let version = |(version, _): &(u32, &str)| *version;

@@ -124,6 +124,8 @@ impl Script<'_> {
         self.library(FLUSH)?;
         match self.execute(sql, false) {
             Err(error) if is("virtual") && Cause::of(&error) == Cause::Statement => {
+                // The attempt has marked them as read-only.
+                self.library(RELOAD)?;
                 let shadows = SHADOWS.split(' ').map(|end| format!("{table}_{end}"));
                 for shadow in shadows.filter(|shadow| self.listed.contains(shadow)) {
                     self.execute(&format!("DROP TABLE {}", quote(&shadow)), false)?;

@@ -5,7 +5,7 @@
 //!
 //! Invariant: a write never waits for a read.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
@@ -91,7 +91,9 @@ impl State {
 impl Wal {
     /// Empties a WAL that has grown, once it has no readers. Call it after each commit.
     pub(super) fn limit(&self, db: &Connection, database: &Path) -> Result<(), BoxError> {
-        let (state, path) = (&self.0, database.with_extension("db-wal"));
+        // SQLite has followed any link.
+        let path = db.path().map(|path| PathBuf::from(format!("{path}-wal")));
+        let (state, path) = (&self.0, path.unwrap_or_else(|| database.with_extension("db-wal")));
         let size = path.metadata()?.len();
         if !lock(state).is_due(size) {
             return Ok(());

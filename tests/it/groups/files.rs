@@ -256,6 +256,7 @@ async fn reset_time_sets_the_time_of_one_group_or_of_all_back() {
 /// Each of its views holds a reference to `views`, and is written only while `gate` is open.
 #[derive(Clone, Default)]
 struct Viewed {
+    #[expect(clippy::redundant_allocation, reason = "the inner one counts only the views")]
     views: Arc<Arc<()>>,
     gate: Arc<RwLock<()>>,
 }

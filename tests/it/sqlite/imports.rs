@@ -34,7 +34,7 @@ fn a_file_needs_the_schema_of_its_version_and_its_integrity() {
         let dir = tempfile::tempdir().unwrap();
         outside(dir.path()).execute_batch(&scripts.join(";")).unwrap();
         match fault {
-            Some(part) => _ = assert_fails(import(dir.path(), version), part),
+            Some(part) => assert_fails(import(dir.path(), version), part),
             None => import(dir.path(), version).unwrap(),
         }
         assert_eq!(dir.path().join("backup").exists(), fault.is_none());

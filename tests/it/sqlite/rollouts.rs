@@ -101,6 +101,7 @@ async fn after_a_failed_migration_the_old_schema_serves_and_the_old_program_star
     // The same number with another text is another migration.
     three.0.stop().await;
     let three = site.raft::<2>(3, 2);
+    three.0.reports("has another text for a pending migration").await;
     assert_eq!(read(&three, "SELECT * FROM days").await, "1: 1");
     assert_times_out(SHORT, retry, "migration 2 has not finished").await;
 
@@ -214,4 +215,17 @@ async fn a_group_whose_migration_has_failed_can_be_rolled_back_or_repaired() {
     assert_eq!(host.2.retry("k/a", &[]).await.unwrap(), [1]);
     group.mailbox().unwrap().until(|status| status.program_version == 2).await;
     host.0.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn reads_go_on_while_a_migration_waits_for_disk_space() {
+    let site = Site::new(1);
+    let node = site.raft::<1>(1, 1);
+    write(&node, DUPLICATE).await;
+    node.0.stop().await;
+    let low = site.config.disk_reserve / 2;
+    raftline::testing::set_free_space(&site.dir.path().join("1/sqlite"), low);
+    let node = site.raft::<2>(1, 2);
+    assert_eq!(read(&node, "SELECT * FROM days").await, "1: 1 1");
+    node.0.stop().await;
 }

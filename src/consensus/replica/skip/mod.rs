@@ -96,6 +96,8 @@ pub(crate) struct Skips {
     pub(crate) whole: BTreeSet<Index>,
     /// The first and last entry of the call in which the last run failed, and the command.
     failure: Option<(Index, Index, u32)>,
+    /// Whether that call has only taken too long.
+    has_hung: bool,
     /// The first and last entry of that call, and of each [`Note::Unsettled`].
     unsettled: BTreeSet<(Index, Index)>,
     /// No member has skipped an unsettled entry below this index, so the members need not be asked
@@ -127,10 +129,13 @@ impl Skips {
                 Note::Failed { first, last, culprit, .. } => {
                     let position = match culprit {
                         Culprit::Unknown | Culprit::Sought => 0,
-                        Culprit::Command(position) | Culprit::Isolated(position) => position,
+                        Culprit::Command(position)
+                        | Culprit::Isolated(position)
+                        | Culprit::Hung(position) => position,
                         Culprit::Entry => ALL,
                     };
                     new.failure = Some((first, last, position));
+                    new.has_hung = matches!(culprit, Culprit::Hung(_));
                 }
             }
         }
@@ -265,6 +270,7 @@ impl Skips {
             is_listed: self.is_listed(index) || (is_covered && self.accepted.contains(&index)),
             is_unsure: may_have_applied || self.is_on_trial(index),
             failed: failure.filter(|_| !has_applied && !is_covered).map(|(.., at)| at),
+            has_hung: self.has_hung && failure.is_some(),
             next_skip: self.recorded.keys().copied().find(|skipped| *skipped > index),
         }
     }
@@ -311,6 +317,10 @@ impl Skips {
         }
         if let Some(node) = poll.awaited {
             return Ok(Verdict::Wait(format!("node {node} has not answered")));
+        }
+        if let Some(node) = poll.silent.first().filter(|_| all().any(|s| s.has_hung)) {
+            let why = format!("node {node} may have finished the command: start it, or remove it");
+            return Ok(Verdict::Wait(why));
         }
         let culprit = if is_whole { Some(ALL) } else { culprit(index, &own, &skipped, poll)? };
         let tries = poll.find(|s| !s.is_past() && (!s.is_listed || is_unsure(s)));

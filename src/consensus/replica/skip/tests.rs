@@ -156,3 +156,14 @@ fn r35_a_silent_member_is_asked_about_each_entry_of_a_failed_batch_but_awaited_o
     own.learn(7, &silent(vec![3], None));
     assert!(own.concerns(8) && own.awaits(8, 2) && !own.awaits(8, 3));
 }
+
+#[test]
+fn r54_a_command_that_has_hung_is_skipped_only_if_every_member_answers() {
+    let hung = listed(&[failed(Culprit::Hung(2))]);
+    assert_eq!(verdict(&hung, false, &[(&hung, 6), (&hung, 6)]), "{2}");
+    for (own, other) in [(&hung, &failed_at(2)), (&failed_at(2), &hung)] {
+        let (voters, answers) = (vec![1, 2, 3], vec![(2, other.standing(7, 6))]);
+        let poll = Poll { own: 1, voters, answers, silent: vec![3], awaited: None };
+        assert!(matches!(own.decide(7, false, &poll), Ok(Verdict::Wait(_))));
+    }
+}

@@ -9,8 +9,12 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use futures::future::OptionFuture;
+use tokio::sync::Semaphore;
+
 use super::Task;
 use crate::base::lock::lock;
+use crate::call::reply::clock;
 use crate::consensus::node::event::{Digested, Event};
 use crate::consensus::replica::batch::{panicked, reason_of};
 use crate::error::Error;
@@ -20,6 +24,8 @@ use crate::store::digest::DigestView;
 use crate::types::digest::RoundId;
 
 const MAX_RUNNING: usize = 3;
+/// A replica that gets no turn for its view in this time is left out of the comparison.
+const MAX_WAIT: std::time::Duration = std::time::Duration::from_millis(500);
 
 /// The number of the latest digest. Each running one holds a clone, and ends when that changes.
 #[derive(Debug, Default)]
@@ -40,7 +46,9 @@ impl Drop for Latest {
 
 impl<S: Store> Task<S> {
     pub(super) async fn digest(&mut self, round: RoundId) {
-        let Ok(turn) = self.view_turn().await else {
+        // The view must be of this index, so commands wait meanwhile.
+        let turn = OptionFuture::from(self.view_turns().map(Semaphore::acquire_owned));
+        let Some(turn) = clock::timeout(MAX_WAIT, turn).await else {
             // A busy node is no fault of this replica.
             let digested = Digested::Superseded;
             return self.shared.group.inbox.complete(Event::Digested { round, digested });

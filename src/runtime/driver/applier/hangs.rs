@@ -1,7 +1,7 @@
 //! Names the command at which a state in SQLite hangs, in the health and in the data directory.
 //!
 //! The note is that of a failure at this command. So however the run ends, the next one can skip
-//! exactly that command, if a quorum has hung at it (R35).
+//! exactly that command, if a quorum has hung at it and no member has applied it (R35).
 //!
 //! Invariant: if the command ends after all, its note is removed before it counts as applied.
 
@@ -103,6 +103,6 @@ impl Applier {
 
 fn note(call: Call) -> Option<Note> {
     let (index, position) = call.command?;
-    let culprit = Culprit::Command(position);
+    let culprit = Culprit::Hung(position);
     Some(Note::Failed { first: index, last: index, unapplied: index, culprit })
 }

@@ -36,6 +36,7 @@ impl Note {
                     Culprit::Sought => "-split".to_owned(),
                     Culprit::Command(position) => format!("-{position}"),
                     Culprit::Isolated(position) => format!("-split-{position}"),
+                    Culprit::Hung(position) => format!("-hung-{position}"),
                     Culprit::Entry => "-all".to_owned(),
                 };
                 format!("apply-failed-{first}-{last}-{unapplied}{culprit}")
@@ -64,6 +65,7 @@ impl Note {
             failed(Culprit::Sought),
             failed(Culprit::Command(fourth as u32)),
             failed(Culprit::Isolated(fourth as u32)),
+            failed(Culprit::Hung(fourth as u32)),
             failed(Culprit::Entry),
         ];
         candidates.into_iter().find(|note| note.name() == name)

@@ -8,12 +8,11 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use slog::{info, warn};
 use tokio::runtime::Handle;
-use tokio::sync::OwnedSemaphorePermit;
+use tokio::sync::Semaphore;
 
 use super::{Applier, Task, still_shared};
 use crate::base::lock::lock;
 use crate::base::tasks;
-use crate::call::reply::clock;
 use crate::consensus::node::event::Event;
 use crate::consensus::replica::batch::{Panic, panicked, reason_of};
 use crate::consensus::replica::suspects::{Culprit, Failure};
@@ -22,6 +21,7 @@ use crate::consensus::replica::whole_state::{
 };
 use crate::error::{Error, Result, StorageError};
 use crate::runtime::driver::replica_handle::ReplicaHandle;
+use crate::runtime::host::pace::Ticket;
 use crate::status::alarm::Kind;
 use crate::storage::snapshot::SnapshotReader;
 use crate::storage::snapshot::dir::SnapshotDir;
@@ -52,22 +52,18 @@ impl<S: Store> Task<S> {
         if is_slow && may_decline && group.snapshot_handover.load(Ordering::Relaxed) {
             return group.inbox.complete(Event::CaptureDeclined);
         }
-        let Some(turn) = group.host.rates.try_turn(ticket) else { return self.await_turn() };
+        let turns = self.view_turns().unwrap_or_else(|| group.host.rates.capture_turns.clone());
+        let Some(turn) = Ticket::redeem(ticket, &turns) else { return self.await_turn(turns) };
         let Some(guard) = slot.acquire(position, group, turn) else { return };
         // A database may need disk space even to create a view.
         if let Some(reason) = disk.lack() {
             return slot.cancel(&reason);
         }
-        let view_turn = match self.view_turn().await {
-            Ok(turn) => turn,
-            Err(reason) => return slot.cancel(&reason),
-        };
         let call = self.read_state(is_slow, |store| store.capture());
         let reason = match slow_calls.watch("capture", position.index, 0, call).await {
             Ok(Ok(capture)) => {
                 return self.in_background(move |dir, group| {
                     guard.write(dir, membership, capture, group);
-                    drop(view_turn);
                 });
             }
             Ok(Err(error)) => reason_of(error),
@@ -77,24 +73,18 @@ impl<S: Store> Task<S> {
         slot.cancel(&format!("the Store failed to capture its state: {reason}"));
     }
 
-    /// Waits for a turn, if the node limits the views of this Store. Commands wait meanwhile, so it
-    /// gives up before they time out.
-    pub(super) async fn view_turn(&self) -> Result<Option<OwnedSemaphorePermit>, String> {
-        let turns = self.store.internals().and_then(|store| store.demands().views);
-        let Some(turns) = turns else { return Ok(None) };
-        let patience = self.shared.group.config.request_timeout / 2;
-        let turn = clock::timeout(patience, turns.acquire_owned()).await;
-        let busy = "this node is busy with the snapshots and comparisons of other groups: retry";
-        turn.map(Result::ok).ok_or_else(|| busy.to_owned())
+    /// The turns for the views of this Store, if they count against a budget of the node.
+    pub(super) fn view_turns(&self) -> Option<Arc<Semaphore>> {
+        self.store.internals().and_then(|store| store.demands().views)
     }
 
     /// Waits in the background for a turn among the snapshots of the node. Applies continue, so the
     /// node then orders the capture again, at its current position.
-    fn await_turn(&mut self) {
+    fn await_turn(&mut self, turns: Arc<Semaphore>) {
         while self.writes.try_join_next().is_some() {}
         let Applier { group, slot, .. } = &*self.shared;
         let inbox = group.inbox.clone();
-        let (ticket, wait) = group.host.rates.queue(move || inbox.complete(Event::CaptureTurn));
+        let (ticket, wait) = Ticket::queue(turns, move || inbox.complete(Event::CaptureTurn));
         *lock(&slot.ticket) = Some(ticket);
         self.writes.spawn(wait.boxed());
     }

@@ -94,7 +94,12 @@ impl<R: Readers> Pool<R> {
     pub(super) fn lease(&self, read: Option<&Interrupt>) -> Result<Option<Lease>> {
         let Some(account) = self.account.get() else { return Ok(None) };
         let lease = account.lease(read)?;
-        self.retry(read, || self.files()?.open())?;
+        let opened = self.retry(read, || self.files()?.open());
+        // Otherwise a group that is only read would stay healthy.
+        if let (Err(Error::Fatal(why)), Some(mailbox)) = (&opened, read.and(self.mailbox.get())) {
+            mailbox.group.fatal.report(Error::fatal(why.to_string()));
+        }
+        opened?;
         Ok(Some(lease))
     }
 
