@@ -116,6 +116,10 @@ impl<M: StateMachine> database::Transaction<Sqlite<M>> for Batch<'_, M> {
         self.finish(Some(mark), false)
     }
 
+    fn take_repaired(&mut self) -> bool {
+        std::mem::take(&mut self.is_repaired)
+    }
+
     fn is_aborted(&self) -> bool {
         self.is_aborted
     }

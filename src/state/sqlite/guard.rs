@@ -91,6 +91,8 @@ pub(super) struct Call {
     pub(super) used_now: BTreeSet<&'static str>,
     /// The tables to watch, each with the rows that were inserted or updated.
     pub(super) changed: Vec<(String, Vec<i64>)>,
+    /// The FTS5 tables whose settings may have changed.
+    pub(super) configured: Vec<String>,
     /// The first violation.
     pub(super) violation: Option<String>,
     /// Whether SQLite has rolled the whole transaction back.
@@ -110,6 +112,9 @@ impl Guard {
         let own = guard.clone();
         db.authorizer(Some(move |context: AuthContext<'_>| {
             let mut call = own.call();
+            if let AuthAction::Insert { table_name } = context.action {
+                call.configured.extend(table_name.strip_suffix("_config").map(str::to_owned));
+            }
             if let Some(verdict) = exception(&call, &context.action) {
                 return verdict;
             }

@@ -59,6 +59,23 @@ pub(super) fn check_integrity(db: &Connection, table: Option<&str>) -> Result<()
     expect_ok(verdict?)
 }
 
+/// Checks the file after an index has lacked a row, and returns whether it was repaired.
+///
+/// SQLite itself leaves an index stale if the result of a JSON function depends on whether its
+/// argument was bound or stored. A replica that was restored has a fresh index, and gets no error.
+pub(super) fn verify_indexes(db: &Connection) -> Result<bool, BoxError> {
+    if check_integrity(db, None).is_ok() {
+        return Ok(false);
+    }
+    let computes = |object: &&Object| {
+        object.stored_expressions().iter().any(|sql| sql.to_ascii_lowercase().contains("json"))
+    };
+    for object in schema::objects(db)?.iter().filter(computes) {
+        db.execute_batch(&format!("REINDEX main.{}", quote(&object.name)))?;
+    }
+    check_integrity(db, None).map(|()| true)
+}
+
 fn expect_ok(verdict: String) -> Result<(), BoxError> {
     if verdict == "ok" { Ok(()) } else { Err(verdict.into()) }
 }

@@ -42,7 +42,7 @@ impl Object {
     }
 
     /// The parts of its SQL whose results are stored, or must be repeatable.
-    fn stored_expressions(&self) -> Vec<&str> {
+    pub(super) fn stored_expressions(&self) -> Vec<&str> {
         let ranges = match tokens::of(&self.sql).find(|token| token.is("(")) {
             Some(open) if self.kind == "index" => Vec::from_iter(Some(open.start..self.sql.len())),
             Some(_) if self.has_rows() => tokens::generated(&self.sql),
@@ -104,9 +104,14 @@ impl Schema {
         for &(function, ..) in DATES {
             for call in tokens::calls(sql, |word| word.names(function)) {
                 let (columns, order) = layout(db, table, Rules::Current)?;
+                let call = sql.get(call).unwrap_or_default();
+                // With a unary plus, SQLite does not take the result from the index.
+                let first =
+                    tokens::of(call).nth(2).filter(|first| !first.is(")") && !first.is("*"));
+                let (start, end) = call.split_at(first.map_or(0, |first| first.start));
                 self.stored_dates.push(StoredDate {
                     function,
-                    expression: sql.get(call).unwrap_or_default().to_owned(),
+                    expression: format!("{start}+{end}"),
                     table: table.to_owned(),
                     rowid: (columns.first() == Some(&order)).then_some(order),
                 });

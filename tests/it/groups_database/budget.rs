@@ -39,9 +39,8 @@ async fn a_database_that_is_lost_while_it_is_closed_fails_its_replica() {
     eventually(|| find(dir.path(), WAL).is_empty()).await;
     std::fs::remove_file(&find(dir.path(), "state.db")[0]).unwrap();
     let group = node.sqlite.open("0").await.unwrap();
-    let write = tokio::spawn(async move { group.propose(0).await });
+    assert!(group.local().unwrap().peek(|_| Ok(())).await.is_err());
     node.mailbox.reports("holds another state").await;
-    write.abort();
     node.stop().await;
 }
 

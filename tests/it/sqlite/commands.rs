@@ -72,6 +72,12 @@ async fn time_and_random_numbers_are_agreed() {
         ("julianday('now', 'start of day')", "2452161.5"),
         ("julianday(CURRENT_DATE)", "2452161.5"),
     ] {
+        // SQLite has these two from 3.43 on.
+        if rusqlite::version_number() < 3_043_000
+            && (sql.contains("subsec") || sql.contains("diff"))
+        {
+            continue;
+        }
         assert_eq!(a.apply(&format!("SELECT {sql}")).await.unwrap(), expected, "{sql}");
     }
 }
@@ -88,14 +94,14 @@ async fn sql_that_cannot_be_replicated_is_refused_even_if_its_error_is_ignored()
         ("CREATE TEMP TABLE t(a)", "temporary"),
         ("CREATE TABLE t(a)", "migration"),
         ("PRAGMA reverse_unordered_selects = ON", "PRAGMA"),
-        ("SELECT * FROM pragma_page_count", "PRAGMA"),
+        ("INSERT INTO days SELECT * FROM pragma_page_count", "PRAGMA"),
         ("ANALYZE", "sqlite_stat1"),
         ("DELETE FROM RAFTLINE_RECORDS", "reserved"),
         ("SELECT count(*) FROM raftline_mark", "reserved"),
         ("SELECT rootpage FROM sqlite_master", "differs"),
-        ("SELECT count(*) FROM dbstat", "differs"),
-        ("SELECT sqlite_version()", "differs"),
-        ("SELECT total_changes()", "differs"),
+        ("INSERT INTO days SELECT count(*) FROM dbstat", "differs"),
+        ("INSERT INTO days SELECT sqlite_version()", "differs"),
+        ("INSERT INTO days SELECT total_changes()", "differs"),
         ("INSERT INTO days VALUES('now')", "index"),
         ("INSERT INTO days(rowid) VALUES(9223372036854775807)", "largest"),
     ] {

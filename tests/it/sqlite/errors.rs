@@ -107,3 +107,14 @@ async fn temporary_files_are_in_the_directory_and_their_failure_cannot_be_discar
         assert_err!(replica.apply("discard UPDATE t SET a = a || 1").await, Error::Fatal(_));
     crate::support::assert_contains(error, &["nable to open"]);
 }
+
+/// The update computes the column again, now from a string, and SQLite does not change the index.
+#[tokio::test]
+async fn r53_an_index_that_sqlite_has_left_stale_is_rebuilt() {
+    let dir = tempfile::tempdir().unwrap();
+    let schema = "CREATE TABLE t(a, b, c AS (json_array(a)) STORED); CREATE INDEX i ON t(c)";
+    let mut replica = Replica::with(dir.path(), schema).await;
+    let stale = "INSERT INTO t VALUES(json('[1]'), 0); UPDATE t SET b = 1";
+    let replies = replica.batch(&[stale, "DELETE FROM t WHERE b RETURNING a"]).await;
+    assert_eq!(replies.last().unwrap().as_ref().unwrap(), "[1]");
+}

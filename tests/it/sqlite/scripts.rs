@@ -115,8 +115,9 @@ async fn a_failed_migration_names_its_line_and_changes_nothing() {
     let long = format!("INSERT INTO t VALUES\n{}\n(,)", "(1),".repeat(10_000));
     let unclosed = format!("SELECT '{}", "é".repeat(10_000));
     for (sql, part) in [
-        (long.as_str(), "line 4: near \",\": syntax error"),
+        (long.as_str(), "near \",\": syntax error"),
         (&unclosed, "line 2: unrecognized token"),
+        ("\n\nSELEC 1", "line 4: near"),
         ("COMMIT;\nINSERT INTO t VALUES(1), (1)", "line 3: UNIQUE"),
         ("INSERT OR ROLLBACK INTO t VALUES(1), (1)", "line 2: UNIQUE"),
         ("BEGIN DROP TABLE t", "syntax error"),

@@ -40,6 +40,8 @@ impl<M: StateMachine> Batch<'_, M> {
         let work = || if traces { native::tracing(db, work) } else { (work(), VecDeque::new()) };
         let (((result, traced), mut call), mut seen) =
             errors::watching(rules, || guard.restrict(self.restrictions(kind, agreed), work));
+        // Older versions of FTS5 keep a setting in the connection through a rollback.
+        self.writer.is_stale |= call.configured.iter().any(|table| schema.modules.contains(table));
         self.is_aborted |= call.is_aborted;
         let mut result = match result {
             Err(Error::Invalid(reason) | Error::Rejected(reason)) => Err(reason),

@@ -37,6 +37,8 @@ pub(crate) struct Batch<'a, M> {
     doubts: Vec<(Cause, String)>,
     /// Whether a conflict with `ROLLBACK` has ended the transaction.
     pub(super) is_aborted: bool,
+    /// Whether the cause of the last refusal is repaired.
+    pub(super) is_repaired: bool,
     /// Whether `BEGIN` has run. It is delayed, because a commit with a sync needs a setting that
     /// cannot change inside a transaction.
     has_begun: bool,
@@ -63,7 +65,15 @@ fn run(db: &Connection, sql: &str, params: impl Params) -> Result<()> {
 impl<'a, M: StateMachine> Batch<'a, M> {
     pub(super) fn new(writer: &'a mut Writer<M>) -> Self {
         let (format, doubts) = (writer.format, Vec::new());
-        Self { writer, migrated: None, format, doubts, is_aborted: false, has_begun: false }
+        Self {
+            writer,
+            migrated: None,
+            format,
+            doubts,
+            is_aborted: false,
+            is_repaired: false,
+            has_begun: false,
+        }
     }
 
     /// Changes to the rules of this entry.
@@ -177,11 +187,11 @@ impl<'a, M: StateMachine> Batch<'a, M> {
     fn verify_doubts(&mut self) -> Result<()> {
         self.writer.is_stale |= !self.doubts.is_empty();
         let db = &self.writer.db;
-        let verify = |cause| -> Result<(), BoxError> {
+        let mut verify = |cause| -> Result<(), BoxError> {
             if cause == Cause::VirtualTable {
                 modules::verify(db, &schema::objects(db)?)
             } else if cause == Cause::Index {
-                modules::check_integrity(db, None)
+                modules::verify_indexes(db).map(|is_repaired| self.is_repaired = is_repaired)
             } else if vacuum::number(db, "PRAGMA max_page_count -- library")? < UNLIMITED_PAGES {
                 Err("max_page_count is set".into())
             } else {

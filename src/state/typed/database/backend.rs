@@ -144,6 +144,12 @@ pub(crate) trait Transaction<T: Backend>: Records {
     /// this transaction, and applies the batch again with that command refused in advance.
     fn is_aborted(&self) -> bool;
 
+    /// Asked after each call. True if it was refused for a cause that only some replicas have, and
+    /// that the backend has repaired since. The layer then repeats the call.
+    fn take_repaired(&mut self) -> bool {
+        false
+    }
+
     /// Called before the wake and the commands of each entry.
     fn begin_entry(&mut self, _context: &Context) -> Result<()> {
         Ok(())

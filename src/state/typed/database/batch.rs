@@ -166,7 +166,7 @@ impl<X> Attempt<'_, X> {
     {
         let (step, failed) = (Step::Wake(context.index), |why| wake::failed(context.index, why));
         self.is_repeated |= self.refused.contains_key(&step);
-        let wake = || match self.tx.wake(&context) {
+        let wake = || match call::<T, _, _>(&mut self.tx, |tx| tx.wake(&context)) {
             // If `wake` leaves a state on which `next_wake` fails, no command must be blamed.
             Ok(reply) => {
                 self.progress.set_deadline(self.tx.next_wake(), context.protocol).map(|_| Ok(reply))
@@ -218,12 +218,17 @@ impl<X> Attempt<'_, X> {
         self.is_repeated |= self.refused.contains_key(&step);
         let applied = match (self.refused.get(&step), reserved) {
             (Some(reason), _) => Err(Error::rejected(reason)),
-            (None, Some(payload)) => self.tx.apply_reserved(payload, context).map(|reply| {
-                let digest = mix_bytes(0, &reply);
-                (Ok(reply), digest)
-            }),
+            (None, Some(payload)) => {
+                call::<T, _, _>(&mut self.tx, |tx| tx.apply_reserved(payload, context)).map(
+                    |reply| {
+                        let digest = mix_bytes(0, &reply);
+                        (Ok(reply), digest)
+                    },
+                )
+            }
             (None, None) => {
-                let reply = self.tx.apply(decode::<T, C>(command)?, context);
+                let reply =
+                    call::<T, _, _>(&mut self.tx, |tx| tx.apply(decode::<T, C>(command)?, context));
                 reply.map(|reply| encode_reply::<_, C>(&reply))
             }
         };
@@ -252,6 +257,22 @@ impl Progress {
             Error::Rejected(text) => text,
             other => other.to_string(),
         })
+    }
+}
+
+/// Makes a call that changes the database, and repeats it after a repair.
+fn call<T: Backend, X: Transaction<T>, R>(
+    tx: &mut X,
+    mut work: impl FnMut(&mut X) -> Result<R>,
+) -> Result<R> {
+    loop {
+        let result = work(tx);
+        if !tx.take_repaired() || !matches!(result, Err(Error::Rejected(_))) {
+            return result;
+        }
+        if tx.is_aborted() {
+            return Err(Error::fatal("an index was stale, and is rebuilt: restart the node"));
+        }
     }
 }
 

@@ -83,7 +83,7 @@ const OPTIONAL: &[Part] = &[
     Part(
         "CREATE TABLE events(id PRIMARY KEY, body, at, kind AS (json_extract(body, '$[0]')) {VIRTUAL|STORED},
              wrapped TEXT {|GENERATED ALWAYS} AS (json_array(id, body)) STORED) {|WITHOUT ROWID};
-         CREATE INDEX by_event ON events({kind|wrapped|date(at)|id / 3.0})",
+         CREATE INDEX by_event ON events({kind|date(at)|id / 3.0})",
         &[
             "REPLACE INTO events VALUES(#, {json('[#]')|'[#.1]'|json_array('@')|'['}, {'2001-01-01'|#}) RETURNING *",
             "UPDATE events SET {id = #|body = json('[#]')} WHERE kind = # AND date('now') > '2000'",

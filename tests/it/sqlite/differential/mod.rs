@@ -16,6 +16,15 @@ const COMMANDS: usize = 100;
 
 /// One transaction. None if it has failed.
 fn on_plain(db: &Connection, script: &str) -> Option<String> {
+    let reply = in_transaction(db, script);
+    // Older versions of FTS5 keep a setting in the connection through a rollback.
+    if script.contains("(texts, rank)") {
+        db.execute_batch("PRAGMA writable_schema = RESET").unwrap();
+    }
+    reply
+}
+
+fn in_transaction(db: &Connection, script: &str) -> Option<String> {
     let (tx, mut values) = (db.unchecked_transaction().unwrap(), Vec::new());
     for sql in script.split("; ") {
         select(&|sql| db.prepare_cached(sql), sql, &mut values).ok()?;
