@@ -22,9 +22,6 @@ use super::{StateMachine, checks, functions, modules, native, script};
 use crate::store::durable::Mark;
 use crate::store::stream::{BoxError, Snapshot};
 
-/// The oldest version that `.ci/sqlite-versions` tests.
-const OLDEST_SQLITE: i32 = 3_040_000;
-
 /// The size of a page decides the layout of FTS and R*Tree tables.
 const LAYOUT: &str = "PRAGMA page_size = 4096; PRAGMA auto_vacuum = INCREMENTAL";
 
@@ -65,10 +62,13 @@ pub(crate) struct Writer<M> {
 
 impl<M: StateMachine> Writer<M> {
     pub(super) fn open(shared: Readers<M>) -> Result<Self, BoxError> {
-        if rusqlite::version_number() < OLDEST_SQLITE {
+        // `.ci/sqlite-versions` tests these. In 3.42 a search can fail on one replica only, and 3.44
+        // cannot check a full-text index for an import.
+        if !matches!(rusqlite::version_number() / 1000, 3_040 | 3_043 | 3_045..) {
             let found = rusqlite::version();
             return Err(format!(
-                "SQLite {found} is older than 3.40: enable the feature `bundled` of rusqlite"
+                "SQLite {found} is not supported: use 3.40, 3.43, or 3.45 or later, as with the \
+                 feature `bundled` of rusqlite"
             )
             .into());
         }
