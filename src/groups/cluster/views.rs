@@ -190,7 +190,7 @@ fn status(
     let level = if serves { level.min(Level::AtRisk) } else { level };
     let name = names::full(&entry.kind, &entry.name);
     let remedy = if level == Level::Healthy { "" } else { remedy(&replicas, level, is_disputed) };
-    let remedy = remedy.replace("KIND/NAME", &quoted(&name));
+    let [cause, remedy] = [&cause, remedy].map(|text| text.replace("KIND/NAME", &quoted(&name)));
     GroupStatus {
         name,
         id: entry.id,

@@ -211,10 +211,12 @@ fn row(shared: &GroupsState, group: GroupId, grace: Duration) -> Option<Row> {
     let (level, cause) = problem.unwrap_or((Level::Healthy, String::new()));
     let row = Row { has_failed, failed, level: level as u32, cause, ..Row::default() };
     let Some(hosted) = hosted else { return Some(Row { is_unready: !has_failed, ..row }) };
+    let cause = row.cause + &hosted.group.database_details();
     let known = lock(&hosted.group.replicas).clone();
     let conf = hosted.group.view().membership.as_ref().map(|m| m.conf_state.clone());
     let (conf, status) = (conf.unwrap_or_default(), hosted.group.status.borrow());
     Some(Row {
+        cause,
         replica: hosted.raft_id,
         led_term: if status.is_leader() { status.term } else { 0 },
         applied: status.applied,

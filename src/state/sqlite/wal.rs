@@ -98,14 +98,19 @@ impl Wal {
         if !lock(state).is_due(size) {
             return Ok(());
         }
-        db.busy_timeout(Duration::ZERO)?;
-        // A reader in another program is reported in the row, not as an error.
-        let emptied = db.query_row("PRAGMA wal_checkpoint(TRUNCATE)", [], |_| Ok(()));
-        db.busy_timeout(BUSY_TIMEOUT)?;
+        let emptied = empty(db);
         let (size, mut state) = (path.metadata()?.len(), lock(state));
         (state.floor, state.steps, state.hold) = (size, 0, None);
         Ok(emptied?)
     }
+}
+
+/// Moves as much of the WAL into the file as its readers allow, and truncates it if that is all.
+pub(super) fn empty(db: &Connection) -> rusqlite::Result<()> {
+    db.busy_timeout(Duration::ZERO)?;
+    // A reader is reported in the row, not as an error.
+    let emptied = db.query_row("PRAGMA wal_checkpoint(TRUNCATE)", [], |_| Ok(()));
+    db.busy_timeout(BUSY_TIMEOUT).and(emptied)
 }
 
 /// The error of an interrupted read. If its caller still waits, the WAL is the cause.

@@ -6,6 +6,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::{Codec, Handle, StateMachine};
+use crate::call::reply::clock;
 use crate::error::{Error, Result};
 use crate::mailbox::Consistency;
 use crate::types::Index;
@@ -113,7 +114,8 @@ impl<M: Queryable, C: Codec> Handle<M, C> {
         least: Index,
         query: M::Query,
     ) -> Result<(M::Answer, Index)> {
-        let (answer, index) = M::answer_locally(self, query).await?;
+        let answer = clock::timeout(self.mailbox.timeout(), M::answer_locally(self, query));
+        let (answer, index) = answer.await.ok_or(Error::Timeout)??;
         Ok((answer, index.max(least)))
     }
 }

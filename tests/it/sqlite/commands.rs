@@ -190,3 +190,18 @@ async fn the_current_time_is_refused_only_where_it_would_be_indexed() {
         assert_refused(&replica.apply(second).await, "non-deterministic use of time()");
     }
 }
+
+#[tokio::test]
+async fn r53_the_merges_of_fts4_do_not_depend_on_the_batch() {
+    let schema = "CREATE VIRTUAL TABLE t USING fts4; INSERT INTO t(t) VALUES('automerge=2')";
+    let mut digests = Vec::new();
+    for size in [1, 150] {
+        let dir = tempfile::tempdir().unwrap();
+        let mut replica = Replica::with(dir.path(), schema).await;
+        for batch in ["INSERT INTO t VALUES('a page')"; 150].chunks(size) {
+            assert!(replica.batch(batch).await.iter().all(Result::is_ok));
+        }
+        digests.push(replica.digest().await);
+    }
+    assert_eq!(digests[0], digests[1]);
+}

@@ -65,7 +65,8 @@ async fn an_emptied_database_gives_its_space_back_and_keeps_its_rowids() {
     // The files of 0.3.0 have no auto_vacuum.
     for mode in ["NONE", "INCREMENTAL"] {
         let dir = tempfile::tempdir().unwrap();
-        let size = || dir.path().join("state.db").metadata().unwrap().len();
+        let of = |name| dir.path().join(name).metadata().unwrap().len();
+        let size = || of("state.db") + of("state.db-wal");
         let schema = format!(
             "PRAGMA auto_vacuum = {mode}; VACUUM; CREATE TABLE t(a);
              {} INSERT INTO t SELECT zeroblob(40000) FROM n",

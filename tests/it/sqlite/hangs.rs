@@ -1,11 +1,13 @@
 //! Commands that never end.
 
 use futures::future::join_all;
-use raftline::{Index, Mailbox};
+use raftline::{Error, Index, Mailbox};
 
 use super::cluster::{read, write};
 use super::rollouts::{Site, put};
-use crate::support::{Calls, assert_contains, crash_all, steady, stop_all};
+use crate::support::{
+    Calls, assert_contains, assert_err, crash_all, steady, stop_all, within_limit,
+};
 
 /// The commands of one entry. The second one is endless, and discards the error of its interrupt.
 fn entry() -> [String; 3] {
@@ -41,7 +43,9 @@ async fn r35_an_endless_command_is_named_and_one_restart_skips_only_that() {
     stop_all(nodes.map(|node| node.0)).await;
 
     site.config.skip_apply = vec![index];
-    let nodes = start(&site);
+    let [one, two] = [1, 2].map(|id| site.raft::<1>(id, 1));
+    one.0.reports("node 3 may have finished the command").await;
+    let nodes = [one, two, site.raft::<1>(3, 1)];
     for node in &nodes {
         assert_eq!(read(node, "SELECT * FROM days").await, "1: 1 3");
     }
@@ -58,10 +62,25 @@ async fn r35_a_group_skips_an_endless_command_while_its_nodes_run() {
     let (group, replicas) = (groups[0].clone(), [0, 1, 2].map(|n| groups[n].mailbox().unwrap()));
     tokio::spawn(async move { group.propose_many(entry()).await });
     let index = hanging(replicas, "raftctl retry --group").await;
+    let way = format!("--group k/a --skip {index}");
+    let is_named = async || hosts[0].2.group("k/a").await.unwrap().cause.contains(&way);
+    within_limit(async { while !is_named().await {} }).await;
     assert!(hosts[0].2.retry("k/a", &[index + 1]).await.unwrap().is_empty());
     assert_eq!(hosts[0].2.retry("k/a", &[index]).await.unwrap().len(), 3);
     for group in &groups {
         assert_eq!(group.query("SELECT * FROM days".into()).await.unwrap(), "1 3");
     }
     stop_all(hosts.map(|host| host.0)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_endless_query_ends_at_its_deadline() {
+    let site = Site::new(1);
+    let node = site.raft::<1>(1, 1);
+    write(&node, "SELECT 1").await;
+    let endless =
+        "WITH RECURSIVE t(n) AS (SELECT 1 UNION ALL SELECT n FROM t) SELECT count(*) FROM t";
+    let handle = node.1.with_timeout(std::time::Duration::from_millis(200));
+    assert_err!(within_limit(handle.query(endless.to_owned())).await, Error::Timeout);
+    node.0.stop().await;
 }

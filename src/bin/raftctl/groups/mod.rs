@@ -46,7 +46,7 @@ pub(crate) enum Command {
     },
     /// Show what is moving, what would move next and why, and what the planner waits for.
     Plan,
-    /// Exit with 0 if a node may be stopped or wiped now, because every group keeps its quorum.
+    /// With many groups, exit with 0 if a node may be stopped or wiped now: each keeps its quorum.
     MayStop { id: NodeId },
     /// Move all replicas off a node, and wait for that. It gets no new ones until `undrain`.
     Drain { id: NodeId },
@@ -349,7 +349,10 @@ async fn retry(node: &Connection, group: Option<&str>, skip: &[Index]) -> Result
     if group.is_none() && !skip.is_empty() {
         return usage("an index belongs to one group: name it with --group KIND/NAME");
     }
-    let has_failed = |g: &GroupStatus| g.replicas.iter().any(|r| r.state == ReplicaState::Failed);
+    let has = |group: &GroupStatus, state| group.replicas.iter().any(|r| r.state == state);
+    // A group that is unhealthy although all its replicas run may have failed to migrate.
+    let has_failed =
+        |g: &GroupStatus| has(g, ReplicaState::Failed) || !has(g, ReplicaState::Silent);
     let mut restarted = 0;
     for name in chosen(node, group, has_failed).await? {
         let retry = OnGroups::Retry(skip.to_vec(), name.into());

@@ -21,6 +21,7 @@ use crate::consensus::replica::outcomes;
 use crate::consensus::replica::skip::{ALL, Poll, Positions, Skips, Standing, Verdict};
 use crate::error::{Error, Leader, Result};
 use crate::runtime::driver::replica_handle::{ReplicaHandle, wrong_receiver};
+use crate::status::alarm::Kind;
 use crate::store::Store;
 use crate::types::{Index, Member, MemberRole};
 
@@ -106,7 +107,9 @@ impl<S: Store> Task<S> {
     /// `Config` if the setting is refused; `Storage` if a skip cannot be made durable, and nothing
     /// is skipped then; `ShuttingDown` if the node stops before the verdict.
     pub(super) async fn settle(&mut self, index: Index, is_whole: bool) -> Result<bool> {
-        let Some(positions) = self.verdict(index, is_whole).await? else { return Ok(false) };
+        let verdict = self.verdict(index, is_whole).await;
+        self.shared.group.set_alarm(Kind::CommandHangs, None);
+        let Some(positions) = verdict? else { return Ok(false) };
         let new = &positions - &self.skips.recorded(index);
         let note = |position: &u32| match is_whole {
             true => Note::Skipped(index),
@@ -150,6 +153,9 @@ impl<S: Store> Task<S> {
             if logged.as_ref() != Some(&reason) {
                 warn!(group.logger, "waiting for the other members before an entry in Config::skip_apply is skipped. Start \
                     every member with the setting"; "index" => index, "reason" => &reason);
+                let has_hung = self.skips.standing(index, 0).has_hung;
+                let detail = has_hung.then(|| format!("the skip of entry {index} waits: {reason}"));
+                group.set_alarm(Kind::CommandHangs, detail);
                 logged = Some(reason);
             }
             sleep(config.heartbeat).await;

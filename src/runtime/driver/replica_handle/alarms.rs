@@ -75,6 +75,14 @@ impl ReplicaHandle {
         Err(Error::NotReady { reason })
     }
 
+    /// The details of a hung command and of a failed migration, which a summary leaves out.
+    #[cfg(feature = "groups")]
+    pub(crate) fn database_details(&self) -> String {
+        let raised = lock(&self.alarms.raised);
+        let details = [Kind::CommandHangs, Kind::MigrationFailed].map(|kind| raised.get(&kind));
+        details.into_iter().flatten().flat_map(|detail| [": ", detail]).collect()
+    }
+
     /// All alarms that go with the published status.
     pub(crate) fn alarms(&self, status: &Status) -> Vec<Alarm> {
         let of_node = lock(&self.alarms.of_node).clone();

@@ -9,7 +9,7 @@ use super::{Writer, scratch};
 use crate::state::sqlite::dump::{self, Loader};
 use crate::state::sqlite::rules::Rules;
 use crate::state::sqlite::script::exhaust;
-use crate::state::sqlite::{StateMachine, schema};
+use crate::state::sqlite::{StateMachine, schema, wal};
 use crate::store::stream::BoxError;
 
 /// A file shrinks if at least this many pages, and more than half of all, are free.
@@ -61,7 +61,7 @@ impl<M: StateMachine> Writer<M> {
             (false, true) => self.rewrite()?,
             (false, false) => return Ok(()),
         }
-        Ok(exhaust(&self.db, "PRAGMA wal_checkpoint(PASSIVE)")?)
+        Ok(wal::empty(&self.db)?)
     }
 
     /// SQLite cannot move the pages of a file of 0.3.0. This replaces them in one transaction, by
