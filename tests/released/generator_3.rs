@@ -53,7 +53,7 @@ async fn write_pins(root: &Path) -> Result<(), Failure> {
         fs::write(to.join(name), pins.0.into_iter().map(|line| line + "\n").collect::<String>())
     };
     write("typed", pins::typed::pins().await)?;
-    write("stores", pins::stores::pins(tempfile::tempdir()?.path()).await)?;
+    write("stores", pins::stores::pins(tempfile::tempdir()?.path(), |own| own, |_| ()).await)?;
     write("wire", pins::wire::pins())?;
     let one_group = async |dir: &Path| raftctl::one_group(&program, dir).await;
     let (one, many) = tokio::try_join!(common(one_group), common(many_groups))?;

@@ -47,7 +47,11 @@ async fn typed_values_have_the_bytes_and_the_digests_of_a_release() {
 
 #[tokio::test]
 async fn tokens_seeds_and_databases_are_those_of_a_release() {
-    assert_kept("stores", &pins::stores::pins(tempfile::tempdir().unwrap().path()).await);
+    let dir = tempfile::tempdir().unwrap();
+    let downgrade = |file: &Path| {
+        rusqlite::Connection::open(file).unwrap().execute_batch("PRAGMA user_version = 1").unwrap();
+    };
+    assert_kept("stores", &pins::stores::pins(dir.path(), |c| c.with_protocol(3), downgrade).await);
 }
 
 #[test]

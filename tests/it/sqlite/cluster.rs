@@ -100,8 +100,8 @@ async fn a_failed_migration_loses_nothing_and_can_be_fixed_even_if_commits_are_l
         assert!(matches!(error, Error::Invalid(_)), "{error}");
         assert_contains(error, &["migration 2 failed, and changed nothing: line 1: UNIQUE"]);
     }
-    let health = node.0.status().await.unwrap().health;
-    assert_contains(health, &["degraded", "migration-failed", "UNIQUE"]);
+    let health = node.0.until(|status| status.health.starts_with("degraded")).await.health;
+    assert_contains(health, &["migration-failed", "UNIQUE"]);
     node.0.stop().await;
     fs::copy(&database, &earlier).unwrap();
 

@@ -12,6 +12,9 @@ use raftline::{
 use super::super::books::{Ledger, Order, Sql, Tables, key};
 use super::Pins;
 
+/// Gives an entry the protocol version of the release.
+type Adjust = fn(Context) -> Context;
+
 pub(super) async fn snapshot(store: &dyn Store) -> Vec<u8> {
     let mut bytes = Vec::new();
     store.capture().await.unwrap().write_to(&mut bytes).unwrap();
@@ -58,13 +61,18 @@ fn pin_tokens(pins: &mut Pins) {
 
 /// Applies commands with short, long and repeated keys, a timer and a refusal. `other` is empty, and
 /// restores the result.
-async fn pin_store(pins: &mut Pins, name: &str, store: &mut dyn Store, other: &mut dyn Store) {
+async fn pin_store(
+    pins: &mut Pins,
+    (name, adjust): (&str, Adjust),
+    store: &mut dyn Store,
+    other: &mut dyn Store,
+) {
     store.belongs_to(Incarnation::from_u128(1)).await.unwrap();
     pins.add(format!("{name}: digest when empty"), digest(store).await);
     let orders = [3, 4, 5, 6, 4].map(|n| (key(n), Order::write(n)));
     for (index, (key, order)) in (1..).zip(orders.into_iter().chain([(key(7), Order::Refuse)])) {
         let data = in_format_2(&order);
-        let command = Command::new(&data, context(index, 3)).with_key(key.as_bytes());
+        let command = Command::new(&data, adjust(context(index, 3))).with_key(key.as_bytes());
         let reply = store.apply_commands(&[command]).await.remove(0);
         let reply = reply.map(|bytes| MessagePack::decode::<String>(&bytes).unwrap());
         pins.add(format!("{name}: reply {index}"), reply.as_deref().unwrap_or("refused"));
@@ -80,8 +88,8 @@ async fn pin_store(pins: &mut Pins, name: &str, store: &mut dyn Store, other: &m
     assert_eq!(digest(other).await, state, "{name}");
 }
 
-/// The databases are created in `dir`.
-pub(crate) async fn pins(dir: &Path) -> Pins {
+/// The databases are created in `dir`. `downgrade` gives a new SQLite file the format of the release.
+pub(crate) async fn pins(dir: &Path, adjust: Adjust, downgrade: fn(&Path)) -> Pins {
     let mut pins = Pins::default();
     pin_tokens(&mut pins);
     let view = DigestView::new(|hasher| {
@@ -93,16 +101,20 @@ pub(crate) async fn pins(dir: &Path) -> Pins {
     pins.add("StateHasher", view.compute().unwrap());
 
     let typed = || Machine::<_>::new(Ledger::default());
-    pin_store(&mut pins, "typed", &mut typed(), &mut typed()).await;
+    pin_store(&mut pins, ("typed", adjust), &mut typed(), &mut typed()).await;
 
-    let sqlite = |name| sqlite::open_migrated(dir.join(name), Sql::<2>).unwrap();
+    let sqlite = |name| {
+        drop(sqlite::open_migrated(dir.join(name), Sql::<2>).unwrap());
+        downgrade(&dir.join(name).join("state.db"));
+        sqlite::open(dir.join(name), Sql::<2>).unwrap()
+    };
     let mut store = sqlite("a");
-    pin_store(&mut pins, "sqlite", &mut store, &mut sqlite("b")).await;
+    pin_store(&mut pins, ("sqlite", adjust), &mut store, &mut sqlite("b")).await;
     pins.add("sqlite: schema", Store::internals(&store).unwrap().schema());
 
     let redb = |name| redb::open(dir.join(name), Tables).unwrap();
     let mut store = redb("c");
-    pin_store(&mut pins, "redb", &mut store, &mut redb("d")).await;
+    pin_store(&mut pins, ("redb", adjust), &mut store, &mut redb("d")).await;
     pins.add("redb: schema", Store::internals(&store).unwrap().schema());
     pins
 }
