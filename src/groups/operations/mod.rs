@@ -95,7 +95,11 @@ fn is_abandoned(node: &NodeRecord) -> bool {
 impl GroupsState {
     /// Why no empty directory may replace that of this member, if none may.
     fn objection_to_wipe(&self, old: &Member) -> Option<Objection> {
-        let Some(surveyed) = self.surveyed.get(self.config.election_timeout()) else {
+        // A survey from before the node has stopped lacks what was found in its last moments.
+        let surveyed = self.surveyed.get(self.config.election_timeout());
+        let is_heard = self.hub.hears(old.raft_id);
+        let Some(surveyed) = surveyed.filter(|s| is_heard || !s.nodes.contains(&old.raft_id))
+        else {
             return Some(Objection::Undecided);
         };
         let (catalogue, node) = (self.catalogue.read(), old.node_id);
