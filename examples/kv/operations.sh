@@ -17,7 +17,7 @@ found_alone() {
   peers=(--peer "${raft}1")
   start 1
   soon 'node 1 bootstrapped a cluster, and leads it' all_see 1 1
-  check 'its health says so' health_has 1 'healthy'
+  soon 'its health says so' health_has 1 'healthy'
   writes_through 1
   start_writer
   check 'the last voter may not be removed' answers 409 1 '/members/remove?id=1' 'last voter'
