@@ -33,7 +33,7 @@ pub(super) struct Return {
     transferee: RaftId,
     /// The leader of that term has missed a member, so its transfer may be due to a broken link.
     was_probed: bool,
-    /// This replica leads by such a transfer. The old leader may also have had a newer catalogue, in
+    /// This replica leads by a transfer. The old leader may have had a newer catalogue, in
     /// which this replica is preferred, so a pause comes before the first attempt.
     must_pause: bool,
     attempts: u32,
@@ -85,7 +85,7 @@ impl Return {
 
     /// Called after each step of the replica. Before it, a leader that has exited may still be known.
     pub(super) fn observe(&mut self, node: &Node, pulses: &Pulses) {
-        self.detect_election(node);
+        let was_transferred = self.detect_election(node);
         let leader = node.leader_raft_id();
         if node.is_leader() && self.may_get_it {
             self.may_get_it = false;
@@ -94,23 +94,25 @@ impl Return {
             self.renew();
             self.is_done = true;
         }
+        self.must_pause |= was_transferred && node.is_leader() && !self.is_done;
     }
 
     /// Renews the return in each new term with a leader, unless a known transfer has begun it.
-    fn detect_election(&mut self, node: &Node) {
+    /// Returns whether one has just done so.
+    fn detect_election(&mut self, node: &Node) -> bool {
         if node.has_missed_its_leader() {
             self.transferee = 0;
         }
         let (leader, term) = (node.leader_raft_id(), node.position().term);
         if leader == 0 || term == self.term {
-            return;
+            return false;
         }
         let was_transferred = term == self.term + 1 && leader == self.transferee;
         (self.term, self.transferee) = (term, 0);
         if std::mem::take(&mut self.was_probed) || !was_transferred {
             self.renew();
-            self.must_pause = was_transferred && node.is_leader();
         }
+        was_transferred
     }
 
     /// Called before each step of the replica. `timeout` is the election timeout in ticks.

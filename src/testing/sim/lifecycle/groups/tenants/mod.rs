@@ -266,11 +266,13 @@ fn names_keep_their_promises_and_a_seed_repeats_its_run() {
     assert!(report.counts.of("acknowledged writes") > 0 && report.counts.of("deletes") > 0);
 }
 
-/// In this seed, a replica with an older catalogue gets the leadership after a member was missed.
+/// In these seeds, a replica with an older catalogue gets the leadership by a transfer.
 #[test]
 fn leadership_stays_with_a_new_preferred_leader() {
-    let report = check(9_100_711..9_100_712, 1, false);
-    assert!(report.failure.is_none(), "{:?}", report.failure);
+    for seed in [9_100_711, 9_602_768] {
+        let report = check(seed..seed + 1, 1, false);
+        assert!(report.failure.is_none(), "{:?}", report.failure);
+    }
 }
 
 /// In this seed, a group is created on a full disk, and falls asleep.
