@@ -45,6 +45,7 @@ impl StateMachine for Locks {
                     UPDATE SET expires = excluded.expires WHERE owner = ?2 RETURNING token";
                 let values = (name, owner, context.token().to_string(), seconds);
                 let token = tx.query_row(sql, values, |row| row.get(0)).optional()?;
+                schedule_probe(tx, context)?;
                 return Ok(Reply::Acquired(token.ok_or("the lock has another owner")?));
             }
             Command::Release { name, token } => {
@@ -64,16 +65,37 @@ impl StateMachine for Locks {
     }
 
     fn next_wake(&self, tx: &Transaction) -> Result<Option<SystemTime>> {
-        let due: Option<i64> = tx.query_row("SELECT min(expires) FROM locks", [], |r| r.get(0))?;
-        Ok(due.map(|seconds| UNIX_EPOCH + Duration::from_secs(seconds.unsigned_abs())))
+        time(tx, "SELECT min(expires) FROM locks")
     }
 
-    fn wake(&self, tx: &Transaction, _: &Context) -> Result<Option<Reply>> {
-        let mut due =
-            tx.prepare("DELETE FROM locks WHERE expires <= unixepoch() RETURNING name")?;
-        let names = due.query_map([], |row| row.get(0))?.collect::<Result<_, _>>()?;
-        Ok(Some(Reply::Expired(names)))
+    fn wake(&self, tx: &Transaction, context: &Context) -> Result<Option<Reply>> {
+        let probe = time(tx, "SELECT min(expires) FROM locks WHERE name IS NULL")?;
+        // No holder could renew during an outage, so that time does not count.
+        if let Some(outage @ 1..) = probe.map(|probe| context.outage_since(probe).as_secs()) {
+            tx.execute("UPDATE locks SET expires = expires + ?", [outage as i64])?;
+        }
+        let sql = "DELETE FROM locks WHERE expires <= unixepoch() RETURNING name";
+        let mut due = tx.prepare(sql)?;
+        let names = due.query_map([], |row| row.get(0))?.filter_map(Result::transpose);
+        let names: Vec<String> = names.collect::<Result<_, _>>()?;
+        schedule_probe(tx, context)?;
+        Ok((!names.is_empty()).then_some(Reply::Expired(names)))
     }
+}
+
+/// The probe is a lock without a name. If it expires late, there was an outage.
+fn schedule_probe(tx: &Transaction, context: &Context) -> Result<()> {
+    tx.execute("DELETE FROM locks WHERE name IS NULL", [])?;
+    if let Some(probe) = Locks.next_wake(tx)?.and_then(|end| context.next_probe(end)) {
+        let seconds = probe.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
+        tx.execute("INSERT INTO locks(expires) VALUES(?)", [seconds as i64])?;
+    }
+    Ok(())
+}
+
+fn time(tx: &Transaction, sql: &str) -> Result<Option<SystemTime>> {
+    let seconds: Option<i64> = tx.query_row(sql, [], |row| row.get(0))?;
+    Ok(seconds.map(|seconds| UNIX_EPOCH + Duration::from_secs(seconds.unsigned_abs())))
 }
 
 /// The query is a prefix. The answer maps `locks/NAME` to an owner, and `config/KEY` to a value.

@@ -3,9 +3,17 @@
 use std::time::{Duration, SystemTime};
 
 use super::token::{self, Token};
-use crate::base::protocol::{GROUP_IDENTITY, NEWEST};
+use crate::base::protocol::{GROUP_IDENTITY, NEWEST, PROBES};
 use crate::base::zoo::{self, Bug};
 use crate::types::{Index, Term};
+
+// These three determine replicated states, so they must never change.
+/// The shortest time until a probe. A lease loses this much between any two outages, so it ends.
+const MIN_PROBE_INTERVAL: Duration = Duration::from_secs(1);
+/// The time until a probe is what remains of the lease, divided by this.
+const PROBE_DIVISOR: u32 = 4;
+/// A probe that is late by less than this shows no outage, because every wake is a little late.
+const MIN_OUTAGE: Duration = Duration::from_secs(1);
 
 /// Metadata of a command that is identical on every replica. Use its time instead of the system
 /// clock. The contexts of one log entry are equal, although their tokens differ.
@@ -78,6 +86,27 @@ impl Context {
     #[doc(alias = "random")]
     pub fn seed(&self) -> u64 {
         token::seed(self.token(), self.millis())
+    }
+
+    /// When to wake in order to notice an outage before `end`, the end of the earliest lease: after
+    /// a quarter of the remaining time or a second, whichever is more, but not after `end`. Keep it
+    /// in the state, include it in `next_wake`, and pass it to [`Context::outage_since`] in `wake`.
+    /// See `docs/timers.md`.
+    ///
+    /// It is `None` for an entry from before protocol version 4. So a program that begins to use it
+    /// when it leaves release 0.3 agrees with its old nodes and its old log.
+    pub fn next_probe(&self, end: SystemTime) -> Option<SystemTime> {
+        let left = end.duration_since(self.time).unwrap_or_default();
+        let probe = self.time.checked_add(MIN_PROBE_INTERVAL.max(left / PROBE_DIVISOR));
+        (self.protocol >= PROBES).then(|| probe.map_or(end, |probe| probe.min(end)))
+    }
+
+    /// In `wake`, how long the cluster has been unable to serve since `probe`, a deadline that
+    /// `next_wake` has reported: no command was appended in that time. Zero if it is less than a
+    /// second. Add it to every lease.
+    #[doc(alias = "downtime", alias = "lease")]
+    pub fn outage_since(&self, probe: SystemTime) -> Duration {
+        self.time.duration_since(probe).ok().filter(|late| *late >= MIN_OUTAGE).unwrap_or_default()
     }
 
     /// The agreed time in milliseconds since 1970.

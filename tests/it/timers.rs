@@ -1,5 +1,6 @@
 //! Wakes, tokens, tasks on the leader, and typed changes.
 
+mod outages;
 mod watching;
 
 use std::collections::BTreeMap;

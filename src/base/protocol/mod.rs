@@ -32,6 +32,9 @@ pub(crate) const GROUPS: u32 = 3;
 /// of deleted groups and the programs of the nodes (R50, R51).
 pub(crate) const GROUP_IDENTITY: u32 = 4;
 
+/// The first protocol version in which `Context::next_probe` returns a time.
+pub(crate) const PROBES: u32 = 4;
+
 /// The first protocol version whose entries a database applies by the rules of R53. Older entries
 /// have the results that they had in 0.3.0.
 #[cfg(any(feature = "redb", feature = "sqlite"))]
