@@ -4,7 +4,9 @@
 //! - A new node is asked for what follows the last response that arrived, so each change comes once.
 //! - A gap is reported only if no reachable member has the changes, or if the node that was
 //!   followed has turned out to differ (R49).
+//! - The timeout counts from the failure of a stream, not from the start of the wait.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -17,13 +19,18 @@ use super::retries::{pause, silent};
 use super::wire::{self, watch_request::After};
 use crate::error::{Error, Result};
 use crate::store::cursor::Cursor;
-use crate::store::feed::ChangesError;
 use crate::store::feed::batch::Source;
+use crate::store::feed::{ChangesError, Missed};
 
 /// A node is left after this many of its intervals without a response.
 const SILENT_INTERVALS: u32 = 3;
 /// The same, as a lower limit in time. Both grow with each failed attempt.
 const MIN_SILENCE: Duration = Duration::from_secs(1);
+/// An address that may be a load balancer is asked this often for each member before a gap is
+/// reported. One that chooses at random then overlooks a member in less than 1 of 2,900 cases.
+const ASKS_PER_MEMBER: usize = 8;
+/// A wait that ends this much too late shows that the process or the consumer was suspended.
+const SUSPENSION: Duration = Duration::from_secs(1);
 
 /// A subscription. It has a connection of its own, so that a slow consumer delays no call.
 #[derive(Debug)]
@@ -38,65 +45,125 @@ impl Follower {
     pub(super) fn new(nodes: Arc<Nodes>, timeout: Duration, group: Option<wire::Group>) -> Self {
         Self { nodes, timeout, group, open: None }
     }
+
+    /// Receives a response from this node. None if the search must go on.
+    async fn ask(
+        &mut self,
+        node: Node,
+        stream: Option<Streaming<wire::WatchResponse>>,
+        search: &mut Search,
+    ) -> Result<Option<wire::WatchResponse>, ChangesError> {
+        let silence = node.interval * SILENT_INTERVALS;
+        let patience = MIN_SILENCE.max(silence).saturating_mul(search.failures + 1);
+        search.due = Instant::now() + patience;
+        let received = receive(&node, stream, search.after, self.group.as_ref());
+        let received = timeout(patience, received).await;
+        match received.unwrap_or_else(|_| Err(silent(&node, patience).into())) {
+            Ok((response, stream)) => {
+                self.open = Some((node, stream));
+                return Ok(Some(response));
+            }
+            // For one of many groups, that node has asked every replica.
+            Err(Failure::Missed(gap)) if self.group.is_some() => return Err(gap.into()),
+            Err(Failure::Retracted(gap, _)) => return Err(gap.into()),
+            Err(Failure::Error(gone @ Error::NoSuchGroup { .. })) => return Err(gone.into()),
+            Err(Failure::Missed(gap)) => {
+                search.missed = Some((gap, Instant::now() + silence));
+                *search.gaps.entry(node.addr().to_owned()).or_default() += 1;
+            }
+            Err(failure) => {
+                search.fail(failure.into());
+                self.nodes.leave(&node);
+            }
+        }
+        Ok(None)
+    }
+
+    /// Asks one node after the other. None at the deadline, or if none has the changes.
+    async fn resume(
+        &mut self,
+        search: &mut Search,
+        deadline: Instant,
+    ) -> Result<Option<wire::WatchResponse>, ChangesError> {
+        loop {
+            let (members, failures) = (self.nodes.members(), search.failures);
+            let rank = |addr: &str| search.rank(addr, &members);
+            if search.missed.is_some() && members.iter().all(|m| rank(&m.addr).is_none()) {
+                return Ok(None);
+            }
+            let opened = timeout_at(deadline, self.nodes.open(rank)).await;
+            let until = match opened {
+                Ok(Ok(node)) => match self.ask(node, None, search).await? {
+                    Some(response) => return Ok(Some(response)),
+                    None => deadline,
+                },
+                Ok(Err(error)) => {
+                    search.fail(error);
+                    search.missed.as_ref().map_or(deadline, |(_, grace)| deadline.min(*grace))
+                }
+                Err(_) => return Ok(None),
+            };
+            if search.failures > failures && !pause(search.failures, until).await {
+                return Ok(None);
+            }
+        }
+    }
 }
 
 impl Source for Follower {
     /// Returns the next response of any node.
     async fn poll(&mut self, after: Cursor) -> Result<wire::WatchResponse, ChangesError> {
-        let deadline = Instant::now() + self.timeout;
-        let (mut lacking, mut missed, mut attempts) = (Vec::new(), None, 0);
-        let (mut last, mut grace) = (None, deadline);
-        loop {
-            attempts += 1;
-            let (node, stream) = match self.open.take() {
-                Some((node, stream)) => (node, Some(stream)),
-                None => match timeout_at(deadline, self.nodes.open(&lacking)).await {
-                    Ok(Ok(node)) => (node, None),
-                    Ok(Err(error)) => {
-                        last = Some(error);
-                        // A member that was not asked yet may be busy, or its address unknown.
-                        let members = self.nodes.members();
-                        let has_hope =
-                            missed.is_none() || members.iter().any(|m| !lacking.contains(&m.addr));
-                        if has_hope && pause(attempts, grace).await {
-                            continue;
-                        }
-                        break;
-                    }
-                    Err(_) => break,
-                },
-            };
-            let patience =
-                MIN_SILENCE.max(node.interval * SILENT_INTERVALS).saturating_mul(attempts);
-            let received =
-                timeout(patience, receive(&node, stream, after, self.group.as_ref())).await;
-            match received.unwrap_or_else(|_| Err(silent(&node, patience).into())) {
-                Ok((response, stream)) => {
-                    self.open = Some((node, stream));
-                    return Ok(response);
-                }
-                // For one of many groups, that node has asked every replica.
-                Err(Failure::Missed(gap)) if self.group.is_some() => return Err(gap.into()),
-                Err(Failure::Retracted(gap, _)) => return Err(gap.into()),
-                Err(Failure::Error(gone @ Error::NoSuchGroup { .. })) => return Err(gone.into()),
-                Err(Failure::Missed(gap)) => {
-                    missed = Some(gap);
-                    grace = deadline.min(Instant::now() + node.interval * SILENT_INTERVALS);
-                    lacking.push(node.addr().to_owned());
-                    continue;
-                }
-                Err(failure) => last = Some(failure.into()),
+        let (gaps, missed, last) = Default::default();
+        let mut search = Search { after, gaps, missed, failures: 0, last, due: Instant::now() };
+        if let Some((node, stream)) = self.open.take()
+            && let Some(response) = self.ask(node, Some(stream), &mut search).await?
+        {
+            return Ok(response);
+        }
+        // The second round is for a search that was suspended.
+        for _ in 0..2 {
+            let deadline = Instant::now() + self.timeout;
+            if let Some(response) = self.resume(&mut search, deadline).await? {
+                return Ok(response);
             }
-            self.nodes.leave(&node);
-            if !pause(attempts, deadline).await {
+            if deadline.max(search.due).elapsed() < SUSPENSION {
                 break;
             }
         }
-        Err(match (missed, last) {
-            (Some(missed), _) => missed.into(),
+        Err(match (search.missed, search.last) {
+            (Some((missed, _)), _) => missed.into(),
             (None, Some(Error::Unknown { reason })) => self.nodes.unreachable(reason).into(),
             (None, last) => last.unwrap_or(Error::Timeout).into(),
         })
+    }
+}
+
+/// What the attempts to get one response have found.
+struct Search {
+    after: Cursor,
+    /// How often each address has reported a gap.
+    gaps: BTreeMap<String, usize>,
+    /// The last gap, and until when to wait for members that are busy, or whose address is unknown.
+    missed: Option<(Missed, Instant)>,
+    failures: u32,
+    last: Option<Error>,
+    /// When the last wait for a response was to time out.
+    due: Instant,
+}
+
+impl Search {
+    fn fail(&mut self, error: Error) {
+        (self.failures, self.last) = (self.failures + 1, Some(error));
+    }
+
+    /// The number of gaps at an address. None if every node behind it has been asked.
+    fn rank(&self, addr: &str, members: &[wire::Member]) -> Option<usize> {
+        // A member whose address is not known yet may share this one.
+        let is_one_node = members.len() <= 1
+            || (members.iter().filter(|member| member.addr == addr).count() == 1
+                && members.iter().all(|member| !member.addr.is_empty()));
+        let limit = if is_one_node { 1 } else { ASKS_PER_MEMBER * members.len() };
+        Some(self.gaps.get(addr).copied().unwrap_or(0)).filter(|gaps| *gaps < limit)
     }
 }
 

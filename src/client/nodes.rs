@@ -4,8 +4,11 @@
 //! - The first node that answers determines the cluster, unless the program has named it. No
 //!   request goes to a node of another cluster.
 //! - The node that failed longest ago is tried first, so every node gets its turn.
+//! - Addresses that have never answered hardly delay one that has. Behind a load balancer, those of
+//!   all members may be unreachable.
 //! - The configured addresses are never forgotten, and are resolved again for each connection.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
@@ -13,8 +16,8 @@ use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
-use tonic::Status;
 use tonic::transport::Channel;
+use tonic::{Code, Status};
 
 use super::failure::Failure;
 use super::wire::{self, cluster_client::ClusterClient};
@@ -30,12 +33,14 @@ use crate::types::Index;
 const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(2);
 /// The next address is tried in parallel after this time, so that a silent node costs little.
 const NEXT_NODE_DELAY: Duration = Duration::from_millis(250);
+/// How long the addresses that have never answered, all together, delay one that has.
+const UNPROVEN_DELAY: Duration = Duration::from_millis(50);
 /// How long to wait for DNS if members are known anyway, and if none is.
 const RESOLVE_TIMEOUTS: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(15)];
 /// The range in which a node may set the interval between two refreshes of the members.
 const INTERVALS: [Duration; 2] = [Duration::from_millis(10), Duration::from_secs(10)];
-/// The most failed addresses that are remembered. Older ones count as untried.
-const MAX_FAILED: usize = 256;
+/// The most addresses that are remembered as failed, and as proven. Older ones count as untried.
+const MAX_REMEMBERED: usize = 256;
 
 /// A connection to a member of the cluster.
 #[derive(Debug)]
@@ -55,8 +60,15 @@ impl Node {
         service(&self.link)
     }
 
+    /// An error that the node reports of its own Store is `Fatal`, unlike a lost response.
     pub(super) fn failure(&self, status: &Status) -> Failure {
-        failure(&self.link, status)
+        match Failure::of(status) {
+            Some(Failure::Error(Error::Unknown { reason })) if status.code() == Code::Internal => {
+                // Otherwise the text of `Fatal` would appear twice.
+                Error::fatal(reason.trim_start_matches(&Error::fatal("").to_string())).into()
+            }
+            _ => failure(&self.link, status),
+        }
     }
 }
 
@@ -66,6 +78,28 @@ fn service(link: &Link) -> ClusterClient<Channel> {
 
 fn failure(link: &Link, status: &Status) -> Failure {
     Failure::of(status).unwrap_or_else(|| link.failure(status).into())
+}
+
+/// Why `Describe` has failed. tonic takes the error page of a proxy for a malformed message.
+fn undescribed(link: &Link, status: &Status) -> Error {
+    let is_malformed =
+        status.code() == Code::Internal && std::error::Error::source(status).is_none();
+    match failure(link, status).into() {
+        Error::Unknown { reason } if is_malformed => Error::unknown(format!(
+            "the response is not gRPC; if a proxy listens there, check that it routes this host \
+             name to a running node ({reason})"
+        )),
+        error => error,
+    }
+}
+
+/// Moves an address to the end of a list.
+fn remember(addrs: &mut Vec<String>, addr: &str) {
+    addrs.retain(|other| other != addr);
+    addrs.push(addr.to_owned());
+    if addrs.len() > MAX_REMEMBERED {
+        addrs.remove(0);
+    }
 }
 
 /// The state that the clones of a client share.
@@ -88,6 +122,8 @@ struct Known {
     index: Index,
     /// The addresses that have failed, the most recent one last.
     failed: Vec<String>,
+    /// The addresses at which a member has ever answered.
+    proven: Vec<String>,
     current: Option<Arc<Node>>,
     refresher: Option<JoinHandle<()>>,
 }
@@ -137,63 +173,89 @@ impl Nodes {
         if let Some(node) = usable() {
             return Ok(node);
         }
-        let node = Arc::new(self.open(&[]).await?);
+        let node = Arc::new(self.open(|_| Some(0)).await?);
         lock(&self.known).current = Some(node.clone());
         Ok(node)
     }
 
     /// Moves on to another node. Calls in flight keep their connection.
     pub(super) fn leave(&self, node: &Node) {
-        self.note_failure(node.addr());
+        remember(&mut lock(&self.known).failed, node.addr());
         lock(&self.known).current.take_if(|current| std::ptr::eq(&**current, node));
     }
 
-    fn note_failure(&self, addr: &str) {
-        let failed = &mut lock(&self.known).failed;
-        failed.retain(|other| other != addr);
-        failed.push(addr.to_owned());
-        if failed.len() > MAX_FAILED {
-            failed.remove(0);
-        }
-    }
-
-    /// Opens a new connection to any member, except at these addresses.
+    /// Opens a new connection to any member. Addresses of a lower `rank` come first, and those
+    /// without one are skipped.
     ///
     /// # Errors
     /// `WrongCluster` if an address belongs to another cluster, otherwise `Unreachable`, with the
     /// failure at each address.
-    pub(super) async fn open(self: &Arc<Self>, except: &[String]) -> Result<Node> {
-        let candidates = self.candidates().await;
-        let mut candidates = candidates.iter().filter(|addr| !except.contains(addr));
-        let (mut attempts, mut reasons) = (FuturesUnordered::new(), Vec::new());
-        let mut is_foreign = false;
+    pub(super) async fn open(
+        self: &Arc<Self>,
+        rank: impl Fn(&str) -> Option<usize>,
+    ) -> Result<Node> {
+        let mut candidates = self.candidates().await;
+        candidates.retain(|addr| rank(addr).is_some());
+        candidates.order_by_key(|addr| rank(addr));
+        let proven = lock(&self.known).proven.clone();
+        let mut unproven = candidates.iter().filter(|addr| !proven.contains(addr)).count();
+        let short_delay = UNPROVEN_DELAY / unproven.max(1) as u32;
+        let (mut attempts, mut reasons) = (FuturesUnordered::new(), BTreeMap::new());
+        let (mut candidates, mut is_foreign) = (candidates.into_iter(), false);
+        let mut retry_delay = UNPROVEN_DELAY / 4;
         loop {
-            let attempt = |addr| async move {
-                // It counts as failed until it succeeds, because the caller may give up first.
-                self.note_failure(addr);
-                (addr, self.connect(addr).await)
-            };
-            attempts.extend(candidates.next().map(String::as_str).map(attempt));
-            let (addr, error) = match timeout(NEXT_NODE_DELAY, attempts.next()).await {
+            let next = candidates.next();
+            let is_in_the_way = next.as_ref().is_some_and(|addr| !proven.contains(addr))
+                && candidates.as_slice().iter().any(|addr| proven.contains(addr));
+            let delay = if is_in_the_way { short_delay } else { NEXT_NODE_DELAY };
+            attempts.extend(next.map(|addr| self.clone().attempt(addr, None)));
+            let (addr, error) = match timeout(delay, attempts.next()).await {
                 Ok(Some((addr, Ok(node)))) => {
-                    lock(&self.known).failed.retain(|failed| failed != addr);
+                    lock(&self.known).failed.retain(|failed| *failed != addr);
                     self.keep_current(node.interval);
+                    // Otherwise a distant member would lose each race, and never become proven.
+                    tokio::spawn(attempts.count());
                     return Ok(node);
                 }
                 Ok(Some((addr, Err(error)))) => (addr, error),
                 Ok(None) => break,
                 Err(_) => continue,
             };
+            if !proven.contains(&addr) {
+                unproven -= 1;
+            } else if unproven > 0 {
+                // A load balancer chooses another node long before the other attempts time out.
+                attempts.push(self.clone().attempt(addr.clone(), Some(retry_delay)));
+                retry_delay = NEXT_NODE_DELAY.min(retry_delay * 2);
+            }
             is_foreign |= matches!(error, Error::WrongCluster(_));
-            reasons.push(match error {
+            let reason = match error {
                 Error::Unreachable { reason, .. }
                 | Error::Unknown { reason }
                 | Error::WrongCluster(reason) => format!("{addr}: {reason}"),
                 other => format!("{addr}: {other}"),
-            });
+            };
+            reasons.insert(addr, reason);
         }
-        let reason = reasons.join("; ");
+        let reason = reasons.into_values().collect::<Vec<_>>().join("; ");
         Err(if is_foreign { Error::WrongCluster(reason) } else { self.unreachable(reason) })
+    }
+
+    async fn attempt(
+        self: Arc<Self>,
+        addr: String,
+        delay: Option<Duration>,
+    ) -> (String, Result<Node>) {
+        // It counts as failed until it is chosen, because the caller may give up first.
+        remember(&mut lock(&self.known).failed, &addr);
+        if let Some(delay) = delay {
+            sleep(delay).await;
+        }
+        let connected = self.connect(&addr).await;
+        if connected.is_ok() {
+            remember(&mut lock(&self.known).proven, &addr);
+        }
+        (addr, connected)
     }
 
     pub(super) fn unreachable(&self, reason: String) -> Error {
@@ -243,7 +305,7 @@ impl Nodes {
             addr: link.addr.clone(),
             reason: format!("no response within {DESCRIBE_TIMEOUT:?}"),
         })?;
-        let described = response.map_err(|status| failure(link, &status))?.into_inner();
+        let described = response.map_err(|status| undescribed(link, &status))?.into_inner();
         let mut known = lock(&self.known);
         let (ours, theirs) = (&mut known.cluster_id, &described.cluster_id);
         let ours = ours.get_or_insert_with(|| theirs.clone());

@@ -5,21 +5,23 @@
 //!   with an error that means "applied", or with `Unknown`.
 //! - From then on `since` is fixed, so that the replicas refuse an attempt whose key they may have
 //!   forgotten.
+//! - A read is not sent again while its node responds and follows the cluster.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep_until, timeout_at};
+use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
-use super::Calls;
 use super::failure::Failure;
 use super::nodes::Node;
+use super::{Calls, wire};
 use crate::base::system;
 use crate::error::{Error, Result};
 use crate::types::Index;
 
 /// The time for the first attempt, or a third of the call's timeout if that is less. It doubles
-/// after each attempt that has used it up, so that a slow call still completes.
+/// after each attempt that has used it up, so that a slow command still completes. A read has
+/// all the time of its call, and this only limits the silence of its node.
 const FIRST_ATTEMPT: Duration = Duration::from_secs(2);
 /// No retry begins with less time, because its outcome would probably stay unknown.
 const SHORTEST_ATTEMPT: Duration = Duration::from_millis(100);
@@ -30,6 +32,8 @@ const MAX_GRACE: Duration = Duration::from_millis(500);
 const PAUSES: [Duration; 2] = [Duration::from_millis(5), Duration::from_millis(320)];
 /// An overloaded node is left only at every so many attempts, because a new connection costs more.
 const OVERLOADED_ATTEMPTS: u32 = 4;
+/// A read ends with an error of the Store once this many nodes, or all, have returned one.
+const MAX_STORE_ERRORS: usize = 3;
 
 /// One attempt of a call.
 #[derive(Debug)]
@@ -59,30 +63,33 @@ pub(super) async fn call<T, F: Future<Output = Result<T, Failure>>>(
     let mut patience = FIRST_ATTEMPT.min(timeout / 3).max(SHORTEST_ATTEMPT);
     // The first attempt of unknown outcome: its `since`, and its error.
     let mut doubt: Option<(Index, String)> = None;
-    let (mut last, mut attempts) = (None, 0);
+    let (mut last, mut attempts, mut store_errors) = (None, 0, 0);
     while let Ok(connected) = timeout_at(deadline, nodes.current()).await {
         attempts += 1;
         match connected {
             Err(error) => last = Some(error),
             Ok(node) => {
                 let now = Instant::now();
-                let time = patience.min(deadline.saturating_duration_since(now));
+                let left = deadline.saturating_duration_since(now);
+                let time = if effect == Effect::Reads { left } else { patience.min(left) };
                 if time < SHORTEST_ATTEMPT && last.is_some() {
                     break;
                 }
-                let for_node = time - MAX_GRACE.min(time / 4);
                 let since = doubt.as_ref().map_or_else(|| calls.committed(), |(since, _)| *since);
-                let timeout_ms = for_node.as_millis().max(1) as u64;
-                let attempt = Attempt { node: node.clone(), timeout_ms, since };
-                let failure = match timeout_at(now + time, send(attempt)).await {
-                    Ok(Ok(value)) => return Ok(value),
-                    Ok(Err(failure)) => failure,
-                    Err(_) => silent(&node, time).into(),
+                let timeout_ms = for_node(time).as_millis().max(1) as u64;
+                let failure = tokio::select! {
+                    biased;
+                    result = send(Attempt { node: node.clone(), timeout_ms, since }) => match result {
+                        Ok(value) => return Ok(value),
+                        Err(failure) => failure,
+                    },
+                    error = supervise(calls, &node, patience, time) => error.into(),
                 };
-                if is_final(&failure, doubt.is_some()) {
+                store_errors += usize::from(matches!(failure, Failure::Error(Error::Fatal(_))));
+                if is_final(&failure, doubt.is_some()) || is_bad_read(calls, effect, store_errors) {
                     return Err(failure);
                 }
-                if now.elapsed() >= for_node {
+                if now.elapsed() >= for_node(patience) {
                     patience = patience.saturating_mul(2).min(timeout);
                 }
                 if let Failure::KeyExpired(index) = failure {
@@ -96,7 +103,8 @@ pub(super) async fn call<T, F: Future<Output = Result<T, Failure>>>(
                 }
                 last = Some(match (Error::from(failure), effect) {
                     (Error::Unknown { reason }, Effect::Reads) => nodes.unreachable(reason),
-                    (Error::Unknown { reason }, Effect::Writes) => {
+                    (error, Effect::Writes) if error.outcome_unknown() => {
+                        let reason = reason_of(error);
                         doubt.get_or_insert_with(|| (since, reason.clone()));
                         Error::Unknown { reason }
                     }
@@ -109,9 +117,54 @@ pub(super) async fn call<T, F: Future<Output = Result<T, Failure>>>(
         }
     }
     sleep_until(deadline).await;
-    let last =
-        last.unwrap_or_else(|| nodes.unreachable(format!("no node answered in {timeout:?}")));
-    Err(conclude(doubt.map(|(_, reason)| reason), last).into())
+    let unanswered = || nodes.unreachable(format!("no node answered in {timeout:?}"));
+    Err(conclude(doubt.map(|(_, reason)| reason), last.unwrap_or_else(unanswered)).into())
+}
+
+/// The node's timeout for an attempt of this length.
+fn for_node(time: Duration) -> Duration {
+    time - MAX_GRACE.min(time / 4)
+}
+
+/// Returns when an attempt is to be abandoned: after `time`, or once its node has been silent,
+/// without a leader, or behind for `patience`.
+async fn supervise(calls: &Calls, node: &Node, patience: Duration, time: Duration) -> Error {
+    if time <= patience {
+        sleep(time).await;
+        return silent(node, time);
+    }
+    let committed = calls.nodes.index();
+    let checks = async {
+        let mut was_unfit = false;
+        loop {
+            sleep(patience / 2).await;
+            let mut service = node.service();
+            // Boxed, so that it does not enlarge the future of every call.
+            let describe = Box::pin(service.describe(wire::DescribeRequest {}));
+            let Ok(response) = timeout(patience / 2, describe).await else {
+                return silent(node, patience);
+            };
+            let unfit = match response.map(tonic::Response::into_inner) {
+                Ok(described) if described.leader_id == 0 => Some(Error::NoLeader),
+                Ok(described) if described.index < committed => Some(Error::Timeout),
+                // A node that is full or shutting down still finishes its calls, and a broken
+                // connection ends them by itself.
+                Ok(_) | Err(_) => None,
+            };
+            match unfit {
+                Some(error) if was_unfit => return error,
+                unfit => was_unfit = unfit.is_some(),
+            }
+        }
+    };
+    timeout(time, checks).await.unwrap_or(Error::Timeout)
+}
+
+fn reason_of(error: Error) -> String {
+    match error {
+        Error::Unknown { reason } => reason,
+        other => other.to_string(),
+    }
 }
 
 pub(super) fn silent(node: &Node, time: Duration) -> Error {
@@ -128,6 +181,12 @@ fn is_final(failure: &Failure, is_retry: bool) -> bool {
         }
         Failure::KeyExpired(_) | Failure::Missed(_) | Failure::Retracted(..) => false,
     }
+}
+
+/// Whether the errors of the Stores are due to the query, and not to the disk of one node.
+fn is_bad_read(calls: &Calls, effect: Effect, store_errors: usize) -> bool {
+    effect == Effect::Reads
+        && store_errors >= calls.nodes.members().len().clamp(1, MAX_STORE_ERRORS)
 }
 
 /// Whether every node would refuse each further attempt with the same `since`. The horizon only

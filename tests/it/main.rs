@@ -31,6 +31,7 @@ mod own_transport;
 mod parts;
 mod plain;
 mod ported;
+mod proxies;
 mod raftctl;
 mod reach;
 mod redb;

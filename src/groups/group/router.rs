@@ -37,6 +37,10 @@ const OF_NODE: RaftId = 1 << 61;
 /// An upper bound for the bytes of a command besides its data, in a request and in the response.
 const COMMAND_OVERHEAD: u64 = 64;
 
+/// A query ends with the error of a Store once the replicas have returned this many, because the
+/// cause is then the query, and not the disk of one node.
+const MAX_STORE_ERRORS: u32 = 3;
+
 /// A sequence number, which is settled when this is dropped.
 struct Number<'a>(&'a Route, u64);
 
@@ -324,12 +328,22 @@ pub(super) async fn query(
     let _permit = route.admission.admit(size)?;
     let cause = Cause::default();
     let attempts = async {
+        let mut store_errors = 0;
         loop {
             if let Some(node) = route.choose(target)? {
                 let call = query.clone().map_or(Call::ReadIndex, |q| Call::Query(q, freshness));
                 let response = route.ask(target, node, call).await;
                 cause.record(target, node, &response);
+                let has_run = query.is_some() && matches!(response, Ok(Answer::Proposed(_)));
                 match response.and_then(answer_of) {
+                    Err(Error::Unknown { reason }) if has_run => {
+                        store_errors += 1;
+                        if store_errors == MAX_STORE_ERRORS {
+                            return Err(Error::fatal(
+                                reason.trim_start_matches(&Error::fatal("").to_string()),
+                            ));
+                        }
+                    }
                     Err(error) if is_passing(&error) => {}
                     result => return result,
                 }

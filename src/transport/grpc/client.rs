@@ -347,7 +347,11 @@ impl Lane {
             let io = self.link.options.security.dial(at, addr, node).await?;
             let mut frames = Frames::dialled(io, traffic.keepalive(&self.link.options));
             frames.push(self.hello());
-            let welcome = frames.receive().await.map_err(|status| describe(&status))?;
+            let welcome = frames.receive().await.map_err(|status| match status.code() {
+                // The first bytes of another protocol read as a huge length.
+                tonic::Code::OutOfRange => "another protocol responds, probably a proxy".to_owned(),
+                _ => describe(&status),
+            })?;
             self.check(Some(welcome)).map_err(|refusal| refusal.to_string())?;
             Ok(frames)
         };

@@ -167,7 +167,7 @@ async fn first_of(
 }
 
 async fn connect_to(at: SocketAddr, to: Target<'_>, o: &GrpcOptions) -> Result<Dialled, String> {
-    let endpoint = endpoint(at, o, to.traffic)?;
+    let endpoint = endpoint(at, to, o)?;
     let (io, state) = Observed::new(o.security.dial(at, to.addr, to.node).await?);
     // `Endpoint::connect_with_connector` would make the compiler build the whole client twice.
     let made = Channel::connect(Once(Some(io)), endpoint).await;
@@ -199,10 +199,16 @@ pub(super) async fn bulk_client(
     Ok(dialled.map_err(|reason| TransportError::unreachable(addr, reason))?.client)
 }
 
-fn endpoint(target: SocketAddr, o: &GrpcOptions, traffic: Traffic) -> Result<Endpoint, String> {
-    let (before_ping, after_ping) = traffic.keepalive(o);
-    let endpoint =
-        Endpoint::from_shared(format!("http://{target}")).map_err(|error| chain(&error))?;
+fn endpoint(at: SocketAddr, to: Target<'_>, o: &GrpcOptions) -> Result<Endpoint, String> {
+    let (before_ping, after_ping) = to.traffic.keepalive(o);
+    // This becomes `:authority`, by which proxies route. An IPv6 address needs its brackets, and a
+    // resolver may know names that no URI can hold.
+    let name = Some(names::host(to.addr)).filter(|host| !host.contains(':'));
+    let named = name.and_then(|name| format!("http://{name}:{}", at.port()).parse::<Uri>().ok());
+    let endpoint = match named {
+        Some(uri) => Endpoint::from(uri),
+        None => Endpoint::from_shared(format!("http://{at}")).map_err(|error| chain(&error))?,
+    };
     Ok(endpoint
         .executor(Nearby)
         .initial_stream_window_size(super::STREAM_WINDOW)
