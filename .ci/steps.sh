@@ -222,7 +222,7 @@ step_generated() {
   rm -rf "$target/generated"
   mkdir -p "$target/generated"
   cargo run --locked -p raftline-generator "$target/generated"
-  for file in "$target"/generated/*.rs; do
+  for file in "$target"/generated/*; do
     diff "proto/${file##*/}" "$file" || { echo 'run: cargo run -p raftline-generator' && return 1; }
   done
   cargo clippy --locked -p raftline-generator -- -D warnings

@@ -47,7 +47,7 @@ pub struct ProposeRequest {
     /// if set, a node of another cluster fails with WRONG_CLUSTER
     #[prost(string, tag = "6")]
     pub cluster_id: ::prost::alloc::string::String,
-    /// 0: the node's request_timeout. Keep it below the gRPC deadline
+    /// 0: the gRPC deadline, or else the node's request_timeout
     #[prost(uint64, tag = "7")]
     pub timeout_ms: u64,
     #[prost(message, optional, tag = "8")]
@@ -262,6 +262,8 @@ pub mod failure {
         Rejected = 1,
         ReplyLost = 2,
         /// Not applied, and a retry cannot help.
+        ///
+        /// with the status PERMISSION_DENIED: the program has refused the call
         Invalid = 3,
         TooLarge = 4,
         /// Not applied: retry, perhaps on another node.

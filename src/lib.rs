@@ -106,7 +106,7 @@ pub use base::logger::to_tracing::tracing_logger;
 #[cfg(all(feature = "client", feature = "groups"))]
 pub use client::groups::{ClientGroup, ClientKind, ClientShards};
 #[cfg(feature = "client")]
-pub use client::{Client, ServeOptions};
+pub use client::{Client, ClientCall, ClientOperation, ServeOptions};
 pub use config::{Checks, Config, Durability, Tls};
 pub use error::{Error, Leader, Outcome, Result, StorageError};
 #[cfg(feature = "groups")]
@@ -128,6 +128,8 @@ pub use store::feed::{Change, ChangesError, Missed};
 pub use store::stream::{BoxError, Capture, Snapshot};
 pub use store::token::Token;
 pub use store::{Command, Committed, Context, Store};
+#[cfg(feature = "client")]
+pub use transport::grpc::outside::ClientIdentity;
 pub use types::{
     ClusterId, ConfState, Entry, EntryKind, HardState, Identity, Incarnation, Index, Member,
     MemberRole, Membership, Message, NodeId, Position, Progress, RaftId, SnapshotMeta, Term,

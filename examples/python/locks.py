@@ -20,7 +20,8 @@ def propose(command: object) -> tuple[ClusterStub, pb.ProposeResponse]:
         try:
             return node, node.Propose(request, timeout=10)
         except grpc.RpcError as error:
-            if error.code().name in ("FAILED_PRECONDITION", "INVALID_ARGUMENT"):
+            code = error.code().name
+            if code in ("FAILED_PRECONDITION", "INVALID_ARGUMENT", "PERMISSION_DENIED"):
                 raise
             time.sleep(0.5)
     raise TimeoutError("no node has replied, and the command may have been applied")

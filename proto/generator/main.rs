@@ -4,6 +4,7 @@
 
 use std::path::{Path, PathBuf};
 
+use protox::prost_reflect::prost::Message;
 use protox::prost_reflect::prost_types::field_descriptor_proto::Label;
 use tonic_prost_build::{Config, FileDescriptorSet};
 
@@ -29,6 +30,15 @@ fn main() -> Result<()> {
         .client_mod_attribute(".", ONLY_FOR_CLIENTS)
         .server_mod_attribute(".", ONLY_FOR_CLIENTS)
         .compile_fds(parse("client.proto")?)?;
+    for file in ["health.proto", "reflection.proto"] {
+        generator().build_client(false).compile_fds(parse(file)?)?;
+    }
+    // Reflection returns these descriptors.
+    for name in ["client", "health"] {
+        let mut file = parse(&format!("{name}.proto"))?.file.pop().ok_or("no file")?;
+        file.source_code_info = None;
+        std::fs::write(out.join(format!("{name}.binpb")), file.encode_to_vec())?;
+    }
     Config::new()
         .out_dir(&out)
         .extern_path(".raftline.v1", "crate::base::pb")

@@ -66,7 +66,9 @@ impl Follower {
             // For one of many groups, that node has asked every replica.
             Err(Failure::Missed(gap)) if self.group.is_some() => return Err(gap.into()),
             Err(Failure::Retracted(gap, _)) => return Err(gap.into()),
-            Err(Failure::Error(gone @ Error::NoSuchGroup { .. })) => return Err(gone.into()),
+            Err(Failure::Error(end @ (Error::NoSuchGroup { .. } | Error::PermissionDenied(_)))) => {
+                return Err(end.into());
+            }
             Err(Failure::Missed(gap)) => {
                 search.missed = Some((gap, Instant::now() + silence));
                 *search.gaps.entry(node.addr().to_owned()).or_default() += 1;
@@ -97,6 +99,7 @@ impl Follower {
                     Some(response) => return Ok(Some(response)),
                     None => deadline,
                 },
+                Ok(Err(denied @ Error::PermissionDenied(_))) => return Err(denied.into()),
                 Ok(Err(error)) => {
                     search.fail(error);
                     search.missed.as_ref().map_or(deadline, |(_, grace)| deadline.min(*grace))

@@ -78,7 +78,8 @@ fn describe(error: Error) -> (Kind, String, [u64; 3]) {
     let text = error.to_string();
     match error {
         Error::Rejected(reason) => (Kind::Rejected, reason, [0; 3]),
-        Error::Invalid(reason) => (Kind::Invalid, reason, [0; 3]),
+        // Release 0.3.0 would retry after a kind that it does not know.
+        Error::Invalid(reason) | Error::PermissionDenied(reason) => (Kind::Invalid, reason, [0; 3]),
         Error::NotReady { reason } => (Kind::NotReady, reason, [0; 3]),
         Error::WrongCluster(reason) => (Kind::WrongCluster, reason, [0; 3]),
         Error::Unknown { reason } => (Kind::Unknown, reason, [0; 3]),
@@ -111,6 +112,9 @@ impl Failure {
             }
             Kind::Missed => return Some(Self::Missed(Missed { through: index })),
             Kind::Unknown => Error::Unknown { reason },
+            Kind::Invalid if status.code() == Code::PermissionDenied => {
+                Error::PermissionDenied(reason)
+            }
             Kind::Invalid => Error::Invalid(reason),
             Kind::TooLarge => Error::TooLarge { size, limit },
             Kind::NoLeader => Error::NoLeader,

@@ -6,6 +6,7 @@ mod changes;
 mod failure;
 #[cfg(feature = "groups")]
 pub(crate) mod groups;
+mod metadata;
 mod nodes;
 mod retries;
 mod serve;
@@ -41,7 +42,7 @@ use changes::Follower;
 use failure::Failure;
 use nodes::{Node, Nodes};
 use retries::{Attempt, Effect};
-pub use serve::ServeOptions;
+pub use serve::{ClientCall, ClientOperation, ServeOptions};
 
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 /// A command for one of many groups first asks for the index of that group, unless the handle has

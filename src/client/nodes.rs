@@ -16,10 +16,10 @@ use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
-use tonic::transport::Channel;
 use tonic::{Code, Status};
 
 use super::failure::Failure;
+use super::metadata::{Channel, Metadata};
 use super::wire::{self, cluster_client::ClusterClient};
 use crate::base::lock::lock;
 use crate::base::sort::Sort;
@@ -46,6 +46,7 @@ const MAX_REMEMBERED: usize = 256;
 #[derive(Debug)]
 pub(super) struct Node {
     link: Link,
+    metadata: Metadata,
     pub(super) cluster_id: String,
     pub(super) max_message_size: u64,
     pub(super) interval: Duration,
@@ -57,7 +58,7 @@ impl Node {
     }
 
     pub(super) fn service(&self) -> ClusterClient<Channel> {
-        service(&self.link)
+        service(&self.link, &self.metadata)
     }
 
     /// An error that the node reports of its own Store is `Fatal`, unlike a lost response.
@@ -72,8 +73,9 @@ impl Node {
     }
 }
 
-fn service(link: &Link) -> ClusterClient<Channel> {
-    ClusterClient::new(link.channel.clone()).max_decoding_message_size(usize::MAX)
+fn service(link: &Link, metadata: &Metadata) -> ClusterClient<Channel> {
+    ClusterClient::with_interceptor(link.channel.clone(), metadata.clone())
+        .max_decoding_message_size(usize::MAX)
 }
 
 fn failure(link: &Link, status: &Status) -> Failure {
@@ -107,6 +109,7 @@ fn remember(addrs: &mut Vec<String>, addr: &str) {
 pub(super) struct Nodes {
     seeds: Vec<String>,
     dialer: Dialer,
+    pub(super) metadata: Metadata,
     known: Mutex<Known>,
     /// Held while connecting, so that concurrent calls share one connection.
     connecting: tokio::sync::Mutex<()>,
@@ -136,12 +139,19 @@ impl Drop for Known {
 
 impl Nodes {
     pub(super) fn new(seeds: Vec<String>, dialer: Dialer) -> Self {
-        Self { seeds, dialer, known: Mutex::default(), connecting: tokio::sync::Mutex::default() }
+        Self {
+            seeds,
+            dialer,
+            metadata: Metadata::default(),
+            known: Mutex::default(),
+            connecting: tokio::sync::Mutex::default(),
+        }
     }
 
     /// The same addresses without any state, for this cluster only.
     pub(super) fn for_cluster(&self, id: String) -> Self {
-        let nodes = Self::new(self.seeds.clone(), self.dialer.clone());
+        let mut nodes = Self::new(self.seeds.clone(), self.dialer.clone());
+        nodes.metadata = self.metadata.copy();
         lock(&nodes.known).cluster_id = Some(id);
         nodes
     }
@@ -217,6 +227,7 @@ impl Nodes {
                     tokio::spawn(attempts.count());
                     return Ok(node);
                 }
+                Ok(Some((_, Err(denied @ Error::PermissionDenied(_))))) => return Err(denied),
                 Ok(Some((addr, Err(error)))) => (addr, error),
                 Ok(None) => break,
                 Err(_) => continue,
@@ -286,6 +297,7 @@ impl Nodes {
         let described = self.describe(&link).await?;
         Ok(Node {
             link,
+            metadata: self.metadata.clone(),
             cluster_id: described.cluster_id,
             max_message_size: described.max_message_size,
             interval: Duration::from_millis(described.interval_ms)
@@ -299,7 +311,7 @@ impl Nodes {
     }
 
     async fn describe(&self, link: &Link) -> Result<wire::DescribeResponse> {
-        let mut service = service(link);
+        let mut service = service(link, &self.metadata);
         let response = timeout(DESCRIBE_TIMEOUT, service.describe(wire::DescribeRequest {})).await;
         let response = response.map_err(|_| Error::Unreachable {
             addr: link.addr.clone(),

@@ -67,6 +67,9 @@ pub(super) async fn call<T, F: Future<Output = Result<T, Failure>>>(
     while let Ok(connected) = timeout_at(deadline, nodes.current()).await {
         attempts += 1;
         match connected {
+            Err(denied @ Error::PermissionDenied(_)) => {
+                return Err(conclude(doubt.map(|(_, first)| first), denied).into());
+            }
             Err(error) => last = Some(error),
             Ok(node) => {
                 let now = Instant::now();
@@ -176,8 +179,12 @@ fn is_final(failure: &Failure, is_retry: bool) -> bool {
     match failure {
         Failure::Applied(..) => true,
         Failure::Error(error) => {
-            use Error::{Invalid, NoSuchGroup, TooLarge};
-            !is_retry && matches!(error, Invalid(_) | TooLarge { .. } | NoSuchGroup { .. })
+            use Error::{Invalid, NoSuchGroup, PermissionDenied, TooLarge};
+            !is_retry
+                && matches!(
+                    error,
+                    Invalid(_) | PermissionDenied(_) | TooLarge { .. } | NoSuchGroup { .. }
+                )
         }
         Failure::KeyExpired(_) | Failure::Missed(_) | Failure::Retracted(..) => false,
     }
@@ -192,7 +199,11 @@ fn is_bad_read(calls: &Calls, effect: Effect, store_errors: usize) -> bool {
 /// Whether every node would refuse each further attempt with the same `since`. The horizon only
 /// rises, and the id of a group is never used again.
 fn is_lasting(failure: &Failure) -> bool {
-    matches!(failure, Failure::KeyExpired(_) | Failure::Error(Error::NoSuchGroup { .. }))
+    matches!(
+        failure,
+        Failure::KeyExpired(_)
+            | Failure::Error(Error::NoSuchGroup { .. } | Error::PermissionDenied(_))
+    )
 }
 
 /// Whether the next attempt should go to another node.

@@ -9,6 +9,7 @@ impl Error {
     pub fn http_status(&self) -> u16 {
         match self {
             Self::Invalid(_) => 400,
+            Self::PermissionDenied(_) => 403,
             Self::NoSuchGroup { .. } => 404,
             Self::Membership(_) => 409,
             Self::TooLarge { .. } => 413,
@@ -45,6 +46,7 @@ impl Error {
     pub fn grpc_code(&self) -> tonic::Code {
         match self.http_status() {
             400 | 413 => tonic::Code::InvalidArgument,
+            403 => tonic::Code::PermissionDenied,
             404 => tonic::Code::NotFound,
             409 | 422 => tonic::Code::FailedPrecondition,
             429 => tonic::Code::ResourceExhausted,

@@ -4,6 +4,7 @@
 //! variant answers that through [`Error::outcome`].
 
 mod codes;
+mod convert;
 pub(crate) mod legacy;
 
 use std::fmt::Display;
@@ -260,6 +261,10 @@ pub enum Error {
         /// The panic's message, or what was found broken.
         reason: String,
     },
+    /// The program on the node has refused this call of a client. Not applied, and a retry needs
+    /// another certificate or other metadata.
+    #[error("permission denied: {0}")]
+    PermissionDenied(String),
 }
 
 /// An error in the files of the log, the snapshots or the data directory.
@@ -401,6 +406,7 @@ impl Error {
             | Self::Reentrant
             | Self::Membership(_)
             | Self::NoSuchGroup { .. }
+            | Self::PermissionDenied(_)
             | Self::NotHere { .. }
             | Self::Removed { .. }
             | Self::WrongCluster(_)
@@ -470,28 +476,4 @@ pub(crate) fn is_local(error: &std::io::Error) -> bool {
     use std::io::ErrorKind::{InvalidData, InvalidInput, UnexpectedEof, WriteZero};
     error.raw_os_error().is_some()
         || !matches!(error.kind(), UnexpectedEof | InvalidData | InvalidInput | WriteZero)
-}
-
-impl From<String> for Error {
-    fn from(e: String) -> Self {
-        Self::Rejected(e)
-    }
-}
-
-impl From<&str> for Error {
-    fn from(e: &str) -> Self {
-        Self::Rejected(e.to_owned())
-    }
-}
-
-impl From<std::io::Error> for Error {
-    fn from(e: std::io::Error) -> Self {
-        Self::Fatal(Box::new(e))
-    }
-}
-
-impl From<Box<dyn std::error::Error + Send + Sync>> for Error {
-    fn from(e: Box<dyn std::error::Error + Send + Sync>) -> Self {
-        Self::Fatal(e)
-    }
 }

@@ -122,6 +122,12 @@ pub(super) trait Opener: Send + Sync {
         Ok(remote::Encoded::plain(command))
     }
 
+    /// Whether its values are those of the default codec.
+    #[cfg(feature = "client")]
+    fn is_typed(&self) -> bool {
+        false
+    }
+
     /// Why none of its Stores can work, although they may not have noticed.
     fn failure(&self) -> Option<String> {
         None
@@ -183,6 +189,11 @@ impl<M: Queries, F: Fn(&str) -> M + Send + Sync> Opener for Typed<M, F> {
     #[cfg(feature = "client")]
     fn transcode(&self, command: &[u8]) -> Result<remote::Encoded> {
         remote::transcode::<M, MessagePack>(command)
+    }
+
+    #[cfg(feature = "client")]
+    fn is_typed(&self) -> bool {
+        true
     }
 
     fn may_keep_state(&self) -> bool {

@@ -64,7 +64,7 @@ pub(super) fn check_shard(number: u32, count: u32) -> Result<()> {
 }
 
 /// The name holds the count, so that a program with another count finds no shard, and is refused.
-pub(super) fn of_shard(number: u32, count: u32) -> String {
+pub(crate) fn of_shard(number: u32, count: u32) -> String {
     format!("{SHARD}{number}-of-{count}")
 }
 

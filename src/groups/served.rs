@@ -7,6 +7,7 @@ use bytes::Bytes;
 
 use super::factory::Opener;
 use super::group::{Poller, Target};
+pub(crate) use super::names::of_shard as shard_name;
 use super::{Group, Groups, Kind, Raw, invalid, names};
 use crate::base::lock::lock;
 use crate::call::reply::clock::{self, Time};
@@ -51,6 +52,10 @@ impl ServedKind {
     /// Decodes the command of a client, and encodes it for the log. It may panic.
     pub(crate) fn transcode(&self, command: &[u8]) -> Result<Encoded> {
         self.opener.transcode(command)
+    }
+
+    pub(crate) fn is_typed(&self) -> bool {
+        self.opener.is_typed()
     }
 
     pub(crate) fn no_such_group(&self, name: &str) -> Error {

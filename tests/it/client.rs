@@ -1,5 +1,6 @@
 //! Clients outside the cluster, on loopback. The members use a network in memory.
 
+mod grpc;
 mod keys;
 pub(crate) mod limits;
 mod migrations;
@@ -48,6 +49,7 @@ enum Query {
     All,
     Zeros(usize),
     Panic,
+    Slow,
 }
 
 impl StateMachine for List {
@@ -72,6 +74,11 @@ impl Queries for List {
         match query {
             Query::All => self.0.clone(),
             Query::Zeros(count) => vec![0; count],
+            Query::Slow => {
+                grpc::SLOW.wait();
+                grpc::SLOW.wait();
+                Vec::new()
+            }
             Query::Panic => panic!("as asked"),
         }
     }

@@ -380,3 +380,38 @@ async fn r39_a_hanging_group_leaves_half_of_the_calls_to_the_others() {
     assert_eq!(lists_at(&nodes[0].addr).open("b").await.unwrap().propose(1).await.unwrap(), 1);
     nodes[0].gate.add_permits(1);
 }
+
+#[tokio::test]
+async fn the_program_keeps_a_client_from_the_groups_of_others() {
+    let mut setup = Setup::of(1, 1);
+    setup.options = setup.options.authorize(|call| async move {
+        let is_allowed = call.kind.is_none() || call.group.as_deref() == Some("own");
+        let text = format!("{:?} {}", call.operation, call.group.unwrap_or_default());
+        if is_allowed { Ok(()) } else { Err(text) }
+    });
+    let nodes = setup.start().await;
+    let (lists, mut raw) = (lists_at(&nodes[0].addr), connect(&nodes[0].addr).await);
+    let other = nodes[0].lists.open("other").await.unwrap();
+    assert_eq!(lists.open("own").await.unwrap().propose(1).await.unwrap(), 1);
+    assert_fails(lists.open("new").await, "permission denied: OpenGroup new");
+    assert_fails(lists.list().await, "permission denied: ListGroups");
+    assert_fails(lists.delete("other").await, "permission denied: FindGroup other");
+    // The id of another group gives no access under a permitted name.
+    for (name, code) in [("other", tonic::Code::PermissionDenied), ("own", tonic::Code::NotFound)] {
+        let group = || Some(wire::Group { kind: "list".into(), name: name.into(), id: other.id() });
+        let request = wire::GroupRequest { group: group(), ..Default::default() };
+        let after = Some(wire::watch_request::After::Index(0));
+        for refusal in [
+            raw.propose(wire::ProposeRequest { group: group(), ..append(1) }).await.err(),
+            raw.query(wire::QueryRequest { group: group(), ..Default::default() }).await.err(),
+            raw.watch(wire::WatchRequest { group: group(), after, ..Default::default() })
+                .await
+                .err(),
+            raw.read_index(request.clone()).await.err(),
+        ] {
+            assert_eq!(refusal.unwrap().code(), code);
+        }
+        assert_eq!(raw.delete_group(request).await.is_err(), name == "other");
+    }
+    assert_eq!(nodes[0].lists.list().await.unwrap(), ["other", "own"]);
+}

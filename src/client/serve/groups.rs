@@ -7,15 +7,15 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
 use tokio::time::Instant;
 use tonic::codegen::BoxStream;
 
-use super::limits::{Call, Limits};
-use super::service::{Kinds, State, transcode};
+use super::limits::Call;
+use super::service::transcode;
+use super::state::{Kinds, State};
 use super::{ServeOptions, start, watch};
 use crate::client::failure::Failure;
 use crate::client::wire::{self, find_group_request::Find};
@@ -32,8 +32,9 @@ impl Groups {
     /// `host:port`, until the node shuts down. Returns the address that was bound. Call it once on
     /// every node, with the same kinds, after they are registered.
     ///
-    /// Every client can create, list and delete the groups of these kinds, propose every command, ask
-    /// every query and watch the changes, which the node then keeps. Other kinds are out of its reach. TLS and the limits are as for
+    /// Unless [`ServeOptions::authorize`] refuses it, a client can create, list and delete the groups
+    /// of these kinds, propose, query and watch the changes, which the node then keeps. Other kinds
+    /// are out of its reach. TLS and the limits are as for
     /// [`Handle::serve_clients`](crate::typed::Handle::serve_clients). See `docs/clients.md`.
     ///
     /// # Errors
@@ -75,6 +76,10 @@ impl Offered {
 
 #[async_trait]
 impl Kinds for Offered {
+    fn is_message_pack(&self, kind: &str) -> bool {
+        self.kinds.get(kind).is_some_and(ServedKind::is_typed)
+    }
+
     async fn find(&self, kind: String, find: Find, deadline: Instant) -> Result<wire::Group> {
         let served = self.kind(&kind, deadline)?;
         let found = match find {
@@ -158,9 +163,9 @@ impl Kinds for Offered {
         &self,
         group: &wire::Group,
         after: Cursor,
-        limits: Arc<Limits>,
+        call: &Call,
         deadline: Instant,
     ) -> Result<BoxStream<wire::WatchResponse>> {
-        watch::of_group(self.group(group, deadline).await?.changes(after), limits, after)
+        watch::of_group(self.group(group, deadline).await?.changes(after), call, after)
     }
 }

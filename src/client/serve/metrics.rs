@@ -45,6 +45,7 @@ pub(super) struct Metrics {
     pub(super) connections: Gauge,
     pub(super) calls: Gauge,
     pub(super) watchers: Gauge,
+    pub(super) denied: Counter,
     ended: [[Counter; 2]; 4],
     refused: [Counter; 6],
 }
@@ -58,6 +59,8 @@ impl Metrics {
         let (ended, refused) = ("raftline_client_calls_total", "raftline_client_refused_total");
         metrics::describe_counter!(ended, "Calls of clients, by method and result");
         metrics::describe_counter!(refused, "Connections and calls of clients refused at a limit");
+        let denied = "raftline_client_denied_total";
+        metrics::describe_counter!(denied, "Calls of clients that the program has refused");
         let by_result = |method: &'static str| {
             ["ok", "error"].map(|result| {
                 let node = node.to_string();
@@ -68,6 +71,7 @@ impl Metrics {
             connections: gauge("raftline_client_connections", "Open connections of clients"),
             calls: gauge("raftline_client_calls_in_flight", "Calls of clients in progress"),
             watchers: gauge("raftline_client_watchers", "Streams of changes to clients"),
+            denied: metrics::counter!(denied, "node" => node.to_string()),
             ended: ["propose", "query", "watch", "groups"].map(by_result),
             refused: Limit::NAMES.map(
                 |limit| metrics::counter!(refused, "node" => node.to_string(), "limit" => limit),

@@ -1,13 +1,18 @@
 //! Serves clients on a listener and a thread of their own, so that they never delay the event loop
 //! or take a connection from a member (R39).
 
+mod access;
 mod addresses;
 mod barrier;
 #[cfg(feature = "groups")]
 mod groups;
+mod headers;
 mod limits;
 mod metrics;
+mod routes;
 mod service;
+mod standard;
+mod state;
 mod watch;
 
 use std::io;
@@ -18,25 +23,28 @@ use std::time::Duration;
 
 use slog::info;
 
-use super::wire::cluster_server::ClusterServer;
 use crate::base::tasks;
 use crate::error::{Error, Result};
 use crate::mailbox::Mailbox;
+use crate::runtime::driver::shutdown_timeout;
 use crate::runtime::host::Phase;
 use crate::state::typed::{Codec, Handle, Queryable};
 use crate::store::panic_text;
 use crate::transport::grpc::GrpcOptions;
 use crate::transport::grpc::outside::{self, Listener};
-use limits::{Limited, Limits};
-use service::{Service, State};
+pub use access::{ClientCall, ClientOperation};
+use limits::Limits;
+use routes::Routes;
+use service::Service;
+use state::State;
 
 /// The upper end of every count and size in [`ServeOptions`].
 const MAX_LIMIT: usize = 1 << 28;
 /// The lower end of [`ServeOptions::max_message_size`].
 const MIN_MESSAGE_SIZE: usize = 1 << 10;
 
-/// The limits of [`Handle::serve_clients`], for all clients of a node together. Begin with the
-/// default, and change its fields.
+/// The limits of [`Handle::serve_clients`], for all clients of a node together. One connection
+/// gets three quarters of each at most. Begin with the default, and change its fields.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ServeOptions {
@@ -57,8 +65,9 @@ pub struct ServeOptions {
     /// clients of all members together also get at most half of `Config::max_uncommitted_size`. One
     /// request always fits. Default 16 MiB.
     pub max_request_bytes: usize,
-    /// While this many bytes wait for clients to read them, calls and streams fail with
-    /// `Overloaded`. Default 64 MiB.
+    /// While this many bytes wait for clients to read them, large answers fail with `Overloaded`.
+    /// From half of it on, large changes wait. Either closes the connections that have stopped
+    /// reading. Default 64 MiB.
     pub max_response_bytes: usize,
     /// The time from a new connection to its first request, and from the headers of a request to
     /// its last byte. Default 5 s.
@@ -66,6 +75,7 @@ pub struct ServeOptions {
     /// A connection without calls is closed after one to two times this duration. So is one that
     /// leaves a large response unread for this long. Default 60 s.
     pub idle_timeout: Duration,
+    authorizer: Option<access::Authorizer>,
 }
 
 impl Default for ServeOptions {
@@ -80,6 +90,7 @@ impl Default for ServeOptions {
             max_response_bytes: 64 << 20,
             handshake_timeout: Duration::from_secs(5),
             idle_timeout: Duration::from_secs(60),
+            authorizer: None,
         }
     }
 }
@@ -112,8 +123,9 @@ impl<M: Queryable, C: Codec> Handle<M, C> {
     /// `host:port` until the node shuts down. Returns the address that was bound. Call it once on
     /// every node, before the start. Needs no runtime.
     ///
-    /// Clients can propose every command and ask every query. With `Config::tls` they need a
-    /// certificate from [`Tls::client_ca`](crate::Tls::client_ca). See `docs/clients.md`.
+    /// Clients can make every call that [`ServeOptions::authorize`] admits. With `Config::tls`
+    /// they need a certificate from [`Tls::client_ca`](crate::Tls::client_ca).
+    /// See `docs/clients.md`.
     ///
     /// # Errors
     /// `Listen` if the address cannot be bound. `Config` if an option is out of range, the node has
@@ -188,7 +200,7 @@ fn bind(listen: &str, options: &GrpcOptions) -> Result<(Listener, SocketAddr)> {
     Ok((listener, bound))
 }
 
-/// Serves from the start of the node until it begins to shut down.
+/// Serves from the start of the node until it shuts down, and finishes the accepted calls.
 async fn run(
     mailbox: Mailbox,
     state: State,
@@ -196,28 +208,36 @@ async fn run(
     options: ServeOptions,
 ) -> io::Result<()> {
     let replica = mailbox.group.clone();
-    let serving = async {
-        let mut status = mailbox.watch();
-        let id = status.wait_for(|status| status.id != 0).await.map_err(io::Error::other)?.id;
-        let limits = Arc::new(Limits::new(options, mailbox.clone(), id));
-        info!(replica.logger, "serving clients"; "addr" => replica.client_addr(),
-            "max_connections" => limits.options.max_connections);
-        let service = Service::new(mailbox.clone(), state, limits.clone());
-        let addresses = service.addresses();
-        let server =
-            ClusterServer::new(service).max_decoding_message_size(limits.options.max_message_size);
-        let server = Limited::new(server, limits.clone());
-        let refused = || limits.refuse_connection();
+    let mut status = mailbox.watch();
+    let id = tokio::select! {
+        biased;
+        () = replica.reached(Phase::Stopping) => return Ok(()),
+        started = status.wait_for(|status| status.id != 0) => started.map_err(io::Error::other)?.id,
+    };
+    let _serving = replica.serving.subscribe();
+    let limits = Arc::new(Limits::new(options, mailbox.clone(), id));
+    info!(replica.logger, "serving clients"; "addr" => replica.client_addr(),
+        "max_connections" => limits.options.max_connections);
+    let service = Service::new(mailbox, state, limits.clone());
+    let addresses = service.addresses();
+    let routes = Routes::new(service, limits.clone());
+    let refused = || limits.refuse_connection();
+    let stopping = async {
         tokio::select! {
             biased;
+            () = replica.reached(Phase::Stopping) => {}
             never = addresses.follow(&replica) => match never {},
-            never = limits.publish() => match never {},
-            ended = listener.serve(server, limits.connections.clone(), refused) => ended,
+            never = limits.maintain() => match never {},
         }
+    };
+    let ended = async {
+        replica.reached(Phase::Stopping).await;
+        // A node whose disk hangs never ends.
+        tokio::time::timeout(shutdown_timeout(&replica.host), replica.reached(Phase::Ended)).await
     };
     tokio::select! {
         biased;
-        () = replica.reached(Phase::Stopping) => Ok(()),
-        ended = serving => ended,
+        drained = listener.serve(routes, limits.connections.clone(), refused, stopping) => drained,
+        _ = ended => Ok(()),
     }
 }

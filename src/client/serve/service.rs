@@ -8,131 +8,30 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
-use std::time::Duration;
 
 use async_trait::async_trait;
-use bytes::Bytes;
-use futures::FutureExt;
-use futures::future::BoxFuture;
-use tokio::sync::{Semaphore, oneshot};
+use futures::{FutureExt, TryStreamExt};
+use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep_until, timeout_at};
 use tonic::codegen::BoxStream;
 use tonic::{Request, Response, Status};
 
+use super::access::{ClientOperation as Operation, Named, admit};
 use super::addresses::Addresses;
 use super::barrier::Barrier;
 use super::limits::{Call, Limits};
 use super::metrics::Method;
+use super::state::{Kinds, State};
 use super::watch;
 use crate::client::failure::Failure;
 use crate::client::wire::find_group_request::Find;
 use crate::client::wire::{self, cluster_server::Cluster, watch_request::After};
 use crate::error::{Error, Outcome, Result};
 use crate::mailbox::{Answer, Consistency, Mailbox};
-use crate::state::typed::remote::{self, Encoded};
-use crate::state::typed::{Codec, Handle, Queryable};
-use crate::store::cursor::Cursor;
+use crate::state::typed::remote::Encoded;
 use crate::store::idempotency::horizon::KEY_FORGOTTEN;
 use crate::store::panic_text;
 use crate::types::Index;
-
-/// A longer timeout of a client is reduced to this, or to `Config::request_timeout` if that is more.
-const MAX_TIMEOUT: Duration = Duration::from_secs(60);
-/// The most queries of clients that run at once; the others wait. A database has twice as many
-/// readers, so that the program's own reads find one.
-const MAX_QUERIES: usize = 8;
-
-/// The operations that depend on the types of the state.
-pub(super) trait Typed: Send + Sync {
-    /// Decodes the command of a client, and encodes it for the log.
-    fn transcode(&self, command: &[u8]) -> Result<Encoded>;
-
-    fn migrate(&self) -> BoxFuture<'_, Result<()>>;
-
-    /// Answers from the state of this node as it is.
-    fn answer<'a>(&'a self, query: &'a [u8]) -> BoxFuture<'a, Result<(Vec<u8>, Index)>>;
-}
-
-impl<M: Queryable, C: Codec> Typed for Handle<M, C> {
-    fn transcode(&self, command: &[u8]) -> Result<Encoded> {
-        remote::transcode::<M, C>(command)
-    }
-
-    fn migrate(&self) -> BoxFuture<'_, Result<()>> {
-        Box::pin(M::migrate(self))
-    }
-
-    fn answer<'a>(&'a self, query: &'a [u8]) -> BoxFuture<'a, Result<(Vec<u8>, Index)>> {
-        Box::pin(async move {
-            let query = remote::decode_value::<M::Query, C>("query", query)?;
-            let (answer, index) = M::answer_locally(self, query).await?;
-            Ok((remote::encode_value::<_, C>("answer", answer)?, index))
-        })
-    }
-}
-
-/// The calls of a node with many groups. Each ends by its deadline.
-#[async_trait]
-pub(super) trait Kinds: Send + Sync {
-    async fn find(&self, kind: String, find: Find, deadline: Instant) -> Result<wire::Group>;
-
-    async fn list(&self, kind: &str, deadline: Instant) -> Result<Vec<String>>;
-
-    async fn delete(&self, group: &wire::Group, deadline: Instant) -> Result<()>;
-
-    async fn read_index(&self, group: &wire::Group, deadline: Instant) -> Result<Index>;
-
-    async fn propose(
-        &self,
-        group: &wire::Group,
-        request: &wire::ProposeRequest,
-        call: &Call,
-        deadline: Instant,
-    ) -> Result<Answer, Failure>;
-
-    async fn query(
-        &self,
-        group: &wire::Group,
-        query: (Bytes, Consistency),
-        deadline: Instant,
-    ) -> Result<Answer>;
-
-    async fn watch(
-        &self,
-        group: &wire::Group,
-        after: Cursor,
-        limits: Arc<Limits>,
-        deadline: Instant,
-    ) -> Result<BoxStream<wire::WatchResponse>>;
-}
-
-/// What the node runs.
-pub(super) enum State {
-    One(Box<dyn Typed>),
-    #[cfg_attr(not(feature = "groups"), expect(dead_code, reason = "only Groups builds it"))]
-    Many(Box<dyn Kinds>),
-}
-
-const ONE_GROUP: &str = "this cluster runs one group, and no kinds of groups: call it with the \
-    Client of its state";
-const MANY_GROUPS: &str = "this cluster runs many groups, and serves only calls that name \
-    one: use Client::<Groups> and open a group";
-
-impl State {
-    fn one(&self) -> Result<&dyn Typed> {
-        match self {
-            Self::One(typed) => Ok(&**typed),
-            Self::Many(_) => Err(Error::Invalid(MANY_GROUPS.to_owned())),
-        }
-    }
-
-    fn many(&self) -> Result<&dyn Kinds> {
-        match self {
-            Self::One(_) => Err(Error::Invalid(ONE_GROUP.to_owned())),
-            Self::Many(kinds) => Ok(&**kinds),
-        }
-    }
-}
 
 pub(super) struct Service(Arc<Served>);
 
@@ -142,14 +41,12 @@ struct Served {
     limits: Arc<Limits>,
     addresses: Arc<Addresses>,
     barrier: Arc<Barrier>,
-    queries: Semaphore,
 }
 
 impl Service {
     pub(super) fn new(mailbox: Mailbox, state: State, limits: Arc<Limits>) -> Self {
         let (addresses, barrier) = Default::default();
-        let queries = Semaphore::new(MAX_QUERIES);
-        Self(Arc::new(Served { mailbox, state, limits, addresses, barrier, queries }))
+        Self(Arc::new(Served { mailbox, state, limits, addresses, barrier }))
     }
 
     pub(super) fn addresses(&self) -> Arc<Addresses> {
@@ -160,18 +57,16 @@ impl Service {
     async fn run<R, T, F>(
         &self,
         method: Method,
-        request: Request<R>,
+        admitted: Result<(R, Arc<Call>)>,
         work: impl FnOnce(Arc<Served>, R, Arc<Call>) -> F,
     ) -> Result<Response<T>, Status>
     where
         T: Send + 'static,
         F: Future<Output = Result<T, Failure>> + Send + 'static,
     {
-        let call = request.extensions().get::<Arc<Call>>().cloned();
-        let call = call.ok_or_else(|| Status::internal("invariant: a request was admitted"))?;
-        let began = Instant::now();
+        let (request, call) = admitted.map_err(Failure::from)?;
         let (served, (respond, response)) = (self.0.clone(), oneshot::channel());
-        let work = work(served.clone(), request.into_inner(), call.clone());
+        let work = work(served.clone(), request, call.clone());
         tokio::spawn(async move {
             let result = work.await;
             served.limits.metrics.ended(method, result.is_err());
@@ -181,7 +76,7 @@ impl Service {
             // The command may still be in the leader's log. Without this wait, a client with short
             // timeouts could fill that.
             if is_unknown {
-                sleep_until(began + served.mailbox.timeout()).await;
+                sleep_until(call.began + served.mailbox.timeout()).await;
             }
             drop(call);
         });
@@ -206,12 +101,6 @@ impl Served {
         Ok(status.cluster_id.clone())
     }
 
-    fn deadline(&self, timeout_ms: u64) -> Instant {
-        let default = self.mailbox.timeout();
-        let asked = Duration::from_millis(timeout_ms).min(MAX_TIMEOUT.max(default));
-        Instant::now() + if timeout_ms == 0 { default } else { asked }
-    }
-
     fn until(&self, deadline: Instant) -> Mailbox {
         self.mailbox.with_timeout(deadline.saturating_duration_since(Instant::now()))
     }
@@ -234,12 +123,12 @@ impl Served {
         request: wire::ProposeRequest,
         call: &Call,
     ) -> Result<wire::ProposeResponse, Failure> {
-        self.cluster(&request.cluster_id)?;
-        let deadline = self.deadline(request.timeout_ms);
+        let deadline = self.begin(call, &request.cluster_id, request.timeout_ms)?;
+        let format = self.state.format(call, request.group.as_ref());
         if let Some(group) = &request.group {
             let proposed = self.kinds_for(group, call)?.propose(group, &request, call, deadline);
             let Answer { data, index } = proposed.await?;
-            return Ok(wire::ProposeResponse { reply: data.into(), index });
+            return Ok(wire::ProposeResponse { reply: format(data.into()), index });
         }
         let typed = self.state.one()?;
         self.mailbox.group.check_sound()?;
@@ -255,7 +144,9 @@ impl Served {
         }
         let mailbox = self.until(deadline);
         match mailbox.propose_since(&request.key, request.since, command.bytes.into()).await {
-            Ok(Answer { data, index }) => Ok(wire::ProposeResponse { reply: data.into(), index }),
+            Ok(Answer { data, index }) => {
+                Ok(wire::ProposeResponse { reply: format(data.into()), index })
+            }
             Err(Error::Rejected(reason)) if reason == KEY_FORGOTTEN => {
                 Err(Failure::KeyExpired(self.read_index(deadline).await?))
             }
@@ -272,8 +163,8 @@ impl Served {
         request: wire::QueryRequest,
         call: &Call,
     ) -> Result<wire::QueryResponse, Failure> {
-        self.cluster(&request.cluster_id)?;
-        let deadline = self.deadline(request.timeout_ms);
+        let deadline = self.begin(call, &request.cluster_id, request.timeout_ms)?;
+        let format = self.state.format(call, request.group.as_ref());
         let consistency = match request.at_least {
             None => Consistency::Linearizable,
             Some(0) => Consistency::Stale,
@@ -283,14 +174,19 @@ impl Served {
             let query = (request.query, consistency);
             let answered = self.kinds_for(group, call)?.query(group, query, deadline);
             let Answer { data, index } = answered.await?;
-            self.limits.check_responses()?;
-            return Ok(wire::QueryResponse {
-                answer: self.limits.unsent(data.into(), None),
-                index,
-            });
+            return Ok(wire::QueryResponse { answer: call.answer(format(data.into()))?, index });
         }
         let typed = self.state.one()?;
         self.mailbox.group.check_sound()?;
+        // A client cannot tell this wait from a slow query, so it would not try another node.
+        let is_stuck = |status: &crate::status::Status| {
+            let hangs = status.store == crate::status::StoreState::Hanging;
+            hangs && status.has_leader() && !status.is_leader()
+        };
+        if consistency != Consistency::Stale && is_stuck(&self.mailbox.group.status.borrow()) {
+            let reason = "the Store of this node hangs; ask another node".to_owned();
+            return Err(Error::NotReady { reason }.into());
+        }
         let least = if consistency == Consistency::Linearizable {
             let index = self.read_index(deadline).await?;
             self.migrate(deadline).await?;
@@ -298,12 +194,11 @@ impl Served {
         } else {
             self.until(deadline).read(None, consistency.into()).await?.index
         };
-        let turn = timeout_at(deadline, self.queries.acquire()).await;
-        let _turn = turn.map_err(|_| Error::Timeout)?.map_err(|_| Error::ShuttingDown)?;
+        let turn = timeout_at(deadline, call.turn()).await.map_err(|_| Error::Timeout)??;
         // A state in memory knows only the index of its last command, not that of a snapshot.
         let least = least.max(self.mailbox.group.status.borrow().applied);
-        self.limits.check_responses()?;
-        let answering = AssertUnwindSafe(typed.answer(&request.query)).catch_unwind();
+        call.check_room(0)?;
+        let answering = AssertUnwindSafe(typed.answer(&request.query, turn)).catch_unwind();
         let answered = timeout_at(deadline, answering).await.map_err(|_| Error::Timeout)?;
         let (answer, index) =
             answered.map_err(|panic| panicked("query", &*panic))?.map_err(|error| {
@@ -313,7 +208,7 @@ impl Served {
                 }
             })?;
         Ok(wire::QueryResponse {
-            answer: self.limits.unsent(answer.into(), None),
+            answer: call.answer(format(answer.into()))?,
             index: index.max(least),
         })
     }
@@ -324,12 +219,17 @@ impl Served {
         call.assign(group.id).map(|()| kinds)
     }
 
-    /// Begins a call about groups, and returns its deadline.
-    fn begin(&self, cluster_id: &str, timeout_ms: u64) -> Result<Instant> {
-        self.cluster(cluster_id).map(|_| self.deadline(timeout_ms))
+    /// Begins a call, and returns its deadline.
+    fn begin(&self, call: &Call, cluster_id: &str, timeout_ms: u64) -> Result<Instant> {
+        self.cluster(cluster_id)?;
+        Some(call.deadline(timeout_ms)).filter(|at| Instant::now() < *at).ok_or(Error::Timeout)
     }
 
-    async fn watch(&self, request: wire::WatchRequest) -> Result<BoxStream<wire::WatchResponse>> {
+    async fn watch(
+        &self,
+        request: wire::WatchRequest,
+        call: &Call,
+    ) -> Result<BoxStream<wire::WatchResponse>> {
         self.cluster(&request.cluster_id)?;
         if request.group.is_none() {
             self.state.one()?;
@@ -339,12 +239,43 @@ impl Served {
             Some(After::Position(position)) => position.parse()?,
             None => return Err(Error::Invalid("a watch needs an index or a position".to_owned())),
         };
-        if let Some(group) = &request.group {
-            let (kinds, limits) = (self.state.many()?, self.limits.clone());
-            return kinds.watch(group, after, limits, self.deadline(0)).await;
-        }
-        watch::start(self.mailbox.clone(), self.limits.clone(), self.barrier.clone(), after)
+        let responses = match &request.group {
+            Some(group) => {
+                // The timeout holds for each poll of the group, so it is not that of the stream.
+                let deadline = call.deadline(self.mailbox.timeout().as_millis() as u64);
+                self.state.many()?.watch(group, after, call, deadline).await?
+            }
+            None => watch::start(self.mailbox.clone(), call, self.barrier.clone(), after)?,
+        };
+        let format = self.state.format(call, request.group.as_ref());
+        Ok(call.bound(Box::pin(responses.map_ok(move |mut response| {
+            for change in &mut response.changes {
+                change.command = change.command.take().map(format);
+                if let Some(wire::change::Result::Reply(reply)) = &mut change.result {
+                    *reply = format(std::mem::take(reply));
+                }
+            }
+            response
+        }))))
     }
+}
+
+fn named(group: Option<&wire::Group>) -> Named {
+    group.map(|group| (group.kind.clone(), group.name.clone())).unzip()
+}
+
+fn sought(request: &wire::FindGroupRequest) -> Named {
+    let name = match &request.find {
+        Some(Find::Get(name) | Find::Open(name) | Find::ToDelete(name)) => Some(name.clone()),
+        #[cfg(feature = "groups")]
+        Some(Find::Shard(shard)) => {
+            Some(crate::groups::served::shard_name(shard.number, shard.count))
+        }
+        #[cfg(not(feature = "groups"))]
+        Some(Find::Shard(_)) => None,
+        None => None,
+    };
+    (Some(request.kind.clone()), name)
 }
 
 /// Encodes the command of a client for the log, and counts the bytes that it gains.
@@ -372,8 +303,9 @@ impl Cluster for Service {
 
     async fn describe(
         &self,
-        _: Request<wire::DescribeRequest>,
+        request: Request<wire::DescribeRequest>,
     ) -> Result<Response<wire::DescribeResponse>, Status> {
+        admit(request, Operation::Describe, |_| (None, None)).await.map_err(Failure::from)?;
         let Served { mailbox, limits, addresses, .. } = &*self.0;
         let cluster_id = self.0.cluster("").map_err(Failure::from)?;
         let (replica, status) = (&mailbox.group, &mailbox.group.status);
@@ -398,7 +330,8 @@ impl Cluster for Service {
         let work = |served: Arc<Served>, request, call: Arc<Call>| async move {
             served.propose(request, &call).await
         };
-        self.run(Method::Propose, request, work).await
+        let admitted = admit(request, Operation::Propose, |r| named(r.group.as_ref())).await;
+        self.run(Method::Propose, admitted, work).await
     }
 
     async fn query(
@@ -408,14 +341,17 @@ impl Cluster for Service {
         let work = |served: Arc<Served>, request, call: Arc<Call>| async move {
             served.query(request, &call).await
         };
-        self.run(Method::Query, request, work).await
+        let admitted = admit(request, Operation::Query, |r| named(r.group.as_ref())).await;
+        self.run(Method::Query, admitted, work).await
     }
 
     async fn watch(
         &self,
         request: Request<wire::WatchRequest>,
     ) -> Result<Response<Self::WatchStream>, Status> {
-        let stream = self.0.watch(request.into_inner()).await;
+        let admitted = admit(request, Operation::Watch, |r| named(r.group.as_ref())).await;
+        let (request, call) = admitted.map_err(Failure::from)?;
+        let stream = self.0.watch(request, &call).await;
         self.0.limits.metrics.ended(Method::Watch, stream.is_err());
         Ok(Response::new(stream.map_err(Failure::from)?))
     }
@@ -424,38 +360,46 @@ impl Cluster for Service {
         &self,
         request: Request<wire::FindGroupRequest>,
     ) -> Result<Response<wire::Group>, Status> {
-        let work = |served: Arc<Served>, request: wire::FindGroupRequest, _| async move {
-            let deadline = served.begin(&request.cluster_id, request.timeout_ms)?;
+        let work = |served: Arc<Served>, request: wire::FindGroupRequest, call: Arc<Call>| async move {
+            let deadline = served.begin(&call, &request.cluster_id, request.timeout_ms)?;
             let find = required(request.find, "find")?;
             Ok(served.state.many()?.find(request.kind, find, deadline).await?)
         };
-        self.run(Method::Groups, request, work).await
+        let operation = match request.get_ref().find {
+            Some(Find::Open(_) | Find::Shard(_)) => Operation::OpenGroup,
+            Some(Find::Get(_) | Find::ToDelete(_)) | None => Operation::FindGroup,
+        };
+        let admitted = admit(request, operation, sought).await;
+        self.run(Method::Groups, admitted, work).await
     }
 
     async fn list_groups(
         &self,
         request: Request<wire::ListGroupsRequest>,
     ) -> Result<Response<wire::ListGroupsResponse>, Status> {
-        let work = |served: Arc<Served>, request: wire::ListGroupsRequest, _| async move {
-            let deadline = served.begin(&request.cluster_id, request.timeout_ms)?;
+        let work = |served: Arc<Served>, request: wire::ListGroupsRequest, call: Arc<Call>| async move {
+            let deadline = served.begin(&call, &request.cluster_id, request.timeout_ms)?;
             let names = served.state.many()?.list(&request.kind, deadline).await?;
-            served.limits.check_responses()?;
+            call.check_room(names.iter().map(String::len).sum())?;
             Ok(wire::ListGroupsResponse { names })
         };
-        self.run(Method::Groups, request, work).await
+        let admitted =
+            admit(request, Operation::ListGroups, |r| (Some(r.kind.clone()), None)).await;
+        self.run(Method::Groups, admitted, work).await
     }
 
     async fn delete_group(
         &self,
         request: Request<wire::GroupRequest>,
     ) -> Result<Response<wire::DeleteGroupResponse>, Status> {
-        let work = |served: Arc<Served>, request: wire::GroupRequest, _| async move {
-            let deadline = served.begin(&request.cluster_id, request.timeout_ms)?;
+        let work = |served: Arc<Served>, request: wire::GroupRequest, call: Arc<Call>| async move {
+            let deadline = served.begin(&call, &request.cluster_id, request.timeout_ms)?;
             let group = required(request.group, "group")?;
             served.state.many()?.delete(&group, deadline).await?;
             Ok(wire::DeleteGroupResponse {})
         };
-        self.run(Method::Groups, request, work).await
+        let admitted = admit(request, Operation::DeleteGroup, |r| named(r.group.as_ref())).await;
+        self.run(Method::Groups, admitted, work).await
     }
 
     async fn read_index(
@@ -463,11 +407,12 @@ impl Cluster for Service {
         request: Request<wire::GroupRequest>,
     ) -> Result<Response<wire::ReadIndexResponse>, Status> {
         let work = |served: Arc<Served>, request: wire::GroupRequest, call: Arc<Call>| async move {
-            let deadline = served.begin(&request.cluster_id, request.timeout_ms)?;
+            let deadline = served.begin(&call, &request.cluster_id, request.timeout_ms)?;
             let group = required(request.group, "group")?;
             let index = served.kinds_for(&group, &call)?.read_index(&group, deadline).await?;
             Ok(wire::ReadIndexResponse { index })
         };
-        self.run(Method::Groups, request, work).await
+        let admitted = admit(request, Operation::FindGroup, |r| named(r.group.as_ref())).await;
+        self.run(Method::Groups, admitted, work).await
     }
 }

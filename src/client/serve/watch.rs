@@ -1,8 +1,8 @@
 //! Streams the changes of this node to a client.
 //!
 //! Invariants:
-//! - The stream responds at least once in each election timeout, and ends if this node does not
-//!   follow the cluster. So a client notices a node that would send nothing.
+//! - The stream responds at least once in each election timeout, unless it waits for room, and
+//!   ends if this node does not follow the cluster. So a client notices a silent node.
 //! - The position of a response is never ahead of a change that was not sent.
 //! - If the changes that it has sent may be wrong, it ends in a way that no client resumes (R49).
 
@@ -11,12 +11,11 @@ use std::time::Duration;
 
 use futures::stream::{self, BoxStream, StreamExt};
 use futures::{FutureExt, Stream};
-use tokio::sync::OwnedSemaphorePermit;
 use tokio::task::unconstrained;
 use tokio::time::{Instant, timeout_at};
 
 use super::barrier::Barrier;
-use super::limits::Limits;
+use super::limits::{Call, Limits, WatchPermit};
 use crate::client::failure::Failure;
 use crate::client::wire;
 use crate::error::{Error, Result};
@@ -40,16 +39,16 @@ struct Watcher {
     due: Instant,
     /// The end of the feed, which is reported after the changes before it.
     end: Option<Failure>,
-    _permit: OwnedSemaphorePermit,
+    _permit: WatchPermit,
 }
 
 pub(super) fn start(
     mailbox: Mailbox,
-    limits: Arc<Limits>,
+    call: &Call,
     barrier: Arc<Barrier>,
     position: Cursor,
 ) -> Result<tonic::codegen::BoxStream<wire::WatchResponse>> {
-    let _permit = limits.admit_watcher()?;
+    let (_permit, limits) = (call.admit_watcher()?, call.limits.clone());
     let (records, due) = (mailbox.records(position).boxed(), Instant::now());
     let (has_sent, end) = (false, None);
     let watcher =
@@ -66,6 +65,21 @@ fn responses(watcher: Watcher) -> impl Stream<Item = Result<wire::WatchResponse,
 
 impl Watcher {
     async fn next(&mut self) -> Result<wire::WatchResponse, Failure> {
+        loop {
+            let (position, has_sent) = (self.position, self.has_sent);
+            let batch = self.batch().await?;
+            if self.limits.has_room(prost::Message::encoded_len(&batch)) {
+                return Ok(batch);
+            }
+            // A watcher that waits holds no copy of the changes.
+            drop(batch);
+            (self.position, self.has_sent, self.end) = (position, has_sent, None);
+            self.records = self.mailbox.records(position).boxed();
+            self.limits.room().await;
+        }
+    }
+
+    async fn batch(&mut self) -> Result<wire::WatchResponse, Failure> {
         self.check_sound()?;
         if let Some(end) = self.end.take() {
             return Err(end);
@@ -77,7 +91,6 @@ impl Watcher {
         if next.is_none() {
             self.skip_idle_entries().await?;
         }
-        self.limits.check_responses()?;
         self.due = Instant::now() + self.mailbox.group.config.election_timeout();
         let (mut changes, mut bytes) = (Vec::new(), 0);
         while bytes < BATCH_BYTES && self.end.is_none() {
@@ -123,18 +136,25 @@ impl Watcher {
 #[cfg(feature = "groups")]
 pub(super) fn of_group(
     source: impl crate::store::feed::batch::Source,
-    limits: Arc<Limits>,
+    call: &Call,
     after: Cursor,
 ) -> Result<tonic::codegen::BoxStream<wire::WatchResponse>> {
     use crate::store::feed::ChangesError;
 
-    let state = (source, after, limits.admit_watcher()?, limits);
+    let state = (source, after, call.admit_watcher()?, call.limits.clone());
     Ok(Box::pin(stream::try_unfold(state, |(mut source, after, permit, limits)| async move {
-        let batch = source.poll(after).await.map_err(|error| match error {
-            ChangesError::Missed(missed) => Failure::Missed(missed),
-            ChangesError::Failed(error) => error.into(),
-        })?;
-        let after = limits.check_responses().and(batch.position.parse()).map_err(Failure::from)?;
+        let batch = loop {
+            let batch = source.poll(after).await.map_err(|error| match error {
+                ChangesError::Missed(missed) => Failure::Missed(missed),
+                ChangesError::Failed(error) => error.into(),
+            })?;
+            if limits.has_room(prost::Message::encoded_len(&batch)) {
+                break batch;
+            }
+            drop(batch);
+            limits.room().await;
+        };
+        let after = batch.position.parse::<Cursor>().map_err(Failure::from)?;
         Ok(Some((batch, (source, after, permit, limits))))
     })))
 }

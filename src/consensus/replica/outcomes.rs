@@ -32,6 +32,7 @@ pub(crate) fn refuse(error: &Error, leader: Option<Leader>) -> pb::Refused {
         Error::Rejected(_)
         | Error::Invalid(_)
         | Error::Reentrant
+        | Error::PermissionDenied(_)
         | Error::NoSuchGroup { .. }
         | Error::NotHere { .. }
         | Error::Removed { .. }

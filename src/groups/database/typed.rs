@@ -114,6 +114,11 @@ impl<T: Answering> Opener for OwnFile<T> {
         crate::state::typed::remote::transcode::<T, crate::state::typed::MessagePack>(command)
     }
 
+    #[cfg(feature = "client")]
+    fn is_typed(&self) -> bool {
+        true
+    }
+
     fn may_keep_state(&self) -> bool {
         true
     }

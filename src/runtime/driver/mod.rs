@@ -71,6 +71,8 @@ use snapshot_transfer::Turns;
 
 /// How long a component that hangs may delay the shutdown, beyond `Config::request_timeout`.
 const GRACE: Duration = Duration::from_secs(5);
+/// How long a node that has stopped waits for its clients to read their last responses.
+const CLIENT_LINGER: Duration = Duration::from_secs(1);
 
 /// At least this many bytes of applied entries stay in memory, for slightly lagging peers (R28).
 const WINDOW: u64 = 16 << 20;
@@ -148,6 +150,8 @@ impl Driver {
         if timeout(shutdown_timeout(host), applying).await.is_err() {
             warn!(host.logger, "shutting down without waiting for the Store, which is blocked");
         }
+        // The program may exit next. A client that does not read in time loses its responses.
+        let _ = timeout(CLIENT_LINGER, group.serving.closed()).await;
         // Also report a failure during the shutdown.
         match result.and_then(|()| host.fatal.wait().now_or_never().map_or(Ok(()), Err)) {
             Err(Error::Removed { .. }) if host.is_leaving() => Ok(()),

@@ -32,15 +32,17 @@ pub(crate) struct Scope {
     /// The address at which it serves clients, if it does. `:port` stands for the host of
     /// the node's own address.
     pub(crate) client_port: OnceLock<String>,
+    /// The service for clients holds a receiver until it has answered its last call.
+    pub(crate) serving: watch::Sender<()>,
     phase: watch::Sender<Phase>,
     view: RwLock<Arc<View>>,
 }
 
 impl Scope {
     pub(crate) fn new(config: Arc<Config>, logger: Logger) -> Arc<Self> {
-        let ((fatal, client_port, view), phase) =
+        let ((fatal, client_port, serving, view), phase) =
             (Default::default(), watch::Sender::new(Phase::Idle));
-        Arc::new(Self { config, logger, fatal, client_port, phase, view })
+        Arc::new(Self { config, logger, fatal, client_port, serving, phase, view })
     }
 
     /// The current identity, membership and peer addresses.

@@ -164,7 +164,16 @@ impl<M: Queries> Queryable for Redb<M> {
         handle: &Handle<Self, C>,
         query: M::Query,
     ) -> Result<(M::Answer, Index)> {
-        handle.answer_in_view(query).await
+        handle.answer_in_view(query, Ok).await
+    }
+
+    #[cfg(feature = "client")]
+    async fn answer_apart<C: Codec>(
+        handle: &Handle<Self, C>,
+        query: M::Query,
+        encode: impl FnOnce(M::Answer) -> Result<Vec<u8>> + Send + 'static,
+    ) -> Result<(Vec<u8>, Index)> {
+        handle.answer_in_view(query, encode).await
     }
 }
 

@@ -94,8 +94,23 @@ fn encode<T: Serialize + DeserializeOwned, C: Codec>(what: &str, value: T) -> Re
 /// Decodes a command, a query or an answer. `what` names it in the error.
 #[cfg(any(feature = "client", feature = "groups"))]
 pub(crate) fn decode_value<T: DeserializeOwned, C: Codec>(what: &str, bytes: &[u8]) -> Result<T> {
-    codec::decode_as::<T, C>(codec::Subject::Message, bytes)
+    use std::any::TypeId;
+
+    let decode = |bytes: &[u8]| codec::decode_as::<T, C>(codec::Subject::Message, bytes);
+    decode(bytes)
+        .or_else(|reason| match TypeId::of::<C>() == TypeId::of::<super::MessagePack>() {
+            // A client in another language sends readable forms without the prefix.
+            true => decode(&[&codec::READABLE_PREFIX[..], bytes].concat()).map_err(|_| reason),
+            false => Err(reason),
+        })
         .map_err(|reason| Error::Invalid(format!("the {what} cannot be decoded: {reason}")))
+}
+
+/// Turns a value of the default codec into plain MessagePack.
+#[cfg(feature = "client")]
+pub(crate) fn plain(value: bytes::Bytes) -> bytes::Bytes {
+    let prefix = codec::READABLE_PREFIX;
+    if value.starts_with(&prefix) { value.slice(prefix.len()..) } else { value }
 }
 
 pub(crate) fn decode_reply<M: Replicated, C: Codec>(bytes: &[u8]) -> Result<M::Reply> {

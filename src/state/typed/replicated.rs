@@ -69,6 +69,23 @@ pub trait Queryable: Replicated + Sized {
         handle: &Handle<Self, C>,
         query: Self::Query,
     ) -> impl Future<Output = Result<(Self::Answer, Index)>> + Send;
+
+    /// The same on a thread that may block, where it also encodes the answer. Needs a runtime.
+    #[doc(hidden)]
+    #[cfg(feature = "client")]
+    fn answer_apart<C: Codec>(
+        handle: &Handle<Self, C>,
+        query: Self::Query,
+        encode: impl FnOnce(Self::Answer) -> Result<Vec<u8>> + Send + 'static,
+    ) -> impl Future<Output = Result<(Vec<u8>, Index)>> + Send {
+        let (handle, runtime) = (handle.clone(), tokio::runtime::Handle::current());
+        let answered = crate::base::tasks::blocking(move || {
+            let (answer, index) = runtime.block_on(Self::answer_locally(&handle, query))?;
+            Ok((encode(answer)?, index))
+        });
+        let panicked = |text| Error::Invalid(format!("the program panicked at the query: {text}"));
+        async move { answered.await.map_err(panicked)? }
+    }
 }
 
 impl<M: Queries> Queryable for M {

@@ -19,6 +19,13 @@ pub(super) type Io = TcpStream;
 #[derive(Clone, Debug, Default)]
 pub(super) struct PeerCertificate;
 
+#[cfg(feature = "client")]
+impl PeerCertificate {
+    pub(super) fn names(&self) -> Option<[Vec<String>; 4]> {
+        None
+    }
+}
+
 /// Always `None`: there are no TLS errors.
 pub(super) fn ended(_: &(dyn std::error::Error + 'static)) -> Option<String> {
     None

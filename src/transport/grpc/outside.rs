@@ -5,19 +5,23 @@
 use std::convert::Infallible;
 use std::io;
 use std::net::SocketAddr;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::stream;
+use hyper::body::Incoming;
+use hyper::server::conn::http2;
+use hyper::service::service_fn;
+use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use slog::Logger;
-use tokio::sync::{Semaphore, mpsc, watch};
+use tokio::sync::{Semaphore, watch};
 use tonic::Status;
 use tonic::body::Body;
-use tonic::codegen::{Service, http};
-use tonic::service::interceptor::InterceptedService;
-use tonic::transport::{Channel, Server};
+use tonic::codegen::{BoxFuture, http};
+use tonic::transport::Channel;
+use tonic::transport::server::Connected;
 
-use super::accept::{self, Activity, Busy, Connection};
+use super::accept::{self, Busy, Connection};
 use super::closing::Closing;
 use super::dial::{self, Target, Traffic};
 use super::state::State;
@@ -32,14 +36,44 @@ use crate::types::srv_name;
 
 /// The most bytes that a client may send on one connection before the service reads them.
 const WINDOW: u32 = 256 << 10;
-/// The most concurrent calls on one connection. The client queues further ones.
-const MAX_STREAMS: u32 = 1024;
+/// The most concurrent calls on one connection: its share of the default of `max_calls`. The client
+/// queues further ones.
+const MAX_STREAMS: u32 = 768;
 /// A connection is closed if it is silent for this long, and then ignores a ping for as long.
 const KEEPALIVE: Duration = Duration::from_secs(10);
 
-/// An extension of each request. Its connection does not count as idle while a clone exists.
-#[derive(Clone, Debug)]
-pub(crate) struct InUse(Arc<Busy>);
+/// The names in the certificate of a client, which the node has verified with `Tls::client_ca`.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ClientIdentity {
+    /// The common names of the subject, usually one.
+    pub common_names: Vec<String>,
+    /// The DNS names among its alternative names.
+    pub dns_names: Vec<String>,
+    /// The IP addresses among them.
+    pub ip_addresses: Vec<String>,
+    /// The URIs among them, such as a SPIFFE ID.
+    pub uris: Vec<String>,
+}
+
+/// Answers the requests of clients.
+pub(crate) trait Responder: Send + Sync + 'static {
+    /// The state of one connection.
+    type Peer: Send + Sync;
+
+    fn connect(&self, identity: Option<ClientIdentity>) -> Self::Peer;
+
+    fn respond(
+        &self,
+        peer: &Self::Peer,
+        request: http::Request<Body>,
+        in_use: InUse,
+    ) -> BoxFuture<http::Response<Body>, Infallible>;
+}
+
+/// Keeps a connection from counting as idle.
+#[derive(Debug)]
+pub(crate) struct InUse(Busy);
 
 impl InUse {
     /// Closes the connection, with all calls on it.
@@ -77,26 +111,27 @@ impl Listener {
         self.socket.local_addr()
     }
 
-    /// Serves until the future is dropped. Each connection takes one of `slots`. Without a free
-    /// slot it is closed at once, so that the client tries another node, and `refused` is called.
+    /// Serves until `stopping` is ready. Then it closes the socket, sends GOAWAY, and returns when
+    /// the accepted calls have ended. Dropping the future closes all connections.
+    ///
+    /// Each connection takes one of `slots`. Without a free slot it is closed at once, so that the
+    /// client tries another node, and `refused` is called.
     ///
     /// # Errors
     /// If the runtime cannot take the socket.
-    pub(crate) async fn serve<S>(
+    pub(crate) async fn serve(
         self,
-        service: S,
+        responder: impl Responder,
         slots: Arc<Semaphore>,
         mut refused: impl FnMut(),
-    ) -> io::Result<()>
-    where
-        S: Service<http::Request<Body>, Response = http::Response<Body>, Error = Infallible>,
-        S: Clone + Send + 'static,
-        S::Future: Send,
-    {
-        let Self { socket, options } = self;
+        stopping: impl Future<Output = ()>,
+    ) -> io::Result<()> {
+        let (Self { socket, options }, responder) = (self, Arc::new(responder));
         let socket = tokio::net::TcpListener::from_std(socket)?;
-        let closer = watch::Sender::new(false);
-        let (opened, mut connections) = mpsc::unbounded_channel();
+        let [closer, drainer] = [false; 2].map(watch::Sender::new);
+        if !options.security.is_off() {
+            tokio::spawn(options.security.clone().watch());
+        }
         let accepting = async {
             let mut throttle = Throttle::default();
             loop {
@@ -105,52 +140,64 @@ impl Listener {
                     refused();
                     continue;
                 };
-                let (options, opened) = (options.clone(), opened.clone());
-                let closing = Closing(closer.subscribe());
+                let (options, responder) = (options.clone(), responder.clone());
+                let [closing, draining] = [&closer, &drainer].map(|s| Closing(s.subscribe()));
                 tokio::spawn(async move {
                     if let Some(connection) = Connection::open(io, &options, closing, slot).await {
-                        // An error means that the server has ended.
-                        let _ = opened.send(connection);
+                        converse(connection, options.security.clone(), responder, draining).await;
                     }
                 });
             }
         };
-        let security = options.security.clone();
-        let server = Server::builder()
-            .initial_stream_window_size(WINDOW)
-            .initial_connection_window_size(WINDOW)
-            .max_concurrent_streams(MAX_STREAMS)
-            .http2_max_header_list_size(MAX_HEADERS)
-            .http2_keepalive_interval(Some(KEEPALIVE))
-            .http2_keepalive_timeout(Some(KEEPALIVE))
-            .serve_with_incoming(
-                InterceptedService::new(service, move |request| admit(&security, request)),
-                stream::poll_fn(move |cx| connections.poll_recv(cx).map(|c| c.map(io::Result::Ok))),
-            );
-        if !options.security.is_off() {
-            tokio::spawn(options.security.clone().watch());
-        }
         tokio::select! {
             biased;
-            ended = server => ended.map_err(io::Error::other),
-            never = accepting => never,
+            () = stopping => {}
+            () = accepting => {}
         }
+        drop((socket, drainer));
+        closer.closed().await;
+        Ok(())
     }
 }
 
-/// Refuses a request without TLS, if that is required, before its body is read.
-fn admit(
-    security: &Security,
-    mut request: tonic::Request<()>,
-) -> Result<tonic::Request<()>, Status> {
-    let Some(activity) = request.extensions_mut().remove::<Activity>() else {
-        return Err(Status::internal("invariant: a request has a connection"));
-    };
-    if security.admit(&activity.shown, None).is_err() {
-        return Err(Status::unauthenticated("this node requires TLS with a client certificate"));
+/// Serves one connection. tonic's server would answer an expired deadline with `CANCELLED`.
+async fn converse(
+    connection: Connection,
+    security: Arc<Security>,
+    responder: Arc<impl Responder>,
+    draining: Closing,
+) {
+    let activity = connection.connect_info();
+    let identity = activity.shown.names().map(|[common_names, dns_names, ip_addresses, uris]| {
+        ClientIdentity { common_names, dns_names, ip_addresses, uris }
+    });
+    let peer = responder.connect(identity);
+    let service = service_fn(move |request: http::Request<Incoming>| {
+        if security.admit(&activity.shown, None).is_ok() {
+            return responder.respond(
+                &peer,
+                request.map(Body::new),
+                InUse(activity.clone().begin()),
+            );
+        }
+        let refusal = Status::unauthenticated("this node requires TLS with a client certificate");
+        Box::pin(std::future::ready(Ok(refusal.into_http())))
+    });
+    let serving = http2::Builder::new(TokioExecutor::new())
+        .timer(TokioTimer::new())
+        .initial_stream_window_size(WINDOW)
+        .initial_connection_window_size(WINDOW)
+        .max_concurrent_streams(MAX_STREAMS)
+        .max_header_list_size(MAX_HEADERS)
+        .keep_alive_interval(KEEPALIVE)
+        .keep_alive_timeout(KEEPALIVE)
+        .serve_connection(TokioIo::new(connection), service);
+    let mut serving = pin!(serving);
+    if draining.interrupt(serving.as_mut()).await.is_none() {
+        serving.as_mut().graceful_shutdown();
+        // An error of a connection concerns only its client.
+        let _ = serving.await;
     }
-    request.extensions_mut().insert(InUse(Arc::new(activity.begin())));
-    Ok(request)
 }
 
 /// Connects to the client ports of nodes.

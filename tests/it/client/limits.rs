@@ -30,7 +30,7 @@ pub(super) fn watch(index: u64) -> wire::WatchRequest {
     wire::WatchRequest { after, ..Default::default() }
 }
 
-fn ask(query: &Query) -> wire::QueryRequest {
+pub(super) fn ask(query: &Query) -> wire::QueryRequest {
     wire::QueryRequest { query: MessagePack::encode(query).unwrap().into(), ..Default::default() }
 }
 
@@ -79,7 +79,7 @@ async fn stall(
     method: &str,
     bytes: Vec<u8>,
     is_complete: bool,
-) -> (JoinHandle<bool>, impl Sized + use<>) {
+) -> (JoinHandle<bool>, (h2::client::ResponseFuture, h2::SendStream<Bytes>)) {
     let socket = TcpStream::connect(addr).await.unwrap();
     let (sender, connection) = h2::client::handshake(socket).await.unwrap();
     let connection = tokio::spawn(async { connection.await.is_ok() });
@@ -91,7 +91,7 @@ async fn stall(
 }
 
 /// The gRPC prefix of a message of this length, and then these bytes.
-fn framed(length: usize, bytes: &[u8]) -> Vec<u8> {
+pub(super) fn framed(length: usize, bytes: &[u8]) -> Vec<u8> {
     [&[0][..], &(length as u32).to_be_bytes(), bytes].concat()
 }
 
@@ -220,8 +220,8 @@ async fn r39_watchers_stay_within_the_share() {
 }
 
 #[tokio::test]
-async fn r39_bytes_count_while_they_arrive_and_until_they_are_read() {
-    let node = limited(|o| (o.max_request_bytes, o.max_response_bytes) = (1000, 100_000)).await;
+async fn r39_bytes_count_while_they_arrive() {
+    let node = limited(|o| o.max_request_bytes = 1000).await;
     let mut raw = connect(&node.addr).await;
     // A partial request is refused itself if its bytes arrive during a query, so send several.
     let mut partials = Vec::new();
@@ -232,12 +232,59 @@ async fn r39_bytes_count_while_they_arrive_and_until_they_are_read() {
     until_refused(&mut raw, Some("max_request_bytes")).await;
     drop(partials);
     until_refused(&mut raw, None).await;
+}
 
-    let large = ask(&Query::Zeros(200_000)).encode_to_vec();
-    let unread = stall(&node.addr, "Query", framed(large.len(), &large), true).await;
-    until_refused(&mut raw, Some("max_response_bytes")).await;
-    drop(unread);
-    until_refused(&mut raw, None).await;
+#[tokio::test]
+async fn r39_an_unread_answer_refuses_only_large_ones_and_costs_its_connection() {
+    let day = Duration::from_secs(86_400);
+    let node = limited(|o| (o.max_response_bytes, o.idle_timeout) = (100_000, day)).await;
+    let (mut raw, large) = (connect(&node.addr).await, ask(&Query::Zeros(200_000)));
+    let bytes = framed(large.encoded_len(), &large.encode_to_vec());
+    let (connection, (response, _request)) = stall(&node.addr, "Query", bytes, true).await;
+    let _unread = response.await.unwrap();
+    raw.propose(append(1)).await.unwrap();
+    raw.query(ask(&Query::All)).await.unwrap();
+    assert_contains(raw.query(large.clone()).await.unwrap_err().message(), &["max_response_bytes"]);
+    within_limit(async { while raw.query(large.clone()).await.is_err() {} }).await;
+    within_limit(connection).await.unwrap();
+}
+
+#[tokio::test]
+async fn r39_a_watcher_gets_every_change_beside_a_stalled_one() {
+    let day = Duration::from_secs(86_400);
+    let node = limited(|o| (o.max_response_bytes, o.idle_timeout) = (1000, day)).await;
+    for number in 0..200_u8 {
+        node.handle.propose_once([number; 1000], number.into()).await.unwrap();
+    }
+    let bytes = framed(watch(0).encoded_len(), &watch(0).encode_to_vec());
+    let (_, (response, _request)) = stall(&node.addr, "Watch", bytes, true).await;
+    let mut stalled = response.await.unwrap().into_body();
+    stalled.data().await.unwrap().unwrap();
+    // A `Client` would subscribe again during the wait, and hide a skipped change.
+    let responses = connect(&node.addr).await.watch(watch(0)).await.unwrap().into_inner();
+    let mut changes = responses.flat_map(|r| futures::stream::iter(r.unwrap().changes));
+    for number in 0..200_u64 {
+        assert_eq!(
+            within_limit(changes.next()).await.unwrap().command,
+            Some(append(number).command)
+        );
+    }
+}
+
+#[tokio::test]
+async fn r39_one_connection_leaves_calls_and_watchers_to_the_others() {
+    let node = limited(|o| (o.max_calls, o.max_watchers) = (16, 16)).await;
+    let (mut flooding, mut other) = (connect(&node.addr).await, connect(&node.addr).await);
+    let mut watchers = Vec::new();
+    while let Ok(watcher) = flooding.watch(watch(0)).await {
+        watchers.push(watcher);
+    }
+    other.watch(watch(0)).await.unwrap();
+    let ahead = wire::QueryRequest { at_least: Some(999), timeout_ms: 60_000, ..ask(&Query::All) };
+    let wait = |_| Box::pin(async { flooding.clone().query(ahead.clone()).await });
+    let (refused, _, _waiting) = futures::future::select_all((0..32).map(wait)).await;
+    assert_eq!(kind(&refused.unwrap_err()), Kind::Overloaded);
+    other.propose(append(1)).await.unwrap();
 }
 
 #[tokio::test]

@@ -34,7 +34,13 @@ async fn r39_each_port_accepts_only_its_own_certificates() {
         ["member", "client"].map(|name| certificates(&dir.path().join(name), "127.0.0.1"));
     let client_ca = std::mem::replace(&mut outsider.ca, member.ca.clone());
     let (raft, handle) = node_with(with_client_ca(member.clone(), &client_ca)).unwrap();
-    let port = handle.serve_clients(ANY_PORT, ServeOptions::default()).unwrap().to_string();
+    let options = ServeOptions::default().authorize(|call| async move {
+        let identity = call.identity.unwrap();
+        assert_eq!(identity.ip_addresses, ["127.0.0.1"]);
+        assert_eq!(identity.common_names.len(), 1);
+        Ok(())
+    });
+    let port = handle.serve_clients(ANY_PORT, options).unwrap().to_string();
     let node = raft.spawn_lead(1);
     let client = |tls: Option<&Tls>| Client::<List>::new([&port], tls.cloned()).unwrap();
     assert_eq!(client(Some(&outsider)).propose(7).await.unwrap(), 1);

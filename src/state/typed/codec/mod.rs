@@ -24,6 +24,8 @@ use super::shape::{Shape, reply_digest};
 /// MessagePack value begins with this byte.
 const LATER_FORMAT: u8 = 0xc1;
 const READABLE: u8 = 2;
+/// What precedes the MessagePack value in format 2.
+pub(super) const READABLE_PREFIX: [u8; 2] = [LATER_FORMAT, READABLE];
 /// The protocol version from which every member reads format 2.
 const READABLE_PROTOCOL: u32 = 3;
 
@@ -120,7 +122,7 @@ impl Codec for MessagePack {
             if call.formats == Formats::Readable
                 || (call.formats == Formats::Both && shape.has_two_forms)
             {
-                bytes.extend([LATER_FORMAT, READABLE]);
+                bytes.extend(READABLE_PREFIX);
                 write(&mut bytes, true)?;
             }
             Ok::<_, rmp_serde::encode::Error>(())

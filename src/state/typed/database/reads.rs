@@ -309,13 +309,17 @@ impl<T, C: Codec> Handle<T, C> {
         }
     }
 
-    /// Implements `Queryable::answer_locally`.
-    pub(crate) async fn answer_in_view(&self, query: T::Query) -> Result<(T::Answer, Index)>
+    /// Implements `Queryable`. `finish` runs on the thread of the read.
+    pub(crate) async fn answer_in_view<R: Send + 'static>(
+        &self,
+        query: T::Query,
+        finish: impl FnOnce(T::Answer) -> Result<R> + Send + 'static,
+    ) -> Result<(R, Index)>
     where
         T: Answering,
     {
         T::migrate(self).await?;
-        self.peek_view(|readers, view| T::answer(readers, view, query)).await
+        self.peek_view(|readers, view| finish(T::answer(readers, view, query)?)).await
     }
 }
 

@@ -57,8 +57,27 @@ pub(in crate::transport::grpc) fn ended(error: &(dyn StdError + 'static)) -> Opt
 }
 
 /// Explains a failed handshake to the accepting end.
-pub(super) fn accepted(error: &(dyn StdError + 'static)) -> String {
+pub(super) fn accepted(error: &(dyn StdError + 'static), is_client_port: bool) -> String {
+    use CertificateError as E;
+    const FOR_CLIENTS: &str = "a client needs a certificate from client_ca in Config::tls";
     match find(error) {
+        Some(Error::NoCertificatesPresented) if is_client_port => {
+            format!("it presents no certificate: {FOR_CLIENTS}")
+        }
+        Some(Error::InvalidCertificate(E::UnknownIssuer | E::BadSignature)) => match is_client_port
+        {
+            true => format!("its certificate is from another CA: {FOR_CLIENTS}"),
+            false => {
+                "its certificate is not signed by the CA in Config::tls of this node: a member \
+                needs one from `ca`, and a client must use the port for clients"
+                    .to_owned()
+            }
+        },
+        Some(Error::InvalidCertificate(E::InvalidPurpose | E::InvalidPurposeContext { .. }))
+            if is_client_port =>
+        {
+            "the extended key usage of its certificate needs clientAuth".to_owned()
+        }
         Some(Error::NoCertificatesPresented) => {
             "it presents no certificate: a node needs one from the CA in Config::tls".to_owned()
         }
@@ -87,7 +106,7 @@ fn theirs(reason: &CertificateError, names: &str) -> String {
         }
         E::UnknownIssuer | E::BadSignature => {
             "its certificate is not signed by the CA in Config::tls \
-            of this node: give all nodes certificates of one CA"
+            of this node: `ca` must have the CA of the nodes, also in the Tls of a client"
                 .to_owned()
         }
         E::NotValidForName | E::NotValidForNameContext { .. } => format!(
@@ -148,8 +167,8 @@ fn refusal(alert: AlertDescription) -> Option<CertificateRefused> {
             "it is not made for the host of this node's address, or not signed by the CA"
         }
         A::UnknownCA | A::DecryptError => {
-            "it is not signed by the CA that the other node trusts: give all nodes certificates of one \
-             CA"
+            "it is not signed by the CA that the other node trusts at this port: `ca` for members \
+             and raftctl, `client_ca` for clients"
         }
         A::CertificateRequired => "none was presented: set Config::tls on this node",
         A::UnsupportedCertificate => {

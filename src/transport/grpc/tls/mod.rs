@@ -58,6 +58,15 @@ const HANDSHAKE: u8 = 0x16;
 #[derive(Clone, Debug, Default)]
 pub(super) struct PeerCertificate(Option<Arc<Names>>);
 
+#[cfg(feature = "client")]
+impl PeerCertificate {
+    /// Its common names, DNS names, IP addresses and URIs.
+    pub(super) fn names(&self) -> Option<[Vec<String>; 4]> {
+        let Names { common, dns, ips, uris } = self.0.as_deref()?.clone();
+        Some([common, dns, ips.iter().map(ToString::to_string).collect(), uris])
+    }
+}
+
 /// The TLS configuration and state of a transport.
 pub(super) struct Security {
     tls: Option<Tls>,
@@ -284,8 +293,9 @@ impl Security {
             return;
         }
         let Some(suppressed) = lock(&self.failures).admit() else { return };
+        let reason = messages::accepted(error, self.roles == files::CLIENT_PORT);
         warn!(self.log, "a connection was refused: TLS failed";
-            "from" => from.map(|from| from.to_string()), "reason" => messages::accepted(error),
+            "from" => from.map(|from| from.to_string()), "reason" => reason,
             "left_out_before" => suppressed);
     }
 

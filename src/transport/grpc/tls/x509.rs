@@ -49,6 +49,8 @@ pub(super) struct Names {
     pub(super) dns: Vec<String>,
     /// The IP addresses among the certificate's alternative names.
     pub(super) ips: Vec<IpAddr>,
+    /// The URIs among them, which identify only clients.
+    pub(super) uris: Vec<String>,
     /// The common name of the subject.
     pub(super) common: Vec<String>,
 }
@@ -96,10 +98,11 @@ impl Certificate {
         if id == BASIC_CONSTRAINTS {
             self.is_ca = items.iter().any(|ca| ca.tag() == Tag::Boolean && ca.value() != [0]);
         } else if id == ALTERNATIVE_NAMES {
-            // Mail addresses, URIs and the like do not identify a node.
             let of_kind = |kind| items.iter().filter(move |name| is_tagged(**name, kind));
             let dns = of_kind(2).map(|name| String::from_utf8_lossy(name.value()).into_owned());
             self.names.dns.extend(dns);
+            let uris = of_kind(6).filter_map(|uri| str::from_utf8(uri.value()).ok());
+            self.names.uris.extend(uris.map(str::to_owned));
             self.names.ips.extend(of_kind(7).filter_map(|name| ip(name.value())));
         }
     }

@@ -1,0 +1,37 @@
+//! What the headers of a request ask for: a deadline, and a format of values.
+
+use std::time::Duration;
+
+use tonic::codegen::http::HeaderMap;
+
+use crate::client::metadata::FORMAT;
+use crate::config::LONGEST_TIMEOUT;
+
+/// A call ends a twentieth of its time early, but at most this much, so that its cause arrives.
+const MAX_MARGIN: Duration = Duration::from_millis(100);
+
+/// The time that the node has for a call. A malformed `grpc-timeout` counts as none.
+pub(super) fn timeout(headers: &HeaderMap) -> Option<Duration> {
+    let text = headers.get("grpc-timeout")?.to_str().ok()?;
+    let (count, unit) = text.split_at_checked(text.len().checked_sub(1)?)?;
+    let unit = match unit {
+        "H" => Duration::from_secs(3600),
+        "M" => Duration::from_secs(60),
+        "S" => Duration::from_secs(1),
+        "m" => Duration::from_millis(1),
+        "u" => Duration::from_micros(1),
+        "n" => Duration::from_nanos(1),
+        _ => return None,
+    };
+    let timeout = unit.saturating_mul(count.parse().ok()?).min(LONGEST_TIMEOUT);
+    Some(timeout - MAX_MARGIN.min(timeout / 20))
+}
+
+/// Whether the client reads plain MessagePack. A `Client` needs the prefix of format 2, and that
+/// of release 0.3.0 differs from other clients only in its user agent.
+pub(super) fn wants_plain(headers: &HeaderMap) -> bool {
+    match headers.get(FORMAT) {
+        Some(format) => format == "plain",
+        None => !headers.get("user-agent").is_some_and(|a| a.as_bytes().starts_with(b"tonic/")),
+    }
+}

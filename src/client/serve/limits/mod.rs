@@ -1,0 +1,314 @@
+//! Enforces the limits of [`ServeOptions`] on requests (R39).
+//!
+//! Invariants:
+//! - A request counts from its headers on, and its bytes as they arrive, before they are decoded.
+//! - It counts until the node has finished with it, even if the client has cancelled it.
+//! - One connection holds at most three times what is still free, so it leaves room for others.
+//! - A request that exceeds a limit is refused. Only a query waits, for its turn.
+//! - The calls of one group among many hold no more than is still free, so half at most. A group
+//!   that is hot or hangs then refuses only its own callers.
+
+pub(super) mod responses;
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::{Arc, Mutex, OnceLock};
+use std::time::Duration;
+
+use futures::{StreamExt, stream};
+use slog::warn;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::time::{Instant, sleep, timeout_at};
+use tonic::codegen::{BoxStream, http::HeaderMap};
+use tonic::{Code, Status};
+
+use super::metrics::{Limit, Metrics};
+use super::{ServeOptions, headers};
+use crate::base::lock::lock;
+use crate::base::logger::Throttle;
+use crate::client::failure::Failure;
+use crate::error::{Error, Result};
+use crate::mailbox::Mailbox;
+use crate::runtime::host::Phase;
+use crate::storage::vfs::max_open_files;
+use crate::transport::grpc::outside::ClientIdentity;
+use crate::types::NodeId;
+use responses::Responses;
+
+/// The bytes that gRPC puts before a message.
+const GRPC_PREFIX: usize = 5;
+/// A longer timeout of a client is reduced to this, or to `Config::request_timeout` if that is more.
+const MAX_TIMEOUT: Duration = Duration::from_secs(60);
+/// The most queries of clients that run at once; the others wait. A database has twice as many
+/// readers, so that the program's own reads find one.
+const MAX_QUERIES: usize = 8;
+/// The same for one connection.
+const MAX_PEER_QUERIES: usize = 6;
+/// The most streams of the health service on one connection. Further ones are refused.
+const MAX_HEALTH_STREAMS: usize = 16;
+/// A connection may hold this many times what is still free of a limit. More is refused.
+const PEER_SHARE: usize = 3;
+
+/// Whether a connection that holds `own` of `all` has more than its share of `bound`.
+fn exceeds_share(own: usize, all: usize, bound: usize) -> bool {
+    own > PEER_SHARE * bound.saturating_sub(all)
+}
+
+/// What one connection uses now.
+#[derive(Debug)]
+pub(super) struct Peer {
+    pub(super) identity: Option<Arc<ClientIdentity>>,
+    calls: AtomicUsize,
+    request_bytes: AtomicUsize,
+    responses: AtomicUsize,
+    response_bytes: AtomicUsize,
+    queries: Arc<Semaphore>,
+    pub(super) health_streams: Arc<Semaphore>,
+    /// Each of its watchers holds a clone.
+    watchers: Arc<()>,
+}
+
+impl Peer {
+    pub(super) fn new(identity: Option<ClientIdentity>) -> Self {
+        let (calls, request_bytes, responses, response_bytes, watchers) = Default::default();
+        let (identity, queries) = (identity.map(Arc::new), Semaphore::new(MAX_PEER_QUERIES).into());
+        Self {
+            identity,
+            calls,
+            request_bytes,
+            responses,
+            response_bytes,
+            queries,
+            health_streams: Semaphore::new(MAX_HEALTH_STREAMS).into(),
+            watchers,
+        }
+    }
+}
+
+/// The place of a watcher, on its node and on its connection.
+pub(super) type WatchPermit = (OwnedSemaphorePermit, Arc<()>);
+/// The turn of a query, on its connection and on its node.
+pub(super) type Turn = [OwnedSemaphorePermit; 2];
+
+/// What the clients of a node use now.
+#[derive(Debug)]
+pub(super) struct Limits {
+    pub(super) options: ServeOptions,
+    pub(super) metrics: Metrics,
+    pub(super) connections: Arc<Semaphore>,
+    watchers: Arc<Semaphore>,
+    calls: AtomicUsize,
+    request_bytes: AtomicUsize,
+    responses: Responses,
+    queries: Arc<Semaphore>,
+    /// The calls and the bytes of each group that has any.
+    groups: Mutex<BTreeMap<u64, [usize; 2]>>,
+    pub(super) mailbox: Mailbox,
+    throttle: Mutex<Throttle>,
+}
+
+impl Limits {
+    pub(super) fn new(mut options: ServeOptions, mailbox: Mailbox, node: NodeId) -> Self {
+        options.max_connections = options.max_connections.min(max_open_files() / 2);
+        Self {
+            metrics: Metrics::register(node),
+            connections: Arc::new(Semaphore::new(options.max_connections)),
+            watchers: Arc::new(Semaphore::new(options.max_watchers)),
+            calls: AtomicUsize::new(0),
+            request_bytes: AtomicUsize::new(0),
+            responses: Responses::default(),
+            queries: Arc::new(Semaphore::new(MAX_QUERIES)),
+            groups: Mutex::default(),
+            options,
+            mailbox,
+            throttle: Mutex::default(),
+        }
+    }
+
+    fn share(&self, limit: u64) -> usize {
+        usize::try_from(self.mailbox.share_of(limit)).unwrap_or(usize::MAX)
+    }
+
+    fn max_calls(&self) -> usize {
+        self.options.max_calls.min(self.share(self.mailbox.group.config.max_pending_requests))
+    }
+
+    fn max_request_bytes(&self) -> usize {
+        let share = self.share(self.mailbox.group.config.max_uncommitted_size);
+        self.options.max_request_bytes.min(share)
+    }
+
+    fn note(&self, limit: Limit, bound: usize) {
+        self.metrics.refused(limit);
+        let Some(suppressed) = lock(&self.throttle).admit() else { return };
+        warn!(self.mailbox.group.logger, "refusing clients at a limit of ServeOptions";
+            "limit" => limit.name(), "bound" => bound, "left_out_before" => suppressed);
+    }
+
+    fn overloaded(&self, limit: Limit, bound: usize) -> Error {
+        self.note(limit, bound);
+        Error::Overloaded { what: limit.name(), bound: bound as u64 }
+    }
+
+    pub(super) fn too_large(&self) -> Error {
+        let limit = self.options.max_message_size;
+        self.note(Limit::MessageSize, limit);
+        Error::Invalid(format!("the request is over the limit of {limit} bytes (max_message_size)"))
+    }
+
+    pub(super) fn refuse_connection(&self) {
+        self.note(Limit::Connections, self.options.max_connections);
+    }
+
+    pub(super) fn admit_call(
+        self: &Arc<Self>,
+        peer: Arc<Peer>,
+        headers: &HeaderMap,
+    ) -> Result<Arc<Call>> {
+        let (bound, began) = (self.max_calls(), Instant::now());
+        let [own, all] = [&peer.calls, &self.calls].map(|calls| calls.fetch_add(1, Relaxed));
+        let call = Call {
+            limits: self.clone(),
+            peer,
+            began,
+            grpc_deadline: headers::timeout(headers).map(|timeout| began + timeout),
+            wants_plain: headers::wants_plain(headers),
+            bytes: AtomicUsize::new(0),
+            group: OnceLock::new(),
+        };
+        if all >= bound || exceeds_share(own, all, bound) {
+            return Err(self.overloaded(Limit::Calls, bound));
+        }
+        call.check_room(0).map(|()| Arc::new(call))
+    }
+
+    /// Keeps the gauges current, and closes the connections that do not read.
+    pub(super) async fn maintain(&self) -> Infallible {
+        let (options, metrics) = (&self.options, &self.metrics);
+        loop {
+            let connections = options.max_connections - self.connections.available_permits();
+            metrics.connections.set(connections as f64);
+            metrics.watchers.set((options.max_watchers - self.watchers.available_permits()) as f64);
+            metrics.calls.set(self.calls.load(Relaxed) as f64);
+            self.sweep();
+            sleep(Duration::from_secs(1)).await;
+        }
+    }
+}
+
+/// An extension of each request, which counts against the limits until it is dropped.
+#[derive(Debug)]
+pub(super) struct Call {
+    pub(super) limits: Arc<Limits>,
+    pub(super) peer: Arc<Peer>,
+    pub(super) began: Instant,
+    pub(super) grpc_deadline: Option<Instant>,
+    pub(super) wants_plain: bool,
+    bytes: AtomicUsize,
+    /// The group that it counts for, and with how many bytes.
+    group: OnceLock<(u64, usize)>,
+}
+
+impl Call {
+    /// The earlier one of the gRPC deadline and this timeout of the request, where 0 is none.
+    pub(super) fn deadline(&self, timeout_ms: u64) -> Instant {
+        let default = self.limits.mailbox.timeout();
+        let asked = (timeout_ms != 0).then(|| Duration::from_millis(timeout_ms));
+        let asked = asked.into_iter().chain(self.grpc_deadline.map(|at| at - self.began)).min();
+        self.began + asked.unwrap_or(default).min(MAX_TIMEOUT.max(default))
+    }
+
+    /// Ends a stream at the gRPC deadline, or when the node begins to shut down.
+    pub(super) fn bound<T: Send + 'static>(&self, responses: BoxStream<T>) -> BoxStream<T> {
+        let (replica, deadline) = (self.limits.mailbox.group.clone(), self.grpc_deadline);
+        let mut responses = responses.take_until(Box::pin(async move {
+            let stopping = replica.reached(Phase::Stopping);
+            match deadline {
+                None => stopping.await,
+                Some(deadline) => {
+                    if timeout_at(deadline, stopping).await.is_err() {
+                        let cause = Status::from(Failure::from(Error::Timeout));
+                        let (text, trailers) = (cause.message(), cause.metadata().clone());
+                        return Status::with_metadata(Code::DeadlineExceeded, text, trailers);
+                    }
+                }
+            }
+            Failure::from(Error::ShuttingDown).into()
+        }));
+        Box::pin(stream::poll_fn(move |cx| {
+            responses
+                .poll_next_unpin(cx)
+                .map(|next| next.or_else(|| responses.take_result().map(Err)))
+        }))
+    }
+
+    pub(super) fn admit_watcher(&self) -> Result<WatchPermit> {
+        let (free, bound) = (&self.limits.watchers, self.limits.options.max_watchers);
+        let own = Arc::strong_count(&self.peer.watchers) - 1;
+        let fits = !exceeds_share(own, bound - free.available_permits(), bound);
+        let permit = free.clone().try_acquire_owned().ok().filter(|_| fits);
+        let permit = permit.ok_or_else(|| self.limits.overloaded(Limit::Watchers, bound))?;
+        Ok((permit, self.peer.watchers.clone()))
+    }
+
+    /// Waits until a query may run.
+    pub(super) async fn turn(&self) -> Result<Turn> {
+        let closed = |_| Error::ShuttingDown;
+        let own = self.peer.queries.clone().acquire_owned().await.map_err(closed)?;
+        Ok([own, self.limits.queries.clone().acquire_owned().await.map_err(closed)?])
+    }
+
+    pub(super) fn receive(&self, bytes: usize) -> Result<()> {
+        if self.bytes.load(Relaxed) + bytes > self.limits.options.max_message_size + GRPC_PREFIX {
+            return Err(self.limits.too_large());
+        }
+        self.charge(bytes)
+    }
+
+    /// Counts more bytes for this request, such as those that a command gains when it is encoded.
+    pub(super) fn charge(&self, bytes: usize) -> Result<()> {
+        let own = self.bytes.fetch_add(bytes, Relaxed) + bytes;
+        let all = self.limits.request_bytes.fetch_add(bytes, Relaxed) + bytes;
+        let bound = self.limits.max_request_bytes();
+        let held = self.peer.request_bytes.fetch_add(bytes, Relaxed) + bytes;
+        if (all > bound && all > own) || (held > own && exceeds_share(held, all, bound)) {
+            return Err(self.limits.overloaded(Limit::RequestBytes, bound));
+        }
+        Ok(())
+    }
+
+    /// Counts this request for a group. One request of a group always fits.
+    pub(super) fn assign(&self, group: u64) -> Result<()> {
+        let (limits, own) = (&self.limits, self.bytes.load(Relaxed));
+        let mut groups = lock(&limits.groups);
+        let [calls, bytes] = groups.get(&group).map_or([1, own], |[c, b]| [c + 1, b + own]);
+        for (limit, held, all, bound) in [
+            (Limit::Calls, calls, &limits.calls, limits.max_calls()),
+            (Limit::RequestBytes, bytes, &limits.request_bytes, limits.max_request_bytes()),
+        ] {
+            if calls > 1 && held > bound.saturating_sub(all.load(Relaxed)) {
+                return Err(limits.overloaded(limit, bound));
+            }
+        }
+        if self.group.set((group, own)).is_ok() {
+            groups.insert(group, [calls, bytes]);
+        }
+        Ok(())
+    }
+}
+
+impl Drop for Call {
+    fn drop(&mut self) {
+        if let Some(&(group, own)) = self.group.get() {
+            let mut groups = lock(&self.limits.groups);
+            if let Some([calls @ (2..), bytes]) = groups.remove(&group) {
+                groups.insert(group, [calls - 1, bytes - own]);
+            }
+        }
+        self.peer.calls.fetch_sub(1, Relaxed);
+        self.peer.request_bytes.fetch_sub(*self.bytes.get_mut(), Relaxed);
+        self.limits.calls.fetch_sub(1, Relaxed);
+        self.limits.request_bytes.fetch_sub(*self.bytes.get_mut(), Relaxed);
+    }
+}

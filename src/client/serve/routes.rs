@@ -1,0 +1,130 @@
+//! Passes each request through the limits to its service.
+
+use std::convert::Infallible;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+
+use bytes::Bytes;
+use hyper::body::Frame;
+use tokio::time::{Instant, Sleep, sleep_until};
+use tonic::body::Body;
+use tonic::codegen::{Body as HttpBody, BoxFuture, Service as _, http};
+use tonic::{Code, Status};
+
+use super::limits::responses::ResponseBody;
+use super::limits::{Call, Limits, Peer};
+use super::service::Service;
+use super::standard::Standard;
+use super::standard::wire::health_server::HealthServer;
+use super::standard::wire::server_reflection_server::ServerReflectionServer;
+use crate::client::failure::Failure;
+use crate::client::wire::cluster_server::ClusterServer;
+use crate::error::Error;
+use crate::transport::grpc::outside::{ClientIdentity, InUse, Responder};
+
+const REFLECTION: &str = "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo";
+/// The earlier name of the same method, which many tools still call.
+const REFLECTION_ALPHA: &str = "/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo";
+
+type Responding = BoxFuture<http::Response<Body>, Infallible>;
+
+/// The services of the port for clients.
+pub(super) struct Routes {
+    cluster: ClusterServer<Service>,
+    limits: Arc<Limits>,
+}
+
+impl Routes {
+    pub(super) fn new(service: Service, limits: Arc<Limits>) -> Self {
+        let limit = limits.options.max_message_size;
+        Self { cluster: ClusterServer::new(service).max_decoding_message_size(limit), limits }
+    }
+
+    fn route(&self, mut request: http::Request<RequestBody>) -> Responding {
+        let limit = self.limits.options.max_message_size;
+        match request.uri().path() {
+            REFLECTION | REFLECTION_ALPHA => {
+                *request.uri_mut() = http::Uri::from_static(REFLECTION);
+                // Tools keep this stream open between their requests.
+                let end = Instant::now() + self.limits.options.idle_timeout;
+                request.body_mut().timer.as_mut().reset(end);
+                ServerReflectionServer::new(Standard).max_decoding_message_size(limit).call(request)
+            }
+            path if path.starts_with("/grpc.health.") => {
+                HealthServer::new(Standard).max_decoding_message_size(limit).call(request)
+            }
+            _ => self.cluster.clone().call(request),
+        }
+    }
+}
+
+impl Responder for Routes {
+    type Peer = Arc<Peer>;
+
+    fn connect(&self, identity: Option<ClientIdentity>) -> Arc<Peer> {
+        Arc::new(Peer::new(identity))
+    }
+
+    fn respond(
+        &self,
+        peer: &Arc<Peer>,
+        mut request: http::Request<Body>,
+        in_use: InUse,
+    ) -> Responding {
+        let (limits, peer) = (self.limits.clone(), peer.clone());
+        let call = match limits.admit_call(peer.clone(), request.headers()) {
+            Ok(call) => call,
+            Err(error) => return Box::pin(std::future::ready(Ok(status(error).into_http()))),
+        };
+        request.extensions_mut().insert(call.clone());
+        let (deadline, due) = (call.grpc_deadline, call.began + limits.options.handshake_timeout);
+        let timer = Box::pin(sleep_until(deadline.map_or(due, |deadline| deadline.min(due))));
+        let response = self.route(request.map(|body| RequestBody { body, call, timer }));
+        Box::pin(async move {
+            let mut response = response.await?;
+            if let Some(code) = response.headers_mut().get_mut("grpc-status") {
+                match Code::from_bytes(code.as_bytes()) {
+                    // tonic refuses a message by its announced length, before its bytes arrive.
+                    Code::OutOfRange => return Ok(status(limits.too_large()).into_http()),
+                    // The message and the trailer still name the cause.
+                    Code::Unavailable if deadline.is_some_and(|at| at <= Instant::now()) => {
+                        *code = i32::from(Code::DeadlineExceeded).into();
+                    }
+                    _ => {}
+                }
+            }
+            Ok(response.map(|body| Body::new(ResponseBody::new(body, limits, peer, Some(in_use)))))
+        })
+    }
+}
+
+fn status(error: Error) -> Status {
+    Failure::from(error).into()
+}
+
+struct RequestBody {
+    body: Body,
+    call: Arc<Call>,
+    timer: Pin<Box<Sleep>>,
+}
+
+impl HttpBody for RequestBody {
+    type Data = Bytes;
+    type Error = Status;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
+        let Poll::Ready(frame) = Pin::new(&mut self.body).poll_frame(cx) else {
+            ready!(self.timer.as_mut().poll(cx));
+            return Poll::Ready(Some(Err(status(Error::Timeout))));
+        };
+        Poll::Ready(frame.map(|frame| {
+            let frame = frame?;
+            self.call.receive(frame.data_ref().map_or(0, Bytes::len)).map_err(status)?;
+            Ok(frame)
+        }))
+    }
+}

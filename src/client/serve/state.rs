@@ -1,0 +1,137 @@
+//! What a node runs, as the service calls it: one typed state, or kinds of groups.
+
+use std::any::TypeId;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use tokio::time::Instant;
+use tonic::codegen::BoxStream;
+
+use super::limits::{Call, Turn};
+use crate::client::failure::Failure;
+use crate::client::wire::{self, find_group_request::Find};
+use crate::error::{Error, Result};
+use crate::mailbox::{Answer, Consistency};
+use crate::state::typed::remote::{self, Encoded};
+use crate::state::typed::{Codec, Handle, MessagePack, Queryable};
+use crate::store::cursor::Cursor;
+use crate::types::Index;
+
+/// The operations that depend on the types of the state.
+pub(super) trait Typed: Send + Sync {
+    fn is_message_pack(&self) -> bool;
+
+    /// Decodes the command of a client, and encodes it for the log.
+    fn transcode(&self, command: &[u8]) -> Result<Encoded>;
+
+    fn migrate(&self) -> BoxFuture<'_, Result<()>>;
+
+    /// Answers from the state of this node as it is, on another thread.
+    fn answer<'a>(&'a self, query: &'a [u8], turn: Turn)
+    -> BoxFuture<'a, Result<(Vec<u8>, Index)>>;
+}
+
+impl<M: Queryable, C: Codec> Typed for Handle<M, C> {
+    fn is_message_pack(&self) -> bool {
+        TypeId::of::<C>() == TypeId::of::<MessagePack>()
+    }
+
+    fn transcode(&self, command: &[u8]) -> Result<Encoded> {
+        remote::transcode::<M, C>(command)
+    }
+
+    fn migrate(&self) -> BoxFuture<'_, Result<()>> {
+        Box::pin(M::migrate(self))
+    }
+
+    fn answer<'a>(
+        &'a self,
+        query: &'a [u8],
+        turn: Turn,
+    ) -> BoxFuture<'a, Result<(Vec<u8>, Index)>> {
+        Box::pin(async move {
+            let query = remote::decode_value::<M::Query, C>("query", query)?;
+            // The turn ends with the query, which may outlast its call.
+            let encode = move |answer| {
+                let _turn = turn;
+                remote::encode_value::<_, C>("answer", answer)
+            };
+            M::answer_apart(self, query, encode).await
+        })
+    }
+}
+
+/// The calls of a node with many groups. Each ends by its deadline.
+#[async_trait]
+pub(super) trait Kinds: Send + Sync {
+    fn is_message_pack(&self, kind: &str) -> bool;
+
+    async fn find(&self, kind: String, find: Find, deadline: Instant) -> Result<wire::Group>;
+
+    async fn list(&self, kind: &str, deadline: Instant) -> Result<Vec<String>>;
+
+    async fn delete(&self, group: &wire::Group, deadline: Instant) -> Result<()>;
+
+    async fn read_index(&self, group: &wire::Group, deadline: Instant) -> Result<Index>;
+
+    async fn propose(
+        &self,
+        group: &wire::Group,
+        request: &wire::ProposeRequest,
+        call: &Call,
+        deadline: Instant,
+    ) -> Result<Answer, Failure>;
+
+    async fn query(
+        &self,
+        group: &wire::Group,
+        query: (Bytes, Consistency),
+        deadline: Instant,
+    ) -> Result<Answer>;
+
+    async fn watch(
+        &self,
+        group: &wire::Group,
+        after: Cursor,
+        call: &Call,
+        deadline: Instant,
+    ) -> Result<BoxStream<wire::WatchResponse>>;
+}
+
+/// What the node runs.
+pub(super) enum State {
+    One(Box<dyn Typed>),
+    #[cfg_attr(not(feature = "groups"), expect(dead_code, reason = "only Groups builds it"))]
+    Many(Box<dyn Kinds>),
+}
+
+const ONE_GROUP: &str = "this cluster runs one group, and no kinds of groups: call it with the \
+    Client of its state";
+const MANY_GROUPS: &str = "this cluster runs many groups, and serves only calls that name \
+    one: use Client::<Groups> and open a group";
+
+impl State {
+    /// Returns the conversion of values to the format that this client reads.
+    pub(super) fn format(&self, call: &Call, group: Option<&wire::Group>) -> fn(Bytes) -> Bytes {
+        let is_message_pack = || match self {
+            Self::One(typed) => typed.is_message_pack(),
+            Self::Many(kinds) => group.is_some_and(|group| kinds.is_message_pack(&group.kind)),
+        };
+        if call.wants_plain && is_message_pack() { remote::plain } else { std::convert::identity }
+    }
+
+    pub(super) fn one(&self) -> Result<&dyn Typed> {
+        match self {
+            Self::One(typed) => Ok(&**typed),
+            Self::Many(_) => Err(Error::Invalid(MANY_GROUPS.to_owned())),
+        }
+    }
+
+    pub(super) fn many(&self) -> Result<&dyn Kinds> {
+        match self {
+            Self::One(_) => Err(Error::Invalid(ONE_GROUP.to_owned())),
+            Self::Many(kinds) => Ok(&**kinds),
+        }
+    }
+}

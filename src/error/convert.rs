@@ -1,0 +1,27 @@
+//! Converts the errors that a Store returns with `?`.
+
+use super::Error;
+
+impl From<String> for Error {
+    fn from(e: String) -> Self {
+        Self::Rejected(e)
+    }
+}
+
+impl From<&str> for Error {
+    fn from(e: &str) -> Self {
+        Self::Rejected(e.to_owned())
+    }
+}
+
+impl From<std::io::Error> for Error {
+    fn from(e: std::io::Error) -> Self {
+        Self::Fatal(Box::new(e))
+    }
+}
+
+impl From<Box<dyn std::error::Error + Send + Sync>> for Error {
+    fn from(e: Box<dyn std::error::Error + Send + Sync>) -> Self {
+        Self::Fatal(e)
+    }
+}

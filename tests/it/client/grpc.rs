@@ -1,0 +1,219 @@
+//! What users of gRPC expect: deadlines, a graceful shutdown, health, reflection and permissions.
+
+use std::net::IpAddr;
+use std::sync::{Barrier, Mutex};
+
+use bytes::Bytes;
+use raftline::ClientOperation as Operation;
+use raftline::typed::{Codec, MessagePack};
+use tokio::sync::Semaphore;
+use tonic::Code;
+use tonic::codegen::http;
+
+use super::limits::{append, ask, connect, framed, watch};
+use super::*;
+
+const HEALTH: &str = "grpc.health.v1.Health/Check";
+/// `Query::Slow` waits here twice.
+pub(super) static SLOW: Barrier = Barrier::new(2);
+
+/// Calls a method without a gRPC library. Returns the status, and the bytes after the first prefix.
+async fn call(
+    addr: &str,
+    path: &str,
+    timeout: &str,
+    message: impl prost::Message,
+) -> (Code, Vec<u8>) {
+    let socket = tokio::net::TcpStream::connect(addr).await.unwrap();
+    let (mut sender, connection) = h2::client::handshake(socket).await.unwrap();
+    tokio::spawn(connection);
+    let request =
+        http::Request::post(format!("http://node/{path}")).header("grpc-timeout", timeout);
+    let (response, mut body) = sender.send_request(request.body(()).unwrap(), false).unwrap();
+    body.send_data(framed(message.encoded_len(), &message.encode_to_vec()).into(), true).unwrap();
+    within_limit(async {
+        let ((head, mut body), mut bytes) = (response.await.unwrap().into_parts(), Vec::new());
+        if let Some(code) = head.headers.get("grpc-status") {
+            return (Code::from_bytes(code.as_bytes()), bytes);
+        }
+        while let Some(data) = body.data().await {
+            bytes.extend(data.unwrap());
+        }
+        let trailers = body.trailers().await.unwrap().unwrap();
+        (Code::from_bytes(trailers["grpc-status"].as_bytes()), bytes.into_iter().skip(5).collect())
+    })
+    .await
+}
+
+fn method(name: &str) -> String {
+    format!("raftline.client.v1.Cluster/{name}")
+}
+
+#[tokio::test]
+async fn a_call_ends_at_its_grpc_deadline_and_proposes_nothing_later() {
+    let node = Node::alone(volatile(), ServeOptions::default()).await;
+    let ahead = wire::QueryRequest { at_least: Some(999), ..ask(&Query::All) };
+    let expired = Code::DeadlineExceeded;
+    assert_eq!(call(&node.addr, &method("Propose"), "0n", append(1)).await.0, expired);
+    assert_eq!(call(&node.addr, &method("Query"), "50m", ahead).await.0, expired);
+    assert_eq!(call(&node.addr, &method("Watch"), "50m", watch(0)).await.0, expired);
+    for odd in ["", "S", "-1S", "99999999H"] {
+        assert_eq!(call(&node.addr, &method("Propose"), odd, append(2)).await.0, Code::Ok);
+    }
+    assert_eq!(node.list().await, [2]);
+}
+
+#[tokio::test]
+async fn health_follows_the_readiness_of_the_node() {
+    let network = MemoryNetwork::new(1);
+    let [node, other] = [1, 2].map(|id| Node::member(&network, id, 1));
+    one_cluster([&node.running, &other.running], 2).await;
+    let check = || call(&node.addr, HEALTH, "1H", ());
+    within_limit(async { while check().await.1 != [8, 1] {} }).await;
+    assert_eq!(call(&node.addr, HEALTH, "1H", "other".to_owned()).await.0, Code::NotFound);
+    other.running.crash().await;
+    within_limit(async { while check().await.1 != [8, 2] {} }).await;
+    let watch = || call(&node.addr, "grpc.health.v1.Health/Watch", "50m", ());
+    within_limit(async { while watch().await.1 != [8, 2] {} }).await;
+}
+
+#[tokio::test]
+async fn reflection_returns_the_definition_of_the_service() {
+    #[derive(prost::Message)]
+    struct Symbol(#[prost(string, tag = "4")] String);
+
+    let node = Node::alone(volatile(), ServeOptions::default()).await;
+    for version in ["v1", "v1alpha"] {
+        let path = format!("grpc.reflection.{version}.ServerReflection/ServerReflectionInfo");
+        let symbol = Symbol("raftline.client.v1.Cluster".into());
+        let (_, response) = call(&node.addr, &path, "1H", symbol).await;
+        assert!(response.ends_with(include_bytes!("../../../proto/client.binpb")));
+    }
+}
+
+#[tokio::test]
+async fn other_calls_are_answered_during_a_slow_query() {
+    let node = Node::alone(volatile(), ServeOptions::default()).await;
+    let addr = node.addr.clone();
+    let slow =
+        tokio::spawn(async move { call(&addr, &method("Query"), "1H", ask(&Query::Slow)).await });
+    tokio::task::spawn_blocking(|| SLOW.wait()).await.unwrap();
+    assert_eq!(call(&node.addr, &method("Describe"), "1H", ()).await.0, Code::Ok);
+    SLOW.wait();
+    assert_eq!(slow.await.unwrap().0, Code::Ok);
+}
+
+#[tokio::test]
+async fn a_shutdown_ends_streams_and_answers_accepted_calls() {
+    static ACCEPTED: Semaphore = Semaphore::const_new(0);
+    static RESUME: Semaphore = Semaphore::const_new(0);
+    let options = ServeOptions::default().authorize(|call| async move {
+        if call.operation == Operation::Describe {
+            ACCEPTED.add_permits(1);
+            RESUME.acquire().await.unwrap().forget();
+        }
+        Ok(())
+    });
+    let config = Config { request_timeout: Duration::from_secs(600), ..volatile() };
+    let node = Node::alone(config, options).await;
+    // The node cannot end while it is frozen.
+    while_frozen(within_limit(async {
+        let mut raw = connect(&node.addr).await;
+        let mut changes = raw.watch(watch(0)).await.unwrap().into_inner();
+        let accepted = tokio::spawn(async move { raw.describe(wire::DescribeRequest {}).await });
+        ACCEPTED.acquire().await.unwrap().forget();
+        futures::FutureExt::now_or_never(node.handle.mailbox().shutdown());
+        let end = loop {
+            if let Err(end) = changes.next().await.unwrap() {
+                break end;
+            }
+        };
+        assert!(end.metadata().get_bin("raftline-failure-bin").is_some(), "{end}");
+        RESUME.add_permits(1);
+        accepted.await.unwrap().unwrap();
+    }));
+}
+
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+#[serde(tag = "type")]
+enum Tagged {
+    Host { addr: IpAddr },
+}
+
+#[derive(Serialize, Deserialize)]
+struct Echo;
+
+impl StateMachine for Echo {
+    type Command = IpAddr;
+    type Reply = (IpAddr, Tagged);
+
+    fn apply(&mut self, addr: IpAddr, _: &Context) -> Self::Reply {
+        self.query(addr)
+    }
+}
+
+impl Queries for Echo {
+    type Query = IpAddr;
+    type Answer = (IpAddr, Tagged);
+
+    fn query(&self, addr: IpAddr) -> Self::Answer {
+        (addr, Tagged::Host { addr })
+    }
+}
+
+#[tokio::test]
+async fn only_rust_clients_get_the_prefix_of_format_2() {
+    let (raft, handle) = Raft::typed(ANY_PORT, Echo, logger(), volatile()).unwrap();
+    let port = handle.serve_clients(ANY_PORT, ServeOptions::default()).unwrap().to_string();
+    let (_node, ip) = (raft.spawn_lead(1), IpAddr::from([10, 0, 0, 1]));
+    let client = Client::<Echo>::new([&port], None).unwrap();
+    assert_eq!(client.propose(ip).await.unwrap(), Echo.query(ip));
+
+    let command = Bytes::from(MessagePack::encode(&"10.0.0.1").unwrap());
+    let query = wire::QueryRequest { query: command.clone(), ..Default::default() };
+    let propose = wire::ProposeRequest { command, ..append(1) };
+    // This sends the headers of a `Client` of release 0.3.0.
+    let mut released = connect(&port).await;
+    let reply = released.propose(propose.clone()).await.unwrap().into_inner().reply;
+    let plain = reply.strip_prefix(&[0xc1, 2]).unwrap();
+    let first_field =
+        |(_, bytes): (_, Vec<u8>)| <Bytes as prost::Message>::decode(&*bytes).unwrap();
+    assert_eq!(first_field(call(&port, &method("Propose"), "1H", propose).await), plain);
+    assert_eq!(first_field(call(&port, &method("Query"), "1H", query).await), plain);
+    let mut request = tonic::Request::new(watch(0));
+    request.metadata_mut().insert("raftline-format", "plain".parse().unwrap());
+    let responses = released.watch(request).await.unwrap().into_inner();
+    let change = responses.flat_map(|r| futures::stream::iter(r.unwrap().changes)).next().await;
+    assert_eq!(change.unwrap().result, Some(wire::change::Result::Reply(reply.slice(2..))));
+}
+
+#[tokio::test]
+async fn a_refused_call_changes_nothing_and_is_not_retried() {
+    static ASKED: Mutex<Vec<Operation>> = Mutex::new(Vec::new());
+    let options = ServeOptions::default().authorize(|call| async move {
+        let token = call.metadata.get("token").ok_or("send a token")?;
+        if call.operation == Operation::Describe || token == "right" {
+            return Ok(());
+        }
+        ASKED.lock().unwrap().push(call.operation);
+        assert!(token != "panic", "as asked");
+        Err("wrong token".to_owned())
+    });
+    let node = Node::alone(volatile(), options).await;
+    let client = client_of(&node.addr);
+    for token in ["wrong", "panic", "right"] {
+        assert_err!(client.propose(1).await, Error::PermissionDenied(_));
+        assert_err!(client.query(Query::All).await, Error::PermissionDenied(_));
+        let change = client.changes(0).next().await.unwrap();
+        assert!(matches!(change, Err(ChangesError::Failed(Error::PermissionDenied(_)))));
+        client.set_metadata("token", token).unwrap();
+    }
+    let each = [Operation::Propose, Operation::Query, Operation::Watch];
+    assert_eq!(*ASKED.lock().unwrap(), each.repeat(2));
+    assert_eq!(client.propose(2).await.unwrap(), 1);
+    assert_eq!(call(&node.addr, HEALTH, "1H", ()).await.0, Code::PermissionDenied);
+    for (name, value) in [("a b", ""), ("grpc-timeout", ""), ("a", "\n"), ("a", &"x".repeat(8000))]
+    {
+        assert_err!(client.set_metadata(name, value), Error::Config { .. });
+    }
+}
