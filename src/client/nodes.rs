@@ -212,7 +212,7 @@ impl Nodes {
         let short_delay = UNPROVEN_DELAY / unproven.max(1) as u32;
         let (mut attempts, mut reasons) = (FuturesUnordered::new(), BTreeMap::new());
         let (mut candidates, mut is_foreign) = (candidates.into_iter(), false);
-        let mut retry_delay = UNPROVEN_DELAY / 4;
+        let (mut retry_delay, mut denied) = (UNPROVEN_DELAY / 4, None);
         loop {
             let next = candidates.next();
             let is_in_the_way = next.as_ref().is_some_and(|addr| !proven.contains(addr))
@@ -227,7 +227,12 @@ impl Nodes {
                     tokio::spawn(attempts.count());
                     return Ok(node);
                 }
-                Ok(Some((_, Err(denied @ Error::PermissionDenied(_))))) => return Err(denied),
+                // The address may belong to another cluster by now, so the others are still asked.
+                Ok(Some((addr, Err(error @ Error::PermissionDenied(_))))) => {
+                    unproven -= usize::from(!proven.contains(&addr));
+                    denied = Some(error);
+                    continue;
+                }
                 Ok(Some((addr, Err(error)))) => (addr, error),
                 Ok(None) => break,
                 Err(_) => continue,
@@ -248,6 +253,7 @@ impl Nodes {
             };
             reasons.insert(addr, reason);
         }
+        denied.map_or(Ok(()), Err)?;
         let reason = reasons.into_values().collect::<Vec<_>>().join("; ");
         Err(if is_foreign { Error::WrongCluster(reason) } else { self.unreachable(reason) })
     }

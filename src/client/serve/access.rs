@@ -100,8 +100,9 @@ impl ServeOptions {
     /// error, the client gets `PERMISSION_DENIED` with that text. A panic also refuses the call. A
     /// stream is checked once, when it begins.
     ///
-    /// It runs on the thread for clients, concurrently and until the deadline of the call. It may
-    /// await, but must not block.
+    /// It runs on the thread for clients, concurrently, until the gRPC deadline or else for
+    /// `Config::request_timeout`. It may await, but must not block. A `Client` leaves a node that
+    /// takes a second for `Describe`.
     #[must_use]
     pub fn authorize<F>(mut self, check: impl Fn(ClientCall) -> F + Send + Sync + 'static) -> Self
     where

@@ -44,7 +44,7 @@ const MAX_LIMIT: usize = 1 << 28;
 const MIN_MESSAGE_SIZE: usize = 1 << 10;
 
 /// The limits of [`Handle::serve_clients`], for all clients of a node together. One connection
-/// gets three quarters of each at most. Begin with the default, and change its fields.
+/// gets about three quarters of each. Begin with the default, and change its fields.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ServeOptions {

@@ -6,6 +6,7 @@
 //! - A command with `since` carries it into the log: only the replicas can decide, as they apply
 //!   it, whether its key may be forgotten.
 
+use std::hash::{BuildHasher, RandomState};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
@@ -41,12 +42,13 @@ struct Served {
     limits: Arc<Limits>,
     addresses: Arc<Addresses>,
     barrier: Arc<Barrier>,
+    names: RandomState,
 }
 
 impl Service {
     pub(super) fn new(mailbox: Mailbox, state: State, limits: Arc<Limits>) -> Self {
-        let (addresses, barrier) = Default::default();
-        Self(Arc::new(Served { mailbox, state, limits, addresses, barrier }))
+        let (addresses, barrier, names) = Default::default();
+        Self(Arc::new(Served { mailbox, state, limits, addresses, barrier, names }))
     }
 
     pub(super) fn addresses(&self) -> Arc<Addresses> {
@@ -65,10 +67,17 @@ impl Service {
         F: Future<Output = Result<T, Failure>> + Send + 'static,
     {
         let (request, call) = admitted.map_err(Failure::from)?;
-        let (served, (respond, response)) = (self.0.clone(), oneshot::channel());
+        let (served, (mut respond, response)) = (self.0.clone(), oneshot::channel());
         let work = work(served.clone(), request, call.clone());
         tokio::spawn(async move {
-            let result = work.await;
+            let result = tokio::select! {
+                biased;
+                result = work => result,
+                // A query whose client has gone must not keep its turn from others.
+                () = respond.closed(), if matches!(method, Method::Query) => {
+                    Err(Error::Timeout.into())
+                }
+            };
             served.limits.metrics.ended(method, result.is_err());
             let is_unknown = matches!(result, Err(Failure::Error(Error::Unknown { .. })));
             // An error means that the client has cancelled the call.
@@ -216,7 +225,8 @@ impl Served {
     /// Counts a call for its group.
     fn kinds_for(&self, group: &wire::Group, call: &Call) -> Result<&dyn Kinds> {
         let kinds = self.state.many()?;
-        call.assign(group.id).map(|()| kinds)
+        // The name was authorized, and the id is not verified yet.
+        call.assign(self.names.hash_one((&group.kind, &group.name))).map(|()| kinds)
     }
 
     /// Begins a call, and returns its deadline.

@@ -74,10 +74,12 @@ impl wire::health_server::Health for Standard {
         // It does not count as a call, because gRPC libraries keep one open for each connection.
         let full = |_| Status::resource_exhausted("this connection has too many health streams");
         let permit = call.peer.health_streams.clone().try_acquire_owned().map_err(full)?;
-        let state = (request.service, call.limits.clone(), permit, None);
+        // The name may be long, and would no longer count against any limit.
+        let service = if matches!(&*request.service, "" | CLUSTER) { CLUSTER } else { "unknown" };
+        let state = (service, call.limits.clone(), permit, None);
         let changes = stream::unfold(state, |(service, limits, permit, last)| async move {
             loop {
-                let current = health(&limits.mailbox, &service);
+                let current = health(&limits.mailbox, service);
                 if Some(current) != last {
                     return Some((Ok(current), (service, limits, permit, Some(current))));
                 }

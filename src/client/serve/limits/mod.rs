@@ -2,7 +2,8 @@
 //!
 //! Invariants:
 //! - A request counts from its headers on, and its bytes as they arrive, before they are decoded.
-//! - It counts until the node has finished with it, even if the client has cancelled it.
+//! - It counts until the node has finished with it, even if the client has cancelled it. Only a
+//!   query ends with its cancellation.
 //! - One connection holds at most three times what is still free, so it leaves room for others.
 //! - A request that exceeds a limit is refused. Only a query waits, for its turn.
 //! - The calls of one group among many hold no more than is still free, so half at most. A group
@@ -12,7 +13,7 @@ pub(super) mod responses;
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
@@ -63,6 +64,8 @@ pub(super) struct Peer {
     request_bytes: AtomicUsize,
     responses: AtomicUsize,
     response_bytes: AtomicUsize,
+    /// The number of the sweep after which it has last taken a full part of a large response.
+    read_at: AtomicU64,
     queries: Arc<Semaphore>,
     pub(super) health_streams: Arc<Semaphore>,
     /// Each of its watchers holds a clone.
@@ -79,6 +82,7 @@ impl Peer {
             request_bytes,
             responses,
             response_bytes,
+            read_at: AtomicU64::new(0),
             queries,
             health_streams: Semaphore::new(MAX_HEALTH_STREAMS).into(),
             watchers,

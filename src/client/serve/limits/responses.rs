@@ -46,6 +46,7 @@ pub(super) struct Responses {
     bytes: AtomicUsize,
     /// Whether a response has lacked room since the last sweep.
     is_short: AtomicBool,
+    sweeps: AtomicU64,
     streams: Mutex<Slab<Weak<Stream>>>,
 }
 
@@ -70,13 +71,16 @@ impl Limits {
     /// Closes the connections that do not read. Called once a second.
     pub(super) fn sweep(&self) {
         let is_short = self.responses.is_short.swap(false, Relaxed);
+        let now = self.responses.sweeps.fetch_add(1, Relaxed);
         let streams: Vec<_> =
             lock(&self.responses.streams).iter().filter_map(|(_, s)| s.upgrade()).collect();
         for stream in streams.iter().filter(|stream| stream.parts.load(Relaxed) > 0) {
             let seconds = stream.stalled_seconds.fetch_add(1, Relaxed);
             let is_idle = Duration::from_secs(seconds) >= self.options.idle_timeout
                 && stream.bytes.load(Relaxed) > MAX_PARTS * SMALL_RESPONSE;
-            if is_idle || (is_short && seconds >= STALL_SECONDS) {
+            // On a slow link, the streams of a connection take turns.
+            let unread = seconds.min(now.saturating_sub(stream.peer.read_at.load(Relaxed)));
+            if is_idle || (is_short && unread >= STALL_SECONDS) {
                 self.note(Limit::ResponseBytes, self.options.max_response_bytes);
                 stream.in_use.iter().for_each(InUse::close);
             }
@@ -173,7 +177,11 @@ impl Drop for Unsent {
                     counter.fetch_sub(amount, Relaxed);
                 }
             }
-            Self::Part(_, stream) => {
+            Self::Part(bytes, stream) => {
+                if bytes.len() == PART {
+                    let now = stream.limits.responses.sweeps.load(Relaxed);
+                    stream.peer.read_at.store(now, Relaxed);
+                }
                 stream.parts.fetch_sub(1, Relaxed);
                 stream.stalled_seconds.store(0, Relaxed);
                 stream.written.wake();
