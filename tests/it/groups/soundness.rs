@@ -155,7 +155,13 @@ async fn r49_a_replica_that_needs_a_snapshot_and_cannot_keep_its_state_is_rebuil
     let failures = nodes[2].counts.of("a").1;
     failures.store(1, Relaxed);
     until(&nodes[0], |_| failures.load(Relaxed) > 2).await;
-    assert_eq!(group.mailbox().unwrap().resync(3).await.unwrap().backup, None);
+    let replica = group.mailbox().unwrap();
+    let resynced = match replica.resync(3).await {
+        // A starved node may miss the survey, and an ordinary resync then changes nothing.
+        Err(error) if error.is_retryable() => replica.resync(3).await,
+        resynced => resynced,
+    };
+    assert_eq!(resynced.unwrap().backup, None);
     until(&nodes[0], have(3)).await;
     stop(nodes).await;
 }
