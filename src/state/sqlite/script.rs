@@ -52,7 +52,7 @@ pub(super) fn run(db: &Connection, guard: &Guard, sql: &str, rows: Rows) -> Resu
         declared: Vec::new(),
         listed: Vec::new(),
     };
-    script.library("PRAGMA defer_foreign_keys = ON")?;
+    script.unguarded("PRAGMA defer_foreign_keys = ON")?;
     for (start, statement) in tokens::statements(sql) {
         let result = script.run(statement).map_err(Error::from);
         let violation = guard.call().violation.take();
@@ -101,7 +101,7 @@ impl Script<'_> {
             // With foreign keys on, the usual way to rebuild a table would delete the rows that
             // refer to it.
             "alter" | "drop" | "savepoint" | "release" | "rollback" => {
-                self.library(FLUSH)?;
+                self.unguarded(FLUSH)?;
                 self.execute(sql, false)
             }
             "insert" if table == "sqlite_master" || table == "sqlite_schema" => {
@@ -121,11 +121,11 @@ impl Script<'_> {
         {
             self.listed.push(table.clone());
         }
-        self.library(FLUSH)?;
+        self.unguarded(FLUSH)?;
         match self.execute(sql, false) {
             Err(error) if is("virtual") && Cause::of(&error) == Cause::Statement => {
                 // The attempt has marked them as read-only.
-                self.library(RELOAD)?;
+                self.unguarded(RELOAD)?;
                 let shadows = SHADOWS.split(' ').map(|end| format!("{table}_{end}"));
                 for shadow in shadows.filter(|shadow| self.listed.contains(shadow)) {
                     self.execute(&format!("DROP TABLE {}", quote(&shadow)), false)?;
@@ -141,7 +141,7 @@ impl Script<'_> {
         exhaust(self.db, sql)
     }
 
-    fn library(&self, sql: &str) -> rusqlite::Result<()> {
+    fn unguarded(&self, sql: &str) -> rusqlite::Result<()> {
         self.guard.lifted(|| self.db.execute_batch(sql))
     }
 
@@ -154,10 +154,10 @@ impl Script<'_> {
         match (name.as_deref().unwrap_or_default(), values.as_slice()) {
             ("foreign_keys", [value]) if !self.has_begun => self.cascades = is_on(value),
             (name, [value]) if SWITCHES.contains(&name) => {
-                self.library(&format!("PRAGMA {name} = {}", is_on(value)))?;
+                self.unguarded(&format!("PRAGMA {name} = {}", is_on(value)))?;
             }
             ("writable_schema", [value]) if !is_on(value) => {
-                self.library(&[FLUSH, RELOAD].join(";"))?
+                self.unguarded(&[FLUSH, RELOAD].join(";"))?
             }
             // The guard or the parser refuses these.
             ("case_sensitive_like", [value]) if is_on(value) => exhaust(self.db, sql)?,
