@@ -33,7 +33,7 @@ pub enum ClientOperation {
     Watch,
     /// Read the id or the log index of a group. A `Client` needs this to propose and to delete.
     FindGroup,
-    /// Find a group or a shard, and create it if there is none.
+    /// Find a group or a shard, and create it if it does not exist.
     OpenGroup,
     /// List the names of all groups of a kind.
     ListGroups,

@@ -215,7 +215,7 @@ pub(super) struct Call {
 }
 
 impl Call {
-    /// The earlier one of the gRPC deadline and this timeout of the request, where 0 is none.
+    /// The gRPC deadline or the end of `timeout_ms`, whichever is earlier. 0 means not set.
     pub(super) fn deadline(&self, timeout_ms: u64) -> Instant {
         let default = self.limits.mailbox.timeout();
         let asked = (timeout_ms != 0).then(|| Duration::from_millis(timeout_ms));
