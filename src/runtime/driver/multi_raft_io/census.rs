@@ -155,14 +155,17 @@ impl Census {
 
     /// The detail of each alarm; None if it is not raised. A problem that is younger than `grace`
     /// is left out, because every new group begins without a leader. So are the `hidden` groups.
+    ///
+    /// The raised ones come first. In another order, the node would be healthy for a moment when
+    /// its groups change from one level to another.
     pub(crate) fn alarms(
         &self,
         grace: Duration,
         hidden: &[GroupId],
         name_of: impl Fn(GroupId) -> String,
     ) -> [(Kind, Option<String>); 3] {
+        let (problems, unreported) = (lock(&self.problems), lock(&self.unreported));
         let causes = ALARMS.map(|(level, kind)| {
-            let (problems, unreported) = (lock(&self.problems), lock(&self.unreported));
             let own =
                 problems.iter().filter(|(id, p)| p.level == level && self.counts(**id, p, grace));
             let others = unreported.iter().filter(|(_, of, _)| *of == level);
@@ -175,7 +178,10 @@ impl Census {
             }
             (kind, causes.into_iter().map(|(cause, groups)| (cause.to_owned(), groups)).collect())
         });
-        causes.map(|(kind, causes)| (kind, describe(causes, &name_of)))
+        drop((problems, unreported));
+        let mut alarms = causes.map(|(kind, causes)| (kind, describe(causes, &name_of)));
+        alarms.order_by_key(|(_, detail)| detail.is_none());
+        alarms
     }
 }
 
@@ -236,8 +242,18 @@ fn groups_with_one_cause_are_counted_together_however_long_they_have_had_it() {
         };
         census.on_status(group, &status, &[], false);
     }
-    let [.., (_, unavailable)] = census.alarms(Duration::ZERO, &[], |group| format!("g{group}"));
+    let [(_, unavailable), ..] = census.alarms(Duration::ZERO, &[], |group| format!("g{group}"));
     assert_eq!(unavailable.as_deref(), Some("5 groups, such as g1, g2, g3: no leader is known"));
+}
+
+#[test]
+fn an_alarm_is_raised_before_that_of_another_level_is_cleared() {
+    let census = Census::default();
+    for (level, kind) in ALARMS {
+        census.report(7, level, "a cause".to_owned());
+        let alarms = census.alarms(Duration::ZERO, &[], |_| String::new());
+        assert!(matches!(alarms, [(first, Some(_)), (_, None), (_, None)] if first == kind));
+    }
 }
 
 #[test]
