@@ -11,7 +11,6 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::fmt;
 use std::panic::AssertUnwindSafe;
-use std::sync::Arc;
 use std::time::SystemTime;
 
 use futures::FutureExt;
@@ -161,9 +160,9 @@ impl SkippedKey {
         Some(Self { hash, index: kept.check, time: kept.time })
     }
 
-    fn encode(&self) -> Arc<pb::Kept> {
+    fn encode(&self) -> pb::Kept {
         let key = [KEY_PREFIX, &self.hash.to_be_bytes()].concat().into();
-        Arc::new(pb::Kept { key, time: self.time, check: self.index, answer: None })
+        pb::Kept { key, time: self.time, check: self.index, answer: None }
     }
 }
 
@@ -223,7 +222,7 @@ impl SkippedKeys {
     }
 
     /// The records for the idempotency section of a snapshot.
-    pub(super) fn records(&self) -> impl Iterator<Item = Arc<pb::Kept>> {
+    pub(super) fn records(&self) -> impl Iterator<Item = pb::Kept> {
         self.keys.iter().map(SkippedKey::encode)
     }
 }

@@ -49,12 +49,12 @@ impl Feed {
 
     fn evict_through(&self, index: Index) {
         let mut buffer = lock(&self.buffer);
-        while buffer.records.front().is_some_and(|oldest| oldest.position.index() <= index) {
+        while buffer.blocks.front().is_some_and(|oldest| oldest.end.index() <= index) {
             buffer.evict();
         }
-        let needed = buffer.records.len() * 2;
-        if buffer.records.capacity() > needed * 2 {
-            buffer.records.shrink_to(needed);
+        let needed = buffer.blocks.len() * 2;
+        if buffer.blocks.capacity() > needed * 2 {
+            buffer.blocks.shrink_to(needed);
         }
     }
 }

@@ -5,6 +5,7 @@
 
 #[cfg(any(feature = "client", feature = "groups"))]
 pub(crate) mod batch;
+mod block;
 #[cfg(feature = "groups")]
 mod budget;
 
@@ -20,12 +21,11 @@ use super::{Command, Context};
 use crate::base::lock::lock;
 use crate::error::{Error, Result};
 use crate::types::Index;
+use block::{Block, Borrowed};
 
 /// Size limit of the buffer; above it, the oldest changes are evicted. It also holds for all groups
 /// of a node together. Documented in docs/watching.md.
 const MAX_BYTES: usize = 16 << 20;
-/// Memory overhead per change, in bytes.
-const OVERHEAD: usize = 192;
 
 /// A command that the Store of this node has applied.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -85,7 +85,7 @@ struct Buffer {
     is_held: bool,
     /// The buffer holds every change after this position.
     begin: Cursor,
-    records: VecDeque<Arc<Record>>,
+    blocks: VecDeque<Arc<Block>>,
     bytes: usize,
 }
 
@@ -142,25 +142,28 @@ impl Feed {
             return;
         }
         let wakes = wakes.map(|(context, answer)| {
-            let (command, answer) = (Vec::new(), answer.clone());
-            Record::new(Change { command, answer, context: *context, key: None }, true)
+            let answer = answer.as_deref().map_err(String::as_str);
+            Borrowed { context, command: None, key: None, answer }
         });
-        let commands = applied.map_while(|(command, answer)| Record::of(command, answer));
-        let mut records: Vec<Record> = wakes.chain(commands).collect();
-        records.sort_by_key(|record| record.position);
-        #[cfg(feature = "groups")]
-        let bytes = records.iter().map(Record::size).sum();
-        let mut records = records.into_iter().peekable();
-        while let Some(mut record) = records.next() {
-            if records.peek().is_none_or(|next| next.position.index() > record.position.index()) {
-                record.position = record.position.end_of_entry();
-            }
-            buffer.insert(record);
+        let commands = applied.map_while(|(&Command { ref context, data, key, .. }, answer)| {
+            let answer = match answer {
+                Ok(answer) => Ok(&answer[..]),
+                Err(Error::Rejected(reason)) => Err(&reason[..]),
+                // A fatal error: the node is stopping.
+                Err(_) => return None,
+            };
+            Some(Borrowed { context, command: Some(data), key, answer })
+        });
+        let mut changes = Vec::with_capacity(batch.len());
+        changes.extend(commands);
+        for wake in wakes {
+            changes.insert(changes.partition_point(|c| c.context.index < wake.context.index), wake);
         }
+        let _bytes = buffer.append(&changes);
         drop(buffer);
         self.wake();
         #[cfg(feature = "groups")]
-        self.share.charge(last.context.index, bytes);
+        self.share.charge(last.context.index, _bytes);
     }
 
     /// Clears the buffer, because the Store has restored a snapshot at `index`.
@@ -186,13 +189,13 @@ impl Feed {
     /// Whether the Store has applied a change at this index, or a later one.
     pub(crate) fn has_reached(&self, index: Index) -> bool {
         let buffer = lock(&self.buffer);
-        buffer.records.back().map_or(buffer.begin, |record| record.position).index() >= index
+        buffer.blocks.back().map_or(buffer.begin, |block| block.end).index() >= index
     }
 
     /// Whether there is a change after the position.
     #[cfg(any(feature = "client", feature = "groups"))]
     pub(crate) fn has_changes(&self, after: Cursor) -> Result<bool, Missed> {
-        lock(&self.buffer).entry_after(after).map(|entry| !entry.is_empty())
+        lock(&self.buffer).first_after(after).map(|first| first.is_some())
     }
 
     /// Ends all streams, because the node has stopped.
@@ -213,8 +216,7 @@ impl Feed {
     ) -> impl Stream<Item = Result<Record, Missed>> + Send + Unpin + use<> {
         self.enable();
         let notify = lock(&self.notify).as_ref().map(watch::Sender::subscribe);
-        let reader =
-            Reader { feed: self.clone(), notify, after, next: VecDeque::new(), ended: false };
+        let reader = Reader { feed: self.clone(), notify, after, next: None, ended: false };
         Box::pin(stream::unfold(reader, |mut reader| async move {
             let item = reader.next().await?;
             Some((item, reader))
@@ -231,108 +233,102 @@ impl Feed {
     }
 }
 
-impl Record {
-    fn new(change: Change, is_wake: bool) -> Self {
-        Self { position: Cursor::after(change.context.token()), change, is_wake }
-    }
-
-    /// None after a fatal error: the node is stopping.
-    fn of(command: &Command<'_>, answer: &Result<Vec<u8>>) -> Option<Self> {
-        let answer = match answer {
-            Ok(answer) => Ok(answer.clone()),
-            Err(Error::Rejected(reason)) => Err(reason.clone()),
-            Err(_) => return None,
-        };
-        let (context, key) = (command.context, command.key.map(<[u8]>::to_vec));
-        Some(Self::new(Change { command: command.data.to_vec(), answer, context, key }, false))
-    }
-
-    pub(crate) fn size(&self) -> usize {
-        let Change { command, answer, key, .. } = &self.change;
-        let answer = answer.as_ref().map_or_else(String::len, Vec::len);
-        command.len() + answer + key.as_ref().map_or(0, Vec::len) + OVERHEAD
-    }
-}
-
 impl Buffer {
     fn new(is_enabled: bool, index: Index) -> Self {
-        Self { is_enabled, is_held: false, begin: index.into(), records: VecDeque::new(), bytes: 0 }
+        Self { is_enabled, is_held: false, begin: index.into(), blocks: VecDeque::new(), bytes: 0 }
     }
 
-    fn insert(&mut self, record: Record) {
+    /// Adds the changes of whole entries, and returns their size.
+    fn append(&mut self, changes: &[Borrowed<'_>]) -> usize {
+        let mut size = 0;
+        for mut entry in changes.chunk_by(|a, b| a.context.index == b.context.index) {
+            while let Some(block) = Block::take(&mut entry) {
+                size += block.size();
+                self.insert(block);
+            }
+        }
+        size
+    }
+
+    fn insert(&mut self, block: Block) {
         // The buffer begins after an entry that an earlier run has applied in part.
-        if record.position <= self.begin {
+        if block.end <= self.begin {
             return;
         }
-        self.bytes += record.size();
-        self.records.push_back(Arc::new(record));
+        self.bytes += block.size();
+        self.blocks.push_back(Arc::new(block));
         // Always keep the newest change, even if it exceeds the limit.
-        while self.bytes > MAX_BYTES && self.records.len() > 1 {
+        while self.bytes > MAX_BYTES && self.blocks.len() > 1 {
             self.evict();
         }
     }
 
     fn evict(&mut self) {
-        let Some(oldest) = self.records.pop_front() else { return };
+        let Some(oldest) = self.blocks.pop_front() else { return };
         self.bytes -= oldest.size();
-        self.begin = oldest.position;
+        self.begin = oldest.end;
     }
 
-    /// As [`Buffer::entry_after`], for a subscriber.
-    fn next_after(&self, after: Cursor) -> Result<VecDeque<Arc<Record>>, Missed> {
-        self.entry_after(after).map(|entry| if self.is_held { VecDeque::new() } else { entry })
+    /// As [`Buffer::first_after`], for a subscriber.
+    fn next_after(&self, after: Cursor) -> Result<Option<Place>, Missed> {
+        self.first_after(after).map(|first| first.filter(|_| !self.is_held))
     }
 
-    /// Returns the changes from `after` to the end of the first entry that has any.
-    fn entry_after(&self, after: Cursor) -> Result<VecDeque<Arc<Record>>, Missed> {
+    fn first_after(&self, after: Cursor) -> Result<Option<Place>, Missed> {
         if after < self.begin {
             return Err(Missed { through: self.begin.index() });
         }
-        let first = self.records.partition_point(|record| record.position <= after);
-        let position = |at: usize| self.records.get(at).map(|record| record.position);
-        let previous = first.checked_sub(1).and_then(position).unwrap_or(self.begin);
-        if [Some(previous), position(first)].into_iter().flatten().any(|p| p.conflicts_with(after))
-        {
+        let before = self.blocks.partition_point(|block| block.end <= after);
+        let first = self.blocks.get(before).map(|block| (block.clone(), block.count_before(after)));
+        let previous = match &first {
+            Some((block, at @ 1..)) => block.position(at - 1),
+            _ => before.checked_sub(1).map_or(self.begin, |last| self.blocks[last].end),
+        };
+        let next = first.as_ref().map(|(block, at)| block.position(*at));
+        if [Some(previous), next].into_iter().flatten().any(|p| p.conflicts_with(after)) {
             return Err(Missed { through: after.index() });
         }
         // A position with a term comes from a change. If a later one is here and that change is not,
         // a recovery has lost it.
-        if after.has_term() && previous.index() < after.index() && position(first).is_some() {
+        if after.has_term() && previous.index() < after.index() && next.is_some() {
             return Err(Missed { through: after.index() });
         }
-        let index = position(first).map_or(0, Cursor::index);
-        let all = self.records.range(first..).take_while(|record| record.position.index() == index);
-        Ok(all.cloned().collect())
+        Ok(first)
     }
 }
+
+/// A block, and the number of a change in it.
+type Place = (Arc<Block>, usize);
 
 struct Reader {
     feed: Arc<Feed>,
     notify: Option<watch::Receiver<()>>,
     after: Cursor,
-    /// Changes of the current log entry that were not yet returned.
-    next: VecDeque<Arc<Record>>,
+    /// The next change, unless it is beyond the end of its block.
+    next: Option<Place>,
     ended: bool,
 }
 
 impl Reader {
     async fn next(&mut self) -> Option<Result<Record, Missed>> {
         while !self.ended {
-            if let Some(record) = self.next.pop_front() {
-                self.after = record.position;
-                return Some(Ok(Arc::unwrap_or_clone(record)));
+            if let Some((block, at)) = &mut self.next
+                && let Some(record) = block.record(*at)
+            {
+                (self.after, *at) = (record.position, *at + 1);
+                return Some(Ok(record));
             }
             if let Some(notify) = &mut self.notify {
                 notify.mark_unchanged();
             }
             match lock(&self.feed.buffer).next_after(self.after) {
-                Ok(entry) => self.next = entry,
+                Ok(next) => self.next = next,
                 Err(missed) => {
                     self.ended = true;
                     return Some(Err(missed));
                 }
             }
-            if self.next.is_empty() {
+            if self.next.is_none() {
                 let notify = self.notify.as_mut()?;
                 notify.changed().await.ok()?;
             }

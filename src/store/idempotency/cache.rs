@@ -4,13 +4,13 @@
 
 use std::collections::{HashMap, VecDeque};
 use std::hash::Hasher;
-use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use sha2::{Digest as _, Sha256};
 
 use super::horizon::{Horizon, KEY_FORGOTTEN, key_index};
+use super::record::{Blob, Kept};
 use super::section;
 use crate::base::pb::{self, kept::Answer};
 use crate::error::legacy::ANSWER_DROPPED;
@@ -28,6 +28,10 @@ pub(crate) const MAX_REPLY_BYTES: u64 = 64 << 20;
 /// From this protocol version on, large keys and replies no longer evict small ones. All replicas
 /// must evict alike, so entries of version 2 keep the old rules.
 pub(super) const V3: u32 = 3;
+/// From this protocol version on, a Store that ignores the bytes of a retry does not hash them. Its
+/// keys have [`ANY_COMMAND`] as their check, also for a later Store that would compare the bytes.
+const V4: u32 = 4;
+const ANY_COMMAND: u64 = 0;
 /// Longer keys are stored as hashes, and only longer replies are evicted. [`MAX_KEYS`] of this size
 /// take 61 MiB. Documented in docs/guarantees.md.
 pub(crate) const SMALL_BYTES: usize = 128;
@@ -41,11 +45,9 @@ pub(crate) const KEY_REUSED: &str = "this idempotency key came before with anoth
 #[derive(Debug, Default)]
 pub(super) struct IdempotencyCache {
     pub(super) first: u64,
-    pub(super) kept: VecDeque<Arc<pb::Kept>>,
-    /// The [`key_index`] of each record.
-    indices: VecDeque<Index>,
+    pub(super) kept: VecDeque<Kept>,
     horizon: Horizon,
-    pub(super) by_key: HashMap<Bytes, u64>,
+    pub(super) by_key: HashMap<Blob, u64>,
     pub(super) key_bytes: u64,
     /// Total size of the cached replies.
     pub(super) bytes: u64,
@@ -71,7 +73,7 @@ impl IdempotencyCache {
             if let Some(Answer::Reply(bytes)) = last.answer { bytes } else { Bytes::new() };
         let mut indices = indices.as_chunks().0.iter().copied().map(Index::from_le_bytes);
         for kept in records.into_iter().filter(|kept| !is_horizon(kept)) {
-            cache.push(kept, indices.next().unwrap_or(0));
+            cache.push(Kept::decode(kept, indices.next().unwrap_or(0)));
         }
         cache
     }
@@ -80,23 +82,22 @@ impl IdempotencyCache {
     #[cfg(feature = "groups")]
     pub(super) fn select(&self, positions: &[usize]) -> Self {
         let mut part = Self { horizon: self.horizon, ..Self::new(self.ignores_payload) };
-        let at = |position: &usize| self.kept.get(*position).zip(self.indices.get(*position));
-        for (kept, index) in positions.iter().filter_map(at) {
-            part.push(pb::Kept::clone(kept), *index);
+        for kept in positions.iter().filter_map(|position| self.kept.get(*position)) {
+            part.push(kept.clone());
         }
         part
     }
 
     /// The records for a snapshot. `pb::Kept` is public and can get no field, so the horizon and the
     /// indices follow in a record without a key, unless all are 0.
-    pub(super) fn records(&self) -> impl Iterator<Item = Arc<pb::Kept>> {
-        let is_needed = self.horizon.0 > 0 || self.indices.iter().any(|index| *index > 0);
+    pub(super) fn records(&self) -> impl Iterator<Item = pb::Kept> + use<> {
+        let is_needed = self.horizon.0 > 0 || self.kept.iter().any(|kept| kept.index > 0);
         let horizon = is_needed.then(|| {
-            let indices: Vec<_> = self.indices.iter().map(|index| index.to_le_bytes()).collect();
+            let indices: Vec<_> = self.kept.iter().map(|kept| kept.index.to_le_bytes()).collect();
             let answer = Some(Answer::Reply(indices.into_flattened().into()));
-            Arc::new(pb::Kept { check: self.horizon.0, answer, ..pb::Kept::default() })
+            pb::Kept { check: self.horizon.0, answer, ..pb::Kept::default() }
         });
-        self.kept.iter().cloned().chain(horizon)
+        self.kept.clone().into_iter().map(|kept| kept.encode()).chain(horizon)
     }
 
     /// Evicts the keys that have expired at the time of `command`. Call it for every entry, not
@@ -106,7 +107,7 @@ impl IdempotencyCache {
         let now = millis(command);
         if newest.time > now && command.context.protocol >= V3 {
             for kept in self.kept.iter_mut().rev().take_while(|kept| kept.time > now) {
-                Arc::make_mut(kept).time = now;
+                kept.time = now;
             }
         }
         let oldest = now.saturating_sub(KEY_TTL.as_millis() as u64);
@@ -116,9 +117,9 @@ impl IdempotencyCache {
     }
 
     fn evict_oldest(&mut self, command: &Command<'_>) {
-        if let Some((kept, index)) = self.kept.pop_front().zip(self.indices.pop_front()) {
-            self.horizon = self.horizon.past(index, command);
-            self.release(reply_size(&kept));
+        if let Some(kept) = self.kept.pop_front() {
+            self.horizon = self.horizon.past(kept.index, command);
+            self.release(kept.reply_size());
             self.key_bytes -= kept.key.len() as u64;
             self.by_key.remove(&kept.key);
             self.first += 1;
@@ -135,32 +136,30 @@ impl IdempotencyCache {
         self.large_bytes -= large(size);
     }
 
-    fn push(&mut self, kept: pb::Kept, index: Index) -> u64 {
+    fn push(&mut self, kept: Kept) -> u64 {
         let number = self.first + self.kept.len() as u64;
-        self.hold(reply_size(&kept));
+        self.hold(kept.reply_size());
         self.key_bytes += kept.key.len() as u64;
         self.by_key.insert(kept.key.clone(), number);
-        self.kept.push_back(Arc::new(kept));
-        self.indices.push_back(index);
+        self.kept.push_back(kept);
         number
     }
 
-    fn at(&mut self, number: u64) -> Option<&mut Arc<pb::Kept>> {
+    fn at(&mut self, number: u64) -> Option<&mut Kept> {
         self.kept.get_mut(usize::try_from(number.checked_sub(self.first)?).ok()?)
     }
 
     /// Stores the reply in the record that [`Self::classify`] created for its key.
     pub(super) fn record_reply(&mut self, number: u64, reply: &Result<Vec<u8>>, protocol: u32) {
         let answer = match reply {
-            Ok(reply) => Answer::Reply(reply.clone().into()),
-            Err(Error::Rejected(reason)) => Answer::Rejected(reason.clone()),
+            Ok(reply) => Blob::new(reply),
+            Err(Error::Rejected(reason)) => Blob::new(reason.as_bytes()),
             // A fatal error: the node is stopping.
             Err(_) => return,
         };
         let Some(kept) = self.at(number) else { return };
-        let filled = pb::Kept { answer: Some(answer), ..pb::Kept::clone(kept) };
-        let size = reply_size(&filled);
-        *kept = Arc::new(filled);
+        (kept.answer, kept.is_rejected) = (Some(answer), reply.is_err());
+        let size = kept.reply_size();
         self.hold(size);
         self.evict_replies(number, protocol >= V3);
     }
@@ -173,54 +172,60 @@ impl IdempotencyCache {
             let number = self.dropped;
             self.dropped += 1;
             let Some(kept) = self.at(number) else { return };
-            let size = reply_size(kept);
+            let size = kept.reply_size();
             if large(size) > 0 || !keeps_small {
-                *kept = Arc::new(pb::Kept { answer: None, ..pb::Kept::clone(kept) });
+                kept.answer = None;
                 self.release(size);
             }
         }
     }
 
     /// Decides whether a command is new or a duplicate, and records its key if it is new.
-    /// `new_in_batch` maps the record numbers of keys first seen in this batch to their positions
-    /// in it.
+    /// `new_in_batch` has the record number of each key first seen in this batch, in order, with its
+    /// position in it.
     pub(super) fn classify(
         &mut self,
         command: &Command<'_>,
         key: &[u8],
-        new_in_batch: &HashMap<u64, usize>,
+        new_in_batch: &[(u64, usize)],
     ) -> Source {
-        let (time, check) = (millis(command), fingerprint(command.data));
-        let ignores_payload = self.ignores_payload;
+        let (time, protocol) = (millis(command), command.context.protocol);
+        let check = (!self.ignores_payload || protocol < V4).then(|| fingerprint(command.data));
+        let (check, ignores_payload) = (check.unwrap_or(ANY_COMMAND), self.ignores_payload);
         // A long key may be cached as it is or as a hash, depending on the protocol version of the
         // entry that first had it, so look up both.
         let hashed = (key.len() > SMALL_BYTES).then(|| hashed(key));
-        let known = self.by_key.get(key).or_else(|| self.by_key.get(hashed.as_ref()?));
+        let known = self.by_key.get(key).or_else(|| self.by_key.get(hashed.as_deref()?));
         let Some(&number) = known else {
             if self.horizon.refuses(command) {
                 return Source::Cached(Err(Error::rejected(KEY_FORGOTTEN)));
             }
-            let protocol = command.context.protocol;
-            let key =
-                hashed.filter(|_| protocol >= V3).unwrap_or_else(|| Bytes::copy_from_slice(key));
-            let number = self.push(pb::Kept { key, time, check, answer: None }, key_index(command));
+            let key = Blob::new(hashed.as_deref().filter(|_| protocol >= V3).unwrap_or(key));
+            let (index, answer) = (key_index(command), None);
+            let number = self.push(Kept { key, time, check, index, answer, is_rejected: false });
             while self.kept.len() > MAX_KEYS || (protocol < V3 && self.key_bytes > MAX_KEY_BYTES) {
                 self.evict_oldest(command);
             }
             return Source::Store(Some(number));
         };
-        if !self.at(number).is_some_and(|kept| ignores_payload || kept.check == check) {
+        if !self
+            .at(number)
+            .is_some_and(|kept| ignores_payload || [check, ANY_COMMAND].contains(&kept.check))
+        {
             return Source::Cached(Err(Error::rejected(KEY_REUSED)));
         }
         // Copy the reply now: a later command of the batch may evict the record.
-        let same = new_in_batch.get(&number).copied().map(Source::SameBatch);
-        same.unwrap_or_else(|| Source::Cached(self.answer(number)))
+        let same = new_in_batch.binary_search_by_key(&number, |(number, _)| *number);
+        same.map_or_else(
+            |_| Source::Cached(self.answer(number)),
+            |at| Source::SameBatch(new_in_batch[at].1),
+        )
     }
 
     pub(super) fn answer(&mut self, number: u64) -> Result<Vec<u8>> {
-        match self.at(number).and_then(|kept| kept.answer.as_ref()) {
-            Some(Answer::Reply(reply)) => Ok(reply.to_vec()),
-            Some(Answer::Rejected(reason)) => Err(Error::Rejected(reason.clone())),
+        match self.at(number).and_then(|kept| kept.answer()) {
+            Some(Answer::Reply(reply)) => Ok(reply.into()),
+            Some(Answer::Rejected(reason)) => Err(Error::Rejected(reason)),
             None => Err(Error::rejected(ANSWER_DROPPED)),
         }
     }
@@ -229,14 +234,6 @@ impl IdempotencyCache {
 /// Whether this record of a snapshot holds the horizon. No key is empty.
 pub(super) fn is_horizon(kept: &pb::Kept) -> bool {
     kept.key.is_empty()
-}
-
-fn reply_size(kept: &pb::Kept) -> u64 {
-    match &kept.answer {
-        Some(Answer::Reply(reply)) => reply.len() as u64,
-        Some(Answer::Rejected(reason)) => reason.len() as u64,
-        None => 0,
-    }
 }
 
 /// How much a reply of this size adds to [`IdempotencyCache::large_bytes`].

@@ -32,6 +32,6 @@ impl Carried {
 
     /// Begins a snapshot with the keys of these numbers, which must ascend.
     pub(crate) fn write(&self, numbers: &[usize], out: &mut dyn Write) -> Result<(), BoxError> {
-        section::write(&Vec::from_iter(self.0.select(numbers).records()), out)
+        section::write(&mut self.0.select(numbers).records(), out)
     }
 }

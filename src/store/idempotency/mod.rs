@@ -9,9 +9,9 @@ pub(crate) mod cache;
 #[cfg(feature = "groups")]
 pub(crate) mod carried;
 pub(crate) mod horizon;
+mod record;
 mod section;
 
-use std::collections::HashMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -176,8 +176,9 @@ impl<S: Store + ?Sized> IdempotentStore<S> {
         batch: &[Command<'_>],
         repeated: &mut Vec<usize>,
     ) -> Vec<Result<Vec<u8>>> {
-        let (mut sources, mut firsts) = (Vec::with_capacity(batch.len()), Vec::new());
-        let mut new_in_batch = HashMap::new();
+        let mut sources = Vec::with_capacity(batch.len());
+        let mut firsts = Vec::with_capacity(batch.len());
+        let mut new_in_batch = Vec::with_capacity(batch.len());
         for (position, command) in batch.iter().enumerate() {
             self.cache.expire(command);
             let source = match command.key {
@@ -274,8 +275,9 @@ impl<S: Store + ?Sized> Store for IdempotentStore<S> {
 
     async fn capture(&self) -> Result<Capture> {
         let capture = self.store.capture().await?;
-        let kept: Vec<_> = self.cache.records().chain(self.skipped_keys.records()).collect();
-        if kept.is_empty() {
+        let skipped = Vec::from_iter(self.skipped_keys.records());
+        let mut kept = self.cache.records().chain(skipped).peekable();
+        if kept.peek().is_none() {
             return Ok(capture.wrap(0, |capture, out| {
                 let mut out = EscapeMagic::new(out);
                 capture.write_to(&mut out)?;
@@ -283,7 +285,7 @@ impl<S: Store + ?Sized> Store for IdempotentStore<S> {
             }));
         }
         Ok(capture.wrap(self.cache.bytes + self.cache.key_bytes, move |capture, out| {
-            write(&kept, out)?;
+            write(&mut kept, out)?;
             capture.write_to(out)
         }))
     }

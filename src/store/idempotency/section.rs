@@ -5,7 +5,6 @@
 //! release can read it. [`EscapeMagic`] handles the one exception.
 
 use std::io::{self, Cursor, Read, Write};
-use std::sync::Arc;
 
 use prost::Message as _;
 
@@ -19,11 +18,16 @@ pub(super) const MAGIC: [u8; 16] =
     *b"\x9d\x3a\xe1\x7c\x05\xb8\x4f\xd2\x61\xf6\x8e\x13\xca\x27\x90\x5b";
 
 /// Writes the section: each record with its length as u32 LE, then a length of 0.
-pub(super) fn write(kept: &[Arc<pb::Kept>], out: &mut dyn Write) -> Result<(), BoxError> {
+pub(super) fn write(
+    kept: &mut dyn Iterator<Item = pb::Kept>,
+    out: &mut dyn Write,
+) -> Result<(), BoxError> {
     out.write_all(&MAGIC)?;
-    for kept in kept.iter().filter(|_| !zoo::has(Bug::AnswersLeftOut)) {
-        let bytes = kept.encode_to_vec();
-        out.write_all(&u32::try_from(bytes.len())?.to_le_bytes())?;
+    let mut bytes = Vec::new();
+    for kept in kept.filter(|_| !zoo::has(Bug::AnswersLeftOut)) {
+        bytes.clear();
+        bytes.extend(u32::try_from(kept.encoded_len())?.to_le_bytes());
+        kept.encode(&mut bytes)?;
         out.write_all(&bytes)?;
     }
     Ok(out.write_all(&[0; 4])?)

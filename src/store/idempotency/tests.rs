@@ -116,7 +116,7 @@ fn large_answers_are_dropped_and_their_keys_stay() {
     }
     let command = Command::new(b"x", at(1, 1));
     for key in 0..100_u64 {
-        let source = cache.classify(&command, &key.to_le_bytes(), &HashMap::new());
+        let source = cache.classify(&command, &key.to_le_bytes(), &[]);
         assert!(matches!(source, Source::Cached(answer) if answer.is_ok() == (key >= 36)), "{key}");
     }
 }
@@ -137,11 +137,11 @@ fn r39_a_key_that_newer_ones_evict_moves_the_horizon() {
     let mut cache = IdempotencyCache::default();
     let attempt = |cache: &mut IdempotencyCache, since| {
         let command = Command { since, ..Command::new(b"x", at(5, 1)) };
-        matches!(cache.classify(&command, b"key", &HashMap::new()), Source::Store(_))
+        matches!(cache.classify(&command, b"key", &[]), Source::Store(_))
     };
     assert!(attempt(&mut cache, 4));
     for key in 0..MAX_KEYS {
-        cache.classify(&Command::new(b"x", at(5, 1)), &key.to_le_bytes(), &HashMap::new());
+        cache.classify(&Command::new(b"x", at(5, 1)), &key.to_le_bytes(), &[]);
     }
     assert_eq!([4, 5].map(|since| attempt(&mut cache, since)), [false, true]);
 }
@@ -223,7 +223,7 @@ fn long_key(number: u64) -> Vec<u8> {
 
 fn is_known(cache: &mut IdempotencyCache, key: &[u8], protocol: u32) -> bool {
     let command = Command::new(b"x", Context { protocol, ..at(1, 1) });
-    matches!(cache.classify(&command, key, &HashMap::new()), Source::Cached(_))
+    matches!(cache.classify(&command, key, &[]), Source::Cached(_))
 }
 
 #[test]

@@ -1,0 +1,94 @@
+//! A remembered key with its reply. Each command of a `Client` has one, so it allocates nothing if
+//! both are short.
+
+use std::borrow::Borrow;
+use std::hash::{Hash, Hasher};
+use std::ops::Deref;
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use crate::base::pb::{self, kept::Answer};
+use crate::types::Index;
+
+/// With this many bytes, a [`Blob`] is as large as one that is shared.
+const INLINE: usize = 22;
+
+/// Bytes that are cheap to clone.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Blob {
+    Inline(u8, [u8; INLINE]),
+    Shared(Arc<[u8]>),
+}
+
+impl Blob {
+    pub(super) fn new(bytes: &[u8]) -> Self {
+        let mut inline = [0; INLINE];
+        let Some(part) = inline.get_mut(..bytes.len()) else { return Self::Shared(bytes.into()) };
+        part.copy_from_slice(bytes);
+        Self::Inline(bytes.len() as u8, inline)
+    }
+}
+
+impl Deref for Blob {
+    type Target = [u8];
+
+    fn deref(&self) -> &[u8] {
+        match self {
+            Self::Inline(length, bytes) => &bytes[..usize::from(*length)],
+            Self::Shared(bytes) => bytes,
+        }
+    }
+}
+
+impl Borrow<[u8]> for Blob {
+    fn borrow(&self) -> &[u8] {
+        self
+    }
+}
+
+impl Hash for Blob {
+    fn hash<H: Hasher>(&self, hasher: &mut H) {
+        (**self).hash(hasher);
+    }
+}
+
+/// As `pb::Kept`, which is its form in a snapshot.
+#[derive(Clone, Debug)]
+pub(super) struct Kept {
+    pub(super) key: Blob,
+    pub(super) time: u64,
+    pub(super) check: u64,
+    /// Its `key_index`.
+    pub(super) index: Index,
+    /// The reply, or the reason of a rejection. None if it is evicted.
+    pub(super) answer: Option<Blob>,
+    pub(super) is_rejected: bool,
+}
+
+impl Kept {
+    pub(super) fn decode(pb::Kept { key, time, check, answer }: pb::Kept, index: Index) -> Self {
+        let is_rejected = matches!(answer, Some(Answer::Rejected(_)));
+        let answer = answer.map(|answer| match answer {
+            Answer::Reply(reply) => Blob::new(&reply),
+            Answer::Rejected(reason) => Blob::new(reason.as_bytes()),
+        });
+        Self { key: Blob::new(&key), time, check, index, answer, is_rejected }
+    }
+
+    pub(super) fn encode(&self) -> pb::Kept {
+        let (key, &Self { time, check, .. }) = (Bytes::copy_from_slice(&self.key), self);
+        pb::Kept { key, time, check, answer: self.answer() }
+    }
+
+    pub(super) fn answer(&self) -> Option<Answer> {
+        self.answer.as_deref().map(|bytes| match self.is_rejected {
+            true => Answer::Rejected(String::from_utf8_lossy(bytes).into_owned()),
+            false => Answer::Reply(Bytes::copy_from_slice(bytes)),
+        })
+    }
+
+    pub(super) fn reply_size(&self) -> u64 {
+        self.answer.as_deref().map_or(0, <[u8]>::len) as u64
+    }
+}
