@@ -20,10 +20,15 @@ const COMMAND_OVERHEAD: u64 = 16;
 
 /// Splits proposals into requests of at most `message_size` bytes. A single proposal always fits.
 pub(super) fn split(proposals: Vec<Proposal>, message_size: u64) -> Vec<Vec<Proposal>> {
+    let size_of = |proposal: &Proposal| proposal.data.len() as u64 + COMMAND_OVERHEAD;
+    let total: u64 = proposals.iter().map(size_of).sum();
+    if total > 0 && REQUEST_OVERHEAD + total <= message_size {
+        return vec![proposals];
+    }
     let mut chunks: Vec<Vec<Proposal>> = Vec::new();
     let mut bytes = 0;
     for proposal in proposals {
-        let size = proposal.data.len() as u64 + COMMAND_OVERHEAD;
+        let size = size_of(&proposal);
         match chunks.last_mut() {
             Some(chunk) if REQUEST_OVERHEAD + bytes + size <= message_size => chunk.push(proposal),
             _ => {

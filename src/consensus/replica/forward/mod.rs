@@ -60,12 +60,11 @@ impl Forwarding {
     /// Splits work into forwardings that run concurrently, with requests below `message_size`.
     pub(crate) fn plan(leader: &Leader, work: Forward, message_size: u64) -> Vec<Self> {
         let new = |work, later| Self { leader: leader.clone(), work, later };
-        let Forward::Propose(proposals) = work else { return vec![new(work, None)] };
+        let Forward::Propose(mut numbered) = work else { return vec![new(work, None)] };
         let split = |proposals| commands::split(proposals, message_size);
-        let (ordered, free): (Vec<_>, Vec<_>) = proposals
-            .into_iter()
+        let (ordered, others): (Vec<_>, Vec<_>) = numbered
+            .extract_if(.., |p| !is_numbered(p))
             .partition(|p| p.again == Again::Never && !zoo::has(Bug::OrderIgnored));
-        let (numbered, others) = free.into_iter().partition(is_numbered);
         let mut ordered = VecDeque::from(split(ordered));
         let ordered = ordered.pop_front().map(|first| new(Forward::Propose(first), Some(ordered)));
         let free = split(numbered).into_iter().chain(split(others));

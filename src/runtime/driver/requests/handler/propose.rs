@@ -25,12 +25,21 @@ impl PeerHandler {
         let deadline = Instant::now() + self.group.config.request_timeout;
         let mut outcomes = Vec::with_capacity(waiters.len());
         let span = spans::lead(&self.group, origin);
-        for waiter in waiters {
-            let left = deadline.saturating_duration_since(Instant::now());
-            let result = async { waiter?.wait(left).await }.await;
+        // The last command is answered last, so this task wakes up once and needs one timer.
+        for waiter in waiters.into_iter().rev() {
+            let result = async {
+                let mut waiter = waiter?;
+                match waiter.answer() {
+                    Some(answer) => answer,
+                    None => waiter.wait(deadline.saturating_duration_since(Instant::now())).await,
+                }
+            }
+            .await;
             spans::ended(&span, &result);
-            outcomes.push(outcomes::outcome(result, self.group.hint()));
+            let hint = if result.is_ok() { None } else { self.group.hint() };
+            outcomes.push(outcomes::outcome(result, hint));
         }
+        outcomes.reverse();
         outcomes::proposed(outcomes, self.group.config.message_size())
     }
 
