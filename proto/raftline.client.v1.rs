@@ -19,6 +19,9 @@ pub struct DescribeResponse {
     /// how often to call Describe, and how often Watch responds at least
     #[prost(uint64, tag = "6")]
     pub interval_ms: u64,
+    /// the most commands in a ProposeBatch; 0: this node lacks that method
+    #[prost(uint32, tag = "7")]
+    pub max_batch: u32,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Member {
@@ -60,6 +63,48 @@ pub struct ProposeResponse {
     /// a query with at_least = index sees the command
     #[prost(uint64, tag = "2")]
     pub index: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ProposeBatchRequest {
+    /// ProposeRequests, each after its length as a varint. So a node counts them before it decodes them.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub requests: ::prost::bytes::Bytes,
+    #[prost(string, tag = "2")]
+    pub cluster_id: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ProposeBatchResponse {
+    /// the first response has none, and confirms the request
+    #[prost(message, repeated, tag = "1")]
+    pub outcomes: ::prost::alloc::vec::Vec<Outcome>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Outcome {
+    /// of the command in its batch, from 0
+    #[prost(uint32, tag = "1")]
+    pub position: u32,
+    #[prost(oneof = "outcome::Result", tags = "2, 3")]
+    pub result: ::core::option::Option<outcome::Result>,
+}
+/// Nested message and enum types in `Outcome`.
+pub mod outcome {
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Result {
+        #[prost(message, tag = "2")]
+        Response(super::ProposeResponse),
+        #[prost(message, tag = "3")]
+        Refusal(super::Refusal),
+    }
+}
+/// The status with which Propose would have failed.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Refusal {
+    #[prost(int32, tag = "1")]
+    pub code: i32,
+    #[prost(string, tag = "2")]
+    pub message: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "3")]
+    pub failure: ::core::option::Option<Failure>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct QueryRequest {
@@ -460,6 +505,32 @@ pub mod cluster_client {
                 .insert(GrpcMethod::new("raftline.client.v1.Cluster", "Propose"));
             self.inner.unary(req, path, codec).await
         }
+        /// Does what one Propose for each command would do, at less cost, and in no particular order. Each
+        /// outcome is sent once it is known. If the stream fails, that is the result of the others.
+        pub async fn propose_batch(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ProposeBatchRequest>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::ProposeBatchResponse>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftline.client.v1.Cluster/ProposeBatch",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftline.client.v1.Cluster", "ProposeBatch"));
+            self.inner.server_streaming(req, path, codec).await
+        }
         /// Answers a query from the state of this node.
         pub async fn query(
             &mut self,
@@ -633,6 +704,21 @@ pub mod cluster_server {
             &self,
             request: tonic::Request<super::ProposeRequest>,
         ) -> std::result::Result<tonic::Response<super::ProposeResponse>, tonic::Status>;
+        /// Server streaming response type for the ProposeBatch method.
+        type ProposeBatchStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::ProposeBatchResponse, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// Does what one Propose for each command would do, at less cost, and in no particular order. Each
+        /// outcome is sent once it is known. If the stream fails, that is the result of the others.
+        async fn propose_batch(
+            &self,
+            request: tonic::Request<super::ProposeBatchRequest>,
+        ) -> std::result::Result<
+            tonic::Response<Self::ProposeBatchStream>,
+            tonic::Status,
+        >;
         /// Answers a query from the state of this node.
         async fn query(
             &self,
@@ -839,6 +925,52 @@ pub mod cluster_server {
                                 max_encoding_message_size,
                             );
                         let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/raftline.client.v1.Cluster/ProposeBatch" => {
+                    #[allow(non_camel_case_types)]
+                    struct ProposeBatchSvc<T: Cluster>(pub Arc<T>);
+                    impl<
+                        T: Cluster,
+                    > tonic::server::ServerStreamingService<super::ProposeBatchRequest>
+                    for ProposeBatchSvc<T> {
+                        type Response = super::ProposeBatchResponse;
+                        type ResponseStream = T::ProposeBatchStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ProposeBatchRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Cluster>::propose_batch(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ProposeBatchSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.server_streaming(method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)

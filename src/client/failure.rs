@@ -50,6 +50,19 @@ impl From<Failure> for Error {
 
 impl From<Failure> for Status {
     fn from(failure: Failure) -> Self {
+        status_of(failure.into())
+    }
+}
+
+/// The status of a single call.
+pub(super) fn status_of(wire::Refusal { code, message, failure }: wire::Refusal) -> Status {
+    let (mut status, sent) = (Status::new(code.into(), message), failure.unwrap_or_default());
+    status.metadata_mut().insert_bin(TRAILER, MetadataValue::from_bytes(&sent.encode_to_vec()));
+    status
+}
+
+impl From<Failure> for wire::Refusal {
+    fn from(failure: Failure) -> Self {
         let (kind, index, code) = match &failure {
             Failure::Error(_) => (None, 0, None),
             Failure::Applied(_, index) => (None, *index, None),
@@ -67,9 +80,8 @@ impl From<Failure> for Status {
         let (own, text, [size, limit, node]) = describe(error);
         let node = retracts.unwrap_or(node);
         let sent = wire::Failure { kind: kind.unwrap_or(own).into(), index, size, limit, node };
-        let mut status = Self::new(code, text.chars().take(MAX_TEXT).collect::<String>());
-        status.metadata_mut().insert_bin(TRAILER, MetadataValue::from_bytes(&sent.encode_to_vec()));
-        status
+        let message = text.chars().take(MAX_TEXT).collect();
+        Self { code: code.into(), message, failure: Some(sent) }
     }
 }
 

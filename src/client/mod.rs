@@ -2,6 +2,7 @@
 //!
 //! The service only calls the `Mailbox` of its node, from a thread and a listener of its own.
 
+mod batcher;
 mod changes;
 mod failure;
 #[cfg(feature = "groups")]
@@ -24,7 +25,6 @@ use tokio::time::Instant;
 
 use crate::base::client_wire as wire;
 use crate::base::lock::lock;
-use crate::base::system;
 use crate::config::{LONGEST_TIMEOUT, Tls};
 use crate::error::{Error, Result};
 use crate::mailbox::{Answer, Consistency};
@@ -320,16 +320,16 @@ impl Calls {
                 // 0 would turn the check off.
                 since: since.max(1),
                 required_version,
-                cluster_id: node.cluster_id.clone(),
+                cluster_id: String::new(),
                 timeout_ms,
                 group: self.group(),
             };
             async move {
                 check_size(&node, &request)?;
-                node.service().propose(request).await.map_err(|status| node.failure(&status))
+                node.batcher.propose(request).await.map_err(|status| node.failure(&status))
             }
         };
-        let response = self.call(Effect::Writes, send).await?.into_inner();
+        let response = self.call(Effect::Writes, send).await?;
         self.learn(response.index);
         Ok(Answer { data: response.reply.into(), index: response.index })
     }
@@ -406,9 +406,9 @@ impl Calls {
     }
 }
 
-fn random_key() -> Result<Vec<u8>> {
-    let random = || system::random().map_err(|e| Error::NotReady { reason: e.to_string() });
-    Ok([random()?.to_le_bytes(), random()?.to_le_bytes()].concat())
+fn random_key() -> Result<[u8; 16]> {
+    let (mut key, failed) = ([0; 16], |reason| Error::NotReady { reason });
+    getrandom::fill(&mut key).map(|()| key).map_err(|e| failed(format!("random generator: {e}")))
 }
 
 fn check_size(node: &Node, request: &impl Message) -> Result<()> {

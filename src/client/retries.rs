@@ -32,7 +32,7 @@ const MAX_GRACE: Duration = Duration::from_millis(500);
 const PAUSES: [Duration; 2] = [Duration::from_millis(5), Duration::from_millis(320)];
 /// An overloaded node is left only at every so many attempts, because a new connection costs more.
 const OVERLOADED_ATTEMPTS: u32 = 4;
-/// A read ends with an error of the Store once this many nodes, or all, have returned one.
+/// A read ends with an error of the Store after this many of them, or one for each member.
 const MAX_STORE_ERRORS: usize = 3;
 
 /// One attempt of a call.
@@ -64,7 +64,7 @@ pub(super) async fn call<T, F: Future<Output = Result<T, Failure>>>(
     // The first attempt of unknown outcome: its `since`, and its error.
     let mut doubt: Option<(Index, String)> = None;
     let (mut last, mut attempts, mut store_errors) = (None, 0, 0);
-    while let Ok(connected) = timeout_at(deadline, nodes.current()).await {
+    while let Ok((permit, connected)) = timeout_at(deadline, choose(calls, effect)).await {
         attempts += 1;
         match connected {
             Err(denied @ Error::PermissionDenied(_)) => {
@@ -115,6 +115,7 @@ pub(super) async fn call<T, F: Future<Output = Result<T, Failure>>>(
                 });
             }
         }
+        drop(permit);
         if !pause(attempts, deadline).await {
             break;
         }
@@ -122,6 +123,15 @@ pub(super) async fn call<T, F: Future<Output = Result<T, Failure>>>(
     sleep_until(deadline).await;
     let unanswered = || nodes.unreachable(format!("no node answered in {timeout:?}"));
     Err(conclude(doubt.map(|(_, reason)| reason), last.unwrap_or_else(unanswered)).into())
+}
+
+/// Waits until an attempt may begin, and returns its node. Each of many groups has its own leader.
+async fn choose(calls: &Calls, effect: Effect) -> (impl Sized, Result<Arc<Node>>) {
+    let permit = calls.nodes.attempts.acquire().await;
+    match effect == Effect::Writes && calls.group.is_none() {
+        true => (permit, calls.nodes.for_commands().await),
+        false => (permit, calls.nodes.current().await),
+    }
 }
 
 /// The node's timeout for an attempt of this length.

@@ -14,6 +14,7 @@ mod many;
 mod members;
 mod share;
 mod time;
+mod versions;
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -25,7 +26,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::base::protocol::KEY_HORIZON;
-use crate::call::reply::clock::{self, Time};
+use crate::call::reply::clock;
 use crate::call::reply::{Admission, Reply, Waiter};
 use crate::config::LONGEST_TIMEOUT;
 use crate::consensus::node::envelope::{self, V2};
@@ -33,8 +34,8 @@ use crate::consensus::node::event::{Again, Applied, Event, Freshness, Proposal};
 use crate::error::{Error, Result, legacy};
 use crate::runtime::driver::applier::reentry;
 use crate::runtime::driver::reachability::failure_period;
+use crate::runtime::driver::replica_handle::ReplicaHandle;
 use crate::runtime::driver::replica_handle::outcomes::Path;
-use crate::runtime::driver::replica_handle::{KeyTracking, ReplicaHandle};
 use crate::runtime::driver::spans;
 use crate::runtime::host::Phase;
 use crate::status::alarm::Kind;
@@ -140,7 +141,18 @@ impl Mailbox {
         message: Bytes,
     ) -> Result<Answer> {
         self.check(&message)?;
+        self.propose_keyed(key, since, message).await
+    }
+
+    /// The same for a command that the Store's `check` accepts.
+    pub(crate) async fn propose_keyed(
+        &self,
+        key: &[u8],
+        since: Index,
+        message: Bytes,
+    ) -> Result<Answer> {
         let data = envelope::with_key(key, since, &message).map_err(Error::Invalid)?;
+        drop(message);
         self.group.key_tracking.check()?;
         let protocol = if since > 0 { KEY_HORIZON } else { V2 };
         let left = self.await_versions(protocol, self.program_for_keys()).await?;
@@ -153,62 +165,6 @@ impl Mailbox {
             )),
             Err(error) => Err(legacy::keyed_error(error)),
         }
-    }
-
-    /// The version of the program that every member must run before a command with a key.
-    pub(crate) fn program_for_keys(&self) -> u32 {
-        // Every program with a state in SQLite knows keys.
-        #[cfg(feature = "sqlite")]
-        if self.group.database.calls().is_some() {
-            return 0;
-        }
-        let is_first = matches!(self.group.key_tracking, KeyTracking::Store)
-            && !self.group.status.borrow().uses_keys;
-        if is_first { self.group.config.program_version } else { 0 }
-    }
-
-    /// [`Status::program_version`], without a call to the event loop.
-    #[cfg(feature = "sqlite")]
-    pub(crate) fn program_version(&self) -> u32 {
-        self.group.status.borrow().program_version
-    }
-
-    /// Waits until every member knows these versions of the protocol and of the user's program.
-    /// Returns what is left of the deadline.
-    pub(crate) async fn await_versions(&self, protocol: u32, program: u32) -> Result<Duration> {
-        self.check_caller()?;
-        #[cfg(feature = "sqlite")]
-        if let Some(migrated) = self.group.database.gate(program, self.timeout) {
-            return self.with_timeout(migrated.await?).wait_for_versions(protocol, program).await;
-        }
-        if has_versions(&self.group.status.borrow(), protocol, program) {
-            return Ok(self.timeout);
-        }
-        self.wait_for_versions(protocol, program).await
-    }
-
-    fn wait_for_versions(&self, protocol: u32, program: u32) -> Call<'_, Duration> {
-        Box::pin(async move {
-            let begin = Time::now();
-            let known = self.explain(self.wait_for(|s| has_versions(s, protocol, program)).await);
-            let status = self.group.status.borrow();
-            let waited = Time::now().saturating_duration_since(begin);
-            let reason = match known {
-                Ok(_) => return Ok(self.timeout.saturating_sub(waited)),
-                Err(Error::Timeout) if status.protocol < protocol => format!(
-                    "a member of the cluster runs release 0.{}, or Config::max_protocol holds the \
-                     cluster back: this call needs release 0.{protocol} on every node",
-                    status.protocol
-                ),
-                Err(Error::Timeout) => format!(
-                    "the command needs version {program} of the program (Config::program_version) \
-                     on every member, and some run version {}",
-                    status.program_version
-                ),
-                Err(e) => return Err(e),
-            };
-            Err(Error::NotReady { reason })
-        })
     }
 
     /// [`Mailbox::propose`] under its older name.
@@ -383,11 +339,12 @@ impl Mailbox {
         self.post(data, false)
     }
 
-    fn check(&self, data: &Bytes) -> Result<()> {
+    pub(crate) fn check(&self, data: &Bytes) -> Result<()> {
         (self.group.check)(data).map_err(Error::into_invalid)
     }
 
-    fn post(&self, data: Bytes, keyed: bool) -> Result<Waiter<Applied>> {
+    /// Queues a command that the Store's `check` accepts.
+    pub(crate) fn post(&self, data: Bytes, keyed: bool) -> Result<Waiter<Applied>> {
         let admitted = self.admit(&data);
         let (reply, waiter) =
             admitted.inspect_err(|e| self.group.metrics().proposal_ended(Some(e)))?;
@@ -403,7 +360,11 @@ impl Mailbox {
     }
 
     /// Waits for the result of a proposal, and records it in the metrics.
-    async fn await_proposal(&self, waiter: Waiter<Applied>, timeout: Duration) -> Result<Applied> {
+    pub(crate) async fn await_proposal(
+        &self,
+        waiter: Waiter<Applied>,
+        timeout: Duration,
+    ) -> Result<Applied> {
         let span = spans::propose(&self.group);
         let result = waiter.wait(timeout).await;
         spans::ended(&span, &result);
@@ -476,10 +437,6 @@ impl Mailbox {
         }
         result
     }
-}
-
-fn has_versions(status: &Status, protocol: u32, program: u32) -> bool {
-    status.protocol >= protocol && status.program_version >= program
 }
 
 fn change_of(status: &Status) -> LeaderChange {

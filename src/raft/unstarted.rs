@@ -3,6 +3,7 @@
 //! Nothing here depends on the type of the Store, and the futures leave this file boxed. So the
 //! compiler builds them once with the library, and not with each build of a program.
 
+use std::any::TypeId;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::{fmt, io};
@@ -47,6 +48,7 @@ use crate::types::{Identity, Index, NodeId};
 /// The parts of a node that the user's program supplies, whichever transport it uses.
 pub(super) struct Program {
     store: Box<dyn Store>,
+    store_type: TypeId,
     check: fn(&[u8]) -> Result<()>,
     check_snapshot: SnapshotCheck,
     logger: Logger,
@@ -55,8 +57,8 @@ pub(super) struct Program {
 
 impl Program {
     pub(super) fn new<S: Store>(store: S, logger: Logger, config: Config) -> Self {
-        let check_snapshot = snapshot_check(&store);
-        Self { store: Box::new(store), check: S::check, check_snapshot, logger, config }
+        let (store_type, check_snapshot) = (TypeId::of::<S>(), snapshot_check(&store));
+        Self { store: Box::new(store), store_type, check: S::check, check_snapshot, logger, config }
     }
 
     fn grpc_options(&self) -> GrpcOptions {
@@ -142,9 +144,11 @@ impl Unstarted {
         own_listener: bool,
         program: Program,
     ) -> Self {
-        let Program { store, check, check_snapshot, logger, config } = program;
+        let Program { store, store_type, check, check_snapshot, logger, config } = program;
         let host = Host::new(config.effective(), logger::harmless(logger));
-        let (group, store) = ReplicaHandle::new(host, check).with_store(store, check_snapshot);
+        let mut group = ReplicaHandle::new(host, check);
+        group.store_type = Some(store_type);
+        let (group, store) = group.with_store(store, check_snapshot);
         let mut handler = PeerHandler::new(group.clone());
         handler.orders = Some(Box::new(Remote::new(Mailbox::new(group.clone()), own_listener)));
         let vfs = opening::file_layer(&group.config);

@@ -6,6 +6,7 @@ use super::Index;
 pub(crate) use crate::base::internal::RoundId;
 
 /// Mixes one word into a hash.
+#[inline]
 pub(crate) const fn mix(hash: u64, value: u64) -> u64 {
     let mixed = (hash.rotate_left(23) ^ value).wrapping_add(1).wrapping_mul(0x9e37_79b9_7f4a_7c15);
     (mixed ^ (mixed >> 29)).wrapping_mul(0x9e37_79b9_7f4a_7c15)
@@ -27,6 +28,7 @@ pub(crate) fn mix_bytes(hash: u64, bytes: &[u8]) -> u64 {
 
 /// Mixes two words into a hash with one multiplication. The constants keep common words, such as
 /// zero, from cancelling the other factor.
+#[inline]
 fn mix_pair(hash: u64, pair: u128) -> u64 {
     let left = hash ^ pair as u64 ^ 0x243f_6a88_85a3_08d3;
     let product = u128::from(left) * (pair >> 64 ^ 0x1319_8a2e_0370_7345);

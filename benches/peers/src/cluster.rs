@@ -13,7 +13,7 @@ use serde::de::{DeserializeOwned, IgnoredAny};
 use tempfile::TempDir;
 
 use crate::load::Load;
-use crate::node::{Command, View};
+use crate::node::{Command, OUTSIDE, View};
 use crate::table;
 use crate::variants::{Variant, etcd};
 
@@ -49,6 +49,8 @@ pub struct Cluster {
     nodes: Vec<Node>,
     /// The etcd server processes. For that variant, `nodes` holds only the client.
     servers: Vec<Killed>,
+    /// The process of raftline's `Client`.
+    client: Option<Node>,
     variant: Variant,
     addrs: Vec<String>,
     api_addrs: Vec<String>,
@@ -109,8 +111,15 @@ impl Cluster {
     pub fn start(variant: Variant) -> Result<Self> {
         let mut addrs = free_addrs(2 * NODES)?;
         let (api_addrs, dir) = (addrs.split_off(NODES as usize), data_dir()?);
-        let mut cluster =
-            Self { nodes: Vec::new(), servers: Vec::new(), variant, addrs, api_addrs, dir };
+        let mut cluster = Self {
+            nodes: Vec::new(),
+            servers: Vec::new(),
+            client: None,
+            variant,
+            addrs,
+            api_addrs,
+            dir,
+        };
         if variant == Variant::Etcd {
             cluster.servers = (1..=NODES).map(|id| cluster.server(id)).collect::<Result<_>>()?;
             cluster.nodes.push(cluster.node(1)?);
@@ -123,6 +132,9 @@ impl Cluster {
             }
         }
         cluster.leader_of(NODES as usize)?;
+        if variant == Variant::RaftlineClient {
+            cluster.client = Some(cluster.node(OUTSIDE)?);
+        }
         Ok(cluster)
     }
 
@@ -159,8 +171,8 @@ impl Cluster {
         }
     }
 
-    /// Runs a load on the leader, from within its process where possible. Also returns whether an
-    /// election happened meanwhile.
+    /// Runs a load in the process of the leader, unless the variant has another. Also returns whether
+    /// an election happened meanwhile.
     pub fn load(&mut self, load: &Load) -> Result<(Measured, bool)> {
         let before = self.leader_of(NODES as usize)?;
         let leader = before.0 as usize - 1;
@@ -170,9 +182,14 @@ impl Cluster {
         };
         let mut pids: Vec<u32> = holders.iter().map(|process| process.0.id()).collect();
         pids.rotate_left(leader);
-        let asked = if self.servers.is_empty() { leader } else { 0 };
-        let node = self.nodes.get_mut(asked).ok_or("a leader that is no node")?;
-        if !self.servers.is_empty() {
+        let node = match self.variant {
+            Variant::Etcd => self.nodes.first_mut(),
+            Variant::RaftlineClient => self.client.as_mut(),
+            Variant::RaftlineFollower => self.nodes.get_mut((leader + 1) % NODES as usize),
+            _ => self.nodes.get_mut(leader),
+        };
+        let node = node.ok_or("a leader that is no node")?;
+        if !pids.contains(&node.process.0.id()) {
             pids.push(node.process.0.id());
         }
         let patience = ANSWER + load.warmup + load.window;

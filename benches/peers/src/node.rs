@@ -15,6 +15,8 @@ use crate::load::{self, Load};
 use crate::table::Audit;
 use crate::variants::{self, Variant};
 
+/// The id of a process that is no node, and calls the cluster as a client.
+pub const OUTSIDE: u64 = 0;
 /// Timeout of a status query. After it, the node reports an empty [`View`].
 const PATIENCE: Duration = Duration::from_secs(2);
 /// Interval between the attempts of [`Command::Write`].

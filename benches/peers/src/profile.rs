@@ -27,7 +27,16 @@ const KERNEL: [(&str, &[&str]); 5] = [
 const USER: [(&str, &[&str]); 7] = [
     ("clients and map", &["peers::load", "peers::kv", "hashbrown", "Hasher"]),
     ("transport and codec", &["::transport", "::pb", "prost", "peers::wire", "postcard", "serde"]),
-    ("consensus", &["raftline::consensus::node", "raftline::storage::log", "raft::", "raft_proto", "omnipaxos::"]),
+    (
+        "consensus",
+        &[
+            "raftline::consensus::node",
+            "raftline::storage::log",
+            "raft::",
+            "raft_proto",
+            "omnipaxos::",
+        ],
+    ),
     ("event loop and calls", &["raftline::", "peers::variants"]),
     ("tokio", &["tokio", "mio::", "futures"]),
     ("allocating and copying", &["alloc", "free", "memmove", "memset", "bytes::"]),

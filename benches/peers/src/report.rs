@@ -112,7 +112,7 @@ fn heading(clients: &[usize]) -> Vec<String> {
 }
 
 /// The comparisons: our variant, the other variant, the operation and the label.
-const PAIRS: [(Variant, Variant, Op, &str); 14] = [
+const PAIRS: [(Variant, Variant, Op, &str); 16] = [
     (Variant::RaftlineDurable, Variant::Rmqtt, Op::Put, "our log *durable*"),
     (Variant::RaftlineMemory, Variant::Rmqtt, Op::Put, "our log in memory"),
     (Variant::RaftlineMemory, Variant::Openraft, Op::Put, "our log in memory"),
@@ -122,11 +122,25 @@ const PAIRS: [(Variant, Variant, Op, &str); 14] = [
     (Variant::RaftlineShared, Variant::Omnipaxos, Op::Put, "our log in memory, caller's runtime"),
     (Variant::RaftlineDurable, Variant::Etcd, Op::Put, "our log durable"),
     (Variant::RaftlineTyped, Variant::Etcd, Op::Put, "our `StateMachine`, durable"),
+    (Variant::RaftlineClient, Variant::Etcd, Op::Put, "our `Client`, durable"),
+    (Variant::RaftlineClient, Variant::Etcd, Op::Get, "linearizable reads of our `Client`"),
     (Variant::RaftlineSqlite, Variant::Hiqlite, Op::Put, "our SQLite, durable"),
     (Variant::RaftlineSqlite, Variant::HiqliteDefault, Op::Put, "our SQLite, *durable*"),
     (Variant::RaftlineSqlite, Variant::HiqliteTuned, Op::Put, "our SQLite, *durable*"),
     (Variant::RaftlineSqlite, Variant::Hiqlite, Op::Get, "linearizable reads of SQLite"),
     (Variant::RaftlineMemory, Variant::Openraft, Op::Get, "linearizable reads"),
+];
+
+/// The durable paths whose rates are also given as a share of that of `raftline-durable`.
+const PATHS: [(Variant, Op, &str); 8] = [
+    (Variant::RaftlineTyped, Op::Put, "`StateMachine`, writes/s"),
+    (Variant::RaftlineFollower, Op::Put, "`StateMachine` on a follower, writes/s"),
+    (Variant::RaftlineVec, Op::Put, "`StateMachine` with `Vec<u8>`, writes/s"),
+    (Variant::RaftlineClient, Op::Put, "`Client`, writes/s"),
+    (Variant::RaftlineSqlite, Op::Put, "SQLite, writes/s"),
+    (Variant::RaftlineTyped, Op::Get, "`StateMachine`, reads/s"),
+    (Variant::RaftlineClient, Op::Get, "`Client`, reads/s"),
+    (Variant::RaftlineSqlite, Op::Get, "SQLite, reads/s"),
 ];
 
 /// Compares the reads of the two durable variants.
@@ -140,12 +154,17 @@ pub fn table(clients: &[usize], found: &Found) -> String {
         (Variant::RaftlineMemory, Op::Put, "memory log, writes/s"),
         (Variant::RaftlineShared, Op::Put, "memory log, caller's runtime, writes/s"),
         (Variant::RaftlineDurable, Op::Put, "durable (fsync), writes/s"),
-        (Variant::RaftlineTyped, Op::Put, "`StateMachine`, durable, writes/s"),
-        (Variant::RaftlineSqlite, Op::Put, "SQLite, durable, writes/s"),
         (Variant::RaftlineDurable, Op::Get, "linearizable reads/s"),
     ];
     for (variant, op, label) in ours {
         lines.extend(line(label, clients, |n| found.ops_s(variant, op, n).map(rate)));
+    }
+    for (variant, op, label) in PATHS {
+        lines.extend(line(label, clients, |n| {
+            let own = found.ops_s(variant, op, n)?;
+            let share = found.ops_s(Variant::RaftlineDurable, op, n).map(|store| own / store);
+            Some(rate(own) + &share.map_or(String::new(), |share| format!(" ({share:.2})")))
+        }));
     }
     for (ours, theirs, op, what) in PAIRS.into_iter().chain([DURABLE_READS]) {
         let rates: Vec<_> =
@@ -180,10 +199,12 @@ fn ceiling_lines(clients: &[usize], ceilings: &Ceilings) -> Vec<String> {
     let echo = |n| row(n).map(|row| rate(row.echo.ops_s));
     let echo_p50 = |n| row(n).map(|row| row.echo.p50_us.to_string());
     let engine = |n| row(n).map(|row| rate(row.engine_ops_s));
+    let sqlite = |n| row(n).map(|row| rate(row.sqlite_ops_s));
     [
         line("ceiling: tonic stream echo, messages/s", clients, echo),
         line("ceiling: the same, p50 in us", clients, echo_p50),
         line("ceiling: bare RawNode, three in one thread, writes/s", clients, engine),
+        line("ceiling: three bare SQLite writers, writes/s of each", clients, sqlite),
     ]
     .into_iter()
     .flatten()

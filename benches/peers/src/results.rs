@@ -97,6 +97,9 @@ pub struct CeilingRow {
     pub echo: Measured,
     /// Entries per second of three bare raft-rs nodes in one thread, with `clients` in flight.
     pub engine_ops_s: f64,
+    /// Rows per second of each of three bare SQLite writers, with `clients` in a transaction.
+    #[serde(default)]
+    pub sqlite_ops_s: f64,
 }
 
 /// A line of the file.

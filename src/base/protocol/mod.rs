@@ -32,6 +32,11 @@ pub(crate) const GROUPS: u32 = 3;
 /// of deleted groups and the programs of the nodes (R50, R51).
 pub(crate) const GROUP_IDENTITY: u32 = 4;
 
+/// The first protocol version in which typed commands and snapshots pack their lists of bytes. An
+/// earlier release reads those, but would pass them to clients in other languages as they are.
+#[cfg(feature = "typed")]
+pub(crate) const PACKED_BYTES: u32 = 4;
+
 /// The first protocol version in which `Context::next_probe` returns a time.
 pub(crate) const PROBES: u32 = 4;
 

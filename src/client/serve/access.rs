@@ -122,14 +122,31 @@ pub(super) async fn admit<R>(
     operation: ClientOperation,
     named: fn(&R) -> Named,
 ) -> Result<(R, Arc<Call>)> {
+    let (metadata, message, call) = split(request)?;
+    authorize(&call, operation, || (metadata, named(&message))).await?;
+    Ok((message, call))
+}
+
+pub(super) fn split<R>(request: Request<R>) -> Result<(MetadataMap, R, Arc<Call>)> {
     let (metadata, mut extensions, message) = request.into_parts();
     let call = extensions.remove::<Arc<Call>>();
     let call = call.ok_or_else(|| super::internal("invariant: a request has passed the limits"))?;
-    let Some(Authorizer(check)) = &call.limits.options.authorizer else {
-        return Ok((message, call));
-    };
-    let ((kind, group), identity) = (named(&message), call.peer.identity.clone());
-    let asked = ClientCall { identity, metadata, operation, kind, group };
+    Ok((metadata, message, call))
+}
+
+/// Fails unless the program admits the call.
+pub(super) async fn authorize(
+    call: &Call,
+    operation: ClientOperation,
+    asked: impl FnOnce() -> (MetadataMap, Named),
+) -> Result<()> {
+    let Some(Authorizer(check)) = &call.limits.options.authorizer else { return Ok(()) };
+    let ((metadata, (kind, group)), identity) = (asked(), call.peer.identity.clone());
+    // Boxed, so that it does not enlarge the future of every call.
+    Box::pin(ask(call, &**check, ClientCall { identity, metadata, operation, kind, group })).await
+}
+
+async fn ask(call: &Call, check: &Callback, asked: ClientCall) -> Result<()> {
     let checking = AssertUnwindSafe(async { check(asked).await }).catch_unwind();
     let late = |_| Error::NotReady {
         reason: "the callback of ServeOptions::authorize has not returned in time".to_owned(),
@@ -143,5 +160,5 @@ pub(super) async fn admit<R>(
     if verdict.is_err() {
         call.limits.metrics.denied.increment(1);
     }
-    verdict.map(|()| (message, call)).map_err(Error::PermissionDenied)
+    verdict.map_err(Error::PermissionDenied)
 }

@@ -78,7 +78,8 @@ impl Responder for Routes {
             Err(error) => return Box::pin(std::future::ready(Ok(status(error).into_http()))),
         };
         request.extensions_mut().insert(call.clone());
-        let (deadline, due) = (call.grpc_deadline, call.began + limits.options.handshake_timeout);
+        let (deadline, due) =
+            (call.terms.grpc_deadline, call.terms.began + limits.options.handshake_timeout);
         let timer = Box::pin(sleep_until(deadline.map_or(due, |deadline| deadline.min(due))));
         let response = self.route(request.map(|body| RequestBody { body, call, timer }));
         Box::pin(async move {

@@ -25,6 +25,9 @@ pub(super) trait Typed: Send + Sync {
     /// Decodes the command of a client, and encodes it for the log.
     fn transcode(&self, command: &[u8]) -> Result<Encoded>;
 
+    /// Returns the bytes of a command for the log, if the Store accepts them.
+    fn checked(&self, command: Encoded) -> Result<Bytes>;
+
     fn migrate(&self) -> BoxFuture<'_, Result<()>>;
 
     /// Answers from the state of this node as it is, on another thread.
@@ -39,6 +42,10 @@ impl<M: Queryable, C: Codec> Typed for Handle<M, C> {
 
     fn transcode(&self, command: &[u8]) -> Result<Encoded> {
         remote::transcode::<M, C>(command)
+    }
+
+    fn checked(&self, command: Encoded) -> Result<Bytes> {
+        Handle::checked(self, command)
     }
 
     fn migrate(&self) -> BoxFuture<'_, Result<()>> {
@@ -118,7 +125,11 @@ impl State {
             Self::One(typed) => typed.is_message_pack(),
             Self::Many(kinds) => group.is_some_and(|group| kinds.is_message_pack(&group.kind)),
         };
-        if call.wants_plain && is_message_pack() { remote::plain } else { std::convert::identity }
+        if call.terms.wants_plain && is_message_pack() {
+            remote::plain
+        } else {
+            std::convert::identity
+        }
     }
 
     pub(super) fn one(&self) -> Result<&dyn Typed> {

@@ -113,7 +113,8 @@ impl Target {
         key: Option<(&[u8], Index)>,
         command: Encoded,
     ) -> Result<Answer> {
-        let (data, versions) = (Bytes::from(command.bytes), (command.protocol, command.program));
+        let versions = (command.protocol, command.program);
+        let data = command.for_log(&self.shared.root);
         let mut call = self.attempts();
         loop {
             match call.target.try_propose(key, &data, versions).await {
@@ -147,7 +148,8 @@ impl Target {
     pub(super) async fn propose_many(&self, commands: Vec<Encoded>) -> Replies {
         let (versions, mut call) = (remote::versions(&commands), self.attempts());
         let needed = remote::needed(&commands);
-        let commands: Vec<Bytes> = commands.into_iter().map(Bytes::from).collect();
+        let commands: Vec<Bytes> =
+            commands.into_iter().map(|c| c.for_log(&self.shared.root)).collect();
         let is_gone = |reply: &Result<_>| matches!(reply, Err(Error::NoSuchGroup { .. }));
         loop {
             let mut replies = call.target.try_propose_many(&commands, &needed, versions).await;

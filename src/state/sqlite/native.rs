@@ -27,6 +27,7 @@ const MAX_TRACED: usize = 8;
 
 thread_local! {
     static IO_FAILURE: Cell<Option<c_int>> = const { Cell::new(None) };
+    static WAL_PAGES: Cell<u32> = const { Cell::new(0) };
 }
 
 /// The VFS of the platform, with another `xOpen`. Its other methods use only the copied fields.
@@ -192,6 +193,44 @@ pub(super) fn has_violations(db: &Connection) -> Result<bool> {
     // SAFETY: the connection is open, and no other thread has it.
     check(unsafe { ffi::sqlite3_db_status(db.handle(), counter, &mut current, &mut highest, 0) })?;
     Ok(current > 0)
+}
+
+pub(super) fn reset_last_rowid(db: &Connection) {
+    // SAFETY: the connection is open, and no other thread has it.
+    unsafe { ffi::sqlite3_set_last_insert_rowid(db.handle(), 0) };
+}
+
+/// Turns the automatic checkpoints of a connection off, for [`take_wal_pages`].
+pub(super) fn watch_wal(db: &Connection) {
+    extern "C" fn note(
+        _: *mut c_void,
+        _: *mut ffi::sqlite3,
+        _: *const c_char,
+        pages: c_int,
+    ) -> c_int {
+        WAL_PAGES.set(pages.unsigned_abs());
+        ffi::SQLITE_OK
+    }
+    // SAFETY: the connection is open, and no other thread has it.
+    unsafe { ffi::sqlite3_wal_hook(db.handle(), Some(note), null_mut()) };
+}
+
+/// The pages in the WAL after the last commit on this thread. 0 if none has written since the
+/// previous call.
+pub(super) fn take_wal_pages() -> u32 {
+    WAL_PAGES.take()
+}
+
+/// Syncs the file of a database. Closing a descriptor of our own would release SQLite's locks.
+pub(super) fn sync(db: &Connection) -> Result<()> {
+    let (mut file, request) = (null_mut::<sqlite3_file>(), ffi::SQLITE_FCNTL_FILE_POINTER);
+    // SAFETY: the connection is open, no other thread has it, and its file lives as long as it does.
+    unsafe {
+        let out = (&raw mut file).cast();
+        check(ffi::sqlite3_file_control(db.handle(), c"main".as_ptr(), request, out))?;
+        let sync = file.as_ref().and_then(|file| file.pMethods.as_ref()?.xSync);
+        check(sync.map_or(ffi::SQLITE_MISUSE, |sync| sync(file, ffi::SQLITE_SYNC_NORMAL)))
+    }
 }
 
 type Traced = Cell<VecDeque<String>>;

@@ -89,7 +89,7 @@ impl<M: StateMachine> OpenDatabase<M> {
         }
         let mark = mark.as_deref().map(Mark::from_bytes).transpose()?;
         let idle = Arc::downgrade(&self.idle);
-        Ok(View { reader: Some(reader), idle, mark, interrupt, _place: place })
+        Ok(View { reader: Some(reader), idle, mark, interrupt, place })
     }
 }
 
@@ -136,7 +136,7 @@ pub(crate) struct View {
     mark: Option<Mark>,
     /// Set for a read of the program.
     interrupt: Option<Interrupt>,
-    _place: Place,
+    place: Place,
 }
 
 impl View {
@@ -166,6 +166,12 @@ impl View {
 impl database::View for View {
     fn mark(&self) -> Result<Option<Mark>, BoxError> {
         Ok(self.mark)
+    }
+
+    fn reuse(&mut self, read: &Interrupt) -> bool {
+        self.interrupt = Some(read.clone());
+        // An error that the program has discarded may have ended the transaction.
+        self.reader().is_ok_and(|reader| !reader.db.is_autocommit()) && self.place.pass_to(read)
     }
 
     fn write_snapshot(&self, out: &mut dyn Write) -> Result<(), BoxError> {

@@ -45,6 +45,15 @@ struct State {
 /// The place of a view in the WAL.
 pub(super) struct Place(Wal, usize);
 
+impl Place {
+    /// Gives the place to another read. False while the WAL waits to be emptied.
+    pub(super) fn pass_to(&self, read: &Interrupt) -> bool {
+        let mut state = lock(&self.0.0);
+        state.hold.is_none()
+            && state.views.get_mut(self.1).map(|v| v.replace(read.clone())).is_some()
+    }
+}
+
 impl Drop for Place {
     fn drop(&mut self) {
         lock(&self.0.0).views.try_remove(self.1);
@@ -89,8 +98,14 @@ impl State {
 }
 
 impl Wal {
-    /// Empties a WAL that has grown, once it has no readers. Call it after each commit.
-    pub(super) fn limit(&self, db: &Connection, database: &Path) -> Result<(), BoxError> {
+    /// Empties a WAL that has grown, once it has no readers. Call it after each commit. `prepare`
+    /// runs before the checkpoint.
+    pub(super) fn limit(
+        &self,
+        db: &Connection,
+        database: &Path,
+        prepare: impl FnOnce() -> Result<(), BoxError>,
+    ) -> Result<(), BoxError> {
         // SQLite has followed any link.
         let path = db.path().map(|path| PathBuf::from(format!("{path}-wal")));
         let (state, path) = (&self.0, path.unwrap_or_else(|| database.with_extension("db-wal")));
@@ -98,6 +113,7 @@ impl Wal {
         if !lock(state).is_due(size) {
             return Ok(());
         }
+        prepare()?;
         let emptied = empty(db);
         let (size, mut state) = (path.metadata()?.len(), lock(state));
         (state.floor, state.steps, state.hold) = (size, 0, None);

@@ -1,6 +1,8 @@
 //! Limits the nesting depth of MessagePack values, and provides enough stack for it: serde recurses
 //! once per level.
 
+use smallvec::SmallVec;
+
 /// Maximum nesting of arrays and maps in a new command or reply; a deeper value is refused. An enum
 /// variant with data counts as a map. Documented in docs/changing.md.
 pub(super) const MAX_DEPTH: usize = 1023;
@@ -40,7 +42,7 @@ pub(super) fn too_deep(limit: usize) -> String {
 /// If the depth exceeds `limit`.
 pub(super) fn of_bytes(mut bytes: &[u8], limit: usize) -> Result<(usize, &[u8]), String> {
     // Values remaining in the innermost open array or map, and in each enclosing one.
-    let (mut left, mut outer, mut deepest) = (1_u64, Vec::new(), 0);
+    let (mut left, mut outer, mut deepest) = (1, SmallVec::<[u64; SHALLOW]>::new(), 0);
     while let Some(item) = next(&mut bytes) {
         left -= 1;
         if let Item::Level(values) = item {
@@ -59,6 +61,13 @@ pub(super) fn of_bytes(mut bytes: &[u8], limit: usize) -> Result<(usize, &[u8]),
     Ok((deepest, &[]))
 }
 
+/// Splits a scalar, or the head of an array or a map, off the front.
+pub(super) fn split_item<'a>(bytes: &mut &'a [u8]) -> Option<&'a [u8]> {
+    let all = *bytes;
+    next(bytes)?;
+    all.get(..all.len() - bytes.len())
+}
+
 enum Item {
     Plain,
     /// The head of an array or a map, with the number of values that follow.
@@ -66,6 +75,7 @@ enum Item {
 }
 
 /// Consumes one item, following the format table of the MessagePack specification.
+#[inline(always)]
 fn next(bytes: &mut &[u8]) -> Option<Item> {
     let marker = *bytes.split_off_first()?;
     let mut length = |size: usize| {

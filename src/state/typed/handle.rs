@@ -1,5 +1,6 @@
 //! Proposals and reads in the types of a [`StateMachine`].
 
+use std::any::TypeId;
 use std::fmt;
 use std::sync::TryLockError;
 use std::time::Duration;
@@ -46,8 +47,10 @@ impl<M: Replicated, C: Codec> Handle<M, C> {
     /// # Errors
     /// As [`Handle::propose`].
     pub async fn propose_indexed(&self, command: M::Command) -> Result<(M::Reply, Index)> {
-        let Encoded { bytes, protocol, program } = encode_command::<M, C>(command)?;
-        let answer = self.gated(protocol, program).await?.propose_indexed(bytes).await?;
+        let command = encode_command::<M, C>(command)?;
+        let left = self.gated(command.protocol, command.program).await?;
+        let waiter = self.mailbox.post(self.checked(command)?, false)?;
+        let answer = self.mailbox.await_proposal(waiter, left).await?;
         Ok((decode_reply::<M, C>(&answer.data)?, answer.index))
     }
 
@@ -61,7 +64,10 @@ impl<M: Replicated, C: Codec> Handle<M, C> {
         let send = |commands: Vec<Encoded>| async move {
             let (protocol, program) = remote::versions(&commands);
             match self.gated(protocol, program).await {
-                Ok(mailbox) => mailbox.propose_many(commands).await,
+                Ok(left) => {
+                    let commands = commands.into_iter().map(|c| c.for_log(&self.mailbox));
+                    self.mailbox.with_timeout(left).propose_many(Vec::from_iter(commands)).await
+                }
                 Err(error) => remote::none_sent(&remote::needed(&commands), error),
             }
         };
@@ -80,18 +86,30 @@ impl<M: Replicated, C: Codec> Handle<M, C> {
         key: impl AsRef<[u8]>,
         command: M::Command,
     ) -> Result<M::Reply> {
-        let Encoded { bytes, protocol, program } = encode_command::<M, C>(command)?;
-        let answer = self.gated(protocol, program).await?.propose_once(key, bytes).await?;
+        let command = encode_command::<M, C>(command)?;
+        let mailbox =
+            self.mailbox.with_timeout(self.gated(command.protocol, command.program).await?);
+        let answer = mailbox.propose_keyed(key.as_ref(), 0, self.checked(command)?).await?;
         decode_reply::<M, C>(&answer.data)
     }
 
-    /// Waits until every member can read a command that needs these versions. Returns a mailbox with
-    /// the rest of the deadline.
-    async fn gated(&self, protocol: u32, program: u32) -> Result<Mailbox> {
+    /// Returns the bytes of a command for the log, if the node's Store accepts them.
+    pub(crate) fn checked(&self, command: Encoded) -> Result<bytes::Bytes> {
+        let command = command.for_log(&self.mailbox);
+        // The check of a bare `Machine` decodes the command, as its encoding has just done.
+        if self.mailbox.group.store_type != Some(TypeId::of::<Machine<M, C>>()) {
+            self.mailbox.check(&command)?;
+        }
+        Ok(command)
+    }
+
+    /// Waits until every member can read a command that needs these versions. Returns the rest of
+    /// the timeout.
+    async fn gated(&self, protocol: u32, program: u32) -> Result<Duration> {
         let left = self.mailbox.await_versions(protocol, program).await?;
         // After the gate, so that a command follows the migration that it needs.
         M::migrate(self).await?;
-        Ok(self.mailbox.with_timeout(left))
+        Ok(left)
     }
 
     /// The mailbox of the node, for status, membership, leadership and shutdown.
@@ -129,7 +147,7 @@ impl<M: StateMachine, C: Codec> Handle<M, C> {
     /// As [`Handle::read`].
     pub async fn read_indexed<R>(&self, inspect: impl FnOnce(&M) -> R) -> Result<(R, Index)> {
         let least = self.mailbox.read_index().await?;
-        let state = self.shared.state.read().map_err(|_| Error::ShuttingDown)?;
+        let state = self.shared.read().map_err(|_| Error::ShuttingDown)?;
         Ok((inspect(&state.machine), state.index.max(least)))
     }
 
@@ -148,6 +166,6 @@ impl<M: StateMachine, C: Codec> Handle<M, C> {
             self.mailbox.check_caller()?;
         }
         self.mailbox.group.check_not_isolated()?;
-        Ok(inspect(&self.shared.state.read().map_err(|_| Error::ShuttingDown)?.machine))
+        Ok(inspect(&self.shared.read().map_err(|_| Error::ShuttingDown)?.machine))
     }
 }

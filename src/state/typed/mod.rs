@@ -24,13 +24,14 @@ mod replicated;
 mod scalar;
 mod schema;
 mod shape;
+mod snapshot;
 mod stored;
 #[cfg(feature = "groups")]
 pub(crate) mod value;
 mod wake;
 
 use std::fmt;
-use std::io::{Read as _, Write};
+use std::io::Read as _;
 use std::marker::PhantomData;
 use std::net::ToSocketAddrs;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -55,11 +56,12 @@ use crate::types::digest::mix;
 pub use calls::{Locator, TypedHandle};
 pub use changes::Change;
 pub use codec::MessagePack;
-use codec::{Subject, Unchecked, decode_as, decode_noting, decode_stored};
+use codec::{Subject, decode_as, decode_noting, decode_stored};
 #[cfg(any(feature = "redb", feature = "sqlite"))]
 pub use database::{Database, Reader};
 pub use handle::Handle;
 pub use replicated::{Queries, Queryable, Replicated};
+use snapshot::{encode_state, undecodable, write_state};
 
 const UNKNOWN_COMMAND: &str = "The command was proposed by another program, or by an older or newer \
     version of this one. Run a program that can read it on this node: if a field or variant was \
@@ -225,6 +227,8 @@ pub trait Codec: Send + Sync + 'static {
 struct Applied<M> {
     machine: M,
     index: Index,
+    /// A command in the middle of an entry did not decode, so the state must not be read.
+    is_torn: bool,
     /// Caches [`StateMachine::next_wake`].
     deadline: OnceLock<Option<SystemTime>>,
 }
@@ -254,7 +258,8 @@ impl<M, C> Machine<M, C> {
     }
 
     fn read(&self) -> Result<RwLockReadGuard<'_, Applied<M>>> {
-        self.state.read().map_err(|_| Error::fatal("apply has panicked"))
+        let state = self.state.read().ok().filter(|state| !state.is_torn);
+        state.ok_or_else(|| Error::fatal("apply has failed in the middle of an entry"))
     }
 }
 
@@ -268,7 +273,7 @@ impl<M: StateMachine, C: Codec> Machine<M, C> {
     /// Wraps a state machine. [`Raft::typed`] does this for you. With another constructor of
     /// [`Raft`], pass a clone, and keep the original for [`Machine::handle`].
     pub fn new(state: M) -> Self {
-        let state = Applied { machine: state, index: 0, deadline: OnceLock::new() };
+        let state = Applied { machine: state, index: 0, is_torn: false, deadline: OnceLock::new() };
         Self::sharing(Arc::new(RwLock::new(state)))
     }
 
@@ -277,7 +282,7 @@ impl<M: StateMachine, C: Codec> Machine<M, C> {
         let (state, mut dropped) = decode_noting::<M, C>(snapshot).map_err(undecodable)?;
         {
             let mut applied = self.state.write().unwrap_or_else(PoisonError::into_inner);
-            (applied.machine, applied.deadline) = (state, OnceLock::new());
+            (applied.machine, applied.deadline, applied.is_torn) = (state, OnceLock::new(), false);
             applied.index = index.unwrap_or(applied.index);
         }
         self.journal = Journal::default();
@@ -308,22 +313,16 @@ impl<M, C> fmt::Debug for Machine<M, C> {
     }
 }
 
-/// Decodes the commands of one entry. All are decoded before one is applied, so readers never see
-/// half an entry. The no-op becomes None.
-fn decode_entry<M: StateMachine, C: Codec>(
-    entry: &[store::Command<'_>],
-) -> Result<Vec<Option<M::Command>>> {
-    let decode = |command: &store::Command<'_>| {
-        decode_stored::<_, C>(command.data).map_err(|reason| Error::StoreFailed {
-            index: command.context.index,
-            reason: format!(
-                "this program cannot decode a command of {} bytes ({reason})",
-                command.data.len()
-            ),
-            remedy: UNKNOWN_COMMAND,
-        })
-    };
-    entry.iter().map(|command| (!command.is_no_op).then(|| decode(command)).transpose()).collect()
+/// Decodes a committed command.
+fn decode_command<T: DeserializeOwned, C: Codec>(command: &store::Command<'_>) -> Result<T> {
+    decode_stored::<_, C>(command.data).map_err(|reason| Error::StoreFailed {
+        index: command.context.index,
+        reason: format!(
+            "this program cannot decode a command of {} bytes ({reason})",
+            command.data.len()
+        ),
+        remedy: UNKNOWN_COMMAND,
+    })
 }
 
 /// Encodes a command as [`Handle::propose`] does.
@@ -336,41 +335,6 @@ pub(crate) fn encode_command<M: StateMachine, C: Codec>(
 
 fn lost_reply(step: &str, reason: &str) -> Error {
     Error::rejected(format!("the command was applied, and its reply cannot be {step}: {reason}"))
-}
-
-fn undecodable(reason: String) -> Error {
-    Error::fatal(format!(
-        "this program cannot decode the snapshot ({reason}). If the types of the state have \
-         changed, start the version that wrote it, or fix this one. A renamed field or variant \
-         needs #[serde(rename = \"old name\")]: with a default it would lose its stored value. \
-         Only a field that is really new takes #[serde(default)]. See docs/changing.md"
-    ))
-}
-
-fn unencodable(reason: &str) -> String {
-    format!("the state cannot be encoded: {reason}")
-}
-
-fn encode_state<M: StateMachine, C: Codec>(state: &M) -> Result<Unchecked, String> {
-    Unchecked::new::<M, C>(Subject::State, state).map_err(|reason| unencodable(&reason))
-}
-
-/// Checks an encoded state, and writes it in a format that the cluster's `protocol` allows.
-fn write_state<M: StateMachine, C: Codec>(
-    encoded: Unchecked,
-    out: &mut dyn Write,
-    protocol: u32,
-) -> Result<(), BoxError> {
-    let checked = encoded.check::<M, C>().map_err(|reason| unencodable(&reason))?;
-    if checked.protocol > protocol {
-        return Err(unencodable(&format!(
-            "its encoding needs protocol version {}, and the cluster uses {protocol}: \
-             upgrade every member, and do not hold the version back with Config::max_protocol",
-            checked.protocol
-        ))
-        .into());
-    }
-    Ok(out.write_all(&checked.bytes)?)
 }
 
 #[async_trait]

@@ -3,20 +3,34 @@
 //! rmp-serde writes 16 bytes otherwise, which an untagged enum may take for a string. It reads both
 //! forms.
 
-use serde::ser::{self, Serialize, Serializer};
+use std::any::type_name;
+
+use serde::ser::{self, Serialize, SerializeSeq as _, Serializer};
+
+use super::scalar::packed_length;
+use super::shape::byte_of;
 
 /// Wraps a value, a serializer or a compound serializer, so that 128-bit integers at any depth are
 /// written as 64-bit ones where they fit.
 pub(super) struct Narrow<T> {
     pub(super) wrapped: T,
-    /// Whether a type with two forms writes the readable one. rmp-serde has another type of
-    /// serializer for that, for which a program would compile each `Serialize` again.
-    pub(super) is_readable: bool,
+    pub(super) style: Style,
+}
+
+/// rmp-serde has other types of serializers for these, for which a program would compile each
+/// `Serialize` again.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Style {
+    Compact,
+    /// A type with two forms writes the readable one.
+    Readable,
+    /// A long list of bytes becomes a `bin`.
+    Packed,
 }
 
 impl<T: Serialize + ?Sized> Serialize for Narrow<&T> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        self.wrapped.serialize(Narrow { wrapped: serializer, is_readable: self.is_readable })
+        self.wrapped.serialize(Narrow { wrapped: serializer, style: self.style })
     }
 }
 
@@ -33,7 +47,7 @@ macro_rules! plain {
 macro_rules! around {
     ($($name:ident($($arg:ident: $type:ty),*))*) => {$(
         fn $name<T: Serialize + ?Sized>(self, $($arg: $type,)* value: &T) -> Result<S::Ok, S::Error> {
-            self.wrapped.$name($($arg,)* &Narrow { wrapped: value, is_readable: self.is_readable })
+            self.wrapped.$name($($arg,)* &Narrow { wrapped: value, style: self.style })
         }
     )*};
 }
@@ -43,7 +57,7 @@ macro_rules! begin {
     ($($kind:ident $name:ident($($arg:ident: $type:ty),*))*) => {$(
         type $kind = Narrow<S::$kind>;
         fn $name(self, $($arg: $type),*) -> Result<Self::$kind, S::Error> {
-            Ok(Narrow { wrapped: self.wrapped.$name($($arg),*)?, is_readable: self.is_readable })
+            Ok(Narrow { wrapped: self.wrapped.$name($($arg),*)?, style: self.style })
         }
     )*};
 }
@@ -55,7 +69,7 @@ macro_rules! parts {
             type Ok = S::Ok;
             type Error = S::Error;
             $(fn $name<T: Serialize + ?Sized>(&mut self, $($field: Name,)? part: &T) -> Result<(), S::Error> {
-                self.wrapped.$name($($field,)? &Narrow { wrapped: part, is_readable: self.is_readable })
+                self.wrapped.$name($($field,)? &Narrow { wrapped: part, style: self.style })
             })*
             fn end(self) -> Result<S::Ok, S::Error> { self.wrapped.end() }
         }
@@ -104,8 +118,28 @@ impl<S: Serializer> Serializer for Narrow<S> {
         }
     }
 
+    fn collect_seq<I: IntoIterator<Item: Serialize>>(self, items: I) -> Result<S::Ok, S::Error> {
+        let mut items = items.into_iter();
+        let hint @ (least, most) = items.size_hint();
+        if let Some(length) = packed_length(type_name::<I::Item>(), hint)
+            && self.style == Style::Packed
+        {
+            let mut bytes = vec![0; length];
+            for byte in &mut bytes {
+                let Some(item) = items.next() else { break };
+                *byte = byte_of(&item);
+            }
+            return self.wrapped.serialize_bytes(&bytes);
+        }
+        let mut list = self.serialize_seq(if most == Some(least) { most } else { None })?;
+        for item in items {
+            list.serialize_element(&item)?;
+        }
+        list.end()
+    }
+
     fn is_human_readable(&self) -> bool {
-        self.is_readable || self.wrapped.is_human_readable()
+        self.style == Style::Readable || self.wrapped.is_human_readable()
     }
 }
 

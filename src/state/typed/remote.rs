@@ -3,9 +3,11 @@
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::codec::{self, Checked};
+use super::codec::{self, Checked, Subject, Unchecked};
 use super::{Codec, Replicated, depth, lost_reply};
+use crate::base::protocol::PACKED_BYTES;
 use crate::error::{Error, Result};
+use crate::mailbox::Mailbox;
 
 /// An encoded command, and the versions that every member must run before it is proposed.
 #[derive(Debug)]
@@ -13,19 +15,20 @@ pub(crate) struct Encoded {
     pub(crate) bytes: Vec<u8>,
     pub(crate) protocol: u32,
     pub(crate) program: u32,
+    is_packed: bool,
 }
 
 impl Encoded {
     /// The command of a Store of bytes.
     #[cfg(feature = "groups")]
     pub(crate) fn plain(bytes: impl Into<Vec<u8>>) -> Self {
-        Self { bytes: bytes.into(), protocol: 0, program: 0 }
+        Self { bytes: bytes.into(), protocol: 0, program: 0, is_packed: false }
     }
-}
 
-impl From<Encoded> for bytes::Bytes {
-    fn from(command: Encoded) -> Self {
-        command.bytes.into()
+    /// The bytes for the log of this node's cluster.
+    pub(crate) fn for_log(self, node: &Mailbox) -> bytes::Bytes {
+        let is_too_new = self.is_packed && node.group.view().protocol() < PACKED_BYTES;
+        is_too_new.then(|| codec::unpack(&self.bytes)).flatten().unwrap_or(self.bytes).into()
     }
 }
 
@@ -64,8 +67,9 @@ pub(crate) fn needed(commands: &[Encoded]) -> Vec<u32> {
 
 pub(crate) fn encode_command<M: Replicated, C: Codec>(command: M::Command) -> Result<Encoded> {
     let program = M::required_version(&command);
-    let Checked { bytes, protocol } = encode::<_, C>("command", command)?;
-    Ok(Encoded { bytes, protocol, program })
+    let Checked { bytes, protocol, is_packed } =
+        encode::<_, C>(Subject::Command, "command", command)?;
+    Ok(Encoded { bytes, protocol, program, is_packed })
 }
 
 /// Decodes the command of a client, and encodes it for the log.
@@ -80,11 +84,15 @@ pub(crate) fn encode_value<T: Serialize + DeserializeOwned, C: Codec>(
     what: &str,
     value: T,
 ) -> Result<Vec<u8>> {
-    Ok(encode::<T, C>(what, value)?.bytes)
+    Ok(encode::<T, C>(Subject::Message, what, value)?.bytes)
 }
 
-fn encode<T: Serialize + DeserializeOwned, C: Codec>(what: &str, value: T) -> Result<Checked> {
-    codec::encode_checked::<T, C>(&value).map_err(|reason| {
+fn encode<T: Serialize + DeserializeOwned, C: Codec>(
+    subject: Subject,
+    what: &str,
+    value: T,
+) -> Result<Checked> {
+    Unchecked::new::<T, C>(subject, &value).and_then(Unchecked::check::<T, C>).map_err(|reason| {
         // Dropping a deeply nested value also recurses, and needs the larger stack.
         depth::with_stack(depth::MAX_STORED_DEPTH, || drop(value));
         Error::Invalid(format!("the {what} cannot be encoded: {reason}"))
@@ -96,7 +104,7 @@ fn encode<T: Serialize + DeserializeOwned, C: Codec>(what: &str, value: T) -> Re
 pub(crate) fn decode_value<T: DeserializeOwned, C: Codec>(what: &str, bytes: &[u8]) -> Result<T> {
     use std::any::TypeId;
 
-    let decode = |bytes: &[u8]| codec::decode_as::<T, C>(codec::Subject::Message, bytes);
+    let decode = |bytes: &[u8]| codec::decode_as::<T, C>(Subject::Message, bytes);
     decode(bytes)
         .or_else(|reason| match TypeId::of::<C>() == TypeId::of::<super::MessagePack>() {
             // A client in another language sends readable forms without the prefix.
@@ -110,7 +118,10 @@ pub(crate) fn decode_value<T: DeserializeOwned, C: Codec>(what: &str, bytes: &[u
 #[cfg(feature = "client")]
 pub(crate) fn plain(value: bytes::Bytes) -> bytes::Bytes {
     let prefix = codec::READABLE_PREFIX;
-    if value.starts_with(&prefix) { value.slice(prefix.len()..) } else { value }
+    if value.starts_with(&prefix) {
+        return value.slice(prefix.len()..);
+    }
+    codec::unpack(&value).map_or(value, Into::into)
 }
 
 pub(crate) fn decode_reply<M: Replicated, C: Codec>(bytes: &[u8]) -> Result<M::Reply> {

@@ -96,7 +96,7 @@ impl<M: Queries> Queryable for M {
         handle: &Handle<Self, C>,
         query: M::Query,
     ) -> Result<(M::Answer, Index)> {
-        let state = handle.shared.state.read().map_err(|_| Error::ShuttingDown)?;
+        let state = handle.shared.read().map_err(|_| Error::ShuttingDown)?;
         Ok((state.machine.query(query), state.index))
     }
 }

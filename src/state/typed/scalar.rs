@@ -14,8 +14,31 @@ static BYTE_HASHES: [u64; 256] = {
     }
     hashes
 };
+/// The kind of a `u8`.
+pub(super) const BYTE: u64 = 6;
+/// What each `u8` adds to the digest of a sequence whose order does not count.
+pub(super) static BYTE_ITEMS: [u64; 256] = {
+    let (mut hashes, mut byte) = ([0; 256], 0);
+    while byte < hashes.len() {
+        hashes[byte] = mix(0, number(BYTE, byte as u64));
+        byte += 1;
+    }
+    hashes
+};
+/// A shorter list of bytes is never packed. This is a part of the stored format.
+pub(super) const MIN_PACKED: usize = 64;
 
-pub(super) fn number(kind: u64, bits: u64) -> u64 {
+/// The length of a sequence, if it is a list of bytes that can be packed. `item` is a type name.
+#[inline(always)]
+pub(super) fn packed_length(item: &str, (least, most): (usize, Option<usize>)) -> Option<usize> {
+    if item == std::any::type_name::<&u8>() && least >= MIN_PACKED && most == Some(least) {
+        return most;
+    }
+    None
+}
+
+#[inline]
+pub(super) const fn number(kind: u64, bits: u64) -> u64 {
     if bits == 0 { kind } else { mix(kind, bits) }
 }
 

@@ -11,7 +11,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::PoisonError;
 use std::time::SystemTime;
 
-use super::{Codec, Machine, StateMachine, codec, decode_entry, lost_reply};
+use super::{Codec, Machine, StateMachine, codec, decode_command, lost_reply};
 use crate::base::protocol::WAKES;
 use crate::error::{Error, Result};
 use crate::store::skipping::Handling;
@@ -82,7 +82,10 @@ impl<M: StateMachine, C: Codec> Machine<M, C> {
         // Hold the lock for a whole entry, so that an index identifies exactly what a reader saw. A
         // panic poisons it, so no reader sees a half-applied command.
         let applied = catch_unwind(AssertUnwindSafe(|| {
-            let commands = decode_entry::<M, C>(entry)?;
+            let decode = |command: &Command<'_>| {
+                (!command.is_no_op).then(|| decode_command::<M::Command, C>(command)).transpose()
+            };
+            let mut ahead = decode(first)?;
             let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
             step = Step::Wake;
             if let Some(context) = self.journal.wake_before(first, state.deadline()) {
@@ -94,8 +97,11 @@ impl<M: StateMachine, C: Codec> Machine<M, C> {
                 // If `wake` has left a state on which this panics, no command must be blamed.
                 state.deadline = state.machine.next_wake().into();
             }
-            for ((decoded, command), count) in commands.into_iter().zip(entry).zip(1..) {
+            for (command, count) in entry.iter().zip(1..) {
                 step = Step::Apply;
+                // One at a time, so that each reuses the memory that the last one has freed.
+                let decoded = if count == 1 { Ok(ahead.take()) } else { decode(command) };
+                let decoded = decoded.inspect_err(|_| state.is_torn = true)?;
                 // A reply need not wait for a protocol version: a caller that cannot read its
                 // format could not have read this value in the older one.
                 let (encoded, digest) = decoded.map_or((Ok(Vec::new()), 0), |decoded| {

@@ -281,3 +281,12 @@ pub(crate) fn normalize(addr: &str) -> Result<String, String> {
 pub(crate) async fn places(addr: &str) -> Vec<String> {
     names::places(addr, None).await
 }
+
+/// Whether two addresses lead to the same port.
+pub(crate) async fn is_same_place(one: &str, other: &str) -> bool {
+    let resolve = async |addr| names::resolve(addr).await.unwrap_or_default();
+    one == other || {
+        let (one, other) = (resolve(one).await, resolve(other).await);
+        one.iter().any(|place| other.contains(place))
+    }
+}

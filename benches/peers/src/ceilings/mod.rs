@@ -5,6 +5,7 @@ pub mod echo;
 mod engine;
 #[path = "../../../cluster/echo.rs"]
 mod service;
+mod sqlite;
 mod sync;
 
 use std::time::Duration;
@@ -30,7 +31,8 @@ pub fn measure(clients: &[usize], payload: usize, window: Duration) -> Result<Ce
             "{clients:>5} in flight: stream echo {:>9.0} /s, p50 {} us; bare engine {engine_ops_s:>9.0} /s",
             echo.ops_s, echo.p50_us
         );
-        ceilings.rows.push(CeilingRow { clients, echo, engine_ops_s });
+        let sqlite_ops_s = sqlite::rows_per_second(clients, payload, window)?;
+        ceilings.rows.push(CeilingRow { clients, echo, engine_ops_s, sqlite_ops_s });
     }
     Ok(ceilings)
 }

@@ -18,7 +18,7 @@ use std::fmt;
 use clap::ValueEnum;
 use peers::Result;
 
-use crate::node::{Setup, serve};
+use crate::node::{OUTSIDE, Setup, serve};
 
 /// An implementation and its configuration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -31,6 +31,12 @@ pub enum Variant {
     RaftlineShared,
     /// A typed `StateMachine`; every write synced on a majority.
     RaftlineTyped,
+    /// `raftline-typed`, called on a follower.
+    RaftlineFollower,
+    /// `raftline-typed` with values in a plain `Vec<u8>`.
+    RaftlineVec,
+    /// `raftline-typed`, from a `Client` in a process beside the nodes.
+    RaftlineClient,
     /// A table in SQLite; every write synced on a majority.
     RaftlineSqlite,
     /// hiqlite, set to sync its log before it acknowledges.
@@ -58,6 +64,9 @@ impl fmt::Display for Variant {
             Self::RaftlineMemory => "raftline-memory",
             Self::RaftlineShared => "raftline-shared",
             Self::RaftlineTyped => "raftline-typed",
+            Self::RaftlineFollower => "raftline-follower",
+            Self::RaftlineVec => "raftline-vec",
+            Self::RaftlineClient => "raftline-client",
             Self::RaftlineSqlite => "raftline-sqlite",
             Self::Hiqlite => "hiqlite",
             Self::HiqliteDefault => "hiqlite-default",
@@ -94,6 +103,9 @@ impl Variant {
             | Self::RaftlineMemory
             | Self::RaftlineShared
             | Self::RaftlineTyped
+            | Self::RaftlineFollower
+            | Self::RaftlineVec
+            | Self::RaftlineClient
             | Self::RaftlineSqlite
             | Self::Etcd => return None,
         };
@@ -114,6 +126,9 @@ impl Variant {
             Self::RaftlineTyped => {
                 format!("raftline {}, StateMachine, fdatasync", locked("raftline"))
             }
+            Self::RaftlineFollower => format!("raftline {}, on a follower", locked("raftline")),
+            Self::RaftlineVec => format!("raftline {}, Vec<u8>, fdatasync", locked("raftline")),
+            Self::RaftlineClient => format!("raftline {}, Client, fdatasync", locked("raftline")),
             Self::RaftlineSqlite => format!("raftline {}, SQLite, fdatasync", locked("raftline")),
             Self::Hiqlite => format!("hiqlite {}, sync before the answer", locked("hiqlite")),
             Self::HiqliteDefault => format!("hiqlite {}, sync every 200 ms", locked("hiqlite")),
@@ -135,6 +150,9 @@ impl Variant {
             | Self::RaftlineMemory
             | Self::RaftlineShared
             | Self::RaftlineTyped
+            | Self::RaftlineFollower
+            | Self::RaftlineVec
+            | Self::RaftlineClient
             | Self::RaftlineSqlite
             | Self::Hiqlite
             | Self::HiqliteDefault
@@ -174,7 +192,13 @@ pub async fn run(setup: Setup) -> Result<()> {
         Variant::RaftlineDurable | Variant::RaftlineMemory | Variant::RaftlineShared => {
             serve(raftline::start(&setup)?).await
         }
-        Variant::RaftlineTyped => serve(raftline::typed::start(&setup)?).await,
+        Variant::RaftlineClient if setup.id == OUTSIDE => {
+            serve(raftline::client::start(&setup)?).await
+        }
+        Variant::RaftlineTyped | Variant::RaftlineFollower | Variant::RaftlineClient => {
+            serve(raftline::typed::start::<serde_bytes::ByteBuf>(&setup)?).await
+        }
+        Variant::RaftlineVec => serve(raftline::typed::start::<Vec<u8>>(&setup)?).await,
         Variant::RaftlineSqlite => serve(raftline::sqlite::start(&setup)?).await,
         #[cfg(feature = "hiqlite")]
         Variant::Hiqlite | Variant::HiqliteDefault | Variant::HiqliteTuned => {

@@ -170,21 +170,25 @@ impl Limits {
         peer: Arc<Peer>,
         headers: &HeaderMap,
     ) -> Result<Arc<Call>> {
-        let (bound, began) = (self.max_calls(), Instant::now());
-        let [own, all] = [&peer.calls, &self.calls].map(|calls| calls.fetch_add(1, Relaxed));
-        let call = Call {
-            limits: self.clone(),
-            peer,
+        let began = Instant::now();
+        let terms = Terms {
             began,
             grpc_deadline: headers::timeout(headers).map(|timeout| began + timeout),
             wants_plain: headers::wants_plain(headers),
-            bytes: AtomicUsize::new(0),
-            group: OnceLock::new(),
+            max_calls: self.max_calls(),
+            max_bytes: self.max_request_bytes(),
         };
-        if all >= bound || exceeds_share(own, all, bound) {
-            return Err(self.overloaded(Limit::Calls, bound));
+        self.admit(peer, terms).map(Arc::new)
+    }
+
+    fn admit(self: &Arc<Self>, peer: Arc<Peer>, terms: Terms) -> Result<Call> {
+        let [own, all] = [&peer.calls, &self.calls].map(|calls| calls.fetch_add(1, Relaxed));
+        let (count, bytes, group) = (AtomicUsize::new(1), AtomicUsize::new(0), OnceLock::new());
+        let call = Call { limits: self.clone(), peer, terms, count, bytes, group };
+        if all >= terms.max_calls || exceeds_share(own, all, terms.max_calls) {
+            return Err(self.overloaded(Limit::Calls, terms.max_calls));
         }
-        call.check_room(0).map(|()| Arc::new(call))
+        call.check_room(0).map(|()| call)
     }
 
     /// Keeps the gauges current, and closes the connections that do not read.
@@ -201,31 +205,57 @@ impl Limits {
     }
 }
 
+/// What is fixed when the headers of a request arrive.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Terms {
+    pub(super) began: Instant,
+    pub(super) grpc_deadline: Option<Instant>,
+    pub(super) wants_plain: bool,
+    max_calls: usize,
+    max_bytes: usize,
+}
+
 /// An extension of each request, which counts against the limits until it is dropped.
 #[derive(Debug)]
 pub(super) struct Call {
     pub(super) limits: Arc<Limits>,
     pub(super) peer: Arc<Peer>,
-    pub(super) began: Instant,
-    pub(super) grpc_deadline: Option<Instant>,
-    pub(super) wants_plain: bool,
+    pub(super) terms: Terms,
+    /// 1 while it counts as a call, then 0.
+    count: AtomicUsize,
     bytes: AtomicUsize,
     /// The group that it counts for, and with how many bytes.
     group: OnceLock<(u64, usize)>,
 }
 
 impl Call {
+    /// Admits one command of a batch, as a call with this many bytes.
+    pub(super) fn admit_part(&self, bytes: usize) -> Result<Self> {
+        let part = self.limits.admit(self.peer.clone(), self.terms)?;
+        part.charge(bytes).map(|()| part)
+    }
+
+    /// Stops counting this request and its bytes.
+    pub(super) fn release(&self) {
+        let [count, bytes] = [&self.count, &self.bytes].map(|own| own.swap(0, Relaxed));
+        self.peer.calls.fetch_sub(count, Relaxed);
+        self.peer.request_bytes.fetch_sub(bytes, Relaxed);
+        self.limits.calls.fetch_sub(count, Relaxed);
+        self.limits.request_bytes.fetch_sub(bytes, Relaxed);
+    }
+
     /// The gRPC deadline or the end of `timeout_ms`, whichever is earlier. 0 means not set.
     pub(super) fn deadline(&self, timeout_ms: u64) -> Instant {
         let default = self.limits.mailbox.timeout();
         let asked = (timeout_ms != 0).then(|| Duration::from_millis(timeout_ms));
-        let asked = asked.into_iter().chain(self.grpc_deadline.map(|at| at - self.began)).min();
-        self.began + asked.unwrap_or(default).min(MAX_TIMEOUT.max(default))
+        let asked =
+            asked.into_iter().chain(self.terms.grpc_deadline.map(|at| at - self.terms.began)).min();
+        self.terms.began + asked.unwrap_or(default).min(MAX_TIMEOUT.max(default))
     }
 
     /// Ends a stream at the gRPC deadline, or when the node begins to shut down.
     pub(super) fn bound<T: Send + 'static>(&self, responses: BoxStream<T>) -> BoxStream<T> {
-        let (replica, deadline) = (self.limits.mailbox.group.clone(), self.grpc_deadline);
+        let (replica, deadline) = (self.limits.mailbox.group.clone(), self.terms.grpc_deadline);
         let mut responses = responses.take_until(Box::pin(async move {
             let stopping = replica.reached(Phase::Stopping);
             match deadline {
@@ -274,7 +304,7 @@ impl Call {
     pub(super) fn charge(&self, bytes: usize) -> Result<()> {
         let own = self.bytes.fetch_add(bytes, Relaxed) + bytes;
         let all = self.limits.request_bytes.fetch_add(bytes, Relaxed) + bytes;
-        let bound = self.limits.max_request_bytes();
+        let bound = self.terms.max_bytes;
         let held = self.peer.request_bytes.fetch_add(bytes, Relaxed) + bytes;
         if (all > bound && all > own) || (held > own && exceeds_share(held, all, bound)) {
             return Err(self.limits.overloaded(Limit::RequestBytes, bound));
@@ -288,8 +318,8 @@ impl Call {
         let mut groups = lock(&limits.groups);
         let [calls, bytes] = groups.get(&group).map_or([1, own], |[c, b]| [c + 1, b + own]);
         for (limit, held, all, bound) in [
-            (Limit::Calls, calls, &limits.calls, limits.max_calls()),
-            (Limit::RequestBytes, bytes, &limits.request_bytes, limits.max_request_bytes()),
+            (Limit::Calls, calls, &limits.calls, self.terms.max_calls),
+            (Limit::RequestBytes, bytes, &limits.request_bytes, self.terms.max_bytes),
         ] {
             if calls > 1 && held > bound.saturating_sub(all.load(Relaxed)) {
                 return Err(limits.overloaded(limit, bound));
@@ -310,9 +340,6 @@ impl Drop for Call {
                 groups.insert(group, [calls - 1, bytes - own]);
             }
         }
-        self.peer.calls.fetch_sub(1, Relaxed);
-        self.peer.request_bytes.fetch_sub(*self.bytes.get_mut(), Relaxed);
-        self.limits.calls.fetch_sub(1, Relaxed);
-        self.limits.request_bytes.fetch_sub(*self.bytes.get_mut(), Relaxed);
+        self.release();
     }
 }

@@ -111,6 +111,12 @@ impl Call {
         self.check_room(bytes.len())?;
         Ok(Stream::new(self.limits.clone(), self.peer.clone(), None).count(bytes))
     }
+
+    /// Counts a response of this size that its stream has not taken yet.
+    pub(in crate::client::serve) fn count_unread(&self, size: usize) -> impl Send + use<> {
+        Stream::new(self.limits.clone(), self.peer.clone(), None)
+            .charge(Bytes::new(), size.max(SMALL_RESPONSE))
+    }
 }
 
 /// The unwritten responses of one call.
@@ -136,17 +142,22 @@ impl Stream {
     }
 
     /// The counters of a response, each with its amount.
-    fn charges(&self, response: &Bytes) -> [(&AtomicUsize, usize); 4] {
-        let (Self { limits, peer, bytes, .. }, size) = (self, response.len().max(SMALL_RESPONSE));
+    fn charges(&self, size: usize) -> [(&AtomicUsize, usize); 4] {
+        let Self { limits, peer, bytes, .. } = self;
         let all = &limits.responses.bytes;
         [(bytes, size), (&peer.response_bytes, size), (all, size), (&peer.responses, 1)]
     }
 
     fn count(self: &Arc<Self>, response: Bytes) -> Bytes {
-        for (counter, amount) in self.charges(&response) {
+        let size = response.len().max(SMALL_RESPONSE);
+        Bytes::from_owner(self.charge(response, size))
+    }
+
+    fn charge(self: &Arc<Self>, response: Bytes, size: usize) -> Unsent {
+        for (counter, amount) in self.charges(size) {
             counter.fetch_add(amount, Relaxed);
         }
-        Bytes::from_owner(Unsent::Response(response, self.clone()))
+        Unsent::Response(response, size, self.clone())
     }
 }
 
@@ -158,13 +169,14 @@ impl Drop for Stream {
 
 /// Bytes that the HTTP stack drops once they are written, or their stream has ended.
 enum Unsent {
-    Response(Bytes, Arc<Stream>),
+    /// With the size that it counts as.
+    Response(Bytes, usize, Arc<Stream>),
     Part(Bytes, Arc<Stream>),
 }
 
 impl AsRef<[u8]> for Unsent {
     fn as_ref(&self) -> &[u8] {
-        let (Self::Response(bytes, _) | Self::Part(bytes, _)) = self;
+        let (Self::Response(bytes, ..) | Self::Part(bytes, _)) = self;
         bytes
     }
 }
@@ -172,8 +184,8 @@ impl AsRef<[u8]> for Unsent {
 impl Drop for Unsent {
     fn drop(&mut self) {
         match self {
-            Self::Response(bytes, stream) => {
-                for (counter, amount) in stream.charges(bytes) {
+            Self::Response(_, size, stream) => {
+                for (counter, amount) in stream.charges(*size) {
                     counter.fetch_sub(amount, Relaxed);
                 }
             }

@@ -62,6 +62,8 @@ pub(crate) struct ReplicaHandle {
     pub(crate) inbox: Arc<Inbox>,
     pub(crate) admission: Admission,
     pub(crate) check: Check,
+    /// The type of the user's Store. None in a further group.
+    pub(crate) store_type: Option<std::any::TypeId>,
     /// `Store::check_snapshot` of the user's Store.
     pub(crate) check_snapshot: SnapshotCheck,
     alarms: alarms::Alarms,
@@ -125,6 +127,7 @@ impl ReplicaHandle {
             inbox: Arc::default(),
             admission,
             check,
+            store_type: None,
             check_snapshot: |_| Ok(()),
             alarms: alarms::Alarms::default(),
             calls: Outcomes::default(),

@@ -18,7 +18,7 @@ use super::guard::Agreed;
 use super::rules::Rules;
 use super::schema::{self, Schema};
 use super::writer::{Writer, vacuum, write_mark};
-use super::{StateMachine, Transaction, checks, modules};
+use super::{StateMachine, Transaction, checks, modules, native};
 use crate::error::{Error, Result};
 use crate::state::typed::database::Records;
 use crate::store::Context;
@@ -174,9 +174,7 @@ impl<'a, M: StateMachine> Batch<'a, M> {
 
     fn reset_counters(&mut self) -> Result<()> {
         let db = self.db()?;
-        if db.last_insert_rowid() != 0 {
-            run(db, "REPLACE INTO raftline_scratch VALUES(0)", [])?;
-        }
+        native::reset_last_rowid(db);
         if db.changes() != 0 {
             run(db, "DELETE FROM raftline_scratch WHERE 0", [])?;
         }
@@ -217,7 +215,7 @@ impl<'a, M: StateMachine> Batch<'a, M> {
             synchronous(&self.writer.db, "FULL")?;
         }
         let free = vacuum::free_pages(self.db()?).map_err(Error::fatal)?;
-        self.commit_with(mark)?;
+        let wal_pages = self.commit_with(mark)?;
         self.writer.format = self.format;
         if sync {
             synchronous(&self.writer.db, "NORMAL")?;
@@ -227,8 +225,7 @@ impl<'a, M: StateMachine> Batch<'a, M> {
             progress.log_migration(self.writer.schema.version(), schema.version());
             self.writer.publish(schema);
         }
-        self.writer.vacuum(free);
-        self.writer.limit_wal().map_err(Error::Fatal)
+        self.writer.tidy(wal_pages, free).map_err(Error::Fatal)
     }
 
     fn stop_merges(&mut self) -> Result<()> {
@@ -238,13 +235,15 @@ impl<'a, M: StateMachine> Batch<'a, M> {
         }
     }
 
-    fn commit_with(&mut self, mark: Option<Mark>) -> Result<()> {
+    /// Returns the number of pages in the WAL, or 0 if it has written none.
+    fn commit_with(&mut self, mark: Option<Mark>) -> Result<u32> {
         self.stop_merges()?;
         let db = self.db()?;
         mark.map_or(Ok(()), |mark| write_mark(db, mark)).map_err(Error::fatal)?;
+        native::take_wal_pages();
         run(db, "COMMIT -- library", [])?;
         self.has_begun = false;
-        Ok(())
+        Ok(native::take_wal_pages())
     }
 }
 

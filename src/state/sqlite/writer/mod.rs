@@ -4,6 +4,7 @@
 //! - Commits are not synced. The database is in WAL mode, so a crash undoes only the last ones.
 //! - A restore is one transaction, so a crash and every reader see the old state or the new one.
 
+mod checkpoints;
 pub(super) mod vacuum;
 
 use std::io::BufReader;
@@ -37,8 +38,8 @@ pub(super) const SEQUENCE: &str = "
     CREATE TABLE raftline_sequence(id INTEGER PRIMARY KEY AUTOINCREMENT);
     DROP TABLE raftline_sequence";
 
-/// A page cache of 16 MiB, and a checkpoint after as much WAL. A WAL that a long view or a restore
-/// has grown is cut back to 64 MiB.
+/// A page cache of 16 MiB, and a checkpoint after a restore of as much. A WAL that a long view or a
+/// restore has grown is cut back to 64 MiB.
 const SETTINGS: &str = "
     PRAGMA synchronous = NORMAL; PRAGMA cache_size = -16384;
     PRAGMA wal_autocheckpoint = 4096; PRAGMA journal_size_limit = 67108864";
@@ -58,6 +59,14 @@ pub(crate) struct Writer<M> {
     pub(super) is_stale: bool,
     /// A vacuum that has failed is not tried again for this many commits.
     vacuum_delay: u32,
+    checkpoints: checkpoints::Checkpoints,
+}
+
+impl<M> Drop for Writer<M> {
+    fn drop(&mut self) {
+        // After an error the WAL stays, and the next start copies it again.
+        drop(self.checkpoints.wait(&self.db));
+    }
 }
 
 impl<M: StateMachine> Writer<M> {
@@ -84,6 +93,7 @@ impl<M: StateMachine> Writer<M> {
             rules: format,
             is_stale: false,
             vacuum_delay: 0,
+            checkpoints: Default::default(),
         };
         writer.publish(schema);
         writer.prepare()?;
@@ -96,6 +106,7 @@ impl<M: StateMachine> Writer<M> {
         db.busy_timeout(BUSY_TIMEOUT)?;
         initialize(&db)?;
         tune(&db)?;
+        native::watch_wal(&db);
         db.set_db_config(DbConfig::SQLITE_DBCONFIG_DEFENSIVE, true)?;
         shared.progress.watch(&mut db);
         let guard = Guard::install_for_writes(&mut db)?;
@@ -136,8 +147,15 @@ impl<M: StateMachine> Writer<M> {
         self.schema = schema;
     }
 
-    pub(super) fn limit_wal(&self) -> Result<(), BoxError> {
-        self.shared.wal.limit(&self.db, &self.shared.path)
+    /// Keeps the files small, after a commit that has left this many pages in the WAL, and free.
+    pub(super) fn tidy(&mut self, wal_pages: u32, free_pages: u32) -> Result<(), BoxError> {
+        self.checkpoints.after_commit(&self.db, &self.shared.path, wal_pages)?;
+        self.vacuum(free_pages)?;
+        self.limit_wal()
+    }
+
+    pub(super) fn limit_wal(&mut self) -> Result<(), BoxError> {
+        self.shared.wal.limit(&self.db, &self.shared.path, || self.checkpoints.wait(&self.db))
     }
 
     /// Uses a connection of its own, which has no guard.
@@ -145,6 +163,7 @@ impl<M: StateMachine> Writer<M> {
         let mut input = BufReader::new(snapshot);
         let loader = Loader::open(&mut input)?;
         schema::check_known(&loader.migrations, M::MIGRATIONS)?;
+        self.checkpoints.wait(&self.db)?;
         let db = self.shared.connect(OpenFlags::SQLITE_OPEN_READ_WRITE)?;
         tune(&db)?;
         dump::configure(&db)?;
@@ -162,8 +181,7 @@ impl<M: StateMachine> Writer<M> {
         self.shared.progress.set_failure(None);
         drop(db);
         self.reconnect_if_stale()?;
-        self.vacuum(vacuum::free_pages(&self.db)?);
-        Ok(())
+        self.vacuum(vacuum::free_pages(&self.db)?)
     }
 }
 

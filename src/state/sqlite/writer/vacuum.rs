@@ -33,22 +33,26 @@ pub(in crate::state::sqlite) fn number(db: &Connection, pragma: &str) -> rusqlit
 impl<M: StateMachine> Writer<M> {
     /// Call it after a commit that has left `free` pages. A failure changes nothing, and is likely
     /// on a full disk, so it does not stop the node.
-    pub(in crate::state::sqlite) fn vacuum(&mut self, free: u32) {
+    pub(super) fn vacuum(&mut self, free: u32) -> Result<(), BoxError> {
         self.vacuum_delay = self.vacuum_delay.saturating_sub(1);
-        if free >= MIN_FREE
-            && self.vacuum_delay == 0
-            && let Err(error) = self.shrink(free)
-        {
-            self.vacuum_delay = RETRY_AFTER;
-            self.shared.progress.log_failed_vacuum(&error.to_string());
+        if free < MIN_FREE || self.vacuum_delay > 0 {
+            return Ok(());
         }
-    }
-
-    fn shrink(&mut self, free: u32) -> Result<(), BoxError> {
         let used = number(&self.db, "PRAGMA page_count -- library")?.saturating_sub(free);
         if free <= used {
             return Ok(());
         }
+        if used <= SMALL {
+            self.checkpoints.wait(&self.db)?;
+        }
+        if let Err(error) = self.shrink(used) {
+            self.vacuum_delay = RETRY_AFTER;
+            self.shared.progress.log_failed_vacuum(&error.to_string());
+        }
+        Ok(())
+    }
+
+    fn shrink(&mut self, used: u32) -> Result<(), BoxError> {
         match (number(&self.db, "PRAGMA auto_vacuum -- library")? > 0, used <= SMALL) {
             (true, false) => {
                 return Ok(exhaust(&self.db, &format!("PRAGMA incremental_vacuum({STEP})"))?);

@@ -7,6 +7,8 @@
 //! Invariant: a node writes format 1 whenever that preserves the value, because every release reads
 //! it.
 
+mod packed;
+
 use std::any::TypeId;
 use std::cell::Cell;
 
@@ -17,8 +19,9 @@ use serde::de::DeserializeOwned;
 use super::Codec;
 use super::depth::{self, MAX_DEPTH, MAX_STATE_DEPTH, MAX_STORED_DEPTH, with_stack};
 use super::dropped;
-use super::narrow::Narrow;
+use super::narrow::{Narrow, Style};
 use super::shape::{Shape, reply_digest};
+pub(super) use packed::unpack;
 
 /// Data in any format after format 1 begins with this byte, followed by the format number. No
 /// MessagePack value begins with this byte.
@@ -28,6 +31,9 @@ const READABLE: u8 = 2;
 pub(super) const READABLE_PREFIX: [u8; 2] = [LATER_FORMAT, READABLE];
 /// The protocol version from which every member reads format 2.
 const READABLE_PROTOCOL: u32 = 3;
+
+/// A thread keeps a buffer of up to this many bytes, so that a value takes one exact allocation.
+const MAX_SCRATCH: usize = 64 << 10;
 
 const CHANGED: &str = "it would decode to a different value. The usual causes are an untagged enum \
     with an earlier variant that fits the same data, a flattened Option, a field that is \
@@ -48,6 +54,8 @@ struct Call {
     subject: Subject,
     /// Whether decoding notes the fields that the type does not know.
     notes_dropped: bool,
+    /// Whether a packed value must decode as it is, which is all that earlier releases try.
+    is_strict: bool,
     /// The depth and digest of the last value encoded.
     shape: Option<Shape>,
 }
@@ -58,8 +66,10 @@ pub(super) enum Subject {
     /// A value that the user's program passes to the codec directly.
     #[default]
     Own,
-    /// A new command or reply.
+    /// A new reply, query or answer, or any value from a caller.
     Message,
+    /// A command on its way to the log.
+    Command,
     State,
     /// Bytes in the log or in a snapshot. Refusing them would lose data.
     Stored,
@@ -68,7 +78,7 @@ pub(super) enum Subject {
 impl Subject {
     fn max_depth(self) -> usize {
         match self {
-            Self::Own | Self::Message => MAX_DEPTH,
+            Self::Own | Self::Message | Self::Command => MAX_DEPTH,
             Self::State => MAX_STATE_DEPTH,
             Self::Stored => MAX_STORED_DEPTH,
         }
@@ -79,6 +89,8 @@ impl Subject {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Formats {
     Compact,
+    /// Format 1, packed if that is possible.
+    Packed,
     Readable,
     /// Format 1, followed by format 2 if that differs. Used when a program calls the codec
     /// directly, where no round-trip check chooses the format. Release 0.2 ignores the bytes after
@@ -90,6 +102,7 @@ enum Formats {
 
 thread_local! {
     static CALL: Cell<Call> = Cell::default();
+    static SCRATCH: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
 }
 
 impl Call {
@@ -110,39 +123,65 @@ impl Codec for MessagePack {
     fn encode<T: Serialize>(value: &T) -> Result<Vec<u8>, String> {
         let call = CALL.get();
         let shape = Shape::of(value, call.subject.max_depth())?;
-        let mut bytes = Vec::new();
-        let write = |bytes: &mut Vec<u8>, is_readable| {
-            let named = &mut Serializer::new(bytes).with_struct_map();
-            value.serialize(Narrow { wrapped: named, is_readable })
-        };
-        let written = with_stack(shape.depth, || {
-            if call.formats != Formats::Readable {
-                write(&mut bytes, false)?;
-            }
-            if call.formats == Formats::Readable
-                || (call.formats == Formats::Both && shape.has_two_forms)
-            {
-                bytes.extend(READABLE_PREFIX);
-                write(&mut bytes, true)?;
-            }
-            Ok::<_, rmp_serde::encode::Error>(())
-        });
-        CALL.set(Call { shape: Some(shape), ..call });
-        written.map(|()| bytes).map_err(|e| e.to_string())
+        encode_with(call, shape, &|bytes, style| {
+            value
+                .serialize(Narrow { wrapped: &mut Serializer::new(bytes).with_struct_map(), style })
+        })
     }
 
     fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
-        let Call { subject, notes_dropped, .. } = CALL.get();
-        let (value, depth, is_readable) = locate(bytes, subject)?;
+        let Call { subject, notes_dropped, is_strict, .. } = CALL.get();
+        let (value, depth, style) = locate(bytes, subject)?;
         let mut reader = Deserializer::from_read_ref(value);
         reader.set_max_depth(MAX_STORED_DEPTH);
-        with_stack(depth, || dropped::deserialize(&mut reader, notes_dropped, is_readable))
-            .map_err(|e| e.to_string())
+        match with_stack(depth, || dropped::deserialize(&mut reader, notes_dropped, style)) {
+            Ok(value) => Ok(value),
+            // The type may have changed into one that reads only an array.
+            Err(error) => match if is_strict { None } else { unpack(bytes) } {
+                Some(plain) => Self::decode(&plain),
+                None => Err(error.to_string()),
+            },
+        }
     }
 }
 
-/// Returns the encoding in `bytes` that is to be decoded, its depth, and whether it has format 2.
-fn locate(bytes: &[u8], subject: Subject) -> Result<(&[u8], usize, bool), String> {
+type Written = Result<(), rmp_serde::encode::Error>;
+
+/// Has `write` append a value in the formats of this call.
+fn encode_with(
+    call: Call,
+    shape: Shape,
+    write: &dyn Fn(&mut Vec<u8>, Style) -> Written,
+) -> Result<Vec<u8>, String> {
+    let mut bytes = SCRATCH.try_with(Cell::take).unwrap_or_default();
+    bytes.clear();
+    let written = with_stack(shape.depth, || {
+        match call.formats {
+            Formats::Packed if shape.can_pack => {
+                return write(&mut bytes, Style::Packed).map(|()| bytes.extend(packed::SUFFIX));
+            }
+            Formats::Both if shape.has_two_forms => write(&mut bytes, Style::Compact)?,
+            Formats::Compact | Formats::Packed | Formats::Both => {
+                return write(&mut bytes, Style::Compact);
+            }
+            Formats::Readable => {}
+        }
+        bytes.extend(READABLE_PREFIX);
+        write(&mut bytes, Style::Readable)
+    });
+    CALL.set(Call { shape: Some(shape), ..call });
+    written.map_err(|error| error.to_string())?;
+    if bytes.capacity() > MAX_SCRATCH {
+        return Ok(bytes);
+    }
+    let exact = bytes.clone();
+    // It fails only on a thread that is ending.
+    _ = SCRATCH.try_with(|scratch| scratch.set(bytes));
+    Ok(exact)
+}
+
+/// Returns the encoding in `bytes` that is to be decoded, its depth, and its style.
+fn locate(bytes: &[u8], subject: Subject) -> Result<(&[u8], usize, Style), String> {
     let limit = subject.max_depth();
     let (depth, rest) = match bytes {
         [LATER_FORMAT, format, ..] if *format != READABLE => {
@@ -158,9 +197,10 @@ fn locate(bytes: &[u8], subject: Subject) -> Result<(&[u8], usize, bool), String
         [LATER_FORMAT, READABLE, readable @ ..]
             if subject == Subject::Own || rest.len() == bytes.len() =>
         {
-            Ok((readable, depth::of_bytes(readable, limit)?.0, true))
+            Ok((readable, depth::of_bytes(readable, limit)?.0, Style::Readable))
         }
-        _ => Ok((bytes, depth, false)),
+        _ if rest == packed::SUFFIX => Ok((bytes, depth, Style::Packed)),
+        _ => Ok((bytes, depth, Style::Compact)),
     }
 }
 
@@ -192,6 +232,7 @@ pub(super) fn decode_as<T: DeserializeOwned, C: Codec>(
 pub(super) struct Unchecked {
     subject: Subject,
     compact: Vec<u8>,
+    is_packed: bool,
     readable: Option<Vec<u8>>,
     /// The shape of the original value. `None` for other codecs, which need not preserve a value
     /// exactly.
@@ -203,6 +244,7 @@ pub(super) struct Checked {
     pub(super) bytes: Vec<u8>,
     /// The protocol version that the cluster needs for these bytes, or 0 for any.
     pub(super) protocol: u32,
+    pub(super) is_packed: bool,
 }
 
 impl Unchecked {
@@ -211,12 +253,14 @@ impl Unchecked {
     pub(super) fn new<T: Serialize, C: Codec>(subject: Subject, value: &T) -> Result<Self, String> {
         let encode =
             |formats| Call { formats, subject, ..Call::default() }.run(|| C::encode(value));
-        let (compact, shape) = encode(Formats::Compact);
+        let is_default = TypeId::of::<C>() == TypeId::of::<MessagePack>();
+        let packs = is_default && matches!(subject, Subject::Command | Subject::State);
+        let (compact, shape) = encode(if packs { Formats::Packed } else { Formats::Compact });
         let compact = compact?;
         let has_two_forms = shape.is_some_and(|shape| shape.has_two_forms);
         let readable = has_two_forms.then(|| encode(Formats::Readable).0).transpose()?;
-        let is_default = TypeId::of::<C>() == TypeId::of::<MessagePack>();
-        Ok(Self { subject, compact, readable, shape: shape.filter(|_| is_default) })
+        let is_packed = packs && shape.is_some_and(|shape| shape.can_pack);
+        Ok(Self { is_packed, subject, compact, readable, shape: shape.filter(|_| is_default) })
     }
 
     /// The size in the first format, in bytes.
@@ -237,24 +281,37 @@ impl Unchecked {
     pub(super) fn check<T: Serialize + DeserializeOwned, C: Codec>(
         self,
     ) -> Result<Checked, String> {
-        let checked = |bytes: Vec<u8>, protocol| {
-            let back = decode_as::<T, C>(self.subject, &bytes)
+        let (subject, shape) = (self.subject, self.shape);
+        self.choose(&|bytes| {
+            let call = Call { subject, is_strict: true, ..Call::default() };
+            let back: T = call
+                .run(|| C::decode(bytes))
+                .0
                 .map_err(|reason| format!("its encoding cannot be decoded again ({reason})"))?;
-            match self.shape {
-                Some(shape) if !Shape::of(&back, self.subject.max_depth())?.matches(shape) => {
+            match shape {
+                Some(shape) if !Shape::of(&back, subject.max_depth())?.matches(shape) => {
                     Err(CHANGED.to_owned())
                 }
-                _ => Ok(Checked { bytes, protocol }),
+                _ => Ok(()),
             }
+        })
+    }
+
+    fn choose(self, check: &dyn Fn(&[u8]) -> Result<(), String>) -> Result<Checked, String> {
+        let Err(reason) = check(&self.compact) else {
+            return Ok(Checked { bytes: self.compact, protocol: 0, is_packed: self.is_packed });
         };
-        match (checked(self.compact, 0), self.readable) {
-            (Err(_), Some(readable)) => checked(readable, READABLE_PROTOCOL),
-            (compact, _) => compact,
+        if let Some(compact) = self.is_packed.then(|| unpack(&self.compact)).flatten() {
+            drop(self.compact);
+            return Self { compact, is_packed: false, ..self }.choose(check);
         }
+        let bytes = self.readable.ok_or(reason)?;
+        check(&bytes).map(|()| Checked { bytes, protocol: READABLE_PROTOCOL, is_packed: false })
     }
 }
 
-/// Encodes a value, and checks that it survives a round trip.
+/// Encodes a value without packing, and checks that it survives a round trip.
+#[cfg(any(test, feature = "testing"))]
 pub(super) fn encode_checked<T: Serialize + DeserializeOwned, C: Codec>(
     value: &T,
 ) -> Result<Checked, String> {

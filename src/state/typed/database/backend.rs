@@ -71,6 +71,11 @@ pub(crate) trait Readers: Send + Sync + 'static {
 pub(crate) trait View: Send + 'static {
     fn mark(&self) -> Result<Option<Mark>, BoxError>;
 
+    /// Passes the view from one read of the program to this one. False if it must end instead.
+    fn reuse(&mut self, _read: &Interrupt) -> bool {
+        true
+    }
+
     /// Writes the user's tables and the records, in bounded memory.
     fn write_snapshot(&self, out: &mut dyn Write) -> Result<(), BoxError>;
 

@@ -12,8 +12,8 @@ use super::keys::Keys;
 use super::{Backend, Outcome, RESERVED, Transaction, Writer};
 use crate::base::protocol::DATABASE_RULES;
 use crate::error::{Error, Result};
-use crate::state::typed::codec::{decode_stored, encode_reply};
-use crate::state::typed::{Codec, UNKNOWN_COMMAND, lost_reply, wake};
+use crate::state::typed::codec::encode_reply;
+use crate::state::typed::{Codec, decode_command, lost_reply, wake};
 use crate::store::digest::ReplyDigests;
 use crate::store::durable::Mark;
 use crate::store::wake::Journal;
@@ -227,8 +227,9 @@ impl<X> Attempt<'_, X> {
                 )
             }
             (None, None) => {
-                let reply =
-                    call::<T, _, _>(&mut self.tx, |tx| tx.apply(decode::<T, C>(command)?, context));
+                let reply = call::<T, _, _>(&mut self.tx, |tx| {
+                    tx.apply(decode_command::<_, C>(command)?, context)
+                });
                 reply.map(|reply| encode_reply::<_, C>(&reply))
             }
         };
@@ -274,15 +275,4 @@ fn call<T: Backend, X: Transaction<T>, R>(
             return Err(Error::fatal("an index was stale, and is rebuilt: restart the node"));
         }
     }
-}
-
-fn decode<T: Backend, C: Codec>(command: &Command<'_>) -> Result<T::Command> {
-    decode_stored::<_, C>(command.data).map_err(|reason| Error::StoreFailed {
-        index: command.context.index,
-        reason: format!(
-            "this program cannot decode a command of {} bytes ({reason})",
-            command.data.len()
-        ),
-        remedy: UNKNOWN_COMMAND,
-    })
 }

@@ -11,6 +11,7 @@ mod batch;
 mod budget;
 mod files;
 mod keys;
+mod queue;
 mod reads;
 #[cfg(feature = "sqlite")]
 mod reserved;

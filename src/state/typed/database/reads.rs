@@ -7,26 +7,21 @@
 
 use std::fmt;
 use std::marker::PhantomData;
-use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::pin::pin;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Condvar, Mutex, OnceLock, RwLock, Weak};
 use std::time::Duration;
 
-use tokio::sync::oneshot;
-
 use super::budget::{Account, Budget, Closable, Lease, POLL, wait};
+use super::queue::{Queue, Source};
 use super::turns::{Interrupt, MAX_READS, Turns};
 use super::{Backend, Database, Readers, View, ViewOf};
 use crate::base::lock::lock;
-use crate::call::reply::clock::{self, Time};
+use crate::call::reply::clock::Time;
 use crate::error::{Error, Result};
 use crate::mailbox::Mailbox;
 use crate::state::typed::codec::{Subject, decode_as, encode_reply};
 use crate::state::typed::{Applied, Codec, Handle, Machine, MessagePack, Queryable};
 use crate::status::alarm::Kind;
 use crate::store::durable::{Durable, Mark, partly_applied};
-use crate::store::panic_text;
 use crate::types::Index;
 
 /// A longer refusal of a wake is truncated in the health, in characters.
@@ -38,7 +33,7 @@ pub(crate) struct Pool<R> {
     files: Weak<dyn Closable>,
     /// Set if the database belongs to a group. Any other stays open.
     account: OnceLock<Arc<Account>>,
-    turns: OnceLock<Arc<Turns>>,
+    queue: OnceLock<Arc<Queue<Self>>>,
     applies: Mutex<Applies>,
     /// Signals a change of `applies`.
     changed: Condvar,
@@ -71,15 +66,19 @@ impl<R> Drop for Applying<'_, R> {
 
 impl<R: Readers> Pool<R> {
     pub(super) fn new(readers: R, files: Weak<impl Closable + 'static>) -> Self {
-        let (account, turns, applies, changed, mailbox, refused_wake) = Default::default();
-        Self { readers, files, account, turns, applies, changed, mailbox, refused_wake }
+        let (account, queue, applies, changed, mailbox, refused_wake) = Default::default();
+        Self { readers, files, account, queue, applies, changed, mailbox, refused_wake }
     }
 
     /// Puts the database under a budget, before its first read.
-    pub(super) fn join(&self, account: Arc<Account>) {
+    pub(super) fn join(self: &Arc<Self>, account: Arc<Account>) {
         account.files.get_or_init(|| self.files.clone());
-        self.turns.get_or_init(|| Turns::new(account.budget.reads, Some(&account.budget.threads)));
+        self.queue(|| Turns::new(account.budget.reads, Some(&account.budget.threads)));
         self.account.get_or_init(|| account);
+    }
+
+    fn queue(self: &Arc<Self>, turns: impl FnOnce() -> Arc<Turns>) -> &Arc<Queue<Self>> {
+        self.queue.get_or_init(|| Queue::new(Arc::downgrade(self), turns()))
     }
 
     pub(super) fn budget(&self) -> Option<&Budget> {
@@ -171,6 +170,19 @@ impl<R: Readers> Pool<R> {
     }
 }
 
+impl<R: Readers> Source for Pool<R> {
+    type View = (R::View, Option<Lease>);
+
+    fn open(&self, read: &Interrupt) -> Result<(Self::View, Index)> {
+        let lease = self.lease(Some(read))?;
+        self.whole_view(read).map(|(view, index)| ((view, lease), index))
+    }
+
+    fn reuse((view, _): &mut Self::View, read: &Interrupt) -> bool {
+        view.reuse(read)
+    }
+}
+
 /// A handle's link to a database. It is weak, so the database is closed once its node has stopped
 /// and the running reads have returned.
 pub(crate) type Link<R> = Weak<Pool<R>>;
@@ -206,8 +218,8 @@ impl<T: Backend, C: Codec> Reader<T, C> {
             mailbox.group.set_alarm(Kind::WakeRefused, lock(&pool.refused_wake).clone());
             pool.readers.attach(&mailbox);
         }
-        let state =
-            Applied { machine: T::new(self.link.clone()), index: 0, deadline: Default::default() };
+        let machine = T::new(self.link.clone());
+        let state = Applied { machine, index: 0, is_torn: false, deadline: Default::default() };
         Handle { mailbox, shared: Machine::sharing(Arc::new(RwLock::new(state))) }
     }
 }
@@ -284,29 +296,8 @@ impl<T, C: Codec> Handle<T, C> {
         T: Backend,
     {
         self.mailbox.group.check_not_isolated()?;
-        let (link, turns) = {
-            let pool = self.pool()?;
-            (Arc::downgrade(&pool), pool.turns.get_or_init(|| Turns::new(MAX_READS, None)).clone())
-        };
-        let caller = Caller::default();
-        let (interrupt, has_begun) = (caller.interrupt.clone(), caller.has_begun.clone());
-        let mut result = pin!(async move {
-            let turn = turns.take().await;
-            run_blocking(move || {
-                let _turn = turn;
-                let pool = link.upgrade().ok_or(Error::ShuttingDown)?;
-                let _lease = pool.lease(Some(&interrupt))?;
-                let (view, index) = pool.whole_view(&interrupt)?;
-                has_begun.store(true, Ordering::Relaxed);
-                Ok((read(&pool.readers, &view)?, index))
-            })
-            .await
-        });
-        match clock::timeout(limit, &mut result).await {
-            Some(result) => result,
-            None if caller.has_begun.load(Ordering::Relaxed) => result.await,
-            None => Err(Error::Timeout),
-        }
+        let queue = self.pool()?.queue(|| Turns::new(MAX_READS, None)).clone();
+        queue.run(limit, |pool, (view, _)| read(&pool.readers, view)).await
     }
 
     /// Implements `Queryable`. `finish` runs on the thread of the read.
@@ -321,35 +312,4 @@ impl<T, C: Codec> Handle<T, C> {
         T::migrate(self).await?;
         self.peek_view(|readers, view| finish(T::answer(readers, view, query)?)).await
     }
-}
-
-/// The caller's side of a read. Dropping it interrupts the read.
-#[derive(Default)]
-struct Caller {
-    interrupt: Interrupt,
-    has_begun: Arc<AtomicBool>,
-}
-
-impl Drop for Caller {
-    fn drop(&mut self) {
-        self.interrupt.raise();
-    }
-}
-
-/// Runs a read on a thread that may block, also for a caller outside of tokio.
-async fn run_blocking<R: Send + 'static>(
-    read: impl FnOnce() -> Result<R> + Send + 'static,
-) -> Result<R> {
-    let (done, result) = oneshot::channel();
-    let work = move || {
-        let panicked = |text| Err(Error::Invalid(format!("the read panicked: {text}")));
-        let read = catch_unwind(AssertUnwindSafe(read));
-        // The caller may have gone.
-        drop(done.send(read.unwrap_or_else(|panic| panicked(panic_text(&*panic)))));
-    };
-    match tokio::runtime::Handle::try_current() {
-        Ok(runtime) => drop(runtime.spawn_blocking(work)),
-        Err(_) => drop(std::thread::Builder::new().name("raftline-read".into()).spawn(work)?),
-    }
-    result.await.map_err(|_| Error::ShuttingDown)?
 }

@@ -13,6 +13,9 @@ use std::fmt;
 
 use serde::de::{self, Deserialize, DeserializeSeed, Deserializer, Visitor};
 
+use super::narrow::Style;
+use super::scalar::MIN_PACKED;
+
 /// Further fields are not noted.
 const MAX_NOTED: usize = 64;
 /// Further fields are shown as "and more".
@@ -70,24 +73,24 @@ impl fmt::Display for Fields {
     }
 }
 
-/// Decodes a value. If `notes_dropped`, [`Fields::collect`] gets the fields that it skips. If
-/// `is_readable`, a type with two forms expects the readable one.
+/// Decodes a value. If `notes_dropped`, [`Fields::collect`] gets the fields that it skips.
+/// `style` is that in which it was written.
 ///
 /// Both are flags and not types, because a program compiles the `Deserialize` of each of its types
 /// once for each type of deserializer.
 pub(super) fn deserialize<'de, T: Deserialize<'de>, D: Deserializer<'de>>(
     deserializer: D,
     notes_dropped: bool,
-    is_readable: bool,
+    style: Style,
 ) -> Result<T, D::Error> {
-    let decoding = &Decoding { notes_dropped, is_readable, text: Cell::new("") };
+    let decoding = &Decoding { notes_dropped, style, text: Cell::new("") };
     T::deserialize(Noting(deserializer, Place { decoding, owner: None }))
 }
 
 /// One call of [`deserialize`].
 struct Decoding<'de> {
     notes_dropped: bool,
-    is_readable: bool,
+    style: Style,
     /// The last string that was read. At the start of a field or variant, that is its name.
     text: Cell<&'de str>,
 }
@@ -110,6 +113,7 @@ impl<'a, 'de> Place<'a, 'de> {
         Noting(wrapped, self)
     }
 
+    #[inline]
     fn within<'b>(self, owner: Option<&'b Owner<'b>>) -> Place<'b, 'de>
     where
         'a: 'b,
@@ -169,7 +173,7 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Noting<'_, 'de, D> {
     }
 
     fn is_human_readable(&self) -> bool {
-        self.1.decoding.is_readable || self.0.is_human_readable()
+        self.1.decoding.style == Style::Readable || self.0.is_human_readable()
     }
 }
 
@@ -199,7 +203,7 @@ impl<'de, V: Visitor<'de>> Visitor<'de> for Noting<'_, 'de, V> {
         visit_u8(v: u8) visit_u16(v: u16) visit_u32(v: u32) visit_u64(v: u64) visit_u128(v: u128)
         visit_f32(v: f32) visit_f64(v: f64) visit_bool(v: bool) visit_char(v: char)
         visit_str(v: &str) visit_string(v: String) visit_none() visit_unit()
-        visit_bytes(v: &[u8]) visit_borrowed_bytes(v: &'de [u8]) visit_byte_buf(v: Vec<u8>)
+        visit_bytes(v: &[u8]) visit_byte_buf(v: Vec<u8>)
     }
 
     compounds! {
@@ -212,6 +216,14 @@ impl<'de, V: Visitor<'de>> Visitor<'de> for Noting<'_, 'de, V> {
         self.0.visit_borrowed_str(text)
     }
 
+    fn visit_borrowed_bytes<E: de::Error>(self, bytes: &'de [u8]) -> Result<V::Value, E> {
+        // The type has not asked for a sequence, and might take the list for a text.
+        if self.1.decoding.style == Style::Packed && bytes.len() >= MIN_PACKED {
+            return Err(E::custom("a packed list where no list is expected"));
+        }
+        self.0.visit_borrowed_bytes(bytes)
+    }
+
     fn visit_map<A: de::MapAccess<'de>>(self, map: A) -> Result<V::Value, A::Error> {
         self.0.visit_map(self.1.wrap(map))
     }
@@ -220,6 +232,7 @@ impl<'de, V: Visitor<'de>> Visitor<'de> for Noting<'_, 'de, V> {
 impl<'de, S: DeserializeSeed<'de>> DeserializeSeed<'de> for Noting<'_, 'de, S> {
     type Value = S::Value;
 
+    #[inline]
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<S::Value, D::Error> {
         self.0.deserialize(self.1.wrap(deserializer))
     }
@@ -228,6 +241,7 @@ impl<'de, S: DeserializeSeed<'de>> DeserializeSeed<'de> for Noting<'_, 'de, S> {
 impl<'de, A: de::SeqAccess<'de>> de::SeqAccess<'de> for Noting<'_, 'de, A> {
     type Error = A::Error;
 
+    #[inline]
     fn next_element_seed<S: DeserializeSeed<'de>>(
         &mut self,
         seed: S,

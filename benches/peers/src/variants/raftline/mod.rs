@@ -1,5 +1,6 @@
 //! raftline, through its `Mailbox`, with default settings except for a longer request timeout.
 
+pub mod client;
 pub mod sqlite;
 pub mod typed;
 

@@ -4,49 +4,90 @@ use std::collections::HashMap;
 
 use peers::Result;
 use raftline::typed::Handle;
-use raftline::{Context, Raft, StateMachine};
+use raftline::{Context, Queries, Raft, ServeOptions, StateMachine};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use serde_bytes::ByteBuf;
 
 use crate::kv;
 use crate::node::{Peer, Setup, View};
+use crate::variants::Variant;
 
-#[derive(Default, Serialize, Deserialize)]
-struct Map(HashMap<u64, ByteBuf>);
-
-#[derive(Serialize, Deserialize)]
-struct Put {
-    key: u64,
-    value: ByteBuf,
+/// The type of the values.
+pub trait Value:
+    Serialize + DeserializeOwned + AsRef<[u8]> + Clone + Send + Sync + 'static
+{
+    fn of(bytes: &[u8]) -> Self;
 }
 
-impl StateMachine for Map {
-    type Command = Put;
+impl Value for Vec<u8> {
+    fn of(bytes: &[u8]) -> Self {
+        bytes.to_vec()
+    }
+}
+
+impl Value for serde_bytes::ByteBuf {
+    fn of(bytes: &[u8]) -> Self {
+        Self::from(bytes)
+    }
+}
+
+#[derive(Serialize, Deserialize)]
+pub struct Map<V>(HashMap<u64, V>);
+
+#[derive(Serialize, Deserialize)]
+pub struct Put<V> {
+    key: u64,
+    value: V,
+}
+
+impl<V: Value> Put<V> {
+    pub fn new(command: Vec<u8>) -> Self {
+        let (key, value) = kv::parts(&command);
+        Self { key, value: V::of(value) }
+    }
+}
+
+impl<V: Value> StateMachine for Map<V> {
+    type Command = Put<V>;
     type Reply = ();
 
-    fn apply(&mut self, put: Put, _: &Context) {
+    fn apply(&mut self, put: Put<V>, _: &Context) {
         self.0.insert(put.key, put.value);
     }
 }
 
-#[derive(Clone)]
-pub struct Node(Handle<Map>);
+impl<V: Value> Queries for Map<V> {
+    type Query = u64;
+    type Answer = Option<V>;
 
-pub fn start(setup: &Setup) -> Result<Node> {
+    fn query(&self, key: u64) -> Option<V> {
+        self.0.get(&key).cloned()
+    }
+}
+
+#[derive(Clone)]
+pub struct Node<V>(Handle<Map<V>>);
+
+pub fn start<V: Value>(setup: &Setup) -> Result<Node<V>> {
     let (raft, map) =
-        Raft::typed(setup.addr(), Map::default(), super::logger(), super::config(setup))?;
-    super::spawn(setup, raft);
+        Raft::typed(setup.addr(), Map(HashMap::new()), super::logger(), super::config(setup))?;
+    if setup.variant == Variant::RaftlineClient {
+        let addr = setup.api_addrs.get(setup.id as usize - 1).ok_or("no address for clients")?;
+        map.serve_clients(addr, ServeOptions::default())?;
+    }
+    // Otherwise each snapshot would change the role of the node that the clients call.
+    super::spawn(setup, raft.with_snapshot_handover(false));
     Ok(Node(map))
 }
 
-impl Peer for Node {
+impl<V: Value> Peer for Node<V> {
     async fn put(&self, command: Vec<u8>) -> Result<()> {
-        let (key, value) = kv::parts(&command);
-        Ok(self.0.propose(Put { key, value: ByteBuf::from(value) }).await?)
+        Ok(self.0.propose(Put::new(command)).await?)
     }
 
     async fn get(&self, key: u64) -> Result<Vec<u8>> {
-        Ok(self.0.read(|map| map.0.get(&key).cloned().unwrap_or_default().into_vec()).await?)
+        let value = self.0.read(|map| map.0.get(&key).map(|value| value.as_ref().to_vec()));
+        Ok(value.await?.unwrap_or_default())
     }
 
     async fn view(&self) -> Result<View> {

@@ -8,16 +8,20 @@
 //!   all members may be unreachable.
 //! - The configured addresses are never forgotten, and are resolved again for each connection.
 
+mod leader;
+
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
+use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 use tonic::{Code, Status};
 
+use super::batcher::Batcher;
 use super::failure::Failure;
 use super::metadata::{Channel, Metadata};
 use super::wire::{self, cluster_client::ClusterClient};
@@ -41,12 +45,16 @@ const RESOLVE_TIMEOUTS: [Duration; 2] = [Duration::from_secs(1), Duration::from_
 const INTERVALS: [Duration; 2] = [Duration::from_millis(10), Duration::from_secs(10)];
 /// The most addresses that are remembered as failed, and as proven. Older ones count as untried.
 const MAX_REMEMBERED: usize = 256;
+/// Further attempts wait in the client. This is below a connection's share of the default of
+/// `max_calls`, so a node refuses none of them, and still answers `Describe`.
+const MAX_ATTEMPTS: usize = 720;
 
 /// A connection to a member of the cluster.
 #[derive(Debug)]
 pub(super) struct Node {
     link: Link,
     metadata: Metadata,
+    pub(super) batcher: Arc<Batcher>,
     pub(super) cluster_id: String,
     pub(super) max_message_size: u64,
     pub(super) interval: Duration,
@@ -110,6 +118,8 @@ pub(super) struct Nodes {
     seeds: Vec<String>,
     dialer: Dialer,
     pub(super) metadata: Metadata,
+    /// Each attempt of a call holds a permit.
+    pub(super) attempts: Semaphore,
     known: Mutex<Known>,
     /// Held while connecting, so that concurrent calls share one connection.
     connecting: tokio::sync::Mutex<()>,
@@ -128,6 +138,7 @@ struct Known {
     /// The addresses at which a member has ever answered.
     proven: Vec<String>,
     current: Option<Arc<Node>>,
+    leader: leader::Leader,
     refresher: Option<JoinHandle<()>>,
 }
 
@@ -143,6 +154,7 @@ impl Nodes {
             seeds,
             dialer,
             metadata: Metadata::default(),
+            attempts: Semaphore::new(MAX_ATTEMPTS),
             known: Mutex::default(),
             connecting: tokio::sync::Mutex::default(),
         }
@@ -183,15 +195,17 @@ impl Nodes {
         if let Some(node) = usable() {
             return Ok(node);
         }
-        let node = Arc::new(self.open(|_| Some(0)).await?);
+        let node = Arc::new(Box::pin(self.open(|_| Some(0))).await?);
         lock(&self.known).current = Some(node.clone());
         Ok(node)
     }
 
     /// Moves on to another node. Calls in flight keep their connection.
     pub(super) fn leave(&self, node: &Node) {
-        remember(&mut lock(&self.known).failed, node.addr());
-        lock(&self.known).current.take_if(|current| std::ptr::eq(&**current, node));
+        let mut known = lock(&self.known);
+        remember(&mut known.failed, node.addr());
+        known.leader.leave(node);
+        known.current.take_if(|current| std::ptr::eq(&**current, node));
     }
 
     /// Opens a new connection to any member. Addresses of a lower `rank` come first, and those
@@ -302,6 +316,7 @@ impl Nodes {
         let link = self.dialer.connect(addr).await.map_err(unreachable)?;
         let described = self.describe(&link).await?;
         Ok(Node {
+            batcher: Batcher::new(service(&link, &self.metadata), &described),
             link,
             metadata: self.metadata.clone(),
             cluster_id: described.cluster_id,
@@ -344,6 +359,8 @@ impl Nodes {
                 let before = known.members.iter().find(|before| before.id == member.id);
                 member.addr = before.map(|before| before.addr.clone()).unwrap_or_default();
             }
+            let leader = members.iter().find(|member| member.id == described.leader_id);
+            known.leader.set(leader.map(|m| m.addr.clone()).filter(|addr| !addr.is_empty()));
             (known.members, known.members_index) = (members, described.index);
         }
         Ok(described)

@@ -6,6 +6,8 @@
 //! - A command with `since` carries it into the log: only the replicas can decide, as they apply
 //!   it, whether its key may be forgotten.
 
+mod batch;
+
 use std::hash::{BuildHasher, RandomState};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -85,7 +87,7 @@ impl Service {
             // The command may still be in the leader's log. Without this wait, a client with short
             // timeouts could fill that.
             if is_unknown {
-                sleep_until(call.began + served.mailbox.timeout()).await;
+                sleep_until(call.terms.began + served.mailbox.timeout()).await;
             }
             drop(call);
         });
@@ -95,8 +97,8 @@ impl Service {
 }
 
 impl Served {
-    /// Returns the id of this node's cluster, if it is the `expected` one or that is empty.
-    fn cluster(&self, expected: &str) -> Result<String> {
+    /// Fails unless this node belongs to the `expected` cluster, or to any if that is empty.
+    fn check_cluster(&self, expected: &str) -> Result<()> {
         let status = self.mailbox.group.status.borrow();
         if status.cluster_id.is_empty() || status.removed {
             return Err(Error::NotReady { reason: status.health.clone() });
@@ -107,15 +109,23 @@ impl Served {
                 status.cluster_id
             )));
         }
-        Ok(status.cluster_id.clone())
+        Ok(())
     }
 
     fn until(&self, deadline: Instant) -> Mailbox {
         self.mailbox.with_timeout(deadline.saturating_duration_since(Instant::now()))
     }
 
+    async fn await_versions(&self, versions: (u32, u32), deadline: Instant) -> Result<()> {
+        if versions != (0, 0) {
+            self.until(deadline).await_versions(versions.0, versions.1).await?;
+        }
+        Ok(())
+    }
+
     async fn read_index(&self, deadline: Instant) -> Result<Index> {
-        self.barrier.read_index(&self.until(deadline)).await
+        // Boxed, so that it does not enlarge the future of every command.
+        Box::pin(self.barrier.read_index(&self.until(deadline))).await
     }
 
     /// An error of a migration says nothing about the client's command, which was not proposed.
@@ -129,30 +139,31 @@ impl Served {
 
     async fn propose(
         &self,
-        request: wire::ProposeRequest,
+        request: &wire::ProposeRequest,
+        cluster_id: &str,
         call: &Call,
     ) -> Result<wire::ProposeResponse, Failure> {
-        let deadline = self.begin(call, &request.cluster_id, request.timeout_ms)?;
+        let deadline = self.begin(call, cluster_id, request.timeout_ms)?;
         let format = self.state.format(call, request.group.as_ref());
         if let Some(group) = &request.group {
-            let proposed = self.kinds_for(group, call)?.propose(group, &request, call, deadline);
+            let proposed = self.kinds_for(group, call)?.propose(group, request, call, deadline);
             let Answer { data, index } = proposed.await?;
             return Ok(wire::ProposeResponse { reply: format(data.into()), index });
         }
         let typed = self.state.one()?;
         self.mailbox.group.check_sound()?;
         // Until every member runs the client's version, this node may misread the command.
-        self.until(deadline).await_versions(0, request.required_version).await?;
+        self.await_versions((0, request.required_version), deadline).await?;
         let command = transcode(&request.command, call, |command| typed.transcode(command))?;
-        self.until(deadline).await_versions(command.protocol, command.program).await?;
+        self.await_versions((command.protocol, command.program), deadline).await?;
         // After the gate, so that a command follows the migration that it needs.
         self.migrate(deadline).await?;
         // The client of a paused process may have given up long ago.
-        if Instant::now() >= deadline {
+        let mailbox = self.until(deadline);
+        if mailbox.timeout().is_zero() {
             return Err(Error::Timeout.into());
         }
-        let mailbox = self.until(deadline);
-        match mailbox.propose_since(&request.key, request.since, command.bytes.into()).await {
+        match mailbox.propose_keyed(&request.key, request.since, typed.checked(command)?).await {
             Ok(Answer { data, index }) => {
                 Ok(wire::ProposeResponse { reply: format(data.into()), index })
             }
@@ -231,7 +242,7 @@ impl Served {
 
     /// Begins a call, and returns its deadline.
     fn begin(&self, call: &Call, cluster_id: &str, timeout_ms: u64) -> Result<Instant> {
-        self.cluster(cluster_id)?;
+        self.check_cluster(cluster_id)?;
         Some(call.deadline(timeout_ms)).filter(|at| Instant::now() < *at).ok_or(Error::Timeout)
     }
 
@@ -240,7 +251,7 @@ impl Served {
         request: wire::WatchRequest,
         call: &Call,
     ) -> Result<BoxStream<wire::WatchResponse>> {
-        self.cluster(&request.cluster_id)?;
+        self.check_cluster(&request.cluster_id)?;
         if request.group.is_none() {
             self.state.one()?;
         }
@@ -309,6 +320,7 @@ fn panicked(what: &str, panic: &(dyn std::any::Any + Send)) -> Error {
 
 #[async_trait]
 impl Cluster for Service {
+    type ProposeBatchStream = BoxStream<wire::ProposeBatchResponse>;
     type WatchStream = BoxStream<wire::WatchResponse>;
 
     async fn describe(
@@ -317,11 +329,11 @@ impl Cluster for Service {
     ) -> Result<Response<wire::DescribeResponse>, Status> {
         admit(request, Operation::Describe, |_| (None, None)).await.map_err(Failure::from)?;
         let Served { mailbox, limits, addresses, .. } = &*self.0;
-        let cluster_id = self.0.cluster("").map_err(Failure::from)?;
+        self.0.check_cluster("").map_err(Failure::from)?;
         let (replica, status) = (&mailbox.group, &mailbox.group.status);
-        let (leader_id, index) = {
+        let (cluster_id, leader_id, index) = {
             let status = status.borrow();
-            (status.leader_id, status.applied)
+            (status.cluster_id.clone(), status.leader_id, status.applied)
         };
         Ok(Response::new(wire::DescribeResponse {
             cluster_id,
@@ -329,6 +341,7 @@ impl Cluster for Service {
             members: addresses.members(replica),
             index,
             max_message_size: limits.options.max_message_size as u64,
+            max_batch: batch::MAX_BATCH as u32,
             interval_ms: replica.config.election_timeout().as_millis() as u64,
         }))
     }
@@ -337,11 +350,18 @@ impl Cluster for Service {
         &self,
         request: Request<wire::ProposeRequest>,
     ) -> Result<Response<wire::ProposeResponse>, Status> {
-        let work = |served: Arc<Served>, request, call: Arc<Call>| async move {
-            served.propose(request, &call).await
+        let work = |served: Arc<Served>, request: wire::ProposeRequest, call: Arc<Call>| async move {
+            served.propose(&request, &request.cluster_id, &call).await
         };
         let admitted = admit(request, Operation::Propose, |r| named(r.group.as_ref())).await;
         self.run(Method::Propose, admitted, work).await
+    }
+
+    async fn propose_batch(
+        &self,
+        request: Request<wire::ProposeBatchRequest>,
+    ) -> Result<Response<Self::ProposeBatchStream>, Status> {
+        Ok(Response::new(batch::start(self.0.clone(), request).map_err(Failure::from)?))
     }
 
     async fn query(

@@ -9,15 +9,19 @@
 //!   change of how they are computed needs a new format in `crate::store::digest`.
 //! - The walk owns no heap memory: a compound value is folded into one word as it is visited.
 
+mod compounds;
+
 use std::any::type_name;
 use std::cell::Cell;
 use std::io;
 
 use rmp_serde::encode::Error;
-use serde::ser::{self, Error as _, Serialize, Serializer};
+use serde::ser::{Error as _, Serialize, Serializer};
 
 use super::depth::{MAX_STORED_DEPTH, SHALLOW, too_deep};
-use super::scalar::{KINDS, float, named, number, unordered_bytes, wide_number};
+use super::scalar::{
+    BYTE, BYTE_ITEMS, MIN_PACKED, float, named, number, packed_length, unordered_bytes, wide_number,
+};
 use super::stored::{Origin, StateWalk, is_list, is_reference, is_unordered};
 use crate::types::digest::{StateDigest, mix, mix_bytes};
 
@@ -35,6 +39,8 @@ pub(super) struct Shape {
     pub(super) depth: usize,
     /// Whether it holds a type with a compact and a readable form, such as `IpAddr`.
     pub(super) has_two_forms: bool,
+    /// Whether it holds long lists of bytes, and no long `bin` that would be taken for one.
+    pub(super) can_pack: bool,
     /// A hash of types, names and values. It ignores the order in maps and sequences, which hashed
     /// collections do not keep. It is never stored.
     ///
@@ -53,7 +59,8 @@ impl Shape {
         let found = Found { limit, refuses_nil_in_some: true, ..Found::default() };
         let digest = value.serialize(found.walk()).map_err(|e| e.to_string())?;
         let (depth, has_two_forms) = (found.depth.get(), found.has_two_forms.get());
-        Ok(Self { depth, has_two_forms, digest, blanks: found.blanks.get() })
+        let can_pack = found.has_byte_list.get() && !found.has_long_bin.get();
+        Ok(Self { depth, has_two_forms, can_pack, digest, blanks: found.blanks.get() })
     }
 
     /// Whether both values are the same, including their blank fields.
@@ -86,6 +93,13 @@ pub(super) fn state_digest<T: Serialize + ?Sized>(
     Ok(StateDigest { value: value.map_err(|e| e.to_string())?, is_partial: walk.is_partial.get() })
 }
 
+/// The value of an item whose type is `&u8`. It uses the walk, because a program would compile each
+/// of its types again for another serializer.
+#[inline]
+pub(super) fn byte_of<T: Serialize>(item: &T) -> u8 {
+    item.serialize(Found { returns_byte: true, ..Found::default() }.walk()).unwrap_or(0) as u8
+}
+
 #[derive(Default)]
 struct Found<'a> {
     limit: usize,
@@ -94,10 +108,15 @@ struct Found<'a> {
     state: Option<&'a StateWalk<'a>>,
     depth: Cell<usize>,
     has_two_forms: Cell<bool>,
+    has_byte_list: Cell<bool>,
+    has_long_bin: Cell<bool>,
+    /// Set only in [`byte_of`].
+    returns_byte: bool,
     blanks: Cell<u64>,
 }
 
 impl Found<'_> {
+    #[inline]
     fn walk(&self) -> Walk<'_> {
         Walk { found: self, depth: 0, calls: 0, in_some: false, origin: Origin::Unknown }
     }
@@ -247,40 +266,6 @@ macro_rules! numbers {
     )*)*};
 }
 
-/// Implements the compound serializers whose fields have positions.
-macro_rules! tuples {
-    ($($kind:ident $name:ident)*) => {$(
-        impl ser::$kind for Parts<'_> {
-            type Ok = u64;
-            type Error = Error;
-            fn $name<T: Serialize + ?Sized>(&mut self, field: &T) -> Result<(), Error> {
-                self.digest = mix(self.digest, self.walk.field(field)?);
-                Ok(())
-            }
-            fn end(self) -> Result<u64, Error> { Ok(self.digest) }
-        }
-    )*};
-}
-
-/// Implements the compound serializers whose fields have names.
-macro_rules! structs {
-    ($($kind:ident)*) => {$(
-        impl ser::$kind for Parts<'_> {
-            type Ok = u64;
-            type Error = Error;
-            fn serialize_field<T: Serialize + ?Sized>(&mut self, name: Name, field: &T) -> Result<(), Error> {
-                let (name, blanks) = (named(0, &[name]), &self.walk.found.blanks);
-                match self.walk.field(field)? {
-                    blank @ ..KINDS => blanks.set(blanks.get().wrapping_add(mix(name, blank))),
-                    digest => self.add(name, digest),
-                }
-                Ok(())
-            }
-            fn end(self) -> Result<u64, Error> { Ok(self.digest) }
-        }
-    )*};
-}
-
 type Name = &'static str;
 
 impl<'a> Serializer for Walk<'a> {
@@ -297,11 +282,16 @@ impl<'a> Serializer for Walk<'a> {
     numbers! {
         number as u64 {
             1 serialize_i8(i8) 2 serialize_i16(i16) 3 serialize_i32(i32) 4 serialize_i64(i64)
-            6 serialize_u8(u8) 7 serialize_u16(u16) 8 serialize_u32(u32) 9 serialize_u64(u64)
+            7 serialize_u16(u16) 8 serialize_u32(u32) 9 serialize_u64(u64)
             13 serialize_bool(bool) 14 serialize_char(char)
         }
         wide_number as u128 { 5 serialize_i128(i128) 10 serialize_u128(u128) }
         float as f64 { 11 serialize_f32(f32) 12 serialize_f64(f64) }
+    }
+
+    #[inline]
+    fn serialize_u8(self, value: u8) -> Result<u64, Error> {
+        Ok(if self.found.returns_byte { value.into() } else { number(BYTE, value.into()) })
     }
 
     fn serialize_str(self, value: &str) -> Result<u64, Error> {
@@ -309,6 +299,9 @@ impl<'a> Serializer for Walk<'a> {
     }
 
     fn serialize_bytes(self, value: &[u8]) -> Result<u64, Error> {
+        if value.len() >= MIN_PACKED {
+            self.found.has_long_bin.set(true);
+        }
         self.text(16, value)
     }
 
@@ -401,7 +394,16 @@ impl<'a> Serializer for Walk<'a> {
         let is_ordered = is_stored && is_list(type_name::<I>());
         let is_in_doubt = !is_ordered && self.may_be_ordered::<I>();
         let origin = Origin::stored_if(is_stored && is_reference::<I::Item>());
-        let mut parts = self.serialize_seq(None)?;
+        let (mut parts, items) = (self.serialize_seq(None)?, items.into_iter());
+        let is_packed = packed_length(type_name::<I::Item>(), items.size_hint()).is_some();
+        if is_packed && self.found.state.is_none() {
+            self.found.has_byte_list.set(true);
+            let mut digest = parts.digest;
+            for item in items {
+                digest = digest.wrapping_add(BYTE_ITEMS[usize::from(byte_of(&item))]);
+            }
+            return Ok(digest);
+        }
         for item in items {
             match parts.walk.part(&item, origin)? {
                 item if is_ordered => parts.digest = mix(parts.digest, item),
@@ -431,66 +433,5 @@ impl<'a> Serializer for Walk<'a> {
     fn is_human_readable(&self) -> bool {
         self.found.has_two_forms.set(true);
         false
-    }
-}
-
-tuples! {
-    SerializeTuple serialize_element
-    SerializeTupleStruct serialize_field
-    SerializeTupleVariant serialize_field
-}
-
-structs! { SerializeStruct SerializeStructVariant }
-
-impl ser::SerializeSeq for Parts<'_> {
-    type Ok = u64;
-    type Error = Error;
-
-    fn serialize_element<T: Serialize + ?Sized>(&mut self, part: &T) -> Result<(), Error> {
-        self.add_in_doubt(0, self.walk.part(part, Origin::Unknown)?);
-        Ok(())
-    }
-
-    fn end(self) -> Result<u64, Error> {
-        Ok(self.digest)
-    }
-}
-
-impl ser::SerializeMap for Parts<'_> {
-    type Ok = u64;
-    type Error = Error;
-
-    fn serialize_key<T: Serialize + ?Sized>(&mut self, key: &T) -> Result<(), Error> {
-        self.key = self.walk.part(key, Origin::Unknown)?;
-        Ok(())
-    }
-
-    fn serialize_value<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {
-        self.add_in_doubt(self.key, self.walk.part(value, Origin::Unknown)?);
-        Ok(())
-    }
-
-    fn serialize_entry<K, V>(&mut self, key: &K, value: &V) -> Result<(), Error>
-    where
-        K: Serialize + ?Sized,
-        V: Serialize + ?Sized,
-    {
-        let (key, value) = match self.entries {
-            Entries::Json => {
-                (self.walk.part(key, Origin::Stored)?, self.walk.part(value, Origin::Stored)?)
-            }
-            Entries::Fields if type_name::<K>() == type_name::<str>() => {
-                (self.walk.part(key, Origin::FieldName)?, self.walk.field(value)?)
-            }
-            Entries::Fields | Entries::Unknown => {
-                return self.serialize_key(key).and_then(|()| self.serialize_value(value));
-            }
-        };
-        self.add(key, value);
-        Ok(())
-    }
-
-    fn end(self) -> Result<u64, Error> {
-        Ok(self.digest)
     }
 }

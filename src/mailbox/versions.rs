@@ -1,0 +1,73 @@
+//! Holds a command back until every member runs the versions that it needs.
+
+use std::time::Duration;
+
+use super::{Call, Mailbox};
+use crate::call::reply::clock::Time;
+use crate::error::{Error, Result};
+use crate::runtime::driver::replica_handle::KeyTracking;
+use crate::status::Status;
+
+impl Mailbox {
+    /// The version of the program that every member must run before a command with a key.
+    pub(crate) fn program_for_keys(&self) -> u32 {
+        // Every program with a state in SQLite knows keys.
+        #[cfg(feature = "sqlite")]
+        if self.group.database.calls().is_some() {
+            return 0;
+        }
+        let is_first = matches!(self.group.key_tracking, KeyTracking::Store)
+            && !self.group.status.borrow().uses_keys;
+        if is_first { self.group.config.program_version } else { 0 }
+    }
+
+    /// [`Status::program_version`], without a call to the event loop.
+    #[cfg(feature = "sqlite")]
+    pub(crate) fn program_version(&self) -> u32 {
+        self.group.status.borrow().program_version
+    }
+
+    /// Waits until every member knows these versions of the protocol and of the user's program.
+    /// Returns what is left of the deadline.
+    pub(crate) async fn await_versions(&self, protocol: u32, program: u32) -> Result<Duration> {
+        self.check_caller()?;
+        #[cfg(feature = "sqlite")]
+        if let Some(migrated) = self.group.database.gate(program, self.timeout) {
+            return self.with_timeout(migrated.await?).wait_for_versions(protocol, program).await;
+        }
+        if (protocol, program) == (0, 0)
+            || has_versions(&self.group.status.borrow(), protocol, program)
+        {
+            return Ok(self.timeout);
+        }
+        self.wait_for_versions(protocol, program).await
+    }
+
+    fn wait_for_versions(&self, protocol: u32, program: u32) -> Call<'_, Duration> {
+        Box::pin(async move {
+            let begin = Time::now();
+            let known = self.explain(self.wait_for(|s| has_versions(s, protocol, program)).await);
+            let status = self.group.status.borrow();
+            let waited = Time::now().saturating_duration_since(begin);
+            let reason = match known {
+                Ok(_) => return Ok(self.timeout.saturating_sub(waited)),
+                Err(Error::Timeout) if status.protocol < protocol => format!(
+                    "a member of the cluster runs release 0.{}, or Config::max_protocol holds the \
+                     cluster back: this call needs release 0.{protocol} on every node",
+                    status.protocol
+                ),
+                Err(Error::Timeout) => format!(
+                    "the command needs version {program} of the program (Config::program_version) \
+                     on every member, and some run version {}",
+                    status.program_version
+                ),
+                Err(e) => return Err(e),
+            };
+            Err(Error::NotReady { reason })
+        })
+    }
+}
+
+fn has_versions(status: &Status, protocol: u32, program: u32) -> bool {
+    status.protocol >= protocol && status.program_version >= program
+}

@@ -1,0 +1,121 @@
+//! Copies the WAL into the database beside the writes, in place of SQLite's automatic checkpoints.
+//!
+//! SQLite reuses the WAL only if all of it is copied when a transaction begins. So a thread copies
+//! and syncs most of it, in passes that get shorter, and the writer does the rest after a commit.
+//!
+//! Invariant: a pass begins only after a commit that no checkpoint has seen, and no other checkpoint
+//! runs until it has ended. So the WAL is not reset while a pass starts, at which SQLite before
+//! 3.51.3 can lose commits.
+
+use std::fs::File;
+use std::path::Path;
+use std::thread::JoinHandle;
+
+use rusqlite::config::DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE;
+use rusqlite::{Connection, OpenFlags, ffi};
+
+use crate::base::tasks;
+use crate::state::sqlite::native;
+use crate::store::stream::BoxError;
+
+// All sizes are in pages of 4 KiB.
+/// Before the passes, a thread syncs the WAL whenever it has grown by this much. One large sync
+/// would delay those of the log.
+const SYNC_STEP: u32 = 512;
+/// The passes begin when the WAL has three times the size of the database, within this range. Most
+/// pages have then changed several times, and are copied once.
+const START: [u32; 2] = [4096, 10_240];
+/// The writer copies the rest if that is at most this much, or after this many passes.
+const REST: u32 = 256;
+const MAX_PASSES: u32 = 16;
+/// From this size of the WAL on, the writer waits for the thread, and copies all itself.
+const MAX_WAL: u32 = 15_360;
+
+#[derive(Default)]
+pub(super) struct Checkpoints {
+    thread: Option<JoinHandle<rusqlite::Result<()>>>,
+    /// The size of the WAL after the last commit, and when the last thread began.
+    pages: u32,
+    handled: u32,
+    /// The passes since the WAL was reset.
+    passes: u32,
+}
+
+impl Checkpoints {
+    /// Call it after a commit that has left this many pages in the WAL.
+    pub(super) fn after_commit(
+        &mut self,
+        db: &Connection,
+        path: &Path,
+        pages: u32,
+    ) -> Result<(), BoxError> {
+        if pages <= std::mem::replace(&mut self.pages, pages) {
+            (self.handled, self.passes) = (0, 0);
+        }
+        let was_running = match &self.thread {
+            Some(thread) if !thread.is_finished() && pages < MAX_WAL => return Ok(()),
+            thread => thread.is_some(),
+        };
+        self.wait(db)?;
+        let new = pages - self.handled;
+        if pages >= MAX_WAL || self.passes >= MAX_PASSES || (self.passes > 0 && new <= REST) {
+            return judge(db, copy(db));
+        }
+        // A pass that has just ended may have copied this commit, too.
+        if was_running || (self.passes == 0 && new < SYNC_STEP) {
+            return Ok(());
+        }
+        let size = path.metadata().map_or(0, |file| file.len() / 4096);
+        let start = (3 * size).clamp(START[0].into(), START[1].into());
+        let is_pass = self.passes > 0 || u64::from(pages) >= start;
+        (self.handled, self.passes) = (pages, self.passes + u32::from(is_pass));
+        let (work, path) = (if is_pass { pass } else { sync_wal }, path.to_owned());
+        // Without a thread, the writer does the work later.
+        self.thread = tasks::thread("raftline-wal", move || work(&path)).ok();
+        Ok(())
+    }
+
+    /// Waits for the running thread. Call it before any other checkpoint.
+    pub(super) fn wait(&mut self, db: &Connection) -> Result<(), BoxError> {
+        let Some(thread) = self.thread.take() else { return Ok(()) };
+        judge(db, thread.join().map_err(|_| "a checkpoint has panicked")?)
+    }
+}
+
+/// SQLite holds no locks on this file, so a descriptor of our own does no harm.
+fn sync_wal(path: &Path) -> rusqlite::Result<()> {
+    // The next checkpoint syncs it anyway.
+    let Ok(wal) = File::options().write(true).open(path.with_extension("db-wal")) else {
+        return Ok(());
+    };
+    let code = ffi::Error::new(ffi::SQLITE_IOERR_FSYNC);
+    wal.sync_data().map_err(|error| rusqlite::Error::SqliteFailure(code, Some(error.to_string())))
+}
+
+fn pass(path: &Path) -> rusqlite::Result<()> {
+    let flags = OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_NO_MUTEX;
+    let db = native::open(path, flags, path.parent().unwrap_or(path))?;
+    db.set_db_config(SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, true)?;
+    db.execute_batch("PRAGMA synchronous = NORMAL; PRAGMA fullfsync = ON")?;
+    copy(&db)?;
+    // SQLite leaves that to the checkpoint which reaches the end of the WAL.
+    native::sync(&db)
+}
+
+fn copy(db: &Connection) -> rusqlite::Result<()> {
+    db.query_row("PRAGMA wal_checkpoint(PASSIVE)", [], |_| Ok(()))
+}
+
+/// A checkpoint that fails, as on a full disk, loses nothing, and a later one repeats its work. But
+/// after a failed sync, pages that count as copied may be only in the WAL, which must then stay.
+fn judge(db: &Connection, result: rusqlite::Result<()>) -> Result<(), BoxError> {
+    match result {
+        Err(error @ rusqlite::Error::SqliteFailure(failure, _))
+            if i32::from(failure.extended_code) == ffi::SQLITE_IOERR_FSYNC =>
+        {
+            db.set_db_config(SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, true)?;
+            Err(format!("cannot sync the database ({error}): check its disk, and restart").into())
+        }
+        Ok(()) | Err(_) => Ok(()),
+    }
+}

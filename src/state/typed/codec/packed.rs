@@ -1,0 +1,30 @@
+//! Long lists of bytes, such as a `Vec<u8>`, as MessagePack's `bin` and not as arrays of numbers.
+//!
+//! serde does not distinguish such a list from any other, and an array takes ten times as long. A
+//! *packed* value has format 1, followed by [`SUFFIX`]. Earlier releases ignore that suffix.
+//!
+//! Invariant: every `bin` of at least [`MIN_PACKED`] bytes in a packed value stands for an array. So
+//! [`unpack`] needs no type, and returns exactly the bytes that the value has without packing.
+
+use crate::state::typed::depth::{self, MAX_STORED_DEPTH};
+use crate::state::typed::scalar::MIN_PACKED;
+
+pub(super) const SUFFIX: [u8; 2] = [super::LATER_FORMAT, 3];
+
+/// None if `bytes` is not a packed value.
+pub(in crate::state::typed) fn unpack(bytes: &[u8]) -> Option<Vec<u8>> {
+    let mut rest = bytes.strip_suffix(&SUFFIX)?;
+    depth::of_bytes(bytes, MAX_STORED_DEPTH).ok().filter(|(_, after)| *after == SUFFIX)?;
+    let mut out = Vec::with_capacity(bytes.len());
+    while let Some(item) = depth::split_item(&mut rest) {
+        match item {
+            [0xc4, _, list @ ..] | [0xc5, _, _, list @ ..] | [0xc6, _, _, _, _, list @ ..]
+                if list.len() >= MIN_PACKED =>
+            {
+                rmp_serde::encode::write(&mut out, list).ok()?;
+            }
+            _ => out.extend_from_slice(item),
+        }
+    }
+    Some(out)
+}

@@ -1,0 +1,258 @@
+//! The reads of one database that wait for a thread. A thread that has finished a read takes the
+//! next one, if possible in the same view, because both cost more than a short read.
+//!
+//! Invariants:
+//! - A read gets a view that was opened after the read was queued.
+//! - Each caller starts a thread if none takes its read. So a thread may leave at any time, and a
+//!   slow read delays another for at most [`PATIENCE`], as long as there is a turn for that.
+
+use std::collections::VecDeque;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, LazyLock, Mutex, Weak};
+use std::time::{Duration, Instant};
+
+use tokio::sync::oneshot;
+
+use super::turns::{Interrupt, Turns};
+use crate::base::lock::lock;
+use crate::base::tasks;
+use crate::call::reply::clock;
+use crate::error::{Error, Result};
+use crate::store::panic_text;
+use crate::types::Index;
+
+/// How long a read waits for the threads that are at work, before it starts one.
+const PATIENCE: Duration = Duration::from_millis(2);
+/// After this time a thread takes no further read, and leaves its turn to other databases.
+const MAX_STAY: Duration = Duration::from_millis(50);
+/// With fewer threads at work, a read starts one at once.
+static EAGER_THREADS: LazyLock<usize> =
+    LazyLock::new(|| std::thread::available_parallelism().map_or(1, |n| n.get().div_ceil(2)));
+
+/// The database of a queue.
+pub(super) trait Source: Send + Sync + 'static {
+    type View;
+
+    /// Returns a view and its index. It blocks.
+    fn open(&self, read: &Interrupt) -> Result<(Self::View, Index)>;
+
+    /// Prepares a view for a further read. False if that needs a new one.
+    fn reuse(view: &mut Self::View, read: &Interrupt) -> bool;
+}
+
+/// A read, whatever its result.
+trait Read<S: Source>: Send {
+    /// Returns whether it has succeeded.
+    fn run(&mut self, source: &S, view: &(S::View, Index)) -> bool;
+
+    /// Sends the result to the caller, or else this error.
+    fn finish(self: Box<Self>, error: Option<Error>);
+}
+
+struct Typed<F, R> {
+    read: Option<F>,
+    result: Result<(R, Index)>,
+    caller: oneshot::Sender<Result<(R, Index)>>,
+}
+
+impl<S: Source, F: FnOnce(&S, &S::View) -> Result<R> + Send, R: Send> Read<S> for Typed<F, R> {
+    fn run(&mut self, source: &S, (view, index): &(S::View, Index)) -> bool {
+        let Some(read) = self.read.take() else { return false };
+        self.result = read(source, view).map(|value| (value, *index));
+        self.result.is_ok()
+    }
+
+    fn finish(self: Box<Self>, error: Option<Error>) {
+        // The caller may have gone.
+        drop(self.caller.send(error.map_or(self.result, Err)));
+    }
+}
+
+struct Job<S> {
+    /// Counts the reads of the queue.
+    number: u64,
+    /// None once a thread has taken it, or its caller has gone.
+    read: Mutex<Option<Box<dyn Read<S>>>>,
+    interrupt: Interrupt,
+    has_begun: AtomicBool,
+}
+
+type Taken<S> = (Box<dyn Read<S>>, Arc<Job<S>>);
+
+impl<S> Job<S> {
+    fn take(self: Arc<Self>) -> Option<Taken<S>> {
+        let read = lock(&self.read).take()?;
+        Some((read, self))
+    }
+
+    fn waits(&self) -> bool {
+        lock(&self.read).is_some()
+    }
+}
+
+/// The caller's side of a read. Dropping it interrupts the read.
+struct Caller<S>(Arc<Job<S>>);
+
+impl<S> Drop for Caller<S> {
+    fn drop(&mut self) {
+        self.0.interrupt.raise();
+        drop(self.0.clone().take());
+    }
+}
+
+pub(super) struct Queue<S> {
+    source: Weak<S>,
+    turns: Arc<Turns>,
+    state: Mutex<State<S>>,
+}
+
+struct State<S> {
+    jobs: VecDeque<Arc<Job<S>>>,
+    last_number: u64,
+    threads: usize,
+    /// When a thread has last taken a read.
+    progressed: Instant,
+}
+
+impl<S: Source> Queue<S> {
+    pub(super) fn new(source: Weak<S>, turns: Arc<Turns>) -> Arc<Self> {
+        let state =
+            State { jobs: VecDeque::new(), last_number: 0, threads: 0, progressed: Instant::now() };
+        Arc::new(Self { source, turns, state: Mutex::new(state) })
+    }
+
+    /// Fails unless `read` begins within `limit`. It then runs for as long as its caller waits.
+    pub(super) async fn run<R: Send + 'static>(
+        self: &Arc<Self>,
+        mut limit: Duration,
+        read: impl FnOnce(&S, &S::View) -> Result<R> + Send + 'static,
+    ) -> Result<(R, Index)> {
+        let (caller, mut result) = oneshot::channel();
+        let read = Typed { read: Some(read), result: Err(Error::ShuttingDown), caller };
+        let (caller, is_served) = self.push(Box::new(read));
+        if is_served && limit > PATIENCE * 2 {
+            if let Some(result) = clock::timeout(PATIENCE, &mut result).await {
+                return result.unwrap_or(Err(Error::ShuttingDown));
+            }
+            limit -= PATIENCE;
+        }
+        let waited = async {
+            tokio::select! {
+                biased;
+                result = &mut result => result,
+                Err(error) = Box::pin(self.start_thread(&caller.0)) => Ok(Err(error)),
+            }
+        };
+        match clock::timeout(limit, waited).await {
+            Some(result) => result,
+            None if caller.0.has_begun.load(Ordering::Relaxed) => result.await,
+            None => return Err(Error::Timeout),
+        }
+        .unwrap_or(Err(Error::ShuttingDown))
+    }
+
+    /// Also returns whether a thread is likely to take the read in a moment.
+    fn push(&self, read: Box<dyn Read<S>>) -> (Caller<S>, bool) {
+        let (now, read, interrupt) = (Instant::now(), Mutex::new(Some(read)), Interrupt::default());
+        let mut state = lock(&self.state);
+        if state.jobs.len() == state.jobs.capacity() {
+            // While all threads hang, nothing else removes the reads that were abandoned.
+            state.jobs.retain(|job| job.waits());
+            let room = state.jobs.len();
+            state.jobs.reserve(room);
+        }
+        state.last_number += 1;
+        let job = Job { number: state.last_number, read, interrupt, has_begun: false.into() };
+        let job = Arc::new(job);
+        state.jobs.push_back(job.clone());
+        (Caller(job), state.threads >= *EAGER_THREADS && now < state.progressed + PATIENCE)
+    }
+
+    /// Runs a read on a thread that may block, also for a caller outside of tokio.
+    async fn start_thread(self: &Arc<Self>, job: &Arc<Job<S>>) -> Result<()> {
+        if !job.waits() {
+            return Ok(());
+        }
+        let turn = self.turns.take().await;
+        let Some(first) = job.clone().take() else { return Ok(()) };
+        let thread = Thread::new(self.clone());
+        let work = move || {
+            let (last, error) = thread.serve(first);
+            // Before the result, after which the caller may open the database again.
+            drop(turn);
+            last.finish(error);
+        };
+        match tokio::runtime::Handle::try_current() {
+            Ok(runtime) => drop(runtime.spawn_blocking(work)),
+            Err(_) => drop(tasks::service_thread("raftline-read", work)?),
+        }
+        Ok(())
+    }
+}
+
+/// Counts among the threads of a queue, until it has left.
+struct Thread<S> {
+    queue: Arc<Queue<S>>,
+    /// When it must leave. None once it has left.
+    end: Option<Instant>,
+}
+
+impl<S: Source> Thread<S> {
+    fn new(queue: Arc<Queue<S>>) -> Self {
+        let (now, mut state) = (Instant::now(), lock(&queue.state));
+        (state.threads, state.progressed) = (state.threads + 1, now);
+        drop(state);
+        Self { queue, end: Some(now + MAX_STAY) }
+    }
+
+    /// Runs reads until none waits. Returns the last one unfinished, with the database released.
+    fn serve(mut self, (mut read, mut job): Taken<S>) -> (Box<dyn Read<S>>, Option<Error>) {
+        let Some(source) = self.queue.source.upgrade() else { return (read, None) };
+        // The view, and the number of the last read that was queued before it was opened.
+        let (mut kept, mut newest) = (None::<(S::View, Index)>, 0);
+        loop {
+            let ran = catch_unwind(AssertUnwindSafe(|| {
+                kept.take_if(|(view, _)| job.number > newest || !S::reuse(view, &job.interrupt));
+                let view = match kept.take() {
+                    Some(view) => view,
+                    None => {
+                        newest = lock(&self.queue.state).last_number;
+                        source.open(&job.interrupt)?
+                    }
+                };
+                job.has_begun.store(true, Ordering::Relaxed);
+                kept = read.run(&source, &view).then_some(view);
+                Ok(())
+            }));
+            let panicked = |text| Some(Error::Invalid(format!("the read panicked: {text}")));
+            let error = ran.map_or_else(|panic| panicked(panic_text(&*panic)), Result::err);
+            let Some(next) = self.next() else { return (read, error) };
+            read.finish(error);
+            (read, job) = next;
+        }
+    }
+
+    /// Takes the oldest read, or leaves.
+    fn next(&mut self) -> Option<Taken<S>> {
+        let (now, mut state) = (Instant::now(), lock(&self.queue.state));
+        while Some(now) < self.end
+            && let Some(job) = state.jobs.pop_front()
+        {
+            if let Some(taken) = job.take() {
+                state.progressed = now;
+                return Some(taken);
+            }
+        }
+        (state.threads, self.end) = (state.threads - 1, None);
+        None
+    }
+}
+
+impl<S> Drop for Thread<S> {
+    fn drop(&mut self) {
+        if self.end.is_some() {
+            lock(&self.queue.state).threads -= 1;
+        }
+    }
+}

@@ -1,0 +1,45 @@
+//! Encodes the state of a [`StateMachine`] for a snapshot.
+
+use std::io::Write;
+
+use super::codec::{Subject, Unchecked, unpack};
+use super::{Codec, StateMachine};
+use crate::base::protocol::PACKED_BYTES;
+use crate::error::Error;
+use crate::store::stream::BoxError;
+
+pub(super) fn undecodable(reason: String) -> Error {
+    Error::fatal(format!(
+        "this program cannot decode the snapshot ({reason}). If the types of the state have \
+         changed, start the version that wrote it, or fix this one. A renamed field or variant \
+         needs #[serde(rename = \"old name\")]: with a default it would lose its stored value. \
+         Only a field that is really new takes #[serde(default)]. See docs/changing.md"
+    ))
+}
+
+fn unencodable(reason: &str) -> String {
+    format!("the state cannot be encoded: {reason}")
+}
+
+pub(super) fn encode_state<M: StateMachine, C: Codec>(state: &M) -> Result<Unchecked, String> {
+    Unchecked::new::<M, C>(Subject::State, state).map_err(|reason| unencodable(&reason))
+}
+
+/// Checks an encoded state, and writes it in a format that the cluster's `protocol` allows.
+pub(super) fn write_state<M: StateMachine, C: Codec>(
+    encoded: Unchecked,
+    out: &mut dyn Write,
+    protocol: u32,
+) -> Result<(), BoxError> {
+    let checked = encoded.check::<M, C>().map_err(|reason| unencodable(&reason))?;
+    if checked.protocol > protocol {
+        return Err(unencodable(&format!(
+            "its encoding needs protocol version {}, and the cluster uses {protocol}: \
+             upgrade every member, and do not hold the version back with Config::max_protocol",
+            checked.protocol
+        ))
+        .into());
+    }
+    let plain = (checked.is_packed && protocol < PACKED_BYTES).then(|| unpack(&checked.bytes));
+    Ok(out.write_all(&plain.flatten().unwrap_or(checked.bytes))?)
+}
