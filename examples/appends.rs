@@ -3,6 +3,7 @@
 //!
 //! ```sh
 //! cargo run --release --example appends -- --seconds 600
+//! cargo run --release --example appends -- --seconds 600 --balancer
 //! cargo run --release --example appends -- --seconds 20 --idle 10000   # needs `ulimit -n` above that
 //! ```
 #![expect(clippy::print_stdout, reason = "a command-line program")]
@@ -14,6 +15,7 @@ mod deadline;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
@@ -27,7 +29,7 @@ use raftline::{
 };
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
-use tokio::net::TcpStream;
+use tokio::net::{TcpListener, TcpStream};
 use tokio::process::{Child, Command};
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
@@ -47,6 +49,9 @@ const LIMIT: Duration = Duration::from_secs(60);
 /// How long an append may take: the default timeout of a `Client`.
 const CALL: Duration = Duration::from_secs(30);
 
+/// The addresses behind the balancer. A node takes the place of the one that it replaces.
+static BACKENDS: Mutex<[Option<SocketAddr>; 3]> = Mutex::new([None; 3]);
+
 #[derive(Debug, Parser)]
 struct Cli {
     /// How long to run.
@@ -56,6 +61,9 @@ struct Cli {
     /// oversized and malformed requests. Fail if there is an election.
     #[arg(long)]
     idle: Option<usize>,
+    /// The client reaches the nodes only through one address, which balances its connections.
+    #[arg(long)]
+    balancer: bool,
     /// Run one node: its id, directory, and the addresses of other members.
     #[arg(long, hide = true, num_args = 2..)]
     node: Vec<String>,
@@ -88,19 +96,21 @@ impl Queries for List {
 async fn main() -> Result<()> {
     let cli = Cli::parse();
     match &cli.node[..] {
-        [id, dir, peers @ ..] => run_node(id.parse()?, dir.into(), peers, cli.idle).await,
+        [id, dir, peers @ ..] => run_node(id.parse()?, dir.into(), peers, &cli).await,
         _ => run(&cli).await,
     }
 }
 
 /// Prints its two addresses once it is one of at most three members, and all of them vote. A node
 /// that replaces another one removes that first. Ends when its standard input is closed.
-async fn run_node(id: u64, dir: PathBuf, peers: &[String], idle: Option<usize>) -> Result<()> {
+async fn run_node(id: u64, dir: PathBuf, peers: &[String], cli: &Cli) -> Result<()> {
     let config = Config { data_dir: Some(dir), ..Config::default() };
     let logger = raftline::tracing_logger();
     let (raft, list) = Raft::typed("127.0.0.1:0", List::default(), logger, config)?;
     let mut options = ServeOptions::default();
-    if let Some(count) = idle {
+    // Nothing listens there.
+    options.advertise_addr = cli.balancer.then(|| "127.0.0.1:1".to_owned());
+    if let Some(count) = cli.idle {
         // With the defaults, the node would close most of the idle connections.
         options.max_connections += count;
         options.idle_timeout = Duration::from_secs(24 * 3600);
@@ -143,7 +153,9 @@ impl Node {
         let line = Deadline::new(LIMIT).wait(lines.next_line()).await??;
         let line = line.ok_or("the node has ended")?;
         let (for_members, for_clients) = line.split_once(' ').ok_or("no addresses")?;
-        Ok(Self { id, process, for_members: for_members.into(), for_clients: for_clients.parse()? })
+        let for_clients = for_clients.parse()?;
+        BACKENDS.lock().map_err(|_| "poisoned")?[id as usize % 3] = Some(for_clients);
+        Ok(Self { id, process, for_members: for_members.into(), for_clients })
     }
 
     /// Stops the process for a while. Its connections stay open. Does nothing on Windows.
@@ -175,6 +187,20 @@ async fn cause_faults(nodes: &mut Vec<Node>, root: &Path, end: Instant) -> Resul
         killed.process.kill().await?;
         nodes.push(Node::start(killed.id + 3, root, nodes).await?);
         println!("node {} has replaced node {}", killed.id + 3, killed.id);
+    }
+    Ok(())
+}
+
+/// Passes each connection to the next node, whether that runs or not.
+async fn balance(listener: TcpListener) -> Result<()> {
+    for turn in (0..3).cycle() {
+        let (mut client, _) = listener.accept().await?;
+        let addr = BACKENDS.lock().map_err(|_| "poisoned")?[turn].ok_or("too few nodes")?;
+        tokio::spawn(async move {
+            let mut node = TcpStream::connect(addr).await?;
+            client.set_nodelay(true).and(node.set_nodelay(true))?;
+            tokio::io::copy_bidirectional(&mut client, &mut node).await
+        });
     }
     Ok(())
 }
@@ -244,7 +270,13 @@ async fn run(cli: &Cli) -> Result<()> {
     for id in 1..=3 {
         nodes.push(Node::start(id, root.path(), &nodes).await?);
     }
-    let client = Client::<List>::new([nodes[0].for_clients.to_string()], None)?;
+    let mut addr = nodes[0].for_clients;
+    if cli.balancer {
+        let listener = TcpListener::bind("127.0.0.1:0").await?;
+        addr = listener.local_addr()?;
+        tokio::spawn(balance(listener));
+    }
+    let client = Client::<List>::new([addr.to_string()], None)?;
     // The timeout of the client does not allow for a busy machine.
     let client = client.with_timeout(CALL * MAX_STRETCH);
     let (_, index) = client.query_with((), Consistency::Linearizable).await?;

@@ -1,7 +1,7 @@
 //! A performance regression check. It bounds the context switches and write calls per operation
 //! under load, and the speedup of many clients over one. Both expose broken batching on any
 //! machine, whereas absolute throughput depends on the hardware. It also bounds the instructions of
-//! a lone call, which batching does not hide.
+//! a lone call, which batching does not hide, and those of each path of a typed state.
 
 use crate::control::{Cluster, data_root};
 use crate::instructions;
@@ -48,6 +48,17 @@ const BOUNDS: [Bound; 3] = [
 /// are 6 % higher than there.
 const INSTRUCTIONS: [(&str, u64); 2] = [("write", 83_000), ("read", 60_500)];
 
+/// The same for the calls in `paths`. That build does not optimise SQLite, whose threads also make
+/// the counts vary, so its bounds are wider.
+const TYPED_INSTRUCTIONS: [(&str, u64); 6] = [
+    ("StateMachine on the leader", 1),
+    ("StateMachine on a follower", 2),
+    ("Client", 3),
+    ("a Vec<u8> of 16 KiB", 4),
+    ("SQLite, write", 5),
+    ("SQLite, read", 6),
+];
+
 struct Measured {
     switches: f64,
     writes: f64,
@@ -78,17 +89,21 @@ pub(crate) fn guard() -> bool {
             if holds { "ok" } else { "BEYOND ITS BOUND" }
         );
     }
-    lone_calls_hold() && good
+    println!("of one client, per operation   instructions (bound)");
+    good &= instructions_hold("lone-calls", INSTRUCTIONS);
+    println!("of many callers, per operation instructions (bound)");
+    instructions_hold("typed-calls", TYPED_INSTRUCTIONS) && good
 }
 
-fn lone_calls_hold() -> bool {
-    println!("of one client, per operation   instructions (bound)");
+fn instructions_hold<const N: usize>(subcommand: &str, bounds: [(&str, u64); N]) -> bool {
     let counts = match cfg!(target_arch = "x86_64") {
-        true => instructions::count(&data_root()).ok_or("valgrind is not installed"),
+        true => {
+            instructions::count::<N>(&data_root(), subcommand).ok_or("valgrind is not installed")
+        }
         false => Err("the bounds are those of x86-64"),
     };
     let mut good = true;
-    for (at, (what, bound)) in INSTRUCTIONS.into_iter().enumerate() {
+    for (at, (what, bound)) in bounds.into_iter().enumerate() {
         match counts.map(|counts| counts[at]) {
             Ok(count) => {
                 good &= count <= bound;

@@ -7,7 +7,7 @@
 
 use std::hint::black_box;
 use std::io::ErrorKind;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ use tokio::time::advance;
 
 /// The calls of each kind that are counted. All of them fit between two ticks of the leader, which
 /// would take the slow run for a clock skew, and report that in every heartbeat.
-const CALLS: usize = 600;
+pub(crate) const CALLS: usize = 600;
 const CALLS_PER_MILLISECOND: usize = 20;
 const MILLISECOND: Duration = Duration::from_millis(1);
 const VALUE: Bytes = Bytes::from_static(&[7; 128]);
@@ -45,18 +45,18 @@ impl Store for Forgetful {
     }
 }
 
-/// The instructions of a write and of a read, over all nodes. None if valgrind is not installed.
+/// Runs this subcommand, and returns the instructions of a call in each of its `N` measurements,
+/// over all nodes. None if valgrind is not installed.
 ///
-/// The profiles stay in `dir`, for `callgrind_annotate`: `lone.2` of the writes, `lone.3` of the
-/// reads.
-pub(crate) fn count(dir: &Path) -> Option<[u64; 2]> {
+/// The profiles stay in `dir`, for `callgrind_annotate`: `SUBCOMMAND.2`, `SUBCOMMAND.4`, and so on.
+pub(crate) fn count<const N: usize>(dir: &Path, subcommand: &str) -> Option<[u64; N]> {
     let mut valgrind = Command::new("valgrind");
     valgrind.args(["--tool=callgrind", "--quiet", "--dump-before=*instructions::end_profile*"]);
-    valgrind.arg(format!("--callgrind-out-file={}", dir.join("lone").display()));
-    let profiles = ["lone.2", "lone.3"].map(|name| dir.join(name));
+    valgrind.arg(format!("--callgrind-out-file={}", dir.join(subcommand).display()));
+    let profiles = std::array::from_fn(|n| dir.join(format!("{subcommand}.{}", 2 * n + 2)));
     // The profile of an earlier run must not stand in for a missing one.
     profiles.iter().for_each(|profile| drop(std::fs::remove_file(profile)));
-    match valgrind.arg(std::env::current_exe().unwrap()).arg("lone-calls").status() {
+    match valgrind.arg(std::env::current_exe().unwrap()).arg(subcommand).status() {
         Err(error) if error.kind() == ErrorKind::NotFound => return None,
         status => assert!(status.unwrap().success(), "the run under valgrind has failed"),
     }
@@ -75,30 +75,47 @@ fn end_profile() {
 
 /// The run under valgrind.
 pub(crate) fn lone_calls() {
+    run(|dir| async move {
+        let node =
+            |addr: &str, logger, config| (Raft::new(addr, Forgetful, logger, config).unwrap(), ());
+        let [(leader, ()), ..] = start(&dir, node).await;
+        // A new applied index is published at a tick, so the calls begin just after one.
+        let index = in_real_time(leader.propose_indexed(VALUE)).await.unwrap().index;
+        in_real_time(leader.wait_for(|status| status.applied >= index)).await.unwrap();
+        let write = || leader.propose(VALUE);
+        let read = || leader.query(Vec::new());
+        repeat(CALLS / 10, read).await;
+        repeat(CALLS / 10, write).await;
+        measure(repeat(CALLS, write)).await;
+        measure(repeat(CALLS, read)).await;
+    });
+}
+
+/// Runs `client` with an empty directory, on a clock that only it moves.
+pub(crate) fn run<F: Future<Output = ()> + Send + 'static>(client: impl FnOnce(PathBuf) -> F) {
     let mut runtime = tokio::runtime::Builder::new_current_thread();
     let runtime = runtime.enable_all().start_paused(true).build().unwrap();
     // An idle runtime moves a paused clock, unless a blocking task is running.
     let (_running, ended) = std::sync::mpsc::channel::<()>();
     runtime.spawn_blocking(move || ended.recv());
     let dir = tempfile::tempdir().unwrap();
-    let client = async move {
-        let leader = tokio::select! {
-            leader = start(dir.path()) => leader,
-            () = follow_real_time() => unreachable!(),
-        };
-        let write = || leader.propose(VALUE);
-        let read = || leader.query(Vec::new());
-        repeat(CALLS / 10, read).await;
-        repeat(CALLS / 10, write).await;
-        end_profile();
-        repeat(CALLS, write).await;
-        end_profile();
-        repeat(CALLS, read).await;
-        end_profile();
-        dir
-    };
-    let _dir = runtime.block_on(runtime.spawn(client)).unwrap();
+    runtime.block_on(runtime.spawn(client(dir.path().into()))).unwrap();
     runtime.shutdown_background();
+}
+
+/// Gives these [`CALLS`] a profile of their own.
+pub(crate) async fn measure(calls: impl Future) {
+    end_profile();
+    calls.await;
+    end_profile();
+}
+
+/// Lets the clock run meanwhile.
+pub(crate) async fn in_real_time<F: Future>(work: F) -> F::Output {
+    tokio::select! {
+        output = work => output,
+        () = follow_real_time() => unreachable!(),
+    }
 }
 
 async fn follow_real_time() {
@@ -117,11 +134,14 @@ async fn repeat<F: Future<Output = Result<Vec<u8>>>>(calls: usize, call: impl Fn
     }
 }
 
-/// Starts three nodes. Returns the leader just after a tick, once the cluster is healthy and uses
-/// the newest protocol version.
-async fn start(dir: &Path) -> Mailbox {
+/// Starts three nodes, and returns them with their handles, the leader first, once the cluster is
+/// healthy and uses the newest protocol version.
+pub(crate) async fn start<S: Store, H>(
+    dir: &Path,
+    node: impl Fn(&str, slog::Logger, Config) -> (Raft<S>, H),
+) -> [(Mailbox, H); 3] {
     let addrs = support::ports::free_addrs(3).unwrap();
-    let nodes = [1, 2, 3].map(|id| {
+    let mut nodes = [1, 2, 3].map(|id| {
         let config = Config {
             data_dir: Some(dir.join(id.to_string())),
             durability: Durability::Volatile,
@@ -130,17 +150,16 @@ async fn start(dir: &Path) -> Mailbox {
             ..Config::default()
         };
         let logger = slog::Logger::root(slog::Discard, slog::o!());
-        let raft = Raft::new(&addrs[id - 1], Forgetful, logger, config).unwrap();
+        let (raft, handle) = node(&addrs[id - 1], logger, config);
         let mailbox = raft.mailbox();
         tokio::spawn(raft.start(id as u64, addrs.to_vec()));
-        mailbox
+        (mailbox, handle)
     });
-    nodes[0].propose(VALUE).await.unwrap();
-    let leader = nodes[nodes[0].status().await.unwrap().leader_id as usize - 1].clone();
+    let first = nodes[0].0.clone();
+    let status = in_real_time(first.wait_for(Status::has_leader)).await.unwrap();
+    nodes.rotate_left(status.leader_id as usize - 1);
+    let leader = nodes[0].0.clone();
     let is_settled = |s: &Status| s.protocol == PROTOCOL && s.health().level == Level::Healthy;
-    leader.wait_for(is_settled).await.unwrap();
-    // A new applied index is published at a tick.
-    let index = leader.propose_indexed(VALUE).await.unwrap().index;
-    leader.wait_for(|status| status.applied >= index && is_settled(status)).await.unwrap();
-    leader
+    in_real_time(leader.wait_for(is_settled)).await.unwrap();
+    nodes
 }

@@ -43,6 +43,7 @@ mod instructions;
 mod load;
 mod node;
 mod open;
+mod paths;
 mod relay;
 mod scenarios;
 mod snapshots;
@@ -130,6 +131,8 @@ enum What {
     #[command(hide = true)]
     LoneCalls,
     #[command(hide = true)]
+    TypedCalls,
+    #[command(hide = true)]
     Node(node::NodeArgs),
     #[command(hide = true)]
     Echo {
@@ -146,7 +149,7 @@ fn main() {
     }
     let what = Args::parse().what;
     let is_node = matches!(what, What::Node(_) | What::GroupsNode(_) | What::Echo { .. });
-    if !is_node && !matches!(what, What::DigestLoad(_) | What::LoneCalls) {
+    if !is_node && !matches!(what, What::DigestLoad(_) | What::LoneCalls | What::TypedCalls) {
         support::enter_root();
     }
     match what {
@@ -174,6 +177,7 @@ fn main() {
             }
         }
         What::LoneCalls => instructions::lone_calls(),
+        What::TypedCalls => paths::typed_calls(),
         What::Node(args) => node::run(args),
         What::Echo { addr, single_thread } => ceilings::serve_echo(&addr, single_thread),
     }

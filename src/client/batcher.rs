@@ -5,22 +5,27 @@
 //! - A command whose caller has given up is not sent.
 
 use std::collections::VecDeque;
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::pin::pin;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use prost::Message;
+use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 use tonic::{Code, Status};
 
-use super::failure::status_of;
+use super::failure::{Failure, status_of};
 use super::metadata::Channel;
 use super::wire::{self, cluster_client::ClusterClient, outcome};
 use crate::base::lock::lock;
 
 /// While this many batches are on their way to the node, commands wait for the next one.
 const MAX_UNCONFIRMED: usize = 4;
+/// A batch counts among those for at most this long. A proxy may have passed it to a frozen node.
+const CONFIRMATION: Duration = Duration::from_millis(50);
+/// For this long after a proxy has refused a batch, commands go alone.
+const PAUSE: Duration = Duration::from_secs(60);
 /// The most bytes of commands in a batch. A larger command is sent alone.
 const MAX_BYTES: usize = 256 << 10;
 /// An upper bound for the bytes of a length and a tag.
@@ -38,13 +43,19 @@ struct Queued {
     caller: oneshot::Sender<Outcome>,
 }
 
+/// The end of that pause, for all connections of a client.
+pub(super) type Pause = Arc<Mutex<Option<Instant>>>;
+
 #[derive(Debug)]
 pub(super) struct Batcher {
+    /// That of the connection. The runtime of a caller may stop once that caller has its outcome.
+    pub(super) runtime: Handle,
+    pause: Pause,
     service: ClusterClient<Channel>,
     cluster_id: String,
     max_bytes: usize,
     /// 0 if the node takes no batches.
-    max_commands: AtomicUsize,
+    max_commands: usize,
     /// Each command in progress holds a clone.
     commands: Arc<()>,
     unconfirmed: Arc<Semaphore>,
@@ -53,17 +64,27 @@ pub(super) struct Batcher {
 }
 
 impl Batcher {
-    pub(super) fn new(service: ClusterClient<Channel>, node: &wire::DescribeResponse) -> Arc<Self> {
+    pub(super) fn new(
+        service: ClusterClient<Channel>,
+        node: &wire::DescribeResponse,
+        pause: Pause,
+    ) -> Arc<Self> {
         let limit = node.max_message_size.min(MAX_BYTES as u64) as usize;
         Arc::new(Self {
+            runtime: Handle::current(),
+            pause,
             service,
             cluster_id: node.cluster_id.clone(),
             max_bytes: limit.saturating_sub(node.cluster_id.len() + FRAMING),
-            max_commands: AtomicUsize::new(node.max_batch as usize),
+            max_commands: node.max_batch as usize,
             commands: Arc::default(),
             unconfirmed: Semaphore::new(MAX_UNCONFIRMED).into(),
             queue: Mutex::default(),
         })
+    }
+
+    pub(super) fn is_supported(&self) -> bool {
+        self.max_commands > 0 && lock(&self.pause).is_none_or(|end| end <= Instant::now())
     }
 
     /// Whether a command is in progress.
@@ -77,9 +98,7 @@ impl Batcher {
         request: wire::ProposeRequest,
     ) -> Result<wire::ProposeResponse, Status> {
         let (is_concurrent, _in_progress) = (self.is_busy(), self.commands.clone());
-        if is_concurrent
-            && self.max_commands.load(Relaxed) > 0
-            && request.encoded_len() + FRAMING <= self.max_bytes
+        if is_concurrent && self.is_supported() && request.encoded_len() + FRAMING <= self.max_bytes
         {
             let lost = |_| Some(Err(Status::unavailable("the batch has ended without an outcome")));
             if let Some(outcome) = self.push(request.clone()).await.unwrap_or_else(lost) {
@@ -98,19 +117,19 @@ impl Batcher {
         queue.get_or_insert_default().push_back(Queued { request, since, caller });
         drop(queue);
         if is_first {
-            tokio::spawn(Flush(Some(self.clone())).run());
+            self.runtime.spawn(Flush(Some(self.clone())).run());
         }
         outcome
     }
 
     /// Sends a batch from the front of `queue`, in a task.
     fn send(self: &Arc<Self>, queue: &mut VecDeque<Queued>, permit: OwnedSemaphorePermit) {
-        let (most, now) = (self.max_commands.load(Relaxed).max(1), Instant::now());
+        let now = Instant::now();
         let size = |queued: &Queued| queued.request.encoded_len() + FRAMING;
         let expected = queue.front().map_or(0, size) * queue.len();
         let mut requests = Vec::with_capacity(expected.min(self.max_bytes));
         let mut callers = Vec::with_capacity(queue.len());
-        while callers.len() < most
+        while callers.len() < self.max_commands
             && queue.front().is_some_and(|next| requests.len() + size(next) <= self.max_bytes)
             && let Some(Queued { mut request, since, caller }) = queue.pop_front()
         {
@@ -128,8 +147,12 @@ impl Batcher {
             };
             // A proxy may have chosen a node of an earlier release, or may not route the method.
             let is_unknown_method = status.code() == Code::Unimplemented;
-            if is_unknown_method {
-                this.max_commands.store(0, Relaxed);
+            // tonic takes an error page for a malformed message.
+            let is_of_proxy = matches!(status.code(), Code::Internal | Code::PermissionDenied)
+                && std::error::Error::source(&status).is_none()
+                && Failure::of(&status).is_none();
+            if is_unknown_method || is_of_proxy {
+                *lock(&this.pause) = Some(Instant::now() + PAUSE);
             }
             for caller in callers.into_iter().flatten() {
                 // The caller may have gone.
@@ -146,11 +169,16 @@ impl Batcher {
         permit: OwnedSemaphorePermit,
     ) -> Option<Result<(), Status>> {
         let mut service = self.service.clone();
-        let mut responses = match while_wanted(callers, service.propose_batch(request)).await? {
+        let confirmed = async {
+            let mut confirmed = pin!(service.propose_batch(request));
+            let early = timeout(CONFIRMATION, &mut confirmed).await;
+            drop(permit);
+            if let Ok(response) = early { response } else { confirmed.await }
+        };
+        let mut responses = match while_wanted(callers, confirmed).await? {
             Ok(responses) => responses.into_inner(),
             Err(status) => return Some(Err(status)),
         };
-        drop(permit);
         loop {
             let outcomes = match while_wanted(callers, responses.message()).await? {
                 Ok(Some(response)) => response.outcomes,

@@ -9,6 +9,7 @@ mod failure;
 pub(crate) mod groups;
 mod metadata;
 mod nodes;
+mod permits;
 mod retries;
 mod serve;
 
@@ -312,14 +313,18 @@ impl Calls {
     }
 
     async fn send_command(&self, key: Bytes, command: Encoded) -> Result<Answer> {
-        let (required_version, command) = (command.program, Bytes::from(command.bytes));
         let send = |Attempt { node, timeout_ms, since }| {
             let request = wire::ProposeRequest {
-                command: command.clone(),
+                // A node that takes no batches does not know packed lists either.
+                command: if node.batcher.is_supported() {
+                    command.bytes.clone()
+                } else {
+                    command.unpacked()
+                },
                 key: key.clone(),
                 // 0 would turn the check off.
                 since: since.max(1),
-                required_version,
+                required_version: command.program,
                 cluster_id: String::new(),
                 timeout_ms,
                 group: self.group(),

@@ -41,6 +41,7 @@ fn the_services_have_the_released_calls() {
 #[test]
 fn proposals_and_queries_have_the_released_bytes() {
     let described = DescribeResponse {
+        max_batch: 0,
         cluster_id: "c".into(),
         leader_id: 2,
         members: vec![Member { id: BIG, addr: "a".into() }],

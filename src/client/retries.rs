@@ -45,6 +45,12 @@ pub(super) struct Attempt {
     pub(super) since: Index,
 }
 
+impl Attempt {
+    fn new(node: &Arc<Node>, time: Duration, since: Index) -> Self {
+        Self { node: node.clone(), timeout_ms: for_node(time).as_millis().max(1) as u64, since }
+    }
+}
+
 /// Whether a call can change the state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Effect {
@@ -64,14 +70,14 @@ pub(super) async fn call<T, F: Future<Output = Result<T, Failure>>>(
     // The first attempt of unknown outcome: its `since`, and its error.
     let mut doubt: Option<(Index, String)> = None;
     let (mut last, mut attempts, mut store_errors) = (None, 0, 0);
-    while let Ok((permit, connected)) = timeout_at(deadline, choose(calls, effect)).await {
+    while let Ok(connected) = timeout_at(deadline, choose(calls, effect, deadline)).await {
         attempts += 1;
         match connected {
             Err(denied @ Error::PermissionDenied(_)) => {
                 return Err(conclude(doubt.map(|(_, first)| first), denied).into());
             }
             Err(error) => last = Some(error),
-            Ok(node) => {
+            Ok((node, _permit)) => {
                 let now = Instant::now();
                 let left = deadline.saturating_duration_since(now);
                 let time = if effect == Effect::Reads { left } else { patience.min(left) };
@@ -79,10 +85,9 @@ pub(super) async fn call<T, F: Future<Output = Result<T, Failure>>>(
                     break;
                 }
                 let since = doubt.as_ref().map_or_else(|| calls.committed(), |(since, _)| *since);
-                let timeout_ms = for_node(time).as_millis().max(1) as u64;
                 let failure = tokio::select! {
                     biased;
-                    result = send(Attempt { node: node.clone(), timeout_ms, since }) => match result {
+                    result = send(Attempt::new(&node, time, since)) => match result {
                         Ok(value) => return Ok(value),
                         Err(failure) => failure,
                     },
@@ -115,7 +120,6 @@ pub(super) async fn call<T, F: Future<Output = Result<T, Failure>>>(
                 });
             }
         }
-        drop(permit);
         if !pause(attempts, deadline).await {
             break;
         }
@@ -126,11 +130,19 @@ pub(super) async fn call<T, F: Future<Output = Result<T, Failure>>>(
 }
 
 /// Waits until an attempt may begin, and returns its node. Each of many groups has its own leader.
-async fn choose(calls: &Calls, effect: Effect) -> (impl Sized, Result<Arc<Node>>) {
-    let permit = calls.nodes.attempts.acquire().await;
-    match effect == Effect::Writes && calls.group.is_none() {
-        true => (permit, calls.nodes.for_commands().await),
-        false => (permit, calls.nodes.current().await),
+async fn choose(
+    calls: &Calls,
+    effect: Effect,
+    deadline: Instant,
+) -> Result<(Arc<Node>, impl Sized)> {
+    let half =
+        calls.group.as_ref().map(|group| group.id).or((effect == Effect::Reads).then_some(0));
+    // A later attempt would time out, and take its node for silent.
+    let latest = deadline - FIRST_ATTEMPT.min(calls.timeout / 3);
+    let permit = calls.nodes.permits.take(half, latest).await?;
+    match half {
+        None => Ok((calls.nodes.for_commands().await?, permit)),
+        Some(_) => Ok((calls.nodes.current().await?, permit)),
     }
 }
 

@@ -2,11 +2,15 @@
 
 use std::marker::PhantomData;
 use std::path::{Path, PathBuf};
+#[cfg(feature = "client")]
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use async_trait::async_trait;
 use futures::future::BoxFuture;
 use tokio::runtime;
+#[cfg(feature = "client")]
+use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
 use crate::base::protocol::OLDEST;
@@ -14,6 +18,7 @@ use crate::call::reply::clock;
 use crate::consensus::node::event::{Applied, Freshness};
 use crate::error::{Error, Result};
 use crate::mailbox::Mailbox;
+use crate::runtime::driver::multi_raft_io::calls::LONGEST_QUERY;
 use crate::runtime::driver::multi_raft_io::hosted::Service;
 use crate::runtime::driver::replica_handle::Check;
 #[cfg(feature = "client")]
@@ -104,7 +109,13 @@ impl Opened {
     ) -> Self {
         let (check_snapshot, runtime) = (snapshot_check(&store), runtime::Handle::current());
         let serve = move |mailbox| -> Box<dyn Service> {
-            Box::new(InTypes { handle: handle(mailbox), runtime, has_schema })
+            Box::new(InTypes {
+                #[cfg(feature = "client")]
+                turns: Default::default(),
+                handle: handle(mailbox),
+                runtime,
+                has_schema,
+            })
         };
         Self { store: Box::new(store), check_snapshot, serve: Box::new(serve) }
     }
@@ -239,6 +250,21 @@ pub(super) struct InTypes<M> {
     /// The program's code never runs on the node's thread, where it would delay all groups.
     runtime: runtime::Handle,
     has_schema: bool,
+    /// The turns of the queries, if the node serves clients.
+    #[cfg(feature = "client")]
+    turns: OnceLock<Arc<Semaphore>>,
+}
+
+#[cfg(feature = "client")]
+impl<M: Queryable> InTypes<M> {
+    /// The most queries of one group that run at once on a node with clients. The others wait.
+    const MAX_QUERIES: usize = 8;
+
+    /// None if the node serves no clients, whose slow queries would block the program's runtime.
+    fn turns(&self) -> Option<Arc<Semaphore>> {
+        self.handle.mailbox().group.host.client_port.get()?;
+        Some(self.turns.get_or_init(|| Semaphore::new(Self::MAX_QUERIES).into()).clone())
+    }
 }
 
 #[async_trait]
@@ -250,12 +276,28 @@ impl<M: Queryable> Service for InTypes<M> {
     async fn query(&self, query: Vec<u8>, freshness: Freshness) -> Result<Applied> {
         let handle = self.handle.clone();
         let least = handle.mailbox().read(None, freshness).await?.index;
-        let (admission, limit) = (&handle.mailbox().group.admission, handle.mailbox().timeout());
+        let (admission, limit) =
+            (&handle.mailbox().group.admission, handle.mailbox().timeout().max(LONGEST_QUERY));
         let _permit = admission.admit(query.len() as u64)?;
+        #[cfg(feature = "client")]
+        let turns = self.turns();
         let answer = async move {
             let query = decode_value::<M::Query, MessagePack>("query", &query)?;
-            let (answer, index) = handle.answer_from(least, query).await?;
-            Ok(Applied { index, data: encode_value::<_, MessagePack>("answer", answer)? })
+            #[cfg(feature = "client")]
+            if let Some(turns) = turns {
+                let turn = turns.acquire_owned().await;
+                let encode = move |answer| {
+                    let _turn = turn;
+                    encode_value::<_, MessagePack>("answer", answer)
+                };
+                let (data, index) = M::answer_apart(&handle, query, encode).await?;
+                return Ok(Applied { index: index.max(least), data });
+            }
+            let (answer, index) = M::answer_locally(&handle, query).await?;
+            Ok(Applied {
+                index: index.max(least),
+                data: encode_value::<_, MessagePack>("answer", answer)?,
+            })
         };
         // Dropping the set ends the task, so the queries of callers that are gone do not pile up.
         let mut task = JoinSet::new();

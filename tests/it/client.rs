@@ -1,5 +1,6 @@
 //! Clients outside the cluster, on loopback. The members use a network in memory.
 
+mod batches;
 mod grpc;
 mod keys;
 pub(crate) mod limits;

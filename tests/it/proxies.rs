@@ -52,6 +52,7 @@ enum Act {
     Describes(u64, u64),
     Fails(Kind, Code),
     ErrorPage,
+    Unimplemented,
 }
 
 /// Gets the method, the number of the connection, and that of the request on it.
@@ -118,6 +119,12 @@ impl Balancer {
                 status.metadata_mut().insert_bin("raftline-failure-bin", trailer);
                 return send.send_response(status.into_http(), true).ok().map(drop);
             }
+            Act::Unimplemented => {
+                return send
+                    .send_response(Status::unimplemented("").into_http(), true)
+                    .ok()
+                    .map(drop);
+            }
             Act::ErrorPage => {
                 let head = http::Response::builder().status(404).body(()).unwrap();
                 return send.send_response(head, false).ok()?.send_data("<html>".into(), true).ok();
@@ -140,7 +147,7 @@ impl Balancer {
                     (1..).zip(addrs).map(|(id, addr)| wire::Member { id, addr }).collect();
                 let mut all =
                     wire::DescribeResponse { leader_id, index, members, ..Default::default() };
-                (all.max_message_size, all.interval_ms) = (1000, 10_000);
+                (all.max_message_size, all.interval_ms, all.max_batch) = (1000, 10_000, 256);
                 all.encode_to_vec()
             }
             "Watch" => {
@@ -239,4 +246,19 @@ async fn a_suspended_watcher_tries_again() {
         sleep(4 * TIMEOUT).await;
         assert_eq!(changes.next().await.unwrap().unwrap().reply, Ok(7));
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn concurrent_commands_share_a_request_and_go_alone_if_the_node_lacks_the_method() {
+    let script: Script = |method, _, _| match method {
+        "ProposeBatch" => Act::Unimplemented,
+        _ => Act::After(0),
+    };
+    let (balancer, client) = Balancer::start(script).await;
+    client.propose(0).await.unwrap();
+    for _ in 0..2 {
+        let replies = futures::future::try_join_all((0..5).map(|n| client.propose(n))).await;
+        assert_eq!(replies.unwrap(), [7; 5]);
+    }
+    assert_eq!(["ProposeBatch", "Propose"].map(|method| balancer.count(method)), [1, 11]);
 }

@@ -356,3 +356,15 @@ async fn a_command_in_format_2_waits_for_protocol_version_3() {
     assert!(matches!(error, Error::NotReady { .. }), "{error:?}");
     node.stop().await;
 }
+
+#[tokio::test]
+async fn no_reader_sees_an_entry_that_ends_at_an_undecodable_command() {
+    let (mut machine, good) = (Machine::<Stock>::new(Stock::default()), put("tea", 1));
+    let raft = Raft::new(ANY_PORT, machine.clone(), logger(), volatile()).unwrap();
+    let (handle, good) = (machine.handle(raft.mailbox()), MessagePack::encode(&good).unwrap());
+    let command = |data| raftline::Command::new(data, Context::new(1, std::time::UNIX_EPOCH));
+    let mut replies =
+        raftline::Store::apply_commands(&mut machine, &[&good[..], b"?"].map(command)).await;
+    assert_err!(replies.pop().unwrap(), Error::StoreFailed { index: 1, .. });
+    assert_err!(handle.peek(|stock| stock.0.len()), Error::ShuttingDown);
+}

@@ -197,6 +197,19 @@ impl Cluster {
         Ok((measured, self.leader_of(NODES as usize)? != before))
     }
 
+    /// Runs a load while another `Client` runs `other`. Returns the results of both.
+    pub fn load_beside(&mut self, load: &Load, other: &Load) -> Result<(Measured, Measured)> {
+        let (mut client, patience) = (self.node(OUTSIDE)?, ANSWER + other.warmup + other.window);
+        let command = Command::Load(other.clone());
+        let other = std::thread::spawn(move || client.ask(&command, patience));
+        Ok((self.load(load)?.0, other.join().map_err(|_| "a thread has panicked")??))
+    }
+
+    /// The address at which the first node serves clients.
+    pub fn first_api_addr(&self) -> &str {
+        &self.api_addrs[0]
+    }
+
     /// Waits until the table of every replica holds the writes that were acknowledged so far.
     pub fn verify(&mut self) -> Result<()> {
         let begin = Instant::now();

@@ -13,6 +13,7 @@
 
 mod ceilings;
 mod cluster;
+mod crowd;
 mod failover;
 mod histogram;
 mod kv;
@@ -47,6 +48,8 @@ enum What {
     Run(run::RunArgs),
     /// Kills the leader repeatedly, and prints the times to the first write.
     Failover(failover::FailoverArgs),
+    /// Measures how much stalled watchers and a flooding client delay another `Client`.
+    Crowd(crowd::CrowdArgs),
     /// Measures only the upper bounds of the machine.
     Ceilings(run::Amount),
     /// A node, started by `run`.
@@ -61,6 +64,7 @@ fn main() -> Result<()> {
     match Args::parse().what {
         What::Run(args) => run::run(&args),
         What::Failover(args) => failover::run(&args),
+        What::Crowd(args) => crowd::run(&args),
         What::Ceilings(amount) => run::ceilings(&amount),
         What::Node(setup) => node::run(setup),
         What::Echo { addr } => ceilings::echo::serve(&addr),

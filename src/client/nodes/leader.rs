@@ -58,7 +58,7 @@ impl Nodes {
                 && let Some(addr) = leader.addr.clone()
             {
                 leader.delay(&current);
-                tokio::spawn(self.clone().connect_leader(addr, current.clone()));
+                current.batcher.runtime.spawn(self.clone().connect_leader(addr, current.clone()));
             }
         }
         Ok(current)

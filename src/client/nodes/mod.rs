@@ -16,14 +16,14 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 use tonic::{Code, Status};
 
-use super::batcher::Batcher;
+use super::batcher::{Batcher, Pause};
 use super::failure::Failure;
 use super::metadata::{Channel, Metadata};
+use super::permits::Permits;
 use super::wire::{self, cluster_client::ClusterClient};
 use crate::base::lock::lock;
 use crate::base::sort::Sort;
@@ -45,9 +45,6 @@ const RESOLVE_TIMEOUTS: [Duration; 2] = [Duration::from_secs(1), Duration::from_
 const INTERVALS: [Duration; 2] = [Duration::from_millis(10), Duration::from_secs(10)];
 /// The most addresses that are remembered as failed, and as proven. Older ones count as untried.
 const MAX_REMEMBERED: usize = 256;
-/// Further attempts wait in the client. This is below a connection's share of the default of
-/// `max_calls`, so a node refuses none of them, and still answers `Describe`.
-const MAX_ATTEMPTS: usize = 720;
 
 /// A connection to a member of the cluster.
 #[derive(Debug)]
@@ -118,8 +115,8 @@ pub(super) struct Nodes {
     seeds: Vec<String>,
     dialer: Dialer,
     pub(super) metadata: Metadata,
-    /// Each attempt of a call holds a permit.
-    pub(super) attempts: Semaphore,
+    pub(super) permits: Permits,
+    pause: Pause,
     known: Mutex<Known>,
     /// Held while connecting, so that concurrent calls share one connection.
     connecting: tokio::sync::Mutex<()>,
@@ -154,7 +151,8 @@ impl Nodes {
             seeds,
             dialer,
             metadata: Metadata::default(),
-            attempts: Semaphore::new(MAX_ATTEMPTS),
+            permits: Permits::new(),
+            pause: Pause::default(),
             known: Mutex::default(),
             connecting: tokio::sync::Mutex::default(),
         }
@@ -316,7 +314,7 @@ impl Nodes {
         let link = self.dialer.connect(addr).await.map_err(unreachable)?;
         let described = self.describe(&link).await?;
         Ok(Node {
-            batcher: Batcher::new(service(&link, &self.metadata), &described),
+            batcher: Batcher::new(service(&link, &self.metadata), &described, self.pause.clone()),
             link,
             metadata: self.metadata.clone(),
             cluster_id: described.cluster_id,

@@ -57,6 +57,10 @@ pub struct ServeOptions {
     /// Further calls fail with `Overloaded`. The clients of all members together also get at most
     /// half of `Config::max_pending_requests`. Default 1024.
     pub max_calls: usize,
+    /// While the node has callers with few calls, a connection with more than 32 runs only about this
+    /// many at once, and its others wait. A higher value favours its throughput over their latency.
+    /// Default 16.
+    pub max_paced_calls: usize,
     /// Further streams of changes fail with `Overloaded`. Default 256.
     pub max_watchers: usize,
     /// A larger request is refused, in bytes. Default 1 MiB.
@@ -84,6 +88,7 @@ impl Default for ServeOptions {
             advertise_addr: None,
             max_connections: 1024,
             max_calls: 1024,
+            max_paced_calls: 16,
             max_watchers: 256,
             max_message_size: 1 << 20,
             max_request_bytes: 16 << 20,
@@ -101,6 +106,7 @@ impl ServeOptions {
         for (field, value, least, unit) in [
             ("max_connections", self.max_connections, 1, ""),
             ("max_calls", self.max_calls, 1, ""),
+            ("max_paced_calls", self.max_paced_calls, 1, ""),
             ("max_watchers", self.max_watchers, 0, ""),
             ("max_message_size", self.max_message_size, MIN_MESSAGE_SIZE, " bytes"),
             ("max_request_bytes", self.max_request_bytes, 1, " bytes"),

@@ -32,6 +32,8 @@ pub(crate) struct Scope {
     /// The address at which it serves clients, if it does. `:port` stands for the host of
     /// the node's own address.
     pub(crate) client_port: OnceLock<String>,
+    /// Whether a member has forwarded a single command since that service last looked.
+    pub(crate) has_lone_forward: std::sync::atomic::AtomicBool,
     /// The service for clients holds a receiver until it has answered its last call.
     pub(crate) serving: watch::Sender<()>,
     phase: watch::Sender<Phase>,
@@ -40,9 +42,18 @@ pub(crate) struct Scope {
 
 impl Scope {
     pub(crate) fn new(config: Arc<Config>, logger: Logger) -> Arc<Self> {
-        let ((fatal, client_port, serving, view), phase) =
+        let ((fatal, client_port, has_lone_forward, serving, view), phase) =
             (Default::default(), watch::Sender::new(Phase::Idle));
-        Arc::new(Self { config, logger, fatal, client_port, serving, phase, view })
+        Arc::new(Self {
+            config,
+            logger,
+            fatal,
+            client_port,
+            has_lone_forward,
+            serving,
+            phase,
+            view,
+        })
     }
 
     /// The current identity, membership and peer addresses.

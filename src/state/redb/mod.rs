@@ -150,6 +150,7 @@ impl<M> fmt::Debug for Redb<M> {
 impl<M: StateMachine> Replicated for Redb<M> {
     type Command = M::Command;
     type Reply = M::Reply;
+    const HAS_FIXED_BYTES: bool = M::PREDECESSOR.is_some();
 
     fn required_version(command: &M::Command) -> u32 {
         M::needs(command)

@@ -9,6 +9,7 @@ use super::remote::{self, Encoded, decode_reply, encode_command};
 use super::{Codec, Machine, MessagePack, Replicated, StateMachine};
 use crate::error::{Error, Result};
 use crate::mailbox::Mailbox;
+use crate::runtime::driver::replica_handle::KeyTracking;
 use crate::types::Index;
 
 /// Proposes commands to a replicated [`StateMachine`], and reads it. Cheap to clone.
@@ -95,12 +96,17 @@ impl<M: Replicated, C: Codec> Handle<M, C> {
 
     /// Returns the bytes of a command for the log, if the node's Store accepts them.
     pub(crate) fn checked(&self, command: Encoded) -> Result<bytes::Bytes> {
-        let command = command.for_log(&self.mailbox);
+        let Self { mailbox, .. } = self;
         // The check of a bare `Machine` decodes the command, as its encoding has just done.
-        if self.mailbox.group.store_type != Some(TypeId::of::<Machine<M, C>>()) {
-            self.mailbox.check(&command)?;
+        if mailbox.group.store_type == Some(TypeId::of::<Machine<M, C>>()) {
+            return Ok(command.for_log(mailbox));
         }
-        Ok(command)
+        let command = match mailbox.group.key_tracking {
+            KeyTracking::Store => command.for_log(mailbox),
+            // A Store that wraps the `Machine` may compare a retry with the bytes of release 0.3.0.
+            _ => command.unpacked(),
+        };
+        mailbox.check(&command).map(|()| command)
     }
 
     /// Waits until every member can read a command that needs these versions. Returns the rest of

@@ -1,5 +1,6 @@
 //! Turns the values in the calls of every typed handle into bytes, and back.
 
+use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -12,7 +13,7 @@ use crate::mailbox::Mailbox;
 /// An encoded command, and the versions that every member must run before it is proposed.
 #[derive(Debug)]
 pub(crate) struct Encoded {
-    pub(crate) bytes: Vec<u8>,
+    pub(crate) bytes: Bytes,
     pub(crate) protocol: u32,
     pub(crate) program: u32,
     is_packed: bool,
@@ -22,13 +23,19 @@ impl Encoded {
     /// The command of a Store of bytes.
     #[cfg(feature = "groups")]
     pub(crate) fn plain(bytes: impl Into<Vec<u8>>) -> Self {
-        Self { bytes: bytes.into(), protocol: 0, program: 0, is_packed: false }
+        Self { bytes: bytes.into().into(), protocol: 0, program: 0, is_packed: false }
     }
 
     /// The bytes for the log of this node's cluster.
-    pub(crate) fn for_log(self, node: &Mailbox) -> bytes::Bytes {
+    pub(crate) fn for_log(self, node: &Mailbox) -> Bytes {
         let is_too_new = self.is_packed && node.group.view().protocol() < PACKED_BYTES;
-        is_too_new.then(|| codec::unpack(&self.bytes)).flatten().unwrap_or(self.bytes).into()
+        if is_too_new { self.unpacked() } else { self.bytes }
+    }
+
+    /// The bytes as release 0.3.0 encodes them.
+    pub(crate) fn unpacked(&self) -> Bytes {
+        let unpacked = self.is_packed.then(|| codec::unpack(&self.bytes)).flatten();
+        unpacked.map_or_else(|| self.bytes.clone(), Bytes::from)
     }
 }
 
@@ -67,9 +74,9 @@ pub(crate) fn needed(commands: &[Encoded]) -> Vec<u32> {
 
 pub(crate) fn encode_command<M: Replicated, C: Codec>(command: M::Command) -> Result<Encoded> {
     let program = M::required_version(&command);
-    let Checked { bytes, protocol, is_packed } =
-        encode::<_, C>(Subject::Command, "command", command)?;
-    Ok(Encoded { bytes, protocol, program, is_packed })
+    let subject = if M::HAS_FIXED_BYTES { Subject::Message } else { Subject::Command };
+    let Checked { bytes, protocol, is_packed } = encode::<_, C>(subject, "command", command)?;
+    Ok(Encoded { bytes: bytes.into(), protocol, program, is_packed })
 }
 
 /// Decodes the command of a client, and encodes it for the log.
@@ -116,7 +123,7 @@ pub(crate) fn decode_value<T: DeserializeOwned, C: Codec>(what: &str, bytes: &[u
 
 /// Turns a value of the default codec into plain MessagePack.
 #[cfg(feature = "client")]
-pub(crate) fn plain(value: bytes::Bytes) -> bytes::Bytes {
+pub(crate) fn plain(value: Bytes) -> Bytes {
     let prefix = codec::READABLE_PREFIX;
     if value.starts_with(&prefix) {
         return value.slice(prefix.len()..);

@@ -19,6 +19,10 @@ pub trait Replicated: Send + Sync + 'static {
     /// The reply to a command.
     type Reply: Serialize + DeserializeOwned;
 
+    /// Whether the bytes of a command must stay the same, because those of a retry are compared.
+    #[doc(hidden)]
+    const HAS_FIXED_BYTES: bool = false;
+
     /// As [`StateMachine::needs`].
     fn required_version(command: &Self::Command) -> u32;
 

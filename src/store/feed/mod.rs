@@ -381,6 +381,23 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn a_subscriber_resumes_after_any_change_of_a_block() {
+        let feed = Arc::new(Feed::default());
+        feed.enable();
+        for (index, size) in (1..).zip([0, 20_000, 40_000, 1]) {
+            push(&feed, index..=index, size);
+        }
+        feed.close();
+        let after = |position| feed.records(position).map(Result::unwrap).collect::<Vec<_>>();
+        let all = after(0.into()).await;
+        let whole: Vec<_> = all.iter().map(|record| record.position.whole_entries()).collect();
+        assert_eq!(whole, [0, 1, 1, 2, 2, 3, 3, 4]);
+        for (seen, record) in (1..).zip(&all) {
+            assert_eq!(after(record.position).await, all[seen..]);
+        }
+    }
+
+    #[tokio::test]
     async fn a_slow_subscriber_learns_what_it_missed() {
         let feed = Arc::new(Feed::default());
         let mut reader = feed.follow(0);

@@ -217,3 +217,44 @@ async fn a_refused_call_changes_nothing_and_is_not_retried() {
         assert_err!(client.set_metadata(name, value), Error::Config { .. });
     }
 }
+
+#[derive(Default, Serialize, Deserialize)]
+struct Blob(Vec<u8>);
+
+impl StateMachine for Blob {
+    type Command = Vec<u8>;
+    type Reply = Vec<u8>;
+
+    fn apply(&mut self, bytes: Vec<u8>, _: &Context) -> Vec<u8> {
+        self.0.clone_from(&bytes);
+        bytes
+    }
+}
+
+impl Queries for Blob {
+    type Query = ();
+    type Answer = ();
+
+    fn query(&self, (): ()) {}
+}
+
+#[tokio::test]
+async fn only_a_log_of_protocol_4_packs_bytes_and_other_languages_never_see_that() {
+    let bytes = vec![200_u8; 100];
+    let plain = Bytes::from(MessagePack::encode(&bytes).unwrap());
+    for (protocol, size) in [(3, plain.len()), (4, 104)] {
+        let config = Config { max_protocol: protocol.into(), ..volatile() };
+        let (raft, handle) = Raft::typed(ANY_PORT, Blob::default(), logger(), config).unwrap();
+        let port = handle.serve_clients(ANY_PORT, ServeOptions::default()).unwrap().to_string();
+        let (node, client) = (raft.spawn_lead(1), Client::<Blob>::new([&port], None).unwrap());
+        node.until(|status| status.protocol == protocol).await;
+        assert_eq!(client.propose(bytes.clone()).await.unwrap(), bytes);
+        assert_eq!(node.changes(0).next().await.unwrap().unwrap().command.len(), size);
+        assert_eq!(client.changes(0).next().await.unwrap().unwrap().command, Some(bytes.clone()));
+        let mut request = tonic::Request::new(watch(0));
+        request.metadata_mut().insert("raftline-format", "plain".parse().unwrap());
+        let responses = connect(&port).await.watch(request).await.unwrap().into_inner();
+        let change = responses.flat_map(|r| futures::stream::iter(r.unwrap().changes)).next().await;
+        assert_eq!(change.unwrap().command, Some(plain.clone()));
+    }
+}

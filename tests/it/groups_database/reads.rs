@@ -124,3 +124,23 @@ async fn a_read_waits_for_the_rest_of_an_entry_that_is_being_applied() {
     assert!(matches!(impatient, Ok(()) | Err(Error::Timeout)), "{impatient:?}");
     stop_all([running]).await;
 }
+
+#[tokio::test]
+async fn the_query_of_a_client_outlasts_the_request_timeout_and_runs_once() {
+    let (dir, request_timeout) = (tempfile::tempdir().unwrap(), Duration::from_secs(1));
+    let config = Config { request_timeout, ..steady(on_disk(&dir)) };
+    let node = Node::start(&MemoryNetwork::new(1), (1, 1), config, 256);
+    let client = Client::<Groups>::new([&node.for_clients], None).unwrap().with_timeout(DEADLINE);
+    let group = client.kind::<Sqlite<Worker>>("sqlite").open("a").await.unwrap();
+    group.propose(0).await.unwrap();
+    node.probe.hold("query");
+    let meanwhile = async {
+        node.probe.until(|seen| seen.count("query") > 0).await;
+        assert_eq!(group.query(Query::Quick).await.unwrap(), 1);
+        node.mailbox.with_timeout(2 * request_timeout).wait_for(|_| false).await.unwrap_err();
+        node.probe.release("query");
+    };
+    let (answer, ()) = tokio::join!(group.query(Query::Held), meanwhile);
+    assert_eq!((answer.unwrap(), node.probe.seen().count("query")), (1, 1));
+    node.stop().await;
+}

@@ -96,3 +96,21 @@ async fn a_large_database_shrinks_in_steps() {
     replica.apply("DELETE FROM t WHERE rowid <= 40").await.unwrap();
     assert!((256..300).contains(&(before - pages())), "{before} {}", pages());
 }
+
+#[tokio::test]
+async fn the_wal_is_reused_under_steady_writes_and_loses_nothing() {
+    let dir = tempfile::tempdir().unwrap();
+    let schema = format!(
+        "CREATE TABLE t(n, a); {} INSERT INTO t SELECT 0, zeroblob(3000) FROM n",
+        numbers(200)
+    );
+    let mut replica = Replica::with(dir.path(), &schema).await;
+    for _ in 0..200 {
+        replica.apply("UPDATE t SET n = n + 1").await.unwrap();
+        assert!(dir.path().join("state.db-wal").metadata().unwrap().len() < 60 << 20);
+    }
+    drop(replica);
+    assert!(!dir.path().join("state.db-wal").exists());
+    let replica = Replica::<BARE>::open(dir.path()).await;
+    assert_eq!(replica.read("SELECT sum(n) FROM t; PRAGMA integrity_check").await, "40000 ok");
+}

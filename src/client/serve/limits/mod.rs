@@ -5,10 +5,12 @@
 //! - It counts until the node has finished with it, even if the client has cancelled it. Only a
 //!   query ends with its cancellation.
 //! - One connection holds at most three times what is still free, so it leaves room for others.
-//! - A request that exceeds a limit is refused. Only a query waits, for its turn.
+//! - A request that exceeds a limit is refused. It waits only for the turn of a query, and
+//!   while its connection is paced.
 //! - The calls of one group among many hold no more than is still free, so half at most. A group
 //!   that is hot or hangs then refuses only its own callers.
 
+mod pacing;
 pub(super) mod responses;
 
 use std::collections::BTreeMap;
@@ -66,6 +68,7 @@ pub(super) struct Peer {
     response_bytes: AtomicUsize,
     /// The number of the sweep after which it has last taken a full part of a large response.
     read_at: AtomicU64,
+    pace: pacing::Pace,
     queries: Arc<Semaphore>,
     pub(super) health_streams: Arc<Semaphore>,
     /// Each of its watchers holds a clone.
@@ -73,7 +76,7 @@ pub(super) struct Peer {
 }
 
 impl Peer {
-    pub(super) fn new(identity: Option<ClientIdentity>) -> Self {
+    pub(super) fn new(identity: Option<ClientIdentity>, options: &ServeOptions) -> Self {
         let (calls, request_bytes, responses, response_bytes, watchers) = Default::default();
         let (identity, queries) = (identity.map(Arc::new), Semaphore::new(MAX_PEER_QUERIES).into());
         Self {
@@ -83,6 +86,7 @@ impl Peer {
             responses,
             response_bytes,
             read_at: AtomicU64::new(0),
+            pace: pacing::Pace::new(options.max_paced_calls),
             queries,
             health_streams: Semaphore::new(MAX_HEALTH_STREAMS).into(),
             watchers,
@@ -105,6 +109,7 @@ pub(super) struct Limits {
     calls: AtomicUsize,
     request_bytes: AtomicUsize,
     responses: Responses,
+    last_light: pacing::LastLight,
     queries: Arc<Semaphore>,
     /// The calls and the bytes of each group that has any.
     groups: Mutex<BTreeMap<u64, [usize; 2]>>,
@@ -122,6 +127,7 @@ impl Limits {
             calls: AtomicUsize::new(0),
             request_bytes: AtomicUsize::new(0),
             responses: Responses::default(),
+            last_light: Default::default(),
             queries: Arc::new(Semaphore::new(MAX_QUERIES)),
             groups: Mutex::default(),
             options,

@@ -3,9 +3,9 @@
 //! Invariant: each command is authorized, counted against the limits and answered as if it had come
 //! alone. So a slow or refused one affects no other.
 
+use std::mem::take;
 use std::sync::Arc;
 
-use bytes::Bytes;
 use futures::stream::{self, FuturesUnordered, StreamExt};
 use prost::Message;
 use tokio::sync::mpsc;
@@ -24,6 +24,8 @@ use crate::error::{Error, Result};
 
 /// A batch with more commands is refused, because it would keep the thread from other clients.
 pub(super) const MAX_BATCH: usize = 256;
+/// A response ends with the outcome that brings it to this many bytes.
+const RESPONSE_BYTES: usize = 256 << 10;
 
 type Admitted = (wire::ProposeRequest, Result<Call>);
 
@@ -33,26 +35,32 @@ pub(super) fn start(
     request: Request<wire::ProposeBatchRequest>,
 ) -> Result<BoxStream<wire::ProposeBatchResponse>> {
     let (metadata, batch, call) = split(request)?;
-    let (requests, (respond, mut responses)) = (decode(batch.requests)?, mpsc::unbounded_channel());
+    // The text names nothing, because the client is not authorized yet.
+    served.check_cluster(&batch.cluster_id).map_err(|error| match error {
+        Error::WrongCluster(_) => Error::WrongCluster("correct the address".to_owned()),
+        _ => Error::NotReady { reason: "this node is no member of a cluster".to_owned() },
+    })?;
+    let (requests, (respond, mut responses)) =
+        (decode(&batch.requests)?, mpsc::unbounded_channel());
     call.release();
     let admit = |(request, size)| (request, call.admit_part(size));
     let admitted: Vec<Admitted> = requests.into_iter().map(admit).collect();
     tokio::spawn(async move {
-        let run = |(position, admitted)| {
-            propose(&served, (&metadata, &batch.cluster_id), position, admitted)
-        };
+        let run = |(position, admitted)| propose(&served, &metadata, position, admitted);
         let commands: FuturesUnordered<_> = (0..).zip(admitted).map(run).collect();
         let (mut commands, mut in_doubt) = (commands.ready_chunks(MAX_BATCH), Vec::new());
         while let Some(ended) = commands.next().await {
-            let mut outcomes = Vec::with_capacity(ended.len());
-            for (outcome, call) in ended {
+            let (mut outcomes, mut size) = (Vec::with_capacity(ended.len()), 0);
+            for (left, (outcome, doubted)) in (0..ended.len()).rev().zip(ended) {
+                size += outcome.encoded_len();
                 outcomes.push(outcome);
-                in_doubt.extend(call);
+                in_doubt.extend(doubted);
+                if left == 0 || size >= RESPONSE_BYTES {
+                    let response = wire::ProposeBatchResponse { outcomes: take(&mut outcomes) };
+                    // An error means that the client has cancelled the call.
+                    let _ = respond.send((response, call.count_unread(take(&mut size))));
+                }
             }
-            let response = wire::ProposeBatchResponse { outcomes };
-            let unread = call.count_unread(response.encoded_len());
-            // An error means that the client has cancelled the call.
-            let _ = respond.send((response, unread));
         }
         drop(respond);
         // As after a single command.
@@ -64,8 +72,8 @@ pub(super) fn start(
     Ok(Box::pin(stream::iter([Default::default()]).chain(outcomes).map(Ok)))
 }
 
-/// Returns each request with its size.
-fn decode(mut bytes: Bytes) -> Result<Vec<(wire::ProposeRequest, usize)>> {
+/// Returns each request with its size. It is a copy, which does not keep the rest of the batch.
+fn decode(mut bytes: &[u8]) -> Result<Vec<(wire::ProposeRequest, usize)>> {
     let mut requests = Vec::new();
     while !bytes.is_empty() {
         if requests.len() == MAX_BATCH {
@@ -82,17 +90,20 @@ fn decode(mut bytes: Bytes) -> Result<Vec<(wire::ProposeRequest, usize)>> {
 /// Also returns the call of a command whose outcome is unknown.
 async fn propose(
     served: &Served,
-    (metadata, cluster_id): (&MetadataMap, &str),
+    metadata: &MetadataMap,
     position: u32,
     (request, call): Admitted,
 ) -> (wire::Outcome, Option<Call>) {
     let mut in_doubt = None;
     let result = async {
         let (call, asked) = (call?, || (metadata.clone(), named(request.group.as_ref())));
-        authorize(&call, ClientOperation::Propose, asked).await?;
-        let cluster_id = if cluster_id.is_empty() { &request.cluster_id } else { cluster_id };
-        let result = served.propose(&request, cluster_id, &call).await;
-        served.limits.metrics.ended(Method::Propose, result.is_err());
+        let run = || async {
+            authorize(&call, ClientOperation::Propose, asked).await?;
+            let result = served.propose(&request, &call).await;
+            served.limits.metrics.ended(Method::Propose, result.is_err());
+            result
+        };
+        let result = call.paced(run).await;
         in_doubt = matches!(result, Err(Failure::Error(Error::Unknown { .. }))).then_some(call);
         result
     };

@@ -62,19 +62,19 @@ impl Service {
         &self,
         method: Method,
         admitted: Result<(R, Arc<Call>)>,
-        work: impl FnOnce(Arc<Served>, R, Arc<Call>) -> F,
+        work: impl FnOnce(Arc<Served>, R, Arc<Call>) -> F + Send + 'static,
     ) -> Result<Response<T>, Status>
     where
+        R: Send + 'static,
         T: Send + 'static,
         F: Future<Output = Result<T, Failure>> + Send + 'static,
     {
         let (request, call) = admitted.map_err(Failure::from)?;
         let (served, (mut respond, response)) = (self.0.clone(), oneshot::channel());
-        let work = work(served.clone(), request, call.clone());
         tokio::spawn(async move {
             let result = tokio::select! {
                 biased;
-                result = work => result,
+                result = call.paced(|| work(served.clone(), request, call.clone())) => result,
                 // A query whose client has gone must not keep its turn from others.
                 () = respond.closed(), if matches!(method, Method::Query) => {
                     Err(Error::Timeout.into())
@@ -140,10 +140,9 @@ impl Served {
     async fn propose(
         &self,
         request: &wire::ProposeRequest,
-        cluster_id: &str,
         call: &Call,
     ) -> Result<wire::ProposeResponse, Failure> {
-        let deadline = self.begin(call, cluster_id, request.timeout_ms)?;
+        let deadline = self.begin(call, &request.cluster_id, request.timeout_ms)?;
         let format = self.state.format(call, request.group.as_ref());
         if let Some(group) = &request.group {
             let proposed = self.kinds_for(group, call)?.propose(group, request, call, deadline);
@@ -350,8 +349,8 @@ impl Cluster for Service {
         &self,
         request: Request<wire::ProposeRequest>,
     ) -> Result<Response<wire::ProposeResponse>, Status> {
-        let work = |served: Arc<Served>, request: wire::ProposeRequest, call: Arc<Call>| async move {
-            served.propose(&request, &request.cluster_id, &call).await
+        let work = |served: Arc<Served>, request, call: Arc<Call>| async move {
+            served.propose(&request, &call).await
         };
         let admitted = admit(request, Operation::Propose, |r| named(r.group.as_ref())).await;
         self.run(Method::Propose, admitted, work).await

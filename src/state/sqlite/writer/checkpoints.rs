@@ -29,7 +29,7 @@ const START: [u32; 2] = [4096, 10_240];
 const REST: u32 = 256;
 const MAX_PASSES: u32 = 16;
 /// From this size of the WAL on, the writer waits for the thread, and copies all itself.
-const MAX_WAL: u32 = 15_360;
+const MAX_WAL: u32 = 14_336;
 
 #[derive(Default)]
 pub(super) struct Checkpoints {
@@ -39,6 +39,8 @@ pub(super) struct Checkpoints {
     handled: u32,
     /// The passes since the WAL was reset.
     passes: u32,
+    /// A sync that has failed. A read may see it first, so it also fails every later commit.
+    failure: Option<String>,
 }
 
 impl Checkpoints {
@@ -59,7 +61,7 @@ impl Checkpoints {
         self.wait(db)?;
         let new = pages - self.handled;
         if pages >= MAX_WAL || self.passes >= MAX_PASSES || (self.passes > 0 && new <= REST) {
-            return judge(db, copy(db));
+            return self.judge(db, copy(db));
         }
         // A pass that has just ended may have copied this commit, too.
         if was_running || (self.passes == 0 && new < SYNC_STEP) {
@@ -77,8 +79,21 @@ impl Checkpoints {
 
     /// Waits for the running thread. Call it before any other checkpoint.
     pub(super) fn wait(&mut self, db: &Connection) -> Result<(), BoxError> {
-        let Some(thread) = self.thread.take() else { return Ok(()) };
-        judge(db, thread.join().map_err(|_| "a checkpoint has panicked")?)
+        let result = self.thread.take().map_or(Ok(Ok(())), JoinHandle::join);
+        self.judge(db, result.map_err(|_| "a checkpoint has panicked")?)
+    }
+
+    /// A checkpoint that fails, as on a full disk, loses nothing, and a later one repeats its work.
+    /// But after a failed sync, pages that count as copied may be only in the WAL, which must stay.
+    fn judge(&mut self, db: &Connection, result: rusqlite::Result<()>) -> Result<(), BoxError> {
+        if let Err(error @ rusqlite::Error::SqliteFailure(failure, _)) = result
+            && i32::from(failure.extended_code) == ffi::SQLITE_IOERR_FSYNC
+        {
+            self.failure = Some(error.to_string());
+        }
+        let Some(failure) = &self.failure else { return Ok(()) };
+        db.set_db_config(SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, true)?;
+        Err(format!("cannot sync the database ({failure}): check its disk, and restart").into())
     }
 }
 
@@ -106,16 +121,15 @@ fn copy(db: &Connection) -> rusqlite::Result<()> {
     db.query_row("PRAGMA wal_checkpoint(PASSIVE)", [], |_| Ok(()))
 }
 
-/// A checkpoint that fails, as on a full disk, loses nothing, and a later one repeats its work. But
-/// after a failed sync, pages that count as copied may be only in the WAL, which must then stay.
-fn judge(db: &Connection, result: rusqlite::Result<()>) -> Result<(), BoxError> {
-    match result {
-        Err(error @ rusqlite::Error::SqliteFailure(failure, _))
-            if i32::from(failure.extended_code) == ffi::SQLITE_IOERR_FSYNC =>
-        {
-            db.set_db_config(SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, true)?;
-            Err(format!("cannot sync the database ({error}): check its disk, and restart").into())
-        }
-        Ok(()) | Err(_) => Ok(()),
+#[test]
+fn a_failed_sync_fails_every_later_commit_and_a_full_disk_none() -> Result<(), BoxError> {
+    for (code, is_fatal) in [(ffi::SQLITE_FULL, false), (ffi::SQLITE_IOERR_FSYNC, true)] {
+        let (db, error) = (Connection::open_in_memory()?, ffi::Error::new(code));
+        let thread = std::thread::spawn(move || Err(rusqlite::Error::SqliteFailure(error, None)));
+        let mut checkpoints = Checkpoints { thread: Some(thread), ..Checkpoints::default() };
+        assert_eq!(checkpoints.wait(&db).is_err(), is_fatal);
+        assert_eq!(checkpoints.after_commit(&db, Path::new(""), 1).is_err(), is_fatal);
+        assert_eq!(db.db_config(SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE)?, is_fatal);
     }
+    Ok(())
 }

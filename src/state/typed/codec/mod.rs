@@ -122,6 +122,10 @@ impl Call {
 impl Codec for MessagePack {
     fn encode<T: Serialize>(value: &T) -> Result<Vec<u8>, String> {
         let call = CALL.get();
+        if call.formats == Formats::Packed {
+            // For a `Serialize` that calls the codec itself: its bytes are a part of the value.
+            CALL.set(Call { formats: Formats::Compact, ..call });
+        }
         let shape = Shape::of(value, call.subject.max_depth())?;
         encode_with(call, shape, &|bytes, style| {
             value

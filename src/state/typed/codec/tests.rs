@@ -149,3 +149,57 @@ fn replies_and_deep_states_that_release_0_2_carried_still_pass() {
     let state = Unchecked::new::<_, MessagePack>(Subject::State, &nested(2 * MAX_DEPTH)).unwrap();
     assert!(state.check::<Filter, MessagePack>().is_ok());
 }
+
+fn as_command<T: Serialize + DeserializeOwned>(value: &T) -> Checked {
+    let unchecked = Unchecked::new::<T, MessagePack>(Subject::Command, value).unwrap();
+    unchecked.check::<T, MessagePack>().unwrap()
+}
+
+#[test]
+fn a_packed_value_unpacks_to_its_plain_bytes_and_has_the_same_digest() {
+    for length in [0, 63, 64, 255, 256, 65_535, 65_536] {
+        let list: Vec<u8> = (0..length).map(|n| (n * 167) as u8).collect();
+        let value = (u128::MAX, vec![Some(list.clone()); 2], vec![300_u16; 70], [0xc1_u8, 3]);
+        let Checked { bytes, is_packed, .. } = as_command(&value);
+        assert_eq!(is_packed, length >= 64);
+        assert_eq!(unpack(&bytes), is_packed.then(|| rmp_serde::to_vec_named(&value).unwrap()));
+        // This is how earlier releases decode.
+        assert_eq!(rmp_serde::from_slice(&bytes).ok(), Some(value));
+        assert_eq!(reply_digest(&list), reply_digest(&Vec::from_iter(&list)));
+    }
+    assert_eq!(
+        as_command(&vec![200_u8; 64]).bytes,
+        [&[0xc4, 64][..], &[200; 64], &[0xc1, 3]].concat()
+    );
+}
+
+#[test]
+fn a_value_is_not_packed_if_that_would_change_it() {
+    types! { struct Nested(#[serde(serialize_with = "nest", deserialize_with = "unnest")] Vec<u8>); }
+    fn nest<S: serde::Serializer>(list: &Vec<u8>, to: S) -> Result<S::Ok, S::Error> {
+        to.serialize_bytes(&MessagePack::encode(list).unwrap())
+    }
+    fn unnest<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Vec<u8>, D::Error> {
+        Ok(MessagePack::decode(&Vec::<u8>::deserialize(from)?).unwrap())
+    }
+    let list = || vec![b'x'; 100];
+    assert!(!as_command(&Tagged::One { value: list() }).is_packed);
+    assert!(!as_command(&Either::<String, _>::B(list())).is_packed);
+    assert!(!as_command(&(list(), Nested(list()))).is_packed);
+    assert_eq!(as_command(&Tagged::One { value: (IP, list()) }).protocol, 3);
+}
+
+#[test]
+fn a_changed_type_reads_a_packed_list_as_it_reads_an_array() {
+    fn check<T: DeserializeOwned + PartialEq + Debug>(is_ok: bool) {
+        let packed = as_command(&vec![b'x'; 64]).bytes;
+        let decoded = decode_stored::<T, MessagePack>(&packed);
+        assert_eq!(decoded, decode_stored::<T, MessagePack>(&unpack(&packed).unwrap()));
+        assert_eq!(decoded.is_ok(), is_ok);
+    }
+    check::<Vec<u64>>(true);
+    check::<Vec<Wrapped>>(true);
+    check::<Either<String, Vec<u8>>>(true);
+    check::<String>(false);
+    check::<[u8; 32]>(false);
+}

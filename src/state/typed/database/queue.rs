@@ -12,6 +12,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, LazyLock, Mutex, Weak};
 use std::time::{Duration, Instant};
 
+use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 
 use super::turns::{Interrupt, Turns};
@@ -76,6 +77,8 @@ struct Job<S> {
     read: Mutex<Option<Box<dyn Read<S>>>>,
     interrupt: Interrupt,
     has_begun: AtomicBool,
+    /// That of its caller. The thread may belong to another one, or to none.
+    runtime: Option<Handle>,
 }
 
 type Taken<S> = (Box<dyn Read<S>>, Arc<Job<S>>);
@@ -155,6 +158,7 @@ impl<S: Source> Queue<S> {
     /// Also returns whether a thread is likely to take the read in a moment.
     fn push(&self, read: Box<dyn Read<S>>) -> (Caller<S>, bool) {
         let (now, read, interrupt) = (Instant::now(), Mutex::new(Some(read)), Interrupt::default());
+        let (runtime, has_begun) = (Handle::try_current().ok(), false.into());
         let mut state = lock(&self.state);
         if state.jobs.len() == state.jobs.capacity() {
             // While all threads hang, nothing else removes the reads that were abandoned.
@@ -163,7 +167,7 @@ impl<S: Source> Queue<S> {
             state.jobs.reserve(room);
         }
         state.last_number += 1;
-        let job = Job { number: state.last_number, read, interrupt, has_begun: false.into() };
+        let job = Job { number: state.last_number, read, interrupt, has_begun, runtime };
         let job = Arc::new(job);
         state.jobs.push_back(job.clone());
         (Caller(job), state.threads >= *EAGER_THREADS && now < state.progressed + PATIENCE)
@@ -183,7 +187,7 @@ impl<S: Source> Queue<S> {
             drop(turn);
             last.finish(error);
         };
-        match tokio::runtime::Handle::try_current() {
+        match Handle::try_current() {
             Ok(runtime) => drop(runtime.spawn_blocking(work)),
             Err(_) => drop(tasks::service_thread("raftline-read", work)?),
         }
@@ -222,6 +226,7 @@ impl<S: Source> Thread<S> {
                     }
                 };
                 job.has_begun.store(true, Ordering::Relaxed);
+                let _inside = job.runtime.as_ref().map(Handle::enter);
                 kept = read.run(&source, &view).then_some(view);
                 Ok(())
             }));
@@ -255,4 +260,42 @@ impl<S> Drop for Thread<S> {
             lock(&self.queue.state).threads -= 1;
         }
     }
+}
+
+#[test]
+fn a_view_serves_the_reads_that_were_queued_before_it_until_one_fails() {
+    /// The index of a view is its number.
+    struct Counter(Mutex<Index>);
+    impl Source for Counter {
+        type View = ();
+        fn open(&self, _: &Interrupt) -> Result<((), Index)> {
+            *lock(&self.0) += 1;
+            Ok(((), *lock(&self.0)))
+        }
+        fn reuse((): &mut (), _: &Interrupt) -> bool {
+            true
+        }
+    }
+    type Answer<R> = oneshot::Receiver<Result<(R, Index)>>;
+    fn push<R: Send + 'static>(
+        queue: &Queue<Counter>,
+        read: impl FnOnce() -> Result<R> + Send + 'static,
+    ) -> (Caller<Counter>, Answer<R>) {
+        let ((caller, answer), read) = (oneshot::channel(), Some(|_: &Counter, (): &()| read()));
+        (queue.push(Box::new(Typed { read, result: Err(Error::Dropped), caller })).0, answer)
+    }
+    let source = Arc::new(Counter(Mutex::new(0)));
+    let queue = Queue::new(Arc::downgrade(&source), Turns::new(1, None));
+    let mut early = [Ok(()), Ok(()), Err(Error::Dropped), Ok(())].map(|r| push(&queue, || r));
+    drop(push::<()>(&queue, || panic!("its caller has gone")));
+    let (inner, mut thread) = (queue.clone(), Thread::new(queue.clone()));
+    let mut last = push(&queue, move || Ok(push(&inner, || Ok(()))));
+    thread.end = Some(Instant::now() + Duration::from_secs(3600));
+    let first = thread.next().expect("a read");
+    let (read, error) = thread.serve(first);
+    read.finish(error);
+    let index = |(_, answer): &mut (_, Answer<()>)| Some(answer.try_recv().ok()?.ok()?.1);
+    assert_eq!(early.each_mut().map(index), [Some(1), Some(1), None, Some(2)]);
+    let Ok(Ok((mut late, 2))) = last.1.try_recv() else { panic!("not in the second view") };
+    assert_eq!((index(&mut late), lock(&queue.state).threads), (Some(3), 0));
 }

@@ -5,7 +5,8 @@
 //! the same way, but allocates for every key, and cannot tell a field from the key of a map.
 //!
 //! Invariants:
-//! - The decoded value and any error are the same as without the notes.
+//! - The decoded value and any error are the same as without the notes, and a packed value
+//!   decodes to the same as its arrays, or not at all.
 //! - Only names of structs, variants and fields are noted, never keys of maps or values.
 
 use std::cell::{Cell, RefCell};
@@ -83,8 +84,12 @@ pub(super) fn deserialize<'de, T: Deserialize<'de>, D: Deserializer<'de>>(
     notes_dropped: bool,
     style: Style,
 ) -> Result<T, D::Error> {
-    let decoding = &Decoding { notes_dropped, style, text: Cell::new("") };
-    T::deserialize(Noting(deserializer, Place { decoding, owner: None }))
+    let decoding =
+        &Decoding { notes_dropped, style, text: Cell::new(""), needs_arrays: false.into() };
+    match T::deserialize(Noting(deserializer, Place { decoding, owner: None, is_list: false })) {
+        Ok(_) if decoding.needs_arrays.get() => Err(de::Error::custom("a packed list is misread")),
+        result => result,
+    }
 }
 
 /// One call of [`deserialize`].
@@ -93,6 +98,18 @@ struct Decoding<'de> {
     style: Style,
     /// The last string that was read. At the start of a field or variant, that is its name.
     text: Cell<&'de str>,
+    /// Whether a type may have read a packed list differently from an array, such as for a text.
+    needs_arrays: Cell<bool>,
+}
+
+impl Decoding<'_> {
+    /// Notes that something of this length was not read as a list.
+    #[inline]
+    fn suspect(&self, length: usize) {
+        if self.style == Style::Packed && length >= MIN_PACKED {
+            self.needs_arrays.set(true);
+        }
+    }
 }
 
 /// A struct or a struct variant that is being decoded.
@@ -106,6 +123,8 @@ struct Place<'a, 'de> {
     decoding: &'a Decoding<'de>,
     /// The struct that directly contains the current value.
     owner: Option<&'a Owner<'a>>,
+    /// Whether the type has asked for a sequence.
+    is_list: bool,
 }
 
 impl<'a, 'de> Place<'a, 'de> {
@@ -118,7 +137,7 @@ impl<'a, 'de> Place<'a, 'de> {
     where
         'a: 'b,
     {
-        Place { decoding: self.decoding, owner }
+        Place { decoding: self.decoding, owner, is_list: false }
     }
 
     /// Notes that the current value is skipped, if it is a field that its struct does not know.
@@ -151,10 +170,14 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Noting<'_, 'de, D> {
         deserialize_u8 deserialize_u16 deserialize_u32 deserialize_u64 deserialize_u128
         deserialize_f32 deserialize_f64 deserialize_bool deserialize_char deserialize_unit
         deserialize_str deserialize_string deserialize_bytes deserialize_byte_buf
-        deserialize_any deserialize_option deserialize_seq deserialize_map deserialize_identifier
+        deserialize_any deserialize_option deserialize_map deserialize_identifier
         deserialize_unit_struct(name: Name) deserialize_newtype_struct(name: Name)
         deserialize_tuple(len: usize) deserialize_tuple_struct(name: Name, len: usize)
         deserialize_enum(name: Name, variants: Names)
+    }
+
+    fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
+        self.0.deserialize_seq(Place { owner: None, is_list: true, ..self.1 }.wrap(visitor))
     }
 
     fn deserialize_struct<V: Visitor<'de>>(
@@ -208,7 +231,7 @@ impl<'de, V: Visitor<'de>> Visitor<'de> for Noting<'_, 'de, V> {
 
     compounds! {
         visit_some(Deserializer<'de>) visit_newtype_struct(Deserializer<'de>)
-        visit_seq(de::SeqAccess<'de>) visit_enum(de::EnumAccess<'de>)
+        visit_enum(de::EnumAccess<'de>)
     }
 
     fn visit_borrowed_str<E: de::Error>(self, text: &'de str) -> Result<V::Value, E> {
@@ -217,11 +240,18 @@ impl<'de, V: Visitor<'de>> Visitor<'de> for Noting<'_, 'de, V> {
     }
 
     fn visit_borrowed_bytes<E: de::Error>(self, bytes: &'de [u8]) -> Result<V::Value, E> {
-        // The type has not asked for a sequence, and might take the list for a text.
-        if self.1.decoding.style == Style::Packed && bytes.len() >= MIN_PACKED {
-            return Err(E::custom("a packed list where no list is expected"));
-        }
+        self.1.decoding.suspect(bytes.len());
         self.0.visit_borrowed_bytes(bytes)
+    }
+
+    fn visit_seq<A: de::SeqAccess<'de>>(self, items: A) -> Result<V::Value, A::Error> {
+        let length = items.size_hint().unwrap_or(0);
+        let value = self.0.visit_seq(self.1.within(None).wrap(items));
+        // rmp-serde lets a tuple leave the rest of a `bin`, and a type may discard an error.
+        if !matches!((self.1.is_list, &value), (true, Ok(_))) {
+            self.1.decoding.suspect(length);
+        }
+        value
     }
 
     fn visit_map<A: de::MapAccess<'de>>(self, map: A) -> Result<V::Value, A::Error> {

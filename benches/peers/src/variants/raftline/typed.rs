@@ -73,7 +73,10 @@ pub fn start<V: Value>(setup: &Setup) -> Result<Node<V>> {
         Raft::typed(setup.addr(), Map(HashMap::new()), super::logger(), super::config(setup))?;
     if setup.variant == Variant::RaftlineClient {
         let addr = setup.api_addrs.get(setup.id as usize - 1).ok_or("no address for clients")?;
-        map.serve_clients(addr, ServeOptions::default())?;
+        let mut options = ServeOptions::default();
+        // For `crowd`.
+        (options.max_watchers, options.max_connections) = (10_000, 10_100);
+        map.serve_clients(addr, options)?;
     }
     // Otherwise each snapshot would change the role of the node that the clients call.
     super::spawn(setup, raft.with_snapshot_handover(false));

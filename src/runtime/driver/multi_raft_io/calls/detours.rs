@@ -75,6 +75,7 @@ pub(super) async fn pass_on(
     }
     // The receiver may wait at a gate, and then for the command.
     let limit = hub.host.config.request_timeout * 2;
+    let limit = if call.can_be_cancelled(group) { limit.max(super::LONGEST_QUERY) } else { limit };
     let reason = match clock::timeout(limit, hub.call(to, group, call)).await {
         Some(Ok(frame)) => return Ok(frame),
         Some(Err(TransportError::Refused(refusal))) => return Err(refusal),

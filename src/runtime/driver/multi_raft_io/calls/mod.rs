@@ -35,6 +35,10 @@ use crate::types::RaftId;
 pub(crate) use call::{Call, Gate, Polled, decode_changes};
 use call::{encode_changes, unknown_kind};
 
+/// A typed query ends when its caller has gone, and otherwise after this time, or after
+/// `Config::request_timeout` if that is more.
+pub(crate) const LONGEST_QUERY: std::time::Duration = std::time::Duration::from_secs(60);
+
 /// The requests that wait for their responses, with the node that each was sent to.
 #[derive(Debug)]
 pub(super) struct Pending {

@@ -1,5 +1,7 @@
 //! Handles the commands that a follower forwards.
 
+use std::sync::atomic::Ordering;
+
 use tokio::time::Instant;
 
 use super::PeerHandler;
@@ -20,6 +22,9 @@ impl PeerHandler {
         // A request without commands is a probe.
         if waiters.is_empty() {
             return Answer::Proposed(pb::Proposed::default());
+        }
+        if waiters.len() == 1 {
+            self.group.host.has_lone_forward.store(true, Ordering::Relaxed);
         }
         self.group.inbox.request(Event::ProposeAll(proposals));
         let deadline = Instant::now() + self.group.config.request_timeout;
