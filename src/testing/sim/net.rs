@@ -422,7 +422,13 @@ impl World {
         let expected = known.is_some_and(|member| !member.has_joined());
         let lives = self.machines[&sender].raft_id == Some(raft_id);
         self.marks.hit_if(Mark::ExpectedHeard, lives && expected && checked.is_ok());
-        lives && matches!(checked, Err(Refusal::Sender(_)))
+        let is_refused = lives && matches!(checked, Err(Refusal::Sender(_)));
+        let is_member = self.oracle.names.get(&raft_id) == Some(&(sender, peer.incarnation));
+        assert!(
+            !(is_refused && expected && is_member),
+            "I15: node {to} refuses node {sender}, which has joined as it was expected to"
+        );
+        is_refused
     }
 
     /// Replaces a disk that was recognised as an older copy.

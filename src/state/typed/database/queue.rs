@@ -262,6 +262,7 @@ impl<S> Drop for Thread<S> {
     }
 }
 
+#[cfg(test)]
 #[test]
 fn a_view_serves_the_reads_that_were_queued_before_it_until_one_fails() {
     /// The index of a view is its number.
