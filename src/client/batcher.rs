@@ -15,7 +15,8 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use tokio::time::{Instant, timeout};
 use tonic::{Code, Status};
 
-use super::failure::{Failure, status_of};
+use super::error_pages::ErrorPages;
+use super::failure::status_of;
 use super::metadata::Channel;
 use super::wire::{self, cluster_client::ClusterClient, outcome};
 use crate::base::lock::lock;
@@ -24,7 +25,7 @@ use crate::base::lock::lock;
 const MAX_UNCONFIRMED: usize = 4;
 /// A batch counts among those for at most this long. A proxy may have passed it to a frozen node.
 const CONFIRMATION: Duration = Duration::from_millis(50);
-/// For this long after a proxy has refused a batch, commands go alone.
+/// For this long after a proxy has not routed a batch, commands go alone.
 const PAUSE: Duration = Duration::from_secs(60);
 /// The most bytes of commands in a batch. A larger command is sent alone.
 const MAX_BYTES: usize = 256 << 10;
@@ -51,7 +52,7 @@ pub(super) struct Batcher {
     /// That of the connection. The runtime of a caller may stop once that caller has its outcome.
     pub(super) runtime: Handle,
     pause: Pause,
-    service: ClusterClient<Channel>,
+    service: ClusterClient<ErrorPages<Channel>>,
     cluster_id: String,
     max_bytes: usize,
     /// 0 if the node takes no batches.
@@ -64,16 +65,12 @@ pub(super) struct Batcher {
 }
 
 impl Batcher {
-    pub(super) fn new(
-        service: ClusterClient<Channel>,
-        node: &wire::DescribeResponse,
-        pause: Pause,
-    ) -> Arc<Self> {
+    pub(super) fn new(channel: Channel, node: &wire::DescribeResponse, pause: Pause) -> Arc<Self> {
         let limit = node.max_message_size.min(MAX_BYTES as u64) as usize;
         Arc::new(Self {
             runtime: Handle::current(),
             pause,
-            service,
+            service: ClusterClient::new(ErrorPages(channel)).max_decoding_message_size(usize::MAX),
             cluster_id: node.cluster_id.clone(),
             max_bytes: limit.saturating_sub(node.cluster_id.len() + FRAMING),
             max_commands: node.max_batch as usize,
@@ -147,11 +144,7 @@ impl Batcher {
             };
             // A proxy may have chosen a node of an earlier release, or may not route the method.
             let is_unknown_method = status.code() == Code::Unimplemented;
-            // tonic takes an error page for a malformed message.
-            let is_of_proxy = matches!(status.code(), Code::Internal | Code::PermissionDenied)
-                && std::error::Error::source(&status).is_none()
-                && Failure::of(&status).is_none();
-            if is_unknown_method || is_of_proxy {
+            if is_unknown_method {
                 *lock(&this.pause) = Some(Instant::now() + PAUSE);
             }
             for caller in callers.into_iter().flatten() {

@@ -4,6 +4,7 @@
 
 mod batcher;
 mod changes;
+mod error_pages;
 mod failure;
 #[cfg(feature = "groups")]
 pub(crate) mod groups;
@@ -22,7 +23,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::Stream;
 use prost::Message;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use crate::base::client_wire as wire;
 use crate::base::lock::lock;
@@ -244,8 +245,15 @@ struct Calls {
     group: Option<Arc<wire::Group>>,
     /// An index of that group, or of the only one.
     last_index: Arc<AtomicU64>,
-    /// When the last response with an index of that group arrived.
-    learned: Arc<Mutex<Option<Instant>>>,
+    learned: Arc<Learned>,
+}
+
+#[derive(Debug, Default)]
+struct Learned {
+    /// When the last response with an index of the group arrived.
+    at: Mutex<Option<Instant>>,
+    /// Held by the command that asks for one.
+    turn: tokio::sync::Mutex<()>,
 }
 
 impl Calls {
@@ -299,16 +307,23 @@ impl Calls {
 
     async fn propose(&self, key: &[u8], command: Encoded) -> Result<Answer> {
         let (began, key) = (Instant::now(), Bytes::copy_from_slice(key));
-        if self.group.is_none()
-            || lock(&self.learned).is_some_and(|at| at.elapsed() <= MAX_INDEX_AGE)
-        {
+        let is_current = || lock(&self.learned.at).is_some_and(|at| at.elapsed() <= MAX_INDEX_AGE);
+        if self.group.is_none() || is_current() {
             return self.send_command(key, command).await;
         }
+        // Concurrent commands share one request, unless that takes long.
+        let turn = timeout(MAX_INDEX_AGE.min(self.timeout / 3), self.learned.turn.lock()).await;
         let send = |attempt: Attempt| async move {
             let (request, node) = (self.group_request(&attempt), attempt.node);
             node.service().read_index(request).await.map_err(|status| node.failure(&status))
         };
-        self.learn(self.call(Effect::Reads, send).await?.into_inner().index);
+        if !is_current() {
+            // Boxed, so that it does not enlarge the future of every command.
+            self.learn(
+                Box::pin(self.rest(began).call(Effect::Reads, send)).await?.into_inner().index,
+            );
+        }
+        drop(turn);
         self.rest(began).send_command(key, command).await
     }
 
@@ -385,7 +400,7 @@ impl Calls {
     fn learn(&self, index: Index) {
         self.saw(index);
         if self.group.is_some() {
-            *lock(&self.learned) = Some(Instant::now());
+            *lock(&self.learned.at) = Some(Instant::now());
         }
     }
 

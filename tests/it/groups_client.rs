@@ -415,3 +415,26 @@ async fn the_program_keeps_a_client_from_the_groups_of_others() {
     }
     assert_eq!(nodes[0].lists.list().await.unwrap(), ["other", "own"]);
 }
+
+#[tokio::test]
+async fn a_lookup_without_a_quorum_ends_at_its_deadline_with_the_cause() {
+    let mut nodes = Setup::of(2, 2).start().await;
+    nodes[0].lists.open("a").await.unwrap();
+    nodes.remove(1).running.crash().await;
+    nodes[0].running.until(|status| !status.has_leader()).await;
+    let find = Some(wire::find_group_request::Find::Get("a".to_owned()));
+    let request =
+        wire::FindGroupRequest { kind: "list".into(), find, timeout_ms: 200, ..<_>::default() };
+    let mut raw = connect(&nodes[0].addr).await;
+    // On a busy machine, the deadline may pass before the call begins.
+    within_limit(async {
+        while !raw
+            .find_group(request.clone())
+            .await
+            .unwrap_err()
+            .message()
+            .contains("may lack a quorum")
+        {}
+    })
+    .await;
+}

@@ -51,7 +51,8 @@ enum Act {
     /// With a leader and an applied index.
     Describes(u64, u64),
     Fails(Kind, Code),
-    ErrorPage,
+    /// With this HTTP status.
+    ErrorPage(u16),
     Unimplemented,
 }
 
@@ -125,8 +126,8 @@ impl Balancer {
                     .ok()
                     .map(drop);
             }
-            Act::ErrorPage => {
-                let head = http::Response::builder().status(404).body(()).unwrap();
+            Act::ErrorPage(status) => {
+                let head = http::Response::builder().status(status).body(()).unwrap();
                 return send.send_response(head, false).ok()?.send_data("<html>".into(), true).ok();
             }
         };
@@ -179,7 +180,7 @@ async fn the_authority_is_the_name_that_was_given() {
 
 #[tokio::test(start_paused = true)]
 async fn the_error_page_of_a_proxy_is_named() {
-    let (_, client) = Balancer::start(|_, _, _| Act::ErrorPage).await;
+    let (_, client) = Balancer::start(|_, _, _| Act::ErrorPage(404)).await;
     assert_contains(client.query(()).await.unwrap_err(), &["routes this host name", "404"]);
 }
 
@@ -249,16 +250,19 @@ async fn a_suspended_watcher_tries_again() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn concurrent_commands_share_a_request_and_go_alone_if_the_node_lacks_the_method() {
-    let script: Script = |method, _, _| match method {
-        "ProposeBatch" => Act::Unimplemented,
-        _ => Act::After(0),
-    };
-    let (balancer, client) = Balancer::start(script).await;
-    client.propose(0).await.unwrap();
-    for _ in 0..2 {
-        let replies = futures::future::try_join_all((0..5).map(|n| client.propose(n))).await;
-        assert_eq!(replies.unwrap(), [7; 5]);
+async fn concurrent_commands_share_a_request_unless_its_method_is_unknown() {
+    let scripts: [Script; 3] = [
+        |method, _, _| if method == "ProposeBatch" { Act::Unimplemented } else { Act::After(0) },
+        |method, _, _| if method == "ProposeBatch" { Act::ErrorPage(404) } else { Act::After(0) },
+        |method, _, _| if method == "ProposeBatch" { Act::ErrorPage(502) } else { Act::After(0) },
+    ];
+    for (script, tries_again) in scripts.into_iter().zip([false, false, true]) {
+        let (balancer, client) = Balancer::start(script).await;
+        client.propose(0).await.unwrap();
+        for _ in 0..2 {
+            let replies = futures::future::try_join_all((0..3).map(|n| client.propose(n))).await;
+            assert_eq!(replies.unwrap(), [7; 3]);
+        }
+        assert_eq!(balancer.count("ProposeBatch").min(2), 1 + usize::from(tries_again));
     }
-    assert_eq!(["ProposeBatch", "Propose"].map(|method| balancer.count(method)), [1, 11]);
 }

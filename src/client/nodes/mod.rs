@@ -313,8 +313,9 @@ impl Nodes {
         let unreachable = |reason| Error::Unreachable { addr: addr.to_owned(), reason };
         let link = self.dialer.connect(addr).await.map_err(unreachable)?;
         let described = self.describe(&link).await?;
+        let channel = Channel::new(link.channel.clone(), self.metadata.clone());
         Ok(Node {
-            batcher: Batcher::new(service(&link, &self.metadata), &described, self.pause.clone()),
+            batcher: Batcher::new(channel, &described, self.pause.clone()),
             link,
             metadata: self.metadata.clone(),
             cluster_id: described.cluster_id,

@@ -10,7 +10,7 @@ use std::net::SocketAddr;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
 use tonic::codegen::BoxStream;
 
 use super::limits::Call;
@@ -98,7 +98,11 @@ impl Kinds for Offered {
             let group = found?;
             Ok((group.name().to_owned(), served.confirmed(&group).await?))
         };
-        match confirmed.await {
+        let late = |_| {
+            let reason = "neither the group nor the catalogue has answered: they may lack a quorum";
+            Error::NotReady { reason: reason.to_owned() }
+        };
+        match timeout_at(deadline, confirmed).await.map_err(late)? {
             Ok((name, id)) => Ok(wire::Group { kind, name, id }),
             // Too many groups, or another number of shards: no retry helps.
             Err(Error::Config { reason, .. }) => Err(Error::Invalid(reason)),

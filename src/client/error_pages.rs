@@ -1,0 +1,40 @@
+//! Gives the error page of a proxy a gRPC status. tonic would take it for a malformed message.
+
+use std::task::{Context, Poll};
+
+use futures::TryFutureExt;
+use futures::future::MapOk;
+use tonic::Code;
+use tonic::codegen::{Service, http};
+
+#[derive(Clone, Debug)]
+pub(super) struct ErrorPages<S>(pub(super) S);
+
+impl<S: Service<R, Response = http::Response<B>>, R, B> Service<R> for ErrorPages<S> {
+    type Response = S::Response;
+    type Error = S::Error;
+    type Future = MapOk<S::Future, fn(S::Response) -> S::Response>;
+
+    fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), S::Error>> {
+        self.0.poll_ready(cx)
+    }
+
+    fn call(&mut self, request: R) -> Self::Future {
+        self.0.call(request).map_ok(with_status)
+    }
+}
+
+fn with_status<B>(mut response: http::Response<B>) -> http::Response<B> {
+    let (status, headers) = (response.status(), response.headers_mut());
+    if status.is_success() || headers.contains_key("grpc-status") {
+        return response;
+    }
+    // With these, a proxy has not passed the request on, because it does not route its method.
+    let is_unrouted = matches!(status.as_u16(), 403..=405 | 501);
+    let code = if is_unrouted { Code::Unimplemented } else { Code::Unavailable };
+    headers.insert("grpc-status", i32::from(code).into());
+    if let Ok(text) = format!("a proxy has responded with {status}").parse() {
+        headers.insert("grpc-message", text);
+    }
+    response
+}
