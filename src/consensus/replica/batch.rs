@@ -12,6 +12,7 @@ use smallvec::SmallVec;
 
 use super::skip::{ALL, BY_COMMAND, Positions};
 use super::suspects::{Cause, Culprit, Failure};
+use crate::base::buffers;
 use crate::base::zoo::{self, Bug};
 use crate::consensus::node::effect::Committed;
 use crate::consensus::node::envelope;
@@ -294,6 +295,8 @@ pub(crate) fn answer(
         for answer in answers.by_ref().take(count) {
             if let Some(reply) = replies.next() {
                 reply.send(answer.map(|data| Applied { index, data }));
+            } else if let Ok(unclaimed) = answer {
+                buffers::recycle(unclaimed);
             }
         }
     }

@@ -35,6 +35,20 @@ pub(super) fn too_deep(limit: usize) -> String {
     )
 }
 
+/// Whether a short value is at most [`SHALLOW`] levels deep and has no prefix or suffix, judged by
+/// its bytes alone, which is several times faster than parsing them.
+pub(super) fn is_plainly_shallow(bytes: &[u8]) -> bool {
+    if bytes.len() > u8::MAX.into() {
+        return false;
+    }
+    let (mut heads, mut marks) = (0_u8, 0_u8);
+    for byte in bytes {
+        heads += u8::from((byte & 0xe0 == 0x80) | (byte & 0xfc == 0xdc));
+        marks += u8::from(*byte == 0xc1);
+    }
+    marks == 0 && usize::from(heads) <= SHALLOW
+}
+
 /// Returns the depth of the first value in `bytes`, measured without recursion, and the bytes after
 /// it. Malformed input is measured up to the error, which the decoder then reports.
 ///

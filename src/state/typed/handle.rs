@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use super::remote::{self, Encoded, decode_reply, encode_command};
 use super::{Codec, Machine, MessagePack, Replicated, StateMachine};
+use crate::base::buffers;
 use crate::error::{Error, Result};
 use crate::mailbox::Mailbox;
 use crate::runtime::driver::replica_handle::KeyTracking;
@@ -52,7 +53,9 @@ impl<M: Replicated, C: Codec> Handle<M, C> {
         let left = self.gated(command.protocol, command.program).await?;
         let waiter = self.mailbox.post(self.checked(command)?, false)?;
         let answer = self.mailbox.await_proposal(waiter, left).await?;
-        Ok((decode_reply::<M, C>(&answer.data)?, answer.index))
+        let reply = decode_reply::<M, C>(&answer.data)?;
+        buffers::recycle(answer.data);
+        Ok((reply, answer.index))
     }
 
     /// Replicates many commands in order; each has an outcome of its own. See

@@ -55,6 +55,7 @@ pub(super) fn float(kind: u64, value: f64) -> u64 {
     }
 }
 
+#[inline]
 pub(super) fn named(kind: u64, names: &[&str]) -> u64 {
     names.iter().fold(kind, |digest, name| mix_bytes(digest, name.as_bytes()))
 }

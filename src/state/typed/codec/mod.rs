@@ -21,6 +21,7 @@ use super::depth::{self, MAX_DEPTH, MAX_STATE_DEPTH, MAX_STORED_DEPTH, with_stac
 use super::dropped;
 use super::narrow::{Narrow, Style};
 use super::shape::{Shape, reply_digest};
+use crate::base::buffers;
 pub(super) use packed::unpack;
 
 /// Data in any format after format 1 begins with this byte, followed by the format number. No
@@ -46,9 +47,9 @@ const CHANGED: &str = "it would decode to a different value. The usual causes ar
 #[derive(Clone, Copy, Debug)]
 pub struct MessagePack;
 
-/// Options and results of one call of a [`Codec`], shared with [`MessagePack`] through a
+/// Options of one call of a [`Codec`], shared with [`MessagePack`] through a
 /// thread-local. They cannot be arguments, because a user's codec may wrap the default one.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug)]
 struct Call {
     formats: Formats,
     subject: Subject,
@@ -56,15 +57,12 @@ struct Call {
     notes_dropped: bool,
     /// Whether a packed value must decode as it is, which is all that earlier releases try.
     is_strict: bool,
-    /// The depth and digest of the last value encoded.
-    shape: Option<Shape>,
 }
 
 /// The kind of value being encoded or decoded, which sets the depth limit.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Subject {
     /// A value that the user's program passes to the codec directly.
-    #[default]
     Own,
     /// A new reply, query or answer, or any value from a caller.
     Message,
@@ -86,7 +84,7 @@ impl Subject {
 }
 
 /// Which formats [`MessagePack`] writes.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Formats {
     Compact,
     /// Format 1, packed if that is possible.
@@ -96,26 +94,36 @@ enum Formats {
     /// directly, where no round-trip check chooses the format. Release 0.2 ignores the bytes after
     /// the first value; a state machine must ignore them too, or replicas of the two releases would
     /// diverge.
-    #[default]
     Both,
 }
 
 thread_local! {
-    static CALL: Cell<Call> = Cell::default();
+    static CALL: Cell<Call> = const { Cell::new(Call::OWN) };
+    /// The depth and digest of the last value encoded.
+    static SHAPE: Cell<Option<Shape>> = const { Cell::new(None) };
     static SCRATCH: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
 }
 
 impl Call {
-    /// Runs `work` with these options. Also returns the shape of the value that it encoded.
-    fn run<R>(self, work: impl FnOnce() -> R) -> (R, Option<Shape>) {
+    /// A call by the user's program.
+    const OWN: Self = Self {
+        formats: Formats::Both,
+        subject: Subject::Own,
+        notes_dropped: false,
+        is_strict: false,
+    };
+
+    /// Runs `work` with these options.
+    fn run<R>(self, work: impl FnOnce() -> R) -> R {
         struct Restore(Call);
         impl Drop for Restore {
+            #[inline]
             fn drop(&mut self) {
                 CALL.set(self.0);
             }
         }
         let _restore = Restore(CALL.replace(self));
-        (work(), CALL.get().shape)
+        work()
     }
 }
 
@@ -173,12 +181,12 @@ fn encode_with(
         bytes.extend(READABLE_PREFIX);
         write(&mut bytes, Style::Readable)
     });
-    CALL.set(Call { shape: Some(shape), ..call });
+    SHAPE.set(Some(shape));
     written.map_err(|error| error.to_string())?;
     if bytes.capacity() > MAX_SCRATCH {
         return Ok(bytes);
     }
-    let exact = bytes.clone();
+    let exact = buffers::copy(&bytes);
     // It fails only on a thread that is ending.
     _ = SCRATCH.try_with(|scratch| scratch.set(bytes));
     Ok(exact)
@@ -186,6 +194,9 @@ fn encode_with(
 
 /// Returns the encoding in `bytes` that is to be decoded, its depth, and its style.
 fn locate(bytes: &[u8], subject: Subject) -> Result<(&[u8], usize, Style), String> {
+    if depth::is_plainly_shallow(bytes) {
+        return Ok((bytes, depth::SHALLOW, Style::Compact));
+    }
     let limit = subject.max_depth();
     let (depth, rest) = match bytes {
         [LATER_FORMAT, format, ..] if *format != READABLE => {
@@ -219,8 +230,8 @@ pub(super) fn decode_stored<T: DeserializeOwned, C: Codec>(bytes: &[u8]) -> Resu
 pub(super) fn decode_noting<T: DeserializeOwned, C: Codec>(
     bytes: &[u8],
 ) -> Result<(T, dropped::Fields), String> {
-    let call = Call { subject: Subject::Stored, notes_dropped: true, ..Call::default() };
-    let (value, fields) = dropped::Fields::collect(|| call.run(|| C::decode(bytes)).0);
+    let call = Call { subject: Subject::Stored, notes_dropped: true, ..Call::OWN };
+    let (value, fields) = dropped::Fields::collect(|| call.run(|| C::decode(bytes)));
     Ok((value?, fields))
 }
 
@@ -228,7 +239,7 @@ pub(super) fn decode_as<T: DeserializeOwned, C: Codec>(
     subject: Subject,
     bytes: &[u8],
 ) -> Result<T, String> {
-    Call { subject, ..Call::default() }.run(|| C::decode(bytes)).0
+    Call { subject, ..Call::OWN }.run(|| C::decode(bytes))
 }
 
 /// A value encoded in each candidate format. The round-trip check needs only this, not the value,
@@ -255,14 +266,14 @@ impl Unchecked {
     /// # Errors
     /// If the codec fails.
     pub(super) fn new<T: Serialize, C: Codec>(subject: Subject, value: &T) -> Result<Self, String> {
-        let encode =
-            |formats| Call { formats, subject, ..Call::default() }.run(|| C::encode(value));
+        let encode = |formats| Call { formats, subject, ..Call::OWN }.run(|| C::encode(value));
         let is_default = TypeId::of::<C>() == TypeId::of::<MessagePack>();
         let packs = is_default && matches!(subject, Subject::Command | Subject::State);
-        let (compact, shape) = encode(if packs { Formats::Packed } else { Formats::Compact });
-        let compact = compact?;
+        SHAPE.set(None);
+        let compact = encode(if packs { Formats::Packed } else { Formats::Compact })?;
+        let shape = SHAPE.get();
         let has_two_forms = shape.is_some_and(|shape| shape.has_two_forms);
-        let readable = has_two_forms.then(|| encode(Formats::Readable).0).transpose()?;
+        let readable = has_two_forms.then(|| encode(Formats::Readable)).transpose()?;
         let is_packed = packs && shape.is_some_and(|shape| shape.can_pack);
         Ok(Self { is_packed, subject, compact, readable, shape: shape.filter(|_| is_default) })
     }
@@ -287,10 +298,9 @@ impl Unchecked {
     ) -> Result<Checked, String> {
         let (subject, shape) = (self.subject, self.shape);
         self.choose(&|bytes| {
-            let call = Call { subject, is_strict: true, ..Call::default() };
+            let call = Call { subject, is_strict: true, ..Call::OWN };
             let back: T = call
                 .run(|| C::decode(bytes))
-                .0
                 .map_err(|reason| format!("its encoding cannot be decoded again ({reason})"))?;
             match shape {
                 Some(shape) if !Shape::of(&back, subject.max_depth())?.matches(shape) => {

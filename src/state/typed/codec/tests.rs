@@ -203,3 +203,11 @@ fn a_changed_type_reads_a_packed_list_as_it_reads_an_array() {
     check::<String>(false);
     check::<[u8; 32]>(false);
 }
+
+#[test]
+fn no_value_beyond_the_shallow_depth_is_taken_for_shallow() {
+    for head in [&[0x91][..], &[0x81, 0], &[0xdc, 0, 1], &[0xdf, 0, 0, 0, 1, 0]] {
+        let is_shallow = |levels| depth::is_plainly_shallow(&head.repeat(levels));
+        assert!(is_shallow(depth::SHALLOW) && !is_shallow(depth::SHALLOW + 1) && !is_shallow(256));
+    }
+}
