@@ -59,7 +59,7 @@ pub struct ServeOptions {
     pub max_calls: usize,
     /// While the node has callers with few calls, a connection with more than 32 runs only about this
     /// many at once, and its others wait. A higher value favours its throughput over their latency.
-    /// Default 16.
+    /// Default 8.
     pub max_paced_calls: usize,
     /// Further streams of changes fail with `Overloaded`. Default 256.
     pub max_watchers: usize,
@@ -88,7 +88,7 @@ impl Default for ServeOptions {
             advertise_addr: None,
             max_connections: 1024,
             max_calls: 1024,
-            max_paced_calls: 16,
+            max_paced_calls: 8,
             max_watchers: 256,
             max_message_size: 1 << 20,
             max_request_bytes: 16 << 20,
