@@ -196,8 +196,12 @@ pub(super) fn has_violations(db: &Connection) -> Result<bool> {
 }
 
 pub(super) fn reset_last_rowid(db: &Connection) {
+    // Every supported SQLite has it, but the bindings of older versions of rusqlite do not.
+    unsafe extern "C" {
+        fn sqlite3_set_last_insert_rowid(db: *mut ffi::sqlite3, rowid: i64);
+    }
     // SAFETY: the connection is open, and no other thread has it.
-    unsafe { ffi::sqlite3_set_last_insert_rowid(db.handle(), 0) };
+    unsafe { sqlite3_set_last_insert_rowid(db.handle(), 0) };
 }
 
 /// Turns the automatic checkpoints of a connection off, for [`take_wal_pages`].
