@@ -11,6 +11,7 @@ use super::world::{What, World};
 use crate::call::reply::reply;
 use crate::consensus::node::event::Event;
 use crate::consensus::replica::whole_state::{check_backup_index, check_restore};
+use crate::store::skipping::resumes;
 use crate::store::stream::Snapshot;
 use crate::types::{BackupId, Index, Membership, NodeId, Position};
 
@@ -21,6 +22,10 @@ impl World {
         let Some(members) = self.churn.newest().filter(|_| self.takes_backups()) else { return };
         let Some(id) = self.any_up() else { return };
         let Some(r) = self.machines.get_mut(&id).and_then(|m| m.running()) else { return };
+        // Such a Store refuses a capture, so an operator would get no backup from it either.
+        if resumes(&*r.store) {
+            return;
+        }
         let capture = state_of(&*r.store, |view| view.for_protocol(members.protocol));
         let body = self.caller.must(id, "capture", None, capture);
         let body = body.unwrap_or_else(|e| panic!("capture fails in the Store: {e}"));
