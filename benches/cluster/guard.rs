@@ -51,9 +51,9 @@ const INSTRUCTIONS: [(&str, u64); 2] = [("write", 83_000), ("read", 60_500)];
 /// The same for the calls in `paths`. That build does not optimise SQLite, whose threads also make
 /// the counts vary, so its bounds are wider.
 const TYPED_INSTRUCTIONS: [(&str, u64); 6] = [
-    ("StateMachine on the leader", 19_500),
-    ("StateMachine on a follower", 28_000),
-    ("Client", 58_000),
+    ("StateMachine on the leader", 18_500),
+    ("StateMachine on a follower", 27_500),
+    ("Client", 56_000),
     ("a Vec<u8> of 16 KiB", 1_620_000),
     ("SQLite, write", 110_000),
     ("SQLite, read", 32_000),

@@ -4,6 +4,7 @@
 #define _GNU_SOURCE
 #include <fcntl.h>
 #include <limits.h>
+#include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -29,16 +30,22 @@ static void keep(int fd) {
     }
     snprintf(copy, sizeof copy, "%s%s", synced, path + folder);
     snprintf(partial, sizeof partial, "%s%s.partial", synced, path + folder);
+    // The writer of SQLite and its thread for checkpoints may sync one file at the same time.
+    static pthread_mutex_t turn = PTHREAD_MUTEX_INITIALIZER;
+    pthread_mutex_lock(&turn);
     int out = open(partial, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
     check(out >= 0, partial);
     // It reads from `fd`, because closing a second descriptor would release the locks of SQLite.
+    // Only the WAL, which has no locks, is also synced through one that cannot read.
+    int in = (fcntl(fd, F_GETFL) & O_ACCMODE) == O_WRONLY ? open(link, O_RDONLY | O_CLOEXEC) : fd;
     off_t offset = 0;
     ssize_t sent;
-    while ((sent = sendfile(out, fd, &offset, 1 << 30)) > 0) {
+    while ((sent = sendfile(out, in, &offset, 1 << 30)) > 0) {
     }
-    check(sent == 0 && close(out) == 0, partial);
+    check(sent == 0 && close(out) == 0 && (in == fd || close(in) == 0), partial);
     // A kill before this line leaves the previous copy: the sync has not returned.
     check(rename(partial, copy) == 0, copy);
+    pthread_mutex_unlock(&turn);
 }
 
 int fsync(int fd) {
