@@ -57,7 +57,7 @@ const MAX_INDEX_AGE: Duration = Duration::from_secs(1);
 /// For nodes with many groups, use a `Client<Groups>`, and its method `kind`.
 ///
 /// It finds the members, follows their changes, and retries on another node until the timeout of a
-/// call has passed. Clones are cheap, and share one connection. Calls need a tokio runtime.
+/// call has passed. Clones are cheap, and share their connections. Calls need a tokio runtime.
 ///
 /// ```no_run
 /// # use raftline::{Client, Queries, Result};

@@ -163,8 +163,8 @@ impl<M: StateMachine, C: Codec> Handle<M, C> {
     /// Reads this node's state without contacting the leader, so the result may be stale.
     ///
     /// # Errors
-    /// `ShuttingDown` if [`StateMachine::apply`] has panicked: the state may be inconsistent, and
-    /// the node is stopping.
+    /// `ShuttingDown` if [`StateMachine::apply`] has panicked, or a command that cannot be decoded
+    /// has left an entry partly applied: the state may be inconsistent, and the node is stopping.
     /// `Reentrant` if [`StateMachine::apply`] of the same node calls it. `NotReady` if the replica
     /// is [isolated](crate::Checks::isolate_minority).
     #[doc(alias = "stale_read")]
