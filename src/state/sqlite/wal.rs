@@ -98,13 +98,12 @@ impl State {
 }
 
 impl Wal {
-    /// Empties a WAL that has grown, once it has no readers. Call it after each commit. `prepare`
-    /// runs before the checkpoint.
+    /// Empties a WAL that has grown, once it has no readers. Call it after each commit.
     pub(super) fn limit(
         &self,
         db: &Connection,
         database: &Path,
-        prepare: impl FnOnce() -> Result<(), BoxError>,
+        empty: impl FnOnce() -> Result<(), BoxError>,
     ) -> Result<(), BoxError> {
         // SQLite has followed any link.
         let path = db.path().map(|path| PathBuf::from(format!("{path}-wal")));
@@ -113,11 +112,10 @@ impl Wal {
         if !lock(state).is_due(size) {
             return Ok(());
         }
-        prepare()?;
-        let emptied = empty(db);
+        let emptied = empty();
         let (size, mut state) = (path.metadata()?.len(), lock(state));
         (state.floor, state.steps, state.hold) = (size, 0, None);
-        Ok(emptied?)
+        emptied
     }
 }
 

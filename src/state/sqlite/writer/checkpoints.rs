@@ -15,7 +15,7 @@ use rusqlite::config::DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE;
 use rusqlite::{Connection, OpenFlags, ffi};
 
 use crate::base::tasks;
-use crate::state::sqlite::native;
+use crate::state::sqlite::{native, wal};
 use crate::store::stream::BoxError;
 
 // All sizes are in pages of 4 KiB.
@@ -61,7 +61,7 @@ impl Checkpoints {
         self.wait(db)?;
         let new = pages - self.handled;
         if pages >= MAX_WAL || self.passes >= MAX_PASSES || (self.passes > 0 && new <= REST) {
-            return self.judge(db, copy(db));
+            return self.copy_now(db);
         }
         // A pass that has just ended may have copied this commit, too.
         if was_running || (self.passes == 0 && new < SYNC_STEP) {
@@ -80,12 +80,26 @@ impl Checkpoints {
     /// Waits for the running thread. Call it before any other checkpoint.
     pub(super) fn wait(&mut self, db: &Connection) -> Result<(), BoxError> {
         let result = self.thread.take().map_or(Ok(Ok(())), JoinHandle::join);
-        self.judge(db, result.map_err(|_| "a checkpoint has panicked")?)
+        self.judge(db, &result.map_err(|_| "a checkpoint has panicked")?)
+    }
+
+    /// Copies the WAL on the caller's thread, after the running one.
+    pub(super) fn copy_now(&mut self, db: &Connection) -> Result<(), BoxError> {
+        self.wait(db)?;
+        self.judge(db, &copy(db))
+    }
+
+    /// As [`wal::empty`], after the running thread.
+    pub(super) fn empty(&mut self, db: &Connection) -> Result<(), BoxError> {
+        self.wait(db)?;
+        let emptied = wal::empty(db);
+        self.judge(db, &emptied)?;
+        Ok(emptied?)
     }
 
     /// A checkpoint that fails, as on a full disk, loses nothing, and a later one repeats its work.
     /// But after a failed sync, pages that count as copied may be only in the WAL, which must stay.
-    fn judge(&mut self, db: &Connection, result: rusqlite::Result<()>) -> Result<(), BoxError> {
+    fn judge(&mut self, db: &Connection, result: &rusqlite::Result<()>) -> Result<(), BoxError> {
         if let Err(error @ rusqlite::Error::SqliteFailure(failure, _)) = result
             && i32::from(failure.extended_code) == ffi::SQLITE_IOERR_FSYNC
         {

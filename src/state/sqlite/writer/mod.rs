@@ -155,7 +155,7 @@ impl<M: StateMachine> Writer<M> {
     }
 
     pub(super) fn limit_wal(&mut self) -> Result<(), BoxError> {
-        self.shared.wal.limit(&self.db, &self.shared.path, || self.checkpoints.wait(&self.db))
+        self.shared.wal.limit(&self.db, &self.shared.path, || self.checkpoints.empty(&self.db))
     }
 
     /// Uses a connection of its own, which has no guard.
@@ -168,6 +168,8 @@ impl<M: StateMachine> Writer<M> {
         tune(&db)?;
         dump::configure(&db)?;
         script::exhaust(&db, "PRAGMA secure_delete = OFF")?;
+        // SQLite would discard the error of a sync in that checkpoint.
+        script::exhaust(&db, "PRAGMA wal_autocheckpoint = 0")?;
         db.execute_batch(
             "PRAGMA synchronous = FULL; BEGIN IMMEDIATE;
              DELETE FROM raftline_migrations; DELETE FROM raftline_records",
@@ -181,6 +183,7 @@ impl<M: StateMachine> Writer<M> {
         self.shared.progress.set_failure(None);
         drop(db);
         self.reconnect_if_stale()?;
+        self.checkpoints.copy_now(&self.db)?;
         self.vacuum(vacuum::free_pages(&self.db)?)
     }
 }

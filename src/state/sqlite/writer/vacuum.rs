@@ -9,7 +9,7 @@ use super::{Writer, scratch};
 use crate::state::sqlite::dump::{self, Loader};
 use crate::state::sqlite::rules::Rules;
 use crate::state::sqlite::script::exhaust;
-use crate::state::sqlite::{StateMachine, schema, wal};
+use crate::state::sqlite::{StateMachine, schema};
 use crate::store::stream::BoxError;
 
 /// A file shrinks if at least this many pages, and more than half of all, are free.
@@ -46,6 +46,8 @@ impl<M: StateMachine> Writer<M> {
             self.checkpoints.wait(&self.db)?;
         }
         if let Err(error) = self.shrink(used) {
+            // A failed sync is the exception.
+            self.checkpoints.wait(&self.db)?;
             self.vacuum_delay = RETRY_AFTER;
             self.shared.progress.log_failed_vacuum(&error.to_string());
         }
@@ -65,7 +67,7 @@ impl<M: StateMachine> Writer<M> {
             (false, true) => self.rewrite()?,
             (false, false) => return Ok(()),
         }
-        Ok(wal::empty(&self.db)?)
+        self.checkpoints.empty(&self.db)
     }
 
     /// SQLite cannot move the pages of a file of 0.3.0. This replaces them in one transaction, by
