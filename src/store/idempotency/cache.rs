@@ -114,6 +114,10 @@ impl IdempotencyCache {
         while self.kept.front().is_some_and(|kept| kept.time < oldest) {
             self.evict_oldest(command);
         }
+        if self.kept.len() < self.kept.capacity() / 8 {
+            self.kept.shrink_to_fit();
+            self.by_key.shrink_to_fit();
+        }
     }
 
     fn evict_oldest(&mut self, command: &Command<'_>) {
