@@ -16,7 +16,7 @@ use tokio::time::{Instant, timeout};
 use tonic::{Code, Status};
 
 use super::error_pages::ErrorPages;
-use super::failure::status_of;
+use super::failure::{Failure, status_of};
 use super::metadata::Channel;
 use super::wire::{self, cluster_client::ClusterClient, outcome};
 use crate::base::lock::lock;
@@ -142,8 +142,10 @@ impl Batcher {
             let Some(Err(status)) = this.exchange(request, &mut callers, permit).await else {
                 return;
             };
-            // A proxy may have chosen a node of an earlier release, or may not route the method.
-            let is_unknown_method = status.code() == Code::Unimplemented;
+            // A proxy may have chosen a node of an earlier release, or may refuse the method.
+            let is_unknown_method = status.code() == Code::Unimplemented
+                || (matches!(status.code(), Code::PermissionDenied | Code::OutOfRange)
+                    && Failure::of(&status).is_none());
             if is_unknown_method {
                 *lock(&this.pause) = Some(Instant::now() + PAUSE);
             }

@@ -11,9 +11,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::{Instant, timeout, timeout_at};
-use tonic::Streaming;
+use tonic::{Request, Streaming};
 
 use super::failure::Failure;
+use super::metadata::WATCHER;
 use super::nodes::{Node, Nodes};
 use super::retries::{pause, silent};
 use super::wire::{self, watch_request::After};
@@ -56,7 +57,7 @@ impl Follower {
         let silence = node.interval * SILENT_INTERVALS;
         let patience = MIN_SILENCE.max(silence).saturating_mul(search.failures + 1);
         search.due = Instant::now() + patience;
-        let received = receive(&node, stream, search.after, self.group.as_ref());
+        let received = receive(&node, stream, search.after, self.group.as_ref(), self.nodes.id);
         let received = timeout(patience, received).await;
         match received.unwrap_or_else(|_| Err(silent(&node, patience).into())) {
             Ok((response, stream)) => {
@@ -176,13 +177,15 @@ async fn receive(
     stream: Option<Streaming<wire::WatchResponse>>,
     after: Cursor,
     group: Option<&wire::Group>,
+    client: u64,
 ) -> Result<(wire::WatchResponse, Streaming<wire::WatchResponse>), Failure> {
     let mut stream = match stream {
         Some(stream) => stream,
         None => {
             let after = Some(After::Position(after.to_string()));
             let (cluster_id, group) = (node.cluster_id.clone(), group.cloned());
-            let request = wire::WatchRequest { after, cluster_id, group };
+            let mut request = Request::new(wire::WatchRequest { after, cluster_id, group });
+            request.metadata_mut().insert(WATCHER, client.into());
             node.service().watch(request).await.map_err(|s| node.failure(&s))?.into_inner()
         }
     };

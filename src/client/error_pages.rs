@@ -29,9 +29,12 @@ fn with_status<B>(mut response: http::Response<B>) -> http::Response<B> {
     if status.is_success() || headers.contains_key("grpc-status") {
         return response;
     }
-    // With these, a proxy has not passed the request on, because it does not route its method.
-    let is_unrouted = matches!(status.as_u16(), 403..=405 | 501);
-    let code = if is_unrouted { Code::Unimplemented } else { Code::Unavailable };
+    // With the first two, a proxy has not passed the request on, because of its method or its size.
+    let code = match status.as_u16() {
+        403..=405 | 501 => Code::Unimplemented,
+        413 => Code::OutOfRange,
+        _ => Code::Unavailable,
+    };
     headers.insert("grpc-status", i32::from(code).into());
     if let Ok(text) = format!("a proxy has responded with {status}").parse() {
         headers.insert("grpc-message", text);

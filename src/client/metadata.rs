@@ -13,6 +13,8 @@ use crate::error::{Error, Result};
 
 /// The header that selects plain MessagePack, or the formats that a `Client` reads.
 pub(super) const FORMAT: &str = "raftline-format";
+/// The header with which the watchers of one client share their part of `max_watchers`.
+pub(super) const WATCHER: &str = "raftline-watcher";
 /// The size of all entries, in bytes. More is refused, because nodes and proxies limit headers.
 const MAX_BYTES: usize = 7 << 10;
 /// The bytes that HTTP/2 counts for an entry, besides its name and value.

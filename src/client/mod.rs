@@ -368,7 +368,7 @@ impl Calls {
                 node.service().query(request).await.map_err(|status| node.failure(&status))
             }
         };
-        let response = self.call(Effect::Reads, send).await?.into_inner();
+        let response = self.call(Effect::Queries, send).await?.into_inner();
         match consistency {
             Consistency::Linearizable => self.learn(response.index),
             Consistency::AtLeast(_) | Consistency::Stale => self.saw(response.index),

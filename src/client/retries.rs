@@ -5,7 +5,7 @@
 //!   with an error that means "applied", or with `Unknown`.
 //! - From then on `since` is fixed, so that the replicas refuse an attempt whose key they may have
 //!   forgotten.
-//! - A read is not sent again while its node responds and follows the cluster.
+//! - A query is not sent again while its node responds and follows the cluster.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,7 +20,7 @@ use crate::error::{Error, Result};
 use crate::types::Index;
 
 /// The time for the first attempt, or a third of the call's timeout if that is less. It doubles
-/// after each attempt that has used it up, so that a slow command still completes. A read has
+/// after each attempt that has used it up, so that a slow command still completes. A query has
 /// all the time of its call, and this only limits the silence of its node.
 const FIRST_ATTEMPT: Duration = Duration::from_secs(2);
 /// No retry begins with less time, because its outcome would probably stay unknown.
@@ -55,6 +55,8 @@ impl Attempt {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Effect {
     Reads,
+    /// A read that may take long, or have a large answer.
+    Queries,
     Writes,
 }
 
@@ -80,7 +82,7 @@ pub(super) async fn call<T, F: Future<Output = Result<T, Failure>>>(
             Ok((node, _permit)) => {
                 let now = Instant::now();
                 let left = deadline.saturating_duration_since(now);
-                let time = if effect == Effect::Reads { left } else { patience.min(left) };
+                let time = if effect == Effect::Queries { left } else { patience.min(left) };
                 if time < SHORTEST_ATTEMPT && last.is_some() {
                     break;
                 }
@@ -109,9 +111,9 @@ pub(super) async fn call<T, F: Future<Output = Result<T, Failure>>>(
                 if leaves(&failure, attempts) {
                     nodes.leave(&node);
                 }
-                last = Some(match (Error::from(failure), effect) {
-                    (Error::Unknown { reason }, Effect::Reads) => nodes.unreachable(reason),
-                    (error, Effect::Writes) if error.outcome_unknown() => {
+                last = Some(match (Error::from(failure), effect == Effect::Writes) {
+                    (Error::Unknown { reason }, false) => nodes.unreachable(reason),
+                    (error, true) if error.outcome_unknown() => {
                         let reason = reason_of(error);
                         doubt.get_or_insert_with(|| (since, reason.clone()));
                         Error::Unknown { reason }
@@ -136,7 +138,7 @@ async fn choose(
     deadline: Instant,
 ) -> Result<(Arc<Node>, impl Sized)> {
     let half =
-        calls.group.as_ref().map(|group| group.id).or((effect == Effect::Reads).then_some(0));
+        calls.group.as_ref().map(|group| group.id).or((effect != Effect::Writes).then_some(0));
     // A later attempt would time out, and take its node for silent.
     let latest = deadline - FIRST_ATTEMPT.min(calls.timeout / 3);
     let permit = calls.nodes.permits.take(half, latest).await?;
@@ -214,7 +216,7 @@ fn is_final(failure: &Failure, is_retry: bool) -> bool {
 
 /// Whether the errors of the Stores are due to the query, and not to the disk of one node.
 fn is_bad_read(calls: &Calls, effect: Effect, store_errors: usize) -> bool {
-    effect == Effect::Reads
+    effect != Effect::Writes
         && store_errors >= calls.nodes.members().len().clamp(1, MAX_STORE_ERRORS)
 }
 

@@ -76,9 +76,9 @@ impl Queries for List {
             Query::All => self.0.clone(),
             Query::Zeros(count) => vec![0; count],
             Query::Slow => {
-                grpc::SLOW.wait();
-                grpc::SLOW.wait();
-                Vec::new()
+                let first = grpc::SLOW.lock().unwrap().take();
+                first.into_iter().for_each(|meanwhile| meanwhile());
+                self.0.clone()
             }
             Query::Panic => panic!("as asked"),
         }

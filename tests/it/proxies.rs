@@ -53,7 +53,8 @@ enum Act {
     Fails(Kind, Code),
     /// With this HTTP status.
     ErrorPage(u16),
-    Unimplemented,
+    /// With a status that does not come from the service.
+    Refuses(Code),
 }
 
 /// Gets the method, the number of the connection, and that of the request on it.
@@ -120,11 +121,8 @@ impl Balancer {
                 status.metadata_mut().insert_bin("raftline-failure-bin", trailer);
                 return send.send_response(status.into_http(), true).ok().map(drop);
             }
-            Act::Unimplemented => {
-                return send
-                    .send_response(Status::unimplemented("").into_http(), true)
-                    .ok()
-                    .map(drop);
+            Act::Refuses(code) => {
+                return send.send_response(Status::new(code, "").into_http(), true).ok().map(drop);
             }
             Act::ErrorPage(status) => {
                 let head = http::Response::builder().status(status).body(()).unwrap();
@@ -251,12 +249,17 @@ async fn a_suspended_watcher_tries_again() {
 
 #[tokio::test(start_paused = true)]
 async fn concurrent_commands_share_a_request_unless_its_method_is_unknown() {
-    let scripts: [Script; 3] = [
-        |method, _, _| if method == "ProposeBatch" { Act::Unimplemented } else { Act::After(0) },
-        |method, _, _| if method == "ProposeBatch" { Act::ErrorPage(404) } else { Act::After(0) },
-        |method, _, _| if method == "ProposeBatch" { Act::ErrorPage(502) } else { Act::After(0) },
+    fn batches_get(act: Act, method: &str) -> Act {
+        if method == "ProposeBatch" { act } else { Act::After(0) }
+    }
+    let scripts: [Script; 5] = [
+        |method, _, _| batches_get(Act::Refuses(Code::Unimplemented), method),
+        |method, _, _| batches_get(Act::Refuses(Code::PermissionDenied), method),
+        |method, _, _| batches_get(Act::ErrorPage(413), method),
+        |method, _, _| batches_get(Act::ErrorPage(404), method),
+        |method, _, _| batches_get(Act::ErrorPage(502), method),
     ];
-    for (script, tries_again) in scripts.into_iter().zip([false, false, true]) {
+    for (script, tries_again) in scripts.into_iter().zip([false, false, false, false, true]) {
         let (balancer, client) = Balancer::start(script).await;
         client.propose(0).await.unwrap();
         for _ in 0..2 {

@@ -17,6 +17,9 @@ use crate::variants::Variant;
 /// A gRPC message: a `WatchRequest` for all changes after index 0.
 const WATCH_ALL: &[u8] = &[0, 0, 0, 0, 2, 8, 0];
 
+/// The memory of a connection, as in docs/clients.md.
+const CONNECTION_BYTES: usize = 64 << 10;
+
 /// The options of `crowd`.
 #[derive(Clone, Debug, clap::Args)]
 pub struct CrowdArgs {
@@ -74,6 +77,15 @@ pub fn run(args: &CrowdArgs) -> Result<()> {
             crowded.p99_us as f64 / alone.p99_us as f64,
             watchers.iter().filter(|watcher| !watcher.is_finished()).count(),
         );
+        // The second node has the same state, and no watchers.
+        let added = crowded.peak_mib[0] - crowded.peak_mib[1];
+        let options = raftline::ServeOptions::default();
+        let stated = options.max_request_bytes + options.max_response_bytes;
+        let stated = (stated + args.watchers * CONNECTION_BYTES) >> 20;
+        println!("  {added:.0} MiB above the second node; the manual allows {stated}");
+        if added > stated as f64 {
+            return Err("the node has exceeded its stated memory".into());
+        }
     }
     Ok(())
 }

@@ -13,6 +13,8 @@
 //! All work is boxed before it is spawned, because tokio's task code is instantiated for each type.
 
 mod gate;
+#[cfg(feature = "client")]
+pub(crate) mod relay;
 
 use std::any::Any;
 use std::cell::RefCell;

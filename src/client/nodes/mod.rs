@@ -11,6 +11,7 @@
 mod leader;
 
 use std::collections::BTreeMap;
+use std::hash::{BuildHasher, RandomState};
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
@@ -115,6 +116,8 @@ pub(super) struct Nodes {
     seeds: Vec<String>,
     dialer: Dialer,
     pub(super) metadata: Metadata,
+    /// Tells the watchers of this client from those of others.
+    pub(super) id: u64,
     pub(super) permits: Permits,
     pause: Pause,
     known: Mutex<Known>,
@@ -151,6 +154,7 @@ impl Nodes {
             seeds,
             dialer,
             metadata: Metadata::default(),
+            id: RandomState::new().hash_one(()),
             permits: Permits::new(),
             pause: Pause::default(),
             known: Mutex::default(),

@@ -1,10 +1,10 @@
-//! What the headers of a request ask for: a deadline, and a format of values.
+//! What the headers of a request say: its deadline, its format of values, and its client.
 
 use std::time::Duration;
 
 use tonic::codegen::http::HeaderMap;
 
-use crate::client::metadata::FORMAT;
+use crate::client::metadata::{FORMAT, WATCHER};
 use crate::config::LONGEST_TIMEOUT;
 
 /// A call ends a twentieth of its time early, but at most this much, so that its cause arrives.
@@ -34,4 +34,9 @@ pub(super) fn wants_plain(headers: &HeaderMap) -> bool {
         Some(format) => format == "plain",
         None => !headers.get("user-agent").is_some_and(|a| a.as_bytes().starts_with(b"tonic/")),
     }
+}
+
+/// The id of a client that opens a connection for each of its watchers.
+pub(super) fn watcher(headers: &HeaderMap) -> Option<u64> {
+    headers.get(WATCHER)?.to_str().ok()?.parse().ok()
 }

@@ -17,10 +17,11 @@ mod watch;
 
 use std::io;
 use std::net::{SocketAddr, ToSocketAddrs};
-use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::{Arc, mpsc};
+use std::panic::AssertUnwindSafe;
+use std::sync::Arc;
 use std::time::Duration;
 
+use futures::FutureExt;
 use slog::info;
 
 use crate::base::tasks;
@@ -59,7 +60,7 @@ pub struct ServeOptions {
     pub max_calls: usize,
     /// While the node has callers with few calls, a connection with more than 32 runs only about this
     /// many at once, and its others wait. A higher value favours its throughput over their latency.
-    /// Default 8.
+    /// A call outside a batch counts as three. Default 16.
     pub max_paced_calls: usize,
     /// Further streams of changes fail with `Overloaded`. Default 256.
     pub max_watchers: usize,
@@ -88,7 +89,7 @@ impl Default for ServeOptions {
             advertise_addr: None,
             max_connections: 1024,
             max_calls: 1024,
-            max_paced_calls: 8,
+            max_paced_calls: 16,
             max_watchers: 256,
             max_message_size: 1 << 20,
             max_request_bytes: 16 << 20,
@@ -169,24 +170,16 @@ fn start(
     }
     // A watcher that fails over to this node needs the changes from before it arrived.
     mailbox.keep_changes();
-    let (failed, failure) = mpsc::channel();
-    let work = move || {
-        let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
-            Ok(runtime) => runtime,
-            Err(error) => return drop(failed.send(internal(error))),
-        };
-        drop(failed);
-        let serve = || runtime.block_on(run(mailbox, state, listener, options));
+    let work = async move {
         // A node that has silently stopped serving its clients would look healthy.
-        match catch_unwind(AssertUnwindSafe(serve)) {
+        match AssertUnwindSafe(run(mailbox, state, listener, options)).catch_unwind().await {
             Ok(Ok(())) => {}
             Ok(Err(error)) => replica.fatal.report(internal(error)),
             Err(panic) => replica.fatal.report(internal(panic_text(&*panic))),
         }
-        runtime.shutdown_background();
     };
-    tasks::service_thread("raftline-clients", work).map_err(internal)?;
-    failure.recv().map_or(Ok(bound), Err)
+    tasks::relay::start("raftline-clients", work.boxed()).map_err(internal)?;
+    Ok(bound)
 }
 
 fn internal(reason: impl ToString) -> Error {

@@ -30,7 +30,7 @@ pub(super) trait Typed: Send + Sync {
 
     fn migrate(&self) -> BoxFuture<'_, Result<()>>;
 
-    /// Answers from the state of this node as it is, on another thread.
+    /// Answers from the state of this node as it is, without blocking the other calls.
     fn answer<'a>(&'a self, query: &'a [u8], turn: Turn)
     -> BoxFuture<'a, Result<(Vec<u8>, Index)>>;
 }

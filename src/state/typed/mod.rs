@@ -18,6 +18,8 @@ mod digest;
 mod dropped;
 mod extent;
 mod handle;
+#[cfg(feature = "client")]
+mod lending;
 mod narrow;
 pub(crate) mod remote;
 mod replicated;
@@ -121,8 +123,8 @@ const UNKNOWN_COMMAND: &str = "The command was proposed by another program, or b
 /// - A field that is really new needs `#[serde(default)]`.
 /// - A node that restores a snapshot with a field that it does not know drops that field, and
 ///   reports it in its log and its health.
-/// - A field with `#[serde(skip)]` is reset whenever a snapshot is restored, so `apply` must not
-///   depend on it.
+/// - A field with `#[serde(skip)]` is reset whenever a snapshot is restored, or the state is copied
+///   for a slow query on a node that serves clients. So `apply` must not depend on it.
 /// - Propose a command with a new variant or field only when every node runs a program that knows
 ///   it; [`StateMachine::needs`] enforces that. An older program ignores an unknown field, and
 ///   stops with an error at an unknown variant.
@@ -176,7 +178,8 @@ pub trait StateMachine: Serialize + DeserializeOwned + Send + Sync + 'static {
     /// copies the whole map, and writes wait for that.
     ///
     /// Later commands must not change the copy, so it must not share a `Mutex` or an atomic with
-    /// the state.
+    /// the state. The copy must be complete: during a slow query, a node that serves clients
+    /// continues with it.
     fn view(&self) -> Option<Self> {
         None
     }
@@ -225,7 +228,10 @@ pub trait Codec: Send + Sync + 'static {
 
 /// The state, and the index of the last entry applied to it.
 struct Applied<M> {
-    machine: M,
+    /// Shared only with the queries of clients.
+    machine: Arc<M>,
+    #[cfg(feature = "client")]
+    loans: lending::Loans,
     index: Index,
     /// A command in the middle of an entry did not decode, so the state must not be read.
     is_torn: bool,
@@ -252,6 +258,17 @@ pub struct Machine<M, C = MessagePack> {
 }
 
 impl<M, C> Machine<M, C> {
+    fn holding(machine: M) -> Self {
+        Self::sharing(Arc::new(RwLock::new(Applied {
+            machine: Arc::new(machine),
+            #[cfg(feature = "client")]
+            loans: lending::Loans::default(),
+            index: 0,
+            is_torn: false,
+            deadline: OnceLock::new(),
+        })))
+    }
+
     fn sharing(state: Arc<RwLock<Applied<M>>>) -> Self {
         let (replies, journal, dropped, extent) = Default::default();
         Self { state, replies, journal, dropped, extent, codec: PhantomData }
@@ -273,8 +290,7 @@ impl<M: StateMachine, C: Codec> Machine<M, C> {
     /// Wraps a state machine. [`Raft::typed`] does this for you. With another constructor of
     /// [`Raft`], pass a clone, and keep the original for [`Machine::handle`].
     pub fn new(state: M) -> Self {
-        let state = Applied { machine: state, index: 0, is_torn: false, deadline: OnceLock::new() };
-        Self::sharing(Arc::new(RwLock::new(state)))
+        Self::holding(state)
     }
 
     /// Replaces the state, and its index if that is known.
@@ -282,7 +298,8 @@ impl<M: StateMachine, C: Codec> Machine<M, C> {
         let (state, mut dropped) = decode_noting::<M, C>(snapshot).map_err(undecodable)?;
         {
             let mut applied = self.state.write().unwrap_or_else(PoisonError::into_inner);
-            (applied.machine, applied.deadline, applied.is_torn) = (state, OnceLock::new(), false);
+            (applied.machine, applied.deadline, applied.is_torn) =
+                (Arc::new(state), OnceLock::new(), false);
             applied.index = index.unwrap_or(applied.index);
         }
         self.journal = Journal::default();
@@ -360,7 +377,7 @@ impl<M: StateMachine, C: Codec> Store for Machine<M, C> {
 
     async fn capture(&self) -> Result<Capture> {
         let state = self.read()?;
-        if let Some(view) = self.extent.view(&state.machine) {
+        if let Some(view) = self.extent.view(&*state.machine) {
             return Ok(Capture::checked(None, move |out, protocol| {
                 let encoded = encode_state::<M, C>(&view)?;
                 drop(view);
@@ -375,7 +392,7 @@ impl<M: StateMachine, C: Codec> Store for Machine<M, C> {
     }
 
     async fn digest(&self) -> Result<Option<DigestView>> {
-        digest::view_of(&self.read()?.machine).map(Some)
+        digest::view_of(&*self.read()?.machine).map(Some)
     }
 
     fn replies_are_comparable(&self) -> bool {
@@ -439,7 +456,7 @@ impl<M: StateMachine, C: Codec> Internals for Machine<M, C> {
     }
 
     fn is_slow_to_read(&self) -> bool {
-        self.read().is_ok_and(|state| self.extent.is_slow(&state.machine))
+        self.read().is_ok_and(|state| self.extent.is_slow(&*state.machine))
     }
 }
 

@@ -55,7 +55,8 @@ pub trait Queries: StateMachine {
     /// The answer to a query. Use a `Result` if a query can be refused.
     type Answer: Serialize + DeserializeOwned + Send + 'static;
 
-    /// Answers a query. Keep it short, because it blocks applies on this node.
+    /// Answers a query. Keep it short, because it blocks applies on this node. For the slow
+    /// queries of clients, see `docs/clients.md`.
     fn query(&self, query: Self::Query) -> Self::Answer;
 }
 
@@ -83,13 +84,22 @@ pub trait Queryable: Replicated + Sized {
         encode: impl FnOnce(Self::Answer) -> Result<Vec<u8>> + Send + 'static,
     ) -> impl Future<Output = Result<(Vec<u8>, Index)>> + Send {
         let (handle, runtime) = (handle.clone(), tokio::runtime::Handle::current());
-        let answered = crate::base::tasks::blocking(move || {
+        on_blocking_thread(move || {
             let (answer, index) = runtime.block_on(Self::answer_locally(&handle, query))?;
             Ok((encode(answer)?, index))
-        });
-        let panicked = |text| Error::Invalid(format!("the program panicked at the query: {text}"));
-        async move { answered.await.map_err(panicked)? }
+        })
     }
+}
+
+#[cfg(feature = "client")]
+async fn on_blocking_thread(
+    answer: impl FnOnce() -> Result<(Vec<u8>, Index)> + Send + 'static,
+) -> Result<(Vec<u8>, Index)> {
+    let ended = crate::base::tasks::relay::run(answer).await.map_err(|_| Error::ShuttingDown)?;
+    ended.map_err(|panic| {
+        let text = crate::store::panic_text(&*panic);
+        Error::Invalid(format!("the program panicked at the query: {text}"))
+    })?
 }
 
 impl<M: Queries> Queryable for M {
@@ -102,6 +112,26 @@ impl<M: Queries> Queryable for M {
     ) -> Result<(M::Answer, Index)> {
         let state = handle.shared.read().map_err(|_| Error::ShuttingDown)?;
         Ok((state.machine.query(query), state.index))
+    }
+
+    #[cfg(feature = "client")]
+    fn answer_apart<C: Codec>(
+        handle: &Handle<Self, C>,
+        query: M::Query,
+        encode: impl FnOnce(M::Answer) -> Result<Vec<u8>> + Send + 'static,
+    ) -> impl Future<Output = Result<(Vec<u8>, Index)>> + Send {
+        // A Store that wraps the `Machine` may set fields after a restore, and would miss a copy.
+        let bare = std::any::TypeId::of::<super::Machine<M, C>>();
+        let may_lend = handle.mailbox.group.store_type.is_none_or(|store| store == bare);
+        let shared = handle.shared.clone();
+        on_blocking_thread(move || {
+            let locked = shared.read().map_err(|_| Error::ShuttingDown)?;
+            let (state, index) = (locked.lend(), locked.index);
+            let locked = (!may_lend).then_some(locked);
+            let answer = state.query(query);
+            drop((state, locked));
+            Ok((encode(answer)?, index))
+        })
     }
 }
 

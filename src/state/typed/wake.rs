@@ -8,7 +8,7 @@
 //!   entry.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::PoisonError;
+use std::sync::{Arc, PoisonError};
 use std::time::SystemTime;
 
 use super::{Codec, Machine, StateMachine, codec, decode_command, lost_reply};
@@ -87,15 +87,19 @@ impl<M: StateMachine, C: Codec> Machine<M, C> {
             };
             let mut ahead = decode(first)?;
             let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
+            #[cfg(feature = "client")]
+            state.reclaim::<C>(&self.extent);
             step = Step::Wake;
-            if let Some(context) = self.journal.wake_before(first, state.deadline()) {
-                if let Some(reply) = state.machine.wake(&context) {
+            let (deadline, state) = (state.deadline(), &mut *state);
+            let machine = Arc::get_mut(&mut state.machine).expect("invariant: it is reclaimed");
+            if let Some(context) = self.journal.wake_before(first, deadline) {
+                if let Some(reply) = machine.wake(&context) {
                     let (encoded, digest) = codec::encode_reply::<_, C>(&reply);
                     self.replies.add(index, Some(digest));
                     self.journal.woke(context, encoded);
                 }
                 // If `wake` has left a state on which this panics, no command must be blamed.
-                state.deadline = state.machine.next_wake().into();
+                state.deadline = machine.next_wake().into();
             }
             for (command, count) in entry.iter().zip(1..) {
                 step = Step::Apply;
@@ -105,13 +109,13 @@ impl<M: StateMachine, C: Codec> Machine<M, C> {
                 // A reply need not wait for a protocol version: a caller that cannot read its
                 // format could not have read this value in the older one.
                 let (encoded, digest) = decoded.map_or((Ok(Vec::new()), 0), |decoded| {
-                    codec::encode_reply::<_, C>(&state.machine.apply(decoded, &command.context))
+                    codec::encode_reply::<_, C>(&machine.apply(decoded, &command.context))
                 });
                 // After a failure, the commands of the entry are marked to find the cause.
                 let is_alone = command.handling == Handling::Alone;
                 if is_alone || count == entry.len() {
                     step = Step::NextWake { is_exact: is_alone || count == 1 };
-                    state.deadline = state.machine.next_wake().into();
+                    state.deadline = machine.next_wake().into();
                 }
                 // A lost reply affects only the caller: the command counts as applied, and the
                 // node keeps running.

@@ -253,8 +253,20 @@ impl Link {
     pub(crate) fn failure(&self, status: &Status) -> Error {
         let unreachable = |reason| Error::Unreachable { addr: self.addr.clone(), reason };
         match status.code() {
-            tonic::Code::Unimplemented => {
+            tonic::Code::Unimplemented if status.message().is_empty() => {
                 return unreachable("it is not the client port of a raftline node".to_owned());
+            }
+            tonic::Code::Unimplemented => {
+                return unreachable(format!(
+                    "the call has not reached the client port of a raftline node: {}",
+                    status.message()
+                ));
+            }
+            tonic::Code::OutOfRange if std::error::Error::source(status).is_none() => {
+                return Error::Invalid(format!(
+                    "{}; raise its limit on the size of requests",
+                    status.message()
+                ));
             }
             tonic::Code::Unauthenticated => return unreachable(status.message().to_owned()),
             _ => {}

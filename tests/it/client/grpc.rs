@@ -1,7 +1,7 @@
 //! What users of gRPC expect: deadlines, a graceful shutdown, health, reflection and permissions.
 
 use std::net::IpAddr;
-use std::sync::{Barrier, Mutex};
+use std::sync::Mutex;
 
 use bytes::Bytes;
 use raftline::ClientOperation as Operation;
@@ -14,8 +14,8 @@ use super::limits::{append, ask, connect, framed, watch};
 use super::*;
 
 const HEALTH: &str = "grpc.health.v1.Health/Check";
-/// `Query::Slow` waits here twice.
-pub(super) static SLOW: Barrier = Barrier::new(2);
+/// `Query::Slow` runs this while it reads the state.
+pub(super) static SLOW: Mutex<Option<Box<dyn FnOnce() + Send>>> = Mutex::new(None);
 
 /// Calls a method without a gRPC library. Returns the status, and the bytes after the first prefix.
 async fn call(
@@ -92,15 +92,20 @@ async fn reflection_returns_the_definition_of_the_service() {
 }
 
 #[tokio::test]
-async fn other_calls_are_answered_during_a_slow_query() {
+async fn r39_other_calls_are_answered_during_a_slow_query() {
     let node = Node::alone(volatile(), ServeOptions::default()).await;
-    let addr = node.addr.clone();
-    let slow =
-        tokio::spawn(async move { call(&addr, &method("Query"), "1H", ask(&Query::Slow)).await });
-    tokio::task::spawn_blocking(|| SLOW.wait()).await.unwrap();
-    assert_eq!(call(&node.addr, &method("Describe"), "1H", ()).await.0, Code::Ok);
-    SLOW.wait();
-    assert_eq!(slow.await.unwrap().0, Code::Ok);
+    node.handle.propose(1).await.unwrap();
+    let other = client_of(&node.addr);
+    *SLOW.lock().unwrap() = Some(Box::new(move || {
+        while_frozen(async {
+            other.propose(2).await.unwrap();
+            assert_eq!(other.query(Query::All).await.unwrap(), [1, 2]);
+        });
+    }));
+    let slow = wire::QueryRequest { timeout_ms: 60_000, ..ask(&Query::Slow) };
+    let answer = connect(&node.addr).await.query(slow).await.unwrap().into_inner().answer;
+    assert_eq!(answer, [0x91, 1][..]);
+    assert_eq!(node.list().await, [1, 2]);
 }
 
 #[tokio::test]

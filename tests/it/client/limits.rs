@@ -272,6 +272,20 @@ async fn r39_a_watcher_gets_every_change_beside_a_stalled_one() {
 }
 
 #[tokio::test]
+async fn r39_one_client_leaves_watchers_to_the_others() {
+    let node = limited(|options| options.max_watchers = 8).await;
+    node.handle.propose(7).await.unwrap();
+    let (greedy, mut watchers) = (client_of(&node.addr), Vec::new());
+    for _ in 0..7 {
+        let mut changes = greedy.changes(0);
+        changes.next().await.unwrap().unwrap();
+        watchers.push(changes);
+    }
+    assert!(impatient(&greedy).changes(0).next().await.unwrap().is_err());
+    assert_eq!(commands(client_of(&node.addr).changes(0), 1).await, [7]);
+}
+
+#[tokio::test]
 async fn r39_one_connection_leaves_calls_and_watchers_to_the_others() {
     let node = limited(|o| (o.max_calls, o.max_watchers) = (16, 16)).await;
     let (mut flooding, mut other) = (connect(&node.addr).await, connect(&node.addr).await);

@@ -10,13 +10,13 @@
 //! - The calls of one group among many hold no more than is still free, so half at most. A group
 //!   that is hot or hangs then refuses only its own callers.
 
-mod pacing;
+pub(super) mod pacing;
 pub(super) mod responses;
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::Duration;
 
 use futures::{StreamExt, stream};
@@ -94,8 +94,8 @@ impl Peer {
     }
 }
 
-/// The place of a watcher, on its node and on its connection.
-pub(super) type WatchPermit = (OwnedSemaphorePermit, Arc<()>);
+/// The place of a watcher, on its node, on its connection and in its client.
+pub(super) type WatchPermit = (OwnedSemaphorePermit, [Arc<()>; 2]);
 /// The turn of a query, on its connection and on its node.
 pub(super) type Turn = [OwnedSemaphorePermit; 2];
 
@@ -106,6 +106,8 @@ pub(super) struct Limits {
     pub(super) metrics: Metrics,
     pub(super) connections: Arc<Semaphore>,
     watchers: Arc<Semaphore>,
+    /// Each watcher holds a reference to the entry of its client.
+    clients: Mutex<BTreeMap<u64, Weak<()>>>,
     calls: AtomicUsize,
     request_bytes: AtomicUsize,
     responses: Responses,
@@ -124,6 +126,7 @@ impl Limits {
             metrics: Metrics::register(node),
             connections: Arc::new(Semaphore::new(options.max_connections)),
             watchers: Arc::new(Semaphore::new(options.max_watchers)),
+            clients: Mutex::default(),
             calls: AtomicUsize::new(0),
             request_bytes: AtomicUsize::new(0),
             responses: Responses::default(),
@@ -181,6 +184,7 @@ impl Limits {
             began,
             grpc_deadline: headers::timeout(headers).map(|timeout| began + timeout),
             wants_plain: headers::wants_plain(headers),
+            watcher: headers::watcher(headers),
             max_calls: self.max_calls(),
             max_bytes: self.max_request_bytes(),
         };
@@ -206,6 +210,7 @@ impl Limits {
             metrics.watchers.set((options.max_watchers - self.watchers.available_permits()) as f64);
             metrics.calls.set(self.calls.load(Relaxed) as f64);
             self.sweep();
+            lock(&self.clients).retain(|_, watchers| watchers.strong_count() > 0);
             sleep(Duration::from_secs(1)).await;
         }
     }
@@ -217,6 +222,7 @@ pub(super) struct Terms {
     pub(super) began: Instant,
     pub(super) grpc_deadline: Option<Instant>,
     pub(super) wants_plain: bool,
+    watcher: Option<u64>,
     max_calls: usize,
     max_bytes: usize,
 }
@@ -285,11 +291,14 @@ impl Call {
 
     pub(super) fn admit_watcher(&self) -> Result<WatchPermit> {
         let (free, bound) = (&self.limits.watchers, self.limits.options.max_watchers);
-        let own = Arc::strong_count(&self.peer.watchers) - 1;
+        let (mut clients, id) = (lock(&self.limits.clients), self.terms.watcher);
+        let client = id.and_then(|id| clients.get(&id)?.upgrade()).unwrap_or_default();
+        let own = Arc::strong_count(&self.peer.watchers).max(Arc::strong_count(&client)) - 1;
         let fits = !exceeds_share(own, bound - free.available_permits(), bound);
         let permit = free.clone().try_acquire_owned().ok().filter(|_| fits);
         let permit = permit.ok_or_else(|| self.limits.overloaded(Limit::Watchers, bound))?;
-        Ok((permit, self.peer.watchers.clone()))
+        clients.extend(id.map(|id| (id, Arc::downgrade(&client))));
+        Ok((permit, [self.peer.watchers.clone(), client]))
     }
 
     /// Waits until a query may run.

@@ -103,7 +103,7 @@ async fn propose(
             served.limits.metrics.ended(Method::Propose, result.is_err());
             result
         };
-        let result = call.paced(run).await;
+        let result = call.paced(1, run).await;
         in_doubt = matches!(result, Err(Failure::Error(Error::Unknown { .. }))).then_some(call);
         result
     };

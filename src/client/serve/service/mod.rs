@@ -22,6 +22,7 @@ use tonic::{Request, Response, Status};
 use super::access::{ClientOperation as Operation, Named, admit};
 use super::addresses::Addresses;
 use super::barrier::Barrier;
+use super::limits::pacing::REQUEST_SLOTS;
 use super::limits::{Call, Limits};
 use super::metrics::Method;
 use super::state::{Kinds, State};
@@ -74,7 +75,7 @@ impl Service {
         tokio::spawn(async move {
             let result = tokio::select! {
                 biased;
-                result = call.paced(|| work(served.clone(), request, call.clone())) => result,
+                result = call.paced(REQUEST_SLOTS, || work(served.clone(), request, call.clone())) => result,
                 // A query whose client has gone must not keep its turn from others.
                 () = respond.closed(), if matches!(method, Method::Query) => {
                     Err(Error::Timeout.into())

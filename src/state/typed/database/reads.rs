@@ -7,7 +7,7 @@
 
 use std::fmt;
 use std::marker::PhantomData;
-use std::sync::{Arc, Condvar, Mutex, OnceLock, RwLock, Weak};
+use std::sync::{Arc, Condvar, Mutex, OnceLock, Weak};
 use std::time::Duration;
 
 use super::budget::{Account, Budget, Closable, Lease, POLL, wait};
@@ -19,7 +19,7 @@ use crate::call::reply::clock::Time;
 use crate::error::{Error, Result};
 use crate::mailbox::Mailbox;
 use crate::state::typed::codec::{Subject, decode_as, encode_reply};
-use crate::state::typed::{Applied, Codec, Handle, Machine, MessagePack, Queryable};
+use crate::state::typed::{Codec, Handle, Machine, MessagePack, Queryable};
 use crate::status::alarm::Kind;
 use crate::store::durable::{Durable, Mark, partly_applied};
 use crate::types::Index;
@@ -218,9 +218,7 @@ impl<T: Backend, C: Codec> Reader<T, C> {
             mailbox.group.set_alarm(Kind::WakeRefused, lock(&pool.refused_wake).clone());
             pool.readers.attach(&mailbox);
         }
-        let machine = T::new(self.link.clone());
-        let state = Applied { machine, index: 0, is_torn: false, deadline: Default::default() };
-        Handle { mailbox, shared: Machine::sharing(Arc::new(RwLock::new(state))) }
+        Handle { mailbox, shared: Machine::holding(T::new(self.link.clone())) }
     }
 }
 

@@ -1,0 +1,168 @@
+//! Runs a runtime on one of two threads, so that a job which may block usually needs no other thread.
+//!
+//! The active thread leaves the runtime for a job, which saves two context switches. If the job
+//! lasts, the standby thread takes the runtime over.
+//!
+//! Invariants:
+//! - Only one thread at a time runs tasks.
+//! - A job stops the tasks for at most two [`CHECK`]s, and after a long one the next jobs do not.
+
+use std::cell::RefCell;
+use std::future::poll_fn;
+use std::io;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::task::{Poll, Waker};
+use std::time::{Duration, Instant};
+
+use futures::future::BoxFuture;
+use tokio::runtime::Runtime;
+use tokio::sync::oneshot;
+
+use crate::base::lock::lock;
+
+/// How often the standby thread looks at the active one, while there are jobs.
+const CHECK: Duration = Duration::from_millis(2);
+/// A job of this duration delays the tasks no more than a request does.
+const SHORT: Duration = Duration::from_micros(100);
+/// After a longer one, jobs go to the blocking pool for this many times the excess.
+const PAUSE_FACTOR: u32 = 20;
+/// The longest such pause.
+const MAX_PAUSE: Duration = Duration::from_secs(1);
+
+type Job = Box<dyn FnOnce() + Send>;
+
+thread_local! {
+    static CURRENT: RefCell<Option<Arc<Relay>>> = const { RefCell::new(None) };
+}
+
+#[derive(Default)]
+struct Relay {
+    state: Mutex<State>,
+    changed: Condvar,
+}
+
+#[derive(Default)]
+struct State {
+    /// The runtime and its main future, while no thread runs them.
+    parked: Option<(Runtime, BoxFuture<'static, ()>)>,
+    next: Option<Job>,
+    /// Makes the active thread look at `next`.
+    waker: Option<Waker>,
+    /// From when on a job is accepted. None while one is queued or running.
+    accepts_from: Option<Instant>,
+    jobs: u64,
+    is_standby_asleep: bool,
+    has_ended: bool,
+}
+
+/// Runs `main`, which must not panic, in a new runtime on threads with this name.
+pub(crate) fn start(name: &'static str, main: BoxFuture<'static, ()>) -> io::Result<()> {
+    let relay = Arc::new(Relay::default());
+    let spawn = |relay: Arc<Relay>| super::service_thread(name, move || relay.take_turns());
+    let runtime = spawn(relay.clone())
+        .and_then(|_| spawn(relay.clone()))
+        .and_then(|_| tokio::runtime::Builder::new_current_thread().enable_all().build());
+    let mut state = lock(&relay.state);
+    (state.has_ended, state.accepts_from, state.jobs) = (runtime.is_err(), Some(Instant::now()), 1);
+    relay.changed.notify_all();
+    // As a task, it is not polled again after each job.
+    state.parked = Some((runtime?, Box::pin(async { drop(tokio::spawn(main).await) })));
+    Ok(())
+}
+
+/// Starts work that may block, and returns its result or its panic. Needs a runtime.
+pub(crate) fn run<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> oneshot::Receiver<std::thread::Result<T>> {
+    let (done, result) = oneshot::channel();
+    submit(Box::new(move || drop(done.send(catch_unwind(AssertUnwindSafe(work))))));
+    result
+}
+
+fn submit(job: Job) {
+    if let Some(relay) = CURRENT.with_borrow(Clone::clone)
+        && let state = &mut *lock(&relay.state)
+        && state.accepts_from.take_if(|from| *from <= Instant::now()).is_some()
+    {
+        state.next = Some(job);
+        return state.waker.take().into_iter().for_each(Waker::wake);
+    }
+    drop(super::blocking(job));
+}
+
+impl Relay {
+    fn take_turns(self: Arc<Self>) {
+        CURRENT.set(Some(self.clone()));
+        let mut state = lock(&self.state);
+        while !state.has_ended {
+            let Some((runtime, mut main)) = state.parked.take() else {
+                state = self.stand_by(state);
+                continue;
+            };
+            drop(state);
+            let job = runtime.block_on(poll_fn(|cx| {
+                let mut state = lock(&self.state);
+                if let Some(job) = state.next.take() {
+                    return Poll::Ready(Some(job));
+                }
+                state.waker = Some(cx.waker().clone());
+                drop(state);
+                main.as_mut().poll(cx).map(|()| None)
+            }));
+            let Some(job) = job else {
+                lock(&self.state).has_ended = true;
+                self.changed.notify_all();
+                return runtime.shutdown_background();
+            };
+            let handle = runtime.handle().clone();
+            state = lock(&self.state);
+            (state.parked, state.jobs) = (Some((runtime, main)), state.jobs + 1);
+            if std::mem::take(&mut state.is_standby_asleep) {
+                self.changed.notify_all();
+            }
+            drop(state);
+            let (began, _entered) = (Instant::now(), handle.enter());
+            job();
+            let now = Instant::now();
+            state = lock(&self.state);
+            state.accepts_from =
+                Some(now + MAX_PAUSE.min((now - began).saturating_sub(SHORT) * PAUSE_FACTOR));
+        }
+    }
+
+    /// Returns once a job has lasted a whole check, or the runtime has ended.
+    fn stand_by<'a>(&self, mut state: MutexGuard<'a, State>) -> MutexGuard<'a, State> {
+        loop {
+            let seen = state.jobs;
+            let checked = self.changed.wait_timeout(state, CHECK);
+            state = checked.unwrap_or_else(PoisonError::into_inner).0;
+            if state.has_ended || (state.jobs == seen && state.parked.is_some()) {
+                return state;
+            }
+            if state.jobs == seen {
+                state.is_standby_asleep = true;
+                state = self.changed.wait(state).unwrap_or_else(PoisonError::into_inner);
+            }
+        }
+    }
+}
+
+#[test]
+fn a_job_runs_on_the_active_thread_and_the_other_takes_over() -> io::Result<()> {
+    use std::sync::mpsc::channel;
+    use std::thread::current;
+
+    let (report, reported) = channel();
+    let main = async move {
+        let (first, (release, released)) = (current().id(), channel());
+        let (begin, begun) = oneshot::channel();
+        let job = run(move || (begin.send(current().id()), released.recv()));
+        let (of_job, second) = (begun.await, current().id());
+        let has_ended = release.send(()).is_ok() && job.await.is_ok();
+        _ = report.send([of_job == Ok(first), second != first, has_ended]);
+    };
+    start("relay", Box::pin(main))?;
+    assert_eq!(reported.recv_timeout(Duration::from_secs(60)), Ok([true; 3]));
+    Ok(())
+}
