@@ -42,6 +42,14 @@ impl ApplyProgress {
         self.state != StoreState::Current
     }
 
+    /// A leader whose Store waits for a query is behind, but keeps leading: the followers answer
+    /// their callers themselves, and the wait ends at the client's deadline (R39).
+    pub(super) fn on_lent(&mut self, core: &Core) {
+        if core.is_leader() && core.tick - self.moved.0 >= core.limits.election_tick / 2 {
+            (self.moved.0, self.since) = (core.tick, core.tick);
+        }
+    }
+
     pub(super) fn tick(&mut self, core: &mut Core) {
         let (tick, commit, applied) = (core.tick, core.commit(), core.store.applied);
         if tick.is_multiple_of(core.limits.election_tick) {

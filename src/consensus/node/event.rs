@@ -61,6 +61,8 @@ pub(crate) enum Event {
     /// The Store is next to be woken at this agreed time, in milliseconds since 1970. It comes
     /// before the `Applied` or `Installed` of the state that has this deadline.
     Deadline(Option<u64>),
+    /// A query holds the state, and its client still waits for the answer.
+    StoreLent,
     /// Asks whether it is certain that no entry above `after` and up to `through` has a command.
     HasNoCommands { after: Index, through: Index, reply: Reply<bool> },
     /// The result of a `Job::Digest`.

@@ -160,6 +160,7 @@ impl Node {
             E::SnapshotFailed { reason } => self.on_snapshot_failed(reason),
             E::CaptureReplaced => snapshots.on_capture_replaced(),
             E::CaptureDeclined => snapshots.on_capture_declined(core),
+            E::StoreLent => self.apply_progress.on_lent(core),
             E::CaptureTurn => snapshots.on_capture_turn(),
             E::Synced { position } => snapshots.on_checkpoint(core, position),
             E::SyncDeclined => snapshots.on_checkpoint_declined(core),

@@ -115,23 +115,27 @@ impl<M: Queries> Queryable for M {
     }
 
     #[cfg(feature = "client")]
-    fn answer_apart<C: Codec>(
+    async fn answer_apart<C: Codec>(
         handle: &Handle<Self, C>,
         query: M::Query,
         encode: impl FnOnce(M::Answer) -> Result<Vec<u8>> + Send + 'static,
-    ) -> impl Future<Output = Result<(Vec<u8>, Index)>> + Send {
+    ) -> Result<(Vec<u8>, Index)> {
         // A Store that wraps the `Machine` may set fields after a restore, and would miss a copy.
         let bare = std::any::TypeId::of::<super::Machine<M, C>>();
         let may_lend = handle.mailbox.group.store_type.is_none_or(|store| store == bare);
-        let shared = handle.shared.clone();
+        let (shared, group) = (handle.shared.clone(), handle.mailbox.group.clone());
+        // The channel holds the count until this call ends.
+        let (count, _counted) = tokio::sync::oneshot::channel();
         on_blocking_thread(move || {
             let locked = shared.read().map_err(|_| Error::ShuttingDown)?;
             let (state, index) = (locked.lend(), locked.index);
             let locked = (!may_lend).then_some(locked);
+            drop(count.send(group.lent.clone()));
             let answer = state.query(query);
             drop((state, locked));
             Ok((encode(answer)?, index))
         })
+        .await
     }
 }
 

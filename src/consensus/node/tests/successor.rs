@@ -150,3 +150,17 @@ fn r30_leadership_stays_unless_a_voter_reaches_more_members() {
         assert_eq!((c.leader(), c.core(1).term()), (Some(1), term), "{cut:?}");
     }
 }
+
+#[test]
+fn r39_a_leader_keeps_leading_while_its_store_waits_for_a_query() {
+    let mut c = led_by_one(3);
+    c.at(1).store_held = true;
+    c.propose(1, "a");
+    for _ in 0..150 {
+        c.event(1, Event::StoreLent);
+        c.tick_all(1);
+    }
+    assert_eq!(c.leader(), Some(1));
+    c.tick_all(50);
+    assert_ne!(c.leader(), Some(1));
+}

@@ -224,6 +224,9 @@ impl Applier {
         let waits_since = self.queue.waits_since().filter(|_| !is_excused());
         self.slow_calls.check_progress(waits_since);
         self.slot.check_progress();
+        if Arc::strong_count(&self.group.lent) > 1 {
+            self.group.inbox.complete(Event::StoreLent);
+        }
         #[cfg(feature = "sqlite")]
         self.check_hang();
     }

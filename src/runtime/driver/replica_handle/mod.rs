@@ -64,6 +64,8 @@ pub(crate) struct ReplicaHandle {
     pub(crate) check: Check,
     /// The type of the user's Store. None in a further group.
     pub(crate) store_type: Option<std::any::TypeId>,
+    /// Each call of a client holds a clone while its query reads a state in memory.
+    pub(crate) lent: Arc<()>,
     /// `Store::check_snapshot` of the user's Store.
     pub(crate) check_snapshot: SnapshotCheck,
     alarms: alarms::Alarms,
@@ -128,6 +130,7 @@ impl ReplicaHandle {
             admission,
             check,
             store_type: None,
+            lent: Arc::default(),
             check_snapshot: |_| Ok(()),
             alarms: alarms::Alarms::default(),
             calls: Outcomes::default(),
