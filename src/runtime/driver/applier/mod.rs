@@ -29,6 +29,7 @@ mod keep;
 pub(crate) mod notes;
 #[cfg(feature = "groups")]
 pub(crate) mod pool;
+mod queries;
 pub(crate) mod queue;
 mod recording;
 pub(crate) mod reentry;
@@ -40,23 +41,20 @@ mod whole_state;
 use std::panic::AssertUnwindSafe;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, mpsc};
-use std::task::Poll;
 use std::time::Instant;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use tokio::runtime::Handle;
 use tokio::task::{JoinHandle, JoinSet};
 
 use super::replica_handle::ReplicaHandle;
 use super::resources::StoreDisk;
 use crate::base::logger::Throttle;
 use crate::base::tasks;
-use crate::call::reply::{Reply, clock};
 use crate::consensus::node::Boot;
 use crate::consensus::node::effect::{Committed, Job};
-use crate::consensus::node::event::{Applied, Event, Read};
-use crate::consensus::replica::batch::{Batch, MAX_BATCH, Panic, answer, examine, panicked};
+use crate::consensus::node::event::Event;
+use crate::consensus::replica::batch::{Batch, MAX_BATCH, answer, examine};
 use crate::consensus::replica::job_queue::skip_covered;
 use crate::consensus::replica::skip::{self, BY_COMMAND, Held, Skips};
 use crate::consensus::replica::suspects::{Failure, Suspects};
@@ -424,58 +422,6 @@ impl<S: Store> Task<S> {
         Ok(())
     }
 
-    async fn query(&mut self, reads: Vec<Read>) {
-        while self.queries.try_join_next().is_some() {}
-        for read in reads {
-            if !read.reply.is_closed() {
-                self.start_query(read);
-            }
-            self.work += 1;
-            self.yield_if_busy().await;
-        }
-    }
-
-    /// Polls a query once, and spawns a task for it only if it is not ready.
-    fn start_query(&mut self, Read { query, reply, .. }: Read) {
-        let index = self.applied;
-        let Some(query) = query else {
-            return reply.send(Ok(Applied { index, data: Vec::new() }));
-        };
-        let store = self.store.clone();
-        let call = AssertUnwindSafe(async move { store.query(&query).await }).catch_unwind();
-        let mut call = Box::pin(reentry::scope(self.shared.group.inbox.clone(), call));
-        // A no-op waker is enough: the next poll registers the real one.
-        let mut context = std::task::Context::from_waker(std::task::Waker::noop());
-        if let Poll::Ready(answer) = call.as_mut().poll(&mut context) {
-            return send_query_answer(reply, index, answer);
-        }
-        let shared = self.shared.clone();
-        let query = async move {
-            let limit = shared.group.config.request_timeout;
-            match clock::timeout(limit, call).await {
-                Some(answer) => send_query_answer(reply, index, answer),
-                None => {
-                    shared.slow_calls.query_cancelled(limit, index);
-                    reply.send(Err(Error::Timeout));
-                }
-            }
-        };
-        if self.blocks {
-            let runtime = Handle::current();
-            self.queries.spawn_blocking(move || runtime.block_on(query));
-        } else {
-            self.queries.spawn(query);
-        }
-    }
-
-    async fn drain_queries(&mut self) {
-        let count = self.queries.len();
-        if count > 0 {
-            let drained = async { while self.queries.join_next().await.is_some() {} };
-            self.shared.slow_calls.watch("query", self.applied, count, drained).await;
-        }
-    }
-
     /// Yields to the user's runtime after [`WORK_PER_TURN`] proposals and queries.
     async fn yield_if_busy(&mut self) {
         if self.work >= WORK_PER_TURN {
@@ -483,12 +429,6 @@ impl<S: Store> Task<S> {
             tokio::task::yield_now().await;
         }
     }
-}
-
-fn send_query_answer(reply: Reply<Applied>, index: Index, answer: Result<Result<Vec<u8>>, Panic>) {
-    // A query changes nothing, so a panic in it fails only its caller.
-    let answer = answer.unwrap_or_else(|panic| Err(Error::Invalid(panicked("query", &*panic))));
-    reply.send(answer.map(|data| Applied { index, data }));
 }
 
 fn still_shared() -> Error {

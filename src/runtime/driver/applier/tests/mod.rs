@@ -23,6 +23,7 @@ use crate::call::reply::{Waiter, reply};
 use crate::config::Config;
 use crate::consensus::node::effect::Replies;
 use crate::consensus::node::envelope::{Envelope, Packer, open};
+use crate::consensus::node::event::{Applied, Read};
 use crate::consensus::node::event::{Event, Freshness};
 use crate::consensus::replica::batch::MAX_BATCH;
 use crate::consensus::replica::transfer::tests::at;
