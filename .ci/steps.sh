@@ -5,7 +5,7 @@
 declare -A lanes=(
   [quick]='format scripts main-job build tests clients short-simulations short-chaos lints released-programs'
   [faults]='optimised clusters found operations statefulset gate growth released-builds upgrades simulations guard'
-  [matrix]='dependencies alerts workflows generated features docs lowest oldest-sqlite dependent platforms'
+  [matrix]='dependencies alerts workflows generated features docs lowest oldest-sqlite dependent platforms s3'
   [long]='shared-runtime all-sqlites fuzzers wine'
 )
 
@@ -25,7 +25,7 @@ schedule_full() {
   beside optimised platforms
   run format scripts dependencies alerts workflows main-job build clients short-chaos tests
   run short-simulations lints released-programs generated features docs lowest oldest-sqlite
-  run dependent released-builds
+  run dependent s3 released-builds
   await
   beside simulations
   run clusters found operations statefulset gate growth upgrades
@@ -99,6 +99,7 @@ step_short_simulations() {
   "${prove[@]}" groups --first "$first" --seeds 4
   "${prove[@]}" flawed --first "$first" --seeds 4
   "${prove[@]}" tenants --first "$first" --seeds 6
+  "${prove[@]}" archive --first "$first" --seeds 3
   "${prove[@]}" planner --first "$first" --seeds 20
 }
 
@@ -194,6 +195,7 @@ step_simulations() {
   "${prove[@]}" groups --first "$first" --seeds 100 --twice
   "${prove[@]}" flawed --first "$first" --seeds 100 --twice
   "${prove[@]}" tenants --first "$first" --seeds 150 --twice
+  "${prove[@]}" archive --first "$first" --seeds 100 --twice
   "${prove[@]}" planner --first "$first" --seeds 500
   "${prove[@]}" planner --groups 5000
   "${prove[@]}" crash-states --states 500000 --jobs 2
@@ -232,14 +234,14 @@ step_features() {
   local clippy=(cargo clippy --locked -p raftline) feature
   "${clippy[@]}" --no-default-features -- -D warnings
   "${clippy[@]}" --features testing -- -D warnings
-  for feature in sqlite redb client groups; do
+  for feature in sqlite redb client groups s3; do
     "${clippy[@]}" --no-default-features --features "$feature" -- -D warnings
   done
   # As in the packaged crate: an example that needs more than the default features must require them.
   "${clippy[@]}" --all-targets -- -D warnings
 }
 
-step_docs() { RUSTDOCFLAGS='-D warnings' cargo doc --locked --no-deps -p raftline --features client,groups,redb,sqlite; }
+step_docs() { RUSTDOCFLAGS='-D warnings' cargo doc --locked --no-deps -p raftline --features archive,client,groups,redb,sqlite; }
 
 # Without the patch, as in a dependent program.
 step_lowest() { env -u PROTOC cargo check --locked --manifest-path .ci/lowest/Cargo.toml --target-dir "$target/lowest"; }
@@ -247,6 +249,12 @@ step_lowest() { env -u PROTOC cargo check --locked --manifest-path .ci/lowest/Ca
 step_oldest_sqlite() { .ci/sqlite-versions; }
 
 step_dependent() { .ci/dependent; }
+
+step_s3() {
+  install curl curl
+  cargo build --locked -p raftline --features cli,s3 --example tenants --bin raftctl
+  .ci/s3 "$unoptimised/tenants" "$target/debug/raftctl"
+}
 
 step_platforms() { .ci/platforms --check; }
 

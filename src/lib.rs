@@ -55,6 +55,7 @@
 //! | log through `tracing` or `log` | [`tracing_logger`] |
 //! | know who leads | [`Raft::election`], [`LeaderChange`] |
 //! | see who belongs to the cluster | [`Member`], [`Members`], [`Versions`], [`Progress`] |
+//! | back up continuously, and go back to a time | `Archive` and `Mailbox::history`, with the feature `archive` |
 //! | inspect or recover data directories | [`offline`] |
 //! | test your `Store` and your program | `testing`, with the feature of that name |
 //! | bring your own network, log or file layer | [`transport`], [`log`], [`vfs`] |
@@ -65,6 +66,8 @@
 #![warn(clippy::self_named_module_files)]
 
 mod admin;
+#[cfg(feature = "archive")]
+pub mod archive;
 mod base;
 mod call;
 #[cfg(feature = "client")]
@@ -101,6 +104,8 @@ pub use admin::resync::Resynced;
 pub use admin::status_page::StatusPage;
 #[doc(hidden)]
 pub use admin::wire as admin_wire;
+#[cfg(feature = "archive")]
+pub use archive::Archive;
 pub use async_trait::async_trait;
 pub use base::logger::to_tracing::tracing_logger;
 #[cfg(all(feature = "client", feature = "groups"))]
@@ -154,6 +159,9 @@ mod manual {
     #[cfg(feature = "sqlite")]
     #[doc = include_str!("../docs/sqlite.md")]
     struct Sqlite;
+    #[cfg(feature = "archive")]
+    #[doc = include_str!("../docs/archive.md")]
+    struct Archive;
     #[doc = include_str!("../docs/bootstrap.md")]
     struct Bootstrap;
     #[doc = include_str!("../docs/guarantees.md")]

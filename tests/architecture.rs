@@ -32,6 +32,7 @@ const LAYERS: &[&[&str]] = &[
     &["raft"],
     &["state::typed"],
     &["state::redb", "state::sqlite"],
+    &["archive"],
     &["groups"],
     &["client"],
     &["testing", "bin"],

@@ -93,6 +93,10 @@ pub(crate) struct Flags {
     /// The certificate of the CA that signed those of all nodes.
     #[arg(long, requires = "tls_cert", allow_hyphen_values = true)]
     tls_ca: Option<String>,
+    /// Keep a week of history in this archive: file:///path, or s3://bucket/prefix with the
+    /// variables AWS_*. Build with --features archive, or s3.
+    #[arg(long, value_name = "URL")]
+    archive: Option<String>,
 }
 
 impl Flags {
@@ -218,7 +222,7 @@ type Stop = BoxFuture<'static, ()>;
 /// If the flags are invalid, or the node fails.
 pub(crate) async fn run<S: Store, F: Future<Output: Send> + Send + 'static>(
     flags: Flags,
-    open: impl FnOnce(&Path) -> Result<S, Failure>,
+    open: fn(&Path) -> Result<S, Failure>,
     serve: impl FnOnce(TcpListener, Mailbox, Stop) -> F,
 ) -> Result<(), Failure> {
     let setup = Setup::new(flags)?;
@@ -226,6 +230,11 @@ pub(crate) async fn run<S: Store, F: Future<Output: Send> + Send + 'static>(
     let store = open(&dir.unwrap_or_else(|| format!("raftline-{}", setup.id).into()))?;
     let raft = setup.bind(|addr, logger, config| Raft::new(addr, store, logger, config))?;
     let (mailbox, raft) = (raft.mailbox(), raft.with_checks(setup.checks));
+    #[cfg(feature = "archive")]
+    let raft = match setup.archive.clone() {
+        Some(archive) => raft.with_archive(archive, move |dir| open(dir).map_err(Error::fatal)),
+        None => raft,
+    };
     let node = raft.start(setup.id, setup.peers.clone());
     setup.run(node, mailbox, serve).await
 }
@@ -235,6 +244,8 @@ pub(crate) struct Setup {
     pub(crate) id: NodeId,
     pub(crate) peers: Vec<String>,
     pub(crate) checks: Checks,
+    #[cfg(feature = "archive")]
+    pub(crate) archive: Option<raftline::Archive>,
     config: Config,
     raft_addr: String,
     http_addr: String,
@@ -251,12 +262,23 @@ impl Setup {
         let signal = Box::pin(stop_signal()?);
         let id = flags.id()?;
         let config = flags.config(id)?;
+        if flags.archive.is_some() && !cfg!(feature = "archive") {
+            return Err(Misconfigured(
+                "--archive: build with --features archive, or s3".to_owned(),
+            )
+            .into());
+        }
         metrics::install()?;
         let checks = flags.compare_every.unwrap_or_default();
         Ok(Self {
             id,
             peers: flags.peer,
             checks: checks.isolate_minority(flags.isolate_minority),
+            #[cfg(feature = "archive")]
+            archive: flags
+                .archive
+                .map(|url| raftline::Archive::new(url, Duration::from_secs(7 * 86_400)))
+                .transpose()?,
             config,
             raft_addr: own(id, &flags.raft_addr),
             http_addr: own(id, &flags.http_addr),

@@ -16,18 +16,30 @@ struct Settings {
     nodes: Vec<String>,
     /// The data directory, TLS, and every other setting of the library.
     raft: Config,
+    /// The URL of an archive, which keeps a week of history.
+    archive: Option<String>,
 }
 
 #[tokio::main]
 async fn main() -> Result<(), BoxError> {
     let file = std::fs::read(std::env::args().nth(1).ok_or("usage: locks SETTINGS.json")?)?;
-    let Settings { id, listen: [members, clients, http], nodes, raft } =
+    let Settings { id, listen: [members, clients, http], nodes, raft, archive } =
         serde_json::from_slice(&file)?;
     let lines = std::sync::Mutex::new(slog_term::term_full()).filter_level(slog::Level::Info);
     let logger = slog::Logger::root(lines.ignore_res(), slog::o!());
     let metrics = metrics_exporter_prometheus::PrometheusBuilder::new().install_recorder()?;
 
     let (raft, locks) = Raft::sqlite(members, machine::Locks, logger, raft)?;
+    #[cfg(feature = "archive")]
+    let raft = match archive {
+        Some(url) => raft
+            .with_archive(raftline::Archive::new(url, Duration::from_secs(7 * 86_400))?, |dir| {
+                raftline::sqlite::open(dir, machine::Locks)
+            }),
+        None => raft,
+    };
+    #[cfg(not(feature = "archive"))]
+    archive.map_or(Ok(()), |_| Err("build with --features archive, or s3"))?;
     locks.serve_clients(clients, ServeOptions::default())?;
 
     let (mailbox, exporter) = (raft.mailbox(), metrics.clone());

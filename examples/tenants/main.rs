@@ -59,6 +59,10 @@ async fn main() -> ExitCode {
 async fn run_node(flags: node::Flags, zone: &str) -> Result<(), Failure> {
     let setup = node::Setup::new(flags)?;
     let mut groups = setup.bind(Groups::new)?.with_checks(setup.checks).zone(zone);
+    #[cfg(feature = "archive")]
+    if let Some(archive) = setup.archive.clone() {
+        groups = groups.with_archive(archive);
+    }
     let tenants = groups.typed("tenant", |_name| Usage::default());
     let (mailbox, stats) = (groups.mailbox(), groups.stats());
     let node = groups.start(setup.id, setup.peers.clone());

@@ -5,6 +5,7 @@
 use std::path::{Path, PathBuf};
 
 use protox::prost_reflect::prost::Message;
+use protox::prost_reflect::prost_types::DescriptorProto;
 use protox::prost_reflect::prost_types::field_descriptor_proto::Label;
 use tonic_prost_build::{Config, FileDescriptorSet};
 
@@ -55,7 +56,30 @@ fn main() -> Result<()> {
         .btree_map(["."])
         .boxed(".raftline.internal.groups.Entry.moving")
         .compile_fds(require(parse("internal_groups.proto")?, &required)?)?;
-    Ok(())
+    archive(&out, parse("archive.proto")?)
+}
+
+fn archive(out: &Path, mut files: FileDescriptorSet) -> Result<()> {
+    for message in files.file.iter_mut().flat_map(|file| &mut file.message_type) {
+        require_messages(message);
+    }
+    Ok(Config::new()
+        .out_dir(out)
+        .btree_map(["."])
+        .bytes(["."])
+        .type_attribute(".raftline.archive.Id", "#[derive(PartialOrd, Ord)]")
+        .type_attribute(".raftline.archive.Mark", "#[derive(PartialOrd, Ord)]")
+        .compile_fds(files)?)
+}
+
+/// As [`require`], for every single message in this one that is neither `optional` nor in a `oneof`.
+fn require_messages(message: &mut DescriptorProto) {
+    for field in message.field.iter_mut().filter(|field| field.oneof_index.is_none()) {
+        if field.type_name.is_some() && field.label() == Label::Optional {
+            field.set_label(Label::Required);
+        }
+    }
+    message.nested_type.iter_mut().for_each(require_messages);
 }
 
 /// Labels these fields of messages as required, for which proto3 has no syntax. prost then always

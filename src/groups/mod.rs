@@ -46,6 +46,8 @@
 //! # }
 //! ```
 
+#[cfg(feature = "archive")]
+mod archived;
 mod catalogue;
 pub mod cluster;
 mod conditions;

@@ -199,7 +199,10 @@ impl Unstarted {
         addr: Option<String>,
         mode: StartMode,
     ) -> BoxFuture<'static, Result<()>> {
-        Box::pin(async move {
+        #[cfg(feature = "archive")]
+        let archive =
+            self.driver.group.archive.get().map(|archive| (archive.clone(), self.vfs.clone()));
+        let node = Box::pin(async move {
             let logger = self.driver.group.logger.clone();
             let ended = self.run_to_end(id, addr, mode).await;
             match &ended {
@@ -210,7 +213,12 @@ impl Unstarted {
                 Err(e) => error!(logger, "ended by a failure"; "node" => id, "error" => %e),
             }
             ended
-        })
+        });
+        #[cfg(feature = "archive")]
+        if let Some((archive, vfs)) = archive {
+            return archive.beside(node, vfs);
+        }
+        node
     }
 
     async fn run_to_end(self, id: NodeId, addr: Option<String>, mode: StartMode) -> Result<()> {

@@ -20,6 +20,9 @@ pub struct HealthReport {
     pub summary: String,
     /// What is wrong. At [`Level::Healthy`] these are only suggestions.
     pub problems: Vec<Finding>,
+    /// With an archive, the newest time that it can restore, in milliseconds since 1970.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub restorable_until_ms: Option<u64>,
 }
 
 /// One thing that is wrong. Match on its cause: the texts may change in any release.
@@ -104,7 +107,7 @@ impl Finding {
 }
 
 impl From<HealthReport> for Health {
-    fn from(HealthReport { level, spare, summary, problems }: HealthReport) -> Self {
+    fn from(HealthReport { level, spare, summary, problems, .. }: HealthReport) -> Self {
         let problem = |Finding { node, what, remedy, .. }| Problem { node, what, remedy };
         Self { level, spare, summary, problems: problems.into_iter().map(problem).collect() }
     }

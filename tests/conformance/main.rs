@@ -200,12 +200,12 @@ async fn run_cell(
     way: Way,
     case: &Case,
 ) -> Result<(), String> {
-    if case.scope == Scope::Files {
+    if matches!(case.scope, Scope::Files | Scope::Archive) {
         end(site).await;
     }
     let run = async {
         if site.is_none() {
-            *site = Some(Site::start(state, way, case.scope.checks()).await);
+            *site = Some(Site::start(state, way, case.scope).await);
         }
         (case.run)(site.as_mut().unwrap()).await;
     };

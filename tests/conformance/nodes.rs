@@ -6,9 +6,10 @@ use std::sync::{Arc, Mutex};
 
 use raftline::groups::{self, Raw};
 use raftline::testing::cluster::Cluster;
+use raftline::typed::Machine;
 use raftline::{
-    Checks, Client, Config, Groups, Handle, Kind, Mailbox, NodeId, Result, ServeOptions,
-    async_trait,
+    Archive, Checks, Client, Config, Groups, Handle, Kind, Mailbox, NodeId, Result, ServeOptions,
+    Store, async_trait, redb, sqlite,
 };
 use slog::Logger;
 use support::ports::free_addr;
@@ -243,6 +244,7 @@ pub(crate) struct Plan {
     pub(crate) checks: Checks,
     pub(crate) logger: Logger,
     pub(crate) addrs: Addrs,
+    pub(crate) archive: Option<Archive>,
 }
 
 impl Plan {
@@ -252,15 +254,23 @@ impl Plan {
             _ if self.way.has_groups() => self.many_groups(),
             State::Store => {
                 let cluster = Cluster::new(1, config, |_| InBytes::default());
-                let cluster = cluster.with_setup(|_, mailbox| {
-                    mailbox.keep_changes();
-                    Ok(())
-                });
+                let cluster =
+                    self.archived(cluster, |_| Ok(InBytes::default())).with_setup(|_, mailbox| {
+                        mailbox.keep_changes();
+                        Ok(())
+                    });
                 Box::new(OneGroup(self.configure(cluster)))
             }
-            State::Machine => self.one_group(Cluster::typed(1, config, |_| Model::default())),
-            State::Sqlite => self.one_group(Cluster::sqlite(1, config, |_| InSqlite)),
-            State::Redb => self.one_group(Cluster::redb(1, config, |_| InRedb)),
+            State::Machine => self
+                .one_group(Cluster::typed(1, config, |_| Model::default()), |_| {
+                    Ok(Machine::new(Model::default()))
+                }),
+            State::Sqlite => self.one_group(Cluster::sqlite(1, config, |_| InSqlite), |dir| {
+                sqlite::open(dir, InSqlite)
+            }),
+            State::Redb => {
+                self.one_group(Cluster::redb(1, config, |_| InRedb), |dir| redb::open(dir, InRedb))
+            }
         }
     }
 
@@ -268,9 +278,22 @@ impl Plan {
         cluster.on_disk().with_checks(self.checks).with_logger(self.logger)
     }
 
-    fn one_group<S: 'static, M: Typed>(self, cluster: Cluster<S, Handle<M>>) -> Box<dyn Nodes> {
+    fn archived<S: Store, H>(
+        &self,
+        cluster: Cluster<S, H>,
+        empty: fn(&Path) -> Result<S>,
+    ) -> Cluster<S, H> {
+        let Some(archive) = self.archive.clone() else { return cluster };
+        cluster.with_archive(archive, empty)
+    }
+
+    fn one_group<S: Store, M: Typed>(
+        self,
+        cluster: Cluster<S, Handle<M>>,
+        empty: fn(&Path) -> Result<S>,
+    ) -> Box<dyn Nodes> {
         let (way, addrs) = (self.way, self.addrs.clone());
-        let cluster = cluster.with_setup(move |id, handle| {
+        let cluster = self.archived(cluster, empty).with_setup(move |id, handle| {
             handle.mailbox().keep_changes();
             if way.has_client() {
                 handle.serve_clients(addrs.of(id), ServeOptions::default())?;
@@ -282,6 +305,7 @@ impl Plan {
 
     fn many_groups(self) -> Box<dyn Nodes> {
         let (state, way, addrs) = (self.state, self.way, self.addrs.clone());
+        let archive = self.archive.clone();
         let cluster = Cluster::groups(1, self.config.clone(), move |id, mut node| {
             let kind: Arc<dyn Node> = match state {
                 State::Store => Arc::new(node.stores(KIND, InBytes::default())),
@@ -294,7 +318,7 @@ impl Plan {
                 node.serve_clients(addrs.of(id), [KIND], ServeOptions::default()).unwrap();
             }
             let host = Host { kind, cluster: node.cluster(), stats: node.stats() };
-            (node, host)
+            (archive.clone().into_iter().fold(node, Groups::with_archive), host)
         });
         Box::new(ManyGroups(self.configure(cluster)))
     }

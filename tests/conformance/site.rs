@@ -6,10 +6,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use raftline::{Checks, Config, Consistency, Error, Mailbox, NodeId};
+use raftline::{Archive, Config, Consistency, Error, Mailbox, NodeId};
 use slog::{Drain, KV, Logger, Never, OwnedKVList, Record};
 
 use crate::calls::{Calls, NAME};
+use crate::cases::Scope;
 use crate::model::Command;
 use crate::nodes::{Addrs, KIND, Nodes, Plan};
 use crate::{State, Way};
@@ -31,10 +32,11 @@ pub(crate) struct Site {
     pub(crate) calls: Box<dyn Calls>,
     pub(crate) log: Log,
     addrs: Addrs,
+    _destination: tempfile::TempDir,
 }
 
 impl Site {
-    pub(crate) async fn start(state: State, way: Way, checks: Checks) -> Self {
+    pub(crate) async fn start(state: State, way: Way, scope: Scope) -> Self {
         let config = Config {
             heartbeat: HEARTBEAT,
             election_tick: 20,
@@ -48,7 +50,11 @@ impl Site {
         };
         let (addrs, log) = (Addrs::default(), Log::default());
         let logger = Logger::root(log.clone(), slog::o!());
-        let mut nodes = Plan { state, way, config, checks, logger, addrs: addrs.clone() }.build();
+        let (checks, _destination) = (scope.checks(), tempfile::tempdir().unwrap());
+        let archive = Archive::new(_destination.path().to_str().unwrap(), Duration::MAX).unwrap();
+        let archive = (scope == Scope::Archive).then(|| archive.interval(3 * HEARTBEAT));
+        let mut nodes =
+            Plan { archive, state, way, config, checks, logger, addrs: addrs.clone() }.build();
         nodes.start(if way == Way::Routed { 4 } else { 3 }).await;
         let calls = nodes.node(1).calls().await.unwrap();
         let mut replicas = nodes.running();
@@ -60,7 +66,7 @@ impl Site {
         let leader = nodes.leader().await;
         let fits = |id: &NodeId| *id != leader && replicas.contains(id) != (way == Way::Routed);
         let home = nodes.running().into_iter().find(fits).unwrap();
-        let mut site = Self { state, way, nodes, replicas, home, calls, log, addrs };
+        let mut site = Self { state, way, nodes, replicas, home, calls, log, addrs, _destination };
         site.settle().await;
         site.reconnect().await;
         site

@@ -1,6 +1,7 @@
 //! The whole node, through its public interface.
 #![expect(clippy::unwrap_used, reason = "tests")]
 
+mod archive;
 mod backup;
 mod basics;
 mod bootstrap;

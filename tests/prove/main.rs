@@ -27,7 +27,7 @@ use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 use raftline::testing::crash_states::{flips, io_faults};
-use raftline::testing::sim::lifecycle::groups::{flawed, tenants};
+use raftline::testing::sim::lifecycle::groups::{flawed, tenants, tenants::archive};
 use raftline::testing::sim::lifecycle::{self as nodes, groups, plain};
 
 const EXAMPLES: &str = "\
@@ -87,6 +87,8 @@ enum Check {
     Flawed(lifecycle::Args),
     /// Likewise, judged by name, with rollouts, restores, timers and full disks.
     Tenants(lifecycle::Args),
+    /// Likewise, with an archive whose destination fails.
+    Archive(lifecycle::Args),
     /// Runs the planner of many groups on models of clusters.
     Planner(planner::Args),
     /// Simulates power losses after every disk operation, and checks recovery.
@@ -110,6 +112,7 @@ fn main() -> ExitCode {
         Check::Groups(args) => lifecycle::run(&args, "groups", groups::check, groups::trace),
         Check::Flawed(args) => lifecycle::run(&args, "flawed", flawed::check, flawed::trace),
         Check::Tenants(args) => lifecycle::run(&args, "tenants", tenants::check, tenants::trace),
+        Check::Archive(args) => lifecycle::run(&args, "archive", archive::check, archive::trace),
         Check::Planner(args) => planner::run(&args),
         Check::CrashStates(args) => crash_states::run(&args),
         Check::Flips(args) => args.run("flips", flips),

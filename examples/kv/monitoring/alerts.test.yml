@@ -264,3 +264,16 @@ tests:
       - expr: count(ALERTS{alertname="RaftlineDiskFull",alertstate="firing"})
         eval_time: 8m
         exp_samples: [{value: 1}]
+
+  - name: the destination of the archive fails, and leaves a gap
+    interval: 1m
+    input_series:
+      - {series: 'raftline_archive_fails{job="kv",node="1"}', values: 0 1x4 0x4}
+      - {series: 'raftline_archive_losses_total{job="kv",node="1"}', values: 0x5 1x4}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 4m
+        exp_samples: [{labels: '{alertname="RaftlineArchiveFails"}', value: 1}]
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 8m
+        exp_samples: [{labels: '{alertname="RaftlineArchiveLoss"}', value: 1}]

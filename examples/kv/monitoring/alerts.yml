@@ -132,3 +132,16 @@ groups:
         annotations:
           summary: A group of the kind {{ $labels.kind }} has not been compared for six hours
           remedy: Run raftctl compare. It names the members that are left out, and why.
+      - alert: RaftlineArchiveFails
+        expr: max by (job) (raftline_archive_fails) > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: The archive is behind or failing, so recent writes may have no backup
+          remedy: raftctl status names the cause, and the newest time that can be restored.
+      - alert: RaftlineArchiveLoss
+        expr: sum by (job) (increase(raftline_archive_losses_total[1h])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: A part of the archived history cannot be restored
+          remedy: raftctl history shows the gaps, and raftctl verify the missing objects.

@@ -53,6 +53,12 @@ impl Remote {
     }
 
     async fn execute(&self, order: &[u8]) -> Result<response::Kind> {
+        // The archiver is a member, and must name the cluster.
+        #[cfg(feature = "archive")]
+        if let Some(reply) = self.mailbox.group.archive.get().and_then(|a| a.clone().respond(order))
+        {
+            return reply.map(answer);
+        }
         let (command, node) = (Command::parse(order).ok_or_else(unknown)?, &self.mailbox);
         // The receiver of a relayed command sees the certificate of this node, so both check it.
         let relayed = if let Command::Relay(.., inner) = &command {
@@ -85,9 +91,20 @@ impl Remote {
                 let groups = node.group.operations().ok_or(Error::Invalid(reason.to_owned()))?;
                 groups.execute(Box::new(command), limit(seconds)).await
             }
+            #[cfg(feature = "archive")]
+            Command::Archive(command) => {
+                node.group
+                    .archive
+                    .get()
+                    .ok_or_else(no_archive)?
+                    .clone()
+                    .execute(Box::new(command))
+                    .await
+            }
+            #[cfg(not(feature = "archive"))]
+            Command::Archive(_) => Err(no_archive()),
         };
-        let outcome = pb::Outcome { index: 0, kind: Some(outcome::Kind::Reply(reply?)) };
-        Ok(response::Kind::Proposed(pb::Proposed { outcomes: vec![outcome] }))
+        reply.map(answer)
     }
 
     async fn relay(&self, id: NodeId, order: Bytes, limit: Duration) -> Result<response::Kind> {
@@ -130,6 +147,15 @@ impl Remote {
         }
         Ok(json(&0))
     }
+}
+
+fn answer(reply: Bytes) -> response::Kind {
+    let outcome = pb::Outcome { index: 0, kind: Some(outcome::Kind::Reply(reply)) };
+    response::Kind::Proposed(pb::Proposed { outcomes: vec![outcome] })
+}
+
+pub(crate) fn no_archive() -> Error {
+    Error::Invalid("this node has no archive: its program must call with_archive".to_owned())
 }
 
 pub(crate) fn unknown() -> Error {

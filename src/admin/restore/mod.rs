@@ -167,7 +167,7 @@ impl Mailbox {
         ended.await.map_err(|_| Error::unknown("this node has stopped"))?
     }
 
-    fn replace_state(&self, backup: Incoming, foreign: bool) -> Call<'_, Index> {
+    pub(crate) fn replace_state(&self, backup: Incoming, foreign: bool) -> Call<'_, Index> {
         Box::pin(async move {
             // Wait until every member supports the backup's protocol version. A member on an older
             // release would accept the file, and then stop when it has to restore it.

@@ -19,6 +19,10 @@ const MAX_LINE: usize = 4096;
 pub const NOT_UNDERSTOOD: &str =
     "this node does not understand the command: check it, or use the raftctl of its release";
 
+/// The first byte of an answer to [`OnArchive::Next`].
+pub const PROGRESS: &[u8] = b".";
+pub const RESULT: &[u8] = b"=";
+
 /// The name of a group or a kind.
 pub type Name = Box<str>;
 
@@ -66,6 +70,24 @@ commands! {
         Groups(seconds: u32, command: OnGroups) = "groups",
         /// Passes an encoded command to another member, and answers as that one does.
         Relay(to: NodeId, seconds: u32, command: Bytes) = "relay",
+        Archive(command: OnArchive) = "archive",
+    }
+
+    /// A command about the archive.
+    enum OnArchive {
+        /// Answers with the id of the task. The source is `own`, `other`, or the id of a cluster.
+        Begin(source: String, ignore_replies: bool, task: ArchiveTask, group: Name) = "begin",
+        /// Answers with [`PROGRESS`] and a text, or with [`RESULT`] and a chunk of that. The last
+        /// answer is empty.
+        Next(task: u64) = "next",
+    }
+
+    /// A call of a history. Its result is a JSON array of a text and the value.
+    enum ArchiveTask {
+        Ranges = "ranges",
+        Commands(around: String, count: u32) = "commands",
+        Restore(to: String) = "restore",
+        Verify = "verify",
     }
 
     /// A command for the node's own Raft, which with many groups is the catalogue. The answer to a
@@ -182,7 +204,7 @@ impl Command {
 
     /// Whether it continues a download or an upload.
     pub fn moves_chunk(&self) -> bool {
-        matches!(self, Self::Piece(_) | Self::Upload(..))
+        matches!(self, Self::Piece(_) | Self::Upload(..) | Self::Archive(OnArchive::Next(_)))
             || matches!(self, Self::Groups(_, OnGroups::Piece(_) | OnGroups::Upload(..)))
     }
 }

@@ -12,7 +12,10 @@ mod tests;
 
 pub use super::facts::{GroupStatus, NodeStatus, ReplicaState, ReplicaStatus, Selection};
 pub use answers::{Absent, Compared, Overview, Page, Replicas, Summary, View};
-pub use commands::{Action, Command, NOT_UNDERSTOOD, Name, OnGroups, OnState};
+pub use commands::{
+    Action, ArchiveTask, Command, NOT_UNDERSTOOD, Name, OnArchive, OnGroups, OnState, PROGRESS,
+    RESULT,
+};
 
 /// Quotes a name for a POSIX shell. Operators paste remedies, and a name may come from any client.
 pub fn quoted(name: &str) -> String {

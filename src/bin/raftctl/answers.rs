@@ -27,6 +27,7 @@ pub(crate) struct Health {
     pub(crate) level: Level,
     pub(crate) summary: String,
     pub(crate) problems: Vec<Problem>,
+    pub(crate) restorable_until_ms: Option<u64>,
 }
 
 #[derive(Default, Deserialize)]

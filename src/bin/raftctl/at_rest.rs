@@ -46,10 +46,11 @@ pub(crate) enum Command {
         #[arg(long)]
         force: bool,
     },
-    /// Verify the checksums of a backup, and describe it. Read-only.
+    /// Verify the checksums of a backup or an archive, and describe it. Read-only.
     Verify {
         /// The file of the backup, or the directory of a backup of all groups; `-` is the standard input.
-        backup: PathBuf,
+        /// Or the URL of an archive. Without it: the archive of the running cluster.
+        backup: Option<PathBuf>,
     },
     /// Record the new addresses of the members after all of them have changed. Run it in the
     /// directory of each member, with the same list.
@@ -108,6 +109,7 @@ pub(crate) fn run(command: Command) -> Result<Output> {
             output(true, &done, json!({ "done": true, "cluster": done.cluster.to_string() }))
         }
         Command::Verify { backup } => {
+            let backup = backup.unwrap_or_default();
             let backup = match is_standard(&backup) {
                 true => offline::inspect_backup_from(stdin()?)?,
                 false => offline::inspect_backup(backup)?,

@@ -12,6 +12,7 @@ mod connection;
 mod differences;
 mod entries;
 mod groups;
+mod history;
 mod running;
 mod state;
 mod system;
@@ -22,6 +23,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{CommandFactory, Parser, Subcommand};
+use raftline::archive::Point;
 use raftline::{BoxError, NodeId, offline};
 use serde_json::json;
 
@@ -40,7 +42,9 @@ Begin with `raftctl --at HOST:PORT status`. It reports problems and how to fix t
                        start it, and start the others with empty directories
   an address is wrong  `set-address`; without a leader, stop the nodes and run `addresses` in each directory
   a disk is full       free space, but delete nothing in the data directory; then `snapshot` shortens the log
-  data was destroyed   `restore BACKUP` rolls the running cluster back to a backup
+  data was destroyed   `restore BACKUP` rolls the running cluster back to a backup. With an archive,
+                       `history --around '5m ago'` finds the command, and `restore --to` goes back
+  every disk is lost   with an archive: start empty nodes, then `restore --foreign --to latest`
   replicas differ      `status` or `compare` names them; `resync` each one that differs from the quorum
   a second cluster     `status` on each node shows its cluster; `backup` the wrong one, stop its nodes, and
                        start them with empty directories and the addresses of the right one. Nothing merges
@@ -91,35 +95,51 @@ enum Command {
     Entries(entries::Args),
     /// Replace the state of the running cluster by a backup; with DIR, bootstrap a new cluster from
     /// it. With many groups: create the groups of a backup; only --replace changes one that exists.
-    Restore {
-        /// The file of the backup; `-` is the standard input. With many groups, also
-        /// the directory that `backup` has written.
-        backup: PathBuf,
-        /// The data directory of the first node of a new cluster; it must be empty or missing.
-        #[arg(requires_all = ["node", "addr"])]
-        dir: Option<PathBuf>,
-        /// The id of the new cluster's first node. Only with DIR.
-        #[arg(long, requires = "dir")]
-        node: Option<NodeId>,
-        /// The address of the new cluster's first node. Only with DIR.
-        #[arg(long, requires = "dir")]
-        addr: Option<String>,
-        /// Without DIR: accept a backup of another cluster that runs the same program, or of
-        /// another group.
-        #[arg(long, conflicts_with_all = ["dir", "node", "addr"])]
-        foreign: bool,
-        /// With many groups: also replace the state of those that exist.
-        #[arg(long, conflicts_with_all = ["dir", "node", "addr"])]
-        replace: bool,
-        /// If every replica of a group has failed, delete them all before its backup is read.
-        #[arg(long, requires = "replace")]
-        drop_failed: bool,
-        /// Do not ask before the state of the running cluster is replaced.
-        #[arg(long)]
-        yes: bool,
-    },
+    /// With --to: go back to a point in the archive.
+    Restore(Restore),
+    /// Show which times the archive can restore, or the commands around one.
+    History(history::Args),
     /// Print the completions for a shell.
     Completions { shell: clap_complete::Shell },
+}
+
+#[derive(Debug, clap::Args)]
+struct Restore {
+    /// The file of the backup; `-` is the standard input. With many groups, also
+    /// the directory that `backup` has written.
+    #[arg(required_unless_present = "to")]
+    backup: Option<PathBuf>,
+    /// Restore this point of the archive: a time of RFC 3339, "5m ago", a log index, or "latest".
+    #[arg(long, value_name = "POINT", conflicts_with_all = ["backup", "replace"])]
+    to: Option<Point>,
+    /// With --to: use the history of this cluster, if the archive has several others.
+    #[arg(long, value_name = "ID", conflicts_with = "backup")]
+    cluster: Option<String>,
+    /// With --to: accept a replay in which commands get other replies than they did.
+    #[arg(long, conflicts_with = "backup")]
+    ignore_replies: bool,
+    /// The data directory of the first node of a new cluster; it must be empty or missing.
+    #[arg(requires_all = ["node", "addr"])]
+    dir: Option<PathBuf>,
+    /// The id of the new cluster's first node. Only with DIR.
+    #[arg(long, requires = "dir")]
+    node: Option<NodeId>,
+    /// The address of the new cluster's first node. Only with DIR.
+    #[arg(long, requires = "dir")]
+    addr: Option<String>,
+    /// Without DIR: accept a backup of another cluster that runs the same program, or of
+    /// another group. With --to: use the history of the other cluster in the archive.
+    #[arg(long, conflicts_with_all = ["dir", "node", "addr"])]
+    foreign: bool,
+    /// With many groups: also replace the state of those that exist.
+    #[arg(long, conflicts_with_all = ["dir", "node", "addr"])]
+    replace: bool,
+    /// If every replica of a group has failed, delete them all before its backup is read.
+    #[arg(long, requires = "replace")]
+    drop_failed: bool,
+    /// Do not ask before the state of the running cluster is replaced.
+    #[arg(long)]
+    yes: bool,
 }
 
 #[tokio::main(flavor = "current_thread")]
@@ -170,15 +190,33 @@ async fn run(cli: Cli, out: &mut impl Write) -> Result<u8, BoxError> {
             };
             report(found.and_then(at_rest::inspected), json, out)
         }
-        Command::AtRest(_) | Command::Restore { dir: Some(_), .. } if group.is_some() => {
+        Command::AtRest(_) | Command::Restore(Restore { dir: Some(_), .. }) if group.is_some() => {
             Err(connection::Usage("this command takes no --group".to_owned()).into())
         }
-        Command::AtRest(at_rest::Command::Verify { backup }) if backup.is_dir() => {
+        Command::AtRest(at_rest::Command::Verify { backup: None }) => {
+            report(history::verify(&target).await, json, out)
+        }
+        Command::AtRest(at_rest::Command::Verify { backup: Some(url) })
+            if history::is_archive(&url) =>
+        {
+            report(history::verify_at(&url).await, json, out)
+        }
+        Command::AtRest(at_rest::Command::Verify { backup: Some(backup) }) if backup.is_dir() => {
             report(groups::archive::verify_all(&backup), json, out)
         }
         Command::AtRest(command) => report(at_rest::run(command), json, out),
         Command::Entries(args) => entries::run(args, group, json, out),
-        Command::Restore { backup, dir, node, addr, foreign, replace, drop_failed, yes } => {
+        Command::History(args) => report(history::show(args, &target, group).await, json, out),
+        Command::Restore(Restore {
+            to: Some(to), foreign, cluster, ignore_replies, yes, ..
+        }) => {
+            let source = history::Source { foreign, cluster };
+            let scope = history::Scope { source, group, ignore_replies };
+            report(history::restore(&target, scope, to, yes).await, json, out)
+        }
+        Command::Restore(args) => {
+            let Restore { backup, dir, node, addr, foreign, replace, drop_failed, yes, .. } = args;
+            let backup = backup.unwrap_or_default();
             match (dir, node, addr) {
                 (Some(dir), Some(node), Some(addr)) => {
                     report(at_rest::restore(&backup, &dir, node, &addr), json, out)

@@ -60,7 +60,7 @@ pub(crate) fn status(overview: &Overview) -> String {
         vec![format!("cluster {cluster}, term {term}, commit {commit}, program version {program}")];
     // Each replica reports the problem of its group, so only one node's report is shown for a level.
     let (mut levels, mut others) = (Vec::new(), Vec::new());
-    for View { status, health: Health { level, summary, problems }, .. } in views(overview) {
+    for View { status, health: Health { level, summary, problems, .. }, .. } in views(overview) {
         if levels.contains(level) && problems.iter().all(Problem::is_of_groups) {
             others.push(status.id);
             continue;
@@ -78,6 +78,14 @@ pub(crate) fn status(overview: &Overview) -> String {
     }
     if overview.groups.is_some() && overview.leader.is_none() {
         lines.push(format!("NOTE: {}", groups::tables::NO_QUORUM));
+    }
+    let restorable =
+        view(overview).health.restorable_until_ms.map(std::time::Duration::from_millis);
+    if let Some(time) = restorable.and_then(|time| std::time::UNIX_EPOCH.checked_add(time)) {
+        lines.push(format!(
+            "the archive can restore up to {}",
+            raftline::archive::Point::Time(time)
+        ));
     }
     // With many groups, this would be about the catalogue alone.
     lines.extend(comparison(overview).filter(|_| overview.groups.is_none()));

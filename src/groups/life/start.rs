@@ -73,6 +73,8 @@ async fn start_now(life: &Life, recovery: RaftId) -> Result<Running> {
     group.name = life.name().into();
     group.feed = shared.root.group.feed.for_group();
     group.catalogue = shared.hub.operations.get().cloned();
+    #[cfg(feature = "archive")]
+    group.archive.clone_from(&shared.root.group.archive);
     let (group, store) = group.with_store(store, check_snapshot);
     *lock(&group.checks) = life.settings()?.checks;
     group.metrics.get_or_init(|| tally.metrics.clone());

@@ -455,6 +455,11 @@ impl<M: StateMachine, C: Codec> Internals for Machine<M, C> {
         &self.journal
     }
 
+    #[cfg(feature = "archive")]
+    fn typed_handle(&self, mailbox: &dyn std::any::Any) -> Option<Box<dyn std::any::Any>> {
+        Some(Box::new(self.handle(mailbox.downcast_ref().cloned()?)))
+    }
+
     fn is_slow_to_read(&self) -> bool {
         self.read().is_ok_and(|state| self.extent.is_slow(&*state.machine))
     }

@@ -81,10 +81,12 @@ pub enum Kind {
     OlderSqlite,
     /// A command, a migration or a wake of a state in SQLite has not returned.
     CommandHangs,
+    /// The archive is behind, has just got a gap, or lacks an object.
+    ArchiveFails,
 }
 
 impl Kind {
-    const COUNT: usize = Self::CommandHangs as usize + 1;
+    const COUNT: usize = Self::ArchiveFails as usize + 1;
 
     pub(crate) fn level(self) -> Level {
         self.wording().level

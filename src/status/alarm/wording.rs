@@ -265,4 +265,13 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
             docs/recovery.md",
         command: None,
     },
+    Wording {
+        kind: Kind::ArchiveFails,
+        code: "archive-fails",
+        level: Level::Degraded,
+        summary: "the archive cannot restore every recent time",
+        remedy: "check its destination and the credentials; it then continues by itself: \
+            docs/archive.md",
+        command: None,
+    },
 ];

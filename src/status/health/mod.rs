@@ -116,7 +116,13 @@ pub(super) fn evaluate(s: &Status, to: Audience, alarms: &[Alarm]) -> HealthRepo
 }
 
 fn summary_only(level: Level, summary: impl Into<String>) -> HealthReport {
-    HealthReport { level, spare: None, summary: summary.into(), problems: Vec::new() }
+    HealthReport {
+        level,
+        spare: None,
+        summary: summary.into(),
+        problems: Vec::new(),
+        restorable_until_ms: None,
+    }
 }
 
 fn starting(s: &Status) -> HealthReport {
@@ -240,7 +246,13 @@ fn leading(s: &Status, to: Audience, instead: Option<Kind>, alarms: &[Alarm]) ->
         let what = format!("no quorum of the voters is reachable: {} more needed", -spare);
         problems.insert(0, Finding::new(Cause::NoQuorum, 0, what, restore_quorum(to, instead)));
     }
-    HealthReport { level, spare: Some(usize::try_from(spare).unwrap_or(0)), summary, problems }
+    HealthReport {
+        level,
+        spare: Some(usize::try_from(spare).unwrap_or(0)),
+        summary,
+        problems,
+        restorable_until_ms: None,
+    }
 }
 
 /// With one or two voters, none may fail. That is a problem only if the cluster was larger before:

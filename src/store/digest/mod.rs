@@ -219,6 +219,12 @@ pub trait Internals {
     fn demands(&self) -> Demands {
         Demands::default()
     }
+
+    /// The `Handle` of this state, with this `Mailbox`.
+    #[cfg(feature = "archive")]
+    fn typed_handle(&self, _mailbox: &dyn std::any::Any) -> Option<Box<dyn std::any::Any>> {
+        None
+    }
 }
 
 /// Describes the program with this `Config::program_version` and this Store.

@@ -375,6 +375,11 @@ impl<S: Store + ?Sized> Internals for IdempotentStore<S> {
         self.store.internals().is_some_and(Internals::is_slow_to_read)
     }
 
+    #[cfg(feature = "archive")]
+    fn typed_handle(&self, mailbox: &dyn std::any::Any) -> Option<Box<dyn std::any::Any>> {
+        self.store.internals()?.typed_handle(mailbox)
+    }
+
     fn demands(&self) -> Demands {
         self.store.internals().map(Internals::demands).unwrap_or_default()
     }

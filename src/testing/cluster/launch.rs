@@ -22,6 +22,9 @@ use crate::store::Store;
 use crate::transport::Transport;
 use crate::types::NodeId;
 
+/// Gives a node its archive, if the cluster has one.
+pub(super) type Attach = Arc<dyn Fn(&Mailbox) + Send + Sync>;
+
 /// What the cluster provides for one start of a node.
 pub(super) struct Launch {
     pub(super) id: NodeId,
@@ -31,6 +34,7 @@ pub(super) struct Launch {
     pub(super) logger: Logger,
     pub(super) config: Config,
     pub(super) checks: Checks,
+    pub(super) attach: Attach,
     /// None if the node has a directory, which is then `config.data_dir`.
     pub(super) memory: Option<Disk>,
 }
@@ -50,12 +54,13 @@ impl Launch {
         store: impl Store,
         handle: impl FnOnce(Mailbox) -> H,
     ) -> Result<Unstarted<H>> {
-        let Self { id, others, transport, logger, config, checks, memory } = self;
+        let Self { id, others, transport, logger, config, checks, attach, memory } = self;
         let mut raft = Raft::with_transport(transport, addr(id), store, logger, config)?;
         if let Some(disk) = memory {
             raft = raft.with_log(Box::new(disk.log), Arc::new(disk.files));
         }
         let raft = raft.with_checks(checks);
+        attach(&raft.mailbox());
         Ok(Unstarted {
             mailbox: raft.mailbox(),
             handle: handle(raft.mailbox()),
@@ -125,5 +130,20 @@ impl<M: redb::StateMachine> super::Cluster<redb::Store<M>, Handle<Redb<M>>> {
             launch.raft(store, |mailbox| reader.handle(mailbox))
         };
         Self::of(seed, config, build).on_disk()
+    }
+}
+
+#[cfg(feature = "archive")]
+impl<S: Store, H> super::Cluster<S, H> {
+    /// Calls [`Raft::with_archive`] for each node that starts from now on.
+    #[must_use]
+    pub fn with_archive(
+        mut self,
+        archive: crate::archive::Archive,
+        empty: impl Fn(&std::path::Path) -> Result<S> + Send + Sync + 'static,
+    ) -> Self {
+        let program = crate::archive::program::OneGroup::new(empty);
+        self.attach = Arc::new(move |node| archive.clone().attach(node, Box::new(program.clone())));
+        self
     }
 }

@@ -64,6 +64,7 @@ pub struct Cluster<S, H = Mailbox> {
     network: MemoryNetwork,
     config: Config,
     checks: Checks,
+    attach: launch::Attach,
     logger: Logger,
     build: Box<Build<H>>,
     setup: Option<Box<Setup<H>>>,
@@ -109,6 +110,7 @@ impl<S, H> Cluster<S, H> {
             network: MemoryNetwork::new(seed),
             config,
             checks: Checks::default(),
+            attach: Arc::new(|_| ()),
             logger: Logger::root(slog::Discard, slog::o!()),
             build: Box::new(build),
             setup: None,
@@ -216,6 +218,7 @@ impl<S, H> Cluster<S, H> {
             logger: self.logger.new(slog::o!("node" => id)),
             config,
             checks: self.checks,
+            attach: self.attach.clone(),
             memory: root.is_none().then(|| slot.disk.clone()),
         })?;
         if let Some(setup) = &self.setup {

@@ -3,6 +3,7 @@
 //! The cases of one state and way share a cluster. Each accepts the items that earlier ones have
 //! left, and ends with all nodes running and connected.
 
+mod archive;
 mod changes;
 mod operations;
 mod outcomes;
@@ -29,6 +30,8 @@ pub(crate) enum Scope {
     Operation,
     /// An operation, on nodes that verify their files all the time.
     Files,
+    /// On nodes with an archive: with one group, and with a group that can move.
+    Archive,
     /// It does not depend on the sort of state, and runs for `StateMachine` in these ways.
     Once(&'static [Way]),
 }
@@ -64,11 +67,14 @@ pub(crate) const CASES: &[Case] = cases![
     status::no_placeholder_address: Scope::Once(&[Way::Local]),
     operations::restore: Scope::Operation,
     operations::damaged_snapshot: Scope::Files,
+    archive::past_states: Scope::Archive,
 ];
 
 impl Scope {
     pub(crate) fn has_cell(self, state: State, way: Way) -> bool {
-        let Self::Once(ways) = self else { return true };
+        let Self::Once(ways) = self else {
+            return self != Self::Archive || matches!(way, Way::Raft | Way::Routed);
+        };
         state == State::Machine && ways.contains(&way)
     }
 

@@ -172,6 +172,11 @@ impl Applier {
         };
         #[cfg(feature = "sqlite")]
         self.hangs.notes.get_or_init(|| notes.clone());
+        #[cfg(feature = "archive")]
+        if let Some(archive) = group.archiving() {
+            let program = crate::store::digest::program(group.config.program_version, &store);
+            archive.started(group, last, program.id);
+        }
         // Created outside the task, so that it also reports a runtime that never polls the task.
         let exit = ExitGuard { applier: self.clone(), finished: false };
         let blocks = store.blocks();
@@ -394,6 +399,14 @@ impl<S: Store> Task<S> {
         let was_called = !proposals.is_empty();
         drop(proposals);
         let failed = failure.as_ref().map(|failed| failed.failure.first);
+        #[cfg(feature = "archive")]
+        if let Some(archive) = self.shared.group.archiving() {
+            let count = entries
+                .partition_point(|e| e.index <= last && failed.is_none_or(|at| e.index < at));
+            // The digests of a split entry may cover only a part of it.
+            let digests = if split || failed.is_some() { &[] } else { of_last_batch(&*self.store) };
+            archive.applied(self.shared.group.group_id, &entries[..count], &self.skips, digests);
+        }
         answer(entries, &counts, answers, &self.skips.whole, failed);
         if let Some(failed) = failure {
             let Failure { first, last, .. } = failed.failure;

@@ -173,6 +173,10 @@ impl<S: Store> Task<S> {
             Restored::Whole(size) => {
                 info!(self.shared.group.logger, "snapshot restored"; "index" => index,
                     "term" => term, "bytes" => size);
+                #[cfg(feature = "archive")]
+                if let Some(archive) = self.shared.group.archiving() {
+                    archive.installed(self.shared.group.group_id, position);
+                }
                 self.shared.group.inbox.complete(Event::Installed { index });
             }
             Restored::Superseded => {}
@@ -184,6 +188,10 @@ impl<S: Store> Task<S> {
     pub(super) async fn replace(&mut self, index: Index, backup: BackupId) -> Result<()> {
         if self.skips.concerns(index) && !self.settle(index, true).await? {
             return Ok(());
+        }
+        #[cfg(feature = "archive")]
+        if let Some(archive) = self.shared.group.archiving() {
+            archive.replaced(self.shared.group.group_id, index);
         }
         self.note_call(index, index).await;
         if self.skips.whole.contains(&index) {

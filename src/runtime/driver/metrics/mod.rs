@@ -82,6 +82,17 @@ pub(crate) struct Metrics {
     pub(crate) history: Arc<History>,
 }
 
+#[cfg(feature = "archive")]
+impl Metrics {
+    pub(crate) fn gauge(&self, name: &'static str, help: &'static str) -> Gauge {
+        self.labels.gauge(name, help)
+    }
+
+    pub(crate) fn counter(&self, name: &'static str, help: &'static str) -> Counter {
+        self.labels.counter(name, help)
+    }
+}
+
 impl Metrics {
     /// Registers the metrics of a node with the recorder that is installed now.
     pub(crate) fn register(node: NodeId) -> Self {

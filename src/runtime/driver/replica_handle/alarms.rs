@@ -35,6 +35,8 @@ impl ReplicaHandle {
     /// With many groups, no more voters may fail than the smallest group tolerates.
     pub(crate) fn health_in(&self, status: &Status, audience: Audience) -> HealthReport {
         let mut health = status.health_for(audience, &self.alarms(status));
+        health.restorable_until_ms =
+            Some(self.restorable_until.load(Ordering::Relaxed)).filter(|time| *time > 0);
         if let Some(voters) = health.spare.filter(|spare| *spare > 0)
             && let Some(replicas) = self.operations().and_then(|groups| groups.spare())
         {

@@ -5,6 +5,8 @@
 //! inbox. Everything that belongs to the process is in the [`Host`].
 
 mod alarms;
+#[cfg(feature = "archive")]
+pub(crate) mod archiving;
 #[cfg(feature = "sqlite")]
 pub(crate) mod database;
 pub(crate) mod further;
@@ -91,6 +93,10 @@ pub(crate) struct ReplicaHandle {
     /// What the apply task knows about skipped entries. None until it runs.
     pub(crate) skips: Mutex<Option<Skips>>,
     pub(crate) staging: Staging,
+    #[cfg(feature = "archive")]
+    pub(crate) archive: OnceLock<Arc<dyn archiving::Archiving>>,
+    /// As in a `HealthReport`; 0: none.
+    pub(crate) restorable_until: AtomicU64,
     #[cfg(feature = "sqlite")]
     pub(crate) database: database::Database,
     /// In a further group: its kind and name.
@@ -145,6 +151,9 @@ impl ReplicaHandle {
             capture_failed: AtomicBool::new(false),
             unkept_at: AtomicU64::new(0),
             staging: Staging::default(),
+            #[cfg(feature = "archive")]
+            archive: OnceLock::new(),
+            restorable_until: AtomicU64::new(0),
             #[cfg(feature = "sqlite")]
             database: database::Database::default(),
             name: Box::default(),

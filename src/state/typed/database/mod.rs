@@ -268,6 +268,11 @@ impl<T: Backend, C: Codec> Internals for Database<T, C> {
         &self.progress.journal
     }
 
+    #[cfg(feature = "archive")]
+    fn typed_handle(&self, mailbox: &dyn std::any::Any) -> Option<Box<dyn std::any::Any>> {
+        Some(Box::new(Reader::of(self).handle(mailbox.downcast_ref().cloned()?)))
+    }
+
     fn demands(&self) -> Demands {
         let pool = &self.files.pool;
         Demands { growth: pool.readers.growth(), views: pool.budget().map(|b| b.views.clone()) }

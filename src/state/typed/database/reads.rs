@@ -211,6 +211,10 @@ impl<T: Backend, C> fmt::Debug for Reader<T, C> {
 
 #[expect(private_bounds, reason = "only this crate adds databases")]
 impl<T: Backend, C: Codec> Reader<T, C> {
+    pub(super) fn of(database: &Database<T, C>) -> Self {
+        Self { link: Arc::downgrade(&database.files.pool), codec: PhantomData }
+    }
+
     /// Returns a handle. `mailbox` must belong to the node that runs this database.
     pub fn handle(&self, mailbox: Mailbox) -> Handle<T, C> {
         if let Some(pool) = self.link.upgrade() {
@@ -227,7 +231,7 @@ impl<T: Backend, C: Codec> Durable<Database<T, C>> {
     /// Call it before you pass this Store to a constructor of [`Raft`](crate::Raft), and
     /// [`Reader::handle`] afterwards.
     pub fn reader(&self) -> Reader<T, C> {
-        Reader { link: Arc::downgrade(&self.store().files.pool), codec: PhantomData }
+        Reader::of(self.store())
     }
 
     /// Lets [`Mailbox::query`] and the test kit send encoded queries. Unlike [`Handle::query`],

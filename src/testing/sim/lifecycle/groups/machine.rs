@@ -60,6 +60,8 @@ pub(super) struct Setup {
     pub(super) zones: u64,
     pub(super) repair_after: Duration,
     pub(super) checks: Checks,
+    #[cfg(feature = "archive")]
+    pub(super) archive: Option<crate::archive::Archive>,
     /// Controls the Stores of a second kind, which can go wrong.
     pub(super) lab: Option<Lab>,
     /// The addresses of the initial members.
@@ -80,6 +82,10 @@ impl Machine {
         if id.is_multiple_of(2) {
             let period = Duration::from_secs(5);
             node = node.erase_within(period).with_checks(setup.checks.scrub_every(period));
+        }
+        #[cfg(feature = "archive")]
+        if let Some(archive) = setup.archive.clone() {
+            node = node.with_archive(archive);
         }
         let samples = setup.lab.as_ref().map(|lab| node.stores(KIND, lab.factory(id)));
         let program = self.release.map(|release| release.register(&mut node)).unwrap_or_default();

@@ -74,6 +74,8 @@ impl Scenario for World {
                 zones,
                 repair_after,
                 checks: Checks::default(),
+                #[cfg(feature = "archive")]
+                archive: None,
                 lab: None,
                 founders: founders.collect(),
             },

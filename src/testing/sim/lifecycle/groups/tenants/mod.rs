@@ -18,6 +18,8 @@
 //! | T10 | at rest, a node runs one task for each group that it leads, in its term, and no other |
 
 pub(super) mod account;
+#[cfg(feature = "archive")]
+pub mod archive;
 mod calls;
 mod checks;
 mod episodes;

@@ -1,0 +1,269 @@
+//! Polls the members, fetches their new entries, and decides which groups are completely archived.
+//!
+//! Invariants (R55):
+//! - Entries come from any replica that is not known to differ. A gap is accepted only after no
+//!   member has had the next entry for several rounds.
+//! - Silence proves nothing: a group lags unless a node that has led it still answers.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::time::Duration;
+
+use bytes::Bytes;
+use prost::Message;
+
+use super::Archiver;
+use crate::archive::format::{
+    Answer, Fetch, Fetched, Group, Kind, Offer, Piece, Poll, Request, Segment, Want, reason,
+};
+use crate::archive::point::Point;
+use crate::base::pb::{self, outcome, response};
+use crate::base::tasks::join_all;
+use crate::error::{Error, Leader, Result};
+use crate::types::NodeId;
+
+/// What precedes a [`Request`] on the port for members.
+pub(in crate::archive) const ORDER: &[u8] = b"archiver\n";
+/// A segment ends with the answer that brings it to this many bytes.
+pub(super) const MAX_SEGMENT: usize = 8 << 20;
+/// A member that takes longer is left out of this round.
+const POLL_TIMEOUT: Duration = Duration::from_secs(1);
+/// The most groups in one fetch.
+const MAX_WANTS: usize = 4096;
+/// The rounds before a gap is accepted: if all members answer, and if one does not.
+const GAP_ROUNDS: [u32; 2] = [2, 5];
+
+/// Why a group is not archived up to now.
+pub(super) enum Lag {
+    Entries,
+    Leader,
+    Base,
+}
+
+/// The entries of one round.
+#[derive(Default)]
+struct Harvest {
+    data: Vec<Bytes>,
+    size: usize,
+    has_failed: bool,
+}
+
+impl Archiver {
+    fn own_id(&self) -> NodeId {
+        self.root.group.view().identity.map_or(0, |identity| identity.node_id)
+    }
+
+    async fn ask(&self, to: NodeId, kind: Kind, limit: Duration) -> Result<Answer> {
+        let request = Request { cluster: self.member.cluster()?, to, kind: Some(kind) };
+        if to == self.own_id() {
+            return self.member.answer(request);
+        }
+        let peer = Leader { id: to, addr: self.root.group.view().addr_of(to) };
+        let order = [ORDER, &request.encode_to_vec()].concat().into();
+        let reply = match self
+            .root
+            .group
+            .send(&peer, pb::Request { order, ..Default::default() }, limit)
+            .await?
+        {
+            response::Kind::Proposed(mut answer) => answer.outcomes.pop().and_then(|o| o.kind),
+            response::Kind::Refused(refused) => return Err(Error::Invalid(refused.message)),
+            _ => None,
+        };
+        let answer = if let Some(outcome::Kind::Reply(bytes)) = reply {
+            Answer::decode(bytes).ok()
+        } else {
+            None
+        };
+        answer.ok_or_else(|| Error::Invalid("its answer is malformed".to_owned()))
+    }
+
+    pub(super) async fn poll(&mut self) {
+        let (view, notice, groups) = (self.root.group.view(), self.notice(), &self.ledger.groups);
+        let members = view.membership.iter().flat_map(|m| &m.members).filter(|m| m.has_joined());
+        let nodes: BTreeSet<NodeId> = members.map(|member| member.node_id).collect();
+        let is_open = |id| !self.leaders.contains_key(id) || self.orders.due.contains(id);
+        let asked = groups.iter().filter(|(id, group)| group.deleted.is_none() && is_open(*id));
+        let asked: Vec<u64> = asked.map(|(id, _)| *id).collect();
+        let mut polls = Vec::new();
+        for &node in &nodes {
+            let offers = self.answers.get(&node).into_iter().flat_map(|answer| &answer.offers);
+            // The history of a group that is not listed yet will begin with a base.
+            let archived =
+                offers.map(|(id, o)| (*id, groups.get(id).map_or(o.last, Group::last))).collect();
+            let poll = Poll {
+                notice: notice.clone(),
+                archived,
+                asked: asked.clone(),
+                orders: self.orders.of(node),
+            };
+            polls.push(self.ask(node, Kind::Poll(poll), POLL_TIMEOUT));
+        }
+        let answers = join_all(polls).await;
+        (self.answers, self.silent) = Default::default();
+        for (node, answer) in nodes.into_iter().zip(answers) {
+            match answer {
+                Ok(answer) => _ = self.answers.insert(node, answer),
+                Err(error) => _ = self.silent.insert(node, reason(error)),
+            }
+        }
+        self.leaders.retain(|_, (node, run)| self.answers.get(node).is_some_and(|a| a.run == *run));
+        for (node, answer) in &self.answers {
+            for (id, offer) in answer.offers.iter().filter(|(_, offer)| offer.leads) {
+                // A leader that is behind the archive may have been deposed.
+                if self
+                    .ledger
+                    .groups
+                    .get(id)
+                    .is_some_and(|g| g.deleted.is_none() && offer.last >= g.last())
+                {
+                    self.leaders.insert(*id, (*node, answer.run));
+                }
+            }
+        }
+        // The silent nodes may have elected another leader.
+        if !self.silent.is_empty() {
+            let answers = |node| self.answers.contains_key(&node);
+            self.leaders.retain(|id, _| self.member.program.has_majority(*id, &answers));
+        }
+    }
+
+    pub(super) fn offers(&self, id: u64) -> impl Iterator<Item = (NodeId, Offer)> {
+        self.answers
+            .iter()
+            .filter_map(move |(node, answer)| Some((*node, *answer.offers.get(&id)?)))
+    }
+
+    /// What this node has offered of a group, and the archive lacks.
+    fn want(&self, node: NodeId, group: u64) -> Option<Want> {
+        let (offer, after) =
+            (self.answers.get(&node)?.offers.get(&group)?, self.ledger.groups.get(&group)?.last());
+        (!offer.differs && offer.last > after).then_some(Want { group, after })
+    }
+
+    /// The smallest come first, so that a busy group does not fill every segment.
+    fn wants(&self, node: NodeId) -> Vec<Want> {
+        let Some(Answer { offers, .. }) = self.answers.get(&node) else { return Vec::new() };
+        let mut wants: Vec<Want> = offers.keys().filter_map(|id| self.want(node, *id)).collect();
+        wants.sort_by_key(|want| offers[&want.group].last.index.abs_diff(want.after.index));
+        wants
+    }
+
+    /// Adds the pieces to the segment and to the ledger, and returns their data.
+    pub(super) async fn collect(&mut self, segment: &mut Segment) -> Vec<Bytes> {
+        let (mut nodes, own) = (Vec::from_iter(self.answers.keys().copied()), self.own_id());
+        nodes.sort_by_key(|node| *node != own);
+        let mut harvest = Harvest::default();
+        let mut lacking = BTreeSet::new();
+        for &node in &nodes {
+            lacking.extend(self.fetch(node, self.wants(node), false, segment, &mut harvest).await);
+        }
+        segment.pieces.iter().for_each(|piece| _ = lacking.remove(&piece.group));
+        self.stuck =
+            lacking.into_iter().map(|id| (id, self.stuck.get(&id).unwrap_or(&0) + 1)).collect();
+        let patience = GAP_ROUNDS[usize::from(harvest.has_failed || !self.silent.is_empty())];
+        for &node in &nodes {
+            let mut wants = self.wants(node);
+            let is_due =
+                |w: &Want| w.after.index == 0 || self.stuck.get(&w.group) >= Some(&patience);
+            wants.retain(is_due);
+            self.fetch(node, wants.clone(), true, segment, &mut harvest).await;
+            // A full backlog would drop the following entries before the next round.
+            let rest = wants.iter().filter_map(|want| self.want(node, want.group)).collect();
+            self.fetch(node, rest, false, segment, &mut harvest).await;
+        }
+        harvest.data
+    }
+
+    /// Returns the groups whose next entry this node lacks. Even a full segment takes one answer of
+    /// each node, so that none starves.
+    async fn fetch(
+        &mut self,
+        node: NodeId,
+        wants: Vec<Want>,
+        accepts_gaps: bool,
+        segment: &mut Segment,
+        harvest: &mut Harvest,
+    ) -> Vec<u64> {
+        let (mut queue, mut lacking) = (VecDeque::from(wants), Vec::new());
+        while !queue.is_empty() {
+            let fetch =
+                Fetch { wants: queue.iter().take(MAX_WANTS).copied().collect(), accepts_gaps };
+            // After an error the groups lag, and the next poll reports the cause.
+            let answer =
+                self.ask(node, Kind::Fetch(fetch), self.root.timeout()).await.unwrap_or_default();
+            let has_failed = answer.fetched.is_empty();
+            for Fetched { piece, data } in answer.fetched {
+                let Some(Want { group, after }) = queue.pop_front() else { break };
+                let fits =
+                    |p: &Piece| p.group == group && p.last > after && p.size == data.len() as u64;
+                let Some(piece) = piece.filter(fits) else {
+                    lacking.push(group);
+                    continue;
+                };
+                self.accept(piece, segment);
+                harvest.size += data.len();
+                harvest.data.push(data);
+                queue.extend(self.want(node, group).filter(|_| !accepts_gaps));
+            }
+            harvest.has_failed |= has_failed;
+            if has_failed || harvest.size >= MAX_SEGMENT {
+                break;
+            }
+        }
+        lacking
+    }
+
+    fn accept(&mut self, mut piece: Piece, segment: &mut Segment) {
+        let Some(group) = self.ledger.groups.get(&piece.group) else { return };
+        match group.spans.last() {
+            Some(span) if group.is_continued_by(&piece) => piece.previous = span.changed,
+            Some(_) => {
+                piece.gap_from = self.ledger.complete(piece.group);
+                self.report_loss(format!(
+                    "the history of {} has a gap after {}, because no node has its next entry any more",
+                    group.title(),
+                    Point::at(piece.gap_from)
+                ));
+            }
+            None => {}
+        }
+        self.stuck.remove(&piece.group);
+        self.ledger.add_piece(&piece, segment.time);
+        segment.pieces.push(piece);
+    }
+
+    pub(super) fn lag(&self, id: u64, group: &Group) -> Option<Lag> {
+        if self.offers(id).any(|(_, offer)| {
+            offer.last > group.last() && !(offer.differs && group.deleted.is_some())
+        }) {
+            Some(Lag::Entries)
+        } else if group.deleted.is_some() {
+            None
+        } else if !self.leaders.contains_key(&id) {
+            Some(Lag::Leader)
+        } else {
+            (!self.has_base(group)).then_some(Lag::Base)
+        }
+    }
+
+    /// The newest restorable time of a group that lags.
+    pub(super) fn lags_since(&self, id: u64) -> u64 {
+        match self.ledger.groups.get(&id).is_some_and(|group| self.has_base(group)) {
+            true => self.ledger.complete(id),
+            false => self.ledger.lagging.get(&id).copied().unwrap_or(self.ledger.time),
+        }
+    }
+
+    pub(super) fn explain_lag(&self, id: u64) -> Option<String> {
+        let group = self.ledger.groups.get(&id)?;
+        let why = match (self.lag(id, group)?, self.silent.first_key_value()) {
+            (Lag::Entries, _) => "has commands that are not archived yet".to_owned(),
+            (Lag::Leader, None) => "has no leader".to_owned(),
+            (Lag::Leader, Some((node, error))) => {
+                format!("has no leader that answers the archiver. Node {node}: {error}")
+            }
+            (Lag::Base, _) => self.orders.explain(id),
+        };
+        Some(format!("{} {why}", group.title()))
+    }
+}

@@ -1,0 +1,280 @@
+//! The archiver: on the leader, it collects what the replicas of all nodes have applied, and writes
+//! one segment in each round. With many groups, that is the leader of the catalogue.
+//!
+//! Invariants (R55):
+//! - Every name that it writes has its term, and readers follow the highest term.
+//! - It lets members drop entries, and deletes objects, only after it has written what replaces
+//!   them and has then confirmed that it still leads. So the next archiver finds that.
+
+mod collect;
+mod orders;
+mod retention;
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
+use std::time::Duration;
+
+use bytes::Bytes;
+use slog::warn;
+use tokio::time::{Instant, sleep, sleep_until, timeout};
+
+use super::destination::Objects;
+use super::format::{self, Answer, Chapter, Contents, Id, Ledger, Notice, Segment, reason};
+use super::member::Member;
+use super::point::now;
+use super::reader::Current;
+use crate::error::{Error, Result};
+use crate::mailbox::Mailbox;
+use crate::types::{NodeId, Term};
+pub(super) use collect::ORDER;
+
+/// A chapter ends after this many segments or pieces. A reader reads each segment of the last one.
+const MAX_SEGMENTS: u64 = 256;
+const MAX_PIECES: usize = 100_000;
+/// The pause between two rounds while a caller waits, a base is ordered, or much is written.
+const SHORT_PAUSE: Duration = Duration::from_millis(200);
+/// That is a segment of more than this part of `Archive::max_backlog`.
+const BUSY_SHARE: usize = 64;
+/// The longest pause between two polls, and before a failed request is repeated.
+const MAX_PAUSE: Duration = Duration::from_secs(1);
+/// A leader that shuts down takes at most this long to archive its last entries.
+const LAST_ROUND: Duration = Duration::from_secs(3);
+
+/// Archives whenever this node leads. `begun` is the last term in which it has written.
+pub(super) async fn run(member: &Arc<Member>, root: &Mailbox, begun: &AtomicU64) -> Infallible {
+    let mut status = root.watch();
+    loop {
+        // The sender lives in `root`, so neither wait can fail.
+        let term = status.wait_for(|s| s.is_leader()).await.map_or(0, |s| s.term);
+        let lead = async {
+            loop {
+                let archive = async { Archiver::begin(member, term, begun).await?.run().await };
+                let Err(error) = archive.await;
+                pause_after(member, error).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            _ = status.wait_for(|s| !s.is_leader() || s.term != term) => {}
+            () = lead => {}
+        }
+    }
+}
+
+/// Archives the last entries of a node that has stopped, if no other node has taken over.
+pub(super) async fn finish(member: &Arc<Member>, root: &Mailbox, begun: &AtomicU64) {
+    let term = begun.load(SeqCst);
+    if term == 0 || term != root.group.status.borrow().term {
+        return;
+    }
+    let round = async {
+        let mut archiver = Archiver::begin(member, term, begun).await?;
+        archiver.poll().await;
+        archiver.round(now()).await
+    };
+    if let Err(error) = timeout(LAST_ROUND, round).await.unwrap_or(Err(Error::Timeout)) {
+        warn!(root.group.logger, "the last commands before the shutdown are not archived"; "error" => reason(error));
+    }
+}
+
+async fn pause_after(member: &Member, error: Error) {
+    member.notice.send_modify(|notice| notice.cause = reason(error));
+    sleep(member.archive.interval.min(MAX_PAUSE)).await;
+}
+
+struct Archiver {
+    member: Arc<Member>,
+    root: Mailbox,
+    objects: Objects,
+    term: Term,
+    /// During a round it is ahead of the destination.
+    ledger: Ledger,
+    /// Those of the current chapter.
+    contents: Contents,
+    segments: u64,
+    /// The time of the last segment.
+    written: u64,
+    /// `Program::revision` when the groups were last read.
+    revision: Option<u64>,
+    /// The last answer of each member that responds, and the error of each other one.
+    answers: BTreeMap<NodeId, Answer>,
+    silent: BTreeMap<NodeId, String>,
+    /// For each group, the node and its run that offers every acknowledged write.
+    leaders: BTreeMap<u64, (NodeId, u64)>,
+    /// For how many rounds no member has had the next entry of a group.
+    stuck: BTreeMap<u64, u32>,
+    orders: orders::Orders,
+    retention: retention::Retention,
+    /// The last gap or damage, and when it was found.
+    loss: Option<(String, Instant)>,
+}
+
+impl Archiver {
+    async fn begin(member: &Arc<Member>, term: Term, begun: &AtomicU64) -> Result<Self> {
+        let (root, objects) = (member.root()?, member.objects()?);
+        let Current { ledger, contents, segments, damage } = objects.load().await?;
+        if ledger.id.term >= term && ledger.id.term != begun.load(SeqCst) {
+            let reason = "the archive is ahead of this cluster. If its data directories are older \
+                copies, give it another destination";
+            return Err(Error::NotReady { reason: reason.to_owned() });
+        }
+        begun.store(term, SeqCst);
+        let (revision, answers, silent, leaders, stuck, orders, retention, loss) =
+            Default::default();
+        let (member, written) = (member.clone(), ledger.time);
+        let mut archiver = Self {
+            member,
+            root,
+            objects,
+            term,
+            ledger,
+            contents,
+            segments,
+            written,
+            revision,
+            answers,
+            silent,
+            leaders,
+            stuck,
+            orders,
+            retention,
+            loss,
+        };
+        damage.into_iter().for_each(|damage| archiver.report_loss(damage));
+        archiver.turn_chapter(None).await;
+        Ok(archiver)
+    }
+
+    async fn run(mut self) -> Result<Infallible> {
+        let mut due = Instant::now();
+        loop {
+            let (began, time) = (Instant::now(), now());
+            if let Err(error) = self.root.read_index().await {
+                pause_after(&self.member, error).await;
+                continue;
+            }
+            let status = self.root.status().await?;
+            if !status.is_leader() || status.term != self.term {
+                return Err(Error::NoLeader);
+            }
+            self.sweep()?;
+            self.poll().await;
+            let much = (self.member.archive.max_backlog / BUSY_SHARE) as u64;
+            if began >= due || self.is_awaited() || self.answers.values().any(|a| a.backlog > much)
+            {
+                due = began + self.round(time).await?;
+            }
+            let cutoff = self.cutoff();
+            if cutoff.is_some()
+                || self.segments >= MAX_SEGMENTS
+                || self.contents.places.len() >= MAX_PIECES
+            {
+                self.turn_chapter(cutoff).await;
+            }
+            sleep_until(due.min(began + MAX_PAUSE)).await;
+        }
+    }
+
+    /// Archives what a poll after `time` has found. Returns the time until the next round.
+    async fn round(&mut self, time: u64) -> Result<Duration> {
+        let mut segment = Segment { previous: self.ledger.time, time, ..Segment::default() };
+        self.list_groups(&mut segment)?;
+
+        let data = self.collect(&mut segment).await;
+        self.accept_bases(&mut segment);
+        let lagging =
+            self.ledger.groups.iter().filter(|(id, group)| self.lag(**id, group).is_some());
+        segment.lagging = lagging.map(|(id, _)| (*id, self.lags_since(*id))).collect();
+        let Segment { created, pieces, bases, deleted, revoked, lagging, .. } = &segment;
+        let is_awaited = self.is_awaited();
+        let has_news = created.len() + pieces.len() + bases.len() + deleted.len() + revoked.len()
+            > 0
+            || !lagging.keys().eq(self.ledger.lagging.keys());
+        let size: usize = data.iter().map(Bytes::len).sum();
+        if has_news || is_awaited {
+            let frame = format::frame(&segment);
+            self.contents.add(self.segments, pieces, frame.len() as u64);
+            self.put(self.ledger.id.segment(self.segments), [vec![frame], data].concat()).await;
+            (self.segments, self.written) = (self.segments + 1, time);
+        }
+        self.ledger.finish(&segment);
+        self.order_bases(time);
+        let archive = &self.member.archive;
+        Ok(if size >= collect::MAX_SEGMENT {
+            Duration::ZERO
+        } else if is_awaited
+            || !created.is_empty()
+            || self.orders.are_recent(time)
+            || size > archive.max_backlog / BUSY_SHARE
+        {
+            SHORT_PAUSE.min(archive.interval)
+        } else {
+            archive.interval
+        })
+    }
+
+    fn is_awaited(&self) -> bool {
+        self.answers.values().any(|answer| answer.awaited > self.written)
+    }
+
+    fn list_groups(&mut self, segment: &mut Segment) -> Result<()> {
+        let revision = self.member.program.revision()?;
+        if self.revision.replace(revision) != Some(revision) {
+            segment.created = self.member.program.groups()?;
+            for (id, group) in &self.ledger.groups {
+                if segment.created.remove(id).is_none() && group.deleted.is_none() {
+                    segment.deleted.insert(*id, self.ledger.complete(*id));
+                    self.leaders.remove(id);
+                }
+            }
+            self.ledger.begin(segment);
+        }
+        Ok(())
+    }
+
+    /// Repeats a write until it succeeds. Nothing that follows it is written before.
+    async fn put(&self, name: String, chunks: Vec<Bytes>) {
+        while let Err(error) = self.objects.put(&name, chunks.clone()).await {
+            pause_after(&self.member, error).await;
+        }
+    }
+
+    /// Ends the current chapter, and forgets what has expired at `cutoff`.
+    async fn turn_chapter(&mut self, cutoff: Option<u64>) {
+        let (id, segments) = (self.ledger.id, std::mem::take(&mut self.segments));
+        let next = Id { term: self.term, number: id.number + 1, time: now() };
+        let contents = std::mem::take(&mut self.contents);
+        if !contents.places.is_empty() {
+            self.put(next.contents(), vec![format::frame(&contents)]).await;
+            self.ledger.chapters.push(Chapter { id, next, segments });
+        }
+        cutoff.into_iter().for_each(|cutoff| self.ledger.expire(cutoff));
+        self.ledger.id = next;
+        self.put(next.ledger(), vec![format::frame(&self.ledger)]).await;
+    }
+
+    fn report_loss(&mut self, loss: String) {
+        warn!(self.root.group.logger, "a part of the history cannot be restored"; "reason" => &loss);
+        self.root.group.metrics().counter(LOSSES.0, LOSSES.1).increment(1);
+        self.loss = Some((loss, Instant::now()));
+    }
+
+    fn notice(&self) -> Notice {
+        let worst = self.ledger.lagging.iter().min_by_key(|(_, since)| **since);
+        let cause = worst.and_then(|(id, _)| self.explain_lag(*id)).unwrap_or_default();
+        let patience = self.member.patience(&self.root.group);
+        let loss = self.loss.clone().filter(|(_, found)| found.elapsed() < patience);
+        let alarm = loss.map(|(loss, _)| loss).or_else(|| self.orders.alarm());
+        let alarm = alarm.or_else(|| self.retention.failure.clone()).unwrap_or_default();
+        let (chapter, newest, written) = (self.ledger.id, self.ledger.newest(), self.written);
+        Notice { chapter, newest, written, cause, alarm }
+    }
+}
+
+/// The name of a counter, and its description.
+pub(super) const LOSSES: (&str, &str) = (
+    "raftline_archive_losses_total",
+    "Gaps and damaged objects that this node has found in the archive",
+);

@@ -1,0 +1,159 @@
+//! Decides which member takes a base of which group.
+//!
+//! A base comes from a replica that is not known to differ. A follower is preferred, because a
+//! snapshot may block its Store.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::Archiver;
+use crate::archive::format::{Base, Group, Id, Offer, Segment, Taken};
+use crate::archive::point::millis;
+use crate::types::NodeId;
+
+/// The most bases that are ordered at a time. Further ones wait.
+const MAX_ORDERS: usize = 256;
+/// An order goes to another member after this many rounds without an answer.
+const MAX_SILENCE: u32 = 3;
+/// The pause after the first failure of a base, and the longest one, in milliseconds.
+const PAUSES: [u64; 2] = [250, 60_000];
+/// This many failures in a row raise the alarm, even if an older base is enough.
+const ALARMING_FAILURES: u32 = 6;
+/// The archiver polls more often for this many milliseconds after an order.
+const RECENT: u64 = 1000;
+
+struct Order {
+    id: Id,
+    node: NodeId,
+    chapter: u64,
+    silence: u32,
+}
+
+#[derive(Default)]
+struct Failure {
+    count: u32,
+    time: u64,
+    reason: String,
+}
+
+#[derive(Default)]
+pub(super) struct Orders {
+    /// By group.
+    open: BTreeMap<u64, Order>,
+    failures: BTreeMap<u64, Failure>,
+    /// The groups that are next, so that their replicas are asked for.
+    pub(super) due: BTreeSet<u64>,
+    /// The newest bases that must be replaced: an object that they need is gone, or their replica
+    /// has turned out to differ.
+    pub(super) doubted: BTreeSet<Id>,
+}
+
+impl Orders {
+    pub(super) fn of(&self, node: NodeId) -> Vec<Id> {
+        self.open.values().filter(|order| order.node == node).map(|order| order.id).collect()
+    }
+
+    pub(super) fn ids(&self) -> impl Iterator<Item = Id> {
+        self.open.values().map(|order| order.id)
+    }
+
+    pub(super) fn are_recent(&self, now: u64) -> bool {
+        self.ids().any(|id| now.abs_diff(id.time) < RECENT)
+    }
+
+    pub(super) fn explain(&self, group: u64) -> String {
+        let failure = self.failures.get(&group).map(|failure| format!(". {}", failure.reason));
+        format!("waits for a base backup{}", failure.unwrap_or_default())
+    }
+
+    pub(super) fn alarm(&self) -> Option<String> {
+        self.failures.values().find(|f| f.count >= ALARMING_FAILURES).map(|f| f.reason.clone())
+    }
+
+    fn is_paused(&self, group: u64, now: u64) -> bool {
+        let pause = |count: u32| (PAUSES[0] << (count - 1).min(16)).min(PAUSES[1]);
+        self.failures.get(&group).is_some_and(|f| now.abs_diff(f.time) < pause(f.count))
+    }
+}
+
+impl Archiver {
+    pub(super) fn has_base(&self, group: &Group) -> bool {
+        let base = group.spans.last().and_then(|span| span.usable().next_back());
+        base.is_some_and(|base| !self.orders.doubted.contains(&base.id))
+    }
+
+    /// Adds the bases that members have finished to the segment and to the ledger.
+    pub(super) fn accept_bases(&mut self, segment: &mut Segment) {
+        let Self { orders: Orders { open, failures, doubted, .. }, ledger, answers, .. } = self;
+        for (node, answer) in answers.iter() {
+            for Taken { base, error } in &answer.bases {
+                let id = base.id.number;
+                let Some(order) = open.get(&id).filter(|order| order.id == base.id) else {
+                    continue;
+                };
+                let (chapter, Some(group)) = (order.chapter, ledger.groups.get(&id)) else {
+                    continue;
+                };
+                open.remove(&id);
+                if let Some(error) = error {
+                    let count =
+                        failures.get(&id).map_or(0, |failure| failure.count).saturating_add(1);
+                    let reason = format!("Node {node} cannot back up {}: {error}", group.title());
+                    failures.insert(id, Failure { count, time: segment.time, reason });
+                    continue;
+                }
+                failures.remove(&id);
+                ledger.add_base(Base { chapter, ..base.clone() });
+                segment.bases.push(Base { chapter, ..base.clone() });
+            }
+            let differing = answer.offers.iter().filter(|(_, offer)| offer.differs);
+            for span in differing.filter_map(|(id, _)| ledger.groups.get(id)?.spans.last()) {
+                let is_own = |base: &&Base| base.node == *node;
+                // The first one stays, because its times have no other base.
+                segment
+                    .revoked
+                    .extend(span.bases.iter().skip(1).filter(is_own).map(|base| base.id));
+                doubted.extend(span.bases.last().filter(is_own).map(|base| base.id));
+            }
+        }
+        let live = |id: u64| ledger.groups.get(&id).filter(|group| group.deleted.is_none());
+        doubted
+            .retain(|id| live(id.number).and_then(Group::base).is_some_and(|base| base.id == *id));
+        failures.retain(|id, _| live(*id).is_some());
+        open.retain(|_, order| {
+            order.silence = if answers.contains_key(&order.node) { 0 } else { order.silence + 1 };
+            order.silence < MAX_SILENCE
+        });
+    }
+
+    pub(super) fn order_bases(&mut self, now: u64) {
+        let (orders, keep) = (&self.orders, millis(self.member.archive.keep));
+        let is_due = |(id, group): &(&u64, &Group)| {
+            let is_doubted = group.base().is_some_and(|base| orders.doubted.contains(&base.id));
+            let is_free = !orders.open.contains_key(id) && !orders.is_paused(**id, now);
+            (is_doubted || group.needs_base(now, keep)) && is_free && self.leaders.contains_key(id)
+        };
+        let mut due: Vec<_> = self.ledger.groups.iter().filter(is_due).collect();
+        due.sort_by_key(|(_, group)| self.has_base(group));
+        let due: Vec<u64> = due.into_iter().take(2 * MAX_ORDERS).map(|(id, _)| *id).collect();
+        self.orders.due.clear();
+        for group in due {
+            let Some(node) = self.choose(group).filter(|_| self.orders.open.len() < MAX_ORDERS)
+            else {
+                self.orders.due.insert(group);
+                continue;
+            };
+            let (id, chapter) =
+                (Id { term: self.term, number: group, time: now }, self.ledger.id.number);
+            self.orders.open.insert(group, Order { id, node, chapter, silence: 0 });
+        }
+    }
+
+    /// After a failure, the replicas take turns.
+    fn choose(&self, group: u64) -> Option<NodeId> {
+        let is_fit = |offer: &Offer| offer.is_running && !offer.differs && offer.last.index > 0;
+        let mut fit: Vec<_> = self.offers(group).filter(|(_, offer)| is_fit(offer)).collect();
+        fit.sort_by_key(|(node, offer)| (offer.leads, self.orders.of(*node).len()));
+        let failures = self.orders.failures.get(&group).map_or(0, |failure| failure.count);
+        Some(fit.get((failures as usize).checked_rem(fit.len())?)?.0)
+    }
+}

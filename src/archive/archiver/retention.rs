@@ -1,0 +1,190 @@
+//! Deletes the objects that have expired, and notices those that are gone too early.
+//!
+//! Invariants (R55):
+//! - An object is deleted only if its name is one of ours, in the folder of this cluster, and the
+//!   written ledger does not need it.
+//! - Nothing expires while a member reads the archive, or by the clock of one member alone.
+
+use std::collections::BTreeSet;
+use std::sync::Mutex;
+use std::time::Duration;
+
+use futures::{FutureExt, StreamExt, TryStreamExt, stream};
+use tokio::time::Instant;
+
+use super::Archiver;
+use crate::archive::destination::directory::object_of;
+use crate::archive::destination::{CONCURRENCY, Objects};
+use crate::archive::format::{BASES, Base, CONTENTS, Group, Id, LEDGERS, Ledger, SEGMENTS, reason};
+use crate::archive::member::Task;
+use crate::archive::point::millis;
+use crate::base::lock::lock;
+use crate::error::{Error, Result};
+
+/// The longest time between two sweeps. With a short history it is an eighth of that.
+const PERIOD: Duration = Duration::from_secs(15 * 60);
+/// The older of these ledgers stands in if the newer one is damaged.
+const KEPT_LEDGERS: usize = 2;
+
+/// The newest bases that lack an object, and the name of one such object.
+type Missing = (Vec<Id>, Option<String>);
+
+#[derive(Default)]
+pub(super) struct Retention {
+    last: Option<Instant>,
+    /// The cutoff of the ledger that was just written.
+    due: Option<u64>,
+    /// The lock only makes the archiver `Sync`.
+    running: Mutex<Option<Task<Missing>>>,
+    /// The members that were reading at their last answer.
+    readers: BTreeSet<u64>,
+    pub(super) failure: Option<String>,
+}
+
+impl Archiver {
+    /// If a sweep is due, the time before which history expires.
+    pub(super) fn cutoff(&mut self) -> Option<u64> {
+        let (retention, keep) = (&mut self.retention, self.member.archive.keep);
+        retention.readers.retain(|node| self.silent.contains_key(node));
+        retention.readers.extend(self.answers.iter().filter(|(_, a)| a.is_reading).map(|(n, _)| n));
+        let is_due = retention.last.is_none_or(|last| last.elapsed() >= PERIOD.min(keep / 8));
+        let has_quorum = self.answers.len() > self.silent.len();
+        if !is_due
+            || !has_quorum
+            || !retention.readers.is_empty()
+            || lock(&retention.running).is_some()
+        {
+            return None;
+        }
+        let clock = self.answers.values().map(|answer| answer.clock).min()?;
+        // A base that is being taken needs the chapters since its order.
+        let cutoff =
+            self.orders.ids().map(|id| id.time).fold(clock.saturating_sub(millis(keep)), u64::min);
+        (retention.last, retention.due) = (Some(Instant::now()), Some(cutoff));
+        Some(cutoff)
+    }
+
+    /// Begins a sweep that is due, or takes its result. Leadership must just have been confirmed.
+    pub(super) fn sweep(&mut self) -> Result<()> {
+        if let Some(cutoff) = self.retention.due.take() {
+            let (objects, ledger) = (self.objects.clone(), self.ledger.clone());
+            let bases = ledger.bases().map(|base| base.id).chain(self.orders.ids()).collect();
+            let sweep = Sweep { objects, ledger, bases, cutoff };
+            *lock(&self.retention.running) = Some(self.member.spawn(sweep.run().boxed())?);
+        }
+        let ended = lock(&self.retention.running).as_mut().and_then(FutureExt::now_or_never);
+        let Some(ended) = ended else { return Ok(()) };
+        (self.retention.running, self.retention.failure) = Default::default();
+        match ended {
+            Ok((doubted, Some(name))) => {
+                self.orders.doubted.extend(doubted);
+                self.report_loss(format!(
+                    "{} is missing, so new bases are taken",
+                    self.objects.path(&name)
+                ));
+            }
+            Ok((_, None)) => {}
+            Err(error) => {
+                // The next attempt comes sooner, so that the alarm does not outlast its cause.
+                let period = PERIOD.min(self.member.archive.keep / 8);
+                self.retention.last = Instant::now().checked_sub(period - period / 30);
+                self.retention.failure = Some(format!("retention has failed: {}", reason(error)));
+            }
+        }
+        Ok(())
+    }
+}
+
+struct Sweep {
+    objects: Objects,
+    ledger: Ledger,
+    /// Those in the ledger, and those that are being taken.
+    bases: BTreeSet<Id>,
+    cutoff: u64,
+}
+
+impl Sweep {
+    async fn run(self) -> Result<Missing> {
+        let Self { objects, ledger, bases, .. } = &self;
+        let ledgers = objects.ledgers().await?;
+        if ledgers.last().is_some_and(|last| last.term > ledger.id.term) {
+            let reason = "a copy of this cluster writes to the same archive: give each its own";
+            return Err(Error::NotReady { reason: reason.to_owned() });
+        }
+        let (parts, contents) = (objects.list(BASES).await?, objects.list(CONTENTS).await?);
+        let missing = self.find_missing(&parts, &contents).await?;
+        if missing.1.is_some() {
+            return Ok(missing);
+        }
+        let (open, chapters) = (ledger.id, &ledger.chapters);
+        // What this archiver has given up goes at once. Other strays may follow a damaged ledger.
+        let is_old = |id: Id| id.term <= open.term && id.time < self.cutoff;
+        let is_stray = |id: Id| is_old(id) || (id.term == open.term && id.time < ledger.time);
+        self.remove(BASES, parts, Id::of_numbered, |id| is_stray(id) && !bases.contains(&id))
+            .await?;
+        let kept: BTreeSet<Id> = chapters.iter().flat_map(|c| [c.id, c.next]).collect();
+        let has_expired = |id| id < open && is_old(id) && !kept.contains(&id);
+        self.remove(CONTENTS, contents, Id::parse, has_expired).await?;
+        for folder in objects.list(SEGMENTS).await? {
+            let Some(chapter) = Id::parse(&folder).filter(|id| has_expired(*id)) else { continue };
+            let (folder, is_own) = (chapter.segments(), |id| id == chapter);
+            if self.remove(&folder, objects.list(&folder).await?, Id::of_numbered, is_own).await? {
+                objects.remove(&folder).await?;
+            }
+        }
+        let oldest = ledgers.range(..=open).nth_back(KEPT_LEDGERS - 1).copied();
+        self.remove(LEDGERS, objects.list(LEDGERS).await?, Id::parse, |id| Some(id) < oldest)
+            .await?;
+        Ok(missing)
+    }
+
+    /// Returns whether it has removed all of `names`.
+    async fn remove(
+        &self,
+        folder: &str,
+        mut names: Vec<String>,
+        id_of: fn(&str) -> Option<Id>,
+        is_unused: impl Fn(Id) -> bool,
+    ) -> Result<bool> {
+        let all = names.len();
+        names.retain(|name| id_of(object_of(name)).is_some_and(&is_unused));
+        let is_all = names.len() == all;
+        let remove = |name| async move { self.objects.remove(&format!("{folder}/{name}")).await };
+        stream::iter(names).map(Ok).try_for_each_concurrent(CONCURRENCY, remove).await?;
+        Ok(is_all)
+    }
+
+    /// Looks for the objects that the newest state of each group needs.
+    async fn find_missing(&self, parts: &[String], contents: &[String]) -> Result<Missing> {
+        let lacks = |names: &[String], path: &str| {
+            names.binary_search_by(|name| Some(&**name).cmp(&path.rsplit('/').next())).is_err()
+        };
+        let live = self.ledger.groups.values().filter(|group| group.deleted.is_none());
+        let newest: Vec<&Base> = live.filter_map(Group::base).collect();
+        let first = newest.iter().map(|base| base.chapter).filter(|number| *number > 0).min();
+        let (mut broken, mut example) = (0, None);
+        for chapter in &self.ledger.chapters {
+            if first.is_none_or(|first| chapter.id.number < first) {
+                continue;
+            }
+            let found = self.objects.list(&chapter.id.segments()).await?;
+            let segment =
+                (0..chapter.segments).map(|n| chapter.id.segment(n)).find(|s| lacks(&found, s));
+            if let Some(name) =
+                segment.or(Some(chapter.next.contents()).filter(|c| lacks(contents, c)))
+            {
+                (broken, example) = (chapter.id.number, Some(name));
+            }
+        }
+        let mut doubted = Vec::new();
+        for base in newest {
+            let part =
+                (0..base.parts.len()).map(|n| base.id.part(n)).find(|part| lacks(parts, part));
+            doubted.extend(
+                (part.is_some() || (1..=broken).contains(&base.chapter)).then_some(base.id),
+            );
+            example = part.or(example);
+        }
+        Ok((doubted, example))
+    }
+}

@@ -1,0 +1,256 @@
+//! Finds the base and the pieces that lead to a point.
+//!
+//! Invariant (R55): a chain has every command between its base and its point. Otherwise the point
+//! is refused, with the reason.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use futures::stream::{self, BoxStream, StreamExt};
+
+use super::Reading;
+use crate::archive::destination::{CONCURRENCY, Objects};
+use crate::archive::format::{Base, Contents, Entry, Group, Id, Ledger, Piece, Place, Span};
+use crate::archive::point::{Point, millis_of, now};
+use crate::archive::reader::Current;
+use crate::base::lock::lock;
+use crate::error::{Error, Result};
+use crate::types::Index;
+
+#[derive(Clone)]
+pub(super) struct Chain<'a> {
+    pub(super) id: u64,
+    pub(super) group: &'a Group,
+    pub(super) span: &'a Span,
+    pub(super) base: &'a Base,
+    pub(super) point: Point,
+    /// With the chapter of each.
+    pub(super) places: Vec<(Id, Place)>,
+    /// How many pieces beyond the point are still wanted.
+    pub(super) further: usize,
+    /// The last command in the base or in `places`.
+    reached: Index,
+    is_past_point: bool,
+}
+
+impl<'a> Chain<'a> {
+    pub(super) fn new(
+        id: u64,
+        group: &'a Group,
+        span: &'a Span,
+        base: &'a Base,
+        point: Point,
+    ) -> Self {
+        let (reached, is_past_point) = (base.mark.index, point == Point::Index(base.mark.index));
+        Self {
+            id,
+            group,
+            span,
+            base,
+            point,
+            places: Vec::new(),
+            further: 0,
+            reached,
+            is_past_point,
+        }
+    }
+
+    pub(super) fn is_after(&self, index: Index, time: u64) -> bool {
+        match self.point {
+            Point::Latest => false,
+            Point::Time(point) => time > millis_of(point),
+            Point::Index(point) => index > point,
+        }
+    }
+
+    fn is_whole(&self) -> bool {
+        self.reached >= self.span.changed || (self.is_past_point && self.further == 0)
+    }
+
+    /// Whether this is the next piece of the chain. It then counts as a part of it.
+    pub(super) fn advance(&mut self, piece: &Piece) -> bool {
+        let is_of_span = (self.span.start..self.span.last).contains(&piece.start);
+        let is_next = is_of_span && piece.previous <= self.reached && piece.changed > self.reached;
+        if self.is_whole() || !is_next {
+            return false;
+        }
+        self.further -= usize::from(self.is_past_point);
+        self.reached = piece.changed;
+        self.is_past_point |= self.is_after(piece.changed.saturating_add(1), piece.last_time);
+        true
+    }
+
+    pub(super) fn check_whole(&self) -> Result<()> {
+        let (group, reached) = (self.group.title(), self.reached);
+        if !self.is_whole() {
+            return Err(Error::Invalid(format!(
+                "the archive lacks the commands of {group} after index {reached}"
+            )));
+        }
+        let mut later = self.span.setbacks.range(reached..);
+        match later
+            .find(|(_, time)| matches!(self.point, Point::Time(_)) && !self.is_after(0, **time))
+        {
+            Some((index, _)) => Err(Error::Invalid(format!(
+                "{} is ambiguous, because the agreed time of {group} was set back after index {index}: give an index",
+                self.point
+            ))),
+            None => Ok(()),
+        }
+    }
+
+    /// The entries after the base, piece by piece. The last ones may be after the point.
+    pub(super) fn entries(
+        &'a self,
+        objects: &'a Objects,
+    ) -> BoxStream<'a, Result<(Piece, Vec<Entry>)>> {
+        let read = move |number: usize| async move {
+            let (chapter, place) = self.places[number];
+            let mut entries = objects.entries(chapter, place).await?;
+            entries.retain(|entry| entry.mark.index > self.base.mark.index);
+            Ok((place.piece, entries))
+        };
+        stream::iter(0..self.places.len()).map(read).buffered(CONCURRENCY).boxed()
+    }
+}
+
+/// Adds their pieces to the chains of different groups, in one pass over the chapters.
+pub(super) async fn link(
+    objects: &Objects,
+    current: &Current,
+    chains: &mut [Chain<'_>],
+) -> Result<()> {
+    let numbers: BTreeMap<u64, usize> = chains.iter().map(|chain| chain.id).zip(0..).collect();
+    let add = |chains: &mut [Chain<'_>], chapter: Id, contents: &Contents| {
+        for place @ Place { piece, .. } in &contents.places {
+            let Some(chain) = numbers.get(&piece.group).map(|number| &mut chains[*number]) else {
+                continue;
+            };
+            let is_needed = chain.further > 0
+                || !chain.is_after(piece.start.index.saturating_add(1), piece.first_time);
+            if chain.advance(piece) && is_needed {
+                chain.places.push((chapter, *place));
+            }
+        }
+    };
+    for chapter in &current.ledger.chapters {
+        if chains.iter().any(|chain| !chain.is_whole() && chain.base.chapter <= chapter.id.number) {
+            add(chains, chapter.id, &objects.record(&chapter.next.contents()).await?.0);
+        }
+    }
+    add(chains, current.ledger.id, &current.contents);
+    chains.iter().try_for_each(Chain::check_whole)
+}
+
+/// The chain to a point in these groups of one name, which are in the order of their creation.
+fn find<'a>(
+    ledger: &Ledger,
+    damaged: &BTreeSet<Id>,
+    groups: &[(u64, &'a Group)],
+    point: Point,
+) -> Result<Chain<'a>> {
+    let spans = || {
+        groups.iter().flat_map(|&(id, group)| group.spans.iter().map(move |span| (id, group, span)))
+    };
+    let mut found = spans().rev().filter_map(|(id, group, span)| {
+        let fits = |base: &&Base| match point {
+            Point::Latest => {
+                groups.last().is_some_and(|(newest, _)| *newest == id) && span.until.is_none()
+            }
+            Point::Time(time) => (base.time..=ledger.until(id, span)).contains(&millis_of(time)),
+            Point::Index(index) => (base.mark.index..=span.last.index).contains(&index),
+        };
+        let base = span.usable().filter(fits).max_by_key(|base| !damaged.contains(&base.id))?;
+        Some(Chain::new(id, group, span, base, point))
+    });
+    let title = groups.last().map(|(_, group)| group.title()).unwrap_or_default();
+    match (found.next(), found.next(), point) {
+        (Some(_), Some(_), Point::Index(_)) => Err(Error::Invalid(format!(
+            "{title} has had the index {point} twice, because it was recovered or created again: give a time"
+        ))),
+        (Some(chain), ..) => Ok(chain),
+        (None, ..) => {
+            let ranges =
+                spans().rev().filter_map(|(id, group, span)| ledger.range(id, group, span));
+            let newest: Vec<String> = ranges.take(3).map(|range| range.extent()).collect();
+            Err(Error::Invalid(match newest.is_empty() {
+                true => format!("{title} has no base backup yet: see `raftctl status`"),
+                false => format!(
+                    "{point} is outside the kept history of {title}, or in a gap. The newest ranges are {}. \
+                     `raftctl history` lists all, and `latest` is the end of an open one",
+                    newest.join("; ")
+                ),
+            }))
+        }
+    }
+}
+
+impl Reading {
+    /// The selected groups, by name.
+    pub(super) fn selected(&self) -> Result<BTreeMap<&str, Vec<(u64, &Group)>>> {
+        let (wanted, mut all) = (self.options.group.as_ref(), BTreeMap::<_, Vec<_>>::new());
+        for (id, group) in &self.current.ledger.groups {
+            if wanted.is_none_or(|name| *name == group.name) {
+                all.entry(&*group.name).or_default().push((*id, group));
+            }
+        }
+        if all.is_empty() {
+            let what = wanted.map_or("history".to_owned(), |name| format!("group {name:?}"));
+            let advice = "For that of an earlier cluster, use --foreign, or History::foreign";
+            let none = format!("the archive has no {what} of cluster {}. {advice}", self.cluster);
+            return Err(Error::Invalid(self.current.damage.clone().unwrap_or(none)));
+        }
+        Ok(all)
+    }
+
+    /// The chains of the selected groups that existed at a point, still without their pieces, and
+    /// the names of those whose history lacks it.
+    pub(super) fn chains(&self, point: Point) -> Result<(Vec<Chain<'_>>, BTreeSet<&str>)> {
+        let (Current { ledger, damage, .. }, selected) = (&self.current, self.selected()?);
+        let time = if let Point::Time(time) = point { millis_of(time) } else { u64::MAX };
+        if time != u64::MAX && time > now().max(ledger.time) {
+            return Err(Error::Invalid(format!(
+                "{point} is in the future: it is {}",
+                Point::at(now())
+            )));
+        }
+        if let Some(damage) =
+            damage.as_ref().filter(|_| time > ledger.time && !matches!(point, Point::Index(_)))
+        {
+            return Err(Error::Invalid(format!(
+                "{damage}. Put it back, or give a time up to {}",
+                Point::at(ledger.newest())
+            )));
+        }
+        let is_one = self.options.group.is_some() || selected.contains_key("");
+        if !is_one && matches!(point, Point::Index(_)) {
+            return Err(needs_group());
+        }
+        let (mut chains, mut left_out) = (Vec::new(), BTreeSet::new());
+        for (name, groups) in selected {
+            let existed =
+                |g: &Group| g.created <= time && g.deleted.is_none_or(|deleted| time <= deleted);
+            if is_one || groups.iter().any(|(_, group)| existed(group)) {
+                match find(ledger, &lock(&self.damaged), &groups, point) {
+                    Err(_) if !is_one => _ = left_out.insert(name),
+                    chain => chains.push(chain?),
+                }
+            }
+        }
+        if chains.is_empty() {
+            return Err(Error::Invalid(format!(
+                "{point} is outside the kept history of every group: see `raftctl history`"
+            )));
+        }
+        Ok((chains, left_out))
+    }
+
+    /// As [`Reading::chains`], for a call about one group.
+    pub(super) fn chain(&self, point: Point) -> Result<Chain<'_>> {
+        let chain = self.chains(point)?.0.pop();
+        chain.filter(|chain| chain.id == 0 || self.options.group.is_some()).ok_or_else(needs_group)
+    }
+}
+
+fn needs_group() -> Error {
+    Error::Invalid("name a group, with --group KIND/NAME or History::group".to_owned())
+}

@@ -1,0 +1,283 @@
+//! The calls that read the archive: what it holds, past states, and restores.
+//!
+//! Each runs in the program's runtime, and keeps what it reads from expiring.
+
+mod chain;
+pub(super) mod commands;
+mod listing;
+pub(super) mod past;
+mod replay;
+pub(super) mod reports;
+mod restore;
+pub(super) mod scratch;
+mod verify;
+
+use std::any::Any;
+use std::collections::BTreeSet;
+use std::fmt;
+use std::sync::atomic::Ordering::SeqCst;
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, SystemTime};
+
+use bytes::Bytes;
+use futures::FutureExt;
+use tokio::time::timeout;
+
+use super::destination::Objects;
+use super::format::{Base, Id, Notice};
+use super::member::Member;
+use super::point::{Point, now, time_at};
+use super::reader::Current;
+use crate::admin::remote::no_archive;
+use crate::base::lock::lock;
+use crate::error::{Error, Result};
+use crate::mailbox::Mailbox;
+use reports::{ArchivedCommand, Range, Restored, Verified};
+
+impl Mailbox {
+    /// The archived history of this cluster. On the Mailbox of one of many groups, that of the group.
+    pub fn history(&self) -> History {
+        let group = self.group.is_further().then(|| self.group.name.to_string());
+        let (source, ignores_replies, progress) = Default::default();
+        History { mailbox: self.clone(), group, source, ignores_replies, progress }
+    }
+}
+
+/// The history in an [`Archive`](super::Archive), through any node. Cheap to clone.
+///
+/// Its calls take as long as they need, and end when their futures are dropped. They fail with
+/// `Invalid` if the node has no archive, the point cannot be restored, or an object is missing or
+/// damaged, and with `NotReady` if the destination fails.
+#[derive(Clone, Debug)]
+pub struct History {
+    mailbox: Mailbox,
+    group: Option<String>,
+    source: Source,
+    ignores_replies: bool,
+    progress: Arc<Mutex<String>>,
+}
+
+#[derive(Clone, Debug, Default)]
+enum Source {
+    #[default]
+    Own,
+    OnlyOther,
+    Cluster(String),
+}
+
+impl History {
+    /// With many groups, selects the one with this `KIND/NAME`, which may have been deleted.
+    #[must_use]
+    pub fn group(self, name: impl Into<String>) -> Self {
+        Self { group: Some(name.into()), ..self }
+    }
+
+    /// Selects the other cluster in the destination, as after the loss of all disks. If there are
+    /// several, calls fail with their list.
+    #[must_use]
+    pub fn foreign(self) -> Self {
+        Self { source: Source::OnlyOther, ..self }
+    }
+
+    /// Selects the cluster with this id.
+    #[must_use]
+    pub fn cluster(self, id: impl Into<String>) -> Self {
+        Self { source: Source::Cluster(id.into()), ..self }
+    }
+
+    /// Accepts a replay in which commands get other replies than they did, as after a fix of `apply`.
+    #[must_use]
+    pub fn ignore_replies(self) -> Self {
+        Self { ignores_replies: true, ..self }
+    }
+
+    /// What the running call of this value or of a clone is doing, for people.
+    pub fn progress(&self) -> String {
+        lock(&self.progress).clone()
+    }
+
+    /// Waits until every write that was acknowledged before the call can be restored. Returns a
+    /// time after those writes that can be restored.
+    ///
+    /// # Errors
+    /// `NotReady` with the cause, after two intervals and the timeout of the Mailbox.
+    pub async fn flush(&self) -> Result<SystemTime> {
+        let (member, limit) = (self.member().await?, self.mailbox.timeout());
+        member.clone().spawn(async move { flush(&member, limit).await }.boxed())?.await
+    }
+
+    /// The times that can be restored, by group and oldest first.
+    ///
+    /// # Errors
+    /// As every call of a [`History`].
+    pub async fn ranges(&self) -> Result<Vec<Range>> {
+        self.run(|reading| async move { reading.ranges() }).await
+    }
+
+    /// Up to `count` commands before a point, and as many after it. At most 10,000 each.
+    ///
+    /// # Errors
+    /// As every call of a [`History`].
+    pub async fn commands(&self, around: Point, count: usize) -> Result<Vec<ArchivedCommand>> {
+        self.run(move |reading| async move { reading.commands(around, count).await }).await
+    }
+
+    /// Replaces the state by that of an earlier point. **Every write since then is undone.** It
+    /// rebuilds that state on this node, and then works as [`Mailbox::restore`]: every replica must
+    /// run.
+    ///
+    /// With many groups it restores the selected one, or else all that existed then. It creates
+    /// those that have been deleted, and leaves newer groups as they are.
+    ///
+    /// # Errors
+    /// As every call of a [`History`], and as [`Mailbox::restore`]. Only after `Unknown` may a state
+    /// have been replaced.
+    #[doc(alias = "rollback", alias = "undo")]
+    pub async fn restore(&self, to: Point) -> Result<Restored> {
+        self.run(move |reading| async move { reading.with_fallback(|| reading.restore(to)).await })
+            .await
+            .map_err(|error| match error {
+                Error::ShuttingDown => Error::unknown("this node has stopped during the restore"),
+                other => other,
+            })
+    }
+
+    /// Reads the whole history of the cluster, and checks its checksums and its continuity.
+    ///
+    /// # Errors
+    /// As every call of a [`History`], but damage is a part of the result.
+    pub async fn verify(&self) -> Result<Verified> {
+        self.run(|reading| async move {
+            let Reading { objects, current, cluster, .. } = &reading;
+            verify::run(objects, current, cluster, &|text| reading.report(text)).await
+        })
+        .await
+    }
+
+    async fn member(&self) -> Result<Arc<Member>> {
+        self.mailbox.check_caller()?;
+        let archive: Arc<dyn Any + Send + Sync> =
+            self.mailbox.group.archive.get().ok_or_else(no_archive)?.clone();
+        let member = archive.downcast::<Member>().map_err(|_| no_archive())?;
+        member
+            .root()?
+            .with_timeout(self.mailbox.timeout())
+            .wait_for(|status| status.term > 0)
+            .await?;
+        Ok(member)
+    }
+
+    async fn run<T: Send + 'static, F: Future<Output = Result<T>> + Send>(
+        &self,
+        work: impl FnOnce(Reading) -> F + Send + 'static,
+    ) -> Result<T> {
+        let member = self.member().await?;
+        let begun = Reading::begin(self.clone(), member.clone()).boxed();
+        member.spawn(async move { work(begun.await?).await }.boxed())?.await
+    }
+}
+
+async fn flush(member: &Member, limit: Duration) -> Result<SystemTime> {
+    await_segment(member, limit, |notice| notice.written.min(notice.newest)).await
+}
+
+/// Asks for a segment, and waits until the time that `reached` takes from a notice is past now.
+async fn await_segment(
+    member: &Member,
+    limit: Duration,
+    reached: fn(&Notice) -> u64,
+) -> Result<SystemTime> {
+    let (time, mut notices) = (now() + 1, member.notice.subscribe());
+    member.awaited.fetch_max(time, SeqCst);
+    let written = notices.wait_for(|notice| reached(notice) >= time).map(drop);
+    let is_written = timeout(limit + member.archive.interval * 2, written).await.is_ok();
+    let notice = member.notice.borrow();
+    match is_written {
+        true => Ok(time_at(reached(&notice).max(time))),
+        false => {
+            Err(Error::NotReady { reason: format!("the archive is behind. {}", notice.cause) })
+        }
+    }
+}
+
+/// One call, and the history that it sees.
+struct Reading {
+    options: History,
+    member: Arc<Member>,
+    cluster: String,
+    objects: Objects,
+    current: Current,
+    /// The bases that lack an intact part. An older one takes the place of each, if there is one.
+    damaged: Mutex<BTreeSet<Id>>,
+    _reader: Arc<()>,
+}
+
+impl Reading {
+    async fn begin(options: History, member: Arc<Member>) -> Result<Self> {
+        "reading the archive".clone_into(&mut lock(&options.progress));
+        let (_reader, own) = (member.readers.clone(), member.cluster()?);
+        let cluster = match &options.source {
+            Source::Own => own.clone(),
+            Source::OnlyOther => choose(&member.archive.objects, &|id| id != own).await?,
+            Source::Cluster(wanted) => choose(&member.archive.objects, &|id| id == wanted).await?,
+        };
+        if cluster == own {
+            // If the archiver fails, the history up to its last segment can still be read.
+            drop(await_segment(&member, options.mailbox.timeout(), |notice| notice.written).await);
+        }
+        let objects = member.archive.objects.of(&cluster);
+        Ok(Self {
+            current: objects.load().await?,
+            options,
+            member,
+            cluster,
+            objects,
+            damaged: Mutex::default(),
+            _reader,
+        })
+    }
+
+    async fn part(&self, base: &Base, number: usize) -> Result<Bytes> {
+        let part = self.objects.part(base, number).await;
+        lock(&self.damaged).extend(matches!(part, Err(Error::Invalid(_))).then_some(base.id));
+        part
+    }
+
+    /// Repeats work that has failed at a damaged base, and has replaced nothing.
+    async fn with_fallback<T, F: Future<Output = Result<T>>>(
+        &self,
+        work: impl Fn() -> F,
+    ) -> Result<T> {
+        loop {
+            let known = lock(&self.damaged).len();
+            match work().await {
+                Err(Error::Invalid(_)) if lock(&self.damaged).len() > known => {}
+                result => return result,
+            }
+        }
+    }
+
+    fn report(&self, progress: impl fmt::Display) {
+        *lock(&self.options.progress) = progress.to_string();
+    }
+}
+
+/// The only cluster in the destination that `fits`.
+async fn choose(destination: &Objects, fits: &(dyn Fn(&str) -> bool + Sync)) -> Result<String> {
+    let mut clusters = destination.clusters().await?;
+    let problem = match clusters.iter().filter(|id| fits(id)).collect::<Vec<_>>()[..] {
+        [only] => return Ok(only.clone()),
+        [] => "the archive has no such cluster: check its URL. It has",
+        _ => {
+            clusters.retain(|id| fits(id));
+            "the archive has several other clusters: choose one with --cluster ID, or History::cluster. They are"
+        }
+    };
+    for cluster in &mut clusters {
+        let ledger = destination.of(cluster).load().await?.ledger;
+        let bytes: u64 = ledger.groups.values().filter_map(|group| Some(group.base()?.size)).sum();
+        *cluster +=
+            &format!(" (until {}, {bytes} bytes in its newest bases)", Point::at(ledger.time));
+    }
+    Err(Error::Invalid(format!("{problem}: [{}]", clusters.join(", "))))
+}

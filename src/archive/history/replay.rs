@@ -1,0 +1,234 @@
+//! Rebuilds a past state in a Store of its own.
+//!
+//! Invariants (R55):
+//! - The Store gets each command as the live one did: with its time, token, key and skip. No clock
+//!   is read.
+//! - A failure or a panic of that Store ends only the call.
+
+use std::collections::BTreeSet;
+use std::panic::AssertUnwindSafe;
+use std::sync::Arc;
+
+use futures::future::BoxFuture;
+use futures::{FutureExt, TryStreamExt};
+
+use super::Reading;
+use super::chain::Chain;
+use super::scratch::Scratch;
+use crate::archive::format::{Entry, Mark, reason};
+use crate::archive::program::DIRECTORY;
+use crate::base::protocol::NEWEST;
+use crate::consensus::node::effect::Committed;
+use crate::consensus::replica::batch::{Batch, examine, panicked};
+use crate::consensus::replica::whole_state::check_restore;
+use crate::error::{Error, Result, StorageError};
+use crate::runtime::driver::applier::thread::lend;
+use crate::runtime::driver::data_dir::blocking;
+use crate::storage::snapshot::SnapshotReader;
+use crate::storage::vfs::OpenMode;
+use crate::store::idempotency::IdempotentStore;
+use crate::store::stream::Snapshot;
+use crate::store::{Store, digest};
+use crate::types::{Index, Membership, Position};
+
+/// A replay needs this many times the size of its base on disk: for a file, the Store and its WAL.
+const SPACE_FACTOR: u64 = 3;
+
+type Wrapped = IdempotentStore<dyn Store>;
+
+pub(super) struct Replayed {
+    pub(super) store: Wrapped,
+    /// It is dropped after the Store.
+    pub(super) scratch: Arc<Scratch>,
+    /// That of the base, with the newest protocol version since.
+    pub(super) membership: Membership,
+    pub(super) index: Index,
+    /// That of the last command, or else of the base.
+    pub(super) time: u64,
+}
+
+impl Replayed {
+    /// Calls the Store, on a thread of its own if it blocks.
+    pub(super) async fn call<T: Send + 'static>(
+        mut self,
+        call: impl for<'a> FnOnce(&'a mut Wrapped) -> BoxFuture<'a, Result<T>> + Send + 'static,
+    ) -> Result<(Self, T)> {
+        let result;
+        (self.store, result) = lend(self.store, self.scratch.clone(), |store| {
+            AssertUnwindSafe(call(store)).catch_unwind().boxed()
+        })
+        .await?;
+        Ok((self, result.map_err(|panic| Error::Invalid(panicked("the Store", &*panic)))??))
+    }
+}
+
+impl Reading {
+    /// Returns the version of this program, unless the chain needs a newer one.
+    pub(super) fn check_program(&self, chain: &Chain<'_>) -> Result<u32> {
+        let configured = self.member.root()?.group.config.program_version;
+        let own = self.member.program.version(&chain.group.name)?.max(configured);
+        let versions = chain.places.iter().map(|(_, place)| place.piece.program_version);
+        let needed = versions.fold(chain.base.program_version, u32::max);
+        if own < needed {
+            return Err(Error::Invalid(format!(
+                "this history needs version {needed} of the program, and this node runs version {own}: upgrade it"
+            )));
+        }
+        Ok(own)
+    }
+
+    pub(super) async fn replay(&self, chain: &Chain<'_>) -> Result<Replayed> {
+        self.rebuild(chain).await.map_err(|error| match error {
+            Error::NotReady { .. } | Error::Overloaded { .. } | Error::ShuttingDown => error,
+            other => Error::Invalid(format!(
+                "{} cannot be rebuilt: {}",
+                chain.group.title(),
+                reason(other)
+            )),
+        })
+    }
+
+    async fn rebuild(&self, chain: &Chain<'_>) -> Result<Replayed> {
+        let version = self.check_program(chain)?;
+        let mut state = self.restore_base(chain).await?;
+        let program = digest::program(version, &state.store).id;
+        let (mut pieces, mut done) = (chain.entries(&self.objects), 0);
+        while let Some((piece, mut entries)) = pieces.try_next().await? {
+            done += 1;
+            self.report(format_args!(
+                "replaying {}: piece {done} of {}",
+                chain.group.title(),
+                chain.places.len()
+            ));
+            entries.retain(|entry| !chain.is_after(entry.mark.index, entry.time));
+            let Some(last) = entries.last() else { continue };
+            let protocol =
+                entries.iter().map(|e| e.protocol).fold(state.membership.protocol, u32::max);
+            if protocol > NEWEST {
+                return Err(Error::Invalid(
+                    "a newer release has written it: upgrade raftline".to_owned(),
+                ));
+            }
+            (state.index, state.time, state.membership.protocol) =
+                (last.mark.index, last.time, protocol);
+            // The content of replies may change with the program, and their outcomes may not.
+            let compared = if piece.program_id == program { u64::MAX } else { u64::MAX << 32 };
+            let (group, compared) =
+                (chain.id, if self.options.ignores_replies { 0 } else { compared });
+            (state, ()) =
+                state.call(move |store| apply(store, group, entries, compared).boxed()).await?;
+        }
+        Ok(state)
+    }
+
+    async fn restore_base(&self, chain: &Chain<'_>) -> Result<Replayed> {
+        let (Chain { group, base, .. }, member) = (chain, &self.member);
+        let scratch =
+            Scratch::new(member, &group.name, base.size.saturating_mul(SPACE_FACTOR)).await?;
+        let reader = self.download(chain, &scratch).await?;
+        self.report(format_args!("loading the base of {}: {} MiB", group.title(), base.size >> 20));
+        let store = member.program.open(&scratch.site).await?;
+        if store.applied().is_some_and(|applied| applied > 0) {
+            let reason =
+                "its Store is not empty: open a new one in the directory that the factory gets";
+            return Err(Error::Invalid(reason.to_owned()));
+        }
+        let (meta, store) = (reader.meta().clone(), IdempotentStore::new(store, Arc::default()));
+        let (index, membership) = (meta.position.index, meta.membership);
+        let mut snapshot = Snapshot::new(index, meta.size, reader.into_body()).of_replica();
+        let state = Replayed { store, scratch, membership, index, time: base.time };
+        let restored = state.call(|store| {
+            Box::pin(async move {
+                store.belongs_to(DIRECTORY).await?;
+                let result = store.restore_from(&mut snapshot).await;
+                check_restore(&snapshot, Ok(result)).map_err(|failed| failure(failed.of_snapshot()))
+            })
+        });
+        let (state, ()) = restored.await?;
+        let (vfs, path) = (state.scratch.vfs.clone(), state.scratch.files.path(meta.position));
+        blocking(move || Ok(vfs.remove(&path).map_err(StorageError::io("remove", &path))?)).await?;
+        Ok(state)
+    }
+
+    async fn download(
+        &self,
+        Chain { group, base, .. }: &Chain<'_>,
+        scratch: &Arc<Scratch>,
+    ) -> Result<SnapshotReader> {
+        let (position, mut end) = (Position { index: base.mark.index, term: base.mark.term }, 0);
+        for number in 0..base.parts.len() {
+            self.report(format_args!(
+                "reading the base of {}: {} of {} MiB",
+                group.title(),
+                end >> 20,
+                base.size >> 20
+            ));
+            let (part, scratch, offset) = (self.part(base, number).await?, scratch.clone(), end);
+            end += part.len() as u64;
+            let write = move || {
+                let path = scratch.files.path(position);
+                let file = scratch
+                    .vfs
+                    .open(&path, if offset == 0 { OpenMode::Create } else { OpenMode::Write });
+                let written = file.and_then(|mut file| file.write_all_at(&part, offset));
+                Ok(written.map_err(StorageError::io("write", &path))?)
+            };
+            blocking(write).await?;
+        }
+        // This also checks that the head of the base has the position that the ledger names.
+        let scratch = scratch.clone();
+        blocking(move || Ok(scratch.files.open_snapshot(position)?)).await
+    }
+}
+
+/// `compared` has the bits of the digests of replies that must be as they were.
+async fn apply(store: &mut Wrapped, group: u64, entries: Vec<Entry>, compared: u64) -> Result<()> {
+    for run in entries.chunk_by(|a, b| a.skipped.is_empty() && b.skipped.is_empty()) {
+        let (committed, mut done) = (Vec::from_iter(run.iter().map(committed)), 0);
+        while let Some(first) = run.get(done) {
+            let mut batch = Batch::new(&committed[done..], &BTreeSet::new(), 0, group)?;
+            batch.mark(&first.skipped.iter().copied().collect(), false);
+            let answers = store.apply_commands(&batch.proposals).await;
+            if let (_, Some(failed)) = examine(&batch.proposals, Ok(answers)) {
+                return Err(failure(failed.into_error(None)));
+            }
+            for Entry { mark: Mark { index, .. }, replies, .. } in
+                &run[done..done + batch.counts.len()]
+            {
+                let now = Entry::replies_at(*index, digest::of_last_batch(store));
+                if replies.zip(now).is_some_and(|(then, now)| (then ^ now) & compared != 0) {
+                    return Err(Error::Invalid(format!(
+                        "the commands at index {index} get other replies than they did, so `apply` has \
+                         changed or is not deterministic. Use the program of that time, or accept the \
+                         result with --ignore-replies, or History::ignore_replies"
+                    )));
+                }
+            }
+            done += batch.counts.len();
+            tokio::task::yield_now().await;
+        }
+    }
+    Ok(())
+}
+
+fn committed(
+    &Entry { mark: Mark { term, index }, time, protocol, ref data, .. }: &Entry,
+) -> Committed {
+    Committed {
+        index,
+        term,
+        time,
+        protocol,
+        is_suspect: false,
+        data: data.clone(),
+        replies: Default::default(),
+    }
+}
+
+/// The remedy for a live Store does not apply.
+fn failure(error: Error) -> Error {
+    let Error::StoreFailed { index, reason, .. } = error else { return error };
+    Error::Invalid(format!(
+        "the Store fails at index {index}: {reason}. Use a program that understands that history"
+    ))
+}

@@ -1,0 +1,198 @@
+//! The results of the calls of a history. Each has a text for people, and serializes its times as
+//! those of RFC 3339.
+
+use std::fmt;
+use std::time::SystemTime;
+
+use serde::{Serialize, Serializer};
+
+use crate::archive::point::Point;
+use crate::types::Index;
+
+fn as_text<S: Serializer>(time: &SystemTime, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.serialize_str(&Point::Time(*time).to_string())
+}
+
+fn maybe_as_text<S: Serializer>(
+    time: &Option<SystemTime>,
+    serializer: S,
+) -> Result<S::Ok, S::Error> {
+    time.map(|time| Point::Time(time).to_string()).serialize(serializer)
+}
+
+fn heading(group: Option<&String>) -> String {
+    group.map(|name| format!("{}: ", name.escape_debug())).unwrap_or_default()
+}
+
+/// Times and indices that can all be restored.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct Range {
+    /// With many groups, `KIND/NAME`.
+    pub group: Option<String>,
+    /// The first time.
+    #[serde(serialize_with = "as_text")]
+    pub from: SystemTime,
+    /// The last time. If it is before `from`, only the indices can be restored.
+    #[serde(serialize_with = "as_text")]
+    pub to: SystemTime,
+    /// The first index.
+    pub first_index: Index,
+    /// The last index.
+    pub last_index: Index,
+    /// What follows it.
+    pub end: RangeEnd,
+}
+
+/// What follows a [`Range`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum RangeEnd {
+    /// Nothing yet.
+    Open,
+    /// Commands that were not archived.
+    Gap,
+    /// A restore. Its last index undoes that.
+    Restore,
+    /// The deletion of its group.
+    Deletion,
+}
+
+impl Range {
+    pub(super) fn extent(&self) -> String {
+        let indices = format!("index {} to {}", self.first_index, self.last_index);
+        match self.from <= self.to {
+            true => format!("{} to {}, {indices}", Point::Time(self.from), Point::Time(self.to)),
+            false => indices,
+        }
+    }
+}
+
+impl fmt::Display for Range {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let end = match self.end {
+            RangeEnd::Open => "",
+            RangeEnd::Gap => ", then a GAP",
+            RangeEnd::Restore => ", then a restore",
+            RangeEnd::Deletion => ", then deleted",
+        };
+        write!(f, "{}{}{end}", heading(self.group.as_ref()), self.extent())
+    }
+}
+
+/// A command in the archive.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct ArchivedCommand {
+    /// The index of its log entry. The commands of one entry are restored together.
+    pub index: Index,
+    /// Its agreed time.
+    #[serde(serialize_with = "as_text")]
+    pub time: SystemTime,
+    /// Whether a restore to the point that was asked for would undo it.
+    pub is_after: bool,
+    /// Whether an operator has skipped it.
+    pub is_skipped: bool,
+    /// Its first 256 bytes or so, as JSON, text or hexadecimal digits. None for a timer.
+    pub text: Option<String>,
+}
+
+impl fmt::Display for ArchivedCommand {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (side, skipped) = (
+            if self.is_after { "after " } else { "before" },
+            if self.is_skipped { "(skipped) " } else { "" },
+        );
+        let (time, text) = (Point::Time(self.time), self.text.as_deref().unwrap_or("(timer)"));
+        write!(f, "{side}  {time}  index {}  {skipped}{text}", self.index)
+    }
+}
+
+/// What [`History::restore`](super::History::restore) has done.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct Restored {
+    /// One for each group.
+    pub states: Vec<RestoredState>,
+    /// The groups that existed then, but whose history lacks that time. They were not restored.
+    pub left_out: Vec<String>,
+    /// The last time before a state was replaced. A restore to it undoes this one. None if all groups
+    /// were created, or the archive does not have their earlier states yet.
+    #[serde(serialize_with = "maybe_as_text")]
+    pub undo: Option<SystemTime>,
+    /// Whether the archive already has the restored states. A large one takes longer.
+    pub is_archived: bool,
+}
+
+/// A state that was restored.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct RestoredState {
+    /// With many groups, `KIND/NAME`.
+    pub group: Option<String>,
+    /// The log index that it had in the history.
+    pub index: Index,
+    /// The time of its last command, or else of its base.
+    #[serde(serialize_with = "as_text")]
+    pub time: SystemTime,
+    /// The index that undoes the restore of this group, with all writes up to it.
+    pub undo: Option<Index>,
+}
+
+impl fmt::Display for Restored {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for RestoredState { group, index, time, .. } in &self.states {
+            writeln!(
+                f,
+                "{}Restored the state of {}, index {index}.",
+                heading(group.as_ref()),
+                Point::Time(*time)
+            )?;
+        }
+        for group in &self.left_out {
+            writeln!(
+                f,
+                "{}NOT restored, because its history lacks that time.",
+                heading(Some(group))
+            )?;
+        }
+        if !self.is_archived {
+            writeln!(f, "The archive does not have the restored state yet: see `raftctl status`.")?;
+        }
+        match self.undo {
+            Some(undo) => write!(f, "To undo this, repeat it with --to {}", Point::Time(undo)),
+            None => f.write_str("The archive has no replaced state to go back to."),
+        }
+    }
+}
+
+/// What a check of the history of one cluster has found.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct Verified {
+    /// The id of the cluster.
+    pub cluster: String,
+    /// The newest time that it has of all groups.
+    #[serde(serialize_with = "as_text")]
+    pub newest: SystemTime,
+    /// How much was read.
+    pub bytes: u64,
+    /// The gaps that the archiver has recorded. They are no damage.
+    pub gaps: u64,
+    /// Up to 100 objects that are missing or damaged. Empty if the history is intact.
+    pub problems: Vec<String>,
+}
+
+impl fmt::Display for Verified {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { cluster, newest, bytes, gaps, problems } = self;
+        let (state, newest) =
+            (if problems.is_empty() { "intact" } else { "DAMAGED" }, Point::Time(*newest));
+        write!(
+            f,
+            "The archive of cluster {cluster} is {state}: {bytes} bytes up to {newest}, with {gaps} recorded gaps."
+        )?;
+        problems.iter().try_for_each(|problem| write!(f, "\n  - {problem}"))
+    }
+}

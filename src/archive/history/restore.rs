@@ -1,0 +1,193 @@
+//! Replaces the live state by a past one, which becomes an ordinary backup for that (R27).
+//!
+//! Invariant (R55): every object that any group needs is checked before the first one is replaced.
+
+use std::collections::BTreeMap;
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
+
+use futures::{StreamExt, TryStreamExt, stream};
+use slog::info;
+
+use super::chain::{self, Chain};
+use super::reports::{Restored, RestoredState};
+use super::{Reading, flush};
+use crate::admin::restore::Incoming;
+use crate::archive::format::{Group, Ledger, reason};
+use crate::archive::point::{Point, time_at};
+use crate::base::internal::BackupLabel;
+use crate::base::lock::lock;
+use crate::error::{Error, Result};
+use crate::runtime::driver::applier::capture::write_snapshot;
+use crate::runtime::driver::data_dir::blocking;
+use crate::store::Store;
+use crate::types::Position;
+
+/// How many groups are restored at a time.
+const CONCURRENCY: usize = 4;
+
+/// The pieces of this many groups are listed in memory at a time.
+const BATCH: usize = 256;
+
+impl Reading {
+    pub(super) async fn restore(&self, point: Point) -> Result<Restored> {
+        let (chains, left_out) = self.chains(point)?;
+        let (count, has_failed) = (chains.len(), &AtomicBool::new(false));
+        // For one group, the replay is that check.
+        for first in (0..count).step_by(BATCH).filter(|_| count > 1) {
+            let batch = self.linked(&chains[first..]).await?;
+            let check = |number: usize| {
+                self.report(format_args!("checking group {} of {count}", first + number + 1));
+                self.check(&batch[number])
+            };
+            stream::iter(0..batch.len())
+                .map(Ok)
+                .try_for_each_concurrent(CONCURRENCY, check)
+                .await?;
+        }
+        let (before, mut outcomes) = (self.member.objects()?.load().await?.ledger, Vec::new());
+        while outcomes.len() < count && !has_failed.load(SeqCst) {
+            let first = outcomes.len();
+            let batch = &match self.linked(&chains[first..]).await {
+                Ok(batch) => batch,
+                Err(error) => {
+                    outcomes.push(Some(Err(error)));
+                    break;
+                }
+            };
+            // After a failure no further group begins, and those that have begun are finished.
+            let restore = |number: usize| async move {
+                (!has_failed.load(SeqCst)).then_some(())?;
+                let restored =
+                    self.restore_group(&batch[number], (first + number + 1, count)).await;
+                Some(restored.inspect_err(|_| has_failed.store(true, SeqCst)))
+            };
+            outcomes.extend(
+                stream::iter(0..batch.len())
+                    .map(restore)
+                    .buffered(CONCURRENCY)
+                    .collect::<Vec<_>>()
+                    .await,
+            );
+        }
+        let mut states = conclude(&chains, outcomes)?;
+        self.report("archiving the restored state");
+        let is_flushed = flush(&self.member, self.options.mailbox.timeout()).await.is_ok();
+        // The restore has succeeded, so an error only shows in the result.
+        let after = self.member.objects()?.load().await.ok();
+        let undo = after.as_ref().and_then(|after| find_undo(&before, &after.ledger, &mut states));
+        let left_out = left_out.into_iter().map(str::to_owned).collect();
+        Ok(Restored {
+            states,
+            left_out,
+            undo: undo.map(time_at),
+            is_archived: is_flushed && after.is_some(),
+        })
+    }
+
+    /// The first batch of these chains, with their pieces.
+    async fn linked<'a>(&self, chains: &[Chain<'a>]) -> Result<Vec<Chain<'a>>> {
+        let mut batch = chains[..chains.len().min(BATCH)].to_vec();
+        chain::link(&self.objects, &self.current, &mut batch).await?;
+        Ok(batch)
+    }
+
+    async fn check(&self, chain: &Chain<'_>) -> Result<()> {
+        self.check_program(chain)?;
+        for number in 0..chain.base.parts.len() {
+            self.part(chain.base, number).await?;
+        }
+        chain.entries(&self.objects).map_ok(drop).try_collect().await
+    }
+
+    async fn restore_group(
+        &self,
+        chain: &Chain<'_>,
+        (number, count): (usize, usize),
+    ) -> Result<RestoredState> {
+        let (name, title) = (&chain.group.name, chain.group.title());
+        let root = self.member.root()?.with_timeout(self.options.mailbox.timeout());
+        let mut state = self.replay(chain).await?;
+        self.report(format_args!("writing a backup of {title}"));
+        state.membership.protocol = state.membership.protocol.max(root.group.view().protocol());
+        let (index, time) = (state.index, time_at(state.time));
+        // Later tokens must exceed all that this name has had, and not only those up to the point.
+        let named = self.current.ledger.groups.values().filter(|group| group.name == *name);
+        let is_foreign = self.cluster != self.member.cluster()?;
+        let terms = named.filter(|_| is_foreign).map(|group| group.last().term);
+        let position = Position { index, term: terms.fold(chain.span.last.term, u64::max) };
+        let (state, capture) = state.call(|store| Store::capture(store)).await?;
+        let written = blocking(move || {
+            let state = state;
+            write_snapshot(
+                &state.scratch.files,
+                position,
+                state.membership.clone(),
+                capture,
+                |_| Ok(()),
+            )?;
+            Ok((state.scratch.files.open_snapshot(position)?, state.scratch.clone()))
+        });
+        let unwritten =
+            |error| Error::Invalid(format!("no backup of {title} was written: {error}"));
+        let (reader, _scratch) = written.await.map_err(unwritten)?;
+        let (meta, label) =
+            (reader.meta().clone(), BackupLabel { group: chain.id, name: name.clone() });
+        let (progress, size, mut sent) = (self.options.progress.clone(), meta.size >> 20, 0);
+        let chunks = reader.chunks().inspect(move |chunk| {
+            sent += chunk.as_ref().map_or(0, |chunk| chunk.len() as u64);
+            *lock(&progress) = format!(
+                "replacing {title} ({number} of {count}): {} of {size} MiB sent",
+                sent >> 20
+            );
+        });
+        let backup = Incoming { meta, label, chunks: Mutex::new(Box::new(chunks)) };
+        self.member.program.restore(&root, name, backup).await?;
+        info!(root.group.logger, "restored from the archive"; "group" => ?name, "to" => %chain.point,
+            "index" => index, "cluster" => &self.cluster);
+        Ok(RestoredState { group: chain.group.label(), index, time, undo: None })
+    }
+}
+
+/// Gives each state the last index before its restore. Returns the time of the first restore.
+fn find_undo(before: &Ledger, after: &Ledger, states: &mut [RestoredState]) -> Option<u64> {
+    let mut replaced = BTreeMap::new();
+    for (id, group) in &after.groups {
+        let known = before.groups.get(id).map(Group::last).unwrap_or_default();
+        let span = group.spans.iter().rfind(|span| span.is_replaced && span.last >= known);
+        replaced.extend(
+            span.filter(|span| span.usable().next().is_some()).map(|span| (group.label(), span)),
+        );
+    }
+    let note = |state: &mut RestoredState| {
+        let span = replaced.get(&state.group)?;
+        state.undo = Some(span.last.index);
+        span.until
+    };
+    states.iter_mut().filter_map(note).min()
+}
+
+/// An outcome is None if its group has not begun.
+fn conclude(
+    chains: &[Chain<'_>],
+    outcomes: Vec<Option<Result<RestoredState>>>,
+) -> Result<Vec<RestoredState>> {
+    let (mut states, mut failures) = (Vec::new(), Vec::new());
+    for (chain, outcome) in chains.iter().zip(outcomes) {
+        match outcome.transpose() {
+            Ok(state) => states.extend(state),
+            Err(error) => failures.push((chain, error)),
+        }
+    }
+    match failures.into_iter().max_by_key(|(_, error)| error.outcome_unknown()) {
+        None => Ok(states),
+        Some((_, error)) if states.is_empty() => Err(error),
+        Some((chain, error)) => Err(Error::unknown(format!(
+            "{} of {} groups are restored, and then {} has failed: {}. Repeat the restore",
+            states.len(),
+            chains.len(),
+            chain.group.title(),
+            reason(error)
+        ))),
+    }
+}

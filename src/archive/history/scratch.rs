@@ -1,0 +1,140 @@
+//! The directory and the Store in which a past state is rebuilt.
+//!
+//! Invariant: a slot is free again only after its Store has been dropped, and its data deleted.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::{fs, io};
+
+use futures::FutureExt;
+use slog::warn;
+use tokio::time::timeout;
+
+use crate::archive::destination::directory::or_absent;
+use crate::archive::member::{MAX_PAST_STATES, Member};
+use crate::archive::program::Site;
+use crate::base::system;
+use crate::error::{Error, Result, StorageError};
+use crate::runtime::driver::data_dir::blocking;
+use crate::storage::snapshot::dir::SnapshotDir;
+use crate::storage::vfs::{Vfs, remove_all};
+
+/// In the data directory, the folder of a slot is this and its number.
+const PREFIX: &str = "replay-";
+/// The folder of the Store in it.
+const STORE: &str = "store";
+
+/// A place for one past state.
+struct Slot {
+    member: Arc<Member>,
+    vfs: Arc<dyn Vfs>,
+    dir: PathBuf,
+    number: usize,
+}
+
+impl Slot {
+    /// None if no slot that `fits` is free.
+    fn take(member: &Arc<Member>, fits: impl Fn(usize) -> bool) -> Result<Option<Self>> {
+        let (root, vfs) = (member.root()?, member.started.get().ok_or(Error::NoLeader)?.1.clone());
+        let snapshot = root.group.snapshots.get().ok_or(Error::NoLeader)?.path(Default::default());
+        let mut taken = None;
+        member.slots.send_if_modified(|slots| {
+            taken = (0..slots.len()).find(|n| fits(*n) && !std::mem::replace(&mut slots[*n], true));
+            false
+        });
+        let dir = |number| {
+            snapshot.parent().unwrap_or(&snapshot).with_file_name(format!("{PREFIX}{number}"))
+        };
+        Ok(taken.map(|number| Self { member: member.clone(), vfs, dir: dir(number), number }))
+    }
+
+    async fn remove_files(&self) -> Result<()> {
+        let (vfs, dir) = (self.vfs.clone(), self.dir.clone());
+        let remove = move || -> io::Result<()> {
+            or_absent(remove_all(&*vfs, &dir, |_| true))?;
+            // A Store writes real files, whatever the file layer is.
+            if system::is_simulated() { Ok(()) } else { or_absent(fs::remove_dir_all(&dir)) }
+        };
+        Ok(blocking(move || Ok(remove())).await?.map_err(StorageError::io("remove", &self.dir))?)
+    }
+}
+
+impl Drop for Slot {
+    fn drop(&mut self) {
+        self.member.slots.send_modify(|slots| slots[self.number] = false);
+    }
+}
+
+/// Removes the files that a crash during a replay has left.
+pub(in crate::archive) async fn remove_leftovers(member: &Arc<Member>) -> Result<()> {
+    for number in 0..MAX_PAST_STATES {
+        if let Some(slot) = Slot::take(member, |other| other == number)? {
+            slot.remove_files().await?;
+        }
+    }
+    Ok(())
+}
+
+/// It must outlive its Store.
+pub(super) struct Scratch {
+    pub(super) site: Site,
+    pub(super) files: SnapshotDir,
+    pub(super) vfs: Arc<dyn Vfs>,
+    slot: Option<Slot>,
+}
+
+impl Scratch {
+    /// Fails unless the disk has `space` free bytes beyond its reserve.
+    pub(super) async fn new(member: &Arc<Member>, name: &str, space: u64) -> Result<Arc<Self>> {
+        let (root, mut freed) = (member.root()?, member.slots.subscribe());
+        let slot = loop {
+            if let Some(slot) = Slot::take(member, |_| true)? {
+                break slot;
+            }
+            let (what, bound) = ("the number of open past states", MAX_PAST_STATES as u64);
+            timeout(root.timeout(), freed.changed().map(drop))
+                .await
+                .map_err(|_| Error::Overloaded { what, bound })?;
+        };
+        let site =
+            Site { name: name.to_owned(), dir: slot.dir.join(STORE), slot: slot.number as u64 };
+        member.program.delete(&site).await?;
+        slot.remove_files().await?;
+        let (vfs, reserve) = (slot.vfs.clone(), root.group.config.disk_reserve);
+        let files = SnapshotDir::peek(vfs.clone(), &slot.dir).with_reserve(reserve);
+        let scratch = Arc::new(Self { site, files, vfs, slot: Some(slot) });
+        blocking(move || {
+            let dir = &scratch.site.dir;
+            scratch.vfs.create_dir_all(dir).map_err(StorageError::io("create directory", dir))?;
+            match scratch.files.free_space().filter(|free| free.saturating_sub(reserve) < space) {
+                None => Ok(scratch),
+                Some(free) => Err(Error::NotReady {
+                    reason: format!(
+                        "the replay needs {space} bytes beyond disk_reserve, and {free} are free: \
+                         free some space, or use another node"
+                    ),
+                }),
+            }
+        })
+        .await
+    }
+}
+
+impl Drop for Scratch {
+    fn drop(&mut self) {
+        let (site, Some(slot)) = (self.site.clone(), self.slot.take()) else { return };
+        let member = slot.member.clone();
+        let (Ok(root), Some((runtime, _))) = (member.root(), member.started.get()) else { return };
+        // Once the node has stopped, the directory may belong to its next run, which cleans up.
+        let delete = member.spawn(Box::pin(async move {
+            let deleted = slot.member.program.delete(&site).await;
+            slot.remove_files().await.and(deleted)
+        }));
+        runtime.spawn(FutureExt::boxed(async move {
+            match async { delete?.await }.await {
+                Ok(()) | Err(Error::ShuttingDown) => {}
+                Err(error) => warn!(root.group.logger, "cannot delete the data of a replay"; "error" => %error),
+            }
+        }));
+    }
+}

@@ -1,0 +1,150 @@
+//! Reads every object that the history of a cluster needs, and checks checksums and continuity.
+
+use std::collections::BTreeMap;
+
+use futures::{StreamExt, stream};
+
+use super::chain::Chain;
+use super::reports::Verified;
+use crate::archive::Archive;
+use crate::archive::destination::{CONCURRENCY, Objects};
+use crate::archive::format::{self, Base, Contents, Id, Place, Segment};
+use crate::archive::point::{Point, time_at};
+use crate::archive::reader::Current;
+use crate::error::{Error, Result};
+
+/// The check names at most this many problems.
+const MAX_PROBLEMS: usize = 100;
+/// A group may wait for its base for this many milliseconds before that counts as one.
+const BASE_TIME: u64 = 60_000;
+
+impl Archive {
+    /// As [`History::verify`](super::History::verify), for each cluster in the destination. It needs
+    /// a tokio runtime, but no node. A running cluster may let objects expire meanwhile, which then
+    /// count as missing. `progress` is called often, with a text for people.
+    ///
+    /// # Errors
+    /// `NotReady` if the destination fails; `Invalid` if it has no cluster.
+    pub async fn verify(&self, progress: impl Fn(String) + Sync) -> Result<Vec<Verified>> {
+        let mut all = Vec::new();
+        for cluster in self.objects.clusters().await? {
+            let objects = self.objects.of(&cluster);
+            all.push(run(&objects, &objects.load().await?, &cluster, &progress).await?);
+        }
+        if all.is_empty() {
+            Err(Error::Invalid("there is no archive: check the URL".to_owned()))
+        } else {
+            Ok(all)
+        }
+    }
+}
+
+impl Verified {
+    /// Notes damage, and returns any other error.
+    fn note<T>(&mut self, result: Result<T>) -> Result<Option<T>> {
+        let Err(Error::Invalid(problem)) = result else { return result.map(Some) };
+        self.problems.extend((self.problems.len() < MAX_PROBLEMS).then_some(problem));
+        Ok(None)
+    }
+}
+
+pub(super) async fn run(
+    objects: &Objects,
+    current: &Current,
+    cluster: &str,
+    progress: &(dyn Fn(String) + Sync),
+) -> Result<Verified> {
+    let (ledger, problems) = (&current.ledger, current.damage.iter().cloned().collect());
+    let mut found = Verified {
+        cluster: cluster.to_owned(),
+        newest: time_at(ledger.newest()),
+        bytes: 0,
+        gaps: 0,
+        problems,
+    };
+    if ledger.id == Id::default() {
+        found.problems.push("the archive has no history of this cluster".to_owned());
+    }
+    let mut chains: BTreeMap<u64, Vec<Chain<'_>>> = BTreeMap::new();
+    for (id, group) in &ledger.groups {
+        let is_late = ledger
+            .lagging
+            .get(id)
+            .is_some_and(|since| ledger.time.saturating_sub(*since) > BASE_TIME);
+        if is_late && group.deleted.is_none() && group.base().is_none() {
+            found.note::<()>(Err(Error::Invalid(format!(
+                "{} lacks a current base backup",
+                group.title()
+            ))))?;
+        }
+        for span in &group.spans {
+            found.gaps += u64::from(span.until.is_some() && !span.is_replaced);
+            let chain =
+                span.usable().next().map(|base| Chain::new(*id, group, span, base, Point::Latest));
+            chains.entry(*id).or_default().extend(chain);
+        }
+    }
+    check_bases(objects, &Vec::from_iter(ledger.bases()), &mut found, progress).await?;
+    for done in 0..=ledger.chapters.len() {
+        let (id, count, contents) = match ledger.chapters.get(done) {
+            Some(chapter) => {
+                let contents =
+                    found.note(objects.record::<Contents>(&chapter.next.contents()).await)?;
+                (chapter.id, chapter.segments, contents.unwrap_or_default().0)
+            }
+            None => (ledger.id, current.segments, current.contents.clone()),
+        };
+        let check = |number| check_segment(objects, id, number, &contents.places);
+        let mut segments = stream::iter(0..count).map(check).buffered(CONCURRENCY / 2);
+        while let Some(checked) = segments.next().await {
+            found.bytes += found.note(checked)?.unwrap_or(0);
+            let (all, read) = (ledger.chapters.len() + 1, found.bytes >> 20);
+            progress(format!("verifying chapter {} of {all}: {read} MiB read", done + 1));
+        }
+        for Place { piece, .. } in &contents.places {
+            chains
+                .get_mut(&piece.group)
+                .into_iter()
+                .flatten()
+                .for_each(|chain| _ = chain.advance(piece));
+        }
+    }
+    for chain in chains.values().flatten() {
+        found.note(chain.check_whole())?;
+    }
+    Ok(found)
+}
+
+async fn check_bases(
+    objects: &Objects,
+    bases: &[&Base],
+    found: &mut Verified,
+    progress: &(dyn Fn(String) + Sync),
+) -> Result<()> {
+    for (nth, base) in (1..).zip(bases) {
+        for number in 0..base.parts.len() {
+            let read = found.bytes >> 20;
+            progress(format!("verifying base {nth} of {}: {read} MiB read", bases.len()));
+            let part = found.note(objects.part(base, number).await)?;
+            found.bytes += part.map_or(0, |part| part.len() as u64);
+        }
+    }
+    Ok(())
+}
+
+/// Returns the size of the segment.
+async fn check_segment(
+    objects: &Objects,
+    chapter: Id,
+    number: u64,
+    places: &[Place],
+) -> Result<u64> {
+    let name = chapter.segment(number);
+    let (bytes, path) = (objects.get(&name, 0..u64::MAX).await?, objects.path(&name));
+    format::unframe::<Segment>(&path, &bytes)?;
+    for Place { piece, offset, .. } in places.iter().filter(|place| place.segment == number) {
+        let data = bytes.get(*offset as usize..).and_then(|rest| rest.get(..piece.size as usize));
+        format::check(&path, data.unwrap_or_default(), piece.crc32)?;
+    }
+    Ok(bytes.len() as u64)
+}

@@ -1,0 +1,203 @@
+//! What the archive of a cluster holds: the spans and bases of each group. It does no IO.
+//!
+//! Invariants (R55):
+//! - The archiver and every reader get the same ledger from the same segments.
+//! - A span has every entry from its start to its last one. A gap or a restore begins a new span.
+//! - A group that exists keeps its newest usable base, however old.
+
+use super::format::{Base, Group, Ledger, Mark, Piece, Segment, Span};
+
+/// In a replay, the request for a piece costs as much as this many bytes.
+const PIECE_COST: u64 = 16 << 10;
+/// A base is due when a replay costs more than its base, and than this.
+const MIN_COST: u64 = 64 << 20;
+/// But not sooner than this after the first change, in milliseconds.
+const MIN_BASE_AGE: u64 = 60_000;
+
+impl Ledger {
+    pub(super) fn add(&mut self, segment: &Segment) {
+        self.begin(segment);
+        segment.pieces.iter().for_each(|piece| self.add_piece(piece, segment.time));
+        segment.bases.iter().for_each(|base| self.add_base(base.clone()));
+        self.finish(segment);
+    }
+
+    /// Adds the groups that a segment creates and deletes.
+    pub(super) fn begin(&mut self, Segment { created, deleted, time, previous, .. }: &Segment) {
+        for (id, name) in created {
+            self.groups
+                .insert(*id, Group { name: name.clone(), created: *previous, ..Group::default() });
+        }
+        for (id, alive) in deleted {
+            let Some(group) = self.groups.get_mut(id) else { continue };
+            (group.deleted, group.alive_until) = (Some(*time), Some(*alive));
+        }
+    }
+
+    pub(super) fn finish(&mut self, segment: &Segment) {
+        (self.time, self.lagging) = (segment.time, segment.lagging.clone());
+        for id in &segment.revoked {
+            let Some(group) = self.groups.get_mut(&id.number) else { continue };
+            group.spans.iter_mut().for_each(|span| span.bases.retain(|base| base.id != *id));
+            // The next base is due at once.
+            group.changed_since = Some(0);
+        }
+    }
+
+    pub(super) fn add_piece(&mut self, piece: &Piece, now: u64) {
+        let Some(group) = self.groups.get_mut(&piece.group) else { return };
+        if !group.is_continued_by(piece) {
+            group.begin_span(piece.start, piece.gap_from);
+        }
+        group.program_version = group.program_version.max(piece.program_version);
+        let Some(span) = group.spans.last_mut() else { return };
+        if piece.changed > 0 {
+            if piece.first_time < span.last_time {
+                span.setbacks.insert(piece.start.index, piece.first_time);
+            }
+            (span.changed, span.last_time) = (piece.changed, piece.last_time);
+            let is_first = |base: &&mut Base| base.chapter == 0 && base.mark.index < piece.changed;
+            span.bases.iter_mut().filter(is_first).for_each(|base| base.chapter = self.id.number);
+            group.cost = group.cost.saturating_add(piece.size).saturating_add(PIECE_COST);
+            group.changed_since.get_or_insert(now);
+        }
+        span.last = piece.last;
+        if piece.replaced_at > 0 {
+            (span.last.index, span.is_replaced) = (piece.last.index.saturating_sub(1), true);
+            let until = piece.replaced_at.max(span.last_time);
+            group.begin_span(piece.last, until);
+        }
+    }
+
+    pub(super) fn add_base(&mut self, base: Base) {
+        self.groups.entry(base.id.number).and_modify(|group| group.add_base(base));
+    }
+
+    /// Up to which time the last span of a group is complete.
+    pub(super) fn complete(&self, id: u64) -> u64 {
+        let span = self.groups.get(&id).and_then(|group| group.spans.last());
+        // Further entries may have the same time as the last one.
+        let by_entries = span.map_or(0, |span| span.last_time.saturating_sub(1)).min(self.time);
+        self.lagging.get(&id).map_or(self.time, |time| by_entries.max(*time))
+    }
+
+    /// The last time of a span of this group.
+    pub(super) fn until(&self, id: u64, span: &Span) -> u64 {
+        let alive = self.groups.get(&id).and_then(|group| group.alive_until);
+        span.until
+            .unwrap_or_else(|| self.complete(id).min(alive.unwrap_or(u64::MAX).max(span.last_time)))
+    }
+
+    /// The newest time that can be restored in all groups.
+    pub(super) fn newest(&self) -> u64 {
+        self.lagging.values().copied().fold(self.time, u64::min)
+    }
+
+    pub(super) fn bases(&self) -> impl Iterator<Item = &Base> {
+        self.groups.values().flat_map(|group| &group.spans).flat_map(|span| &span.bases)
+    }
+
+    /// Forgets what no time from `cutoff` on needs.
+    pub(super) fn expire(&mut self, cutoff: u64) {
+        self.groups.retain(|_, group| group.deleted.is_none_or(|time| time >= cutoff));
+        self.lagging.retain(|id, _| self.groups.contains_key(id));
+        for Group { spans, .. } in self.groups.values_mut() {
+            let newest = spans.iter().rposition(|span| span.usable().next().is_some());
+            let mut numbers = 0..;
+            spans.retain(|span| numbers.next() == newest || span.until.is_none_or(|t| t >= cutoff));
+            for span in spans {
+                let is_enough = |base: &Base| base.time <= cutoff && span.reaches(base.mark);
+                let first = span.bases.iter().rposition(is_enough).unwrap_or(0);
+                span.bases.drain(..first);
+            }
+        }
+        let needed = self.bases().map(|base| base.chapter).filter(|number| *number > 0).min();
+        // A base that is being taken may need any recent chapter.
+        let is_recent = |ended: u64| ended >= cutoff;
+        self.chapters
+            .retain(|c| is_recent(c.next.time) || needed.is_some_and(|n| c.id.number >= n));
+    }
+}
+
+impl Group {
+    /// Its name, if it is one of many.
+    pub(super) fn label(&self) -> Option<String> {
+        Some(self.name.clone()).filter(|name| !name.is_empty())
+    }
+
+    /// Names it in a sentence.
+    pub(super) fn title(&self) -> String {
+        self.label().map_or("the state".to_owned(), |name| format!("the group {name:?}"))
+    }
+
+    /// Its last archived entry.
+    pub(super) fn last(&self) -> Mark {
+        self.spans.last().map(|span| span.last).unwrap_or_default()
+    }
+
+    pub(super) fn is_continued_by(&self, piece: &Piece) -> bool {
+        self.spans.last().is_some_and(|span| span.last.index == piece.start.index)
+    }
+
+    fn add_base(&mut self, mut base: Base) {
+        let (mark, time) = (base.mark, base.time);
+
+        let fits = |span: &&mut Span| {
+            let is_after_start = mark >= span.start && mark.index >= span.start.index;
+            is_after_start && (span.until.is_none() || span.reaches(mark))
+        };
+        let Some(span) = self.spans.iter_mut().rfind(fits) else {
+            // It lies in a gap. If the backlog overflows all the time, these are the only backups.
+            let (until, bases) = (Some(time), vec![Base { chapter: 0, ..base }]);
+            let before =
+                self.spans.partition_point(|span| span.until.is_some() && span.start < mark);
+            let span = Span { start: mark, last: mark, until, bases, ..Span::default() };
+            return self.spans.insert(before, span);
+        };
+        let has_changed = span.changed > mark.index;
+        if !has_changed {
+            base.chapter = 0;
+        }
+        (self.cost, self.changed_since) = (0, has_changed.then_some(base.id.time));
+        span.bases.push(base);
+    }
+
+    fn begin_span(&mut self, start: Mark, until: u64) {
+        let mut ahead = Vec::new();
+        if let Some(span) = self.spans.last_mut() {
+            span.until = Some(until);
+            (span.bases, ahead) = std::mem::take(&mut span.bases)
+                .into_iter()
+                .partition(|base| span.reaches(base.mark));
+        }
+        self.spans.push(Span { start, last: start, ..Span::default() });
+        ahead.into_iter().for_each(|base| self.add_base(base));
+    }
+
+    /// The newest base of its last span.
+    pub(super) fn base(&self) -> Option<&Base> {
+        self.spans.last()?.bases.last()
+    }
+
+    /// Whether a base is due, if the history is kept for `keep` milliseconds.
+    pub(super) fn needs_base(&self, now: u64, keep: u64) -> bool {
+        let Some(span) = self.spans.last() else { return false };
+        let Some(base) = span.bases.last() else { return true };
+        let Some(age) = self.changed_since.map(|since| now.abs_diff(since)) else { return false };
+        (self.cost >= base.size.max(MIN_COST) && age >= MIN_BASE_AGE)
+            || age >= keep / 4
+            || base.program_version < self.program_version
+            || span.setbacks.keys().any(|index| *index >= base.mark.index)
+    }
+}
+
+impl Span {
+    fn reaches(&self, mark: Mark) -> bool {
+        mark.index <= self.last.index && mark.term <= self.last.term
+    }
+
+    /// The bases up to which the entries are archived, oldest first.
+    pub(super) fn usable(&self) -> impl DoubleEndedIterator<Item = &Base> {
+        self.bases.iter().filter(|base| self.reaches(base.mark))
+    }
+}

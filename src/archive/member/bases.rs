@@ -1,0 +1,112 @@
+//! Takes a backup of a replica, and writes it to the destination in parts.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering::SeqCst;
+
+use bytes::Bytes;
+use futures::FutureExt;
+
+use super::{Member, Task};
+use crate::archive::format::{Base, Id, Mark, Taken, reason};
+use crate::archive::point::now;
+use crate::base::lock::lock;
+use crate::error::{Error, Result, StorageError};
+use crate::mailbox::Mailbox;
+use crate::runtime::driver::data_dir::blocking;
+use crate::types::Position;
+
+/// A node takes this many bases at a time. The others wait.
+pub(super) const MAX_RUNNING: usize = 4;
+/// A part ends with the chunk that brings it to this many bytes.
+const PART: usize = 4 << 20;
+
+type Chunks = Box<dyn Iterator<Item = Result<Bytes, StorageError>> + Send>;
+
+pub(super) enum Taking {
+    Running(Task<Base>),
+    Ended(Taken),
+}
+
+impl Member {
+    /// Begins the new orders, cancels those that are gone, and returns the results of the others.
+    pub(super) fn follow_orders(self: &Arc<Self>, wanted: &[Id]) -> Result<Vec<Taken>> {
+        let (mut orders, mut ended) = (lock(&self.orders), Vec::new());
+        orders.retain(|id, _| wanted.contains(id));
+        for &id in wanted {
+            let mut taking = match orders.remove(&id) {
+                Some(taking) => taking,
+                None => Taking::Running(self.spawn(self.clone().take_base(id).boxed())?),
+            };
+            if let Taking::Running(task) = &mut taking
+                && let Some(result) = task.now_or_never()
+            {
+                taking = Taking::Ended(match result {
+                    Ok(base) => Taken { base, error: None },
+                    Err(e) => {
+                        Taken { base: Base { id, ..Base::default() }, error: Some(reason(e)) }
+                    }
+                });
+            }
+            if let Taking::Ended(taken) = &taking {
+                ended.push(taken.clone());
+            }
+            orders.insert(id, taking);
+        }
+        Ok(ended)
+    }
+
+    /// Fails unless this node has the same destination as the archiver.
+    pub(super) async fn check_shared(&self) -> Result<()> {
+        let chapter = self.notice.borrow().chapter;
+        if self.shared_in.load(SeqCst) < chapter.term {
+            self.objects()?.get(&chapter.ledger(), 0..1).await.map_err(|error| match error {
+                Error::Invalid(_) => {
+                    let reason = "the destination of this node lacks what the leader has written: \
+                        all nodes need the same bucket, or a directory that they share";
+                    Error::NotReady { reason: reason.to_owned() }
+                }
+                other => other,
+            })?;
+            self.shared_in.fetch_max(chapter.term, SeqCst);
+        }
+        Ok(())
+    }
+
+    async fn take_base(self: Arc<Self>, id: Id) -> Result<Base> {
+        let _turn = self.base_turns.acquire().await;
+        self.check_shared().await?;
+        let replica = lock(&self.tails).all.get(&id.number).and_then(|tail| tail.replica.upgrade());
+        let replica = Mailbox::new(replica.ok_or(Error::ShuttingDown)?);
+        let reader = replica.open_backup().await?;
+        let (Position { index, term }, size) = (reader.meta().position, reader.file_len());
+        // The agreed time may be ahead of this clock.
+        let time = lock(&self.tails).all.get(&id.number).map_or(0, |tail| tail.time).max(now());
+        let (objects, mut parts) = (self.objects()?, Vec::new());
+        let mut rest: Chunks = Box::new(reader.file_chunks());
+        loop {
+            let (chunks, crc32);
+            (rest, chunks, crc32) = blocking(move || next_part(rest)).await?;
+            if chunks.is_empty() {
+                break;
+            }
+            objects.put(&id.part(parts.len()), chunks).await?;
+            parts.push(crc32);
+        }
+        replica.group.check_sound()?;
+        let (mark, status) = (Mark { term, index }, replica.group.status.borrow());
+        let (node, program_version) = (status.id, status.program_version);
+        Ok(Base { id, mark, time, size, parts, node, program_version, chapter: 0 })
+    }
+}
+
+fn next_part(mut rest: Chunks) -> Result<(Chunks, Vec<Bytes>, u32)> {
+    let (mut chunks, mut size, mut crc32) = (Vec::new(), 0, crc32fast::Hasher::new());
+    while size < PART
+        && let Some(chunk) = rest.next().transpose()?
+    {
+        size += chunk.len();
+        crc32.update(&chunk);
+        chunks.push(chunk);
+    }
+    Ok((rest, chunks, crc32.finalize()))
+}

@@ -1,0 +1,175 @@
+//! The part of the archive on every node: it answers the archiver, and takes the bases that it orders.
+//!
+//! It wakes no group unless a base is ordered.
+
+mod bases;
+mod health;
+mod tails;
+
+use std::collections::BTreeMap;
+use std::panic::AssertUnwindSafe;
+use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
+use std::sync::{Arc, Mutex, OnceLock, Weak};
+
+use futures::FutureExt;
+use futures::future::{BoxFuture, RemoteHandle};
+use prost::Message;
+use tokio::runtime::Handle;
+use tokio::sync::{Semaphore, watch};
+
+use super::Archive;
+use super::destination::Objects;
+use super::format::{Answer, Entries, Fetch, Fetched, Id, Kind, Notice, Piece, Poll, Request};
+use super::point::now;
+use super::program::Program;
+use crate::admin::remote::transfer::Transfers;
+use crate::base::lock::lock;
+use crate::error::{Error, Result};
+use crate::mailbox::Mailbox;
+use crate::runtime::driver::replica_handle::{ReplicaHandle, wrong_receiver};
+use crate::runtime::host::Phase;
+use crate::storage::vfs::Vfs;
+use crate::store::panic_text;
+
+/// An answer has about this many bytes of entries at most, or one entry.
+const MAX_FETCH: u64 = 2 << 20;
+/// The most past states that a node holds at a time. A further one waits, and then fails.
+pub(super) const MAX_PAST_STATES: usize = 16;
+/// The most commands of raftctl at a time. A further one cancels the oldest.
+const MAX_COMMANDS: usize = 64;
+
+pub(super) struct Member {
+    pub(super) archive: Archive,
+    pub(super) program: Box<dyn Program>,
+    root: Weak<ReplicaHandle>,
+    /// The program's runtime and the file layer of the data directory, once the node has started.
+    pub(super) started: OnceLock<(Handle, Arc<dyn Vfs>)>,
+    pub(super) tails: Mutex<tails::Tails>,
+    /// The last one of the archiver.
+    pub(super) notice: watch::Sender<Notice>,
+    /// As in [`Answer`].
+    pub(super) awaited: AtomicU64,
+    /// Each reader of the archive holds a clone.
+    pub(super) readers: Arc<()>,
+    /// Whether a past state occupies each slot.
+    pub(super) slots: watch::Sender<[bool; MAX_PAST_STATES]>,
+    pub(super) commands: Transfers,
+    orders: Mutex<BTreeMap<Id, bases::Taking>>,
+    base_turns: Semaphore,
+    /// The last term of which this node has found a ledger in its destination.
+    shared_in: AtomicU64,
+}
+
+impl Member {
+    pub(super) fn new(archive: Archive, root: &Mailbox, program: Box<dyn Program>) -> Self {
+        Self {
+            tails: tails::Tails::new(archive.max_backlog).into(),
+            archive,
+            program,
+            root: Arc::downgrade(&root.group),
+            started: OnceLock::new(),
+            notice: watch::Sender::default(),
+            awaited: AtomicU64::new(0),
+            readers: Arc::default(),
+            slots: watch::Sender::default(),
+            commands: Transfers::new(MAX_COMMANDS),
+            orders: Mutex::default(),
+            base_turns: Semaphore::new(bases::MAX_RUNNING),
+            shared_in: AtomicU64::new(0),
+        }
+    }
+
+    pub(super) fn root(&self) -> Result<Mailbox> {
+        self.root.upgrade().map(Mailbox::new).ok_or(Error::ShuttingDown)
+    }
+
+    pub(super) fn cluster(&self) -> Result<String> {
+        Ok(self.root()?.group.view().cluster().ok_or(Error::NoLeader)?.0.to_string())
+    }
+
+    /// The folder of this node's cluster.
+    pub(super) fn objects(&self) -> Result<Objects> {
+        Ok(self.archive.objects.of(&self.cluster()?))
+    }
+
+    /// Runs work in the program's runtime, until the handle is dropped or the node stops.
+    pub(super) fn spawn<T: Send + 'static>(
+        &self,
+        work: BoxFuture<'static, Result<T>>,
+    ) -> Result<Task<T>> {
+        let (root, (runtime, _)) = (self.root()?, self.started.get().ok_or(Error::NoLeader)?);
+        let (task, handle) = FutureExt::remote_handle(async move {
+            tokio::select! {
+                biased;
+                () = root.group.reached(Phase::Stopping) => Err(Error::ShuttingDown),
+                result = work => result,
+            }
+        });
+        runtime.spawn(task.boxed());
+        Ok(contained(handle).boxed())
+    }
+
+    pub(super) fn answer(self: &Arc<Self>, request: Request) -> Result<Answer> {
+        let root = self.root()?;
+        let identity = root.group.view().identity.ok_or(Error::NoLeader)?;
+        if request.cluster != self.cluster()? || request.to != identity.node_id {
+            return Err(wrong_receiver());
+        }
+        match request.kind.ok_or_else(crate::admin::remote::unknown)? {
+            Kind::Poll(poll) => Ok(Answer { run: identity.boot, ..self.poll(poll)? }),
+            Kind::Fetch(fetch) => {
+                let limit = MAX_FETCH.min(root.group.config.message_size() / 2);
+                Ok(Answer { fetched: self.fetch(fetch, limit as usize), ..Answer::default() })
+            }
+        }
+    }
+
+    fn poll(self: &Arc<Self>, Poll { notice, archived, asked, orders }: Poll) -> Result<Answer> {
+        if notice.chapter.term != self.root()?.group.status.borrow().term {
+            return Err(Error::NoLeader);
+        }
+        self.notice.send_replace(notice);
+        let bases = self.follow_orders(&orders)?;
+        let mut tails = lock(&self.tails);
+        tails.release(&archived);
+        let offer = |group: &u64| Some((*group, tails.all.get(group)?.offer()));
+        Ok(Answer {
+            offers: tails.pending.iter().chain(&asked).filter_map(offer).collect(),
+            bases,
+            clock: now(),
+            backlog: tails.bytes as u64,
+            awaited: self.awaited.load(SeqCst),
+            is_reading: Arc::strong_count(&self.readers) > 1,
+            ..Answer::default()
+        })
+    }
+
+    fn fetch(&self, Fetch { wants, accepts_gaps }: Fetch, limit: usize) -> Vec<Fetched> {
+        let (mut all, mut bytes) = (Vec::new(), 0);
+        for want in wants {
+            let found =
+                |tail: &tails::Tail| tail.piece(want, accepts_gaps, limit.saturating_sub(bytes));
+            // The entries are encoded without the lock, for which the Stores would wait.
+            let (piece, entries) = lock(&self.tails).all.get(&want.group).and_then(found).unzip();
+            let data = Entries { entries: entries.unwrap_or_default() }.encode_to_vec();
+            let (size, crc32) = (data.len() as u64, crc32fast::hash(&data));
+            let fetched =
+                Fetched { piece: piece.map(|p| Piece { size, crc32, ..p }), data: data.into() };
+            bytes += fetched.encoded_len();
+            if bytes > limit && !all.is_empty() {
+                break;
+            }
+            all.push(fetched);
+        }
+        all
+    }
+}
+
+/// The result of [`Member::spawn`].
+pub(super) type Task<T> = BoxFuture<'static, Result<T>>;
+
+/// The handle passes a panic on, and also panics if the runtime has ended.
+async fn contained<T: 'static>(task: RemoteHandle<Result<T>>) -> Result<T> {
+    let ended = AssertUnwindSafe(task).catch_unwind().await;
+    ended.map_err(|panic| Error::Internal { part: "archive", reason: panic_text(&*panic) })?
+}

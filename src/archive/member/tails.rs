@@ -1,0 +1,202 @@
+//! The entries that the replicas of a node have applied, until they are archived.
+//!
+//! Invariants (R55):
+//! - A tail outlives its replica, so a move or a deletion loses nothing.
+//! - All tails together stay within their limit. Beyond it, the oldest entries are dropped.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::{Arc, Weak};
+
+use crate::archive::format::{Entry, Mark, Offer, Piece, Want};
+use crate::runtime::driver::replica_handle::ReplicaHandle;
+use crate::status::Role;
+use crate::types::Index;
+
+/// The last quarter of the limit is for the groups that hold less than this part of it. So a busy
+/// group causes no gap in a quiet one.
+const SMALL_SHARE: usize = 64;
+
+struct Kept {
+    entry: Entry,
+    /// When the entry has restored a backup; otherwise 0.
+    replaced_at: u64,
+}
+
+impl Kept {
+    fn size(&self) -> usize {
+        size_of::<Self>() + self.entry.data.len()
+    }
+}
+
+#[derive(Default)]
+pub(super) struct Tail {
+    pub(super) replica: Weak<ReplicaHandle>,
+    /// The agreed time of the last command.
+    pub(super) time: u64,
+    program_id: u64,
+    /// An earlier run may have applied the entries up to this index.
+    replayed: Index,
+    last: Mark,
+    kept: VecDeque<Kept>,
+    bytes: usize,
+}
+
+impl Tail {
+    /// Returns the bytes that it has freed.
+    fn pop(&mut self) -> usize {
+        let size = self.kept.pop_front().map_or(0, |kept| kept.size());
+        self.bytes -= size;
+        size
+    }
+
+    pub(super) fn offer(&self) -> Offer {
+        let offer = Offer { last: self.last, ..Offer::default() };
+        let Some(replica) = self.replica.upgrade() else { return offer };
+        let differs = replica.check_sound().is_err();
+        let status = replica.status.borrow();
+        let leads = status.role == Role::Leader && status.term == self.last.term;
+        Offer { leads, differs, is_running: status.role != Role::Stopped, ..offer }
+    }
+
+    /// The next consecutive entries, up to about `limit` bytes. None if they would follow a gap
+    /// that is not accepted.
+    pub(super) fn piece(
+        &self,
+        want: Want,
+        accepts_gap: bool,
+        limit: usize,
+    ) -> Option<(Piece, Vec<Entry>)> {
+        let first = self.kept.partition_point(|kept| kept.entry.mark <= want.after);
+        let next = self.kept.get(first).map(|kept| kept.entry.mark);
+        let start = next.map_or(self.last, |next| Mark { index: next.index - 1, ..next });
+        if self.last <= want.after || !(accepts_gap || start.index == want.after.index) {
+            return None;
+        }
+        let program_version =
+            self.replica.upgrade().map_or(0, |r| r.status.borrow().program_version);
+        let (group, program_id, last) = (want.group, self.program_id, start);
+        let mut piece =
+            Piece { group, start, last, program_id, program_version, ..Piece::default() };
+        let (mut entries, mut bytes) = (Vec::new(), 0);
+        for kept @ Kept { entry, replaced_at } in self.kept.range(first..) {
+            bytes += kept.size();
+            let is_setback = !entry.data.is_empty() && entry.time < piece.last_time;
+            let is_full = (bytes > limit && piece.last != start) || piece.replaced_at > 0;
+            if entry.mark.index != piece.last.index + 1 || is_setback || is_full {
+                break;
+            }
+            (piece.last, piece.replaced_at) = (entry.mark, *replaced_at);
+            if !entry.data.is_empty() {
+                (piece.changed, piece.last_time) = (entry.mark.index, entry.time);
+                entries.push(entry.clone());
+            }
+        }
+        piece.first_time = entries.first().map_or(0, |first| first.time);
+        Some((piece, entries))
+    }
+}
+
+#[derive(Default)]
+pub(in crate::archive) struct Tails {
+    pub(super) all: BTreeMap<u64, Tail>,
+    /// The groups with entries that are not known to be archived.
+    pub(in crate::archive) pending: BTreeSet<u64>,
+    pub(super) bytes: usize,
+    limit: usize,
+}
+
+impl Tails {
+    pub(super) fn new(limit: usize) -> Self {
+        Self { limit, ..Self::default() }
+    }
+
+    pub(in crate::archive) fn start(
+        &mut self,
+        replica: &Arc<ReplicaHandle>,
+        replayed: Index,
+        program_id: u64,
+    ) {
+        let tail = self.all.entry(replica.group_id).or_default();
+        (tail.replica, tail.replayed, tail.program_id) =
+            (Arc::downgrade(replica), replayed, program_id);
+    }
+
+    /// The replica has reached this mark. None if it, or an earlier one here, had done so before.
+    fn advance(&mut self, group: u64, mark: Mark) -> Option<&mut Tail> {
+        let tail = self.all.get_mut(&group).filter(|tail| tail.last < mark)?;
+        self.pending.insert(group);
+        tail.last = mark;
+        Some(tail)
+    }
+
+    pub(in crate::archive) fn push(&mut self, group: u64, entry: Entry) {
+        self.keep(group, Kept { entry, replaced_at: 0 });
+    }
+
+    fn keep(&mut self, group: u64, kept: Kept) {
+        let (limit, mut all) = (self.limit, self.bytes + kept.size());
+        let Some(tail) = self.advance(group, kept.entry.mark) else { return };
+        if !kept.entry.data.is_empty() {
+            tail.time = kept.entry.time;
+        }
+        tail.bytes += kept.size();
+        tail.kept.push_back(kept);
+        while all > limit || (all > limit / 4 * 3 && tail.bytes > limit / SMALL_SHARE) {
+            all -= tail.pop();
+        }
+        self.bytes = all;
+    }
+
+    /// The replica has got the state at this mark as a snapshot.
+    pub(in crate::archive) fn install(&mut self, group: u64, mark: Mark) {
+        self.advance(group, mark);
+    }
+
+    /// The entry at this index restores a backup now.
+    pub(in crate::archive) fn replace(&mut self, group: u64, index: Index, now: u64) {
+        let Some(tail) = self.all.get(&group) else { return };
+        // Such an entry is never the first of its term.
+        let mark = Mark { index, ..tail.last };
+        match index > tail.replayed && index == tail.last.index + 1 {
+            true => self
+                .keep(group, Kept { entry: Entry { mark, ..Entry::default() }, replaced_at: now }),
+            // Its time is unknown, so it counts as a gap.
+            false => self.install(group, mark),
+        }
+    }
+
+    /// Drops what is archived.
+    pub(super) fn release(&mut self, archived: &BTreeMap<u64, Mark>) {
+        for (group, mark) in archived {
+            let Some(tail) = self.all.get_mut(group) else { continue };
+            while tail.kept.front().is_some_and(|kept| kept.entry.mark <= *mark) {
+                self.bytes -= tail.pop();
+            }
+            if tail.last <= *mark {
+                tail.kept.shrink_to_fit();
+                self.pending.remove(group);
+            }
+        }
+        self.all
+            .retain(|group, tail| tail.replica.strong_count() > 0 || self.pending.contains(group));
+    }
+}
+
+#[test]
+fn r55_a_busy_group_loses_only_its_own_oldest_entries() {
+    let mut tails = Tails::new(100_000);
+    tails.all.extend([1, 2].map(|group| (group, Tail::default())));
+    let entry = |index| Entry {
+        mark: Mark { term: 1, index },
+        data: vec![0; 500].into(),
+        ..Entry::default()
+    };
+    (1..=1000).for_each(|index| tails.push(1, entry(index)));
+    (1..=2).for_each(|index| tails.push(2, entry(index)));
+    let last = |group, accepts_gap| {
+        let want = Want { group, after: Mark::default() };
+        tails.all[&group].piece(want, accepts_gap, usize::MAX).map(|(piece, _)| piece.last.index)
+    };
+    assert_eq!([last(1, false), last(1, true), last(2, false)], [None, Some(1000), Some(2)]);
+    assert!(tails.bytes <= 100_000);
+}

@@ -1,0 +1,94 @@
+//! Backups that take themselves, and restores to a point in time. See `docs/archive.md`.
+//!
+//! [`Raft::with_archive`] turns it on, and [`Mailbox::history`](crate::Mailbox::history) reads and
+//! restores it. The archive never delays a write: if its destination fails for too long, the
+//! history gets a gap.
+
+mod archiver;
+pub(crate) mod destination;
+mod format;
+mod history;
+mod ledger;
+mod member;
+mod point;
+pub(crate) mod program;
+mod reader;
+mod service;
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::error::{Error, Result};
+use crate::raft::Raft;
+use crate::store::Store;
+use destination::{Destination, Objects};
+pub use history::History;
+pub use history::past::{Past, PastStore};
+pub use history::reports::{ArchivedCommand, Range, RangeEnd, Restored, RestoredState, Verified};
+pub use point::Point;
+
+/// The range of [`Archive::interval`].
+const INTERVALS: [Duration; 2] = [Duration::from_millis(10), Duration::from_secs(3600)];
+
+/// Where a cluster keeps its history, and for how long. Give every node the same.
+#[derive(Clone, Debug)]
+#[doc(alias = "PITR", alias = "backup", alias = "S3")]
+pub struct Archive {
+    objects: Objects,
+    keep: Duration,
+    interval: Duration,
+    max_backlog: usize,
+}
+
+impl Archive {
+    /// An archive that can restore every time within the last `keep`. It makes no request yet.
+    ///
+    /// `url` is a directory that all nodes share, as a path or as `file:///path`. With the feature
+    /// `s3` it may be `s3://bucket/prefix`; the variables `AWS_*` then give keys and endpoint.
+    ///
+    /// # Errors
+    /// `Config` for any other URL, or if `keep` is less than a second.
+    pub fn new(url: impl AsRef<str>, keep: Duration) -> Result<Self> {
+        let invalid = |reason| Error::Config { field: "archive", reason };
+        if keep < Duration::from_secs(1) {
+            return Err(invalid("it must keep at least a second of history".to_owned()));
+        }
+        Ok(Self::at(destination::open(url.as_ref()).map_err(invalid)?, keep))
+    }
+
+    pub(crate) fn at(destination: Arc<dyn Destination>, keep: Duration) -> Self {
+        let (objects, interval) = (Objects::new(destination), Duration::from_secs(1));
+        Self { objects, keep, interval, max_backlog: 64 << 20 }
+    }
+
+    /// Sets how often new commands are written, clamped to between 10 ms and an hour. A longer
+    /// interval makes fewer objects, and loses more with the last disk. Default: 1 s.
+    #[must_use]
+    pub fn interval(self, interval: Duration) -> Self {
+        Self { interval: interval.clamp(INTERVALS[0], INTERVALS[1]), ..self }
+    }
+
+    /// Sets how many bytes of commands a node keeps in memory until they are archived. Beyond that
+    /// it drops the oldest, and the history gets a gap. Default: 64 MiB.
+    #[must_use]
+    pub fn max_backlog(self, bytes: usize) -> Self {
+        Self { max_backlog: bytes, ..self }
+    }
+}
+
+impl<S: Store> Raft<S> {
+    /// Archives the history of this cluster. Call it once on every node.
+    ///
+    /// `empty` makes the Store in which a past state is rebuilt. It gets an empty directory for its
+    /// files, and may block. **The Store must share nothing with the live one.**
+    #[must_use]
+    pub fn with_archive(
+        self,
+        archive: Archive,
+        empty: impl Fn(&Path) -> Result<S> + Send + Sync + 'static,
+    ) -> Self {
+        archive.attach(&self.mailbox(), Box::new(program::OneGroup::new(empty)));
+        self
+    }
+}

@@ -1,0 +1,102 @@
+//! What the archive needs from a program, whether it runs one group or many.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use async_trait::async_trait;
+
+use crate::admin::restore::Incoming;
+use crate::base::tasks;
+use crate::error::{Error, Result};
+use crate::mailbox::Mailbox;
+use crate::store::Store;
+use crate::types::{Incarnation, NodeId};
+
+/// What the marks of a past state name as their data directory.
+pub(crate) const DIRECTORY: Incarnation = Incarnation::from_u128(u128::MAX << 64);
+
+/// The place of a Store in which a past state is rebuilt.
+#[derive(Clone, Debug)]
+#[cfg_attr(not(feature = "groups"), expect(dead_code, reason = "one group needs only `dir`"))]
+pub(crate) struct Site {
+    /// The name of the group.
+    pub(crate) name: String,
+    pub(crate) dir: PathBuf,
+    /// A small number that no other such Store of this node has at the same time.
+    pub(crate) slot: u64,
+}
+
+/// A single `Raft` is the group with id 0 and an empty name.
+#[async_trait]
+pub(crate) trait Program: Send + Sync {
+    /// Changes whenever the groups do.
+    fn revision(&self) -> Result<u64>;
+
+    /// The name of each group, by its id.
+    fn groups(&self) -> Result<BTreeMap<u64, String>>;
+
+    /// Whether a majority of the replicas of a group is on the nodes that answer.
+    fn has_majority(&self, group: u64, answers: &dyn Fn(NodeId) -> bool) -> bool;
+
+    /// The least version of the program for this group, beside `Config::program_version`.
+    ///
+    /// # Errors
+    /// `Invalid` if the program cannot run such a group.
+    fn version(&self, name: &str) -> Result<u32>;
+
+    async fn open(&self, site: &Site) -> Result<Box<dyn Store>>;
+
+    /// Deletes what a Store has kept outside of its directory.
+    async fn delete(&self, site: &Site) -> Result<()>;
+
+    /// Replaces the state of a group, or creates the group.
+    async fn restore(&self, root: &Mailbox, name: &str, backup: Incoming) -> Result<()>;
+}
+
+type Factory = dyn Fn(&Path) -> Result<Box<dyn Store>> + Send + Sync;
+
+#[derive(Clone)]
+pub(crate) struct OneGroup(Arc<Factory>);
+
+impl OneGroup {
+    pub(crate) fn new<S: Store>(
+        empty: impl Fn(&Path) -> Result<S> + Send + Sync + 'static,
+    ) -> Self {
+        Self(Arc::new(move |dir| Ok(Box::new(empty(dir)?))))
+    }
+}
+
+#[async_trait]
+impl Program for OneGroup {
+    fn revision(&self) -> Result<u64> {
+        Ok(0)
+    }
+
+    fn groups(&self) -> Result<BTreeMap<u64, String>> {
+        Ok([(0, String::new())].into())
+    }
+
+    /// The archiver is the leader, and confirms that in each round.
+    fn has_majority(&self, _: u64, _: &dyn Fn(NodeId) -> bool) -> bool {
+        true
+    }
+
+    fn version(&self, name: &str) -> Result<u32> {
+        let reason = "that history is of many groups, and this program runs a single Raft";
+        if name.is_empty() { Ok(0) } else { Err(Error::Invalid(reason.to_owned())) }
+    }
+
+    async fn open(&self, site: &Site) -> Result<Box<dyn Store>> {
+        let (empty, dir) = (self.0.clone(), site.dir.clone());
+        tasks::blocking(move || empty(&dir)).await.map_err(Error::fatal)?
+    }
+
+    async fn delete(&self, _: &Site) -> Result<()> {
+        Ok(())
+    }
+
+    async fn restore(&self, root: &Mailbox, _: &str, backup: Incoming) -> Result<()> {
+        root.replace_state(backup, true).await.map(drop)
+    }
+}

@@ -1,0 +1,116 @@
+//! Connects the archive with a node: its Stores, its port for members, and its start and end.
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use prost::Message;
+use slog::warn;
+
+use super::format::{Entry, Mark, Request};
+use super::history::{commands, scratch};
+use super::member::Member;
+use super::point::now;
+use super::program::Program;
+use super::{Archive, archiver};
+use crate::admin::remote::unknown;
+use crate::admin::wire::OnArchive;
+use crate::base::lock::lock;
+use crate::consensus::node::effect::Committed;
+use crate::consensus::replica::skip::Skips;
+use crate::error::{Error, Result};
+use crate::mailbox::Mailbox;
+use crate::runtime::driver::replica_handle::ReplicaHandle;
+use crate::runtime::driver::replica_handle::archiving::Archiving;
+use crate::storage::vfs::Vfs;
+use crate::types::digest::ReplyDigest;
+use crate::types::{Index, Position};
+
+/// A shorter entry is copied, because it would keep a much larger buffer alive.
+const MIN_SHARED: usize = 4 << 10;
+
+impl Archive {
+    pub(crate) fn attach(self, root: &Mailbox, program: Box<dyn Program>) {
+        if root.group.archive.set(Arc::new(Member::new(self, root, program))).is_err() {
+            let reason = "a node has one archive: call with_archive once".to_owned();
+            root.group.fatal.report(Error::Config { field: "archive", reason });
+        }
+    }
+}
+
+#[async_trait]
+impl Archiving for Member {
+    fn started(&self, replica: &Arc<ReplicaHandle>, replayed: Index, program_id: u64) {
+        lock(&self.tails).start(replica, replayed, program_id);
+    }
+
+    fn applied(
+        &self,
+        group: u64,
+        entries: &[Committed],
+        skips: &Skips,
+        digests: &[(Index, ReplyDigest)],
+    ) {
+        let mut tails = lock(&self.tails);
+        for &Committed { index, term, time, protocol, ref data, .. } in entries {
+            let data = match data.len() {
+                _ if skips.whole.contains(&index) => Bytes::new(),
+                0..MIN_SHARED => Bytes::copy_from_slice(data),
+                _ => data.clone(),
+            };
+            let (mark, skipped) =
+                (Mark { term, index }, skips.recorded(index).into_iter().collect());
+            let replies = Entry::replies_at(index, digests);
+            tails.push(group, Entry { mark, time, protocol, data, skipped, replies });
+        }
+    }
+
+    fn installed(&self, group: u64, Position { index, term }: Position) {
+        lock(&self.tails).install(group, Mark { term, index });
+    }
+
+    fn replaced(&self, group: u64, index: Index) {
+        lock(&self.tails).replace(group, index, now());
+    }
+
+    fn respond(self: Arc<Self>, order: &[u8]) -> Option<Result<Bytes>> {
+        let request = Request::decode(order.strip_prefix(archiver::ORDER)?).map_err(|_| unknown());
+        Some(request.and_then(|request| Ok(self.answer(request)?.encode_to_vec().into())))
+    }
+
+    async fn execute(self: Arc<Self>, command: Box<dyn std::any::Any + Send>) -> Result<Bytes> {
+        commands::execute(&self, *command.downcast::<OnArchive>().map_err(|_| unknown())?).await
+    }
+
+    async fn beside(
+        self: Arc<Self>,
+        node: BoxFuture<'static, Result<()>>,
+        vfs: Arc<dyn Vfs>,
+    ) -> Result<()> {
+        let (root, begun) = (self.root()?, AtomicU64::new(0));
+        // Without a runtime the node ends at once, with its own error.
+        let Ok(runtime) = tokio::runtime::Handle::try_current() else { return node.await };
+        self.started.get_or_init(|| (runtime, vfs));
+        let archive = async {
+            // From here on the node holds the lock of its directory, and has its metrics.
+            root.watch().wait_for(|status| status.has_leader()).map(drop).await;
+            root.group.metrics().counter(archiver::LOSSES.0, archiver::LOSSES.1).increment(0);
+            if let Err(error) = scratch::remove_leftovers(&self).await {
+                warn!(root.group.logger, "cannot remove the files of an earlier replay"; "error" => %error);
+            }
+            tokio::join!(biased; archiver::run(&self, &root, &begun), self.monitor(&root.group)).0
+        };
+        tokio::select! {
+            biased;
+            ended = node => ended?,
+            never = archive => match never {},
+        }
+        if !lock(&self.tails).pending.is_empty() {
+            archiver::finish(&self, &root, &begun).await;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,150 @@
+//! The commands about the archive: `history`, `restore --to` and `verify`.
+
+use std::io::{self, Write};
+use std::path::Path;
+use std::sync::Mutex;
+use std::time::{Duration, Instant};
+
+use raftline::BoxError;
+use raftline::admin_wire::{ArchiveTask, Command, OnArchive, PROGRESS, RESULT};
+use raftline::archive::{Archive, Point};
+use serde_json::{Value, json};
+
+use super::at_rest::{NEEDS_ATTENTION, Output};
+use super::connection::{Connection, Target, Usage};
+use super::running::unconfirmed;
+use super::tables::plain;
+
+/// The time between two lines of progress.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(3);
+
+/// Selects the history of another cluster.
+#[derive(Debug, Default, clap::Args)]
+pub(crate) struct Source {
+    /// Use the history of the other cluster in the archive.
+    #[arg(long)]
+    pub(crate) foreign: bool,
+    /// Use the history of this cluster, if the archive has several others.
+    #[arg(long, value_name = "ID")]
+    pub(crate) cluster: Option<String>,
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Args {
+    /// Show the commands around this point: a time of RFC 3339, "5m ago", a log index, or "latest".
+    #[arg(long, value_name = "POINT")]
+    around: Option<Point>,
+    /// How many commands to show on each side.
+    #[arg(long, default_value_t = 10, requires = "around")]
+    count: u32,
+    #[command(flatten)]
+    source: Source,
+}
+
+/// What a command is about.
+pub(crate) struct Scope<'a> {
+    pub(crate) source: Source,
+    pub(crate) group: Option<&'a str>,
+    pub(crate) ignore_replies: bool,
+}
+
+pub(crate) async fn show(
+    args: Args,
+    target: &Target,
+    group: Option<&str>,
+) -> Result<Output, BoxError> {
+    let (task, name) = match args.around {
+        Some(around) => (ArchiveTask::Commands(around.to_string(), args.count), "commands"),
+        None => (ArchiveTask::Ranges, "ranges"),
+    };
+    let scope = Scope { source: args.source, group, ignore_replies: false };
+    let Output { code, text, facts } = run(&target.connect().await?, scope, task).await?;
+    let text = if text.is_empty() { format!("The archive has no {name} there.") } else { text };
+    Ok(Output { code, text, facts: json!({ name: facts }) })
+}
+
+pub(crate) async fn restore(
+    target: &Target,
+    scope: Scope<'_>,
+    to: Point,
+    yes: bool,
+) -> Result<Output, BoxError> {
+    let node = target.connect().await?;
+    let all = if node.has_groups() { "ALL groups" } else { "the state" };
+    let (what, cluster) = (scope.group.map_or(all.to_owned(), plain), plain(node.cluster()));
+    let loss = format!("set {what} of cluster {cluster} back to {to}, and undo every later write");
+    if !yes && let Some(refusal) = unconfirmed(&loss)? {
+        return Ok(refusal);
+    }
+    let output = run(&node, scope, ArchiveTask::Restore(to.to_string())).await?;
+    Ok(Output {
+        code: if output.facts["left_out"] == json!([]) { 0 } else { NEEDS_ATTENTION },
+        ..output
+    })
+}
+
+/// Verifies the history of a running cluster.
+pub(crate) async fn verify(target: &Target) -> Result<Output, BoxError> {
+    let scope = Scope { source: Source::default(), group: None, ignore_replies: false };
+    let output = run(&target.connect().await?, scope, ArchiveTask::Verify).await?;
+    Ok(Output { code: (output.facts["problems"] != json!([])).into(), ..output })
+}
+
+/// Whether this is the URL or the directory of an archive, and not a backup.
+pub(crate) fn is_archive(place: &Path) -> bool {
+    let mut folders = place.read_dir().into_iter().flatten().flatten();
+    place.to_string_lossy().contains("://")
+        || folders
+            .any(|f| f.file_name().to_string_lossy().starts_with("cluster-") && f.path().is_dir())
+}
+
+/// Verifies an archive without a node.
+pub(crate) async fn verify_at(place: &Path) -> Result<Output, BoxError> {
+    let all = Archive::new(place.to_string_lossy(), Duration::MAX)?.verify(progress()).await?;
+    let code = all.iter().any(|cluster| !cluster.problems.is_empty()).into();
+    let text = Vec::from_iter(all.iter().map(ToString::to_string)).join("\n");
+    Ok(Output { code, text, facts: json!({ "clusters": all }) })
+}
+
+fn progress() -> impl Fn(String) + Sync {
+    let (began, last) = (Instant::now(), Mutex::new(Instant::now()));
+    move |text| {
+        if let Ok(mut last) = last.lock()
+            && last.elapsed() >= PROGRESS_INTERVAL
+        {
+            *last = Instant::now();
+            // A closed output must not end the command.
+            let _ = writeln!(io::stderr(), "{:>4} s  {}", began.elapsed().as_secs(), plain(&text));
+        }
+    }
+}
+
+async fn run(node: &Connection, scope: Scope<'_>, task: ArchiveTask) -> Result<Output, BoxError> {
+    let Scope { source: Source { foreign, cluster }, group, ignore_replies } = scope;
+    if group == Some("")
+        || cluster.iter().any(|id| id.is_empty() || !id.chars().all(|c| c.is_ascii_hexdigit()))
+    {
+        return Err(
+            Usage("--group takes KIND/NAME, and --cluster a hexadecimal id".to_owned()).into()
+        );
+    }
+    let source = cluster.unwrap_or_else(|| if foreign { "other" } else { "own" }.to_owned());
+    let begin = OnArchive::Begin(source, ignore_replies, task, group.unwrap_or_default().into());
+    let next = Command::Archive(OnArchive::Next(node.ask(&Command::Archive(begin)).await?));
+    let (progress, mut result) = (progress(), Vec::new());
+    loop {
+        let answer = node.send(&next).await?;
+        if let Some(text) = answer.strip_prefix(PROGRESS) {
+            progress(String::from_utf8_lossy(text).into_owned());
+        } else if let Some(chunk) = answer.strip_prefix(RESULT) {
+            result.extend(chunk);
+        } else {
+            let (text, facts): (String, Value) = serde_json::from_slice(&result)?;
+            return Ok(Output {
+                code: 0,
+                text: Vec::from_iter(text.lines().map(plain)).join("\n"),
+                facts,
+            });
+        }
+    }
+}
