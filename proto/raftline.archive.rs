@@ -104,6 +104,9 @@ pub struct Base {
     /// No earlier chapter has commands that follow it. In a ledger, 0 until there are any.
     #[prost(uint64, tag = "8")]
     pub chapter: u64,
+    /// In a ledger: it is revoked, and stays because its times have no other base.
+    #[prost(bool, tag = "9")]
+    pub is_revoked: bool,
 }
 /// What a segment adds to the ledger. The data of its pieces follows it, in their order.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -240,6 +243,12 @@ pub struct Notice {
     /// A problem that counts even if it does.
     #[prost(string, tag = "5")]
     pub alarm: ::prost::alloc::string::String,
+    /// The archiver's clock at this poll.
+    #[prost(uint64, tag = "6")]
+    pub clock: u64,
+    /// From this time on, a restore has every archived command. Other clocks may put it in the future.
+    #[prost(uint64, tag = "7")]
+    pub latest: u64,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Poll {
@@ -317,10 +326,10 @@ pub struct Answer {
     pub run: u64,
     #[prost(uint64, tag = "5")]
     pub clock: u64,
-    /// A caller waits for a segment with at least this time.
-    #[prost(uint64, tag = "6")]
-    pub awaited: u64,
-    /// A caller reads the archive, so nothing may expire.
+    /// A caller waits for the next segments.
+    #[prost(bool, tag = "6")]
+    pub is_awaited: bool,
+    /// A caller reads the archive, so objects expire later.
     #[prost(bool, tag = "7")]
     pub is_reading: bool,
     /// The bytes of the entries that it keeps.

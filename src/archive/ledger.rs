@@ -13,6 +13,8 @@ const PIECE_COST: u64 = 16 << 10;
 const MIN_COST: u64 = 64 << 20;
 /// But not sooner than this after the first change, in milliseconds.
 const MIN_BASE_AGE: u64 = 60_000;
+/// A span ends at most this many milliseconds in the future. It would hide later ones, and not expire.
+const MAX_SKEW: u64 = 60_000;
 
 impl Ledger {
     pub(super) fn add(&mut self, segment: &Segment) {
@@ -38,7 +40,12 @@ impl Ledger {
         (self.time, self.lagging) = (segment.time, segment.lagging.clone());
         for id in &segment.revoked {
             let Some(group) = self.groups.get_mut(&id.number) else { continue };
-            group.spans.iter_mut().for_each(|span| span.bases.retain(|base| base.id != *id));
+            for Span { bases, .. } in &mut group.spans {
+                match bases.first_mut().filter(|first| first.id == *id) {
+                    Some(first) => first.is_revoked = true,
+                    None => bases.retain(|base| base.id != *id),
+                }
+            }
             // The next base is due at once.
             group.changed_since = Some(0);
         }
@@ -65,7 +72,10 @@ impl Ledger {
         if piece.replaced_at > 0 {
             (span.last.index, span.is_replaced) = (piece.last.index.saturating_sub(1), true);
             let until = piece.replaced_at.max(span.last_time);
-            group.begin_span(piece.last, until);
+            group.begin_span(
+                piece.last,
+                if until.saturating_sub(now) > MAX_SKEW { now } else { until },
+            );
         }
     }
 
@@ -91,6 +101,15 @@ impl Ledger {
     /// The newest time that can be restored in all groups.
     pub(super) fn newest(&self) -> u64 {
         self.lagging.values().copied().fold(self.time, u64::min)
+    }
+
+    /// The first time at which every group has a base and all its archived commands, and the group
+    /// that determines it.
+    pub(super) fn latest(&self) -> Option<(u64, &Group)> {
+        let of = |span: &Span| span.last_time.max(span.usable().map(|b| b.time).min().unwrap_or(0));
+        let live = self.groups.values().filter(|group| group.deleted.is_none());
+        live.filter_map(|group| Some((of(group.spans.last()?), group)))
+            .max_by_key(|(time, _)| *time)
     }
 
     pub(super) fn bases(&self) -> impl Iterator<Item = &Base> {
@@ -148,7 +167,8 @@ impl Group {
         };
         let Some(span) = self.spans.iter_mut().rfind(fits) else {
             // It lies in a gap. If the backlog overflows all the time, these are the only backups.
-            let (until, bases) = (Some(time), vec![Base { chapter: 0, ..base }]);
+            // Only its index can be restored, because writes have gone on until its time.
+            let (until, bases) = (Some(time.saturating_sub(1)), vec![Base { chapter: 0, ..base }]);
             let before =
                 self.spans.partition_point(|span| span.until.is_some() && span.start < mark);
             let span = Span { start: mark, last: mark, until, bases, ..Span::default() };
@@ -182,9 +202,10 @@ impl Group {
     /// Whether a base is due, if the history is kept for `keep` milliseconds.
     pub(super) fn needs_base(&self, now: u64, keep: u64) -> bool {
         let Some(span) = self.spans.last() else { return false };
-        let Some(base) = span.bases.last() else { return true };
+        let Some(base) = span.bases.last().filter(|base| !base.is_revoked) else { return true };
         let Some(age) = self.changed_since.map(|since| now.abs_diff(since)) else { return false };
-        (self.cost >= base.size.max(MIN_COST) && age >= MIN_BASE_AGE)
+        let is_ahead = base.time > now && span.last_time <= now;
+        ((is_ahead || self.cost >= base.size.max(MIN_COST)) && age >= MIN_BASE_AGE)
             || age >= keep / 4
             || base.program_version < self.program_version
             || span.setbacks.keys().any(|index| *index >= base.mark.index)
@@ -200,4 +221,18 @@ impl Span {
     pub(super) fn usable(&self) -> impl DoubleEndedIterator<Item = &Base> {
         self.bases.iter().filter(|base| self.reaches(base.mark))
     }
+}
+
+#[test]
+fn r55_a_revoked_base_is_replaced_and_a_future_time_outlasts_no_restore() {
+    let (mut ledger, future) = (Ledger::default(), 1000 * MAX_SKEW);
+    let [start, last, restore] = [1, 2, 3].map(|index| Mark { term: 1, index });
+    let pieces = vec![Piece { start, last, changed: 2, last_time: future, ..Piece::default() }];
+    let base = Base { mark: start, ..Base::default() };
+    let (created, revoked, bases) = ([(0, String::new())].into(), vec![base.id], vec![base]);
+    ledger.add(&Segment { created, pieces, bases, revoked, ..Segment::default() });
+    assert!(ledger.groups[&0].needs_base(1, u64::MAX) && ledger.bases().any(|b| b.is_revoked));
+    assert_eq!(ledger.latest().map(|(time, _)| time), Some(future));
+    ledger.add_piece(&Piece { start: last, last: restore, replaced_at: 5, ..Piece::default() }, 6);
+    assert_eq!(ledger.groups[&0].spans[0].until, Some(6));
 }

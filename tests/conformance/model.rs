@@ -44,7 +44,7 @@ pub(crate) trait Typed:
 }
 
 impl Typed for Model {}
-impl Typed for Sqlite<InSqlite> {}
+impl<const V: usize> Typed for Sqlite<InSqlite<V>> {}
 impl Typed for Redb<InRedb> {}
 
 #[derive(Default, Serialize, Deserialize)]
@@ -179,9 +179,13 @@ macro_rules! in_one_row {
     };
 }
 
-pub(crate) struct InSqlite;
+const SCHEMA: &str =
+    "CREATE TABLE model(id INTEGER PRIMARY KEY, bytes BLOB); INSERT INTO model VALUES(1, NULL)";
 
-impl InSqlite {
+/// Has `V` migrations. The second one empties the model.
+pub(crate) struct InSqlite<const V: usize>;
+
+impl<const V: usize> InSqlite<V> {
     fn load(tx: &sqlite::Transaction<'_>) -> Result<Model> {
         let row: Option<Vec<u8>> = tx.query_row("SELECT bytes FROM model", [], |row| row.get(0))?;
         Ok(row.map(|bytes| decode(&bytes)).unwrap_or_default())
@@ -195,16 +199,14 @@ impl InSqlite {
     }
 }
 
-impl sqlite::StateMachine for InSqlite {
-    const MIGRATIONS: &[(u32, &str)] = &[(
-        1,
-        "CREATE TABLE model(id INTEGER PRIMARY KEY, bytes BLOB); INSERT INTO model VALUES(1, NULL)",
-    )];
+impl<const V: usize> sqlite::StateMachine for InSqlite<V> {
+    const MIGRATIONS: &[(u32, &str)] =
+        [(1, SCHEMA), (2, "UPDATE model SET bytes = NULL")].split_at(V).0;
 
     in_one_row!(sqlite::Transaction<'_>);
 }
 
-impl sqlite::Queries for InSqlite {
+impl<const V: usize> sqlite::Queries for InSqlite<V> {
     type Query = ();
     type Answer = Vec<u32>;
 

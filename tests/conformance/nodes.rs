@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::sync::{Arc, Mutex};
 
 use raftline::groups::{self, Raw};
@@ -245,6 +246,7 @@ pub(crate) struct Plan {
     pub(crate) logger: Logger,
     pub(crate) addrs: Addrs,
     pub(crate) archive: Option<Archive>,
+    pub(crate) migrates: Arc<AtomicBool>,
 }
 
 impl Plan {
@@ -265,7 +267,7 @@ impl Plan {
                 .one_group(Cluster::typed(1, config, |_| Model::default()), |_| {
                     Ok(Machine::new(Model::default()))
                 }),
-            State::Sqlite => self.one_group(Cluster::sqlite(1, config, |_| InSqlite), |dir| {
+            State::Sqlite => self.one_group(Cluster::sqlite(1, config, |_| InSqlite::<1>), |dir| {
                 sqlite::open(dir, InSqlite)
             }),
             State::Redb => {
@@ -305,12 +307,15 @@ impl Plan {
 
     fn many_groups(self) -> Box<dyn Nodes> {
         let (state, way, addrs) = (self.state, self.way, self.addrs.clone());
-        let archive = self.archive.clone();
+        let (archive, migrates) = (self.archive.clone(), self.migrates.clone());
         let cluster = Cluster::groups(1, self.config.clone(), move |id, mut node| {
             let kind: Arc<dyn Node> = match state {
                 State::Store => Arc::new(node.stores(KIND, InBytes::default())),
                 State::Machine => Arc::new(node.typed(KIND, |_| Model::default())),
-                State::Sqlite => Arc::new(node.sqlite(KIND, |_| InSqlite)),
+                State::Sqlite if migrates.load(SeqCst) => {
+                    Arc::new(node.sqlite(KIND, |_| InSqlite::<2>))
+                }
+                State::Sqlite => Arc::new(node.sqlite(KIND, |_| InSqlite::<1>)),
                 State::Redb => Arc::new(node.redb(KIND, |_| InRedb)),
             };
             node.mailbox().keep_changes();

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -31,6 +31,8 @@ pub(crate) struct Site {
     pub(crate) home: NodeId,
     pub(crate) calls: Box<dyn Calls>,
     pub(crate) log: Log,
+    /// Gives the groups in SQLite a second migration, on each node that starts from now on.
+    pub(crate) migrates: Arc<AtomicBool>,
     addrs: Addrs,
     _destination: tempfile::TempDir,
 }
@@ -53,8 +55,18 @@ impl Site {
         let (checks, _destination) = (scope.checks(), tempfile::tempdir().unwrap());
         let archive = Archive::new(_destination.path().to_str().unwrap(), Duration::MAX).unwrap();
         let archive = (scope == Scope::Archive).then(|| archive.interval(3 * HEARTBEAT));
-        let mut nodes =
-            Plan { archive, state, way, config, checks, logger, addrs: addrs.clone() }.build();
+        let migrates = Arc::<AtomicBool>::default();
+        let mut nodes = Plan {
+            archive,
+            state,
+            way,
+            config,
+            checks,
+            logger,
+            addrs: addrs.clone(),
+            migrates: migrates.clone(),
+        }
+        .build();
         nodes.start(if way == Way::Routed { 4 } else { 3 }).await;
         let calls = nodes.node(1).calls().await.unwrap();
         let mut replicas = nodes.running();
@@ -66,7 +78,8 @@ impl Site {
         let leader = nodes.leader().await;
         let fits = |id: &NodeId| *id != leader && replicas.contains(id) != (way == Way::Routed);
         let home = nodes.running().into_iter().find(fits).unwrap();
-        let mut site = Self { state, way, nodes, replicas, home, calls, log, addrs, _destination };
+        let mut site =
+            Self { state, way, nodes, replicas, home, calls, log, migrates, addrs, _destination };
         site.settle().await;
         site.reconnect().await;
         site

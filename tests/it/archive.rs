@@ -78,6 +78,12 @@ impl Site {
         raftctl(self.0.path(), &node.addr, line, code).await
     }
 
+    #[cfg(unix)]
+    fn mount(&self, target: &str) {
+        std::os::unix::fs::symlink(target, self.path("link")).unwrap();
+        fs::rename(self.path("link"), self.path("archive")).unwrap();
+    }
+
     /// The objects that hold this text.
     fn holding(&self, text: &str) -> Vec<PathBuf> {
         let holds = |file: &PathBuf| {
@@ -205,18 +211,14 @@ async fn r55_a_failing_destination_costs_a_recorded_gap_and_no_write() {
     let (exporter, _installed) =
         (recorder.handle(), metrics::set_default_local_recorder(&recorder));
     let site = Site::new();
-    let point_to = |target| {
-        std::os::unix::fs::symlink(target, site.path("link")).unwrap();
-        fs::rename(site.path("link"), site.path("archive")).unwrap();
-    };
     fs::create_dir(site.path("mount")).unwrap();
-    point_to("mount");
+    site.mount("mount");
     let config = Config { own_thread: false, ..site.config("1") };
     let (node, words) = start(config, site.archive(DAY).max_backlog(2000)).await;
     let before = add(&words, "before").await;
-    point_to("/dev/null");
+    site.mount("/dev/null");
     words.propose("stuck".into()).await.unwrap();
-    node.reports("cannot write").await;
+    node.reports("Not a directory").await;
     let figures = || ["archive_fails", "archive_losses_total"].map(|name| sum(&exporter, name, ""));
     assert!(names(include_str!("../../docs/archive.md")).is_subset(&names(&exporter.render())));
     assert_eq!(figures(), [1.0, 0.0]);
@@ -224,7 +226,7 @@ async fn r55_a_failing_destination_costs_a_recorded_gap_and_no_write() {
     for _ in 0..30 {
         words.propose("more".into()).await.unwrap();
     }
-    point_to("mount");
+    site.mount("mount");
     let (after, history) = (add(&words, "after").await, node.history());
     assert_eq!(history.ranges().await.unwrap()[0].end, RangeEnd::Gap);
     assert_fails(history.restore(Point::Index(lost)).await, "gap");
@@ -232,7 +234,27 @@ async fn r55_a_failing_destination_costs_a_recorded_gap_and_no_write() {
         assert_eq!(history.open::<Words>(point).await.unwrap().peek(|w| w.0.len()).unwrap(), count);
     }
     node.until(|status| !status.health.contains("archive")).await;
-    assert!(matches!(figures(), [0.0, 1.0..]));
+    assert!(matches!(figures(), [0.0, losses] if losses > 0.0));
+}
+
+#[cfg(unix)]
+#[tokio::test]
+async fn r55_a_start_before_the_mount_replaces_no_history() {
+    let site = Site::new();
+    for dir in ["mount", "bare"] {
+        fs::create_dir(site.path(dir)).unwrap();
+    }
+    site.mount("mount");
+    let (node, words) = site.words("1").await;
+    let old = add(&words, "old").await;
+    node.stop().await;
+    site.mount("bare");
+    let (node, words) = site.words("1").await;
+    site.mount("mount");
+    for (point, text) in [(old, "old"), (add(&words, "new").await, "old new")] {
+        let past = node.history().open::<Words>(point).await.unwrap();
+        assert_eq!(past.query(()).await.unwrap(), text);
+    }
 }
 
 #[tokio::test]
@@ -370,6 +392,6 @@ async fn r55_a_replay_with_other_replies_needs_consent() {
     node.history().restore(flush(&node).await).await.unwrap();
     seats.propose(2).await.unwrap();
     assert_fails(node.history().restore(Point::Latest).await, "other replies");
-    node.history().ignore_replies().restore(Point::Latest).await.unwrap();
+    node.history().force().restore(Point::Latest).await.unwrap();
     assert_eq!(seats.query(()).await.unwrap(), 1);
 }

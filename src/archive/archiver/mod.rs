@@ -23,7 +23,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 use super::destination::Objects;
 use super::format::{self, Answer, Chapter, Contents, Id, Ledger, Notice, Segment, reason};
 use super::member::Member;
-use super::point::now;
+use super::point::{Point, millis, now};
 use super::reader::Current;
 use crate::error::{Error, Result};
 use crate::mailbox::Mailbox;
@@ -142,8 +142,13 @@ impl Archiver {
             retention,
             loss,
         };
-        damage.into_iter().for_each(|damage| archiver.report_loss(damage));
-        archiver.turn_chapter(None).await;
+        let is_emptied =
+            archiver.ledger.id.term == 0 && archiver.member.notice.borrow().written > 0;
+        archiver.turn_chapter(None).await?;
+        let emptied = "the destination has lost the history, so a new one begins: check its mount";
+        if let Some(loss) = damage.or(is_emptied.then(|| emptied.to_owned())) {
+            archiver.report_loss(loss);
+        }
         Ok(archiver)
     }
 
@@ -162,8 +167,8 @@ impl Archiver {
             self.sweep()?;
             self.poll().await;
             let much = (self.member.archive.max_backlog / BUSY_SHARE) as u64;
-            if began >= due || self.is_awaited() || self.answers.values().any(|a| a.backlog > much)
-            {
+            let is_urgent = |a: &Answer| a.is_awaited || a.backlog > much || !a.bases.is_empty();
+            if began >= due || !self.stuck.is_empty() || self.answers.values().any(is_urgent) {
                 due = began + self.round(time).await?;
             }
             let cutoff = self.cutoff();
@@ -171,7 +176,7 @@ impl Archiver {
                 || self.segments >= MAX_SEGMENTS
                 || self.contents.places.len() >= MAX_PIECES
             {
-                self.turn_chapter(cutoff).await;
+                self.turn_chapter(cutoff).await?;
             }
             sleep_until(due.min(began + MAX_PAUSE)).await;
         }
@@ -188,7 +193,7 @@ impl Archiver {
             self.ledger.groups.iter().filter(|(id, group)| self.lag(**id, group).is_some());
         segment.lagging = lagging.map(|(id, _)| (*id, self.lags_since(*id))).collect();
         let Segment { created, pieces, bases, deleted, revoked, lagging, .. } = &segment;
-        let is_awaited = self.is_awaited();
+        let is_awaited = self.answers.values().any(|answer| answer.is_awaited);
         let has_news = created.len() + pieces.len() + bases.len() + deleted.len() + revoked.len()
             > 0
             || !lagging.keys().eq(self.ledger.lagging.keys());
@@ -196,7 +201,7 @@ impl Archiver {
         if has_news || is_awaited {
             let frame = format::frame(&segment);
             self.contents.add(self.segments, pieces, frame.len() as u64);
-            self.put(self.ledger.id.segment(self.segments), [vec![frame], data].concat()).await;
+            self.put(self.ledger.id.segment(self.segments), [vec![frame], data].concat()).await?;
             (self.segments, self.written) = (self.segments + 1, time);
         }
         self.ledger.finish(&segment);
@@ -215,10 +220,6 @@ impl Archiver {
         })
     }
 
-    fn is_awaited(&self) -> bool {
-        self.answers.values().any(|answer| answer.awaited > self.written)
-    }
-
     fn list_groups(&mut self, segment: &mut Segment) -> Result<()> {
         let revision = self.member.program.revision()?;
         if self.revision.replace(revision) != Some(revision) {
@@ -235,24 +236,38 @@ impl Archiver {
     }
 
     /// Repeats a write until it succeeds. Nothing that follows it is written before.
-    async fn put(&self, name: String, chunks: Vec<Bytes>) {
-        while let Err(error) = self.objects.put(&name, chunks.clone()).await {
+    ///
+    /// It fails if the destination lacks the current ledger, as after a mount. That destination may
+    /// hold the real history, which this one must not replace.
+    async fn put(&self, name: String, chunks: Vec<Bytes>) -> Result<()> {
+        if self.ledger.id == Id::default() {
+            return self.objects.put(&name, chunks).await;
+        }
+        loop {
+            let written = match self.objects.get(&self.ledger.id.ledger(), 0..1).await {
+                Ok(_) => self.objects.put(&name, chunks.clone()).await,
+                Err(missing @ Error::Invalid(_)) => return Err(missing),
+                Err(error) => Err(error),
+            };
+            let Err(error) = written else { return Ok(()) };
             pause_after(&self.member, error).await;
         }
     }
 
     /// Ends the current chapter, and forgets what has expired at `cutoff`.
-    async fn turn_chapter(&mut self, cutoff: Option<u64>) {
+    async fn turn_chapter(&mut self, cutoff: Option<u64>) -> Result<()> {
         let (id, segments) = (self.ledger.id, std::mem::take(&mut self.segments));
         let next = Id { term: self.term, number: id.number + 1, time: now() };
         let contents = std::mem::take(&mut self.contents);
         if !contents.places.is_empty() {
-            self.put(next.contents(), vec![format::frame(&contents)]).await;
+            self.put(next.contents(), vec![format::frame(&contents)]).await?;
             self.ledger.chapters.push(Chapter { id, next, segments });
         }
         cutoff.into_iter().for_each(|cutoff| self.ledger.expire(cutoff));
-        self.ledger.id = next;
-        self.put(next.ledger(), vec![format::frame(&self.ledger)]).await;
+        let ledger = Ledger { id: next, ..self.ledger.clone() };
+        self.put(next.ledger(), vec![format::frame(&ledger)]).await?;
+        self.ledger = ledger;
+        Ok(())
     }
 
     fn report_loss(&mut self, loss: String) {
@@ -267,9 +282,15 @@ impl Archiver {
         let patience = self.member.patience(&self.root.group);
         let loss = self.loss.clone().filter(|(_, found)| found.elapsed() < patience);
         let alarm = loss.map(|(loss, _)| loss).or_else(|| self.orders.alarm());
-        let alarm = alarm.or_else(|| self.retention.failure.clone()).unwrap_or_default();
+        let (clock, latest) = (now(), self.ledger.latest());
+        let ahead = latest.filter(|(time, _)| *time > clock + millis(patience)).map(|(time, group)| {
+            let advice = "can be restored only by index: fix the clocks, run `raftctl reset-time`, and write to it";
+            format!("{} has the future time {}, and {advice}", group.title(), Point::at(time))
+        });
+        let alarm = alarm.or_else(|| self.retention.failure.clone()).or(ahead).unwrap_or_default();
+        let latest = latest.map_or(0, |(time, _)| time);
         let (chapter, newest, written) = (self.ledger.id, self.ledger.newest(), self.written);
-        Notice { chapter, newest, written, cause, alarm }
+        Notice { chapter, newest, written, cause, alarm, clock, latest }
     }
 }
 

@@ -42,8 +42,7 @@ pub(super) struct Orders {
     failures: BTreeMap<u64, Failure>,
     /// The groups that are next, so that their replicas are asked for.
     pub(super) due: BTreeSet<u64>,
-    /// The newest bases that must be replaced: an object that they need is gone, or their replica
-    /// has turned out to differ.
+    /// The newest bases that must be replaced, because an object that they need is gone.
     pub(super) doubted: BTreeSet<Id>,
 }
 
@@ -78,7 +77,7 @@ impl Orders {
 impl Archiver {
     pub(super) fn has_base(&self, group: &Group) -> bool {
         let base = group.spans.last().and_then(|span| span.usable().next_back());
-        base.is_some_and(|base| !self.orders.doubted.contains(&base.id))
+        base.is_some_and(|base| !base.is_revoked && !self.orders.doubted.contains(&base.id))
     }
 
     /// Adds the bases that members have finished to the segment and to the ledger.
@@ -107,12 +106,8 @@ impl Archiver {
             }
             let differing = answer.offers.iter().filter(|(_, offer)| offer.differs);
             for span in differing.filter_map(|(id, _)| ledger.groups.get(id)?.spans.last()) {
-                let is_own = |base: &&Base| base.node == *node;
-                // The first one stays, because its times have no other base.
-                segment
-                    .revoked
-                    .extend(span.bases.iter().skip(1).filter(is_own).map(|base| base.id));
-                doubted.extend(span.bases.last().filter(is_own).map(|base| base.id));
+                let own = span.bases.iter().filter(|base| base.node == *node && !base.is_revoked);
+                segment.revoked.extend(own.map(|base| base.id));
             }
         }
         let live = |id: u64| ledger.groups.get(&id).filter(|group| group.deleted.is_none());

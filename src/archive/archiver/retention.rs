@@ -3,7 +3,7 @@
 //! Invariants (R55):
 //! - An object is deleted only if its name is one of ours, in the folder of this cluster, and the
 //!   written ledger does not need it.
-//! - Nothing expires while a member reads the archive, or by the clock of one member alone.
+//! - Nothing expires under a reader that takes less than a day, or by the clock of one member alone.
 
 use std::collections::BTreeSet;
 use std::sync::Mutex;
@@ -23,6 +23,8 @@ use crate::error::{Error, Result};
 
 /// The longest time between two sweeps. With a short history it is an eighth of that.
 const PERIOD: Duration = Duration::from_secs(15 * 60);
+/// While a member reads the archive, history is kept for this much longer.
+const READ_TIME: Duration = Duration::from_secs(24 * 3600);
 /// The older of these ledgers stands in if the newer one is damaged.
 const KEPT_LEDGERS: usize = 2;
 
@@ -49,14 +51,11 @@ impl Archiver {
         retention.readers.extend(self.answers.iter().filter(|(_, a)| a.is_reading).map(|(n, _)| n));
         let is_due = retention.last.is_none_or(|last| last.elapsed() >= PERIOD.min(keep / 8));
         let has_quorum = self.answers.len() > self.silent.len();
-        if !is_due
-            || !has_quorum
-            || !retention.readers.is_empty()
-            || lock(&retention.running).is_some()
-        {
+        if !is_due || !has_quorum || lock(&retention.running).is_some() {
             return None;
         }
         let clock = self.answers.values().map(|answer| answer.clock).min()?;
+        let keep = if retention.readers.is_empty() { keep } else { keep.saturating_add(READ_TIME) };
         // A base that is being taken needs the chapters since its order.
         let cutoff =
             self.orders.ids().map(|id| id.time).fold(clock.saturating_sub(millis(keep)), u64::min);

@@ -79,6 +79,17 @@ impl<'a> Chain<'a> {
         true
     }
 
+    pub(super) fn check_base(&self) -> Result<()> {
+        if !self.base.is_revoked {
+            return Ok(());
+        }
+        let (group, node, time) = (self.group.title(), self.base.node, Point::at(self.base.time));
+        Err(Error::Invalid(format!(
+            "the base of {group} at {time} may be wrong, because node {node} has differed since. \
+             Choose a point after the next base, or use --force, or History::force"
+        )))
+    }
+
     pub(super) fn check_whole(&self) -> Result<()> {
         let (group, reached) = (self.group.title(), self.reached);
         if !self.is_whole() {

@@ -24,14 +24,14 @@ pub(in crate::archive) async fn execute(member: &Member, command: OnArchive) -> 
     let root = member.root()?;
     let (history, task) = match command {
         OnArchive::Next(id) => return member.commands.exchange(id, Bytes::new()).await,
-        OnArchive::Begin(source, ignores_replies, task, group) => {
+        OnArchive::Begin(source, is_forced, task, group) => {
             let source = match &*source {
                 "own" => Source::Own,
                 "other" => Source::OnlyOther,
                 _ => Source::Cluster(source),
             };
             let group = Some(group.into_string()).filter(|name| !name.is_empty());
-            (History { source, group, ignores_replies, ..root.history() }, task)
+            (History { source, group, is_forced, ..root.history() }, task)
         }
     };
     let id = member.commands.begin(&root, |mut polls| async move {

@@ -15,7 +15,6 @@ mod verify;
 use std::any::Any;
 use std::collections::BTreeSet;
 use std::fmt;
-use std::sync::atomic::Ordering::SeqCst;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
 
@@ -24,9 +23,9 @@ use futures::FutureExt;
 use tokio::time::timeout;
 
 use super::destination::Objects;
-use super::format::{Base, Id, Notice};
+use super::format::{Base, Id, Notice, reason};
 use super::member::Member;
-use super::point::{Point, now, time_at};
+use super::point::{Point, time_at};
 use super::reader::Current;
 use crate::admin::remote::no_archive;
 use crate::base::lock::lock;
@@ -34,12 +33,15 @@ use crate::error::{Error, Result};
 use crate::mailbox::Mailbox;
 use reports::{ArchivedCommand, Range, Restored, Verified};
 
+/// The time until the archiver has learned of a caller, and has answered it.
+const POLLS: Duration = Duration::from_secs(2);
+
 impl Mailbox {
     /// The archived history of this cluster. On the Mailbox of one of many groups, that of the group.
     pub fn history(&self) -> History {
         let group = self.group.is_further().then(|| self.group.name.to_string());
-        let (source, ignores_replies, progress) = Default::default();
-        History { mailbox: self.clone(), group, source, ignores_replies, progress }
+        let (source, is_forced, progress) = Default::default();
+        History { mailbox: self.clone(), group, source, is_forced, progress }
     }
 }
 
@@ -53,7 +55,7 @@ pub struct History {
     mailbox: Mailbox,
     group: Option<String>,
     source: Source,
-    ignores_replies: bool,
+    is_forced: bool,
     progress: Arc<Mutex<String>>,
 }
 
@@ -85,10 +87,12 @@ impl History {
         Self { source: Source::Cluster(id.into()), ..self }
     }
 
-    /// Accepts a replay in which commands get other replies than they did, as after a fix of `apply`.
+    /// Accepts a replay in which commands get other replies than they did, as after a fix of `apply`;
+    /// a base from a replica that has differed since; and a restore that cannot be undone, because the
+    /// archive is behind.
     #[must_use]
-    pub fn ignore_replies(self) -> Self {
-        Self { ignores_replies: true, ..self }
+    pub fn force(self) -> Self {
+        Self { is_forced: true, ..self }
     }
 
     /// What the running call of this value or of a clone is doing, for people.
@@ -100,7 +104,7 @@ impl History {
     /// time after those writes that can be restored.
     ///
     /// # Errors
-    /// `NotReady` with the cause, after two intervals and the timeout of the Mailbox.
+    /// `NotReady` with the cause, two seconds after the timeout of the Mailbox.
     pub async fn flush(&self) -> Result<SystemTime> {
         let (member, limit) = (self.member().await?, self.mailbox.timeout());
         member.clone().spawn(async move { flush(&member, limit).await }.boxed())?.await
@@ -178,26 +182,32 @@ impl History {
 }
 
 async fn flush(member: &Member, limit: Duration) -> Result<SystemTime> {
-    await_segment(member, limit, |notice| notice.written.min(notice.newest)).await
+    let (reached, mut latest) = (|notice: &Notice| notice.written.min(notice.newest), None);
+    let has_all = |notice: &Notice, began| {
+        reached(notice) > began && reached(notice) >= *latest.get_or_insert(notice.latest)
+    };
+    Ok(time_at(reached(&await_notice(member, limit, has_all).await?)))
 }
 
-/// Asks for a segment, and waits until the time that `reached` takes from a notice is past now.
-async fn await_segment(
+/// Asks for segments until a notice `fits`. That also gets a time of the archiver's clock: a round
+/// with a later one has begun after this call.
+async fn await_notice(
     member: &Member,
     limit: Duration,
-    reached: fn(&Notice) -> u64,
-) -> Result<SystemTime> {
-    let (time, mut notices) = (now() + 1, member.notice.subscribe());
-    member.awaited.fetch_max(time, SeqCst);
-    let written = notices.wait_for(|notice| reached(notice) >= time).map(drop);
-    let is_written = timeout(limit + member.archive.interval * 2, written).await.is_ok();
-    let notice = member.notice.borrow();
-    match is_written {
-        true => Ok(time_at(reached(&notice).max(time))),
-        false => {
-            Err(Error::NotReady { reason: format!("the archive is behind. {}", notice.cause) })
-        }
-    }
+    mut fits: impl FnMut(&Notice, u64) -> bool,
+) -> Result<Notice> {
+    let mut notices = member.notice.subscribe();
+    let (known, mut began) = (notices.borrow().clock, None);
+    let found = notices.wait_for(|notice| {
+        notice.clock != known
+            && fits(notice, *began.get_or_insert(notice.clock.max(notice.written)))
+    });
+    let found = found.map(|notice| notice.ok().as_deref().cloned());
+    timeout(limit + POLLS, found).await.ok().flatten().ok_or_else(|| {
+        let Notice { cause, alarm, .. } = &*member.notice.borrow();
+        let cause = if cause.is_empty() { alarm } else { cause };
+        Error::NotReady { reason: format!("the archive is behind. {cause}") }
+    })
 }
 
 /// One call, and the history that it sees.
@@ -209,6 +219,8 @@ struct Reading {
     current: Current,
     /// The bases that lack an intact part. An older one takes the place of each, if there is one.
     damaged: Mutex<BTreeSet<Id>>,
+    /// Why the history lacks the newest writes. It can still be read up to its last segment.
+    lag: Option<String>,
     _reader: Arc<()>,
 }
 
@@ -221,9 +233,13 @@ impl Reading {
             Source::OnlyOther => choose(&member.archive.objects, &|id| id != own).await?,
             Source::Cluster(wanted) => choose(&member.archive.objects, &|id| id == wanted).await?,
         };
+        let mut lag = None;
         if cluster == own {
-            // If the archiver fails, the history up to its last segment can still be read.
-            drop(await_segment(&member, options.mailbox.timeout(), |notice| notice.written).await);
+            let is_written = |notice: &Notice, began| notice.written > began;
+            lag = await_notice(&member, options.mailbox.timeout(), is_written)
+                .await
+                .err()
+                .map(reason);
         }
         let objects = member.archive.objects.of(&cluster);
         Ok(Self {
@@ -233,6 +249,7 @@ impl Reading {
             cluster,
             objects,
             damaged: Mutex::default(),
+            lag,
             _reader,
         })
     }

@@ -64,7 +64,10 @@ impl Replayed {
 
 impl Reading {
     /// Returns the version of this program, unless the chain needs a newer one.
-    pub(super) fn check_program(&self, chain: &Chain<'_>) -> Result<u32> {
+    pub(super) fn check_fit(&self, chain: &Chain<'_>) -> Result<u32> {
+        if !self.options.is_forced {
+            chain.check_base()?;
+        }
         let configured = self.member.root()?.group.config.program_version;
         let own = self.member.program.version(&chain.group.name)?.max(configured);
         let versions = chain.places.iter().map(|(_, place)| place.piece.program_version);
@@ -89,7 +92,7 @@ impl Reading {
     }
 
     async fn rebuild(&self, chain: &Chain<'_>) -> Result<Replayed> {
-        let version = self.check_program(chain)?;
+        let version = self.check_fit(chain)?;
         let mut state = self.restore_base(chain).await?;
         let program = digest::program(version, &state.store).id;
         let (mut pieces, mut done) = (chain.entries(&self.objects), 0);
@@ -113,8 +116,7 @@ impl Reading {
                 (last.mark.index, last.time, protocol);
             // The content of replies may change with the program, and their outcomes may not.
             let compared = if piece.program_id == program { u64::MAX } else { u64::MAX << 32 };
-            let (group, compared) =
-                (chain.id, if self.options.ignores_replies { 0 } else { compared });
+            let (group, compared) = (chain.id, if self.options.is_forced { 0 } else { compared });
             (state, ()) =
                 state.call(move |store| apply(store, group, entries, compared).boxed()).await?;
         }
@@ -200,7 +202,7 @@ async fn apply(store: &mut Wrapped, group: u64, entries: Vec<Entry>, compared: u
                     return Err(Error::Invalid(format!(
                         "the commands at index {index} get other replies than they did, so `apply` has \
                          changed or is not deterministic. Use the program of that time, or accept the \
-                         result with --ignore-replies, or History::ignore_replies"
+                         result with --force, or History::force"
                     )));
                 }
             }

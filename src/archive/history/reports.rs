@@ -118,7 +118,7 @@ pub struct Restored {
     /// The groups that existed then, but whose history lacks that time. They were not restored.
     pub left_out: Vec<String>,
     /// The last time before a state was replaced. A restore to it undoes this one. None if all groups
-    /// were created, or the archive does not have their earlier states yet.
+    /// were created, the archive does not have their earlier states yet, or their time was in the future.
     #[serde(serialize_with = "maybe_as_text")]
     pub undo: Option<SystemTime>,
     /// Whether the archive already has the restored states. A large one takes longer.
@@ -162,6 +162,9 @@ impl fmt::Display for Restored {
         }
         match self.undo {
             Some(undo) => write!(f, "To undo this, repeat it with --to {}", Point::Time(undo)),
+            None if self.states.iter().any(|state| state.undo.is_some()) => f.write_str(
+                "To undo this, restore the last index before it: see `raftctl history`.",
+            ),
             None => f.write_str("The archive has no replaced state to go back to."),
         }
     }

@@ -32,6 +32,12 @@ const BATCH: usize = 256;
 impl Reading {
     pub(super) async fn restore(&self, point: Point) -> Result<Restored> {
         let (chains, left_out) = self.chains(point)?;
+        if let Some(lag) = self.lag.as_ref().filter(|_| !self.options.is_forced) {
+            let reason = format!(
+                "this restore could not be undone, and needs --force, or History::force: {lag}"
+            );
+            return Err(Error::NotReady { reason });
+        }
         let (count, has_failed) = (chains.len(), &AtomicBool::new(false));
         // For one group, the replay is that check.
         for first in (0..count).step_by(BATCH).filter(|_| count > 1) {
@@ -93,7 +99,7 @@ impl Reading {
     }
 
     async fn check(&self, chain: &Chain<'_>) -> Result<()> {
-        self.check_program(chain)?;
+        self.check_fit(chain)?;
         for number in 0..chain.base.parts.len() {
             self.part(chain.base, number).await?;
         }
@@ -162,9 +168,9 @@ fn find_undo(before: &Ledger, after: &Ledger, states: &mut [RestoredState]) -> O
     let note = |state: &mut RestoredState| {
         let span = replaced.get(&state.group)?;
         state.undo = Some(span.last.index);
-        span.until
+        Some(span.until.filter(|until| *until >= span.last_time))
     };
-    states.iter_mut().filter_map(note).min()
+    states.iter_mut().filter_map(note).min().flatten()
 }
 
 /// An outcome is None if its group has not begun.

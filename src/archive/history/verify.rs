@@ -110,7 +110,7 @@ pub(super) async fn run(
         }
     }
     for chain in chains.values().flatten() {
-        found.note(chain.check_whole())?;
+        found.note(chain.check_whole().and(chain.check_base()))?;
     }
     Ok(found)
 }

@@ -1,7 +1,6 @@
 //! Takes a backup of a replica, and writes it to the destination in parts.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering::SeqCst;
 
 use bytes::Bytes;
 use futures::FutureExt;
@@ -58,7 +57,7 @@ impl Member {
     /// Fails unless this node has the same destination as the archiver.
     pub(super) async fn check_shared(&self) -> Result<()> {
         let chapter = self.notice.borrow().chapter;
-        if self.shared_in.load(SeqCst) < chapter.term {
+        if *lock(&self.shared_in) != chapter {
             self.objects()?.get(&chapter.ledger(), 0..1).await.map_err(|error| match error {
                 Error::Invalid(_) => {
                     let reason = "the destination of this node lacks what the leader has written: \
@@ -67,7 +66,7 @@ impl Member {
                 }
                 other => other,
             })?;
-            self.shared_in.fetch_max(chapter.term, SeqCst);
+            *lock(&self.shared_in) = chapter;
         }
         Ok(())
     }
@@ -95,7 +94,7 @@ impl Member {
         replica.group.check_sound()?;
         let (mark, status) = (Mark { term, index }, replica.group.status.borrow());
         let (node, program_version) = (status.id, status.program_version);
-        Ok(Base { id, mark, time, size, parts, node, program_version, chapter: 0 })
+        Ok(Base { id, mark, time, size, parts, node, program_version, ..Base::default() })
     }
 }
 

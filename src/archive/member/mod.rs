@@ -8,7 +8,6 @@ mod tails;
 
 use std::collections::BTreeMap;
 use std::panic::AssertUnwindSafe;
-use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 
 use futures::FutureExt;
@@ -45,10 +44,8 @@ pub(super) struct Member {
     /// The program's runtime and the file layer of the data directory, once the node has started.
     pub(super) started: OnceLock<(Handle, Arc<dyn Vfs>)>,
     pub(super) tails: Mutex<tails::Tails>,
-    /// The last one of the archiver.
+    /// The last one of the archiver, which writes in every round while this has receivers.
     pub(super) notice: watch::Sender<Notice>,
-    /// As in [`Answer`].
-    pub(super) awaited: AtomicU64,
     /// Each reader of the archive holds a clone.
     pub(super) readers: Arc<()>,
     /// Whether a past state occupies each slot.
@@ -56,8 +53,8 @@ pub(super) struct Member {
     pub(super) commands: Transfers,
     orders: Mutex<BTreeMap<Id, bases::Taking>>,
     base_turns: Semaphore,
-    /// The last term of which this node has found a ledger in its destination.
-    shared_in: AtomicU64,
+    /// The last chapter whose ledger this node has found in its destination.
+    shared_in: Mutex<Id>,
 }
 
 impl Member {
@@ -69,13 +66,12 @@ impl Member {
             root: Arc::downgrade(&root.group),
             started: OnceLock::new(),
             notice: watch::Sender::default(),
-            awaited: AtomicU64::new(0),
             readers: Arc::default(),
             slots: watch::Sender::default(),
             commands: Transfers::new(MAX_COMMANDS),
             orders: Mutex::default(),
             base_turns: Semaphore::new(bases::MAX_RUNNING),
-            shared_in: AtomicU64::new(0),
+            shared_in: Mutex::default(),
         }
     }
 
@@ -138,7 +134,7 @@ impl Member {
             bases,
             clock: now(),
             backlog: tails.bytes as u64,
-            awaited: self.awaited.load(SeqCst),
+            is_awaited: self.notice.receiver_count() > 0,
             is_reading: Arc::strong_count(&self.readers) > 1,
             ..Answer::default()
         })

@@ -45,7 +45,7 @@ pub(crate) struct Args {
 pub(crate) struct Scope<'a> {
     pub(crate) source: Source,
     pub(crate) group: Option<&'a str>,
-    pub(crate) ignore_replies: bool,
+    pub(crate) force: bool,
 }
 
 pub(crate) async fn show(
@@ -57,7 +57,7 @@ pub(crate) async fn show(
         Some(around) => (ArchiveTask::Commands(around.to_string(), args.count), "commands"),
         None => (ArchiveTask::Ranges, "ranges"),
     };
-    let scope = Scope { source: args.source, group, ignore_replies: false };
+    let scope = Scope { source: args.source, group, force: false };
     let Output { code, text, facts } = run(&target.connect().await?, scope, task).await?;
     let text = if text.is_empty() { format!("The archive has no {name} there.") } else { text };
     Ok(Output { code, text, facts: json!({ name: facts }) })
@@ -85,7 +85,7 @@ pub(crate) async fn restore(
 
 /// Verifies the history of a running cluster.
 pub(crate) async fn verify(target: &Target) -> Result<Output, BoxError> {
-    let scope = Scope { source: Source::default(), group: None, ignore_replies: false };
+    let scope = Scope { source: Source::default(), group: None, force: false };
     let output = run(&target.connect().await?, scope, ArchiveTask::Verify).await?;
     Ok(Output { code: (output.facts["problems"] != json!([])).into(), ..output })
 }
@@ -120,7 +120,7 @@ fn progress() -> impl Fn(String) + Sync {
 }
 
 async fn run(node: &Connection, scope: Scope<'_>, task: ArchiveTask) -> Result<Output, BoxError> {
-    let Scope { source: Source { foreign, cluster }, group, ignore_replies } = scope;
+    let Scope { source: Source { foreign, cluster }, group, force } = scope;
     if group == Some("")
         || cluster.iter().any(|id| id.is_empty() || !id.chars().all(|c| c.is_ascii_hexdigit()))
     {
@@ -129,7 +129,7 @@ async fn run(node: &Connection, scope: Scope<'_>, task: ArchiveTask) -> Result<O
         );
     }
     let source = cluster.unwrap_or_else(|| if foreign { "other" } else { "own" }.to_owned());
-    let begin = OnArchive::Begin(source, ignore_replies, task, group.unwrap_or_default().into());
+    let begin = OnArchive::Begin(source, force, task, group.unwrap_or_default().into());
     let next = Command::Archive(OnArchive::Next(node.ask(&Command::Archive(begin)).await?));
     let (progress, mut result) = (progress(), Vec::new());
     loop {

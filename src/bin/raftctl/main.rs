@@ -115,9 +115,10 @@ struct Restore {
     /// With --to: use the history of this cluster, if the archive has several others.
     #[arg(long, value_name = "ID", conflicts_with = "backup")]
     cluster: Option<String>,
-    /// With --to: accept a replay in which commands get other replies than they did.
+    /// With --to: accept other replies in the replay, a base from a replica that has differed since,
+    /// or that the restore cannot be undone.
     #[arg(long, conflicts_with = "backup")]
-    ignore_replies: bool,
+    force: bool,
     /// The data directory of the first node of a new cluster; it must be empty or missing.
     #[arg(requires_all = ["node", "addr"])]
     dir: Option<PathBuf>,
@@ -207,11 +208,9 @@ async fn run(cli: Cli, out: &mut impl Write) -> Result<u8, BoxError> {
         Command::AtRest(command) => report(at_rest::run(command), json, out),
         Command::Entries(args) => entries::run(args, group, json, out),
         Command::History(args) => report(history::show(args, &target, group).await, json, out),
-        Command::Restore(Restore {
-            to: Some(to), foreign, cluster, ignore_replies, yes, ..
-        }) => {
+        Command::Restore(Restore { to: Some(to), foreign, cluster, force, yes, .. }) => {
             let source = history::Source { foreign, cluster };
-            let scope = history::Scope { source, group, ignore_replies };
+            let scope = history::Scope { source, group, force };
             report(history::restore(&target, scope, to, yes).await, json, out)
         }
         Command::Restore(args) => {

@@ -1,6 +1,7 @@
 //! Past states from the archive.
 
 use std::hash::{BuildHasher, DefaultHasher, Hash, Hasher, RandomState};
+use std::sync::atomic::Ordering::SeqCst;
 use std::time::Duration;
 
 use futures::{StreamExt, stream};
@@ -9,6 +10,7 @@ use raftline::redb::Redb;
 use raftline::sqlite::Sqlite;
 use raftline::{Consistency, Index, Result};
 
+use super::outcomes::upgrade;
 use crate::State;
 use crate::calls::NAME;
 use crate::model::{Command, InRedb, InSqlite, Model, decode};
@@ -28,7 +30,10 @@ async fn past(site: &Site, point: Point) -> Result<Vec<u32>> {
     match site.state {
         State::Store => Ok(decode(&history.open_store(point).await?.query([]).await?)),
         State::Machine => history.open::<Model>(point).await?.query(()).await,
-        State::Sqlite => history.open::<Sqlite<InSqlite>>(point).await?.query(()).await,
+        State::Sqlite if site.way.has_groups() => {
+            history.open::<Sqlite<InSqlite<2>>>(point).await?.query(()).await
+        }
+        State::Sqlite => history.open::<Sqlite<InSqlite<1>>>(point).await?.query(()).await,
         State::Redb => history.open::<Redb<InRedb>>(point).await?.query(()).await,
     }
 }
@@ -40,7 +45,7 @@ async fn load(site: &Site) -> Vec<Sample> {
         site.write(if number % 8 == 0 { timer } else { Command::Push(unique() as u32) }).await;
         until(async || site.calls.query_with(Consistency::Linearizable).await.ok()).await
     };
-    stream::iter(0..40).map(step).buffer_unordered(2).collect().await
+    stream::iter(0..36).map(step).buffer_unordered(2).collect().await
 }
 
 /// A replica on another node than `home`: the leader, if that is one.
@@ -49,8 +54,25 @@ async fn victim(site: &Site) -> u64 {
     [leader].into_iter().chain(site.replicas.clone()).find(|id| *id != site.home).unwrap()
 }
 
+/// Writes before and after a rolling upgrade. A group in SQLite is migrated by it.
+async fn roll_out(site: &mut Site) -> Vec<Sample> {
+    let mut samples = load(site).await;
+    site.nodes.config_mut().program_version = 2;
+    site.migrates.store(true, SeqCst);
+    for id in site.nodes.running() {
+        history(site).flush().await.unwrap();
+        upgrade(site, id).await;
+    }
+    samples.extend(tokio::join!(load(site), site.write(Command::Needs(2))).0);
+    let migrates = site.state == State::Sqlite && site.way.has_groups();
+    until(async || (site.items().await.starts_with(&samples[20].0) != migrates).then_some(()))
+        .await;
+    samples
+}
+
 pub(crate) async fn past_states(site: &mut Site) {
     history(site).flush().await.unwrap();
+    let earlier = roll_out(site).await;
     let first = site.calls.propose_once("before", Command::Push(1)).await.unwrap();
     let mut samples = load(site).await;
     let (_, kept) = samples[20];
@@ -82,7 +104,7 @@ pub(crate) async fn past_states(site: &mut Site) {
     assert!(site.calls.propose_once("undone", Command::Push(2)).await.unwrap() < before.len());
     assert!(site.items().await.iter().rev().take(2).any(|item| *item == 2), "its key is forgotten");
     assert!(past(site, Point::Time(restored.undo.unwrap())).await.unwrap().starts_with(&before));
-    samples.extend(load(site).await);
+    samples.extend(load(site).await.into_iter().chain(earlier));
     history(site).flush().await.unwrap();
 
     let given = std::env::var("RAFTLINE_FIRST_SEED").map(|seed| seed.parse().unwrap());
@@ -93,6 +115,7 @@ pub(crate) async fn past_states(site: &mut Site) {
         hasher.finish()
     });
     samples.dedup();
+    assert!(samples.len() >= 100);
     let (site, points) = (&*site, stream::iter(samples).take(100));
     let check = |(items, index): Sample| async move {
         let found = past(site, Point::Index(index)).await.map_err(|error| error.to_string());

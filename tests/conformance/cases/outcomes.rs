@@ -135,7 +135,7 @@ pub(super) async fn version_gates(site: &mut Site) {
     assert_eq!(site.items().await[before..], [1, 2]);
 }
 
-async fn upgrade(site: &mut Site, id: u64) {
+pub(super) async fn upgrade(site: &mut Site, id: u64) {
     site.nodes.stop(id).await;
     site.nodes.restart(id);
     site.settle().await;

@@ -19,7 +19,7 @@ use tokio::sync::{Barrier, Notify, RwLock};
 
 use super::*;
 use crate::base::pb;
-use crate::call::reply::{Waiter, reply};
+use crate::call::reply::{Reply, Waiter, reply};
 use crate::config::Config;
 use crate::consensus::node::effect::Replies;
 use crate::consensus::node::envelope::{Envelope, Packer, open};
