@@ -312,6 +312,18 @@ pub struct Offer {
     #[prost(bool, tag = "4")]
     pub is_running: bool,
 }
+/// Missing or damaged objects.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Damage {
+    #[prost(message, repeated, tag = "1")]
+    pub bases: ::prost::alloc::vec::Vec<Id>,
+    /// The number of the last chapter that has one; 0: none.
+    #[prost(uint64, tag = "2")]
+    pub chapter: u64,
+    /// Names one of them.
+    #[prost(string, tag = "3")]
+    pub reason: ::prost::alloc::string::String,
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Answer {
     #[prost(btree_map = "uint64, message", tag = "1")]
@@ -335,6 +347,9 @@ pub struct Answer {
     /// The bytes of the entries that it keeps.
     #[prost(uint64, tag = "8")]
     pub backlog: u64,
+    /// What a check on this member has found since the last poll.
+    #[prost(message, optional, tag = "9")]
+    pub damage: ::core::option::Option<Damage>,
 }
 /// Nested message and enum types in `Answer`.
 pub mod answer {

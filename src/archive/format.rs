@@ -14,9 +14,9 @@ use prost::Message;
 use crate::error::{Error, Result};
 use crate::types::digest::ReplyDigest;
 pub(super) use records::{
-    Answer, Base, Chapter, Contents, Entries, Entry, Fetch, Group, Id, Ledger, Mark, Notice, Offer,
-    Piece, Poll, Request, Segment, Span, answer::Fetched, answer::Taken, contents::Place,
-    fetch::Want, request::Kind,
+    Answer, Base, Chapter, Contents, Damage, Entries, Entry, Fetch, Group, Id, Ledger, Mark,
+    Notice, Offer, Piece, Poll, Request, Segment, Span, answer::Fetched, answer::Taken,
+    contents::Place, fetch::Want, request::Kind,
 };
 
 const MAGIC: &[u8] = b"RAFTARCH";

@@ -30,6 +30,9 @@ pub enum Point {
     Time(SystemTime),
     /// After the log entry with this index.
     Index(Index),
+    /// In each group, the state that the first restore since this time has replaced. Its text is
+    /// `undo@TIME`.
+    Undo(SystemTime),
 }
 
 pub(super) fn millis(duration: Duration) -> u64 {
@@ -70,6 +73,7 @@ impl fmt::Display for Point {
         let time = match *self {
             Self::Latest => return f.write_str("latest"),
             Self::Index(index) => return index.fmt(f),
+            Self::Undo(time) => return write!(f, "undo@{}", Self::Time(time)),
             Self::Time(time) => millis_of(time),
         };
         let (mut day, second) = (time / DAY, time % DAY / 1000);
@@ -96,6 +100,9 @@ impl FromStr for Point {
 
     fn from_str(text: &str) -> Result<Self, Error> {
         let lower = text.trim().to_lowercase();
+        if let Some(time) = lower.strip_prefix("undo@").and_then(parse_time) {
+            return Ok(Self::Undo(time_at(time)));
+        }
         let point = match lower.strip_suffix("ago") {
             Some(age) => parse_age(age).map(|age| Self::at(now().saturating_sub(age))),
             None if lower == "latest" => Some(Self::Latest),

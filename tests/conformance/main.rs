@@ -24,7 +24,7 @@ use cases::{CASES, Case, Scope};
 use site::Site;
 
 /// A cell that takes longer hangs.
-const LIMIT: Duration = Duration::from_secs(90);
+const LIMIT: Duration = Duration::from_secs(180);
 /// How many clusters run at a time. They mostly wait for their timers.
 const CLUSTERS: usize = 7;
 

@@ -196,7 +196,15 @@ async fn r55_a_missing_or_damaged_object_is_named_before_any_group_is_replaced()
         }
         fs::write(&file, bytes).unwrap();
     }
-    assert_eq!(history.restore(Point::Latest).await.unwrap().states.len(), 6);
+    fs::remove_file(
+        site.holding("words/e")
+            .into_iter()
+            .find(|file| site.holding("RAFTSNAP").contains(file))
+            .unwrap(),
+    )
+    .unwrap();
+    let restored = history.clone().force().restore(Point::Latest).await.unwrap();
+    assert_eq!((restored.states.len(), restored.left_out), (5, vec!["words/e".to_owned()]));
     history.group("words/gone").restore(Point::Latest).await.unwrap();
     for name in ["a", "f", "gone"] {
         assert_eq!(kind.open(name).await.unwrap().query(()).await.unwrap(), format!("word-{name}"));
@@ -287,6 +295,34 @@ async fn r55_retention_deletes_only_its_own_expired_objects_and_replaces_lost_on
     until(&|| !site.holding("kept").is_empty()).await;
     let past = node.history().open::<Words>(flush(&node).await).await.unwrap();
     assert_eq!(past.query(()).await.unwrap(), "kept");
+}
+
+#[tokio::test]
+async fn r55_damage_that_a_check_finds_leads_to_a_new_base() {
+    for text in ["RAFTSNAP", "word"] {
+        let site = Site::new();
+        let (node, words) = site.words("1").await;
+        add(&words, "word").await;
+        fs::write(&site.holding(text)[0], "rot").unwrap();
+        assert_ne!(node.history().verify().await.unwrap().problems, [""; 0]);
+        let past = node.history().open::<Words>(flush(&node).await).await.unwrap();
+        assert_eq!(past.query(()).await.unwrap(), "word");
+    }
+}
+
+#[tokio::test]
+async fn an_undo_keeps_the_writes_to_groups_that_were_replaced_later() {
+    let site = Site::new();
+    let (node, kind) = site.groups("1");
+    let (_, late) = (kind.open("early").await.unwrap(), kind.open("late").await.unwrap());
+    let empty = flush(&node).await;
+    let first = node.history().group("words/early").restore(empty).await.unwrap();
+    late.propose("meanwhile".into()).await.unwrap();
+    node.history().group("words/late").restore(empty).await.unwrap();
+    kind.open("untouched").await.unwrap();
+    let undone = node.history().restore(first.undo.unwrap()).await.unwrap();
+    assert_eq!((undone.states.len(), undone.left_out.len()), (2, 0));
+    assert_eq!(late.query(()).await.unwrap(), "meanwhile");
 }
 
 #[tokio::test]

@@ -166,6 +166,11 @@ impl Archiver {
             }
             self.sweep()?;
             self.poll().await;
+            while let Some(damage) = self.answers.values_mut().find_map(|a| a.damage.take()) {
+                self.repair(damage);
+                // Readers stop at a damaged segment of the last chapter.
+                self.turn_chapter(None).await?;
+            }
             let much = (self.member.archive.max_backlog / BUSY_SHARE) as u64;
             let is_urgent = |a: &Answer| a.is_awaited || a.backlog > much || !a.bases.is_empty();
             if began >= due || !self.stuck.is_empty() || self.answers.values().any(is_urgent) {

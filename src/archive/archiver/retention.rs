@@ -15,7 +15,9 @@ use tokio::time::Instant;
 use super::Archiver;
 use crate::archive::destination::directory::object_of;
 use crate::archive::destination::{CONCURRENCY, Objects};
-use crate::archive::format::{BASES, Base, CONTENTS, Group, Id, LEDGERS, Ledger, SEGMENTS, reason};
+use crate::archive::format::{
+    BASES, Base, CONTENTS, Damage, Group, Id, LEDGERS, Ledger, SEGMENTS, reason,
+};
 use crate::archive::member::Task;
 use crate::archive::point::millis;
 use crate::base::lock::lock;
@@ -28,16 +30,13 @@ const READ_TIME: Duration = Duration::from_secs(24 * 3600);
 /// The older of these ledgers stands in if the newer one is damaged.
 const KEPT_LEDGERS: usize = 2;
 
-/// The newest bases that lack an object, and the name of one such object.
-type Missing = (Vec<Id>, Option<String>);
-
 #[derive(Default)]
 pub(super) struct Retention {
     last: Option<Instant>,
     /// The cutoff of the ledger that was just written.
     due: Option<u64>,
     /// The lock only makes the archiver `Sync`.
-    running: Mutex<Option<Task<Missing>>>,
+    running: Mutex<Option<Task<Option<Damage>>>>,
     /// The members that were reading at their last answer.
     readers: BTreeSet<u64>,
     pub(super) failure: Option<String>,
@@ -63,6 +62,14 @@ impl Archiver {
         Some(cutoff)
     }
 
+    /// Orders a base for each group whose newest state needs a damaged object.
+    pub(super) fn repair(&mut self, Damage { bases, chapter, reason }: Damage) {
+        let is_hit = |b: &&Base| bases.contains(&b.id) || (1..=chapter).contains(&b.chapter);
+        let hit = self.ledger.groups.values().filter_map(Group::base).filter(is_hit);
+        self.orders.doubted.extend(hit.map(|base| base.id));
+        self.report_loss(reason);
+    }
+
     /// Begins a sweep that is due, or takes its result. Leadership must just have been confirmed.
     pub(super) fn sweep(&mut self) -> Result<()> {
         if let Some(cutoff) = self.retention.due.take() {
@@ -75,14 +82,7 @@ impl Archiver {
         let Some(ended) = ended else { return Ok(()) };
         (self.retention.running, self.retention.failure) = Default::default();
         match ended {
-            Ok((doubted, Some(name))) => {
-                self.orders.doubted.extend(doubted);
-                self.report_loss(format!(
-                    "{} is missing, so new bases are taken",
-                    self.objects.path(&name)
-                ));
-            }
-            Ok((_, None)) => {}
+            Ok(damage) => damage.into_iter().for_each(|damage| self.repair(damage)),
             Err(error) => {
                 // The next attempt comes sooner, so that the alarm does not outlast its cause.
                 let period = PERIOD.min(self.member.archive.keep / 8);
@@ -103,7 +103,7 @@ struct Sweep {
 }
 
 impl Sweep {
-    async fn run(self) -> Result<Missing> {
+    async fn run(self) -> Result<Option<Damage>> {
         let Self { objects, ledger, bases, .. } = &self;
         let ledgers = objects.ledgers().await?;
         if ledgers.last().is_some_and(|last| last.term > ledger.id.term) {
@@ -112,7 +112,7 @@ impl Sweep {
         }
         let (parts, contents) = (objects.list(BASES).await?, objects.list(CONTENTS).await?);
         let missing = self.find_missing(&parts, &contents).await?;
-        if missing.1.is_some() {
+        if missing.is_some() {
             return Ok(missing);
         }
         let (open, chapters) = (ledger.id, &ledger.chapters);
@@ -154,7 +154,7 @@ impl Sweep {
     }
 
     /// Looks for the objects that the newest state of each group needs.
-    async fn find_missing(&self, parts: &[String], contents: &[String]) -> Result<Missing> {
+    async fn find_missing(&self, parts: &[String], contents: &[String]) -> Result<Option<Damage>> {
         let lacks = |names: &[String], path: &str| {
             names.binary_search_by(|name| Some(&**name).cmp(&path.rsplit('/').next())).is_err()
         };
@@ -175,15 +175,14 @@ impl Sweep {
                 (broken, example) = (chapter.id.number, Some(name));
             }
         }
-        let mut doubted = Vec::new();
+        let mut bases = Vec::new();
         for base in newest {
             let part =
                 (0..base.parts.len()).map(|n| base.id.part(n)).find(|part| lacks(parts, part));
-            doubted.extend(
-                (part.is_some() || (1..=broken).contains(&base.chapter)).then_some(base.id),
-            );
+            bases.extend(part.is_some().then_some(base.id));
             example = part.or(example);
         }
-        Ok((doubted, example))
+        let reason = example.map(|name| format!("{} is missing", self.objects.path(&name)));
+        Ok(reason.map(|reason| Damage { bases, chapter: broken, reason }))
     }
 }

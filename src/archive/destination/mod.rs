@@ -123,6 +123,6 @@ async fn limited<T>(request: BoxFuture<'_, io::Result<T>>) -> io::Result<T> {
 
 fn failed(verb: &str, path: &str) -> impl FnOnce(io::Error) -> Error {
     move |error| Error::NotReady {
-        reason: format!("cannot {verb} /{path} in the archive: {error}"),
+        reason: format!("cannot {verb} ./{path} in the archive: {error}"),
     }
 }

@@ -56,7 +56,7 @@ impl<'a> Chain<'a> {
 
     pub(super) fn is_after(&self, index: Index, time: u64) -> bool {
         match self.point {
-            Point::Latest => false,
+            Point::Latest | Point::Undo(_) => false,
             Point::Time(point) => time > millis_of(point),
             Point::Index(point) => index > point,
         }
@@ -152,6 +152,10 @@ pub(super) async fn link(
     chains.iter().try_for_each(Chain::check_whole)
 }
 
+fn is_undone(span: &Span, point: Point) -> bool {
+    span.is_replaced && matches!(point, Point::Undo(time) if span.until >= Some(millis_of(time)))
+}
+
 /// The chain to a point in these groups of one name, which are in the order of their creation.
 fn find<'a>(
     ledger: &Ledger,
@@ -162,12 +166,14 @@ fn find<'a>(
     let spans = || {
         groups.iter().flat_map(|&(id, group)| group.spans.iter().map(move |span| (id, group, span)))
     };
+    let undone = spans().map(|(.., span)| span).find(|span| is_undone(span, point));
     let mut found = spans().rev().filter_map(|(id, group, span)| {
         let fits = |base: &&Base| match point {
             Point::Latest => {
                 groups.last().is_some_and(|(newest, _)| *newest == id) && span.until.is_none()
             }
             Point::Time(time) => (base.time..=ledger.until(id, span)).contains(&millis_of(time)),
+            Point::Undo(_) => undone.is_some_and(|undone| std::ptr::eq(undone, span)),
             Point::Index(index) => (base.mark.index..=span.last.index).contains(&index),
         };
         let base = span.usable().filter(fits).max_by_key(|base| !damaged.contains(&base.id))?;
@@ -187,7 +193,7 @@ fn find<'a>(
                 true => format!("{title} has no base backup yet: see `raftctl status`"),
                 false => format!(
                     "{point} is outside the kept history of {title}, or in a gap. The newest ranges are {}. \
-                     `raftctl history` lists all, and `latest` is the end of an open one",
+                     `raftctl history` lists all, and with --foreign those of an earlier cluster",
                     newest.join("; ")
                 ),
             }))
@@ -206,7 +212,7 @@ impl Reading {
         }
         if all.is_empty() {
             let what = wanted.map_or("history".to_owned(), |name| format!("group {name:?}"));
-            let advice = "For that of an earlier cluster, use --foreign, or History::foreign";
+            let advice = "`raftctl history` lists each KIND/NAME, and with --foreign those of an earlier cluster";
             let none = format!("the archive has no {what} of cluster {}. {advice}", self.cluster);
             return Err(Error::Invalid(self.current.damage.clone().unwrap_or(none)));
         }
@@ -238,8 +244,10 @@ impl Reading {
         }
         let (mut chains, mut left_out) = (Vec::new(), BTreeSet::new());
         for (name, groups) in selected {
-            let existed =
-                |g: &Group| g.created <= time && g.deleted.is_none_or(|deleted| time <= deleted);
+            let existed = |g: &Group| match point {
+                Point::Undo(_) => g.spans.iter().any(|span| is_undone(span, point)),
+                _ => g.created <= time && g.deleted.is_none_or(|deleted| time <= deleted),
+            };
             if is_one || groups.iter().any(|(_, group)| existed(group)) {
                 match find(ledger, &lock(&self.damaged), &groups, point) {
                     Err(_) if !is_one => _ = left_out.insert(name),
@@ -249,7 +257,8 @@ impl Reading {
         }
         if chains.is_empty() {
             return Err(Error::Invalid(format!(
-                "{point} is outside the kept history of every group: see `raftctl history`"
+                "{point} is outside the kept history of every group: see `raftctl history`, and \
+                 for an earlier cluster add --foreign"
             )));
         }
         Ok((chains, left_out))

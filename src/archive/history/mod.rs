@@ -89,7 +89,7 @@ impl History {
 
     /// Accepts a replay in which commands get other replies than they did, as after a fix of `apply`;
     /// a base from a replica that has differed since; and a restore that cannot be undone, because the
-    /// archive is behind.
+    /// archive is behind. A restore of all groups leaves out those with a damaged object.
     #[must_use]
     pub fn force(self) -> Self {
         Self { is_forced: true, ..self }
@@ -146,14 +146,20 @@ impl History {
             })
     }
 
-    /// Reads the whole history of the cluster, and checks its checksums and its continuity.
+    /// Reads the whole history of the cluster, and checks its checksums and its continuity. If the
+    /// newest state of a group needs a damaged object, the cluster then takes a new base.
     ///
     /// # Errors
     /// As every call of a [`History`], but damage is a part of the result.
     pub async fn verify(&self) -> Result<Verified> {
         self.run(|reading| async move {
             let Reading { objects, current, cluster, .. } = &reading;
-            verify::run(objects, current, cluster, &|text| reading.report(text)).await
+            let (found, damage) =
+                verify::run(objects, current, cluster, &|text| reading.report(text)).await?;
+            if !found.problems.is_empty() && *cluster == reading.member.cluster()? {
+                *lock(&reading.member.damage) = Some(damage);
+            }
+            Ok(found)
         })
         .await
     }

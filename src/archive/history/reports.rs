@@ -13,11 +13,8 @@ fn as_text<S: Serializer>(time: &SystemTime, serializer: S) -> Result<S::Ok, S::
     serializer.serialize_str(&Point::Time(*time).to_string())
 }
 
-fn maybe_as_text<S: Serializer>(
-    time: &Option<SystemTime>,
-    serializer: S,
-) -> Result<S::Ok, S::Error> {
-    time.map(|time| Point::Time(time).to_string()).serialize(serializer)
+fn maybe_as_text<S: Serializer>(point: &Option<Point>, serializer: S) -> Result<S::Ok, S::Error> {
+    point.map(|point| point.to_string()).serialize(serializer)
 }
 
 fn heading(group: Option<&String>) -> String {
@@ -115,12 +112,13 @@ impl fmt::Display for ArchivedCommand {
 pub struct Restored {
     /// One for each group.
     pub states: Vec<RestoredState>,
-    /// The groups that existed then, but whose history lacks that time. They were not restored.
+    /// The groups that existed then, but whose history lacks that time or is damaged. They were not
+    /// restored.
     pub left_out: Vec<String>,
-    /// The last time before a state was replaced. A restore to it undoes this one. None if all groups
-    /// were created, the archive does not have their earlier states yet, or their time was in the future.
+    /// The point that undoes this restore, with all writes up to it. Groups that it has created stay.
+    /// None if it has replaced no state that the archive has.
     #[serde(serialize_with = "maybe_as_text")]
-    pub undo: Option<SystemTime>,
+    pub undo: Option<Point>,
     /// Whether the archive already has the restored states. A large one takes longer.
     pub is_archived: bool,
 }
@@ -153,20 +151,22 @@ impl fmt::Display for Restored {
         for group in &self.left_out {
             writeln!(
                 f,
-                "{}NOT restored, because its history lacks that time.",
+                "{}NOT restored, because its history lacks that time or is damaged.",
                 heading(Some(group))
             )?;
         }
         if !self.is_archived {
             writeln!(f, "The archive does not have the restored state yet: see `raftctl status`.")?;
         }
-        match self.undo {
-            Some(undo) => write!(f, "To undo this, repeat it with --to {}", Point::Time(undo)),
-            None if self.states.iter().any(|state| state.undo.is_some()) => f.write_str(
-                "To undo this, restore the last index before it: see `raftctl history`.",
-            ),
-            None => f.write_str("The archive has no replaced state to go back to."),
+        let Some(undo) = self.undo else { return f.write_str("Done.") };
+        for state in self.states.iter().filter(|state| state.undo.is_none()) {
+            writeln!(
+                f,
+                "{}It has no earlier state, so an undo leaves it.",
+                heading(state.group.as_ref())
+            )?;
         }
+        write!(f, "To undo this, repeat it with --to {undo}")
     }
 }
 
@@ -194,7 +194,7 @@ impl fmt::Display for Verified {
             (if problems.is_empty() { "intact" } else { "DAMAGED" }, Point::Time(*newest));
         write!(
             f,
-            "The archive of cluster {cluster} is {state}: {bytes} bytes up to {newest}, with {gaps} recorded gaps."
+            "The archive of cluster {cluster} is {state}: {bytes} bytes up to {newest}, recorded gaps: {gaps}."
         )?;
         problems.iter().try_for_each(|problem| write!(f, "\n  - {problem}"))
     }

@@ -31,26 +31,19 @@ const BATCH: usize = 256;
 
 impl Reading {
     pub(super) async fn restore(&self, point: Point) -> Result<Restored> {
-        let (chains, left_out) = self.chains(point)?;
+        let (mut chains, mut left_out) = self.chains(point)?;
         if let Some(lag) = self.lag.as_ref().filter(|_| !self.options.is_forced) {
             let reason = format!(
                 "this restore could not be undone, and needs --force, or History::force: {lag}"
             );
             return Err(Error::NotReady { reason });
         }
-        let (count, has_failed) = (chains.len(), &AtomicBool::new(false));
         // For one group, the replay is that check.
-        for first in (0..count).step_by(BATCH).filter(|_| count > 1) {
-            let batch = self.linked(&chains[first..]).await?;
-            let check = |number: usize| {
-                self.report(format_args!("checking group {} of {count}", first + number + 1));
-                self.check(&batch[number])
-            };
-            stream::iter(0..batch.len())
-                .map(Ok)
-                .try_for_each_concurrent(CONCURRENCY, check)
-                .await?;
+        if chains.len() > 1 {
+            left_out.extend(self.check_all(&chains).await?);
+            chains.retain(|chain| !left_out.contains(&*chain.group.name));
         }
+        let (count, has_failed) = (chains.len(), &AtomicBool::new(false));
         let (before, mut outcomes) = (self.member.objects()?.load().await?.ledger, Vec::new());
         while outcomes.len() < count && !has_failed.load(SeqCst) {
             let first = outcomes.len();
@@ -86,7 +79,7 @@ impl Reading {
         Ok(Restored {
             states,
             left_out,
-            undo: undo.map(time_at),
+            undo: undo.map(time_at).map(Point::Undo),
             is_archived: is_flushed && after.is_some(),
         })
     }
@@ -96,6 +89,34 @@ impl Reading {
         let mut batch = chains[..chains.len().min(BATCH)].to_vec();
         chain::link(&self.objects, &self.current, &mut batch).await?;
         Ok(batch)
+    }
+
+    /// Returns the names of the groups that a forced restore leaves out.
+    async fn check_all<'a>(&self, chains: &[Chain<'a>]) -> Result<Vec<&'a str>> {
+        let (count, known, mut failed) = (chains.len(), lock(&self.damaged).len(), BTreeMap::new());
+        for first in (0..count).step_by(BATCH) {
+            let batch = self.linked(&chains[first..]).await?;
+            let check = |number: usize| self.check(&batch[number]);
+            let mut checks =
+                stream::iter(0..batch.len()).map(check).buffered(CONCURRENCY).enumerate();
+            while let Some((number, checked)) = checks.next().await {
+                self.report(format_args!("checking group {} of {count}", first + number + 1));
+                match checked {
+                    Err(Error::Invalid(why)) => _ = failed.insert(&*batch[number].group.name, why),
+                    other => other?,
+                }
+            }
+        }
+        // An older base may still stand in for one that has just failed.
+        let goes_on = self.options.is_forced && lock(&self.damaged).len() == known;
+        match failed.first_key_value().filter(|_| !goes_on) {
+            None => Ok(failed.into_keys().collect()),
+            Some((name, why)) => Err(Error::Invalid(format!(
+                "{} of {count} groups cannot be restored, such as {name:?}: {why}. Nothing was \
+                 replaced. To restore the others, use --force, or History::force",
+                failed.len()
+            ))),
+        }
     }
 
     async fn check(&self, chain: &Chain<'_>) -> Result<()> {
@@ -168,9 +189,9 @@ fn find_undo(before: &Ledger, after: &Ledger, states: &mut [RestoredState]) -> O
     let note = |state: &mut RestoredState| {
         let span = replaced.get(&state.group)?;
         state.undo = Some(span.last.index);
-        Some(span.until.filter(|until| *until >= span.last_time))
+        span.until
     };
-    states.iter_mut().filter_map(note).min().flatten()
+    states.iter_mut().filter_map(note).min()
 }
 
 /// An outcome is None if its group has not begun.

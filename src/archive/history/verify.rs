@@ -8,7 +8,7 @@ use super::chain::Chain;
 use super::reports::Verified;
 use crate::archive::Archive;
 use crate::archive::destination::{CONCURRENCY, Objects};
-use crate::archive::format::{self, Base, Contents, Id, Place, Segment};
+use crate::archive::format::{self, Contents, Damage, Id, Ledger, Place, Segment};
 use crate::archive::point::{Point, time_at};
 use crate::archive::reader::Current;
 use crate::error::{Error, Result};
@@ -29,7 +29,7 @@ impl Archive {
         let mut all = Vec::new();
         for cluster in self.objects.clusters().await? {
             let objects = self.objects.of(&cluster);
-            all.push(run(&objects, &objects.load().await?, &cluster, &progress).await?);
+            all.push(run(&objects, &objects.load().await?, &cluster, &progress).await?.0);
         }
         if all.is_empty() {
             Err(Error::Invalid("there is no archive: check the URL".to_owned()))
@@ -53,7 +53,7 @@ pub(super) async fn run(
     current: &Current,
     cluster: &str,
     progress: &(dyn Fn(String) + Sync),
-) -> Result<Verified> {
+) -> Result<(Verified, Damage)> {
     let (ledger, problems) = (&current.ledger, current.damage.iter().cloned().collect());
     let mut found = Verified {
         cluster: cluster.to_owned(),
@@ -65,6 +65,48 @@ pub(super) async fn run(
     if ledger.id == Id::default() {
         found.problems.push("the archive has no history of this cluster".to_owned());
     }
+    let mut chains = all_chains(ledger, &mut found)?;
+    let bases = check_bases(objects, ledger, &mut found, progress).await?;
+    let mut chapter = if current.damage.is_some() { u64::MAX } else { 0 };
+    for done in 0..=ledger.chapters.len() {
+        let (id, count, contents) = match ledger.chapters.get(done) {
+            Some(chapter) => {
+                let contents =
+                    found.note(objects.record::<Contents>(&chapter.next.contents()).await)?;
+                (chapter.id, chapter.segments, contents.map(|(contents, _)| contents))
+            }
+            None => (ledger.id, current.segments, Some(current.contents.clone())),
+        };
+        let (mut is_intact, contents) = (contents.is_some(), contents.unwrap_or_default());
+        let check = |number| check_segment(objects, id, number, &contents.places);
+        let mut segments = stream::iter(0..count).map(check).buffered(CONCURRENCY / 2);
+        while let Some(checked) = segments.next().await {
+            is_intact &= checked.is_ok();
+            found.bytes += found.note(checked)?.unwrap_or(0);
+            let (all, read) = (ledger.chapters.len() + 1, found.bytes >> 20);
+            progress(format!("verifying chapter {} of {all}: {read} MiB read", done + 1));
+        }
+        chapter = chapter.max(if is_intact { 0 } else { id.number });
+        for Place { piece, .. } in &contents.places {
+            chains
+                .get_mut(&piece.group)
+                .into_iter()
+                .flatten()
+                .for_each(|chain| _ = chain.advance(piece));
+        }
+    }
+    for chain in chains.values().flatten() {
+        found.note(chain.check_whole().and(chain.check_base()))?;
+    }
+    let reason = found.problems.first().cloned().unwrap_or_default();
+    Ok((found, Damage { bases, chapter, reason }))
+}
+
+/// A chain through each span, by group.
+fn all_chains<'a>(
+    ledger: &'a Ledger,
+    found: &mut Verified,
+) -> Result<BTreeMap<u64, Vec<Chain<'a>>>> {
     let mut chains: BTreeMap<u64, Vec<Chain<'_>>> = BTreeMap::new();
     for (id, group) in &ledger.groups {
         let is_late = ledger
@@ -84,52 +126,28 @@ pub(super) async fn run(
             chains.entry(*id).or_default().extend(chain);
         }
     }
-    check_bases(objects, &Vec::from_iter(ledger.bases()), &mut found, progress).await?;
-    for done in 0..=ledger.chapters.len() {
-        let (id, count, contents) = match ledger.chapters.get(done) {
-            Some(chapter) => {
-                let contents =
-                    found.note(objects.record::<Contents>(&chapter.next.contents()).await)?;
-                (chapter.id, chapter.segments, contents.unwrap_or_default().0)
-            }
-            None => (ledger.id, current.segments, current.contents.clone()),
-        };
-        let check = |number| check_segment(objects, id, number, &contents.places);
-        let mut segments = stream::iter(0..count).map(check).buffered(CONCURRENCY / 2);
-        while let Some(checked) = segments.next().await {
-            found.bytes += found.note(checked)?.unwrap_or(0);
-            let (all, read) = (ledger.chapters.len() + 1, found.bytes >> 20);
-            progress(format!("verifying chapter {} of {all}: {read} MiB read", done + 1));
-        }
-        for Place { piece, .. } in &contents.places {
-            chains
-                .get_mut(&piece.group)
-                .into_iter()
-                .flatten()
-                .for_each(|chain| _ = chain.advance(piece));
-        }
-    }
-    for chain in chains.values().flatten() {
-        found.note(chain.check_whole().and(chain.check_base()))?;
-    }
-    Ok(found)
+    Ok(chains)
 }
 
+/// Returns the damaged ones.
 async fn check_bases(
     objects: &Objects,
-    bases: &[&Base],
+    ledger: &Ledger,
     found: &mut Verified,
     progress: &(dyn Fn(String) + Sync),
-) -> Result<()> {
-    for (nth, base) in (1..).zip(bases) {
+) -> Result<Vec<Id>> {
+    let (bases, mut damaged) = (Vec::from_iter(ledger.bases()), Vec::new());
+    for (nth, base) in (1..).zip(&bases) {
         for number in 0..base.parts.len() {
             let read = found.bytes >> 20;
             progress(format!("verifying base {nth} of {}: {read} MiB read", bases.len()));
-            let part = found.note(objects.part(base, number).await)?;
-            found.bytes += part.map_or(0, |part| part.len() as u64);
+            match found.note(objects.part(base, number).await)? {
+                Some(part) => found.bytes += part.len() as u64,
+                None => damaged.push(base.id),
+            }
         }
     }
-    Ok(())
+    Ok(damaged)
 }
 
 /// Returns the size of the segment.

@@ -18,7 +18,9 @@ use tokio::sync::{Semaphore, watch};
 
 use super::Archive;
 use super::destination::Objects;
-use super::format::{Answer, Entries, Fetch, Fetched, Id, Kind, Notice, Piece, Poll, Request};
+use super::format::{
+    Answer, Damage, Entries, Fetch, Fetched, Id, Kind, Notice, Piece, Poll, Request,
+};
 use super::point::now;
 use super::program::Program;
 use crate::admin::remote::transfer::Transfers;
@@ -46,6 +48,8 @@ pub(super) struct Member {
     pub(super) tails: Mutex<tails::Tails>,
     /// The last one of the archiver, which writes in every round while this has receivers.
     pub(super) notice: watch::Sender<Notice>,
+    /// As in [`Answer`].
+    pub(super) damage: Mutex<Option<Damage>>,
     /// Each reader of the archive holds a clone.
     pub(super) readers: Arc<()>,
     /// Whether a past state occupies each slot.
@@ -66,6 +70,7 @@ impl Member {
             root: Arc::downgrade(&root.group),
             started: OnceLock::new(),
             notice: watch::Sender::default(),
+            damage: Mutex::default(),
             readers: Arc::default(),
             slots: watch::Sender::default(),
             commands: Transfers::new(MAX_COMMANDS),
@@ -132,6 +137,7 @@ impl Member {
         Ok(Answer {
             offers: tails.pending.iter().chain(&asked).filter_map(offer).collect(),
             bases,
+            damage: lock(&self.damage).take(),
             clock: now(),
             backlog: tails.bytes as u64,
             is_awaited: self.notice.receiver_count() > 0,

@@ -59,7 +59,13 @@ pub(crate) async fn show(
     };
     let scope = Scope { source: args.source, group, force: false };
     let Output { code, text, facts } = run(&target.connect().await?, scope, task).await?;
-    let text = if text.is_empty() { format!("The archive has no {name} there.") } else { text };
+    let text = if text.is_empty() {
+        format!(
+            "The archive has no {name} there. Each restore or gap begins a new range: see `raftctl history`."
+        )
+    } else {
+        text
+    };
     Ok(Output { code, text, facts: json!({ name: facts }) })
 }
 

@@ -116,7 +116,7 @@ struct Restore {
     #[arg(long, value_name = "ID", conflicts_with = "backup")]
     cluster: Option<String>,
     /// With --to: accept other replies in the replay, a base from a replica that has differed since,
-    /// or that the restore cannot be undone.
+    /// or that the restore cannot be undone; and leave out groups with a damaged object.
     #[arg(long, conflicts_with = "backup")]
     force: bool,
     /// The data directory of the first node of a new cluster; it must be empty or missing.

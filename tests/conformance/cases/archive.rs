@@ -103,7 +103,7 @@ pub(crate) async fn past_states(site: &mut Site) {
     assert_eq!(site.calls.propose_once("before", Command::Push(1)).await.unwrap(), first);
     assert!(site.calls.propose_once("undone", Command::Push(2)).await.unwrap() < before.len());
     assert!(site.items().await.iter().rev().take(2).any(|item| *item == 2), "its key is forgotten");
-    assert!(past(site, Point::Time(restored.undo.unwrap())).await.unwrap().starts_with(&before));
+    assert!(past(site, restored.undo.unwrap()).await.unwrap().starts_with(&before));
     samples.extend(load(site).await.into_iter().chain(earlier));
     history(site).flush().await.unwrap();
 
