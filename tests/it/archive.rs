@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use raftline::archive::{Point, RangeEnd};
+use raftline::archive::Point;
 use raftline::sqlite::{self, Sqlite, Transaction};
 use raftline::typed::Machine;
 use raftline::{
@@ -236,7 +236,7 @@ async fn r55_a_failing_destination_costs_a_recorded_gap_and_no_write() {
     }
     site.mount("mount");
     let (after, history) = (add(&words, "after").await, node.history());
-    assert_eq!(history.ranges().await.unwrap()[0].end, RangeEnd::Gap);
+    assert_eq!(history.ranges().await.unwrap()[0].end, raftline::archive::RangeEnd::Gap);
     assert_fails(history.restore(Point::Index(lost)).await, "gap");
     for (point, count) in [(before, 1), (after, 34)] {
         assert_eq!(history.open::<Words>(point).await.unwrap().peek(|w| w.0.len()).unwrap(), count);
