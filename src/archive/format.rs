@@ -90,8 +90,8 @@ impl Id {
 
     /// The id in the name of a segment or of a part of a base.
     pub(super) fn of_numbered(name: &str) -> Option<Self> {
-        let (id, number) = name.split_once('_')?;
-        number.parse::<u64>().ok().and(Self::parse(id))
+        let (id, numbers) = name.split_once('_')?;
+        Self::parse(id).filter(|_| numbers.splitn(2, '_').all(|n| n.parse::<u64>().is_ok()))
     }
 
     pub(super) fn ledger(self) -> String {
@@ -110,8 +110,10 @@ impl Id {
         format!("{SEGMENTS}/{self}/{self}_{number}")
     }
 
-    pub(super) fn part(self, number: usize) -> String {
-        format!("{BASES}/{self}_{number}")
+    /// A member that restarts takes the same order again. With the checksum in the name, a late write
+    /// of one attempt replaces no part of another.
+    pub(super) fn part(self, number: usize, crc32: u32) -> String {
+        format!("{BASES}/{self}_{number}_{crc32}")
     }
 }
 

@@ -79,7 +79,7 @@ impl Objects {
     }
 
     pub(super) async fn part(&self, base: &Base, number: usize) -> Result<Bytes> {
-        let name = base.id.part(number);
+        let name = base.id.part(number, base.parts[number]);
         let bytes = self.get(&name, 0..u64::MAX).await?;
         format::check(&self.path(&name), &bytes, base.parts[number]).map(|()| bytes)
     }

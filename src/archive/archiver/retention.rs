@@ -177,8 +177,9 @@ impl Sweep {
         }
         let mut bases = Vec::new();
         for base in newest {
-            let part =
-                (0..base.parts.len()).map(|n| base.id.part(n)).find(|part| lacks(parts, part));
+            let part = (0..base.parts.len())
+                .map(|n| base.id.part(n, base.parts[n]))
+                .find(|part| lacks(parts, part));
             bases.extend(part.is_some().then_some(base.id));
             example = part.or(example);
         }

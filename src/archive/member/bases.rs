@@ -88,7 +88,7 @@ impl Member {
             if chunks.is_empty() {
                 break;
             }
-            objects.put(&id.part(parts.len()), chunks).await?;
+            objects.put(&id.part(parts.len(), crc32), chunks).await?;
             parts.push(crc32);
         }
         replica.group.check_sound()?;

@@ -328,3 +328,9 @@ fn r55_past_states_are_right_and_a_seed_repeats_its_run() {
     assert!(report.failure.is_none(), "{:?}", report.failure);
     assert!(report.counts.of("opened points") > 0);
 }
+
+#[test]
+fn r55_a_late_write_replaces_no_part_of_a_base() {
+    let report = check(5040..5041, 1, false);
+    assert!(report.failure.is_none(), "{:?}", report.failure);
+}
