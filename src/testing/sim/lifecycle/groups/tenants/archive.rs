@@ -233,7 +233,14 @@ impl Run {
     async fn recover(&mut self) {
         self.destination.failing.store(0, Relaxed);
         self.tenants.world.setup.network.links.heal();
-        self.tenants.world.tick(1).await;
+        let world = &mut self.tenants.world;
+        world.tick(1).await;
+        // A shutdown that has begun would end in the middle of a check.
+        for id in world.ids() {
+            if world.at(id).process.as_ref().is_some_and(|process| process.is_stopping) {
+                world.kill(id).await;
+            }
+        }
         for name in OLD_NAMES {
             self.insist("A5", |run| run.write(name)).await;
         }
