@@ -288,3 +288,13 @@ async fn replicas_forget_alike_whatever_their_batches_when_the_time_is_set_back(
         assert_eq!(store.store.0.len(), 7, "only entry 7 is a repetition, with the ends {ends:b}");
     }
 }
+
+#[tokio::test]
+async fn expired_keys_free_their_memory() {
+    let mut store = holding(b"");
+    for key in 0..1000 {
+        one(&mut store, &key.to_string(), "", 100).await;
+    }
+    one(&mut store, "late", "", 200).await;
+    assert!(store.cache.kept.capacity() + store.cache.by_key.capacity() < 100);
+}

@@ -143,6 +143,8 @@ fn a_failed_sync_fails_every_later_commit_and_a_full_disk_none() -> Result<(), B
         let mut checkpoints = Checkpoints { thread: Some(thread), ..Checkpoints::default() };
         assert_eq!(checkpoints.wait(&db).is_err(), is_fatal);
         assert_eq!(checkpoints.after_commit(&db, Path::new(""), 1).is_err(), is_fatal);
+        assert_eq!(checkpoints.copy_now(&db).is_err(), is_fatal);
+        assert_eq!(checkpoints.empty(&db).is_err(), is_fatal);
         assert_eq!(db.db_config(SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE)?, is_fatal);
     }
     Ok(())
