@@ -82,7 +82,8 @@ async fn metrics_follow_the_calls_and_a_leader_that_ends() {
         include_str!("../../docs/monitoring.md").split_once("### Metrics of many groups").unwrap();
     assert_eq!(names(&page), names(manual));
     let dashboard = include_str!("../../examples/kv/monitoring/dashboard.json");
-    assert!(names(dashboard).is_subset(&names(&page)));
+    let of_archive = names(include_str!("../../docs/archive.md"));
+    assert!(names(dashboard).is_subset(&(&names(&page) | &of_archive)));
 }
 
 #[tokio::test]
