@@ -107,6 +107,12 @@ pub struct Base {
     /// In a ledger: it is revoked, and stays because its times have no other base.
     #[prost(bool, tag = "9")]
     pub is_revoked: bool,
+    /// In a ledger: a part of it, or an object with commands that follow it, is missing or damaged.
+    #[prost(bool, tag = "10")]
+    pub is_damaged: bool,
+    /// The value in `Answer.differed` when its node has begun it. Any other one revokes it.
+    #[prost(uint64, tag = "11")]
+    pub differed: u64,
 }
 /// What a segment adds to the ledger. The data of its pieces follows it, in their order.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -169,8 +175,9 @@ pub struct Span {
     /// Up to which time it is complete, once it has ended.
     #[prost(uint64, optional, tag = "5")]
     pub until: ::core::option::Option<u64>,
-    #[prost(bool, tag = "6")]
-    pub is_replaced: bool,
+    /// If a restore has ended it: the time in the point that undoes that.
+    #[prost(uint64, optional, tag = "6")]
+    pub undo: ::core::option::Option<u64>,
     #[prost(message, repeated, tag = "7")]
     pub bases: ::prost::alloc::vec::Vec<Base>,
     /// The indices after which the agreed time has fallen, each with the new time.
@@ -225,6 +232,12 @@ pub struct Ledger {
     pub time: u64,
     #[prost(btree_map = "uint64, uint64", tag = "5")]
     pub lagging: ::prost::alloc::collections::BTreeMap<u64, u64>,
+    /// The last `Span.undo`. Each is higher than the one before, whatever the clocks do.
+    #[prost(uint64, tag = "6")]
+    pub undo: u64,
+    /// When an archiver has last begun with a damaged chapter. Earlier bases may be intact, and not listed.
+    #[prost(uint64, tag = "7")]
+    pub damaged_at: u64,
 }
 /// The state of the archive, for the health of each member.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -243,7 +256,7 @@ pub struct Notice {
     /// A problem that counts even if it does.
     #[prost(string, tag = "5")]
     pub alarm: ::prost::alloc::string::String,
-    /// The archiver's clock at this poll.
+    /// The time of this poll; 0 until the archiver has compared the clocks.
     #[prost(uint64, tag = "6")]
     pub clock: u64,
     /// From this time on, a restore has every archived command. Other clocks may put it in the future.
@@ -263,6 +276,12 @@ pub struct Poll {
     /// The bases that it is to take. It cancels all others.
     #[prost(message, repeated, tag = "4")]
     pub orders: ::prost::alloc::vec::Vec<Id>,
+    /// What the member must add to its clock to get that of the quorum.
+    #[prost(sint64, optional, tag = "5")]
+    pub skew: ::core::option::Option<i64>,
+    /// The damage in its last answer, which the ledger now has.
+    #[prost(message, optional, tag = "6")]
+    pub recorded: ::core::option::Option<Damage>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Fetch {
@@ -347,9 +366,12 @@ pub struct Answer {
     /// The bytes of the entries that it keeps.
     #[prost(uint64, tag = "8")]
     pub backlog: u64,
-    /// What a check on this member has found since the last poll.
+    /// What a check on this member has found, until it is recorded.
     #[prost(message, optional, tag = "9")]
     pub damage: ::core::option::Option<Damage>,
+    /// By group: a number that changes whenever its replica turns out to differ.
+    #[prost(btree_map = "uint64, uint64", tag = "10")]
+    pub differed: ::prost::alloc::collections::BTreeMap<u64, u64>,
 }
 /// Nested message and enum types in `Answer`.
 pub mod answer {

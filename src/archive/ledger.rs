@@ -5,7 +5,7 @@
 //! - A span has every entry from its start to its last one. A gap or a restore begins a new span.
 //! - A group that exists keeps its newest usable base, however old.
 
-use super::format::{Base, Group, Ledger, Mark, Piece, Segment, Span};
+use super::format::{Base, Group, Id, Ledger, Mark, Piece, Segment, Span};
 
 /// In a replay, the request for a piece costs as much as this many bytes.
 const PIECE_COST: u64 = 16 << 10;
@@ -21,6 +21,7 @@ impl Ledger {
         self.begin(segment);
         segment.pieces.iter().for_each(|piece| self.add_piece(piece, segment.time));
         segment.bases.iter().for_each(|base| self.add_base(base.clone()));
+        self.revoke(&segment.revoked);
         self.finish(segment);
     }
 
@@ -38,7 +39,10 @@ impl Ledger {
 
     pub(super) fn finish(&mut self, segment: &Segment) {
         (self.time, self.lagging) = (segment.time, segment.lagging.clone());
-        for id in &segment.revoked {
+    }
+
+    pub(super) fn revoke(&mut self, bases: &[Id]) {
+        for id in bases {
             let Some(group) = self.groups.get_mut(&id.number) else { continue };
             for Span { bases, .. } in &mut group.spans {
                 match bases.first_mut().filter(|first| first.id == *id) {
@@ -70,7 +74,8 @@ impl Ledger {
         }
         span.last = piece.last;
         if piece.replaced_at > 0 {
-            (span.last.index, span.is_replaced) = (piece.last.index.saturating_sub(1), true);
+            self.undo = now.max(self.undo.saturating_add(1));
+            (span.last.index, span.undo) = (piece.last.index.saturating_sub(1), Some(self.undo));
             let until = piece.replaced_at.max(span.last_time);
             group.begin_span(
                 piece.last,
@@ -106,7 +111,10 @@ impl Ledger {
     /// The first time at which every group has a base and all its archived commands, and the group
     /// that determines it.
     pub(super) fn latest(&self) -> Option<(u64, &Group)> {
-        let of = |span: &Span| span.last_time.max(span.usable().map(|b| b.time).min().unwrap_or(0));
+        let of = |span: &Span| {
+            span.last_time
+                .max(span.usable().filter(|b| b.is_sound()).map(|b| b.time).min().unwrap_or(0))
+        };
         let live = self.groups.values().filter(|group| group.deleted.is_none());
         live.filter_map(|group| Some((of(group.spans.last()?), group)))
             .max_by_key(|(time, _)| *time)
@@ -125,7 +133,8 @@ impl Ledger {
             let mut numbers = 0..;
             spans.retain(|span| numbers.next() == newest || span.until.is_none_or(|t| t >= cutoff));
             for span in spans {
-                let is_enough = |base: &Base| base.time <= cutoff && span.reaches(base.mark);
+                let is_enough =
+                    |base: &Base| base.is_sound() && base.time <= cutoff && span.reaches(base.mark);
                 let first = span.bases.iter().rposition(is_enough).unwrap_or(0);
                 span.bases.drain(..first);
             }
@@ -176,7 +185,8 @@ impl Group {
         };
         let has_changed = span.changed > mark.index;
         if !has_changed {
-            base.chapter = 0;
+            // After a restart, its node does not know the time of the last command.
+            (base.chapter, base.time) = (0, time.max(span.last_time));
         }
         (self.cost, self.changed_since) = (0, has_changed.then_some(base.id.time));
         span.bases.push(base);
@@ -199,16 +209,27 @@ impl Group {
         self.spans.last()?.bases.last()
     }
 
+    /// Whether its last archived state can be restored.
+    pub(super) fn has_base(&self) -> bool {
+        self.spans.last().and_then(|span| span.usable().next_back()).is_some_and(Base::is_sound)
+    }
+
     /// Whether a base is due, if the history is kept for `keep` milliseconds.
     pub(super) fn needs_base(&self, now: u64, keep: u64) -> bool {
         let Some(span) = self.spans.last() else { return false };
-        let Some(base) = span.bases.last().filter(|base| !base.is_revoked) else { return true };
+        let Some(base) = span.bases.last().filter(|base| base.is_sound()) else { return true };
         let Some(age) = self.changed_since.map(|since| now.abs_diff(since)) else { return false };
         let is_ahead = base.time > now && span.last_time <= now;
         ((is_ahead || self.cost >= base.size.max(MIN_COST)) && age >= MIN_BASE_AGE)
             || age >= keep / 4
             || base.program_version < self.program_version
             || span.setbacks.keys().any(|index| *index >= base.mark.index)
+    }
+}
+
+impl Base {
+    fn is_sound(&self) -> bool {
+        !self.is_revoked && !self.is_damaged
     }
 }
 
@@ -235,4 +256,7 @@ fn r55_a_revoked_base_is_replaced_and_a_future_time_outlasts_no_restore() {
     assert_eq!(ledger.latest().map(|(time, _)| time), Some(future));
     ledger.add_piece(&Piece { start: last, last: restore, replaced_at: 5, ..Piece::default() }, 6);
     assert_eq!(ledger.groups[&0].spans[0].until, Some(6));
+    let (start, last) = (restore, Mark { index: 4, ..restore });
+    ledger.add_piece(&Piece { start, last, replaced_at: 2, ..Piece::default() }, 3);
+    assert!(ledger.groups[&0].spans.iter().filter_map(|span| span.undo).eq([6, 7]));
 }

@@ -31,7 +31,7 @@ pub enum Point {
     /// After the log entry with this index.
     Index(Index),
     /// In each group, the state that the first restore since this time has replaced. Its text is
-    /// `undo@TIME`.
+    /// `undo@TIME`. Only the times that a restore or a range reports are valid.
     Undo(SystemTime),
 }
 

@@ -22,6 +22,8 @@ pub(super) struct Current {
     pub(super) segments: u64,
     /// The object at which it ends early, because that is missing or damaged.
     pub(super) damage: Option<String>,
+    /// The highest number of a chapter, also of one whose ledger is lost.
+    pub(super) number: u64,
 }
 
 impl Objects {
@@ -36,6 +38,7 @@ impl Objects {
         let chapters = self.list(format::SEGMENTS).await?;
         let mut ledgers = self.ledgers().await?;
         ledgers.extend(chapters.iter().filter_map(|name| Id::parse(name)).max());
+        current.number = ledgers.iter().map(|id| id.number).max().unwrap_or(0);
         for id in ledgers.into_iter().rev() {
             match self.record(&id.ledger()).await {
                 Ok((ledger, _)) => return self.add_segments(Current { ledger, ..current }).await,

@@ -73,7 +73,14 @@ impl Archiving for Member {
     }
 
     fn replaced(&self, group: u64, index: Index) {
-        lock(&self.tails).replace(group, index, now());
+        lock(&self.tails).replace(group, index, self.clock());
+    }
+
+    fn differed(&self, group: u64) {
+        let mut differed = lock(&self.differed);
+        let time = differed.entry(group).or_default();
+        // The clock makes it differ from the numbers of earlier runs.
+        *time = now().max(*time + 1);
     }
 
     fn respond(self: Arc<Self>, order: &[u8]) -> Option<Result<Bytes>> {

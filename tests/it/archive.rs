@@ -1,5 +1,8 @@
 //! The archive in a directory: raftctl, lost disks, damage, retention, and changed programs.
 
+mod replicas;
+mod undo;
+
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -14,6 +17,7 @@ use raftline::{
 use serde::{Deserialize, Serialize};
 
 use crate::raftctl::raftctl;
+use crate::raftctl::replicas::Counter;
 use crate::support::*;
 
 const DAY: Duration = Duration::from_secs(86_400);
@@ -66,6 +70,12 @@ impl Site {
         start(self.config(disk), self.archive(DAY)).await
     }
 
+    fn counter(&self, id: u64, store: &Counter, via: Option<&Running>) -> Running {
+        let config = steady(self.config(&id.to_string()));
+        let raft = Raft::new(ANY_PORT, store.clone(), logger(), config).unwrap();
+        raft.with_archive(self.archive(DAY), |_| Ok(Counter::default())).spawn_via(id, via)
+    }
+
     fn groups(&self, disk: &str) -> (Mailbox, Kind<Words>) {
         let node = Groups::new(ANY_PORT, logger(), self.config(disk)).unwrap();
         let mut node = node.with_archive(self.archive(DAY));
@@ -82,6 +92,12 @@ impl Site {
     fn mount(&self, target: &str) {
         std::os::unix::fs::symlink(target, self.path("link")).unwrap();
         fs::rename(self.path("link"), self.path("archive")).unwrap();
+    }
+
+    /// The objects in the folders of this name.
+    fn folder(&self, name: &str) -> Vec<PathBuf> {
+        let is_in = |file: &PathBuf| file.parent().unwrap().ends_with(name);
+        files(&self.path("archive")).into_iter().filter(is_in).collect()
     }
 
     /// The objects that hold this text.
@@ -108,6 +124,16 @@ async fn start<const STRICT: bool>(
     (node, words)
 }
 
+async fn until(mut holds: impl FnMut() -> bool) {
+    let mut polls = tokio::time::interval(Duration::from_millis(50));
+    within_limit(async {
+        while !holds() {
+            polls.tick().await;
+        }
+    })
+    .await;
+}
+
 async fn flush(node: &Mailbox) -> Point {
     Point::Time(node.history().flush().await.unwrap())
 }
@@ -127,9 +153,14 @@ async fn raftctl_finds_a_mistake_goes_back_and_undoes_that() {
         &site.ctl(&node, &format!("history --around {good} --count 1"), 0).await["commands"];
     assert_contains(&around[0], &["good", r#""is_after":false"#]);
     assert_contains(&around[1], &["mistake", r#""is_after":true"#]);
-    for (point, reason) in
-        [("2999-01-01T00:00:00Z", "future"), ("1d2hago", "outside"), ("999", "outside")]
-    {
+    let all = site.ctl(&node, "history --around 1hago", 0).await;
+    assert_contains(&all["commands"][0], &["good", r#""is_after":true"#]);
+    for (point, reason) in [
+        ("2999-01-01T00:00:00Z", "future"),
+        ("1d2hago", "outside"),
+        ("999", "outside"),
+        ("undo@2020-01-01T00:00:00Z", "no restore"),
+    ] {
         assert_contains(
             site.ctl(&node, &format!("restore --to {point} --yes"), 1).await,
             &[reason],
@@ -140,7 +171,8 @@ async fn raftctl_finds_a_mistake_goes_back_and_undoes_that() {
     let restored = site.ctl(&node, &format!("restore --to {good} --yes"), 0).await;
     assert_eq!(words.query(()).await.unwrap(), "good");
     assert!(words.propose("later".into()).await.unwrap() > token);
-    assert_eq!(site.ctl(&node, "history", 0).await["ranges"][0]["end"], "restore");
+    let range = &site.ctl(&node, "history", 0).await["ranges"][0];
+    assert!(range["end"] == "restore" && range["undo"] == restored["undo"], "{range}");
     site.ctl(&node, &format!("restore --to {} --yes", restored["undo"].as_str().unwrap()), 0).await;
     assert_eq!(words.query(()).await.unwrap(), "good mistake");
     site.ctl(&node, "verify", 0).await;
@@ -275,16 +307,7 @@ async fn r55_retention_deletes_only_its_own_expired_objects_and_replaces_lost_on
     let theirs = Vec::from_iter(site.holding("RAFT").iter().map(|file| file.with_extension("bak")));
     theirs.iter().for_each(|file| fs::write(file, "").unwrap());
     node.history().restore(early).await.unwrap();
-    let until = async |holds: &dyn Fn() -> bool| {
-        let mut polls = tokio::time::interval(Duration::from_millis(50));
-        within_limit(async {
-            while !holds() {
-                polls.tick().await;
-            }
-        })
-        .await;
-    };
-    until(&|| {
+    until(|| {
         raftline::testing::advance_wall_clock(Duration::from_secs(1));
         site.holding("secret").is_empty() && site.holding("kept").len() == 1
     })
@@ -292,7 +315,7 @@ async fn r55_retention_deletes_only_its_own_expired_objects_and_replaces_lost_on
     assert!(theirs.iter().all(|file| file.exists()));
     assert_fails(node.history().restore(early).await, "outside");
     fs::remove_file(&site.holding("kept")[0]).unwrap();
-    until(&|| !site.holding("kept").is_empty()).await;
+    until(|| !site.holding("kept").is_empty()).await;
     let past = node.history().open::<Words>(flush(&node).await).await.unwrap();
     assert_eq!(past.query(()).await.unwrap(), "kept");
 }
@@ -311,18 +334,41 @@ async fn r55_damage_that_a_check_finds_leads_to_a_new_base() {
 }
 
 #[tokio::test]
-async fn an_undo_keeps_the_writes_to_groups_that_were_replaced_later() {
+async fn r55_lost_ledgers_cost_no_base_and_the_history_goes_on() {
     let site = Site::new();
-    let (node, kind) = site.groups("1");
-    let (_, late) = (kind.open("early").await.unwrap(), kind.open("late").await.unwrap());
-    let empty = flush(&node).await;
-    let first = node.history().group("words/early").restore(empty).await.unwrap();
-    late.propose("meanwhile".into()).await.unwrap();
-    node.history().group("words/late").restore(empty).await.unwrap();
-    kind.open("untouched").await.unwrap();
-    let undone = node.history().restore(first.undo.unwrap()).await.unwrap();
-    assert_eq!((undone.states.len(), undone.left_out.len()), (2, 0));
-    assert_eq!(late.query(()).await.unwrap(), "meanwhile");
+    let (node, words) = site.words("1").await;
+    add(&words, "old").await;
+    let (base, ledgers) = (site.folder("bases").remove(0), site.folder("ledgers").remove(0));
+    // A sweep removes this after the bases.
+    let stray = base.parent().unwrap().with_file_name("contents").join("t0-n0-0");
+    fs::rename(ledgers.parent().unwrap(), site.path("lost")).unwrap();
+    fs::create_dir_all(stray.parent().unwrap()).unwrap();
+    fs::write(&stray, "").unwrap();
+    add(&words, "new").await;
+    until(|| !stray.exists()).await;
+    assert!(base.exists());
+    let past = node.history().open::<Words>(Point::Latest).await.unwrap();
+    assert_eq!(past.query(()).await.unwrap(), "old new");
+}
+
+#[tokio::test]
+async fn r55_lost_contents_cost_only_the_groups_with_commands_in_them() {
+    let (site, mut lost) = (Site::new(), Vec::new());
+    for name in ["early", "late"] {
+        let (node, kind) = site.groups("1");
+        tokio::try_join!(kind.open("early"), kind.open("late")).unwrap();
+        flush(&node).await;
+        lost = site.folder("contents");
+        kind.open(name).await.unwrap().propose(name.into()).await.unwrap();
+        flush(&node).await;
+        node.shutdown().await.unwrap();
+    }
+    lost.iter().for_each(|file| fs::remove_file(file).unwrap());
+    let (node, kind) = site.groups("2");
+    assert_fails(node.history().foreign().restore(Point::Latest).await, "contents/");
+    let restored = node.history().foreign().force().restore(Point::Latest).await.unwrap();
+    assert_eq!(restored.left_out, ["words/early"]);
+    assert_eq!(kind.open("late").await.unwrap().query(()).await.unwrap(), "late");
 }
 
 #[tokio::test]

@@ -5,17 +5,19 @@
 //!   member has had the next entry for several rounds.
 //! - Silence proves nothing: a group lags unless a node that has led it still answers.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::FutureExt;
 use prost::Message;
 
-use super::Archiver;
+use super::{Archiver, clocks};
 use crate::archive::format::{
     Answer, Fetch, Fetched, Group, Kind, Offer, Piece, Poll, Request, Segment, Want, reason,
 };
-use crate::archive::point::Point;
+use crate::archive::point::{Point, now};
 use crate::base::pb::{self, outcome, response};
 use crate::base::tasks::join_all;
 use crate::error::{Error, Leader, Result};
@@ -95,17 +97,33 @@ impl Archiver {
                 archived,
                 asked: asked.clone(),
                 orders: self.orders.of(node),
+                skew: self.skews.get(&node).copied(),
+                recorded: self.answers.get(&node).and_then(|answer| answer.damage.clone()),
             };
-            polls.push(self.ask(node, Kind::Poll(poll), POLL_TIMEOUT));
+            polls.push(self.ask(node, Kind::Poll(poll), POLL_TIMEOUT).map(|a| (a, now())));
         }
+        let (sent, mut offsets) = (now(), BTreeMap::new());
         let answers = join_all(polls).await;
         (self.answers, self.silent) = Default::default();
-        for (node, answer) in nodes.into_iter().zip(answers) {
+        for (node, (answer, received)) in nodes.into_iter().zip(answers) {
+            offsets.extend(answer.iter().map(|a| (node, clocks::offset(a.clock, sent, received))));
             match answer {
                 Ok(answer) => _ = self.answers.insert(node, answer),
                 Err(error) => _ = self.silent.insert(node, reason(error)),
             }
         }
+        let voters = view.membership.iter().flat_map(|m| {
+            m.members.iter().filter(|member| m.conf_state.voters.contains(&member.raft_id))
+        });
+        let voters = Vec::from_iter(voters.map(|voter| voter.node_id));
+        let quorum = clocks::quorum(&offsets, &voters, self.member.skew.load(Relaxed));
+        self.member.skew.store(quorum, Relaxed);
+        self.skews =
+            offsets.iter().map(|(node, own)| (*node, quorum.saturating_sub(*own))).collect();
+        self.track_leaders();
+    }
+
+    fn track_leaders(&mut self) {
         self.leaders.retain(|_, (node, run)| self.answers.get(node).is_some_and(|a| a.run == *run));
         for (node, answer) in &self.answers {
             for (id, offer) in answer.offers.iter().filter(|(_, offer)| offer.leads) {
@@ -242,13 +260,13 @@ impl Archiver {
         } else if !self.leaders.contains_key(&id) {
             Some(Lag::Leader)
         } else {
-            (!self.has_base(group)).then_some(Lag::Base)
+            (!group.has_base()).then_some(Lag::Base)
         }
     }
 
     /// The newest restorable time of a group that lags.
     pub(super) fn lags_since(&self, id: u64) -> u64 {
-        match self.ledger.groups.get(&id).is_some_and(|group| self.has_base(group)) {
+        match self.ledger.groups.get(&id).is_some_and(Group::has_base) {
             true => self.ledger.complete(id),
             false => self.ledger.lagging.get(&id).copied().unwrap_or(self.ledger.time),
         }

@@ -6,6 +6,7 @@
 //! - It lets members drop entries, and deletes objects, only after it has written what replaces
 //!   them and has then confirmed that it still leads. So the next archiver finds that.
 
+mod clocks;
 mod collect;
 mod orders;
 mod retention;
@@ -23,7 +24,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 use super::destination::Objects;
 use super::format::{self, Answer, Chapter, Contents, Id, Ledger, Notice, Segment, reason};
 use super::member::Member;
-use super::point::{Point, millis, now};
+use super::point::{Point, millis};
 use super::reader::Current;
 use crate::error::{Error, Result};
 use crate::mailbox::Mailbox;
@@ -72,7 +73,7 @@ pub(super) async fn finish(member: &Arc<Member>, root: &Mailbox, begun: &AtomicU
     let round = async {
         let mut archiver = Archiver::begin(member, term, begun).await?;
         archiver.poll().await;
-        archiver.round(now()).await
+        archiver.round(member.clock()).await
     };
     if let Err(error) = timeout(LAST_ROUND, round).await.unwrap_or(Err(Error::Timeout)) {
         warn!(root.group.logger, "the last commands before the shutdown are not archived"; "error" => reason(error));
@@ -94,6 +95,8 @@ struct Archiver {
     /// Those of the current chapter.
     contents: Contents,
     segments: u64,
+    /// The highest number of a chapter. After damage, that of the ledger may be lower.
+    number: u64,
     /// The time of the last segment.
     written: u64,
     /// `Program::revision` when the groups were last read.
@@ -101,6 +104,8 @@ struct Archiver {
     /// The last answer of each member that responds, and the error of each other one.
     answers: BTreeMap<NodeId, Answer>,
     silent: BTreeMap<NodeId, String>,
+    /// What each member must add to its clock.
+    skews: BTreeMap<NodeId, i64>,
     /// For each group, the node and its run that offers every acknowledged write.
     leaders: BTreeMap<u64, (NodeId, u64)>,
     /// For how many rounds no member has had the next entry of a group.
@@ -114,14 +119,17 @@ struct Archiver {
 impl Archiver {
     async fn begin(member: &Arc<Member>, term: Term, begun: &AtomicU64) -> Result<Self> {
         let (root, objects) = (member.root()?, member.objects()?);
-        let Current { ledger, contents, segments, damage } = objects.load().await?;
+        let Current { mut ledger, contents, segments, damage, number } = objects.load().await?;
         if ledger.id.term >= term && ledger.id.term != begun.load(SeqCst) {
             let reason = "the archive is ahead of this cluster. If its data directories are older \
                 copies, give it another destination";
             return Err(Error::NotReady { reason: reason.to_owned() });
         }
         begun.store(term, SeqCst);
-        let (revision, answers, silent, leaders, stuck, orders, retention, loss) =
+        if damage.is_some() {
+            ledger.damaged_at = member.clock();
+        }
+        let (revision, answers, silent, skews, leaders, stuck, orders, retention, loss) =
             Default::default();
         let (member, written) = (member.clone(), ledger.time);
         let mut archiver = Self {
@@ -132,10 +140,12 @@ impl Archiver {
             ledger,
             contents,
             segments,
+            number,
             written,
             revision,
             answers,
             silent,
+            skews,
             leaders,
             stuck,
             orders,
@@ -155,7 +165,8 @@ impl Archiver {
     async fn run(mut self) -> Result<Infallible> {
         let mut due = Instant::now();
         loop {
-            let (began, time) = (Instant::now(), now());
+            let (began, time) = (Instant::now(), self.member.clock());
+            let skew = self.member.skew.load(SeqCst);
             if let Err(error) = self.root.read_index().await {
                 pause_after(&self.member, error).await;
                 continue;
@@ -164,13 +175,16 @@ impl Archiver {
             if !status.is_leader() || status.term != self.term {
                 return Err(Error::NoLeader);
             }
-            self.sweep()?;
+            self.sweep().await?;
             self.poll().await;
-            while let Some(damage) = self.answers.values_mut().find_map(|a| a.damage.take()) {
-                self.repair(damage);
-                // Readers stop at a damaged segment of the last chapter.
-                self.turn_chapter(None).await?;
+            for damage in Vec::from_iter(self.answers.values().filter_map(|a| a.damage.clone())) {
+                self.repair(damage).await?;
             }
+            // The poll may have shown that `time` was wrong.
+            if self.member.skew.load(SeqCst).abs_diff(skew) > millis(MAX_PAUSE) {
+                continue;
+            }
+            let time = time.min(self.member.clock());
             let much = (self.member.archive.max_backlog / BUSY_SHARE) as u64;
             let is_urgent = |a: &Answer| a.is_awaited || a.backlog > much || !a.bases.is_empty();
             if began >= due || !self.stuck.is_empty() || self.answers.values().any(is_urgent) {
@@ -262,7 +276,8 @@ impl Archiver {
     /// Ends the current chapter, and forgets what has expired at `cutoff`.
     async fn turn_chapter(&mut self, cutoff: Option<u64>) -> Result<()> {
         let (id, segments) = (self.ledger.id, std::mem::take(&mut self.segments));
-        let next = Id { term: self.term, number: id.number + 1, time: now() };
+        self.number = self.number.saturating_add(1);
+        let next = Id { term: self.term, number: self.number, time: self.member.clock() };
         let contents = std::mem::take(&mut self.contents);
         if !contents.places.is_empty() {
             self.put(next.contents(), vec![format::frame(&contents)]).await?;
@@ -287,7 +302,7 @@ impl Archiver {
         let patience = self.member.patience(&self.root.group);
         let loss = self.loss.clone().filter(|(_, found)| found.elapsed() < patience);
         let alarm = loss.map(|(loss, _)| loss).or_else(|| self.orders.alarm());
-        let (clock, latest) = (now(), self.ledger.latest());
+        let (clock, latest) = (self.member.clock(), self.ledger.latest());
         let ahead = latest.filter(|(time, _)| *time > clock + millis(patience)).map(|(time, group)| {
             let advice = "can be restored only by index: fix the clocks, run `raftctl reset-time`, and write to it";
             format!("{} has the future time {}, and {advice}", group.title(), Point::at(time))
@@ -295,6 +310,7 @@ impl Archiver {
         let alarm = alarm.or_else(|| self.retention.failure.clone()).or(ahead).unwrap_or_default();
         let latest = latest.map_or(0, |(time, _)| time);
         let (chapter, newest, written) = (self.ledger.id, self.ledger.newest(), self.written);
+        let clock = if self.answers.is_empty() { 0 } else { clock };
         Notice { chapter, newest, written, cause, alarm, clock, latest }
     }
 }

@@ -42,8 +42,6 @@ pub(super) struct Orders {
     failures: BTreeMap<u64, Failure>,
     /// The groups that are next, so that their replicas are asked for.
     pub(super) due: BTreeSet<u64>,
-    /// The newest bases that must be replaced, because an object that they need is gone.
-    pub(super) doubted: BTreeSet<Id>,
 }
 
 impl Orders {
@@ -53,6 +51,11 @@ impl Orders {
 
     pub(super) fn ids(&self) -> impl Iterator<Item = Id> {
         self.open.values().map(|order| order.id)
+    }
+
+    /// Cancels the bases that may need this chapter. They are ordered again.
+    pub(super) fn cancel_through(&mut self, chapter: u64) {
+        self.open.retain(|_, order| order.chapter > chapter);
     }
 
     pub(super) fn are_recent(&self, now: u64) -> bool {
@@ -75,14 +78,9 @@ impl Orders {
 }
 
 impl Archiver {
-    pub(super) fn has_base(&self, group: &Group) -> bool {
-        let base = group.spans.last().and_then(|span| span.usable().next_back());
-        base.is_some_and(|base| !base.is_revoked && !self.orders.doubted.contains(&base.id))
-    }
-
     /// Adds the bases that members have finished to the segment and to the ledger.
     pub(super) fn accept_bases(&mut self, segment: &mut Segment) {
-        let Self { orders: Orders { open, failures, doubted, .. }, ledger, answers, .. } = self;
+        let Self { orders: Orders { open, failures, .. }, ledger, answers, .. } = self;
         for (node, answer) in answers.iter() {
             for Taken { base, error } in &answer.bases {
                 let id = base.id.number;
@@ -104,15 +102,16 @@ impl Archiver {
                 ledger.add_base(Base { chapter, ..base.clone() });
                 segment.bases.push(Base { chapter, ..base.clone() });
             }
-            let differing = answer.offers.iter().filter(|(_, offer)| offer.differs);
-            for span in differing.filter_map(|(id, _)| ledger.groups.get(id)?.spans.last()) {
-                let own = span.bases.iter().filter(|base| base.node == *node && !base.is_revoked);
-                segment.revoked.extend(own.map(|base| base.id));
+            for (id, differed) in &answer.differed {
+                let span = ledger.groups.get(id).and_then(|group| group.spans.last());
+                let is_hit =
+                    |b: &&Base| b.node == *node && b.differed != *differed && !b.is_revoked;
+                let hit = span.iter().flat_map(|span| &span.bases).filter(is_hit);
+                segment.revoked.extend(hit.map(|base| base.id));
             }
         }
+        ledger.revoke(&segment.revoked);
         let live = |id: u64| ledger.groups.get(&id).filter(|group| group.deleted.is_none());
-        doubted
-            .retain(|id| live(id.number).and_then(Group::base).is_some_and(|base| base.id == *id));
         failures.retain(|id, _| live(*id).is_some());
         open.retain(|_, order| {
             order.silence = if answers.contains_key(&order.node) { 0 } else { order.silence + 1 };
@@ -123,12 +122,11 @@ impl Archiver {
     pub(super) fn order_bases(&mut self, now: u64) {
         let (orders, keep) = (&self.orders, millis(self.member.archive.keep));
         let is_due = |(id, group): &(&u64, &Group)| {
-            let is_doubted = group.base().is_some_and(|base| orders.doubted.contains(&base.id));
             let is_free = !orders.open.contains_key(id) && !orders.is_paused(**id, now);
-            (is_doubted || group.needs_base(now, keep)) && is_free && self.leaders.contains_key(id)
+            group.needs_base(now, keep) && is_free && self.leaders.contains_key(id)
         };
         let mut due: Vec<_> = self.ledger.groups.iter().filter(is_due).collect();
-        due.sort_by_key(|(_, group)| self.has_base(group));
+        due.sort_by_key(|(_, group)| group.has_base());
         let due: Vec<u64> = due.into_iter().take(2 * MAX_ORDERS).map(|(id, _)| *id).collect();
         self.orders.due.clear();
         for group in due {

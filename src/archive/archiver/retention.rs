@@ -63,15 +63,19 @@ impl Archiver {
     }
 
     /// Orders a base for each group whose newest state needs a damaged object.
-    pub(super) fn repair(&mut self, Damage { bases, chapter, reason }: Damage) {
-        let is_hit = |b: &&Base| bases.contains(&b.id) || (1..=chapter).contains(&b.chapter);
-        let hit = self.ledger.groups.values().filter_map(Group::base).filter(is_hit);
-        self.orders.doubted.extend(hit.map(|base| base.id));
+    pub(super) async fn repair(&mut self, Damage { bases, chapter, reason }: Damage) -> Result<()> {
+        let spans = self.ledger.groups.values_mut().filter_map(|group| group.spans.last_mut());
+        for base in spans.flat_map(|span| &mut span.bases) {
+            base.is_damaged |= bases.contains(&base.id) || (1..=chapter).contains(&base.chapter);
+        }
+        self.orders.cancel_through(chapter);
         self.report_loss(reason);
+        // Only a ledger records this, and readers stop at a damaged segment of the last chapter.
+        self.turn_chapter(None).await
     }
 
     /// Begins a sweep that is due, or takes its result. Leadership must just have been confirmed.
-    pub(super) fn sweep(&mut self) -> Result<()> {
+    pub(super) async fn sweep(&mut self) -> Result<()> {
         if let Some(cutoff) = self.retention.due.take() {
             let (objects, ledger) = (self.objects.clone(), self.ledger.clone());
             let bases = ledger.bases().map(|base| base.id).chain(self.orders.ids()).collect();
@@ -82,7 +86,8 @@ impl Archiver {
         let Some(ended) = ended else { return Ok(()) };
         (self.retention.running, self.retention.failure) = Default::default();
         match ended {
-            Ok(damage) => damage.into_iter().for_each(|damage| self.repair(damage)),
+            Ok(None) => {}
+            Ok(Some(damage)) => self.repair(damage).await?,
             Err(error) => {
                 // The next attempt comes sooner, so that the alarm does not outlast its cause.
                 let period = PERIOD.min(self.member.archive.keep / 8);
@@ -116,9 +121,11 @@ impl Sweep {
             return Ok(missing);
         }
         let (open, chapters) = (ledger.id, &ledger.chapters);
-        // What this archiver has given up goes at once. Other strays may follow a damaged ledger.
         let is_old = |id: Id| id.term <= open.term && id.time < self.cutoff;
-        let is_stray = |id: Id| is_old(id) || (id.term == open.term && id.time < ledger.time);
+        let is_given_up = |id: Id| id.term == open.term && id.time < ledger.time;
+        // A base that a damaged ledger has listed may be the only backup.
+        let is_spared = |id: Id| id.time <= ledger.damaged_at && self.cutoff <= ledger.damaged_at;
+        let is_stray = |id: Id| (is_old(id) || is_given_up(id)) && !is_spared(id);
         self.remove(BASES, parts, Id::of_numbered, |id| is_stray(id) && !bases.contains(&id))
             .await?;
         let kept: BTreeSet<Id> = chapters.iter().flat_map(|c| [c.id, c.next]).collect();

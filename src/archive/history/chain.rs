@@ -10,7 +10,7 @@ use futures::stream::{self, BoxStream, StreamExt};
 use super::Reading;
 use crate::archive::destination::{CONCURRENCY, Objects};
 use crate::archive::format::{Base, Contents, Entry, Group, Id, Ledger, Piece, Place, Span};
-use crate::archive::point::{Point, millis_of, now};
+use crate::archive::point::{Point, millis_of};
 use crate::archive::reader::Current;
 use crate::base::lock::lock;
 use crate::error::{Error, Result};
@@ -30,6 +30,8 @@ pub(super) struct Chain<'a> {
     /// The last command in the base or in `places`.
     reached: Index,
     is_past_point: bool,
+    /// Why a chapter that may have its next piece cannot be read.
+    damage: Option<String>,
 }
 
 impl<'a> Chain<'a> {
@@ -51,6 +53,7 @@ impl<'a> Chain<'a> {
             further: 0,
             reached,
             is_past_point,
+            damage: None,
         }
     }
 
@@ -74,7 +77,7 @@ impl<'a> Chain<'a> {
             return false;
         }
         self.further -= usize::from(self.is_past_point);
-        self.reached = piece.changed;
+        (self.reached, self.damage) = (piece.changed, None);
         self.is_past_point |= self.is_after(piece.changed.saturating_add(1), piece.last_time);
         true
     }
@@ -93,9 +96,8 @@ impl<'a> Chain<'a> {
     pub(super) fn check_whole(&self) -> Result<()> {
         let (group, reached) = (self.group.title(), self.reached);
         if !self.is_whole() {
-            return Err(Error::Invalid(format!(
-                "the archive lacks the commands of {group} after index {reached}"
-            )));
+            let lack = format!("the archive lacks the commands of {group} after index {reached}");
+            return Err(Error::Invalid(self.damage.clone().unwrap_or(lack)));
         }
         let mut later = self.span.setbacks.range(reached..);
         match later
@@ -124,7 +126,8 @@ impl<'a> Chain<'a> {
     }
 }
 
-/// Adds their pieces to the chains of different groups, in one pass over the chapters.
+/// Adds their pieces to the chains of different groups, in one pass over the chapters. After
+/// that, [`Chain::check_whole`] tells whether a chain has all of them.
 pub(super) async fn link(
     objects: &Objects,
     current: &Current,
@@ -144,16 +147,26 @@ pub(super) async fn link(
         }
     };
     for chapter in &current.ledger.chapters {
-        if chains.iter().any(|chain| !chain.is_whole() && chain.base.chapter <= chapter.id.number) {
-            add(chains, chapter.id, &objects.record(&chapter.next.contents()).await?.0);
+        let is_open =
+            |chain: &Chain<'_>| !chain.is_whole() && chain.base.chapter <= chapter.id.number;
+        if !chains.iter().any(is_open) {
+            continue;
+        }
+        match objects.record(&chapter.next.contents()).await {
+            Err(Error::Invalid(damage)) => {
+                for chain in chains.iter_mut().filter(|chain| is_open(chain)) {
+                    chain.damage.get_or_insert_with(|| damage.clone());
+                }
+            }
+            read => add(chains, chapter.id, &read?.0),
         }
     }
     add(chains, current.ledger.id, &current.contents);
-    chains.iter().try_for_each(Chain::check_whole)
+    Ok(())
 }
 
 fn is_undone(span: &Span, point: Point) -> bool {
-    span.is_replaced && matches!(point, Point::Undo(time) if span.until >= Some(millis_of(time)))
+    matches!(point, Point::Undo(time) if span.undo >= Some(millis_of(time)))
 }
 
 /// The chain to a point in these groups of one name, which are in the order of their creation.
@@ -224,10 +237,10 @@ impl Reading {
     pub(super) fn chains(&self, point: Point) -> Result<(Vec<Chain<'_>>, BTreeSet<&str>)> {
         let (Current { ledger, damage, .. }, selected) = (&self.current, self.selected()?);
         let time = if let Point::Time(time) = point { millis_of(time) } else { u64::MAX };
-        if time != u64::MAX && time > now().max(ledger.time) {
+        if time != u64::MAX && time > self.member.clock().max(ledger.time) {
             return Err(Error::Invalid(format!(
                 "{point} is in the future: it is {}",
-                Point::at(now())
+                Point::at(self.member.clock())
             )));
         }
         if let Some(damage) =
@@ -236,6 +249,15 @@ impl Reading {
             return Err(Error::Invalid(format!(
                 "{damage}. Put it back, or give a time up to {}",
                 Point::at(ledger.newest())
+            )));
+        }
+        let mut spans = ledger.groups.values().flat_map(|group| &group.spans);
+        if let Point::Undo(time) = point
+            && !spans.any(|span| span.undo == Some(millis_of(time)))
+        {
+            return Err(Error::Invalid(format!(
+                "{point} names no restore in the kept history of cluster {}: see `raftctl history`",
+                self.cluster
             )));
         }
         let is_one = self.options.group.is_some() || selected.contains_key("");

@@ -23,7 +23,7 @@ impl Ledger {
     /// None if the span has no base.
     pub(super) fn range(&self, id: u64, group: &Group, span: &Span) -> Option<Range> {
         let end = match span.until {
-            Some(_) if span.is_replaced => RangeEnd::Restore,
+            Some(_) if span.undo.is_some() => RangeEnd::Restore,
             Some(_) => RangeEnd::Gap,
             None if group.deleted.is_some() => RangeEnd::Deletion,
             None => RangeEnd::Open,
@@ -31,7 +31,8 @@ impl Ledger {
         let (first_index, last_index) = (span.usable().next()?.mark.index, span.last.index);
         let from = span.usable().map(|base| base.time).min()?;
         let (from, to) = (time_at(from), time_at(self.until(id, span)));
-        Some(Range { group: group.label(), from, to, first_index, last_index, end })
+        let undo = span.undo.map(time_at).map(Point::Undo);
+        Some(Range { group: group.label(), from, to, first_index, last_index, end, undo })
     }
 }
 
@@ -51,7 +52,13 @@ impl Reading {
         if count > MAX_COMMANDS {
             return Err(Error::Invalid(format!("ask for at most {MAX_COMMANDS} commands")));
         }
-        let Chain { id, group, span, base, .. } = self.chain(point)?;
+        // All commands follow a time before the history, such as "5m ago" in a new cluster.
+        let first = self.ranges()?.iter().filter(|r| r.from <= r.to).map(|r| r.from).min();
+        let nearest = match (point, first) {
+            (Point::Time(time), Some(first)) => Point::Time(time.max(first)),
+            _ => point,
+        };
+        let Chain { id, group, span, base, .. } = self.chain(nearest)?;
         // The commands before the point may be older than its base.
         let is_early = |index: u64| index.saturating_add(2 * count as u64) <= base.mark.index;
         let early = span.usable().rfind(|b| is_early(b.mark.index)).or(span.usable().next());
@@ -59,6 +66,7 @@ impl Reading {
         chains[0].further = count;
         chain::link(&self.objects, &self.current, &mut chains).await?;
         let [mut chain] = chains;
+        chain.check_whole()?;
         // Pieces have from one command to many thousands, so go back until there are enough.
         let is_before = |(_, p): &(_, Place)| !chain.is_after(p.piece.changed, p.piece.last_time);
         let (split, mut all) = (chain.places.partition_point(is_before), VecDeque::new());

@@ -10,6 +10,7 @@ mod replay;
 pub(super) mod reports;
 mod restore;
 pub(super) mod scratch;
+mod undo;
 mod verify;
 
 use std::any::Any;
@@ -23,7 +24,7 @@ use futures::FutureExt;
 use tokio::time::timeout;
 
 use super::destination::Objects;
-use super::format::{Base, Id, Notice, reason};
+use super::format::{Base, Id, Notice};
 use super::member::Member;
 use super::point::{Point, time_at};
 use super::reader::Current;
@@ -195,6 +196,11 @@ async fn flush(member: &Member, limit: Duration) -> Result<SystemTime> {
     Ok(time_at(reached(&await_notice(member, limit, has_all).await?)))
 }
 
+/// Waits for the segment of a round that begins after this call.
+async fn await_segment(member: &Member, limit: Duration) -> Result<()> {
+    await_notice(member, limit, |notice, began| notice.written > began).await.map(drop)
+}
+
 /// Asks for segments until a notice `fits`. That also gets a time of the archiver's clock: a round
 /// with a later one has begun after this call.
 async fn await_notice(
@@ -205,7 +211,7 @@ async fn await_notice(
     let mut notices = member.notice.subscribe();
     let (known, mut began) = (notices.borrow().clock, None);
     let found = notices.wait_for(|notice| {
-        notice.clock != known
+        ![0, known].contains(&notice.clock)
             && fits(notice, *began.get_or_insert(notice.clock.max(notice.written)))
     });
     let found = found.map(|notice| notice.ok().as_deref().cloned());
@@ -225,8 +231,6 @@ struct Reading {
     current: Current,
     /// The bases that lack an intact part. An older one takes the place of each, if there is one.
     damaged: Mutex<BTreeSet<Id>>,
-    /// Why the history lacks the newest writes. It can still be read up to its last segment.
-    lag: Option<String>,
     _reader: Arc<()>,
 }
 
@@ -239,13 +243,9 @@ impl Reading {
             Source::OnlyOther => choose(&member.archive.objects, &|id| id != own).await?,
             Source::Cluster(wanted) => choose(&member.archive.objects, &|id| id == wanted).await?,
         };
-        let mut lag = None;
         if cluster == own {
-            let is_written = |notice: &Notice, began| notice.written > began;
-            lag = await_notice(&member, options.mailbox.timeout(), is_written)
-                .await
-                .err()
-                .map(reason);
+            // A history that is behind can still be read up to its last segment.
+            drop(await_segment(&member, options.mailbox.timeout()).await);
         }
         let objects = member.archive.objects.of(&cluster);
         Ok(Self {
@@ -255,7 +255,6 @@ impl Reading {
             cluster,
             objects,
             damaged: Mutex::default(),
-            lag,
             _reader,
         })
     }

@@ -63,8 +63,9 @@ impl Replayed {
 }
 
 impl Reading {
-    /// Returns the version of this program, unless the chain needs a newer one.
+    /// Returns the version of this program, unless it cannot replay the chain.
     pub(super) fn check_fit(&self, chain: &Chain<'_>) -> Result<u32> {
+        chain.check_whole()?;
         if !self.options.is_forced {
             chain.check_base()?;
         }

@@ -39,6 +39,9 @@ pub struct Range {
     pub last_index: Index,
     /// What follows it.
     pub end: RangeEnd,
+    /// If that is a restore, the point that undoes it in this group. For several, take the earliest.
+    #[serde(serialize_with = "maybe_as_text")]
+    pub undo: Option<Point>,
 }
 
 /// What follows a [`Range`].
@@ -50,7 +53,7 @@ pub enum RangeEnd {
     Open,
     /// Commands that were not archived.
     Gap,
-    /// A restore. Its last index undoes that.
+    /// A restore.
     Restore,
     /// The deletion of its group.
     Deletion,
@@ -74,7 +77,8 @@ impl fmt::Display for Range {
             RangeEnd::Restore => ", then a restore",
             RangeEnd::Deletion => ", then deleted",
         };
-        write!(f, "{}{}{end}", heading(self.group.as_ref()), self.extent())
+        write!(f, "{}{}{end}", heading(self.group.as_ref()), self.extent())?;
+        self.undo.map_or(Ok(()), |undo| write!(f, " (for this state: {undo})"))
     }
 }
 
@@ -166,7 +170,7 @@ impl fmt::Display for Restored {
                 heading(state.group.as_ref())
             )?;
         }
-        write!(f, "To undo this, repeat it with --to {undo}")
+        write!(f, "To undo this, repeat it with --to {undo} and without --foreign or --cluster.")
     }
 }
 

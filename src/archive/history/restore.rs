@@ -5,15 +5,17 @@
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
+use std::time::Duration;
 
 use futures::{StreamExt, TryStreamExt, stream};
 use slog::info;
+use tokio::time::Instant;
 
 use super::chain::{self, Chain};
 use super::reports::{Restored, RestoredState};
-use super::{Reading, flush};
+use super::{Reading, flush, undo};
 use crate::admin::restore::Incoming;
-use crate::archive::format::{Group, Ledger, reason};
+use crate::archive::format::reason;
 use crate::archive::point::{Point, time_at};
 use crate::base::internal::BackupLabel;
 use crate::base::lock::lock;
@@ -29,22 +31,51 @@ const CONCURRENCY: usize = 4;
 /// The pieces of this many groups are listed in memory at a time.
 const BATCH: usize = 256;
 
+/// A long restore checks this often that it can still be undone.
+const UNDO_CHECK: Duration = Duration::from_secs(10);
+
+/// None if the restore of its group has not begun.
+type Outcome = Option<Result<RestoredState>>;
+
 impl Reading {
     pub(super) async fn restore(&self, point: Point) -> Result<Restored> {
         let (mut chains, mut left_out) = self.chains(point)?;
-        if let Some(lag) = self.lag.as_ref().filter(|_| !self.options.is_forced) {
-            let reason = format!(
-                "this restore could not be undone, and needs --force, or History::force: {lag}"
-            );
-            return Err(Error::NotReady { reason });
-        }
         // For one group, the replay is that check.
         if chains.len() > 1 {
             left_out.extend(self.check_all(&chains).await?);
             chains.retain(|chain| !left_out.contains(&*chain.group.name));
         }
-        let (count, has_failed) = (chains.len(), &AtomicBool::new(false));
-        let (before, mut outcomes) = (self.member.objects()?.load().await?.ledger, Vec::new());
+        let before = self.prepare_undo(&chains).await?;
+        let (mut states, failure) = match split(&chains, self.restore_all(&chains).await) {
+            (states, Some((_, error))) if states.is_empty() && !error.outcome_unknown() => {
+                return Err(error);
+            }
+            some => some,
+        };
+        self.report("archiving the restored state");
+        let is_flushed = flush(&self.member, self.options.mailbox.timeout()).await.is_ok();
+        // States have been replaced, so an error only shows in the result.
+        let after = self.member.objects()?.load().await.ok();
+        let undo = after
+            .as_ref()
+            .and_then(|after| undo::find(&before, &after.ledger, &chains, &mut states));
+        if let Some((group, error)) = failure {
+            let undo = undo.map(|undo| format!(". To undo it, even after that, use {undo}"));
+            let done = (chains.len() > 1)
+                .then(|| format!(", after {} of {} groups", states.len(), chains.len()));
+            let (done, undo, why) =
+                (done.unwrap_or_default(), undo.unwrap_or_default(), reason(error));
+            return Err(Error::unknown(format!(
+                "the restore of {group} has failed{done}: {why}. Repeat the restore to {point}{undo}"
+            )));
+        }
+        let left_out = left_out.into_iter().map(str::to_owned).collect();
+        Ok(Restored { states, left_out, undo, is_archived: is_flushed && after.is_some() })
+    }
+
+    async fn restore_all(&self, chains: &[Chain<'_>]) -> Vec<Outcome> {
+        let (count, has_failed, mut outcomes) = (chains.len(), &AtomicBool::new(false), Vec::new());
+        let checked = &Mutex::new(Instant::now());
         while outcomes.len() < count && !has_failed.load(SeqCst) {
             let first = outcomes.len();
             let batch = &match self.linked(&chains[first..]).await {
@@ -58,7 +89,7 @@ impl Reading {
             let restore = |number: usize| async move {
                 (!has_failed.load(SeqCst)).then_some(())?;
                 let restored =
-                    self.restore_group(&batch[number], (first + number + 1, count)).await;
+                    self.restore_group(&batch[number], (first + number + 1, count), checked).await;
                 Some(restored.inspect_err(|_| has_failed.store(true, SeqCst)))
             };
             outcomes.extend(
@@ -69,19 +100,7 @@ impl Reading {
                     .await,
             );
         }
-        let mut states = conclude(&chains, outcomes)?;
-        self.report("archiving the restored state");
-        let is_flushed = flush(&self.member, self.options.mailbox.timeout()).await.is_ok();
-        // The restore has succeeded, so an error only shows in the result.
-        let after = self.member.objects()?.load().await.ok();
-        let undo = after.as_ref().and_then(|after| find_undo(&before, &after.ledger, &mut states));
-        let left_out = left_out.into_iter().map(str::to_owned).collect();
-        Ok(Restored {
-            states,
-            left_out,
-            undo: undo.map(time_at).map(Point::Undo),
-            is_archived: is_flushed && after.is_some(),
-        })
+        outcomes
     }
 
     /// The first batch of these chains, with their pieces.
@@ -131,6 +150,7 @@ impl Reading {
         &self,
         chain: &Chain<'_>,
         (number, count): (usize, usize),
+        checked: &Mutex<Instant>,
     ) -> Result<RestoredState> {
         let (name, title) = (&chain.group.name, chain.group.title());
         let root = self.member.root()?.with_timeout(self.options.mailbox.timeout());
@@ -158,6 +178,10 @@ impl Reading {
         let unwritten =
             |error| Error::Invalid(format!("no backup of {title} was written: {error}"));
         let (reader, _scratch) = written.await.map_err(unwritten)?;
+        if lock(checked).elapsed() > UNDO_CHECK {
+            self.prepare_undo(std::slice::from_ref(chain)).await?;
+            *lock(checked) = Instant::now();
+        }
         let (meta, label) =
             (reader.meta().clone(), BackupLabel { group: chain.id, name: name.clone() });
         let (progress, size, mut sent) = (self.options.progress.clone(), meta.size >> 20, 0);
@@ -176,45 +200,17 @@ impl Reading {
     }
 }
 
-/// Gives each state the last index before its restore. Returns the time of the first restore.
-fn find_undo(before: &Ledger, after: &Ledger, states: &mut [RestoredState]) -> Option<u64> {
-    let mut replaced = BTreeMap::new();
-    for (id, group) in &after.groups {
-        let known = before.groups.get(id).map(Group::last).unwrap_or_default();
-        let span = group.spans.iter().rfind(|span| span.is_replaced && span.last >= known);
-        replaced.extend(
-            span.filter(|span| span.usable().next().is_some()).map(|span| (group.label(), span)),
-        );
-    }
-    let note = |state: &mut RestoredState| {
-        let span = replaced.get(&state.group)?;
-        state.undo = Some(span.last.index);
-        span.until
-    };
-    states.iter_mut().filter_map(note).min()
-}
-
-/// An outcome is None if its group has not begun.
-fn conclude(
+/// The restored states, and the worst failure with the title of its group.
+fn split(
     chains: &[Chain<'_>],
-    outcomes: Vec<Option<Result<RestoredState>>>,
-) -> Result<Vec<RestoredState>> {
+    outcomes: Vec<Outcome>,
+) -> (Vec<RestoredState>, Option<(String, Error)>) {
     let (mut states, mut failures) = (Vec::new(), Vec::new());
     for (chain, outcome) in chains.iter().zip(outcomes) {
         match outcome.transpose() {
             Ok(state) => states.extend(state),
-            Err(error) => failures.push((chain, error)),
+            Err(error) => failures.push((chain.group.title(), error)),
         }
     }
-    match failures.into_iter().max_by_key(|(_, error)| error.outcome_unknown()) {
-        None => Ok(states),
-        Some((_, error)) if states.is_empty() => Err(error),
-        Some((chain, error)) => Err(Error::unknown(format!(
-            "{} of {} groups are restored, and then {} has failed: {}. Repeat the restore",
-            states.len(),
-            chains.len(),
-            chain.group.title(),
-            reason(error)
-        ))),
-    }
+    (states, failures.into_iter().max_by_key(|(_, error)| error.outcome_unknown()))
 }

@@ -120,7 +120,7 @@ fn all_chains<'a>(
             ))))?;
         }
         for span in &group.spans {
-            found.gaps += u64::from(span.until.is_some() && !span.is_replaced);
+            found.gaps += u64::from(span.until.is_some() && span.undo.is_none());
             let chain =
                 span.usable().next().map(|base| Chain::new(*id, group, span, base, Point::Latest));
             chains.entry(*id).or_default().extend(chain);
@@ -141,7 +141,17 @@ async fn check_bases(
         for number in 0..base.parts.len() {
             let read = found.bytes >> 20;
             progress(format!("verifying base {nth} of {}: {read} MiB read", bases.len()));
-            match found.note(objects.part(base, number).await)? {
+            let part = objects.part(base, number).await.map_err(|error| {
+                match (error, ledger.groups.get(&base.id.number)) {
+                    (Error::Invalid(why), Some(group)) => Error::Invalid(format!(
+                        "the base of {} at {}: {why}",
+                        group.title(),
+                        Point::at(base.time)
+                    )),
+                    (other, _) => other,
+                }
+            });
+            match found.note(part)? {
                 Some(part) => found.bytes += part.len() as u64,
                 None => damaged.push(base.id),
             }

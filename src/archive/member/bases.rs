@@ -7,7 +7,6 @@ use futures::FutureExt;
 
 use super::{Member, Task};
 use crate::archive::format::{Base, Id, Mark, Taken, reason};
-use crate::archive::point::now;
 use crate::base::lock::lock;
 use crate::error::{Error, Result, StorageError};
 use crate::mailbox::Mailbox;
@@ -76,10 +75,12 @@ impl Member {
         self.check_shared().await?;
         let replica = lock(&self.tails).all.get(&id.number).and_then(|tail| tail.replica.upgrade());
         let replica = Mailbox::new(replica.ok_or(Error::ShuttingDown)?);
+        let differed = lock(&self.differed).get(&id.number).copied().unwrap_or(0);
         let reader = replica.open_backup().await?;
         let (Position { index, term }, size) = (reader.meta().position, reader.file_len());
         // The agreed time may be ahead of this clock.
-        let time = lock(&self.tails).all.get(&id.number).map_or(0, |tail| tail.time).max(now());
+        let agreed = lock(&self.tails).all.get(&id.number).map_or(0, |tail| tail.time);
+        let time = self.clock().max(agreed).max(id.time);
         let (objects, mut parts) = (self.objects()?, Vec::new());
         let mut rest: Chunks = Box::new(reader.file_chunks());
         loop {
@@ -94,7 +95,7 @@ impl Member {
         replica.group.check_sound()?;
         let (mark, status) = (Mark { term, index }, replica.group.status.borrow());
         let (node, program_version) = (status.id, status.program_version);
-        Ok(Base { id, mark, time, size, parts, node, program_version, ..Base::default() })
+        Ok(Base { id, mark, time, size, parts, node, program_version, differed, ..Base::default() })
     }
 }
 

@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep};
 
 use super::Member;
 use crate::archive::format::reason;
-use crate::archive::point::{Point, millis, now};
+use crate::archive::point::{Point, millis};
 use crate::base::lock::lock;
 use crate::runtime::driver::replica_handle::ReplicaHandle;
 use crate::status::alarm::Kind;
@@ -66,7 +66,7 @@ impl Member {
     }
 
     fn problem(&self, root: &ReplicaHandle, uptime: Duration) -> Option<String> {
-        let (notice, now) = (self.notice.borrow().clone(), now());
+        let (notice, now) = (self.notice.borrow().clone(), self.clock());
         // A new archiver begins at the last segment, which is old if the cluster is idle.
         let newest = root.restorable_until.load(Relaxed).max(notice.newest).min(now);
         root.restorable_until.store(newest, Relaxed);

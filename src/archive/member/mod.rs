@@ -8,6 +8,7 @@ mod tails;
 
 use std::collections::BTreeMap;
 use std::panic::AssertUnwindSafe;
+use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 
 use futures::FutureExt;
@@ -50,6 +51,9 @@ pub(super) struct Member {
     pub(super) notice: watch::Sender<Notice>,
     /// As in [`Answer`].
     pub(super) damage: Mutex<Option<Damage>>,
+    pub(super) differed: Mutex<BTreeMap<u64, u64>>,
+    /// As in [`Poll`].
+    pub(super) skew: AtomicI64,
     /// Each reader of the archive holds a clone.
     pub(super) readers: Arc<()>,
     /// Whether a past state occupies each slot.
@@ -71,6 +75,8 @@ impl Member {
             started: OnceLock::new(),
             notice: watch::Sender::default(),
             damage: Mutex::default(),
+            differed: Mutex::default(),
+            skew: AtomicI64::new(0),
             readers: Arc::default(),
             slots: watch::Sender::default(),
             commands: Transfers::new(MAX_COMMANDS),
@@ -78,6 +84,11 @@ impl Member {
             base_turns: Semaphore::new(bases::MAX_RUNNING),
             shared_in: Mutex::default(),
         }
+    }
+
+    /// The time that the clocks of a quorum have reached, which the agreed time follows too (R29).
+    pub(super) fn clock(&self) -> u64 {
+        now().saturating_add_signed(self.skew.load(Relaxed))
     }
 
     pub(super) fn root(&self) -> Result<Mailbox> {
@@ -125,10 +136,16 @@ impl Member {
         }
     }
 
-    fn poll(self: &Arc<Self>, Poll { notice, archived, asked, orders }: Poll) -> Result<Answer> {
+    fn poll(self: &Arc<Self>, poll: Poll) -> Result<Answer> {
+        let Poll { notice, archived, asked, orders, skew, recorded } = poll;
         if notice.chapter.term != self.root()?.group.status.borrow().term {
             return Err(Error::NoLeader);
         }
+        if let Some(skew) = skew {
+            self.skew.store(skew, Relaxed);
+        }
+        lock(&self.damage).take_if(|damage| Some(&*damage) == recorded.as_ref());
+        let differed = lock(&self.differed).clone();
         self.notice.send_replace(notice);
         let bases = self.follow_orders(&orders)?;
         let mut tails = lock(&self.tails);
@@ -137,7 +154,8 @@ impl Member {
         Ok(Answer {
             offers: tails.pending.iter().chain(&asked).filter_map(offer).collect(),
             bases,
-            damage: lock(&self.damage).take(),
+            damage: lock(&self.damage).clone(),
+            differed,
             clock: now(),
             backlog: tails.bytes as u64,
             is_awaited: self.notice.receiver_count() > 0,

@@ -108,6 +108,8 @@ impl Parts {
             Effect::Publish(condition) => group.publish(*condition),
             Effect::PublishReplicas(replicas) => {
                 group.feed.hold(replicas.is_isolated);
+                #[cfg(feature = "archive")]
+                group.report_wrong_state(&replicas);
                 *lock(&group.replicas) = *replicas;
             }
             Effect::Compared(reply, comparison) => reply.send(Ok(*comparison)),

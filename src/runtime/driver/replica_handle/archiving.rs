@@ -8,14 +8,16 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 
 use super::ReplicaHandle;
+use crate::base::lock::lock;
 use crate::consensus::node::effect::Committed;
 use crate::consensus::replica::skip::Skips;
 use crate::error::Result;
+use crate::status::comparison::Replicas;
 use crate::storage::vfs::Vfs;
 use crate::types::digest::ReplyDigest;
 use crate::types::{Index, Position};
 
-/// The apply tasks call the first four methods, which never wait for the destination.
+/// The methods that are not async never wait for the destination.
 #[async_trait]
 pub(crate) trait Archiving: Any + Send + Sync {
     /// An earlier run may have applied the entries up to `replayed`.
@@ -35,6 +37,9 @@ pub(crate) trait Archiving: Any + Send + Sync {
     /// The entry at this index is about to restore a backup.
     fn replaced(&self, group: u64, index: Index);
 
+    /// The state that the replica has had until now may be wrong.
+    fn differed(&self, group: u64);
+
     /// Answers the archiver. None if this order is not from it.
     fn respond(self: Arc<Self>, order: &[u8]) -> Option<Result<Bytes>>;
 
@@ -53,5 +58,15 @@ impl ReplicaHandle {
     /// The archive that takes the entries of this replica. The catalogue is never restored.
     pub(crate) fn archiving(&self) -> Option<&dyn Archiving> {
         self.archive.get().filter(|_| !self.is_catalogue()).map(|archive| &**archive)
+    }
+
+    /// Tells the archive if this replica is in the minority, or is the side of a difference that a
+    /// resync replaces. Call it before `new` is published.
+    pub(crate) fn report_wrong_state(&self, new: &Replicas) {
+        let Some(archive) = self.archiving() else { return };
+        let old = lock(&self.replicas);
+        if new.is_avoided || (old.difference.is_some() && new.discarded_at != old.discarded_at) {
+            archive.differed(self.group_id);
+        }
     }
 }

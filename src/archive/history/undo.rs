@@ -1,0 +1,71 @@
+//! Checks that a restore can be undone, and finds the point that undoes it.
+//!
+//! Invariant (R55): unless it is forced, a restore replaces only states that the archive has.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use tokio::time::Instant;
+
+use super::chain::Chain;
+use super::reports::RestoredState;
+use super::{Reading, await_segment};
+use crate::archive::format::{Group, Ledger, reason};
+use crate::archive::point::{Point, time_at};
+use crate::archive::reader::Current;
+use crate::error::{Error, Result};
+
+impl Reading {
+    /// Waits until the archive has the live states that these chains are to replace. Returns the
+    /// ledger of this node's cluster.
+    pub(super) async fn prepare_undo(&self, chains: &[Chain<'_>]) -> Result<Ledger> {
+        let (objects, limit) = (self.member.objects()?, self.options.mailbox.timeout());
+        let is_foreign = self.cluster != self.member.cluster()?;
+        // A new cluster must be able to recover from a destination that is full or read-only.
+        if self.options.is_forced || (is_foreign && objects.ledgers().await?.is_empty()) {
+            return Ok(objects.load().await?.ledger);
+        }
+        let names: BTreeSet<&String> = chains.iter().map(|chain| &chain.group.name).collect();
+        let lacks = |g: &&Group| g.deleted.is_none() && names.contains(&g.name) && !g.has_base();
+        let began = Instant::now();
+        let cause = loop {
+            if let Err(error) = await_segment(&self.member, limit).await {
+                break reason(error);
+            }
+            let Current { ledger, damage, .. } = objects.load().await?;
+            if let Some(damage) = damage {
+                break format!("{damage}. `raftctl verify` begins a new base");
+            }
+            let Some(group) = ledger.groups.values().find(lacks) else { return Ok(ledger) };
+            if began.elapsed() >= limit {
+                break format!("{} waits for a base backup", group.title());
+            }
+        };
+        let advice = "Retry later, or use --force, or History::force";
+        Err(Error::NotReady {
+            reason: format!("this restore could not be undone: {cause}. {advice}"),
+        })
+    }
+}
+
+/// Gives each state the last index before its restore. Returns the point of the first restore of
+/// any chain, because one whose outcome is unknown may have been restored too.
+pub(super) fn find(
+    before: &Ledger,
+    after: &Ledger,
+    chains: &[Chain<'_>],
+    states: &mut [RestoredState],
+) -> Option<Point> {
+    let mut replaced = BTreeMap::new();
+    for (id, group) in &after.groups {
+        let known = before.groups.get(id).map(Group::last).unwrap_or_default();
+        let span = group.spans.iter().rfind(|span| span.undo.is_some() && span.last >= known);
+        replaced.extend(
+            span.filter(|span| span.usable().next().is_some()).map(|span| (group.label(), span)),
+        );
+    }
+    for state in states {
+        state.undo = replaced.get(&state.group).map(|span| span.last.index);
+    }
+    let times = chains.iter().filter_map(|chain| replaced.get(&chain.group.label())?.undo);
+    times.min().map(time_at).map(Point::Undo)
+}
