@@ -347,6 +347,7 @@ async fn r55_lost_ledgers_cost_no_base_and_the_history_goes_on() {
     add(&words, "new").await;
     until(|| !stray.exists()).await;
     assert!(base.exists());
+    assert!(!format!("{:?}", site.folder("ledgers")).contains("-n1-"), "a number is used again");
     let past = node.history().open::<Words>(Point::Latest).await.unwrap();
     assert_eq!(past.query(()).await.unwrap(), "old new");
 }
@@ -459,7 +460,10 @@ async fn a_history_crosses_a_migration_and_refuses_a_program_that_does_not_fit()
     assert_eq!(seats.query(()).await.unwrap(), 219, "the migration runs again");
     node.stop().await;
     let (node, _) = Seats::<1>(0).start(&site, "2").await;
-    assert_fails(node.history().foreign().restore(Point::Latest).await, "version 2 of the program");
+    assert_fails(
+        node.history().foreign().restore(Point::Latest).await,
+        "this history needs version 2",
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
