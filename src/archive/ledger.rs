@@ -209,7 +209,7 @@ impl Group {
         self.spans.last()?.bases.last()
     }
 
-    /// Whether its last archived state can be restored.
+    /// Whether the newest usable base of its last span is sound.
     pub(super) fn has_base(&self) -> bool {
         self.spans.last().and_then(|span| span.usable().next_back()).is_some_and(Base::is_sound)
     }
@@ -228,7 +228,7 @@ impl Group {
 }
 
 impl Base {
-    fn is_sound(&self) -> bool {
+    pub(super) fn is_sound(&self) -> bool {
         !self.is_revoked && !self.is_damaged
     }
 }

@@ -1,5 +1,6 @@
-//! The archive in a directory: raftctl, lost disks, damage, retention, and changed programs.
+//! The archive in a directory: raftctl, lost disks, retention, and changed programs.
 
+mod damage;
 mod replicas;
 mod undo;
 
@@ -200,49 +201,6 @@ async fn a_new_cluster_takes_the_history_of_a_lost_one_up_to_its_shutdown() {
     assert_eq!(words.query(()).await.unwrap(), "last");
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn r55_a_missing_or_damaged_object_is_named_before_any_group_is_replaced() {
-    let site = Site::new();
-    let (old, kind) = site.groups("1");
-    for name in ["a", "b", "c", "d", "e", "f", "gone"] {
-        kind.open(name).await.unwrap();
-        flush(&old).await;
-        kind.open(name).await.unwrap().propose(format!("word-{name}")).await.unwrap();
-    }
-    kind.delete("gone").await.unwrap();
-    flush(&old).await;
-    old.shutdown().await.unwrap();
-    let (new, kind) = site.groups("2");
-    let history = new.history().foreign();
-    let base =
-        site.holding("RAFTSNAP").into_iter().find(|file| site.holding("words/f").contains(file));
-    for file in [base.unwrap(), site.holding("word-f").remove(0)] {
-        let (bytes, name) = (fs::read(&file).unwrap(), file.file_name().unwrap().to_str().unwrap());
-        for damaged in [Some(&bytes[..bytes.len() - 1]), None] {
-            damaged
-                .map_or_else(|| fs::remove_file(&file), |bytes| fs::write(&file, bytes))
-                .unwrap();
-            assert_fails(history.restore(Point::Latest).await, name);
-            assert_contains(raftctl(site.0.path(), "", "verify archive", 1).await, &[name]);
-            assert_eq!(kind.list().await.unwrap(), [""; 0]);
-        }
-        fs::write(&file, bytes).unwrap();
-    }
-    fs::remove_file(
-        site.holding("words/e")
-            .into_iter()
-            .find(|file| site.holding("RAFTSNAP").contains(file))
-            .unwrap(),
-    )
-    .unwrap();
-    let restored = history.clone().force().restore(Point::Latest).await.unwrap();
-    assert_eq!((restored.states.len(), restored.left_out), (5, vec!["words/e".to_owned()]));
-    history.group("words/gone").restore(Point::Latest).await.unwrap();
-    for name in ["a", "f", "gone"] {
-        assert_eq!(kind.open(name).await.unwrap().query(()).await.unwrap(), format!("word-{name}"));
-    }
-}
-
 #[cfg(unix)]
 #[tokio::test]
 async fn r55_a_failing_destination_costs_a_recorded_gap_and_no_write() {
@@ -320,56 +278,22 @@ async fn r55_retention_deletes_only_its_own_expired_objects_and_replaces_lost_on
     assert_eq!(past.query(()).await.unwrap(), "kept");
 }
 
-#[tokio::test]
-async fn r55_damage_that_a_check_finds_leads_to_a_new_base() {
-    for text in ["RAFTSNAP", "word"] {
-        let site = Site::new();
-        let (node, words) = site.words("1").await;
-        add(&words, "word").await;
-        fs::write(&site.holding(text)[0], "rot").unwrap();
-        assert_ne!(node.history().verify().await.unwrap().problems, [""; 0]);
-        let past = node.history().open::<Words>(flush(&node).await).await.unwrap();
-        assert_eq!(past.query(()).await.unwrap(), "word");
-    }
-}
-
-#[tokio::test]
-async fn r55_lost_ledgers_cost_no_base_and_the_history_goes_on() {
+#[tokio::test(flavor = "multi_thread")]
+async fn more_groups_than_a_node_can_rebuild_at_a_time_come_back() {
     let site = Site::new();
-    let (node, words) = site.words("1").await;
-    add(&words, "old").await;
-    let (base, ledgers) = (site.folder("bases").remove(0), site.folder("ledgers").remove(0));
-    // A sweep removes this after the bases.
-    let stray = base.parent().unwrap().with_file_name("contents").join("t0-n0-0");
-    fs::rename(ledgers.parent().unwrap(), site.path("lost")).unwrap();
-    fs::create_dir_all(stray.parent().unwrap()).unwrap();
-    fs::write(&stray, "").unwrap();
-    add(&words, "new").await;
-    until(|| !stray.exists()).await;
-    assert!(base.exists());
-    assert!(!format!("{:?}", site.folder("ledgers")).contains("-n1-"), "a number is used again");
-    let past = node.history().open::<Words>(Point::Latest).await.unwrap();
-    assert_eq!(past.query(()).await.unwrap(), "old new");
-}
-
-#[tokio::test]
-async fn r55_lost_contents_cost_only_the_groups_with_commands_in_them() {
-    let (site, mut lost) = (Site::new(), Vec::new());
-    for name in ["early", "late"] {
-        let (node, kind) = site.groups("1");
-        tokio::try_join!(kind.open("early"), kind.open("late")).unwrap();
-        flush(&node).await;
-        lost = site.folder("contents");
-        kind.open(name).await.unwrap().propose(name.into()).await.unwrap();
-        flush(&node).await;
-        node.shutdown().await.unwrap();
+    let word = |number: usize| number.to_string().repeat(if number == 3 { 600_000 } else { 1 });
+    let (old, kind) = site.groups("1");
+    for number in 0..40 {
+        kind.open(&number.to_string()).await.unwrap().propose(word(number)).await.unwrap();
     }
-    lost.iter().for_each(|file| fs::remove_file(file).unwrap());
-    let (node, kind) = site.groups("2");
-    assert_fails(node.history().foreign().restore(Point::Latest).await, "contents/");
-    let restored = node.history().foreign().force().restore(Point::Latest).await.unwrap();
-    assert_eq!(restored.left_out, ["words/early"]);
-    assert_eq!(kind.open("late").await.unwrap().query(()).await.unwrap(), "late");
+    flush(&old).await;
+    old.shutdown().await.unwrap();
+    let (new, kind) = site.groups("2");
+    new.history().foreign().restore(Point::Latest).await.unwrap();
+    for number in 0..40 {
+        let found = kind.open(&number.to_string()).await.unwrap().query(()).await.unwrap();
+        assert!(found == word(number), "group {number}");
+    }
 }
 
 #[tokio::test]

@@ -30,7 +30,7 @@ pub(crate) struct Incoming {
     pub(crate) chunks: Mutex<Body>,
 }
 
-type Body = Box<dyn Iterator<Item = Result<Bytes, StorageError>> + Send>;
+pub(crate) type Body = Box<dyn Iterator<Item = Result<Bytes, StorageError>> + Send>;
 
 impl Incoming {
     pub(crate) fn of(reader: BackupReader<impl Read + Send + 'static>) -> Self {

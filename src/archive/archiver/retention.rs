@@ -64,7 +64,7 @@ impl Archiver {
 
     /// Orders a base for each group whose newest state needs a damaged object.
     pub(super) async fn repair(&mut self, Damage { bases, chapter, reason }: Damage) -> Result<()> {
-        let spans = self.ledger.groups.values_mut().filter_map(|group| group.spans.last_mut());
+        let spans = self.ledger.groups.values_mut().flat_map(|group| &mut group.spans);
         for base in spans.flat_map(|span| &mut span.bases) {
             base.is_damaged |= bases.contains(&base.id) || (1..=chapter).contains(&base.chapter);
         }

@@ -8,8 +8,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use futures::stream::{self, BoxStream, StreamExt};
 
 use super::Reading;
-use crate::archive::destination::{CONCURRENCY, Objects};
-use crate::archive::format::{Base, Contents, Entry, Group, Id, Ledger, Piece, Place, Span};
+use crate::archive::destination::CONCURRENCY;
+use crate::archive::format::{
+    Base, Contents, Damage, Entry, Group, Id, Ledger, Piece, Place, Span,
+};
 use crate::archive::point::{Point, millis_of};
 use crate::archive::reader::Current;
 use crate::base::lock::lock;
@@ -114,11 +116,11 @@ impl<'a> Chain<'a> {
     /// The entries after the base, piece by piece. The last ones may be after the point.
     pub(super) fn entries(
         &'a self,
-        objects: &'a Objects,
+        reading: &'a Reading,
     ) -> BoxStream<'a, Result<(Piece, Vec<Entry>)>> {
         let read = move |number: usize| async move {
             let (chapter, place) = self.places[number];
-            let mut entries = objects.entries(chapter, place).await?;
+            let mut entries = reading.entries(chapter, place).await?;
             entries.retain(|entry| entry.mark.index > self.base.mark.index);
             Ok((place.piece, entries))
         };
@@ -128,11 +130,8 @@ impl<'a> Chain<'a> {
 
 /// Adds their pieces to the chains of different groups, in one pass over the chapters. After
 /// that, [`Chain::check_whole`] tells whether a chain has all of them.
-pub(super) async fn link(
-    objects: &Objects,
-    current: &Current,
-    chains: &mut [Chain<'_>],
-) -> Result<()> {
+pub(super) async fn link(reading: &Reading, chains: &mut [Chain<'_>]) -> Result<()> {
+    let Reading { objects, current, .. } = reading;
     let numbers: BTreeMap<u64, usize> = chains.iter().map(|chain| chain.id).zip(0..).collect();
     let add = |chains: &mut [Chain<'_>], chapter: Id, contents: &Contents| {
         for place @ Place { piece, .. } in &contents.places {
@@ -152,7 +151,8 @@ pub(super) async fn link(
         if !chains.iter().any(is_open) {
             continue;
         }
-        match objects.record(&chapter.next.contents()).await {
+        let read = objects.record(&chapter.next.contents()).await;
+        match reading.checked(read, None, chapter.id.number) {
             Err(Error::Invalid(damage)) => {
                 for chain in chains.iter_mut().filter(|chain| is_open(chain)) {
                     chain.damage.get_or_insert_with(|| damage.clone());
@@ -201,7 +201,7 @@ fn find<'a>(
         (None, ..) => {
             let ranges =
                 spans().rev().filter_map(|(id, group, span)| ledger.range(id, group, span));
-            let newest: Vec<String> = ranges.take(3).map(|range| range.extent()).collect();
+            let newest: Vec<String> = ranges.take(3).map(|range| range.to_string()).collect();
             Err(Error::Invalid(match newest.is_empty() {
                 true => format!("{title} has no base backup yet: see `raftctl status`"),
                 false => format!(
@@ -246,6 +246,11 @@ impl Reading {
         if let Some(damage) =
             damage.as_ref().filter(|_| time > ledger.time && !matches!(point, Point::Index(_)))
         {
+            self.report_damage(Damage {
+                bases: Vec::new(),
+                chapter: u64::MAX,
+                reason: damage.clone(),
+            })?;
             return Err(Error::Invalid(format!(
                 "{damage}. Put it back, or give a time up to {}",
                 Point::at(ledger.newest())

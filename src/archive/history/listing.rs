@@ -31,8 +31,18 @@ impl Ledger {
         let (first_index, last_index) = (span.usable().next()?.mark.index, span.last.index);
         let from = span.usable().map(|base| base.time).min()?;
         let (from, to) = (time_at(from), time_at(self.until(id, span)));
+        let is_suspect = span.bases.iter().any(|base| !base.is_sound());
         let undo = span.undo.map(time_at).map(Point::Undo);
-        Some(Range { group: group.label(), from, to, first_index, last_index, end, undo })
+        Some(Range {
+            group: group.label(),
+            from,
+            to,
+            first_index,
+            last_index,
+            end,
+            is_suspect,
+            undo,
+        })
     }
 }
 
@@ -64,14 +74,14 @@ impl Reading {
         let early = span.usable().rfind(|b| is_early(b.mark.index)).or(span.usable().next());
         let mut chains = [Chain::new(id, group, span, early.unwrap_or(base), point)];
         chains[0].further = count;
-        chain::link(&self.objects, &self.current, &mut chains).await?;
+        chain::link(self, &mut chains).await?;
         let [mut chain] = chains;
         chain.check_whole()?;
         // Pieces have from one command to many thousands, so go back until there are enough.
         let is_before = |(_, p): &(_, Place)| !chain.is_after(p.piece.changed, p.piece.last_time);
         let (split, mut all) = (chain.places.partition_point(is_before), VecDeque::new());
         let earlier: Vec<_> = chain.places.drain(..split).collect();
-        let (mut pieces, mut after) = (chain.entries(&self.objects), 0);
+        let (mut pieces, mut after) = (chain.entries(self), 0);
         while after < count
             && let Some((_, entries)) = pieces.try_next().await?
         {
@@ -82,7 +92,7 @@ impl Reading {
             if all.len() - after >= count {
                 break;
             }
-            for entry in self.objects.entries(chapter, place).await?.iter().rev() {
+            for entry in self.entries(chapter, place).await?.iter().rev() {
                 commands_of(&chain, entry)
                     .into_iter()
                     .rev()

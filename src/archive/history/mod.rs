@@ -24,7 +24,7 @@ use futures::FutureExt;
 use tokio::time::timeout;
 
 use super::destination::Objects;
-use super::format::{Base, Id, Notice};
+use super::format::{Base, Damage, Entry, Id, Notice, Place};
 use super::member::Member;
 use super::point::{Point, time_at};
 use super::reader::Current;
@@ -157,8 +157,8 @@ impl History {
             let Reading { objects, current, cluster, .. } = &reading;
             let (found, damage) =
                 verify::run(objects, current, cluster, &|text| reading.report(text)).await?;
-            if !found.problems.is_empty() && *cluster == reading.member.cluster()? {
-                *lock(&reading.member.damage) = Some(damage);
+            if !found.problems.is_empty() {
+                reading.report_damage(damage)?;
             }
             Ok(found)
         })
@@ -262,7 +262,35 @@ impl Reading {
     async fn part(&self, base: &Base, number: usize) -> Result<Bytes> {
         let part = self.objects.part(base, number).await;
         lock(&self.damaged).extend(matches!(part, Err(Error::Invalid(_))).then_some(base.id));
-        part
+        self.checked(part, Some(base.id), 0)
+    }
+
+    async fn entries(&self, chapter: Id, place: Place) -> Result<Vec<Entry>> {
+        self.checked(self.objects.entries(chapter, place).await, None, chapter.number)
+    }
+
+    /// Reports it if a read from this base or chapter has found damage.
+    fn checked<T>(&self, read: Result<T>, base: Option<Id>, chapter: u64) -> Result<T> {
+        if let Err(Error::Invalid(reason)) = &read {
+            self.report_damage(Damage {
+                bases: Vec::from_iter(base),
+                chapter,
+                reason: reason.clone(),
+            })?;
+        }
+        read
+    }
+
+    /// Tells the archiver, which raises the alarm and orders new bases.
+    fn report_damage(&self, Damage { bases, chapter, reason }: Damage) -> Result<()> {
+        if self.cluster == self.member.cluster()? {
+            let mut all = lock(&self.member.damage);
+            let all = all.get_or_insert_default();
+            all.bases.retain(|base| !bases.contains(base));
+            all.bases.extend(bases);
+            (all.chapter, all.reason) = (all.chapter.max(chapter), reason);
+        }
+        Ok(())
     }
 
     /// Repeats work that has failed at a damaged base, and has replaced nothing.

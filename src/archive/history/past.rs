@@ -41,7 +41,7 @@ impl History {
         self.run(move |reading| async move {
             let replay = || async {
                 let mut chains = [reading.chain(point)?];
-                chain::link(&reading.objects, &reading.current, &mut chains).await?;
+                chain::link(&reading, &mut chains).await?;
                 reading.replay(&chains[0]).await
             };
             let state = Arc::new(reading.with_fallback(replay).await?);

@@ -96,7 +96,7 @@ impl Reading {
         let version = self.check_fit(chain)?;
         let mut state = self.restore_base(chain).await?;
         let program = digest::program(version, &state.store).id;
-        let (mut pieces, mut done) = (chain.entries(&self.objects), 0);
+        let (mut pieces, mut done) = (chain.entries(self), 0);
         while let Some((piece, mut entries)) = pieces.try_next().await? {
             done += 1;
             self.report(format_args!(

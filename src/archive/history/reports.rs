@@ -6,6 +6,7 @@ use std::time::SystemTime;
 
 use serde::{Serialize, Serializer};
 
+use crate::admin::wire::quoted;
 use crate::archive::point::Point;
 use crate::types::Index;
 
@@ -39,7 +40,9 @@ pub struct Range {
     pub last_index: Index,
     /// What follows it.
     pub end: RangeEnd,
-    /// If that is a restore, the point that undoes it in this group. For several, take the earliest.
+    /// Whether an object that it may need was found to be missing, damaged or wrong.
+    pub is_suspect: bool,
+    /// If a restore follows it, the point that undoes it in this group. For several, take the earliest.
     #[serde(serialize_with = "maybe_as_text")]
     pub undo: Option<Point>,
 }
@@ -60,7 +63,7 @@ pub enum RangeEnd {
 }
 
 impl Range {
-    pub(super) fn extent(&self) -> String {
+    fn extent(&self) -> String {
         let indices = format!("index {} to {}", self.first_index, self.last_index);
         match self.from <= self.to {
             true => format!("{} to {}, {indices}", Point::Time(self.from), Point::Time(self.to)),
@@ -77,7 +80,8 @@ impl fmt::Display for Range {
             RangeEnd::Restore => ", then a restore",
             RangeEnd::Deletion => ", then deleted",
         };
-        write!(f, "{}{}{end}", heading(self.group.as_ref()), self.extent())?;
+        let doubt = if self.is_suspect { " (may be damaged: run `raftctl verify`)" } else { "" };
+        write!(f, "{}{}{doubt}{end}", heading(self.group.as_ref()), self.extent())?;
         self.undo.map_or(Ok(()), |undo| write!(f, " (for this state: {undo})"))
     }
 }
@@ -147,7 +151,7 @@ impl fmt::Display for Restored {
         for RestoredState { group, index, time, .. } in &self.states {
             writeln!(
                 f,
-                "{}Restored the state of {}, index {index}.",
+                "{}Restored the state of {}, unchanged since index {index}.",
                 heading(group.as_ref()),
                 Point::Time(*time)
             )?;
@@ -162,7 +166,10 @@ impl fmt::Display for Restored {
         if !self.is_archived {
             writeln!(f, "The archive does not have the restored state yet: see `raftctl status`.")?;
         }
-        let Some(undo) = self.undo else { return f.write_str("Done.") };
+        let Some(undo) = self.undo else {
+            return f
+                .write_str("Done. It has replaced no archived state, so there is no undo point.");
+        };
         for state in self.states.iter().filter(|state| state.undo.is_none()) {
             writeln!(
                 f,
@@ -170,7 +177,11 @@ impl fmt::Display for Restored {
                 heading(state.group.as_ref())
             )?;
         }
-        write!(f, "To undo this, repeat it with --to {undo} and without --foreign or --cluster.")
+        let only = self.states.first().filter(|_| self.states.len() == 1);
+        let group = only
+            .and_then(|state| state.group.as_deref())
+            .map(|name| format!(" --group {}", quoted(name)));
+        write!(f, "To undo this: raftctl restore{} --to {undo}", group.unwrap_or_default())
     }
 }
 
@@ -200,6 +211,8 @@ impl fmt::Display for Verified {
             f,
             "The archive of cluster {cluster} is {state}: {bytes} bytes up to {newest}, recorded gaps: {gaps}."
         )?;
-        problems.iter().try_for_each(|problem| write!(f, "\n  - {problem}"))
+        problems.iter().try_for_each(|problem| write!(f, "\n  - {problem}"))?;
+        let remedy = "\nPut these objects back if you can. See \"Damage\" in docs/archive.md.";
+        f.write_str(if problems.is_empty() { "" } else { remedy })
     }
 }

@@ -9,12 +9,13 @@ use std::time::Duration;
 
 use futures::{StreamExt, TryStreamExt, stream};
 use slog::info;
+use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::Instant;
 
 use super::chain::{self, Chain};
 use super::reports::{Restored, RestoredState};
 use super::{Reading, flush, undo};
-use crate::admin::restore::Incoming;
+use crate::admin::restore::{Body, Incoming};
 use crate::archive::format::reason;
 use crate::archive::point::{Point, time_at};
 use crate::base::internal::BackupLabel;
@@ -25,8 +26,12 @@ use crate::runtime::driver::data_dir::blocking;
 use crate::store::Store;
 use crate::types::Position;
 
-/// How many groups are restored at a time.
+/// How many groups are checked or rebuilt at a time.
 const CONCURRENCY: usize = 4;
+/// How many are replaced at a time, which mostly waits for other nodes.
+const MAX_REPLACING: usize = 32;
+/// A backup of up to this many bytes waits in memory, so that the next group can be rebuilt.
+const SMALL_BACKUP: u64 = 512 << 10;
 
 /// The pieces of this many groups are listed in memory at a time.
 const BATCH: usize = 256;
@@ -75,7 +80,7 @@ impl Reading {
 
     async fn restore_all(&self, chains: &[Chain<'_>]) -> Vec<Outcome> {
         let (count, has_failed, mut outcomes) = (chains.len(), &AtomicBool::new(false), Vec::new());
-        let checked = &Mutex::new(Instant::now());
+        let (checked, turns) = (&Mutex::new(Instant::now()), &Semaphore::new(CONCURRENCY));
         while outcomes.len() < count && !has_failed.load(SeqCst) {
             let first = outcomes.len();
             let batch = &match self.linked(&chains[first..]).await {
@@ -87,15 +92,17 @@ impl Reading {
             };
             // After a failure no further group begins, and those that have begun are finished.
             let restore = |number: usize| async move {
+                let turn = turns.acquire().await.ok()?;
                 (!has_failed.load(SeqCst)).then_some(())?;
-                let restored =
-                    self.restore_group(&batch[number], (first + number + 1, count), checked).await;
+                let restored = self
+                    .restore_group(&batch[number], (first + number + 1, count), checked, turn)
+                    .await;
                 Some(restored.inspect_err(|_| has_failed.store(true, SeqCst)))
             };
             outcomes.extend(
                 stream::iter(0..batch.len())
                     .map(restore)
-                    .buffered(CONCURRENCY)
+                    .buffered(MAX_REPLACING)
                     .collect::<Vec<_>>()
                     .await,
             );
@@ -106,7 +113,7 @@ impl Reading {
     /// The first batch of these chains, with their pieces.
     async fn linked<'a>(&self, chains: &[Chain<'a>]) -> Result<Vec<Chain<'a>>> {
         let mut batch = chains[..chains.len().min(BATCH)].to_vec();
-        chain::link(&self.objects, &self.current, &mut batch).await?;
+        chain::link(self, &mut batch).await?;
         Ok(batch)
     }
 
@@ -143,7 +150,7 @@ impl Reading {
         for number in 0..chain.base.parts.len() {
             self.part(chain.base, number).await?;
         }
-        chain.entries(&self.objects).map_ok(drop).try_collect().await
+        chain.entries(self).map_ok(drop).try_collect().await
     }
 
     async fn restore_group(
@@ -151,6 +158,7 @@ impl Reading {
         chain: &Chain<'_>,
         (number, count): (usize, usize),
         checked: &Mutex<Instant>,
+        turn: SemaphorePermit<'_>,
     ) -> Result<RestoredState> {
         let (name, title) = (&chain.group.name, chain.group.title());
         let root = self.member.root()?.with_timeout(self.options.mailbox.timeout());
@@ -177,7 +185,7 @@ impl Reading {
         });
         let unwritten =
             |error| Error::Invalid(format!("no backup of {title} was written: {error}"));
-        let (reader, _scratch) = written.await.map_err(unwritten)?;
+        let (reader, scratch) = written.await.map_err(unwritten)?;
         if lock(checked).elapsed() > UNDO_CHECK {
             self.prepare_undo(std::slice::from_ref(chain)).await?;
             *lock(checked) = Instant::now();
@@ -192,7 +200,13 @@ impl Reading {
                 sent >> 20
             );
         });
-        let backup = Incoming { meta, label, chunks: Mutex::new(Box::new(chunks)) };
+        let mut chunks: Body = Box::new(chunks);
+        if meta.size <= SMALL_BACKUP {
+            let all = blocking(move || Ok(chunks.collect::<Result<Vec<_>, _>>()?)).await?;
+            chunks = Box::new(all.into_iter().map(Ok));
+            drop((scratch, turn));
+        }
+        let backup = Incoming { meta, label, chunks: Mutex::new(chunks) };
         self.member.program.restore(&root, name, backup).await?;
         info!(root.group.logger, "restored from the archive"; "group" => ?name, "to" => %chain.point,
             "index" => index, "cluster" => &self.cluster);

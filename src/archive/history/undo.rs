@@ -9,7 +9,7 @@ use tokio::time::Instant;
 use super::chain::Chain;
 use super::reports::RestoredState;
 use super::{Reading, await_segment};
-use crate::archive::format::{Group, Ledger, reason};
+use crate::archive::format::{Base, Group, Ledger, Span, reason};
 use crate::archive::point::{Point, time_at};
 use crate::archive::reader::Current;
 use crate::error::{Error, Result};
@@ -25,7 +25,10 @@ impl Reading {
             return Ok(objects.load().await?.ledger);
         }
         let names: BTreeSet<&String> = chains.iter().map(|chain| &chain.group.name).collect();
-        let lacks = |g: &&Group| g.deleted.is_none() && names.contains(&g.name) && !g.has_base();
+        let is_kept = |span: &Span| span.usable().any(Base::is_sound);
+        let lacks = |g: &&Group| {
+            g.deleted.is_none() && names.contains(&g.name) && !g.spans.last().is_some_and(is_kept)
+        };
         let began = Instant::now();
         let cause = loop {
             if let Err(error) = await_segment(&self.member, limit).await {

@@ -61,7 +61,7 @@ pub(crate) async fn show(
     let Output { code, text, facts } = run(&target.connect().await?, scope, task).await?;
     let text = if text.is_empty() {
         format!(
-            "The archive has no {name} there. Each restore or gap begins a new range: see `raftctl history`."
+            "The archive has no {name} there. A range lists only those after its first base backup: see `raftctl history`."
         )
     } else {
         text

@@ -270,8 +270,8 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
         code: "archive-fails",
         level: Level::Degraded,
         summary: "the archive cannot restore every recent time",
-        remedy: "check its destination and the credentials; it then continues by itself: \
-            docs/archive.md",
+        remedy: "check its destination and the credentials, and after damage run `raftctl verify`; it \
+            continues by itself: docs/archive.md",
         command: None,
     },
 ];

@@ -72,7 +72,7 @@ async fn r55_a_state_after_a_lost_segment_is_not_replaced_until_it_has_a_base() 
     add(&words, "late").await;
     fs::remove_file(&site.holding("late")[0]).unwrap();
     assert_fails(node.history().restore(early).await, "could not be undone");
-    node.history().verify().await.unwrap();
+    assert_fails(node.history().restore(Point::Latest).await, "Put it back");
     flush(&node).await;
     let undo = node.history().restore(early).await.unwrap().undo.unwrap();
     let past = node.history().open::<Words>(undo).await.unwrap();
