@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 
-use crate::call::reply::Admission;
+use crate::call::admission::Admission;
 use crate::runtime::driver::metrics::groups::Tally;
 use crate::types::RaftId;
 

@@ -26,8 +26,9 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::base::protocol::KEY_HORIZON;
+use crate::call::admission::Admission;
 use crate::call::reply::clock;
-use crate::call::reply::{Admission, Reply, Waiter};
+use crate::call::reply::{Reply, Waiter};
 use crate::config::LONGEST_TIMEOUT;
 use crate::consensus::node::envelope::{self, V2};
 use crate::consensus::node::event::{Again, Applied, Event, Freshness, Proposal};

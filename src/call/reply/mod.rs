@@ -1,4 +1,4 @@
-//! One-shot reply channels that always deliver exactly one result, and admission control.
+//! One-shot reply channels that always deliver exactly one result.
 //!
 //! Invariants:
 //! - A [`Reply`] and its twins (copies for the same caller) together answer exactly once. If the
@@ -11,11 +11,12 @@
 pub(crate) mod clock;
 
 use std::future::poll_fn;
-use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 use std::sync::{Arc, Mutex};
 use std::task::{Poll, Waker};
 use std::time::Duration;
 
+use super::admission::Permit;
 use crate::base::lock::lock;
 use crate::base::zoo::{self, Bug};
 use crate::error::{Error, Result};
@@ -271,118 +272,6 @@ impl<T> Drop for Waiter<T> {
     }
 }
 
-/// Extra slots for status and administrative requests, which remain available when proposals and
-/// reads have reached their limit.
-const RESERVED: u64 = 1024;
-
-/// Limits the number and the size of the requests in flight. Clones share the limits and are cheap.
-#[derive(Clone, Debug)]
-pub(crate) struct Admission {
-    shared: Arc<AdmissionState>,
-}
-
-#[derive(Debug, Default)]
-struct AdmissionState {
-    count: AtomicU64,
-    bytes: AtomicU64,
-    max_count: u64,
-    max_bytes: u64,
-    /// The limits of the node, if these are the limits of one of its many groups.
-    node: Option<Arc<AdmissionState>>,
-}
-
-impl AdmissionState {
-    /// Counts a request. Returns the count and the bytes before it.
-    fn add(&self, bytes: u64) -> (u64, u64) {
-        (self.count.fetch_add(1, Ordering::AcqRel), self.bytes.fetch_add(bytes, Ordering::AcqRel))
-    }
-
-    fn remove(&self, bytes: u64) {
-        self.count.fetch_sub(1, Ordering::AcqRel);
-        self.bytes.fetch_sub(bytes, Ordering::AcqRel);
-    }
-}
-
-/// A request that counts towards an [`Admission`] until this is dropped.
-#[derive(Debug)]
-pub(crate) struct Permit {
-    shared: Arc<AdmissionState>,
-    bytes: u64,
-    /// The permit of the same request in a narrower [`Admission`].
-    share: Option<Box<Permit>>,
-}
-
-impl Admission {
-    /// Allows at most this many requests and bytes at a time.
-    pub(crate) fn new(max_count: u64, max_bytes: u64) -> Self {
-        Self { shared: Arc::new(AdmissionState { max_count, max_bytes, ..Default::default() }) }
-    }
-
-    /// The limits of one of many groups. Its requests also count here, and it may hold no more than
-    /// is still free here: half at most.
-    #[cfg(feature = "groups")]
-    pub(crate) fn for_group(&self) -> Self {
-        let AdmissionState { max_count, max_bytes, .. } = *self.shared;
-        let node = Some(self.shared.clone());
-        Self {
-            shared: Arc::new(AdmissionState { max_count, max_bytes, node, ..Default::default() }),
-        }
-    }
-
-    /// Admits one proposal or read of this size.
-    ///
-    /// # Errors
-    /// `Overloaded` if a limit is reached. The size of a single request is not limited.
-    pub(crate) fn admit(&self, bytes: u64) -> Result<Permit> {
-        self.admit_within(bytes, self.shared.max_count, self.shared.max_bytes)
-    }
-
-    /// Admits a request that is neither a proposal nor a read. It may use the extra slots, so that
-    /// a node can still be inspected and managed under full load.
-    ///
-    /// # Errors
-    /// `Overloaded` if there are [`RESERVED`] requests more than the limit for proposals and reads.
-    pub(crate) fn reserve(&self) -> Result<Permit> {
-        self.admit_within(0, self.shared.max_count.saturating_add(RESERVED), 0)
-    }
-
-    /// As [`Admission::admit`], with these limits in place of its own.
-    pub(crate) fn admit_within(
-        &self,
-        bytes: u64,
-        max_count: u64,
-        max_bytes: u64,
-    ) -> Result<Permit> {
-        let (mut count, mut before) = self.shared.add(bytes);
-        if let Some(node) = &self.shared.node {
-            let (all, all_bytes) = node.add(bytes);
-            (count, before) = (count + all, before + all_bytes);
-        }
-        let permit = Permit { shared: self.shared.clone(), bytes, share: None };
-        if count >= max_count {
-            return Err(Error::Overloaded { what: "requests in flight", bound: max_count });
-        }
-        if bytes > 0 && before > 0 && before + bytes > max_bytes {
-            return Err(Error::Overloaded { what: "bytes in flight", bound: max_bytes });
-        }
-        Ok(permit)
-    }
-
-    /// How many requests and bytes are in flight.
-    pub(crate) fn in_flight(&self) -> (u64, u64) {
-        (self.shared.count.load(Ordering::Acquire), self.shared.bytes.load(Ordering::Acquire))
-    }
-}
-
-impl Drop for Permit {
-    fn drop(&mut self) {
-        self.shared.remove(self.bytes);
-        if let Some(node) = &self.shared.node {
-            node.remove(self.bytes);
-        }
-    }
-}
-
 #[cfg(test)]
 #[expect(clippy::unwrap_used, reason = "tests")]
 mod tests {
@@ -431,29 +320,5 @@ mod tests {
         one.leave_to_twin();
         drop(two);
         assert!(matches!(waiter.answer(), Some(Err(Error::ReplyLost))));
-    }
-
-    #[test]
-    fn admission_refuses_at_its_bounds_and_recovers() {
-        let admission = Admission::new(2, 100);
-        let a = admission.admit(1000).unwrap();
-        assert!(matches!(admission.admit(1), Err(Error::Overloaded { .. })));
-        drop(a);
-        let b = admission.admit(10).unwrap();
-        let c = admission.admit(10).unwrap();
-        assert!(matches!(admission.admit(1), Err(Error::Overloaded { .. })));
-        drop((b, c));
-        assert_eq!(admission.in_flight(), (0, 0));
-    }
-
-    #[test]
-    fn load_leaves_room_for_requests_of_another_kind() {
-        let admission = Admission::new(2, 100);
-        let load = (admission.admit(60).unwrap(), admission.admit(40).unwrap());
-        assert!(matches!(admission.admit(1), Err(Error::Overloaded { .. })));
-        let others: Vec<Permit> = (0..RESERVED).map(|_| admission.reserve().unwrap()).collect();
-        assert!(matches!(admission.reserve(), Err(Error::Overloaded { .. })));
-        drop((load, others));
-        assert_eq!(admission.in_flight(), (0, 0));
     }
 }
