@@ -15,6 +15,8 @@ use crate::base::zoo::{self, Bug};
 
 const UNKNOWN: &str = "holds a record of a kind that this release does not know: start this node \
                        with the newer release that wrote it. Nothing was changed";
+/// A block that the search for frames skips at once.
+static ZEROS: [u8; 256] = [0; 256];
 
 /// A file in the directory that may be a segment.
 #[derive(Clone, Debug)]
@@ -135,7 +137,10 @@ pub(super) struct Strays {
 /// one.
 pub(super) fn strays(bytes: &[u8], from: usize, salt: Salt, newest: u64, write: u64) -> Strays {
     let mut found = Strays::default();
-    for at in (from.next_multiple_of(8)..bytes.len()).step_by(8) {
+    // Most of a new segment is zeros, and the first eight bytes of a frame never are.
+    let blocks = (from.next_multiple_of(8)..bytes.len()).step_by(ZEROS.len());
+    let written = blocks.filter(|start| !bytes[*start..].starts_with(&ZEROS));
+    for at in written.flat_map(|start| (start..start + ZEROS.len()).step_by(8)) {
         let Some(frame) = bytes.get(at..).and_then(|rest| FrameHeader::parse(salt, rest)) else {
             continue;
         };
@@ -152,4 +157,21 @@ pub(super) fn strays(bytes: &[u8], from: usize, salt: Salt, newest: u64, write: 
         }
     }
     found
+}
+
+#[test]
+fn a_stray_frame_is_found_at_every_offset_among_zeros() {
+    use super::{frame::Encoder, record::Frame};
+
+    let (salt, block) = (Salt(7), ZEROS.len());
+    for (from, tail) in [(0, 0), (3, block), (40, 2 * block + 1)] {
+        for at in (40..3 * block).step_by(8) {
+            let buf = &mut vec![0; at];
+            Encoder { buf, salt, generation: 1, begins: false, write: 2, chain: 0 }
+                .put(Frame::Seal { clean: false }, 0);
+            buf.resize(buf.len() + tail, 0);
+            assert_eq!(strays(buf, from, salt, 1, 1).later, Some(at as u64));
+            assert_eq!(strays(buf, at + 1, salt, 1, 1).later, None);
+        }
+    }
 }
