@@ -8,6 +8,8 @@ use crate::error::{Error, Result};
 /// Extra slots for status and administrative requests, which remain available when proposals and
 /// reads have reached their limit.
 const RESERVED: u64 = 1024;
+/// The unit of the upper half of [`AdmissionState::count`].
+const ABANDONED: u64 = 1 << 32;
 
 /// Limits the number and the size of the requests in flight. Clones share the limits and are cheap.
 #[derive(Clone, Debug)]
@@ -17,6 +19,8 @@ pub(crate) struct Admission {
 
 #[derive(Debug, Default)]
 struct AdmissionState {
+    /// The requests in flight, and in the upper half those of them whose callers have gone away.
+    /// They share a word, so that one load sees both.
     count: AtomicU64,
     bytes: AtomicU64,
     max_count: u64,
@@ -28,11 +32,12 @@ struct AdmissionState {
 impl AdmissionState {
     /// Counts a request. Returns the count and the bytes before it.
     fn add(&self, bytes: u64) -> (u64, u64) {
-        (self.count.fetch_add(1, Ordering::AcqRel), self.bytes.fetch_add(bytes, Ordering::AcqRel))
+        let count = self.count.fetch_add(1, Ordering::AcqRel) % ABANDONED;
+        (count, self.bytes.fetch_add(bytes, Ordering::AcqRel))
     }
 
-    fn remove(&self, bytes: u64) {
-        self.count.fetch_sub(1, Ordering::AcqRel);
+    fn remove(&self, count: u64, bytes: u64) {
+        self.count.fetch_sub(count, Ordering::AcqRel);
         self.bytes.fetch_sub(bytes, Ordering::AcqRel);
     }
 }
@@ -41,6 +46,8 @@ impl AdmissionState {
 #[derive(Debug)]
 pub(crate) struct Permit {
     shared: Arc<AdmissionState>,
+    /// What it has added to [`AdmissionState::count`].
+    count: u64,
     bytes: u64,
     /// The permit of the same request in a narrower [`Admission`].
     pub(super) share: Option<Box<Permit>>,
@@ -92,7 +99,7 @@ impl Admission {
             let (all, all_bytes) = node.add(bytes);
             (count, before) = (count + all, before + all_bytes);
         }
-        let permit = Permit { shared: self.shared.clone(), bytes, share: None };
+        let permit = Permit { shared: self.shared.clone(), count: 1, bytes, share: None };
         if count >= max_count {
             return Err(Error::Overloaded { what: "requests in flight", bound: max_count });
         }
@@ -104,15 +111,32 @@ impl Admission {
 
     /// How many requests and bytes are in flight.
     pub(crate) fn in_flight(&self) -> (u64, u64) {
-        (self.shared.count.load(Ordering::Acquire), self.shared.bytes.load(Ordering::Acquire))
+        let count = self.shared.count.load(Ordering::Acquire) % ABANDONED;
+        (count, self.shared.bytes.load(Ordering::Acquire))
+    }
+
+    /// Whether a caller still waits for a request in flight.
+    pub(crate) fn has_callers(&self) -> bool {
+        let count = self.shared.count.load(Ordering::Acquire);
+        count % ABANDONED > count / ABANDONED
+    }
+}
+
+impl Permit {
+    /// The caller has gone away. The request still holds memory, so it still counts for the limits.
+    pub(super) fn abandon(&mut self) {
+        self.count += ABANDONED;
+        for state in self.shared.node.iter().chain([&self.shared]) {
+            state.count.fetch_add(ABANDONED, Ordering::AcqRel);
+        }
     }
 }
 
 impl Drop for Permit {
     fn drop(&mut self) {
-        self.shared.remove(self.bytes);
+        self.shared.remove(self.count, self.bytes);
         if let Some(node) = &self.shared.node {
-            node.remove(self.bytes);
+            node.remove(self.count, self.bytes);
         }
     }
 }
@@ -121,6 +145,26 @@ impl Drop for Permit {
 #[expect(clippy::unwrap_used, reason = "tests")]
 mod tests {
     use super::*;
+    use crate::call::reply::reply;
+
+    #[test]
+    fn a_request_without_a_caller_counts_only_for_the_limits() {
+        let node = Admission::new(4, 100);
+        for admission in [
+            node.clone(),
+            #[cfg(feature = "groups")]
+            node.for_group(),
+        ] {
+            let (abandoned, _) = reply::<u8>(admission.admit(7).ok());
+            assert_eq!((node.has_callers(), node.in_flight()), (false, (1, 7)));
+            let (awaited, waiter) = reply::<u8>(admission.admit(1).ok());
+            assert!(node.has_callers() && admission.has_callers());
+            drop(abandoned);
+            assert!(node.has_callers() && admission.has_callers());
+            drop((awaited, waiter));
+            assert_eq!((node.has_callers(), node.in_flight()), (false, (0, 0)));
+        }
+    }
 
     #[test]
     fn admission_refuses_at_its_bounds_and_recovers() {

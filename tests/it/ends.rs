@@ -11,7 +11,7 @@ use tokio::sync::Semaphore;
 
 use crate::support::{
     ANY_PORT, Calls, Faulty, Journal, Lines, Running, Spawn, alone, assert_err, assert_fails,
-    cluster_of, config, journals, listen, listen_at, logger, on_disk,
+    cluster_of, config, journals, listen, listen_at, logger, on_disk, steady, within_limit,
 };
 
 /// One node with a [`Faulty`] Store, and the semaphore that lets the Store continue.
@@ -69,6 +69,20 @@ async fn shutdown_finishes_what_is_in_flight_and_refuses_the_rest() {
     waiting.await.unwrap().unwrap();
     stopping.await.unwrap().unwrap();
     cluster.ended(1).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn shutdown_without_a_quorum_does_not_wait_for_a_call_that_was_cancelled() {
+    let config = Config { request_timeout: Duration::from_secs(600), ..steady(config()) };
+    let mut cluster = journals(3, config).await;
+    let leader = cluster.leader().await.unwrap();
+    let mailbox = cluster.mailbox(leader).unwrap();
+    mailbox.propose("committed").await.unwrap();
+    cluster.partition(&[&[1], &[2], &[3]]);
+    let cancelled = mailbox.spawn_propose("only appended");
+    mailbox.until(|s| s.leader_id != leader).await;
+    cancelled.abort();
+    within_limit(cluster.stop(leader)).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]

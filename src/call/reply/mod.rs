@@ -268,7 +268,10 @@ impl<T> Waiter<T> {
 
 impl<T> Drop for Waiter<T> {
     fn drop(&mut self) {
-        self.call.closed.store(true, Ordering::Release);
+        if !self.call.closed.load(Ordering::Acquire) {
+            self.call.closed.store(true, Ordering::Release);
+            lock(&self.call.slot).permit.iter_mut().for_each(Permit::abandon);
+        }
     }
 }
 

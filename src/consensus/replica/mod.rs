@@ -165,10 +165,9 @@ impl Replica {
         self.held.deadline().into_iter().chain(self.drain_deadline).fold(tick, Uptime::min)
     }
 
-    /// Whether a graceful stop is complete: no request is in flight, or the drain deadline has
-    /// passed.
-    pub(crate) fn is_drained(&self, now: Uptime, has_requests: bool) -> bool {
-        self.drain_deadline.is_some_and(|deadline| !has_requests || now >= deadline)
+    /// Whether a graceful stop is complete: no caller waits, or the drain deadline has passed.
+    pub(crate) fn is_drained(&self, now: Uptime, has_callers: bool) -> bool {
+        self.drain_deadline.is_some_and(|deadline| !has_callers || now >= deadline)
     }
 
     /// The jobs that the Store still gets when the replica stops.

@@ -140,9 +140,9 @@ impl EventLoop {
             }
             // Answering a request does not wake the loop, so a graceful stop notices that the last
             // one has finished only at the replica's next deadline.
-            let has_requests = self.group.admission.in_flight().0 > 0;
+            let has_callers = self.group.admission.has_callers();
             uptime = self.started.elapsed();
-            if self.replica.is_drained(uptime, has_requests) {
+            if self.replica.is_drained(uptime, has_callers) {
                 return Ok(Stop::Drain);
             }
             uptime = self.wait(&mut timer, uptime).await;
