@@ -281,16 +281,21 @@ impl Reading {
         read
     }
 
-    /// Tells the archiver, which raises the alarm and orders new bases.
-    fn report_damage(&self, Damage { bases, chapter, reason }: Damage) -> Result<()> {
+    /// The history of another cluster has no archiver to tell.
+    fn report_damage(&self, damage: Damage) -> Result<()> {
         if self.cluster == self.member.cluster()? {
-            let mut all = lock(&self.member.damage);
-            let all = all.get_or_insert_default();
-            all.bases.retain(|base| !bases.contains(base));
-            all.bases.extend(bases);
-            (all.chapter, all.reason) = (all.chapter.max(chapter), reason);
+            self.tell_archiver(damage);
         }
         Ok(())
+    }
+
+    /// The archiver then raises the alarm and orders new bases.
+    fn tell_archiver(&self, Damage { bases, chapter, reason }: Damage) {
+        let mut all = lock(&self.member.damage);
+        let all = all.get_or_insert_default();
+        all.bases.retain(|base| !bases.contains(base));
+        all.bases.extend(bases);
+        (all.chapter, all.reason) = (all.chapter.max(chapter), reason);
     }
 
     /// Repeats work that has failed at a damaged base, and has replaced nothing.

@@ -124,7 +124,7 @@ pub struct Restored {
     /// restored.
     pub left_out: Vec<String>,
     /// The point that undoes this restore, with all writes up to it. Groups that it has created stay.
-    /// None if it has replaced no state that the archive has.
+    /// None if it has replaced no state that the archive has, or the archive lacks the restore so far.
     #[serde(serialize_with = "maybe_as_text")]
     pub undo: Option<Point>,
     /// Whether the archive already has the restored states. A large one takes longer.
@@ -167,10 +167,12 @@ impl fmt::Display for Restored {
             writeln!(f, "The archive does not have the restored state yet: see `raftctl status`.")?;
         }
         let Some(undo) = self.undo else {
-            return f
-                .write_str("Done. It has replaced no archived state, so there is no undo point.");
+            return f.write_str(match self.is_archived {
+                true => "Done. It has replaced no archived state, so there is no undo point.",
+                false => "Once it has, look for the undo point in `raftctl history`.",
+            });
         };
-        for state in self.states.iter().filter(|state| state.undo.is_none()) {
+        for state in self.states.iter().filter(|state| self.is_archived && state.undo.is_none()) {
             writeln!(
                 f,
                 "{}It has no earlier state, so an undo leaves it.",
@@ -214,5 +216,17 @@ impl fmt::Display for Verified {
         problems.iter().try_for_each(|problem| write!(f, "\n  - {problem}"))?;
         let remedy = "\nPut these objects back if you can. See \"Damage\" in docs/archive.md.";
         f.write_str(if problems.is_empty() { "" } else { remedy })
+    }
+}
+
+#[test]
+fn an_undo_is_ruled_out_only_once_the_restore_is_archived() {
+    let time = SystemTime::UNIX_EPOCH;
+    for (undo, claim) in [(None, "no undo point"), (Some(Point::Undo(time)), "an undo leaves it")] {
+        for is_archived in [false, true] {
+            let states = vec![RestoredState { group: None, index: 1, time, undo: None }];
+            let text = Restored { states, left_out: Vec::new(), undo, is_archived }.to_string();
+            assert_eq!(text.contains(claim), is_archived, "{text}");
+        }
     }
 }

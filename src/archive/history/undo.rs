@@ -9,7 +9,7 @@ use tokio::time::Instant;
 use super::chain::Chain;
 use super::reports::RestoredState;
 use super::{Reading, await_segment};
-use crate::archive::format::{Base, Group, Ledger, Span, reason};
+use crate::archive::format::{Damage, Group, Ledger, reason};
 use crate::archive::point::{Point, time_at};
 use crate::archive::reader::Current;
 use crate::error::{Error, Result};
@@ -25,10 +25,7 @@ impl Reading {
             return Ok(objects.load().await?.ledger);
         }
         let names: BTreeSet<&String> = chains.iter().map(|chain| &chain.group.name).collect();
-        let is_kept = |span: &Span| span.usable().any(Base::is_sound);
-        let lacks = |g: &&Group| {
-            g.deleted.is_none() && names.contains(&g.name) && !g.spans.last().is_some_and(is_kept)
-        };
+        let lacks = |g: &&Group| g.deleted.is_none() && names.contains(&g.name) && !g.has_base();
         let began = Instant::now();
         let cause = loop {
             if let Err(error) = await_segment(&self.member, limit).await {
@@ -36,7 +33,9 @@ impl Reading {
             }
             let Current { ledger, damage, .. } = objects.load().await?;
             if let Some(damage) = damage {
-                break format!("{damage}. `raftctl verify` begins a new base");
+                let cause = format!("{damage}. The cluster now takes a new base");
+                self.tell_archiver(Damage { bases: Vec::new(), chapter: u64::MAX, reason: damage });
+                break cause;
             }
             let Some(group) = ledger.groups.values().find(lacks) else { return Ok(ledger) };
             if began.elapsed() >= limit {

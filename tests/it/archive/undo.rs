@@ -66,15 +66,19 @@ async fn r55_a_state_without_a_base_is_replaced_only_with_consent() {
 
 #[tokio::test]
 async fn r55_a_state_after_a_lost_segment_is_not_replaced_until_it_has_a_base() {
-    let site = Site::new();
-    let (node, words) = site.words("1").await;
-    let early = add(&words, "early").await;
-    add(&words, "late").await;
-    fs::remove_file(&site.holding("late")[0]).unwrap();
-    assert_fails(node.history().restore(early).await, "could not be undone");
-    assert_fails(node.history().restore(Point::Latest).await, "Put it back");
-    flush(&node).await;
-    let undo = node.history().restore(early).await.unwrap().undo.unwrap();
-    let past = node.history().open::<Words>(undo).await.unwrap();
-    assert_eq!(past.query(()).await.unwrap(), "early late");
+    for is_latest in [false, true] {
+        let site = Site::new();
+        let (node, words) = site.words("1").await;
+        let early = add(&words, "early").await;
+        add(&words, "late").await;
+        fs::remove_file(&site.holding("late")[0]).unwrap();
+        match is_latest {
+            false => assert_fails(node.history().restore(early).await, "could not be undone"),
+            true => assert_fails(node.history().restore(Point::Latest).await, "Put it back"),
+        }
+        flush(&node).await;
+        let undo = node.history().restore(early).await.unwrap().undo.unwrap();
+        let past = node.history().open::<Words>(undo).await.unwrap();
+        assert_eq!(past.query(()).await.unwrap(), "early late");
+    }
 }
