@@ -42,7 +42,7 @@ impl Life {
         let group = running.group.clone();
         let ended =
             |failure: Option<Error>| failure.map_or(Stop::Ended, |e| Stop::Failed(e.into()));
-        let mut database = std::pin::pin!(async {
+        let mut database = Box::pin(async {
             #[cfg(feature = "sqlite")]
             tokio::select! {
                 biased;
@@ -67,7 +67,8 @@ impl Life {
                 stop = &mut database => break stop,
                 never = self.report(&group, placement.as_deref()) => match never {},
                 changed = wanted.changed() => if changed.is_err() {
-                    // The requests in flight may still finish.
+                    // The requests in flight may still finish. No caller waits for a migration.
+                    drop(database);
                     running.group.inbox.refuse_requests();
                     break ended(running.ended().await);
                 }
