@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 
-use crate::call::admission::Admission;
+use crate::call::reply::admission::Admission;
 use crate::runtime::driver::metrics::groups::Tally;
 use crate::types::RaftId;
 

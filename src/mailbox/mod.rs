@@ -26,7 +26,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::base::protocol::KEY_HORIZON;
-use crate::call::admission::Admission;
+use crate::call::reply::admission::Admission;
 use crate::call::reply::clock;
 use crate::call::reply::{Reply, Waiter};
 use crate::config::LONGEST_TIMEOUT;

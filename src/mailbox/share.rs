@@ -4,14 +4,14 @@
 //! node, even if its caller has given up.
 
 use super::Mailbox;
-use crate::call::admission::Permit;
+use crate::call::reply::admission::Permit;
 use crate::error::Result;
 
 impl Mailbox {
     /// The same handle, whose requests and those of its clones stay within [`Mailbox::share_of`].
     #[cfg(feature = "client")]
     pub(crate) fn for_clients(&self) -> Self {
-        Self { share: Some(crate::call::admission::Admission::new(0, 0)), ..self.clone() }
+        Self { share: Some(crate::call::reply::admission::Admission::new(0, 0)), ..self.clone() }
     }
 
     /// The part of a limit of the node that its clients may use. The leader also admits what the

@@ -8,6 +8,7 @@
 //! - Either the caller gives up first, or the command is appended first, never both. So `Timeout`
 //!   guarantees that a command was *not* applied.
 
+pub(crate) mod admission;
 pub(crate) mod clock;
 
 use std::future::poll_fn;
@@ -16,10 +17,10 @@ use std::sync::{Arc, Mutex};
 use std::task::{Poll, Waker};
 use std::time::Duration;
 
-use super::admission::Permit;
 use crate::base::lock::lock;
 use crate::base::zoo::{self, Bug};
 use crate::error::{Error, Result};
+use admission::Permit;
 
 const WAITING: u8 = 0;
 const APPENDED: u8 = 1;

@@ -35,7 +35,7 @@ use super::replica_handle::ReplicaHandle;
 use super::replica_handle::further::Operations;
 use super::snapshot_transfer::Turns;
 use crate::base::lock::lock;
-use crate::call::admission::Admission;
+use crate::call::reply::admission::Admission;
 use crate::consensus::multi_raft::bundle::Rpc;
 use crate::consensus::multi_raft::measured::Volume;
 use crate::consensus::multi_raft::pulses::Readiness;

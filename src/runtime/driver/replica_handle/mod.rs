@@ -27,7 +27,7 @@ use super::metrics::Metrics;
 use super::staging::Staging;
 use crate::base::lock::lock;
 use crate::base::pb::{self, refused::Code, response::Kind as Answer};
-use crate::call::admission::Admission;
+use crate::call::reply::admission::Admission;
 use crate::call::reply::{Reply, Waiter, reply};
 use crate::config::Checks;
 use crate::consensus::node::event::{Applied, Event, Freshness, Read};
