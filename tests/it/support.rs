@@ -46,11 +46,18 @@ impl Store for Journal {
     }
 
     async fn snapshot(&self) -> Result<Vec<u8>> {
-        Ok(bincode::serialize(&self.commands)?)
+        // What bincode writes. It would go byte by byte, which is slow without optimisation.
+        let mut snapshot = bincode::serialize(&self.commands.len())?;
+        for command in &self.commands {
+            bincode::serialize_into(&mut snapshot, &command.len())?;
+            snapshot.extend_from_slice(command);
+        }
+        Ok(snapshot)
     }
 
     async fn restore(&mut self, snapshot: &[u8]) -> Result<()> {
-        self.commands = bincode::deserialize(snapshot)?;
+        let commands: Vec<&[u8]> = bincode::deserialize(snapshot)?;
+        self.commands = commands.into_iter().map(Vec::from).collect();
         Ok(())
     }
 
