@@ -5,7 +5,7 @@
 declare -A lanes=(
   [quick]='format scripts main-job build tests clients short-simulations short-chaos lints released-programs'
   [faults]='optimised clusters found operations statefulset gate growth released-builds upgrades simulations guard'
-  [matrix]='dependencies alerts workflows generated features docs lowest oldest-sqlite dependent platforms s3'
+  [matrix]='dependencies alerts workflows released-tests generated features docs lowest oldest-sqlite dependent platforms s3'
   [long]='shared-runtime all-sqlites fuzzers wine'
 )
 
@@ -16,7 +16,9 @@ schedule_quick() {
   run main-job build
   beside short-simulations
   run clients short-chaos
-  beside lints released-programs
+  await
+  # The lints come last, because they can use both cores up to their end.
+  beside released-programs lints
   run tests
   await
 }
@@ -24,7 +26,7 @@ schedule_quick() {
 schedule_full() {
   beside optimised platforms
   run format scripts dependencies alerts workflows main-job build clients short-chaos tests
-  run short-simulations lints released-programs generated features docs lowest oldest-sqlite
+  run short-simulations lints released-programs released-tests generated features docs lowest oldest-sqlite
   run dependent s3 released-builds
   await
   beside simulations
@@ -91,15 +93,16 @@ step_clients() {
   .ci/locks "$unoptimised/locks" "$unoptimised/lockctl"
 }
 
+# The unit tests run further seeds of each simulator, and the step `simulations` hundreds.
 step_short_simulations() {
   local prove=(cargo test --locked --test prove --) first=$RAFTLINE_FIRST_SEED
-  "${prove[@]}" sim --first "$first" --seeds 20
-  "${prove[@]}" lifecycle --first "$first" --seeds 10
-  "${prove[@]}" plain --first "$first" --seeds 10
-  "${prove[@]}" groups --first "$first" --seeds 4
-  "${prove[@]}" flawed --first "$first" --seeds 4
-  "${prove[@]}" tenants --first "$first" --seeds 6
-  "${prove[@]}" archive --first "$first" --seeds 3
+  "${prove[@]}" sim --first "$first" --seeds 6
+  "${prove[@]}" lifecycle --first "$first" --seeds 2
+  "${prove[@]}" plain --first "$first" --seeds 2
+  "${prove[@]}" groups --first "$first" --seeds 1
+  "${prove[@]}" flawed --first "$first" --seeds 1
+  "${prove[@]}" tenants --first "$first" --seeds 2
+  "${prove[@]}" archive --first "$first" --seeds 1
   "${prove[@]}" planner --first "$first" --seeds 20
 }
 
@@ -116,7 +119,7 @@ step_lints() {
   cargo clippy --locked --test={prove,chaos} -- -D warnings
 }
 
-step_released_programs() { tests/released/programs; }
+step_released_programs() { tests/released/programs --examples --test 'surface-*' --test 'getting_started-*'; }
 
 # The lane `faults`: one optimised build serves all steps.
 
@@ -218,6 +221,8 @@ step_dependencies() { .ci/dependencies ${RAFTLINE_FETCH_ADVISORIES:+--fetch}; }
 step_alerts() { .ci/alerts; }
 
 step_workflows() { .ci/workflows; }
+
+step_released_tests() { tests/released/programs --test 'it-*'; }
 
 step_generated() {
   local file
