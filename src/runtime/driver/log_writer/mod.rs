@@ -188,6 +188,8 @@ impl LogQueue {
         let has_store = monitor.as_ref().is_some_and(Monitor::watches_store);
         if has_store {
             log.leave_free(config.disk_reserve);
+            // The first poll may come after the first commands, such as a migration.
+            monitor.iter().for_each(|monitor| monitor.report(None));
         }
         let gauge = Gauge::new(config.disk_reserve, has_store);
         let (in_memory, is_void) = (log.is_in_memory(), log.is_void());
