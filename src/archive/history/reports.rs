@@ -169,7 +169,7 @@ impl fmt::Display for Restored {
         let Some(undo) = self.undo else {
             return f.write_str(match self.is_archived {
                 true => "Done. It has replaced no archived state, so there is no undo point.",
-                false => "Once it has, look for the undo point in `raftctl history`.",
+                false => "Done. Once it has, `raftctl history` shows any undo point.",
             });
         };
         for state in self.states.iter().filter(|state| self.is_archived && state.undo.is_none()) {

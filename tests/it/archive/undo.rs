@@ -2,6 +2,8 @@
 
 use std::sync::atomic::Ordering::Relaxed;
 
+use raftline::testing::advance_wall_clock;
+
 use super::*;
 
 #[tokio::test]
@@ -62,6 +64,30 @@ async fn r55_a_state_without_a_base_is_replaced_only_with_consent() {
     assert_eq!(node.history().ranges().await.unwrap().len(), 2);
     node.history().force().restore(empty).await.unwrap();
     assert_eq!(node.history().ranges().await.unwrap().len(), 3);
+}
+
+#[tokio::test]
+async fn r55_an_undo_does_not_rely_on_the_base_before_a_damaged_one() {
+    let (site, store) = (Site::new(), Counter::default());
+    let config = Config { own_thread: false, ..site.config("1") };
+    let raft = Raft::new(ANY_PORT, store.clone(), logger(), config).unwrap();
+    let node = raft.with_archive(site.archive(DAY), |_| Ok(Counter::default())).spawn_lead(1);
+    let empty = flush(&node).await;
+    let first = site.folder("bases").remove(0);
+    node.propose("").await.unwrap();
+    flush(&node).await;
+    advance_wall_clock(DAY / 2);
+    until(|| site.folder("bases").len() > 1).await;
+    node.propose("").await.unwrap();
+    store.1.store(1, Relaxed);
+    // The ledger lists a base a moment after its upload.
+    while node.history().verify().await.unwrap().problems.is_empty() {
+        let second = site.folder("bases").into_iter().filter(|base| *base != first);
+        second.for_each(|base| fs::write(base, "rot").unwrap());
+    }
+    let restore = async |limit| node.with_timeout(limit).history().restore(empty).await;
+    assert_times_out(Duration::from_millis(200), restore, "undone: the state waits for a base")
+        .await;
 }
 
 #[tokio::test]
