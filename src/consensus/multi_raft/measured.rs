@@ -14,6 +14,14 @@ const STEP: u64 = 64 << 10;
 /// Identifies a disk that Stores write to.
 pub(crate) type Volume = u64;
 
+/// The disk of one Store.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct StoreVolume {
+    pub(crate) volume: Volume,
+    /// The free space at the start of the replica. It counts until the node has measured the volume.
+    pub(crate) at_start: Option<FreeSpace>,
+}
+
 #[derive(Debug, Default)]
 pub(super) struct Measured {
     space: Option<FreeSpace>,
@@ -41,9 +49,9 @@ impl Measured {
     }
 
     /// The resources of a replica whose Store writes to this disk.
-    pub(super) fn resources(&self, volume: Option<Volume>) -> Option<Resources> {
-        let Some(volume) = volume else { return self.resources };
-        let store = self.volumes.get(&volume).copied();
+    pub(super) fn resources(&self, disk: Option<StoreVolume>) -> Option<Resources> {
+        let Some(disk) = disk else { return self.resources };
+        let store = self.volumes.get(&disk.volume).copied().or(disk.at_start);
         Some(Resources { store, ..self.resources.unwrap_or_default() })
     }
 
@@ -97,6 +105,7 @@ fn a_full_disk_of_stores_is_new_once_and_concerns_only_their_replicas() {
         measured.check_disks()
     });
     assert_eq!(checked, [(false, false), (true, true), (true, false), (true, true), (true, false)]);
-    let seen = [Some(1), Some(2), None].map(|volume| measured.resources(volume)?.store);
-    assert_eq!(seen, [Some(space(3)), Some(space(9)), None]);
+    let on = |volume| Some(StoreVolume { volume, at_start: Some(space(1)) });
+    let seen = [on(1), on(2), on(3), None].map(|disk| measured.resources(disk)?.store);
+    assert_eq!(seen, [Some(space(3)), Some(space(9)), Some(space(1)), None]);
 }

@@ -43,7 +43,7 @@ use crate::storage::log::shared::{GroupId, ReplicaId};
 use crate::types::{Index, Message, RaftId};
 use bundle::{Item, Rpc, Signal};
 use common::Common;
-use measured::Volume;
+use measured::{StoreVolume, Volume};
 use pulses::{Readiness, TickTargets};
 use queue::Queue;
 use slot::{Port, Slot, TRIM_BYTES, Trim};
@@ -263,7 +263,7 @@ impl MultiRaft {
     }
 
     /// Sets the disk that the Store of a replica writes to, before its first step.
-    pub(crate) fn set_volume(&mut self, group: GroupId, volume: Option<Volume>) {
+    pub(crate) fn set_volume(&mut self, group: GroupId, volume: Option<StoreVolume>) {
         self.slots.get_mut(&group).into_iter().for_each(|slot| slot.volume = volume);
     }
 

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use super::bundle::{Item, Signal};
 use super::common::Common;
 use super::leaders::Return;
-use super::measured::Volume;
+use super::measured::StoreVolume;
 use super::node_of;
 use super::sleep::{Facts, Sleep};
 use super::waiting::Keys;
@@ -103,7 +103,7 @@ pub(super) struct Slot {
     /// The version of the node's measurements that the replica has seen.
     measured: u64,
     /// The disk of its Store. None if that is in memory.
-    pub(super) volume: Option<Volume>,
+    pub(super) volume: Option<StoreVolume>,
     pub(super) trim: Trim,
     /// The size of its log and of its lag after the last step, in bytes.
     pub(super) log_bytes: u64,

@@ -80,7 +80,7 @@ impl StoreDisk {
         self.growth().map_or(space, |growth| FreeSpace { free: growth.usable(space.free), ..space })
     }
 
-    fn room(&self) -> Option<FreeSpace> {
+    pub(super) fn room(&self) -> Option<FreeSpace> {
         self.measure().map(|space| self.usable(space))
     }
 

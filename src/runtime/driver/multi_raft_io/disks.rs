@@ -1,6 +1,6 @@
 //! Measures the disks that the Stores of the further groups write to (R19).
 //!
-//! Thousands of Stores share a few volumes, so each volume is measured once. That happens on neither
+//! Thousands of Stores share a few volumes, so a poll measures each volume once. It runs on neither
 //! the node's thread nor the log's, because a lost mount may block it.
 
 use std::collections::BTreeMap;
@@ -12,7 +12,7 @@ use std::sync::{Arc, Mutex};
 use super::{Hub, Order};
 use crate::base::lock::lock;
 use crate::base::tasks;
-use crate::consensus::multi_raft::measured::Volume;
+use crate::consensus::multi_raft::measured::{StoreVolume, Volume};
 use crate::runtime::driver::replica_handle::ReplicaHandle;
 use crate::runtime::driver::resources::StoreDisk;
 use crate::status::alarm::Kind;
@@ -43,10 +43,10 @@ impl Disks {
     }
 
     /// Watches the disk of a Store, and returns its volume. None for a Store in memory.
-    pub(super) fn add(&self, group: GroupId, disk: &StoreDisk) -> Option<Volume> {
+    pub(super) fn add(&self, group: GroupId, disk: &StoreDisk) -> Option<StoreVolume> {
         let volume = disk.is_watched().then(|| disk.path().map_or(Some(DATA_DIR), volume_of))??;
         lock(&self.stores).entry(volume).or_default().insert(group, disk.clone());
-        Some(volume)
+        Some(StoreVolume { volume, at_start: disk.room() })
     }
 
     pub(super) fn remove(&self, group: GroupId) {

@@ -37,7 +37,7 @@ use super::snapshot_transfer::Turns;
 use crate::base::lock::lock;
 use crate::call::reply::admission::Admission;
 use crate::consensus::multi_raft::bundle::Rpc;
-use crate::consensus::multi_raft::measured::Volume;
+use crate::consensus::multi_raft::measured::{StoreVolume, Volume};
 use crate::consensus::multi_raft::pulses::Readiness;
 use crate::consensus::node::Placement;
 use crate::error::{Error, Result, StorageError};
@@ -57,7 +57,7 @@ const MAX_READS: usize = 4;
 
 /// Work for the event loop.
 enum Order {
-    Start(Box<Launch>, Option<Volume>),
+    Start(Box<Launch>, Option<StoreVolume>),
     Stop(GroupId, oneshot::Sender<()>),
     Place(GroupId, Placement),
     Agreed(GroupId, (u32, u32)),

@@ -124,3 +124,19 @@ async fn the_disk_of_a_store_counts_in_health_placement_and_leadership() {
     nodes.handle(1).unwrap().kind.delete("a").await.unwrap();
     nodes.mailbox(1).unwrap().until(|status| !status.health.contains("store-disk-low")).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_store_on_a_full_disk_refuses_its_first_command() {
+    let (small, disk_reserve) = (tempfile::tempdir().unwrap(), 3 << 20);
+    set_free_space(small.path(), 2 << 20);
+    // The node polls the disks once in each election timeout, which is longer than the test.
+    let config = Config { disk_reserve, election_tick: 10_000, ..config() };
+    let store = OnDisk(Some(small.path().to_owned()), None);
+    let mut nodes = Cluster::groups(1, config, move |_, mut node| {
+        let kind = node.stores("k", store.clone());
+        (node.replicas(1), kind)
+    });
+    nodes.start(1).await.unwrap();
+    let group = nodes.handle(1).unwrap().open("a").await.unwrap();
+    assert_err!(group.propose("x").await, Error::DiskFull { .. });
+}
