@@ -305,7 +305,7 @@ impl Mailbox {
         self.ask(|reply| Event::Resign { reply }).await
     }
 
-    /// Stops the node: refuses new requests, hands leadership over, finishes the awaited ones,
+    /// Stops the node: refuses new requests, hands leadership over, answers waiting callers,
     /// seals the log. Returns when its threads, listener and directory lock are released. If the
     /// Store of this node calls it, it starts the shutdown and returns at once.
     ///

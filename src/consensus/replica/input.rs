@@ -10,7 +10,7 @@ use crate::types::{Message, RaftId};
 /// How a replica stops. The variants are ordered by urgency: the most urgent compares greatest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Stop {
-    /// Stop once no request is in flight, or after `Config::request_timeout`.
+    /// Stop once no caller waits, or after `Config::request_timeout`.
     Drain,
     /// Stop at once, without another step.
     Now,

@@ -265,8 +265,8 @@ impl Driver {
     }
 }
 
-/// Begins a graceful shutdown: refuses new requests, transfers leadership, and lets the requests in
-/// flight finish.
+/// Begins a graceful shutdown: refuses new requests, transfers leadership, and finishes the
+/// requests that are still awaited.
 async fn drain(group: &Arc<ReplicaHandle>) {
     group.inbox.refuse_requests();
     #[cfg(feature = "groups")]
