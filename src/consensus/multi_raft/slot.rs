@@ -101,7 +101,7 @@ pub(super) struct Slot {
     pub(super) durable: Option<u64>,
     pub(super) deferrable: Deferrable,
     /// The version of the node's measurements that the replica has seen.
-    measured: u64,
+    measured: Option<u64>,
     /// The disk of its Store. None if that is in memory.
     pub(super) volume: Option<StoreVolume>,
     pub(super) trim: Trim,
@@ -132,7 +132,7 @@ impl Slot {
             events: Vec::new(),
             durable: None,
             deferrable: Deferrable::default(),
-            measured: 0,
+            measured: None,
             volume: None,
             trim: Trim::No,
             log_bytes: 0,
@@ -272,7 +272,7 @@ impl Slot {
             }
         }
         input.completions.extend(self.durable.take().map(|number| Event::Persisted { number }));
-        if std::mem::replace(&mut self.measured, common.measured.version) != self.measured {
+        if self.measured.replace(common.measured.version) != self.measured {
             input.completions.extend(common.measured.resources(self.volume).map(Event::Resources));
             input.completions.extend(common.measured.space().map(Event::FreeSpace));
         }
