@@ -150,11 +150,12 @@ mod tests {
     #[test]
     fn a_request_without_a_caller_counts_only_for_the_limits() {
         let node = Admission::new(4, 100);
-        for admission in [
+        let admissions = [
             node.clone(),
             #[cfg(feature = "groups")]
             node.for_group(),
-        ] {
+        ];
+        for admission in admissions {
             let (abandoned, _) = reply::<u8>(admission.admit(7).ok());
             assert_eq!((node.has_callers(), node.in_flight()), (false, (1, 7)));
             let (awaited, waiter) = reply::<u8>(admission.admit(1).ok());
