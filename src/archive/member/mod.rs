@@ -26,6 +26,7 @@ use super::point::now;
 use super::program::Program;
 use crate::admin::remote::transfer::Transfers;
 use crate::base::lock::lock;
+use crate::base::{system, tasks};
 use crate::error::{Error, Result};
 use crate::mailbox::Mailbox;
 use crate::runtime::driver::replica_handle::{ReplicaHandle, wrong_receiver};
@@ -117,7 +118,11 @@ impl Member {
                 result = work => result,
             }
         });
-        runtime.spawn(task.boxed());
+        // Only a task set resumes concurrent calls in an order that a seed repeats.
+        match system::is_simulated() {
+            true => drop(tasks::spawn(task)),
+            false => drop(runtime.spawn(task.boxed())),
+        }
         Ok(contained(handle).boxed())
     }
 

@@ -341,3 +341,9 @@ fn r55_a_late_write_replaces_no_part_of_a_base() {
     let report = check(5040..5041, 1, false);
     assert!(report.failure.is_none(), "{:?}", report.failure);
 }
+
+#[test]
+fn a_seed_repeats_the_order_of_concurrent_restores() {
+    let report = check(3_596_022_448_048..3_596_022_448_049, 1, true);
+    assert!(report.failure.is_none(), "{:?}", report.failure);
+}
