@@ -92,8 +92,12 @@ bugs! {
     ResyncCoversLater "resync-covers-later" "R34" Lean(200, "nodes=3 resync=2000"), "the snapshot of a resync also replaces the entries above it";
     ResyncDropsJobs "resync-drops-jobs" "R34" Lean(200, "nodes=3 resync=2000"), "an abandoned resync never gives the Store the entries that it has held back";
     MoveUnannounced "move-unannounced" "L3" Lifecycle(100), "a node does not announce its new address";
-    CopyAnnounces "copy-announces" "R18" Lifecycle(300), "an old copy of a directory may change the address of its member";
-    LeaderCopyAnnounces "leader-copy-announces" "R18" Lifecycle(1000), "a copy of the leader's directory may change the address of the leader";
+    CopyDisplaces "copy-displaces" "R56" Plain(200), "a copy of a directory takes the place of a member that still answers";
+    JoinsAnyCaller "joins-any-caller" "R56" Plain(200), "an empty node joins a cluster that calls it, although its own peers are outside that one";
+    StrayServes "stray-serves" "R56" Plain(300), "a node that has bootstrapped alone serves beside the cluster that has it as a member";
+    RefusalIsSilence "refusal-is-silence" "R47" Plain(200), "a node that its peers refuse bootstraps a cluster";
+    FirstLeads "first-leads" "R48" Plain(300), "the first node that calls lead bootstraps, although a peer has larger contents";
+    ContentsUnkept "contents-unkept" "R48" Plain(200), "a join replaces the contents of a Store without a backup";
     RecoveredServes "recovered-serves" "L5" Lifecycle(300), "a recovered node serves although its list names another cluster";
     DamagedSegmentKept "damaged-segment-kept" "R36" Lifecycle(300), "a damaged segment counts as repaired while it is still written";
 

@@ -61,8 +61,9 @@ pub struct Config {
     /// before they bootstrap one. Default: none.
     #[doc(alias = "seeds")]
     pub peers: Vec<String>,
-    /// How many nodes bootstrap the cluster together in [`Raft::start`](crate::Raft::start).
-    /// Default: one for each address given to it, and all of those are initial members. If it is
+    /// How many nodes bootstrap the cluster together, in [`Raft::start`](crate::Raft::start) or in
+    /// [`Raft::lead`](crate::Raft::lead).
+    /// Default: one for each address given to `start`, and all of those are initial members. If it is
     /// set, the addresses are seeds, and some may be down: any group of this size that includes
     /// most of the seeds can bootstrap. If the only seed is a name that resolves to all nodes, the
     /// initial members are the nodes with the ids from 1 to this number. Must be the same on every
@@ -72,7 +73,7 @@ pub struct Config {
     /// leader does not get one too early. Default 0: no minimum.
     ///
     /// It applies to the *first* election only, and so to the initial members. With a minimum above
-    /// 1, `lead` is refused, and so is `start` with a shorter list or a lower `bootstrap_expect`.
+    /// 1, `lead` acts as `start`. Both refuse a shorter list, or a lower `bootstrap_expect`.
     /// Joining an existing cluster is not affected. A cluster that has ever had a leader keeps
     /// electing, however few members remain, also after all have restarted. Use the same value on
     /// every node.
@@ -158,7 +159,8 @@ pub struct Config {
     /// Whether this node is promoted to a voter automatically once it has joined and caught up.
     /// Default true. If false, it stays a learner, such as a read replica, until
     /// `Mailbox::promote`. The choice is replicated at the join: a later start with another value
-    /// changes nothing.
+    /// changes nothing. Such a node leaves the bootstrap to the peers that it lists, unless all of
+    /// them have this setting, too.
     pub auto_promote: bool,
     /// The leader removes a voter from which it has not heard for this long, if a quorum of the
     /// others is reachable. If that node comes back, it has to join with an empty directory. Use

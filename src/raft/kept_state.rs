@@ -9,25 +9,23 @@
 //! The log does not refer to that file. The first compaction deletes it, because a regular snapshot
 //! exists by then.
 
-use std::io::{self, Write};
 use std::panic::AssertUnwindSafe;
 use std::path::{Path, PathBuf};
 
 use futures::FutureExt;
-use sha2::{Digest as _, Sha256};
 use slog::{Logger, debug, warn};
 
+use super::fingerprint::{self, Fingerprint};
 use crate::consensus::node::Boot;
 use crate::consensus::replica::batch::{panicked, reason_of};
 use crate::consensus::replica::whole_state::check_restore;
 use crate::error::{Error, Result};
-use crate::runtime::cluster::bootstrap::InitialState;
 use crate::runtime::driver::applier::capture::write_snapshot;
 use crate::runtime::driver::data_dir::{BOOTSTRAP, blocking};
 use crate::storage::snapshot::SnapshotReader;
 use crate::storage::snapshot::dir::SnapshotDir;
+use crate::store::Store;
 use crate::store::stream::{Capture, Missing, Snapshot};
-use crate::store::{Store, digest};
 use crate::types::{Incarnation, Membership};
 
 const REMEDY: &str = "Before it replays the log, the node resets the Store with a snapshot that it \
@@ -118,10 +116,8 @@ async fn reset_to_initial_state<S: Store>(store: &mut S, start: Start) -> Result
         if !snapshots.positions()?.contains(&BOOTSTRAP) {
             return Ok(None);
         }
-        let mut hashing = Hashing::default();
-        // Reading to the end verifies the checksum.
-        io::copy(&mut snapshots.open_snapshot(BOOTSTRAP)?.into_body(), &mut hashing)?;
-        Ok(Some((snapshots.open_snapshot(BOOTSTRAP)?, hashing.finish())))
+        let first = fingerprint::of_file(&snapshots, BOOTSTRAP)?;
+        Ok(Some((snapshots.open_snapshot(BOOTSTRAP)?, first)))
     };
     let Some(now) = fingerprint_of(store).await? else { return Ok(()) };
     let read = blocking(read).await.inspect_err(|error| {
@@ -160,71 +156,19 @@ async fn reset_to_initial_state<S: Store>(store: &mut S, start: Start) -> Result
 /// Captures a snapshot of the Store. None if that fails; the failure is reported later, when a
 /// regular snapshot is due.
 async fn capture<S: Store>(store: &S) -> Result<Option<Capture>> {
-    let call = AssertUnwindSafe(async { store.capture().await }).catch_unwind();
-    match call.await {
-        Ok(Ok(capture)) => Ok(Some(capture)),
-        Ok(Err(e)) if Missing::is_in(&e) => {
+    match fingerprint::capture(store).await {
+        Ok(capture) => Ok(Some(capture)),
+        Err(e) if Missing::is_in(&e) => {
             let index = BOOTSTRAP.index;
             Err(Error::StoreFailed { index, reason: reason_of(e), remedy: MISSING_REMEDY })
         }
-        Ok(Err(_)) | Err(_) => Ok(None),
+        Err(_) => Ok(None),
     }
-}
-
-/// The state of a Store that has applied nothing, for the other initial members. None if it cannot
-/// be captured; the failure is reported later.
-pub(crate) async fn initial_state<S: Store>(store: &S, version: u32) -> Option<InitialState> {
-    let Fingerprint { size, mut hash } = fingerprint_of(store).await.ok()??;
-    // Equal states have equal digests, even if their snapshots differ in order.
-    let view = AssertUnwindSafe(async { store.digest().await }).catch_unwind().await;
-    if let Ok(Ok(Some(view))) = view {
-        hash = blocking(move || view.compute().map_err(Error::fatal)).await.unwrap_or(hash);
-    }
-    let program = digest::program(version, store).id;
-    Some(InitialState { size, hash: hash as u32, program: program as u32 })
-}
-
-/// The size and a hash of a snapshot, to compare states without holding them in memory.
-#[derive(Clone, Copy, PartialEq, Eq)]
-struct Fingerprint {
-    size: u64,
-    hash: u64,
 }
 
 async fn fingerprint_of<S: Store>(store: &S) -> Result<Option<Fingerprint>> {
     let Some(capture) = capture(store).await? else { return Ok(None) };
-    let hashed = blocking(move || {
-        let mut hashing = Hashing::default();
-        capture.write_to(&mut hashing)?;
-        Ok(hashing.finish())
-    });
-    Ok(hashed.await.ok())
-}
-
-/// Hashes a snapshot. NB: CRC-32 would not work. If a Store ends its snapshots with their own
-/// CRC-32, all of them have the same CRC-32.
-#[derive(Default)]
-struct Hashing {
-    hasher: Sha256,
-    size: u64,
-}
-
-impl Hashing {
-    fn finish(self) -> Fingerprint {
-        Fingerprint { size: self.size, hash: digest::first_word(self.hasher) }
-    }
-}
-
-impl Write for Hashing {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.hasher.update(bytes);
-        self.size += bytes.len() as u64;
-        Ok(bytes.len())
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
-    }
+    Ok(fingerprint::of_capture(capture).await.ok())
 }
 
 async fn restore<S: Store>(store: &mut S, first: SnapshotReader) -> Result<()> {

@@ -5,6 +5,8 @@
 //! here runs before `find_leader_info`, `start`, `lead` or `join` is polled, except that the
 //! listener is bound by [`Raft::new`], so that a busy port is known at once.
 
+mod contents;
+mod fingerprint;
 pub(crate) mod kept_state;
 mod late_log;
 mod opening;
@@ -26,6 +28,7 @@ use crate::config::{Checks, Config};
 use crate::error::Result;
 use crate::mailbox::Mailbox;
 use crate::runtime::cluster::enter::StartMode;
+use crate::runtime::cluster::search::Purpose;
 use crate::storage::log::LogStorage;
 use crate::storage::vfs::Vfs;
 use crate::store::Store;
@@ -229,7 +232,7 @@ impl<S: Store> Raft<S> {
         peers: impl IntoIterator<Item = A>,
     ) -> impl Future<Output = Result<()>> + Send + 'static {
         let given = peers.into_iter().map(Into::into).collect();
-        self.node.run(id, None, StartMode::Start { given })
+        self.node.run(id, None, StartMode { purpose: Purpose::Start, given })
     }
 
     /// Runs this node as [`Raft::start`] does, and your program beside it. When the program has
@@ -252,11 +255,13 @@ impl<S: Store> Raft<S> {
     /// member of a new cluster; one with data resumes, whatever cluster it belongs to.
     ///
     /// An empty node first asks the addresses of [`Raft::find_leader_info`] and `Config::peers`. If
-    /// several nodes call `lead` together, the first one creates the cluster, and the others join
-    /// it. If `find_leader_info` has returned None, this node also joins a cluster that has appeared
-    /// since. An address that does not answer may belong to a cluster that is down or partitioned.
-    /// Then there are two clusters, and the health of both reports that once one reaches the other.
-    /// [`Raft::start`] waits for such an address instead.
+    /// several nodes call `lead` together, the one whose Store has the largest contents creates the
+    /// cluster, or else the first, and the others join it. If `find_leader_info` has returned None,
+    /// this node also joins a cluster that has appeared since. It waits while a peer refuses it. A
+    /// silent address may belong to a cluster that is down or partitioned. Then there are two
+    /// clusters, and the health of both reports that once one reaches the other. [`Raft::start`] waits
+    /// for such an address instead, and so does `lead` if `Config::bootstrap_expect` or
+    /// `Config::min_members` is above 1.
     ///
     /// # Errors
     /// `ClusterExists` when the directory is empty, a cluster exists, and `find_leader_info` has not
@@ -276,10 +281,15 @@ impl<S: Store> Raft<S> {
     /// cluster through any of its members, as a learner that is promoted once its Store has
     /// caught up; one with data resumes. `addr` is where peers reach this node.
     ///
+    /// Contents with which the Store begins are kept as a backup before the state of the cluster
+    /// replaces them. If the cluster is only about to be created, by a `lead` with smaller contents,
+    /// this node creates it instead. See `docs/bootstrap.md`.
+    ///
     /// # Errors
     /// `Membership` when the cluster refuses it permanently, as when a running member has its id or
     /// its address; `Config` when an empty node is given a malformed address, or none but its own;
-    /// otherwise the error that stopped the node. While no node answers, it retries.
+    /// `WrongCluster` when its addresses belong to two clusters; otherwise the error that stopped the
+    /// node. While no node answers, it retries.
     ///
     /// # Cancel safety
     /// As for [`Raft::lead`].
@@ -292,7 +302,8 @@ impl<S: Store> Raft<S> {
     ) -> impl Future<Output = Result<()>> + Send + 'static {
         // The address is enough to find the leader.
         let _ = leader_id;
-        self.node.run(id, Some(addr), StartMode::Join { known: vec![leader_addr] })
+        let mode = self.node.join_mode(leader_addr);
+        self.node.run(id, Some(addr), mode)
     }
 }
 

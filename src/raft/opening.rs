@@ -8,14 +8,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::net::lookup_host;
-use tokio::time::timeout;
 
 use super::late_log::LateLog;
 use crate::base::tasks::join_all;
 use crate::config::{Config, Durability};
 use crate::error::{Error, Result};
 use crate::offline;
+use crate::runtime::cluster::rejoin::Reopen;
 use crate::runtime::driver::applier::notes::Notes;
+use crate::runtime::driver::data_dir::founding::Founding;
 use crate::runtime::driver::data_dir::{Opened, Storage};
 use crate::runtime::driver::replica_handle::{Lifetime, ReplicaHandle};
 use crate::runtime::host::Host;
@@ -26,10 +27,7 @@ use crate::storage::snapshot::dir::SnapshotDir;
 use crate::storage::vfs::{MemVfs, RealVfs, Vfs};
 use crate::transport::Transport;
 use crate::transport::grpc::{GrpcOptions, GrpcTransport};
-use crate::types::{Identity, Index, NodeId};
-
-/// How long a name may take to be looked up.
-const LOOKUP: Duration = Duration::from_secs(2);
+use crate::types::{Index, NodeId};
 
 /// The default data directory, without the node id at its end.
 const DEFAULT_DIR: &str = "raftline-";
@@ -73,13 +71,16 @@ pub(super) async fn own_addr(
 async fn own_name(listen: &str, given: &[String]) -> Option<String> {
     let listen: SocketAddr = listen.parse().ok()?;
     // A single name may be shared by all nodes, even if it resolves only to this one so far.
-    if given.len() < 2 {
+    if given.iter().all(|addr| Some(addr) == given.first()) {
         return None;
     }
-    let names = given.iter().filter(|addr| addr.parse::<SocketAddr>().is_err()).cloned();
+    let port = format!(":{}", listen.port());
+    let is_name = |addr: &&String| addr.ends_with(&port) && addr.parse::<SocketAddr>().is_err();
+    let names = given.iter().filter(is_name).cloned();
     let is_here = |at: &SocketAddr| *at == listen || at.is_ipv4() != listen.is_ipv4();
     let leads_here = |name: String| async move {
-        let found: Vec<_> = timeout(LOOKUP, lookup_host(&name)).await.ok()?.ok()?.collect();
+        // No timeout: a slow resolver must not change the address of this node.
+        let found: Vec<_> = lookup_host(&name).await.ok()?.collect();
         (found.contains(&listen) && found.iter().all(is_here)).then_some(name)
     };
     join_all(names.map(leads_here)).await.into_iter().flatten().next()
@@ -150,6 +151,10 @@ pub(super) fn open(
     let mut opened = Opened::read(Storage { log, snapshots, dir: dir.clone() }, id)?;
     opened.lifetime = lifetime.cloned();
     opened.first = rejoin::first(&*vfs, &dir)?;
+    // A record without a log is left from an earlier life of the directory.
+    if opened.membership()?.is_some() {
+        opened.founding = Founding::read(&*vfs, &dir)?;
+    }
     super::start::check(&mut opened, given.store_applied, host)?;
     let membership = opened.membership()?;
     if let Some((cluster, _)) = opened.identity.cluster.filter(|_| membership.is_none())
@@ -177,21 +182,19 @@ pub(super) fn open(
     Ok(opened)
 }
 
-/// Returns a function that gives the data directory of a removed member a new identity, so that it
-/// can join again, and reopens it (R25).
-pub(super) fn reopen(
-    group: Arc<ReplicaHandle>,
-    vfs: Arc<dyn Vfs>,
-    given: Given,
-) -> impl FnOnce(Opened, Identity) -> Result<Opened> {
-    move |opened, new| {
-        let (dir, old) = (opened.storage.dir.clone(), opened.identity);
+/// The [`Reopen`] of a node with the default log.
+pub(super) fn reopen(group: Arc<ReplicaHandle>, vfs: Arc<dyn Vfs>, given: Given) -> Reopen {
+    Box::new(move |opened, new| {
+        let dir = opened.storage.dir.clone();
+        // A node without a cluster has not stored its boot counter.
+        let unchanged = opened.recovered.identity.filter(|_| opened.identity.cluster.is_none());
+        let old = unchanged.unwrap_or(opened.identity);
         let lifetime = opened.lifetime.clone();
         // Releases the lock of the directory.
         drop(opened);
         rejoin::begin(&*vfs, &dir, &old, new)?;
         open(&group.host, None, vfs, Given { others: true, ..given }, lifetime.as_ref())
-    }
+    })
 }
 
 /// The default file layer of the data directory.

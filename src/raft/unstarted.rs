@@ -12,7 +12,9 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use slog::{Logger, error, info, warn};
 
-use super::kept_state::{Start, initial_state};
+use super::contents::{self, Arrival};
+use super::fingerprint;
+use super::kept_state::Start;
 use super::opening::{
     self, Given, canonical, listed, may_hold_data, open, own_addr, require_runtime,
 };
@@ -26,24 +28,26 @@ use crate::call::reply::clock;
 use crate::config::Config;
 use crate::error::{Error, Result};
 use crate::mailbox::Mailbox;
-use crate::runtime::cluster::bootstrap::InitialState;
 use crate::runtime::cluster::context::Context;
 use crate::runtime::cluster::enter::{StartMode, enter};
-use crate::runtime::cluster::{discovery, join, leave, rejoin};
+use crate::runtime::cluster::search::Purpose;
+use crate::runtime::cluster::{discovery, join, leave};
 use crate::runtime::driver::applier::reentry;
 use crate::runtime::driver::applier::thread::lend;
-use crate::runtime::driver::data_dir::{Opened, blocking};
+use crate::runtime::driver::data_dir::{Opened, blocking, random_number};
 use crate::runtime::driver::replica_handle::ReplicaHandle;
 use crate::runtime::driver::requests::handler::PeerHandler;
 use crate::runtime::driver::{self, AbortOnDrop, Driver};
+use crate::runtime::host::standing::Contents;
 use crate::runtime::host::{Host, Phase};
 use crate::storage::log::LogStorage;
 use crate::storage::vfs::Vfs;
 use crate::store::idempotency::{IdempotentStore, snapshot_check};
+use crate::store::stream::Missing;
 use crate::store::{SnapshotCheck, Store};
 use crate::transport::Transport;
 use crate::transport::grpc::{GrpcOptions, GrpcTransport, RaftService};
-use crate::types::{Identity, Index, NodeId};
+use crate::types::{Identity, NodeId};
 
 /// The parts of a node that the user's program supplies, whichever transport it uses.
 pub(super) struct Program {
@@ -94,6 +98,8 @@ struct Asked {
     /// The last call has found no cluster. So a `lead` is the program's conclusion from that, and
     /// joins a cluster that has appeared since.
     found_none: bool,
+    /// It has returned a node that was about to bootstrap one, and may end before that.
+    found_claim: bool,
 }
 
 impl fmt::Debug for Unstarted {
@@ -179,16 +185,29 @@ impl Unstarted {
                 (view.seeds, view.entering.may_hold_data) = (known.clone(), may_hold_data);
             });
             let cx = Context { caller: driver.serve("raftline")?, group: driver.group.clone() };
-            let found = clock::with_timers(join::find_leader(&cx, &peers)).await;
-            lock(asked).found_none = found.is_none();
-            Ok(found)
+            // A program that repeats the call until there is a leader would delay a node that waits
+            // for its `join`.
+            let takes_claim = may_hold_data || lock(asked).found_none;
+            let found = clock::with_timers(join::find_leader(&cx, &peers, takes_claim)).await;
+            let mut asked = lock(asked);
+            asked.found_claim = found.as_ref().is_some_and(|leader| leader.is_claim);
+            asked.found_none = found.is_none() || asked.found_claim;
+            Ok(found.map(|leader| (leader.id, leader.addr)))
         })
     }
 
     /// How `lead` starts this node.
     pub(super) fn lead_mode(&self) -> StartMode {
         let has_searched = lock(&self.asked).found_none && !zoo::has(Bug::LeadRefusesLate);
-        StartMode::Lead { has_searched }
+        let purpose = if has_searched { Purpose::AnyCluster } else { Purpose::NewCluster };
+        StartMode { purpose, given: Vec::new() }
+    }
+
+    /// How `join` starts this node.
+    pub(super) fn join_mode(&self, through: String) -> StartMode {
+        let purpose =
+            if lock(&self.asked).found_claim { Purpose::AnyCluster } else { Purpose::Join };
+        StartMode { purpose, given: vec![through] }
     }
 
     /// Runs the node and logs how it ended, because the future is often spawned and its result read
@@ -221,7 +240,7 @@ impl Unstarted {
         node
     }
 
-    async fn run_to_end(self, id: NodeId, addr: Option<String>, mode: StartMode) -> Result<()> {
+    async fn run_to_end(self, id: NodeId, addr: Option<String>, mut mode: StartMode) -> Result<()> {
         let Self { store, driver, listen, is_known, log, vfs, asked } = self;
         let group = driver.group.clone();
         let _abort = AbortOnDrop(group.clone());
@@ -230,92 +249,123 @@ impl Unstarted {
         }
         group.start();
         require_runtime()?;
-        if id == 0 {
-            return Err(opening::invalid("id", "a node id must not be 0"));
-        }
-        group.metrics.get_or_init(|| driver::metrics::Metrics::register(id));
-        let transport = driver.transport.clone();
-        let mode = mode.map(|addr| canonical(&*transport, addr));
-        let addr = own_addr(&*transport, &group.config, (addr, listen), mode.given()).await?;
-        let peers = listed(&*transport, group.config.peers.clone());
+        let transport = &*driver.transport;
+        mode.given = mode.given.into_iter().map(|addr| canonical(transport, addr)).collect();
+        let peers = listed(transport, group.config.peers.clone());
         let known = [lock(&asked).peers.clone(), peers].concat();
-        let seeds = [mode.given(), &known].concat();
-        let others = seeds.iter().any(|other| *other != addr);
-        let store_applied = store.applied();
-        let given = Given { id, store_applied, others };
-        let log = log.map(|log| log.into_inner().unwrap_or_else(PoisonError::into_inner));
-        let (opening, files, lifetime) = (group.host.clone(), vfs.clone(), driver.lifetime.clone());
-        let opened = blocking(move || open(&opening, log, files, given, Some(&lifetime))).await?;
-        group.status.send_modify(|s| s.id = id);
-        group.update_view(|view| {
-            view.addr.clone_from(&addr);
-            view.is_known = is_known;
-            view.may_rejoin = group.config.rejoin;
-            view.seeds = if zoo::has(Bug::AskedForgotten) { mode.given().to_vec() } else { seeds };
-        });
-        group.set_identity(opened.identity, opened.membership()?);
-        let cx = Context { caller: driver.serve(&format!("raftline-{id}"))?, group: group.clone() };
+        let seeds = [&mode.given[..], &known].concat();
         let entering = async {
-            let may_bootstrap = opened.identity.cluster.is_none()
-                && matches!(&mode, StartMode::Start { given } if !given.is_empty());
-            let (store, state) = state_to_compare(&driver, store, may_bootstrap).await?;
-            let opened = match group.config.rejoin {
-                true => {
-                    let reopen = opening::reopen(group.clone(), vfs.clone(), given);
-                    rejoin::enter_again(&cx, opened, mode, known, state, reopen).await?
-                }
-                false => enter(&cx, opened, mode, known, state).await?,
-            };
-            make_ready(&driver, opened, vfs, store, store_applied).await
+            if id == 0 {
+                return Err(opening::invalid("id", "a node id must not be 0"));
+            }
+            group.metrics.get_or_init(|| driver::metrics::Metrics::register(id));
+            let addr =
+                own_addr(transport, &group.config, (addr, listen), mode.list(&known)).await?;
+            let others = seeds.iter().any(|other| *other != addr);
+            let given = Given { id, store_applied: store.applied(), others };
+            let reopen = log.is_none().then(|| opening::reopen(group.clone(), vfs.clone(), given));
+            let opened = open_directory(&driver, log, vfs.clone(), given).await?;
+            group.status.send_modify(|s| s.id = id);
+            group.update_view(|view| {
+                view.addr = addr;
+                view.is_known = is_known;
+                view.may_rejoin = group.config.rejoin;
+                view.seeds = if zoo::has(Bug::AskedForgotten) { mode.given.clone() } else { seeds };
+            });
+            group.set_identity(opened.identity, opened.membership()?);
+            let cx =
+                Context { caller: driver.serve(&format!("raftline-{id}"))?, group: group.clone() };
+            let (store, measured) = measure(&driver, store).await?;
+            let opened = enter(&cx, opened, mode, known, reopen).await?;
+            let start = make_ready(&driver, &cx, opened, vfs, (store, measured)).await?;
+            cx.caller.detach(leave::end_when_removed(group.clone()));
+            Ok(Some(start))
         };
         let entered = tokio::select! {
             biased;
             () = group.reached(Phase::Stopping) => Ok(None),
-            entered = entering => entered.map(Some),
+            entered = entering => entered,
         };
-        cx.caller.detach(leave::end_when_removed(group.clone()));
         let Ok(Some(start)) = entered else {
             return driver.cancel().map(|()| entered.map(drop)).await;
         };
         let Identity { cluster, boot, .. } = start.boot.identity;
+        let addr = group.view().addr.clone();
         info!(group.logger, "starts"; "node" => id, "addr" => &addr,
             "cluster" => cluster.map(|(c, _)| c.to_string()), "boot" => boot);
         tokio::join!(biased; driver.run(start), discovery::run(&group, &addr)).0
     }
 }
 
-/// The state with which the Store begins, if this node may become one of several initial members
-/// (R48). That of a durable Store may be the only copy of real data, and so is never replaced.
-async fn state_to_compare(
+async fn open_directory(
     driver: &Driver,
-    store: IdempotentStore<dyn Store>,
-    may_bootstrap: bool,
-) -> Result<(IdempotentStore<dyn Store>, Option<InitialState>)> {
-    if !may_bootstrap || store.applied().is_some() {
-        return Ok((store, None));
-    }
-    let (inbox, lifetime) = (driver.group.inbox.clone(), driver.lifetime.clone());
+    log: Option<SyncLog>,
+    vfs: Arc<dyn Vfs>,
+    given: Given,
+) -> Result<Opened> {
+    let log = log.map(|log| log.into_inner().unwrap_or_else(PoisonError::into_inner));
+    let host = driver.group.host.clone();
+    let lifetime = driver.lifetime.clone();
+    blocking(move || open(&host, log, vfs, given, Some(&lifetime))).await
+}
+
+/// A Store, and the contents with which it begins.
+type MeasuredStore = (IdempotentStore<dyn Store>, Option<Contents>);
+
+/// Measures the contents of the Store, and reports them to the peers that ask (R48).
+async fn measure(driver: &Driver, store: IdempotentStore<dyn Store>) -> Result<MeasuredStore> {
+    let inbox = driver.group.inbox.clone();
     let version = driver.group.config.program_version;
-    lend(store, lifetime, move |store| reentry::scope(inbox, initial_state(store, version)).boxed())
-        .await
+    let (store, measured) = lend(store, driver.lifetime.clone(), move |store| {
+        reentry::scope(inbox, fingerprint::measure(store, version)).boxed()
+    })
+    .await?;
+    let own = match &measured {
+        Ok(measured) => *measured,
+        // A database that cannot be read yet equals no other, so no two serve it unchecked.
+        Err(error) if store.applied().is_some() && !Missing::is_in(error) => {
+            let hash = random_number()?;
+            Some(Contents { hash, digest: hash, ..Contents::default() })
+        }
+        Err(_) => None,
+    };
+    // A failure is reported when data depends on a snapshot: in `contents`, or when one is due.
+    let measured = measured.unwrap_or_default();
+    driver.group.update_view(|view| {
+        view.standing.own = own;
+        view.standing.is_measured = true;
+    });
+    Ok((store, measured))
 }
 
 /// Prepares the directory and the Store of a node that belongs to a cluster.
 async fn make_ready(
     driver: &Driver,
+    cx: &Context,
     opened: Opened,
     vfs: Arc<dyn Vfs>,
-    store: IdempotentStore<dyn Store>,
-    store_applied: Option<Index>,
+    (store, measured): MeasuredStore,
 ) -> Result<driver::Start> {
-    let (directory, lifetime) = (opened.known_as(), driver.lifetime.clone());
+    let directory = opened.known_as();
+    let founding = opened.founding;
+    let applied = store.applied();
+    let lifetime = driver.lifetime.clone();
     let group = driver.group.clone();
+    let files = vfs.clone();
     // NB: `lifetime` comes last, so that if the start is cancelled, `storage` releases the
     // directory lock before the node counts as stopped.
-    let read = move || Ok((start::read(opened, store_applied, vfs, &group)?, lifetime));
+    let read = move || Ok((start::read(opened, applied, files, &group)?, lifetime));
     let ((boot, storage, origin), lifetime) = blocking(read).await?;
-    let kept =
-        Start::new(&boot, (&storage.dir, &storage.snapshots), directory, &driver.group.logger);
-    let store = start::prepare(&driver.group, store, &origin, Some(kept), lifetime).await?;
+    let group = &driver.group;
+    let kept = Start::new(&boot, (&storage.dir, &storage.snapshots), directory, &group.logger);
+    let store = start::prepare(group, store, &origin, Some(kept), lifetime.clone()).await?;
+    let arrival = Arrival::new(cx, &boot, &storage, vfs).await;
+    let inbox = group.inbox.clone();
+    let (store, settled) = lend(store, lifetime, move |store| {
+        reentry::scope(inbox, arrival.settle(store, measured, founding)).boxed()
+    })
+    .await?;
+    settled?;
+    contents::report(group.clone(), storage.snapshots.clone()).await?;
     Ok(driver::Start { store, boot, storage, origin })
 }

@@ -7,8 +7,8 @@
 //! - `query` runs between applies, concurrently with other queries.
 //! - `capture` and `digest` run between two log entries. Their views are read while applies
 //!   continue.
-//! - `belongs_to` runs first. If the log has never been compacted, a Store without
-//!   [`Store::applied`] is then captured, to check that it holds the initial state of the cluster.
+//! - At the start, a Store that has applied nothing is captured and digested, to compare it with the
+//!   initial contents of the cluster. `belongs_to` runs next, before any change.
 //! - Within one run, no entry is applied twice. After a restart, the entries above the newest
 //!   snapshot are applied again, except those that [`Store::applied`] covers.
 //! - After a failure or a panic in an apply, restore or sync, the Store is not called again in that

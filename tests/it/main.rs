@@ -10,6 +10,7 @@ mod changing;
 mod client;
 mod common_name;
 mod compare;
+mod contents;
 mod durable;
 mod election;
 mod ends;

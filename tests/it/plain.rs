@@ -203,3 +203,36 @@ async fn volatile_nodes_that_are_all_empty_bootstrap_again() {
     nodes.push(start(3));
     assert_ne!(one_cluster(&nodes, 3).await, old);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn r47_lead_waits_for_the_initial_members_that_its_settings_require() {
+    let expects = Config { bootstrap_expect: Some(3), ..volatile() };
+    for config in [expects, Config { min_members: 3, ..volatile() }] {
+        let network = MemoryNetwork::new(1);
+        let node = |id| plain(in_memory(&network, id, (), config.clone()), id, &addrs(3));
+        let first = node(1);
+        first.reports("1 of 3 initial members are running").await;
+        one_cluster(&[first, node(2), node(3)], 3).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn r47_a_read_replica_on_the_list_of_start_gets_the_state_and_no_vote() {
+    let network = MemoryNetwork::new(1);
+    let config = |id| Config { auto_promote: id != 1, min_members: 3, ..volatile() };
+    let node = |id| in_memory(&network, id, Value::new(""), config(id)).spawn_start(id, &addrs(3));
+    let nodes = [1, 2, 3].map(node);
+    nodes[0].put("a").await;
+    assert_eq!(nodes[0].query(Vec::new()).await.unwrap(), b"a");
+    let members = nodes[0].status().await.unwrap().members;
+    assert_eq!(Vec::from_iter(members.iter().map(|member| member.voter)), [false, true, true]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn lead_announces_its_name_from_the_list() {
+    let at = free_addrs(2).unwrap();
+    let names: Vec<_> = at.iter().map(|addr| addr.replace("127.0.0.1", "localhost")).collect();
+    let node = plain(listen_at(&at[0], volatile()), 1, &names);
+    assert_eq!(node.voters(1).await.members[0].addr, names[0]);
+    node.stop().await;
+}

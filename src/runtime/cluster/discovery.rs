@@ -109,6 +109,11 @@ async fn run_at(group: &Arc<ReplicaHandle>, addr: &str, mut pace: Interval) {
         if due || moved.is_some() {
             let answers = probe_addresses(group, &view, addr).await;
             if let Some(identity) = moved {
+                let is_original =
+                    |info| view.cluster().is_some_and(|(_, me)| view.is_twin(me, addr, info));
+                if let Some((at, _)) = answers.iter().find(|(_, info)| is_original(info)) {
+                    return group.fatal.report(is_a_copy(identity, at));
+                }
                 let result = announce(group, identity, addr, &answers).await;
                 let (logger, error) = (&group.logger, result.err().map(|e| e.to_string()));
                 match &error {
@@ -126,6 +131,40 @@ async fn run_at(group: &Arc<ReplicaHandle>, addr: &str, mut pace: Interval) {
         }
         pace.tick().await;
     }
+}
+
+/// Before a node resumes, checks that no other process answers at the address of its member (R56).
+///
+/// # Errors
+/// That this node runs on a copy, and what to do.
+pub(super) async fn refuse_copy(group: &ReplicaHandle) -> Result<()> {
+    let view = group.view();
+    let Some((identity, (cluster, me))) = view.identity.zip(view.cluster()) else { return Ok(()) };
+    let member = view.membership.as_ref().and_then(|m| m.by_raft(me));
+    let Some((member, caller)) = member.zip(group.host.caller()) else { return Ok(()) };
+    // Only one process can listen at an address, but a copy of the settings advertises it, too.
+    if member.addr == view.addr && group.config.advertise_addr.is_none() {
+        return Ok(());
+    }
+    let limit = group.config.election_timeout() / 2;
+    let addrs = BTreeSet::from([member.addr.clone()]);
+    // The limit also covers a slow resolver. The other members then ask the same question.
+    let answers = tokio::time::timeout(limit, ask(&caller, cluster, &addrs, limit)).await;
+    let is_original = |(_, info): &(String, InfoAnswer)| {
+        info.raft_id == me && (info.addr != view.addr || info.boot != identity.boot)
+    };
+    match answers.unwrap_or_default().iter().any(is_original) {
+        true => Err(is_a_copy(identity, &member.addr)),
+        false => Ok(()),
+    }
+}
+
+fn is_a_copy(Identity { node_id, .. }: Identity, original: &str) -> Error {
+    Error::Membership(format!(
+        "node {node_id} is running at {original}, so this node runs on a copy of its data directory. \
+         To move the node, stop it there first. To make a separate cluster from the copy, run \
+         `raftctl recover` on it: docs/recovery.md"
+    ))
 }
 
 /// Whether the leader has recorded this address. The local membership may be out of date.

@@ -1,95 +1,114 @@
 //! Brings a node into its cluster: it resumes, bootstraps or joins. `start` chooses among these.
 //!
 //! Invariants:
-//! - a directory with data always stays in its cluster, whatever addresses it is given;
-//! - an empty one bootstraps alone only on request, and never if a known address belongs to a
-//!   cluster;
+//! - a directory with a write always stays in its cluster, whatever addresses it is given;
+//! - an empty one bootstraps only if every known address is silent or empty (R47);
 //! - one that has agreed to a bootstrap does nothing else until the result of that is known;
-//! - an empty one checks its addresses in the same way, whichever call has started it.
+//! - an empty one checks its addresses and settings in the same way, whichever call has started it.
 
 use slog::warn;
 
 use super::bootstrap::decide::record;
-use super::bootstrap::{self, End, InitialState};
+use super::bootstrap::{self, End};
 use super::context::Context;
-use super::lead::{self, Purpose};
-use super::{join, other_clusters, restored};
+use super::other_clusters::Watch;
+use super::other_clusters::conflict::{Origin, is_alone};
+use super::rejoin::{self, Reopen};
+use super::search::{self, Outcome, Purpose};
+use super::{discovery, join};
 use crate::error::{Error, Result};
+use crate::offline::numbering;
 use crate::runtime::driver::data_dir::{Opened, blocking, random_failed};
 use crate::runtime::host::caller::Caller;
 use crate::types::{self, ClusterId};
 
 /// How a node starts when its directory is empty.
-pub(crate) enum StartMode {
-    /// Bootstrap a cluster of one. `has_searched`: `find_leader_info` has found none.
-    Lead { has_searched: bool },
-    /// Join through one of these addresses.
-    Join { known: Vec<String> },
-    /// Join a cluster at these addresses, or bootstrap one with them.
-    Start { given: Vec<String> },
+pub(crate) struct StartMode {
+    pub(crate) purpose: Purpose,
+    /// The addresses that were passed to `start` or `join`.
+    pub(crate) given: Vec<String>,
 }
 
 impl StartMode {
-    /// Applies `change` to each address of this mode.
-    pub(crate) fn map(self, change: impl Fn(String) -> String) -> Self {
-        let all = |addrs: Vec<String>| addrs.into_iter().map(&change).collect();
-        match self {
-            Self::Lead { has_searched } => Self::Lead { has_searched },
-            Self::Join { known } => Self::Join { known: all(known) },
-            Self::Start { given } => Self::Start { given: all(given) },
-        }
-    }
-
-    /// The addresses that were passed to `start` or `join`.
-    pub(crate) fn given(&self) -> &[String] {
-        match self {
-            Self::Lead { .. } => &[],
-            Self::Join { known: given } | Self::Start { given } => given,
-        }
+    /// The node's list: that of `start`, or else the addresses that are `known` beside the call.
+    pub(crate) fn list<'a>(&'a self, known: &'a [String]) -> &'a [String] {
+        if self.purpose == Purpose::Start { &self.given } else { known }
     }
 }
 
 /// Resumes, joins or bootstraps a cluster, so that the data directory belongs to one afterwards.
-/// `known` are peer addresses in addition to those in `mode`. `state` is that of the Store, if it
-/// must be compared with those of the other initial members.
+/// `known` are peer addresses in addition to those in `mode`. `reopen` is None with a custom log.
 pub(crate) async fn enter(
     cx: &Context,
     opened: Opened,
     mode: StartMode,
     known: Vec<String>,
-    state: Option<InitialState>,
+    mut reopen: Option<Reopen>,
 ) -> Result<Opened> {
-    let all = cx.others(mode.given().iter().chain(&known));
-    if let Some((cluster, _)) = opened.identity.cluster {
-        other_clusters::watch(cx, all.clone());
-        return resume(cx, opened, cluster, all).await;
+    let all = cx.others(mode.given.iter().chain(&known));
+    if cx.host().config.rejoin
+        && let Some((cluster, through)) = rejoin::members_if_removed(cx, &all).await
+        && let Some(reopen) = reopen.take()
+    {
+        return rejoin::enter_again(cx, opened, cluster, &through, reopen).await;
     }
-    let invalid = |field| move |reason| Error::Config { field, reason };
-    let mut seeds = mode.given().iter().chain(&known);
-    seeds.try_for_each(|seed| check_seed(&cx.caller, seed)).map_err(invalid("peers"))?;
-    check_addr(&cx.caller, &cx.addr()).map_err(invalid("advertise_addr"))?;
-    let is_alone = cx.others(mode.given()).is_empty()
-        && cx.host().config.bootstrap_expect.is_none_or(|count| count == 1)
-        && opened.agreed()?.is_none();
-    let is_interrupted = opened.interrupted_bootstrap()?.is_some();
-    let opened = match mode {
-        StartMode::Start { .. } if is_alone || is_interrupted => {
-            lead(cx, opened, &all, Purpose::Start).await?
-        }
-        StartMode::Start { given } => start(cx, opened, &given, &all, state).await?,
-        StartMode::Lead { has_searched } => {
-            check_no_agreement(&opened)?;
-            let purpose = if has_searched { Purpose::AnyCluster } else { Purpose::NewCluster };
-            lead(cx, opened, &all, purpose).await?
-        }
-        StartMode::Join { .. } => {
-            check_no_agreement(&opened)?;
-            check_not_interrupted(&opened)?;
-            join(cx, opened, &all).await?
+    cx.host().update_view(|view| view.may_rejoin = false);
+    let reopen = reopen.filter(|_| is_disposable(cx, &opened));
+    let opened = match opened.identity.cluster {
+        Some((cluster, _)) => resume(cx, opened, cluster, &all, reopen).await?,
+        None => {
+            let invalid = |field| move |reason| Error::Config { field, reason };
+            let mut seeds = mode.given.iter().chain(&known);
+            seeds.try_for_each(|seed| check_seed(&cx.caller, seed)).map_err(invalid("peers"))?;
+            check_addr(&cx.caller, &cx.addr()).map_err(invalid("advertise_addr"))?;
+            let list = mode.list(&known);
+            match has_partners(cx, &opened, mode.purpose, list)? {
+                true => bootstrap_together(cx, opened, list, &all).await?,
+                false => join_or_lead(cx, opened, &all, mode.purpose, reopen).await?,
+            }
         }
     };
-    other_clusters::watch(cx, all);
+    Watch::new(cx, origin(cx, &opened), &all).spawn();
     Ok(opened)
+}
+
+/// Whether the directory holds nothing that the Store does not: no write, and no other initial
+/// contents. Those in the Store are kept as a backup if the node joins a cluster (R48).
+fn is_disposable(cx: &Context, opened: &Opened) -> bool {
+    let has_contents = match (cx.host().view().standing.own, opened.founding.initial) {
+        (Some(own), Some(initial)) => initial.size == 0 || own.equals(&initial),
+        (Some(_), None) => opened.recovered.entries.is_empty(),
+        (None, _) => false,
+    };
+    has_contents && opened.has_no_writes()
+}
+
+/// Whether an empty node may bootstrap only together with others of its list.
+fn has_partners(cx: &Context, opened: &Opened, purpose: Purpose, list: &[String]) -> Result<bool> {
+    let config = &cx.host().config;
+    let lists_others = !cx.others(list).is_empty();
+    let is_required = config.bootstrap_expect > Some(1) || config.min_members > 1 && lists_others;
+    let has_agreed = opened.agreed()?.is_some();
+    let has_partners = match purpose {
+        Purpose::Start => is_required || lists_others || has_agreed,
+        Purpose::NewCluster | Purpose::AnyCluster => is_required,
+        // After a restart, `find_leader_info` finds the cluster to which `lead` had agreed.
+        Purpose::Join => is_required && has_agreed,
+    };
+    Ok(has_partners && opened.interrupted_bootstrap()?.is_none())
+}
+
+fn origin(cx: &Context, opened: &Opened) -> Origin {
+    let view = cx.host().view();
+    if numbering::is_raised(opened.recovered.hard_state.term) {
+        Origin::Restored
+    } else if opened.founding.was_alone
+        || is_alone(&view) && view.cluster().is_some_and(|(_, id)| id == 1)
+    {
+        Origin::Alone
+    } else {
+        Origin::Shared
+    }
 }
 
 fn check_addr(caller: &Caller, addr: &str) -> std::result::Result<(), String> {
@@ -121,56 +140,43 @@ async fn check_alone(cx: &Context) -> Result<()> {
     Err(Error::Config { field: "advertise_addr", reason })
 }
 
-/// Resumes a directory that belongs to a cluster.
+/// Resumes a directory that belongs to a cluster. With `reopen`, its log holds no write.
 async fn resume(
     cx: &Context,
     opened: Opened,
     own: ClusterId,
-    known: Vec<String>,
+    known: &[String],
+    reopen: Option<Reopen>,
 ) -> Result<Opened> {
+    let logger = &cx.host().logger;
     for reason in known.iter().filter_map(|addr| check_seed(&cx.caller, addr).err()) {
-        warn!(cx.host().logger, "a configured peer address can never be reached; correct it, \
-            because this node needs it to join again if it loses its disk"; "reason" => reason);
+        warn!(logger, "a configured peer address can never be reached; correct it, because this \
+            node needs it to join again if it loses its disk"; "reason" => reason);
     }
     if opened.membership()?.is_none() {
-        cx.announce_peers(opened.identity, join::find_membership(cx, &known, own).await);
+        cx.announce_peers(opened.identity, join::find_membership(cx, known, own).await);
     }
-    restored::guard(cx, known, opened.recovered.hard_state.term).await;
-    Ok(opened)
+    discovery::refuse_copy(&cx.group).await?;
+    let other = Watch::new(cx, origin(cx, &opened), known).hold_start(reopen.is_some()).await;
+    let Some((other, reopen)) = other.zip(reopen) else { return Ok(opened) };
+    warn!(logger, "this node gives up the cluster that it has bootstrapped, which holds no write, \
+        and joins the one that has it as a member"; "own" => %own, "other" => %other);
+    let identity = opened.identity;
+    let joined = join::join(cx, &identity, other, known).await?;
+    rejoin::replace_log(cx, opened, identity, joined, reopen).await
 }
 
-/// Bootstraps a cluster of one, unless a cluster is found.
-async fn lead(
+/// Joins the cluster that this node means, or bootstraps a cluster of one. With `reopen`, the log
+/// holds only an interrupted bootstrap.
+async fn join_or_lead(
     cx: &Context,
     mut opened: Opened,
     known: &[String],
     purpose: Purpose,
+    reopen: Option<Reopen>,
 ) -> Result<Opened> {
-    let (config, identity) = (&cx.host().config, opened.identity);
-    while let Some(sighting) = lead::run(cx, identity.node_id, known, purpose).await? {
-        check_not_interrupted(&opened)?;
-        if let Some(joined) = join::join_unless_gone(cx, &identity, sighting, known).await? {
-            return belong(cx, opened, joined).await;
-        }
-    }
-    if purpose == Purpose::Start {
-        check_alone(cx).await?;
-    }
-    if config.min_members > 1 {
-        return Err(bootstrap::too_few(1, config.min_members));
-    }
-    let (cluster, addr) = (ClusterId::random().map_err(random_failed)?, cx.addr());
-    let own = [(identity.node_id, identity.incarnation, addr.as_str())];
-    let fresh = record(cluster, config.newest_protocol(), own.into_iter());
-    let record = opened.interrupted_bootstrap()?.unwrap_or(fresh);
-    let opened = blocking(move || opened.bootstrap(&record).map(|()| opened)).await?;
-    cx.host().set_identity(opened.identity, opened.membership()?);
-    Ok(opened)
-}
-
-/// Joins an existing cluster.
-async fn join(cx: &Context, opened: Opened, known: &[String]) -> Result<Opened> {
-    if known.is_empty() {
+    check_no_agreement(&opened)?;
+    if purpose == Purpose::Join && known.is_empty() {
         let reason = format!(
             "{} is the address of this node; give the address of another member, or bootstrap a \
              cluster with start or lead",
@@ -178,8 +184,38 @@ async fn join(cx: &Context, opened: Opened, known: &[String]) -> Result<Opened> 
         );
         return Err(Error::Config { field: "leader_addr", reason });
     }
-    let joined = join::join(cx, &opened.identity, known).await?;
-    belong(cx, opened, joined).await
+    let identity = opened.identity;
+    let interrupted = opened.interrupted_bootstrap()?;
+    loop {
+        let sighting = match search::run(cx, identity.node_id, known, purpose).await? {
+            Outcome::Join(sighting) => sighting,
+            Outcome::Lead => break,
+            Outcome::Together(_) if interrupted.is_some() => return Err(is_interrupted(&opened)),
+            Outcome::Together(list) => return bootstrap_together(cx, opened, &list, known).await,
+        };
+        if interrupted.is_some() && reopen.is_none() {
+            return Err(is_interrupted(&opened));
+        }
+        let Some(joined) = join::join_unless_gone(cx, &identity, sighting, known).await? else {
+            continue;
+        };
+        return match reopen {
+            Some(reopen) => rejoin::replace_log(cx, opened, identity, joined, reopen).await,
+            None => belong(cx, opened, joined).await,
+        };
+    }
+    check_alone(cx).await?;
+    let config = &cx.host().config;
+    if config.min_members > 1 {
+        return Err(bootstrap::too_few(1, config.min_members));
+    }
+    let cluster = ClusterId::random().map_err(random_failed)?;
+    let addr = cx.addr();
+    let own = [(identity.node_id, identity.incarnation, addr.as_str())];
+    let record = interrupted.unwrap_or(record(cluster, config.newest_protocol(), own.into_iter()));
+    let opened = blocking(move || opened.bootstrap(&record).map(|()| opened)).await?;
+    cx.host().set_identity(opened.identity, opened.membership()?);
+    Ok(opened)
 }
 
 /// Records that a cluster has admitted this directory.
@@ -192,18 +228,17 @@ async fn belong(cx: &Context, mut opened: Opened, joined: join::Joined) -> Resul
 }
 
 /// On an empty directory: joins a cluster, or bootstraps one with the other nodes.
-async fn start(
+async fn bootstrap_together(
     cx: &Context,
     mut opened: Opened,
     given: &[String],
     known: &[String],
-    state: Option<InitialState>,
 ) -> Result<Opened> {
     let mut was_joining = false;
     loop {
         let sighting;
         let mut requests = cx.host().bootstrap.open();
-        let end = bootstrap::run(cx, opened, given, state, was_joining, &mut requests).await?;
+        let end = bootstrap::run(cx, opened, given, was_joining, &mut requests).await?;
         (opened, sighting) = match end {
             // NB: while `requests` lives, the bootstrap task answers the other initial members;
             // afterwards the node does. So the node must know its cluster before that is dropped.
@@ -225,11 +260,11 @@ async fn start(
     }
 }
 
-/// Fails if the log begins with the record of a cluster of one, because it can then join no other.
-fn check_not_interrupted(opened: &Opened) -> Result<()> {
-    let reason = "the directory holds an interrupted bootstrap of its own cluster, and no data; \
-        empty it, then start the node again";
-    opened.interrupted_bootstrap()?.map_or(Ok(()), |_| Err(opened.storage.refuse(reason)))
+fn is_interrupted(opened: &Opened) -> Error {
+    opened.storage.refuse(
+        "the directory holds an interrupted bootstrap of its own cluster; to join the other nodes, \
+         empty it, then start the node again",
+    )
 }
 
 /// Fails if the data directory has agreed to bootstrap a cluster with other nodes, because it may

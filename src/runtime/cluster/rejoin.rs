@@ -7,56 +7,64 @@
 
 use slog::info;
 
-use super::bootstrap::InitialState;
 use super::context::Context;
-use super::enter::{StartMode, enter};
-use super::join;
+use super::join::{self, Joined};
 use super::leave::Inquiry;
 use crate::error::Result;
 use crate::runtime::driver::data_dir::{Opened, blocking, random_failed};
-use crate::types::{Identity, Incarnation};
+use crate::types::{ClusterId, Identity, Incarnation};
 
-/// Joins again if the members report that this node was removed. Otherwise it does what [`enter`]
-/// does. `reopen` gives the directory a new identity, and may block.
+/// Deletes the log of a data directory, gives it a new identity, and opens it again. It blocks.
+pub(crate) type Reopen = Box<dyn FnOnce(Opened, Identity) -> Result<Opened> + Send>;
+
+/// Joins again through these members, which have reported that this node was removed.
 ///
 /// # Errors
-/// Those of [`enter`]. If the cluster refuses the node, the directory keeps its data.
-pub(crate) async fn enter_again(
+/// Those of [`join::join`]. The directory then keeps its data.
+pub(super) async fn enter_again(
     cx: &Context,
     opened: Opened,
-    mode: StartMode,
-    known: Vec<String>,
-    state: Option<InitialState>,
-    reopen: impl FnOnce(Opened, Identity) -> Result<Opened> + Send + 'static,
+    cluster: ClusterId,
+    through: &[String],
+    reopen: Reopen,
 ) -> Result<Opened> {
-    let Some(through) = members_if_removed(cx, cx.others(mode.given().iter().chain(&known))).await
-    else {
-        cx.host().update_view(|view| view.may_rejoin = false);
-        return enter(cx, opened, mode, known, state).await;
-    };
     let reason = "this node was removed from its cluster, and asks to join again (Config::rejoin)";
     info!(cx.host().logger, "{}", reason);
     cx.group.set_waiting(reason);
     let incarnation = Incarnation::random().map_err(random_failed)?;
-    let mut new = Identity { incarnation, boot: 0, ..opened.identity };
-    let (raft_id, membership) = join::join(cx, &new, &through).await?;
-    new.cluster = Some((membership.cluster_id, raft_id));
+    let new = Identity { incarnation, boot: 0, ..opened.identity };
+    let joined = join::join(cx, &new, cluster, through).await?;
+    replace_log(cx, opened, new, joined, reopen).await
+}
+
+/// Makes a directory with a log that of the new member that a cluster has admitted.
+pub(super) async fn replace_log(
+    cx: &Context,
+    opened: Opened,
+    identity: Identity,
+    (raft_id, membership): Joined,
+    reopen: Reopen,
+) -> Result<Opened> {
+    let new = Identity { cluster: Some((membership.cluster_id, raft_id)), ..identity };
     let opened = blocking(move || reopen(opened, new)).await?;
     cx.announce_peers(opened.identity, membership);
     cx.host().update_view(|view| view.may_rejoin = false);
     Ok(opened)
 }
 
-/// The addresses through which to join, if a majority of the voters reports that this node was
-/// removed.
-async fn members_if_removed(cx: &Context, seeds: Vec<String>) -> Option<Vec<String>> {
+/// The cluster and the addresses through which to join it, if a majority of the voters reports that
+/// this node was removed.
+pub(super) async fn members_if_removed(
+    cx: &Context,
+    seeds: &[String],
+) -> Option<(ClusterId, Vec<String>)> {
     let view = cx.host().view();
     let (cluster, me) = view.cluster()?;
     let newest = match view.membership.clone() {
         Some(membership) => membership,
-        None => join::find_membership(cx, &seeds, cluster).await,
+        None => join::find_membership(cx, seeds, cluster).await,
     };
     let inquiry = Inquiry::new(me, newest, view.addresses.clone());
-    let inquiry = inquiry.run(&cx.caller, &seeds, cx.host().config.election_timeout()).await;
-    inquiry.remaining().map(|members| cx.others(members.chain(&seeds)))
+    let inquiry = inquiry.run(&cx.caller, seeds, cx.host().config.election_timeout()).await;
+    inquiry.remaining().map(|members| (cluster, cx.others(members.chain(seeds))))
 }

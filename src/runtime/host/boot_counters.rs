@@ -14,9 +14,38 @@ pub(crate) const MAX_SENDERS: usize = 4096;
 #[derive(Debug, Default)]
 pub(crate) struct BootCounters {
     by_raft: LiteMap<RaftId, (u64, String)>,
+    /// The members that have reported a new address, and may still run at their old one.
+    inquiries: LiteMap<RaftId, Inquiry>,
+}
+
+/// The state of the question whether a member still runs at its old address.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Inquiry {
+    pub(crate) is_running: bool,
+    /// Whether the member has answered there when it was last asked.
+    pub(crate) has_answered: bool,
 }
 
 impl BootCounters {
+    /// Marks the inquiry about a member as running, and returns its state before that.
+    pub(crate) fn begin_inquiry(&mut self, member: RaftId) -> Inquiry {
+        let last = self.inquiries.get(&member).copied().unwrap_or_default();
+        self.inquiries.insert(member, Inquiry { is_running: true, ..last });
+        last
+    }
+
+    pub(crate) fn end_inquiry(&mut self, member: RaftId, has_answered: bool) {
+        match has_answered {
+            true => self.inquiries.insert(member, Inquiry { is_running: false, has_answered }),
+            false => self.inquiries.remove(&member),
+        };
+    }
+
+    /// Whether this is the last address that was recorded for the peer.
+    pub(crate) fn has_addr(&self, from: RaftId, addr: &str) -> bool {
+        self.by_raft.get(&from).is_some_and(|(_, at)| at == addr)
+    }
+
     /// Records the boot counter and address of a peer's hello. Returns whether they are new, or
     /// `None` if the hello has no address and one is already known for this boot counter.
     ///

@@ -7,7 +7,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::stream::{FuturesUnordered, StreamExt};
+use futures::FutureExt;
+use futures::stream::{BoxStream, FuturesUnordered, StreamExt, select_all};
 use tokio::sync::oneshot;
 
 use crate::base::pb;
@@ -20,6 +21,30 @@ use crate::types::ClusterId;
 /// Whether the sender of a request asks to bootstrap or to join a cluster.
 pub(crate) fn enters(request: &pb::Request) -> bool {
     matches!(request.kind, Some(pb::request::Kind::Found(_) | pb::request::Kind::Join(_)))
+}
+
+/// The result of a question about the cluster of a node. Only silence allows a bootstrap (R47).
+#[derive(Debug)]
+pub(crate) enum Reply {
+    Info(Box<pb::InfoAnswer>),
+    /// Something runs at the address, and has answered with this instead.
+    Refused(String),
+    /// Nothing has answered, for this reason.
+    Silent(String),
+}
+
+impl From<Result<Option<Answer>, TransportError>> for Reply {
+    fn from(result: Result<Option<Answer>, TransportError>) -> Self {
+        match result {
+            Ok(Some(Answer::Info(info))) => Self::Info(Box::new(info)),
+            Ok(Some(Answer::Refused(refused))) => Self::Refused(refused.message),
+            Ok(_) => Self::Refused("it has sent an unexpected response".to_owned()),
+            Err(TransportError::Refused(refusal)) => Self::Refused(refusal.to_string()),
+            Err(
+                TransportError::Unreachable { reason, .. } | TransportError::Lost { reason, .. },
+            ) => Self::Silent(reason),
+        }
+    }
 }
 
 /// Sends requests to nodes by address; cheap to clone.
@@ -136,6 +161,23 @@ impl Caller {
         }
     }
 
+    /// Sends this `Info` request to each machine behind an address. The timeout begins when the
+    /// look-up has ended.
+    pub(crate) fn ask_behind<'a>(
+        &'a self,
+        addr: &str,
+        request: &'a pb::Request,
+        timeout: Duration,
+    ) -> BoxStream<'a, (String, Reply)> {
+        let ask = move |place: String| async move {
+            let reply = self.send(&place, None, request.clone(), timeout).await;
+            (place, Reply::from(reply))
+        };
+        let ask_each =
+            move |all: Vec<String>| FuturesUnordered::from_iter(all.into_iter().map(ask));
+        self.places(vec![addr.to_owned()]).map(ask_each).flatten_stream().boxed()
+    }
+
     /// Sends `Info` to all of these addresses concurrently. Returns the answers in order of
     /// arrival, and omits nodes that did not answer.
     pub(crate) async fn infos(
@@ -165,20 +207,15 @@ impl Caller {
         timeout: Duration,
         enough: &(dyn Fn(&pb::InfoAnswer) -> bool + Sync),
     ) -> Vec<(String, pb::InfoAnswer)> {
-        let (places, request) = (self.places(addrs.to_vec()).await, &request);
-        let mut asked: FuturesUnordered<_> = places
-            .iter()
-            .map(
-                |addr| async move { (addr, self.send(addr, None, request.clone(), timeout).await) },
-            )
-            .collect();
+        let mut asked =
+            select_all(addrs.iter().map(|addr| self.ask_behind(addr, &request, timeout)));
         let mut answers = Vec::new();
-        while let Some((addr, answer)) = asked.next().await {
-            if let Ok(Some(Answer::Info(info))) = answer {
+        while let Some((place, reply)) = asked.next().await {
+            if let Reply::Info(info) = reply {
                 let last = enough(&info);
                 // If this is one of several IP addresses of a machine, use the machine's name.
                 let name = addrs.iter().find(|given| **given == info.addr);
-                answers.push((name.unwrap_or(addr).clone(), info));
+                answers.push((name.cloned().unwrap_or(place), *info));
                 if last {
                     break;
                 }

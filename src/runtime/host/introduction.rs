@@ -25,6 +25,8 @@ pub(crate) struct Entering {
     pub(crate) may_hold_data: bool,
     /// This node is about to bootstrap a cluster of one.
     pub(crate) claims: bool,
+    /// The addresses of the cluster that it asks to join, or whose bootstrap it waits for.
+    pub(crate) joins: Vec<String>,
     /// The addresses of the nodes that have introduced themselves, the oldest first.
     pub(crate) met: Vec<String>,
 }

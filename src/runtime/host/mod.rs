@@ -13,6 +13,7 @@ pub(crate) mod introduction;
 pub(crate) mod pace;
 pub(crate) mod peer_reports;
 mod scope;
+pub(crate) mod standing;
 mod view;
 
 use std::fmt;
@@ -31,7 +32,7 @@ use crate::error::{Error, Result};
 use crate::offline::Moved;
 use crate::status::Status;
 use crate::transport::Peer;
-use crate::types::{Member, Membership};
+use crate::types::{Member, Membership, RaftId};
 use boot_counters::BootCounters;
 use bootstrap_inbox::BootstrapInbox;
 use caller::Caller;
@@ -113,6 +114,14 @@ impl Host {
     /// The latest boot counter of each peer.
     pub(crate) fn boot_counters(&self) -> MutexGuard<'_, BootCounters> {
         lock(&self.boot_counters)
+    }
+
+    /// Whether a member that claims to run at `new` still answers at `old`, in another process (R56).
+    pub(crate) async fn answers_at(&self, member: RaftId, old: &str, new: &str) -> bool {
+        let Some(caller) = self.caller() else { return false };
+        // Shorter than the timeout with which a member announces its address.
+        let answers = caller.infos(&[old.to_owned()], self.config.election_timeout() / 2).await;
+        answers.iter().any(|(_, info)| self.view().is_twin(member, new, info))
     }
 
     /// Whether this node asked to be removed, so that its removal is no failure.

@@ -2,6 +2,8 @@
 
 use super::addresses::KnownAddresses;
 use super::introduction::Entering;
+use super::standing::Standing;
+use crate::base::pb::InfoAnswer;
 use crate::base::protocol;
 use crate::error::Leader;
 use crate::transport::Peers;
@@ -26,6 +28,8 @@ pub(crate) struct View {
     pub(crate) seeds: Vec<String>,
     /// Matters only until this node has a cluster.
     pub(crate) entering: Entering,
+    /// What this node reports about its contents.
+    pub(crate) standing: Standing,
     /// Incremented when the membership changes or a peer's hello has new information.
     pub(crate) generation: u64,
 }
@@ -65,6 +69,15 @@ impl View {
         let is_own = self.cluster().is_some_and(|(_, me)| me == member.raft_id);
         let current = if is_own { &self.addr } else { self.addresses.addr(member) };
         (current != addr).then_some(member.node_id)
+    }
+
+    /// Whether this answer comes from the data directory of `member`, but not from the process that
+    /// advertises `addr`.
+    pub(crate) fn is_twin(&self, member: RaftId, addr: &str, info: &InfoAnswer) -> bool {
+        self.cluster().is_some_and(|(cluster, _)| info.cluster_id[..] == cluster.to_bytes())
+            && info.raft_id == member
+            && !info.addr.is_empty()
+            && info.addr != addr
     }
 
     /// The argument for `Transport::set_peers`. None until the node belongs to a cluster.

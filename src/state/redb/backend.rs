@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::SystemTime;
 
-use redb::{ReadTransaction, ReadableDatabase, ReadableTable, TableHandle};
+use redb::{ReadTransaction, ReadableDatabase, ReadableTable, ReadableTableMetadata, TableHandle};
 
 use super::shrinking::Usage;
 use super::smooth::{SYNC_BYTES, Smooth};
@@ -124,6 +124,21 @@ impl<M: StateMachine> Readers for OpenDatabase<M> {
 impl<M: StateMachine> database::View for View<M> {
     fn mark(&self) -> Result<Option<Mark>, BoxError> {
         read_mark::<M>(&self.tx)
+    }
+
+    /// Another program may have filled the tables.
+    fn is_new(&self) -> Result<bool, BoxError> {
+        for table in self.tx.list_tables()? {
+            if !self.tx.open_untyped_table(table)?.is_empty()? {
+                return Ok(false);
+            }
+        }
+        for table in self.tx.list_multimap_tables()? {
+            if !self.tx.open_untyped_multimap_table(table)?.is_empty()? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
     }
 
     fn write_snapshot(&self, out: &mut dyn Write) -> Result<(), BoxError> {

@@ -83,10 +83,22 @@ pub enum Kind {
     CommandHangs,
     /// The archive is behind, has just got a gap, or lacks an object.
     ArchiveFails,
+    /// The state of the cluster has replaced the contents of the Store, which are kept as a backup.
+    ContentsKept,
+    /// The same, and they were larger than the initial contents of the cluster.
+    ContentsReplaced,
+    /// This node has bootstrapped a cluster alone, and has then found one that has it as a member.
+    MemberElsewhere,
+    /// This node is the only voter, and a copy of its data directory runs at a listed address.
+    CopyRuns,
 }
 
 impl Kind {
-    const COUNT: usize = Self::ArchiveFails as usize + 1;
+    const COUNT: usize = Self::CopyRuns as usize + 1;
+
+    /// With one of these, a node serves neither writes nor reads (R56).
+    pub(crate) const REFUSING_CALLS: [Self; 3] =
+        [Self::RestoredAlone, Self::MemberElsewhere, Self::CopyRuns];
 
     pub(crate) fn level(self) -> Level {
         self.wording().level

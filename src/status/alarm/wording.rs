@@ -274,4 +274,43 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
             continues by itself: docs/archive.md",
         command: None,
     },
+    Wording {
+        kind: Kind::ContentsKept,
+        code: "contents-kept",
+        level: Level::Healthy,
+        summary: "the former contents of the Store are kept as a backup",
+        remedy: "move or delete the file when you no longer need it",
+        command: None,
+    },
+    Wording {
+        kind: Kind::ContentsReplaced,
+        code: "contents-replaced",
+        level: Level::Degraded,
+        summary: "this node has brought data that the cluster does not have",
+        remedy: "if the cluster should have that data, restore the file with Mailbox::restore, which \
+            replaces its state. Then move or delete the file: docs/bootstrap.md",
+        command: Some(
+            "if the cluster should have that data, run `raftctl restore` with the file, which \
+            replaces its state. Then move or delete the file: docs/bootstrap.md",
+        ),
+    },
+    Wording {
+        kind: Kind::MemberElsewhere,
+        code: "member-elsewhere",
+        level: Level::Unavailable,
+        summary: "this node has bootstrapped a second cluster beside the one that it belongs to",
+        remedy: "restart this node: it joins the other cluster if it is alone and has taken no \
+            write. Otherwise move its data directory and its Store away first. If the other cluster \
+            is obsolete, stop that one before the restart: docs/bootstrap.md",
+        command: None,
+    },
+    Wording {
+        kind: Kind::CopyRuns,
+        code: "copy-runs",
+        level: Level::Unavailable,
+        summary: "two nodes run on copies of one data directory",
+        remedy: "stop one, and start it with an empty data directory and its own node id; keep the \
+            one that has taken writes: docs/recovery.md",
+        command: None,
+    },
 ];

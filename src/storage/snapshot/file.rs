@@ -40,7 +40,7 @@ impl SnapshotReader {
     ///
     /// # Errors
     /// `Corrupt` for damage, `Foreign` if a newer release wrote the file, `Io`.
-    pub(super) fn of_file(
+    pub(crate) fn of_file(
         vfs: &dyn Vfs,
         path: &Path,
         remedy: &'static str,

@@ -380,6 +380,10 @@ impl<S: Store + ?Sized> Internals for IdempotentStore<S> {
         self.store.internals()?.typed_handle(mailbox)
     }
 
+    fn is_new_database(&self) -> bool {
+        self.store.internals().is_some_and(Internals::is_new_database)
+    }
+
     fn demands(&self) -> Demands {
         self.store.internals().map(Internals::demands).unwrap_or_default()
     }

@@ -5,7 +5,7 @@
 //! in `tests`). [`super`] describes the protocol and why it is safe. The rules:
 //! - a node that sees a cluster joins it, and does not bootstrap;
 //! - a bootstrap needs all initial members to be running, empty and configured alike;
-//! - the one with the lowest node id proposes, or the [`source`] of the state, and commits once
+//! - the one with the lowest node id proposes, or the source of the state, and commits once
 //!   every other one has agreed;
 //! - a node agrees to one record at a time, and to records of other initial members only once
 //!   the earlier one can never take effect.
@@ -18,6 +18,7 @@ use litemap::LiteMap;
 
 use super::messages;
 use super::peer::{Answer, Answers, BootstrapPeer, peers, proposer};
+use super::voters;
 use crate::base::protocol;
 use crate::base::sort::Sort;
 use crate::base::zoo::{self, Bug};
@@ -31,7 +32,7 @@ pub(crate) enum Step {
     /// The cluster exists, and this node is one of its initial members: start from this record.
     Adopt(Membership),
     /// A cluster exists behind this address: join it.
-    Join(String),
+    Join(String, ClusterId),
     /// Propose this initial membership: agree to it, then ask the other initial members to agree.
     Propose(Membership),
     /// All initial members have agreed to this record. The cluster exists once this node has
@@ -74,7 +75,7 @@ pub(crate) fn decide(me: &BootstrapPeer, answers: &Answers, fresh: ClusterId) ->
         Ok(group) => group,
         Err(text) => return Step::Wait(text),
     };
-    let proposer = source(&group).or(group.first().copied());
+    let proposer = voters::among(&group).first().copied();
     let Some(proposer) = proposer.filter(|first| first.incarnation != me.incarnation) else {
         return propose(me, &group, fresh);
     };
@@ -109,31 +110,6 @@ pub(crate) fn record<'a>(
     let next_raft_id = voters.last().map_or(1, |last| last + 1);
     let conf_state = ConfState { voters, ..ConfState::default() };
     Membership { cluster_id, index: BOOTSTRAP.index, conf_state, members, next_raft_id, protocol }
-}
-
-/// The initial member whose state the others must take, because their Stores begin with different
-/// ones (R48). The largest state is chosen, so that an empty Store never replaces initial contents.
-fn source<'a>(group: &[&'a BootstrapPeer]) -> Option<&'a BootstrapPeer> {
-    let states: Vec<_> = group.iter().map(|c| c.state).collect::<Option<_>>()?;
-    let first = states.first()?;
-    let differ = states.iter().all(|state| state.program == first.program)
-        && states.iter().any(|state| state.hash != first.hash);
-    let largest = group.iter().min_by_key(|c| Reverse(c.state.map(|state| state.size)));
-    largest.copied().filter(|_| differ && !zoo::has(Bug::FoundersDiffer))
-}
-
-/// The record in which only this member votes, and the others are learners.
-fn with_source(mut record: Membership, source: Option<NodeId>) -> Membership {
-    if let Some(source) = source.and_then(|id| record.by_node(id)).map(|m| m.raft_id) {
-        let conf = &mut record.conf_state;
-        (conf.voters, conf.learners) = conf.voters.iter().partition(|id| **id == source);
-    }
-    record
-}
-
-/// Whether the other initial members take the state of the proposer of this record.
-pub(crate) fn has_source(record: &Membership) -> bool {
-    !record.conf_state.learners.is_empty()
 }
 
 /// Whether a node may agree to a record that another one proposes.
@@ -175,8 +151,7 @@ pub(crate) fn may_agree(
 fn is_record(m: &Membership) -> bool {
     let members = m.members.iter().map(|m| (m.node_id, m.incarnation, m.addr.as_str()));
     let ids: BTreeSet<NodeId> = m.members.iter().map(|m| m.node_id).collect();
-    let source = proposer(m).filter(|_| has_source(m)).map(|source| source.node_id);
-    *m == with_source(record(m.cluster_id, m.protocol, members), source)
+    voters::is_assigned(m, record(m.cluster_id, m.protocol, members))
         && ids.len() == m.members.len()
 }
 
@@ -226,7 +201,7 @@ fn enter(me: &BootstrapPeer, answers: &Answers) -> Option<Step> {
     // does not bootstrap if it restarts while the cluster is unreachable.
     match &me.agreed {
         Some(agreed) if !free => Some(Step::Wait(messages::may_be_founded(agreed, addr))),
-        Some(_) | None => Some(Step::Join(addr.clone())),
+        Some(_) | None => Some(Step::Join(addr.clone(), cluster)),
     }
 }
 
@@ -402,7 +377,7 @@ fn bound<'a>(me: &'a BootstrapPeer, answers: &'a Answers) -> Option<&'a Membersh
 }
 
 /// Chooses the initial members if they are not listed: seeds first, then other nodes, each by node
-/// id.
+/// id. Among the seeds, voters and larger contents come first.
 fn choose(me: &BootstrapPeer, answers: &Answers) -> Result<BTreeSet<String>, String> {
     let count = me.config.count();
     let free = answers.iter().filter_map(|(addr, answer)| match answer {
@@ -412,7 +387,14 @@ fn choose(me: &BootstrapPeer, answers: &Answers) -> Result<BTreeSet<String>, Str
     let fitting = free.filter(|c| me.config.fit(&me.addr, &c.config, &c.addr));
     let mut all: Vec<&BootstrapPeer> = fitting.chain([me]).collect();
     let seeds = all_seeds(me, answers);
-    all.order_by_key(|c| (!seeds.contains(c.addr.as_str()), c.node_id));
+    let is_seed = |c: &BootstrapPeer| seeds.contains(c.addr.as_str());
+    let is_ranked = all.iter().all(|c| !c.is_legacy);
+    // A learner leaves the bootstrap to the seeds that it lists.
+    if is_ranked && all.iter().any(|c| is_seed(c) && !c.is_learner) {
+        all.retain(|c| is_seed(c) || !c.is_learner);
+    }
+    let rank = |c: &BootstrapPeer| (c.is_learner, Reverse(c.state.map(|state| state.size)));
+    all.order_by_key(|c| (!is_seed(c), (is_ranked && is_seed(c)).then(|| rank(c)), c.node_id));
     all.truncate(count);
     let chosen: BTreeSet<&str> = all.iter().map(|c| c.addr.as_str()).collect();
     let alike = all.iter().filter(|c| c.config == me.config);
@@ -443,7 +425,7 @@ fn propose(me: &BootstrapPeer, group: &[&BootstrapPeer], fresh: ClusterId) -> St
     let protocol = group.iter().map(|c| c.protocol).min().unwrap_or(protocol::OLDEST);
     let members = |cluster| {
         let members = group.iter().map(|c| (c.node_id, c.incarnation, c.addr.as_str()));
-        with_source(record(cluster, protocol, members), source(group).map(|c| c.node_id))
+        voters::assign(record(cluster, protocol, members), group)
     };
     let Some(own) = me.agreed.as_ref().filter(|r| **r == members(r.cluster_id)) else {
         return Step::Propose(members(fresh));

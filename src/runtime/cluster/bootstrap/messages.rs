@@ -5,7 +5,6 @@ use litemap::LiteMap;
 use super::peer::{Answer, Answers, BootstrapPeer, peers, proposer};
 use crate::error::Error;
 use crate::runtime::cluster::join::CHECK_PEER;
-use crate::transport::{Refusal, TransportError};
 use crate::types::{ClusterId, Membership, NodeId};
 
 /// Why a request failed, by address.
@@ -25,17 +24,6 @@ fn list<'a>(addrs: impl Iterator<Item = &'a String>) -> String {
     match all.len().saturating_sub(MAX_LISTED) {
         0 => named,
         more => format!("{named} and {more} more"),
-    }
-}
-
-/// Why a request failed. None if the peer is only busy.
-pub(super) fn cause(error: TransportError) -> Option<String> {
-    match error {
-        TransportError::Refused(Refusal::Busy(_)) => None,
-        TransportError::Refused(refusal) => Some(refusal.to_string()),
-        TransportError::Unreachable { reason, .. } | TransportError::Lost { reason, .. } => {
-            Some(reason)
-        }
     }
 }
 
@@ -93,6 +81,14 @@ pub(super) fn itself(me: &BootstrapPeer, addr: &str) -> Error {
     }
 }
 
+pub(super) fn cannot_compare(peer: &BootstrapPeer) -> String {
+    format!(
+        "the Store of this node holds data, and the release of the node at {} cannot compare it \
+         with its own: upgrade that node to raftline 0.5 or newer",
+        peer.addr
+    )
+}
+
 pub(super) fn twice(a: &str, b: &str) -> Error {
     Error::Config {
         field: "peers",
@@ -100,7 +96,19 @@ pub(super) fn twice(a: &str, b: &str) -> Error {
     }
 }
 
-pub(super) fn two_clusters(a: (&String, ClusterId), b: (&String, ClusterId)) -> Error {
+/// The status text of a node whose bootstrap would replace the larger contents of a peer.
+pub(in crate::runtime::cluster) fn holds_more(addr: &str) -> String {
+    format!(
+        "waiting for the node at {addr} to bootstrap the cluster, because its Store has larger \
+         contents. If this persists, start it with the same call and list as this node, as a voter \
+         and an initial member, or empty its Store"
+    )
+}
+
+pub(in crate::runtime::cluster) fn two_clusters(
+    a: (&String, ClusterId),
+    b: (&String, ClusterId),
+) -> Error {
     Error::WrongCluster(format!(
         "{} belongs to cluster {}, but {} to cluster {}; remove the address of the wrong cluster \
          from this node's peer list",

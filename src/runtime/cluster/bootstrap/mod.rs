@@ -33,7 +33,7 @@
 //!
 //! If the Stores of the initial members begin with different states, the one with the largest state
 //! proposes, and the record lists the others as learners. They receive its state as any new member
-//! does, and are then promoted (R48).
+//! does, and are then promoted (R48). A node that is meant not to vote is a learner, too, and stays one.
 //!
 //! A proposer that crashes before the commit continues with the record that it agreed to. If it
 //! crashes after the commit, the others wait until it is back and returns the record. Waiting is
@@ -46,6 +46,7 @@ mod peer;
 mod round;
 #[cfg(test)]
 mod tests;
+mod voters;
 
 use std::collections::BTreeSet;
 use std::pin::pin;
@@ -62,10 +63,10 @@ use crate::consensus::replica::changes::check_addr;
 use crate::error::{Error, Result};
 use crate::runtime::driver::data_dir::{Opened, blocking, random_failed};
 use crate::runtime::host::bootstrap_inbox::{BootstrapRequest, BootstrapRequests};
+use crate::runtime::host::standing::Contents;
 use crate::types::{ClusterId, Incarnation, Membership};
 use config::BootstrapConfig;
 use decide::{Step, check, decide, may_agree};
-pub(crate) use peer::InitialState;
 use peer::{Answer, Answers, BootstrapPeer};
 use round::{Round, peer_from_pb, to_answer};
 
@@ -103,9 +104,11 @@ struct Bootstrap<'a> {
     /// Whether the DNS name that all nodes share as their seed has ever resolved to a bootstrapping
     /// node.
     name_resolves: bool,
-    /// This node was joining a cluster that has disappeared. Its list may be good only for joining,
-    /// so a conflict makes it wait for the next cluster.
-    was_joining: bool,
+    /// This node is a learner, or was joining a cluster that has disappeared. Its list may be good
+    /// only for joining, so a conflict makes it wait for a cluster.
+    waits_at_conflict: bool,
+    /// Why a peer has forbidden any bootstrap in the last round.
+    obstacle: Option<String>,
     began: Instant,
     reported: Option<(String, Instant)>,
 }
@@ -118,7 +121,6 @@ pub(crate) async fn run(
     cx: &Context,
     opened: Opened,
     given: &[String],
-    state: Option<InitialState>,
     was_joining: bool,
     requests: &mut BootstrapRequests,
 ) -> Result<End> {
@@ -127,6 +129,7 @@ pub(crate) async fn run(
         Some(config) if cx.caller.has_common_names() => config,
         Some(_) | None => BootstrapConfig::new(&addr, given, expect)?,
     };
+    let is_learner = !cx.host().config.auto_promote;
     let me = BootstrapPeer {
         node_id: opened.identity.node_id,
         incarnation: opened.identity.incarnation,
@@ -135,7 +138,9 @@ pub(crate) async fn run(
         protocol: cx.host().config.newest_protocol(),
         agreed: opened.agreed()?,
         heard: Vec::new(),
-        state,
+        state: cx.host().view().standing.own.map(Into::into),
+        is_learner,
+        is_legacy: false,
     };
     let bootstrap = Bootstrap {
         cx,
@@ -145,7 +150,8 @@ pub(crate) async fn run(
         present: BTreeSet::new(),
         conflict: None,
         name_resolves: false,
-        was_joining,
+        waits_at_conflict: was_joining || is_learner,
+        obstacle: None,
         began: Instant::now(),
         reported: None,
     };
@@ -160,15 +166,16 @@ impl Bootstrap<'_> {
             self.agreed_since = false;
             let mut round =
                 round::ask(self.cx.caller.clone(), self.me.clone(), self.asked(), timeout).boxed();
-            let Round { answers, failures, name_resolves, claimant } = loop {
+            let Round { answers, failures, name_resolves, claimant, obstacle, contents } = loop {
                 tokio::select! {
                     biased;
                     round = &mut round => break round,
                     Some(ask) = requests.next() => self = self.answer(ask).await?,
                 }
             };
+            self.obstacle = obstacle;
             self.name_resolves |= name_resolves;
-            if let Some(conflict) = self.conflict.take().filter(|_| !self.was_joining) {
+            if let Some(conflict) = self.conflict.take().filter(|_| !self.waits_at_conflict) {
                 return Err(conflict);
             }
             // Answers from before this node agreed to a record may be out of date.
@@ -182,13 +189,13 @@ impl Bootstrap<'_> {
                 (Step::Commit(_), Some(addr)) => {
                     Step::Wait(format!("waiting for {addr}, which bootstraps a cluster with lead"))
                 }
-                (Step::Refuse(e), _) if self.was_joining => Step::Wait(e.to_string()),
-                (step, _) => step,
+                (Step::Refuse(e), _) if self.waits_at_conflict => Step::Wait(e.to_string()),
+                (step, _) => self.defer_to_peers(step, &contents),
             };
             match self.defer_if_unsafe(self.require_min_members(step)) {
                 Step::Adopt(record) => return self.commit(record, "adopted").await,
                 Step::Commit(record) => return self.commit(record, "bootstrapped").await,
-                Step::Join(through) => return Ok(self.join(through, &answers)),
+                Step::Join(through, cluster) => return Ok(self.join(through, cluster, &answers)),
                 Step::Propose(record) => self = self.agree(Some(record)).await?,
                 Step::Withdraw => self = self.agree(None).await?,
                 Step::Refuse(e) => return Err(e),
@@ -201,6 +208,18 @@ impl Bootstrap<'_> {
                 }
             }
         }
+    }
+
+    /// Turns a bootstrap into a wait if it would leave out a peer that holds data, or may (R47).
+    fn defer_to_peers(&self, step: Step, contents: &[(String, Option<Contents>)]) -> Step {
+        if !matches!(step, Step::Propose(_) | Step::Commit(_)) {
+            return step;
+        }
+        // Once this node has agreed, the initial members are fixed.
+        let own = self.cx.host().view().standing.own.filter(|_| self.me.agreed.is_none());
+        let larger = contents.iter().find(|(_, theirs)| Contents::exceed(*theirs, own));
+        let reason = self.obstacle.clone().or(larger.map(|(addr, _)| messages::holds_more(addr)));
+        reason.map_or(step, Step::Wait)
     }
 
     /// Refuses to bootstrap a cluster that could never elect a leader. Joining an existing one is
@@ -216,7 +235,7 @@ impl Bootstrap<'_> {
                 "{text}; unless one of those nodes belongs to a cluster, this node fails: {}",
                 too_few(count, min)
             )),
-            step @ (Step::Adopt(_) | Step::Join(_) | Step::Withdraw | Step::Refuse(_)) => step,
+            step @ (Step::Adopt(_) | Step::Join(..) | Step::Withdraw | Step::Refuse(_)) => step,
         }
     }
 
@@ -273,7 +292,7 @@ impl Bootstrap<'_> {
                 Step::Wait(format!("all initial members are running; {reason_to_wait}"))
             }
             Step::Wait(text) => Step::Wait(format!("{text}; {reason_to_wait}")),
-            step @ (Step::Adopt(_) | Step::Join(_) | Step::Withdraw | Step::Refuse(_)) => step,
+            step @ (Step::Adopt(_) | Step::Join(..) | Step::Withdraw | Step::Refuse(_)) => step,
         }
     }
 
@@ -316,7 +335,6 @@ impl Bootstrap<'_> {
     /// Answers a peer's bootstrap request, which may propose a record.
     async fn answer(mut self, ask: BootstrapRequest) -> Result<Self> {
         let BootstrapRequest { found, reply } = ask;
-        let mut reason = String::new();
         let from =
             found.from.and_then(peer_from_pb).filter(|c| c.incarnation != self.me.incarnation);
         if let Some(from) = from {
@@ -326,7 +344,7 @@ impl Bootstrap<'_> {
                 let min = self.cx.host().config.min_members;
                 let enough = match proposed.members.len() {
                     count if count < min => Err(too_few(count, min).to_string()),
-                    _ => self.reason_to_wait().map_or(Ok(()), Err),
+                    _ => self.reason_to_wait().or(self.obstacle.clone()).map_or(Ok(()), Err),
                 };
                 match enough.and_then(|()| may_agree(&self.me, &from, &proposed)) {
                     Ok(()) if self.me.agreed.as_ref() == Some(&proposed) => {}
@@ -334,13 +352,12 @@ impl Bootstrap<'_> {
                     Err(e) => {
                         debug!(self.cx.host().logger, "rejected a bootstrap proposal";
                             "proposed_by" => from.node_id, "addr" => &from.addr, "reason" => &e);
-                        reason = e;
                     }
                 }
             }
         }
         // NB: a failed send is harmless. A peer that has stopped waiting for the answer asks again.
-        let _ = reply.send(to_answer(&self.me, reason));
+        let _ = reply.send(to_answer(&self.me, self.cx.host().view().standing));
         Ok(self)
     }
 
@@ -375,7 +392,7 @@ impl Bootstrap<'_> {
         cx.group.set_waiting("");
         info!(cx.host().logger, "{} a cluster together with others", how;
             "cluster" => %record.cluster_id, "members" => members.join(" "));
-        if let Some(source) = peer::proposer(&record).filter(|_| decide::has_source(&record)) {
+        if let Some(source) = peer::proposer(&record).filter(|_| voters::has_source(&record)) {
             warn!(cx.host().logger, "the Stores of the initial members begin with different states; \
                 all take that of one node, and vote once they have it"; "source" => source.node_id);
         }
@@ -383,8 +400,8 @@ impl Bootstrap<'_> {
             .await
     }
 
-    fn join(self, through: String, answers: &Answers) -> End {
-        let mut sighting = Sighting { through: vec![through], membership: None };
+    fn join(self, through: String, cluster: ClusterId, answers: &Answers) -> End {
+        let mut sighting = Sighting { cluster, through: vec![through], membership: None };
         for (addr, answer) in answers {
             let Answer::Member { membership, .. } = answer else { continue };
             sighting.through.push(addr.clone());

@@ -10,12 +10,14 @@ use litemap::LiteMap;
 use super::config::BootstrapConfig;
 use super::decide::is_conclusive;
 use super::messages::{self, Failures};
-use super::peer::{Answer, Answers, BootstrapPeer, InitialState, proposer};
-use crate::base::pb::{self, request::Kind, response::Kind as Reply};
+use super::peer::{Answer, Answers, BootstrapPeer, InitialState, peers, proposer};
+use crate::base::pb::{self, request::Kind};
 use crate::base::protocol;
 use crate::base::tasks::join_all;
 use crate::consensus::replica::changes::check_addr;
-use crate::runtime::host::caller::Caller;
+use crate::runtime::cluster::search::peer::Peer;
+use crate::runtime::host::caller::{Caller, Reply};
+use crate::runtime::host::standing::{Contents, Standing};
 use crate::types::{ClusterId, Incarnation, Membership};
 
 /// The result of a round.
@@ -27,6 +29,29 @@ pub(super) struct Round {
     pub(super) name_resolves: bool,
     /// The address of a node that is about to bootstrap a cluster of one (R47).
     pub(super) claimant: Option<String>,
+    /// Why a peer forbids any bootstrap (R47).
+    pub(super) obstacle: Option<String>,
+    /// The contents of the peers without a cluster, by address.
+    pub(super) contents: Vec<(String, Option<Contents>)>,
+}
+
+impl Round {
+    /// Records what a reply to the node at `own` means for any bootstrap, and decodes it.
+    fn read(&mut self, place: &str, reply: Reply, own: &str) -> Result<Answer, String> {
+        let (peer, answer) = match reply {
+            Reply::Info(info) => {
+                if info.cluster_id.is_empty() && info.leader_id != 0 {
+                    self.claimant = Some(place.to_owned());
+                }
+                (Peer::of(place, &info, own), Ok(from_pb(*info)))
+            }
+            Reply::Refused(cause) => (Peer::refusing(place, cause.clone()), Err(cause)),
+            Reply::Silent(cause) => return Err(cause),
+        };
+        self.obstacle = self.obstacle.take().max(peer.obstacle());
+        self.contents.push((place.to_owned(), peer.contents));
+        answer
+    }
 }
 
 /// Asks these addresses for their state. If this node is the proposer of a bootstrap record, the
@@ -41,12 +66,8 @@ pub(super) async fn ask(
     let propose = me.agreed.as_ref().filter(own).map(Membership::to_pb);
     let question = Kind::Found(Box::new(pb::Found { from: Some(to_pb(&me)), propose }));
     let ask = |place: String| async {
-        let answer = match caller.call(&place, None, question.clone(), timeout).await {
-            Ok(Some(Reply::Info(info))) => Ok(info),
-            Ok(_) => Err(None),
-            Err(error) => Err(messages::cause(error)),
-        };
-        (place, answer)
+        let reply = caller.call(&place, None, question.clone(), timeout).await;
+        (place, Reply::from(reply))
     };
     let places = join_all(addrs.iter().cloned().map(|addr| caller.places(vec![addr]))).await;
     let mut silent: BTreeSet<String> = places.concat().into_iter().collect();
@@ -57,12 +78,9 @@ pub(super) async fn ask(
         round.failures.insert(name.clone(), messages::COMMON.to_owned());
     }
     let mut asked: FuturesUnordered<_> = silent.iter().cloned().map(ask).collect();
-    while let Some((place, answer)) = asked.next().await {
+    while let Some((place, reply)) = asked.next().await {
         silent.remove(&place);
-        if answer.as_ref().is_ok_and(|info| info.cluster_id.is_empty() && info.leader_id != 0) {
-            round.claimant = Some(place.clone());
-        }
-        let answer = answer.map(from_pb);
+        let answer = round.read(&place, reply, &me.addr);
         let is_behind = |addr: &str| places.get(addr).is_some_and(|all| all.contains(&place));
         let by_common = common.is_some_and(is_behind);
         round.name_resolves |= by_common && matches!(answer, Ok(Answer::Empty(_)));
@@ -76,18 +94,22 @@ pub(super) async fn ask(
                 round.answers.insert(c.addr.clone(), Answer::Empty(c));
             }
             Ok(answer) => drop(round.answers.insert(place, answer)),
-            Err(cause) => round.failures.extend(cause.map(|cause| (place, cause))),
+            Err(cause) => drop(round.failures.insert(place, cause)),
         }
         // A node that has agreed to a record needs every answer, to learn whether it took effect.
         if me.agreed.is_none() && is_conclusive(&round.answers, &silent) {
             break;
         }
     }
+    let holds_data = me.state.is_some_and(|state| state.size > Contents::MARGIN);
+    let unchecked = peers(&round.answers).find(|c| holds_data && c.is_legacy && c.state.is_none());
+    round.obstacle = round.obstacle.or(unchecked.map(messages::cannot_compare));
     round
 }
 
-/// The answer of this node to a peer, with the `reason` why it has not agreed to a proposal.
-pub(super) fn to_answer(me: &BootstrapPeer, reason: String) -> pb::InfoAnswer {
+/// The answer of this node to a peer.
+pub(super) fn to_answer(me: &BootstrapPeer, standing: Standing) -> pb::InfoAnswer {
+    let reason = Standing { is_learner: me.is_learner, ..standing }.to_string();
     // `Founder` can get no field, and these two have no other use before there is a cluster.
     let (boot, raft_id) = me.state.map_or((0, 0), |InitialState { size, hash, program }| {
         (size + 1, u64::from(program) << 32 | u64::from(hash))
@@ -122,6 +144,8 @@ pub(super) fn peer_from_pb(p: pb::Founder) -> Option<BootstrapPeer> {
         agreed: p.agreed.map(Membership::from_pb).transpose().ok()?,
         heard: p.heard,
         state: None,
+        is_learner: false,
+        is_legacy: false,
     })
 }
 
@@ -133,6 +157,11 @@ fn from_pb(info: pb::InfoAnswer) -> Answer {
     }
     let (hash, program) = (info.raft_id as u32, (info.raft_id >> 32) as u32);
     let state = info.boot.checked_sub(1).map(|size| InitialState { size, hash, program });
+    let standing = Standing::of(&info);
+    let is_learner = standing.is_some_and(|standing| standing.is_learner);
+    let is_legacy = standing.is_none();
     let peer = info.founder.and_then(peer_from_pb);
-    peer.map_or(Answer::Other, |peer| Answer::Empty(BootstrapPeer { state, ..peer }))
+    peer.map_or(Answer::Other, |peer| {
+        Answer::Empty(BootstrapPeer { state, is_learner, is_legacy, ..peer })
+    })
 }

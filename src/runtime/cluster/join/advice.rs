@@ -25,9 +25,7 @@ pub(super) async fn no_leader(cx: &Context, target: &str) -> Option<Attempt> {
     let answer = cx.caller.infos(&[target.to_owned()], INFO_TIMEOUT).await.pop();
     let (_, info) = answer.filter(|(_, info)| info.leader_id == 0)?;
     if info.cluster_id.is_empty() {
-        let reason = "that node is not in a cluster either. If no node is, stop all nodes, then \
-                      start them again with Raft::start, or one of them with Raft::lead";
-        return Some(Attempt::Later(reason.to_owned()));
+        return Some(Attempt::Later("that node has not joined the cluster yet".to_owned()));
     }
     let own = cx.host().view().identity;
     let was_voter = |m: Membership| {

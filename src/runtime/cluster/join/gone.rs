@@ -7,11 +7,17 @@ use super::INFO_TIMEOUT;
 use crate::base::pb::InfoAnswer;
 use crate::base::zoo::{self, Bug};
 use crate::runtime::cluster::context::Context;
-use crate::types::Membership;
+use crate::types::{ClusterId, Membership};
 
-/// Returns once none of the `known` addresses reports a cluster, and every member of the `newest`
-/// membership that was reported answers without one. A silent member may still hold data.
-pub(super) async fn until_gone(cx: &Context, known: &[String], mut newest: Option<Membership>) {
+/// Returns once no address reports this cluster, and either every member of the `newest` membership
+/// answers, or a `known` address has another cluster, as after a recovery. A silent member may still
+/// hold data.
+pub(super) async fn until_gone(
+    cx: &Context,
+    cluster: ClusterId,
+    known: &[String],
+    mut newest: Option<Membership>,
+) {
     let own = cx.host().view().identity.map(|identity| identity.node_id);
     loop {
         sleep(cx.host().config.election_timeout()).await;
@@ -20,13 +26,18 @@ pub(super) async fn until_gone(cx: &Context, known: &[String], mut newest: Optio
             members.filter(|m| m.has_joined() && Some(m.node_id) != own).collect();
         let addrs = cx.others(known.iter().chain(members.iter().map(|member| &member.addr)));
         let answers = cx.caller.infos(&addrs, INFO_TIMEOUT).await;
-        let answers: Vec<InfoAnswer> = answers.into_iter().map(|(_, info)| info).collect();
-        let is_gone = answers.iter().all(|info| info.cluster_id.is_empty())
-            && members.iter().all(|m| answers.iter().any(|info| info.node_id == m.node_id));
-        if newest.is_some() && is_gone && !zoo::has(Bug::JoinForEver) {
+        let is_in_it = |(_, info): &(String, InfoAnswer)| info.cluster_id[..] == cluster.to_bytes();
+        let (inside, outside): (Vec<_>, Vec<_>) = answers.into_iter().partition(is_in_it);
+        let has_left = |id| outside.iter().any(|(_, info)| info.node_id == id);
+        let is_empty = newest.is_some() && members.iter().all(|m| has_left(m.node_id));
+        let is_known = |at: &String| known.contains(at) || !addrs.contains(at);
+        let is_replaced =
+            outside.iter().any(|(at, info)| is_known(at) && !info.cluster_id.is_empty());
+        if inside.is_empty() && (is_empty || is_replaced) && !zoo::has(Bug::JoinForEver) {
             return;
         }
-        let reported = answers.into_iter().filter_map(|i| Membership::from_pb(i.membership?).ok());
+        let reported =
+            inside.into_iter().filter_map(|(_, i)| Membership::from_pb(i.membership?).ok());
         newest = newest.into_iter().chain(reported).max_by_key(|m| m.index);
     }
 }

@@ -24,8 +24,9 @@ use crate::base::tasks;
 use crate::call::retry::Retry;
 use crate::consensus::replica::outcomes;
 use crate::error::{Error, Result};
+use crate::runtime::host::standing::Standing;
 use crate::transport::{Refusal, TransportError};
-use crate::types::{ClusterId, Identity, Membership, RaftId};
+use crate::types::{ClusterId, Identity, Membership, NodeId, RaftId};
 pub(super) use advice::CHECK_PEER;
 
 /// The maximum number of leader hints to follow before the known addresses are tried again.
@@ -49,19 +50,26 @@ const FINAL_REFUSAL: u32 = 4;
 /// The cluster's answer to a successful join: the raft id of this node, and the membership.
 pub(super) type Joined = (RaftId, Membership);
 
-/// Whether `place` is `addr` itself, or one of the machines that `addr` resolves to.
-pub(super) fn is_behind(place: &str, addr: &str) -> bool {
-    let host = |addr: &str| addr.rsplit_once(':').map(|(host, _)| host.to_owned());
-    place == addr || place.split_once('@').map(|(name, _)| name.to_owned()) == host(addr)
+/// The result of [`find_leader`].
+#[derive(Debug)]
+pub(crate) struct Found {
+    pub(crate) id: NodeId,
+    pub(crate) addr: String,
+    /// Whether that node is only about to bootstrap a cluster.
+    pub(crate) is_claim: bool,
 }
 
 /// The leader of the cluster at these addresses, or any member if there is no leader by the
 /// deadline. None if there is no cluster.
 ///
 /// If the directory of this node may hold data, the first member's answer is enough, because the
-/// others may need this node for a quorum. So is that of a node that claims the bootstrap, because
-/// it waits until the directory is open.
-pub(crate) async fn find_leader(cx: &Context, addrs: &[String]) -> Option<(u64, String)> {
+/// others may need this node for a quorum. With `takes_claim`, so is that of a node that claims the
+/// bootstrap, because it waits for the next call of this one.
+pub(crate) async fn find_leader(
+    cx: &Context,
+    addrs: &[String],
+    takes_claim: bool,
+) -> Option<Found> {
     let resumes = cx.host().view().entering.may_hold_data;
     let (caller, timeout) = (&cx.caller, cx.host().config.request_timeout);
     let mut retry = Retry::every(cx.host().config.heartbeat).within(timeout);
@@ -72,14 +80,18 @@ pub(crate) async fn find_leader(cx: &Context, addrs: &[String]) -> Option<(u64, 
     loop {
         let answers = caller.infos_until(addrs, timeout.min(INFO_TIMEOUT), &enough).await;
         if let Some((_, info)) = answers.iter().find(|(_, info)| names_leader(info)) {
-            return Some((info.leader_id, info.leader_addr.clone()));
+            return Some(Found {
+                id: info.leader_id,
+                addr: info.leader_addr.clone(),
+                is_claim: false,
+            });
         }
         // Any member is enough: it may need this node to elect a leader, and it redirects a new
         // node later.
-        let claimant = || answers.iter().find(|(_, info)| resumes && info.leader_id != 0);
+        let claimant = || answers.iter().find(|(_, info)| takes_claim && info.leader_id != 0);
         let (addr, info) = answers.iter().find(|(_, info)| member(info)).or_else(claimant)?;
-        if resumes || !retry.wait().await {
-            return Some((info.node_id, addr.clone()));
+        if resumes || !member(info) || !retry.wait().await {
+            return Some(Found { id: info.node_id, addr: addr.clone(), is_claim: !member(info) });
         }
     }
 }
@@ -116,6 +128,31 @@ pub(super) async fn find_membership(
     }
 }
 
+/// Asks the members for the initial contents of the cluster (R48). They are unknown if no member has
+/// answered within `Config::request_timeout`.
+pub(crate) async fn find_standing(cx: &Context) -> Standing {
+    let config = &cx.host().config;
+    let view = cx.host().view();
+    let Some(membership) = &view.membership else { return Standing::default() };
+    let members = membership.members.iter().map(|member| &member.addr);
+    let addrs = cx.others(members.chain(&view.seeds));
+    let settled = |info: &pb::InfoAnswer| {
+        let earlier_release = Standing { is_settled: true, ..Standing::default() };
+        let is_member = info.cluster_id[..] == membership.cluster_id.to_bytes();
+        Some(Standing::of(info).unwrap_or(earlier_release)).filter(|s| is_member && s.is_settled)
+    };
+    let knows = |info: &pb::InfoAnswer| settled(info).is_some_and(|s| s.initial.is_some());
+    let mut retry = Retry::every(config.heartbeat).within(config.request_timeout);
+    loop {
+        let answers = cx.caller.infos_until(&addrs, INFO_TIMEOUT, &knows).await;
+        let standings = answers.iter().filter_map(|(_, info)| settled(info));
+        let best = standings.max_by_key(|s| (s.initial.is_some(), s.own.is_some()));
+        if best.is_some() || !retry.wait().await {
+            return best.unwrap_or_default();
+        }
+    }
+}
+
 enum Attempt {
     Joined(Joined),
     /// A leader hint: send the join request to this address instead.
@@ -126,21 +163,26 @@ enum Attempt {
     NoLeader(String),
 }
 
-/// A join request, with the id of the cluster that must answer it. None: any cluster may.
-type Request = (Option<ClusterId>, Kind);
+/// A join request, with the id of the cluster that must answer it.
+type Request = (ClusterId, Kind);
 
 /// The address that was asked first, the one that was asked last after following hints, and the
 /// result.
 type Finished = (String, String, Result<Attempt>);
 
 /// Asks these addresses, and the leaders that they name, until one admits this node. A slow address
-/// does not delay the next one, because a duplicate request is harmless. If the identity names a
-/// cluster, only that cluster can admit the node.
+/// does not delay the next one, because a duplicate request is harmless. Only `cluster` can admit
+/// the node (R56).
 ///
 /// # Errors
 /// A refusal that lasts for a few election timeouts. A shorter one may be temporary: if a node is
 /// wiped and restarted at once, the leader has just heard from its old directory.
-pub(super) async fn join(cx: &Context, identity: &Identity, known: &[String]) -> Result<Joined> {
+pub(super) async fn join(
+    cx: &Context,
+    identity: &Identity,
+    cluster: ClusterId,
+    known: &[String],
+) -> Result<Joined> {
     let request = Kind::Join(pb::Join {
         node_id: identity.node_id,
         incarnation: Bytes::copy_from_slice(&identity.incarnation.to_bytes()),
@@ -149,7 +191,7 @@ pub(super) async fn join(cx: &Context, identity: &Identity, known: &[String]) ->
         protocol: protocol::NEWEST,
         program: cx.host().config.program_version,
     });
-    let request = (identity.cluster.map(|(cluster, _)| cluster), request);
+    let request = (cluster, request);
     let mut attempts = Attempts::default();
     let mut retry = Retry::with_backoff();
     let mut asked = FuturesUnordered::new();
@@ -180,31 +222,35 @@ pub(super) async fn join(cx: &Context, identity: &Identity, known: &[String]) ->
     }
 }
 
-/// A cluster that a node has found while it was about to bootstrap one.
+/// The cluster that an empty node has found.
 #[derive(Debug)]
 pub(crate) struct Sighting {
+    pub(super) cluster: ClusterId,
     /// The addresses that have reported it.
     pub(super) through: Vec<String>,
     pub(super) membership: Option<Membership>,
 }
 
 /// As [`join`], through the addresses of a sighting, and then the `known` ones. None if that cluster
-/// disappears, so that the node must bootstrap after all.
+/// disappears, so that the node must look again.
 pub(super) async fn join_unless_gone(
     cx: &Context,
     identity: &Identity,
-    Sighting { through, membership }: Sighting,
+    Sighting { cluster, through, membership }: Sighting,
     known: &[String],
 ) -> Result<Option<Joined>> {
     let (logger, first) = (&cx.host().logger, through.first().map_or("", String::as_str));
     info!(logger, "discovered a cluster, and asks to join"; "through" => first);
     cx.group.set_waiting(&format!("joins the cluster through {first}"));
     let known = cx.others(through.iter().chain(known));
+    // The empty nodes that list this one follow it.
+    cx.host().update_view(|view| view.entering.joins = through);
     tokio::select! {
         biased;
-        joined = join(cx, identity, &known) => joined.map(Some),
-        () = gone::until_gone(cx, &known, membership) => {
-            info!(logger, "no member of the cluster has data any more: bootstrapping again");
+        joined = join(cx, identity, cluster, &known) => joined.map(Some),
+        () = gone::until_gone(cx, cluster, &known, membership) => {
+            info!(logger, "the cluster no longer exists: looking again");
+            cx.host().update_view(|view| view.entering.joins.clear());
             Ok(None)
         }
     }
@@ -282,7 +328,7 @@ impl Attempts {
 
 async fn attempt(cx: &Context, target: &str, request: Request) -> Result<Attempt> {
     let (cluster, kind) = request;
-    match cx.caller.call(target, cluster, kind, cx.host().config.request_timeout).await {
+    match cx.caller.call(target, Some(cluster), kind, cx.host().config.request_timeout).await {
         Ok(Some(Answer::Joined(joined))) => read(joined).map(Attempt::Joined),
         Ok(Some(Answer::Refused(refused))) if names_no_leader(&refused) => {
             let reason = advice::no_leader(cx, target).await;
@@ -291,7 +337,7 @@ async fn attempt(cx: &Context, target: &str, request: Request) -> Result<Attempt
         Ok(Some(Answer::Refused(refused))) => match refusal(target, &refused) {
             // A node of another cluster may have taken over one member's address. Retry, because
             // the other members can still answer.
-            Err(e @ Error::WrongCluster(_)) if cluster.is_some() => {
+            Err(e @ Error::WrongCluster(_)) if !is_member(cx, target, cluster).await => {
                 Ok(Attempt::Later(e.to_string()))
             }
             attempt => attempt,
@@ -311,6 +357,11 @@ async fn attempt(cx: &Context, target: &str, request: Request) -> Result<Attempt
             Ok(reason.unwrap_or_else(|| Attempt::Later(format!("{e}. {CHECK_PEER}"))))
         }
     }
+}
+
+async fn is_member(cx: &Context, target: &str, cluster: ClusterId) -> bool {
+    let answers = cx.caller.infos(&[target.to_owned()], INFO_TIMEOUT).await;
+    answers.iter().any(|(_, info)| info.cluster_id[..] == cluster.to_bytes())
 }
 
 fn names_no_leader(refused: &pb::Refused) -> bool {

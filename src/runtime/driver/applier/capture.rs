@@ -255,7 +255,7 @@ pub(crate) fn write_snapshot(
 }
 
 /// As [`write_snapshot`], but the file is not finished.
-pub(super) fn write_view(
+pub(crate) fn write_view(
     dir: &SnapshotDir,
     position: Position,
     membership: Membership,

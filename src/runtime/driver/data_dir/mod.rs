@@ -10,11 +10,14 @@
 //! - a record that was agreed to, but is not in effect, has index 0, and does not count as a
 //!   membership.
 
+pub(crate) mod founding;
+
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use crate::base::protocol;
 use crate::base::tasks;
+use crate::consensus::node::envelope::{self, Envelope};
 use crate::consensus::node::{Boot, soundness};
 use crate::error::{Error, Result, StorageError};
 use crate::offline;
@@ -24,8 +27,10 @@ use crate::storage::snapshot::dir::SnapshotDir;
 use crate::storage::snapshot::dir::recovery_point::{self, RecoveryPoint};
 use crate::types::sessions::{self, Sessions};
 use crate::types::{
-    ClusterId, HardState, Identity, Incarnation, Index, Membership, NodeId, Position, RaftId,
+    ClusterId, Entry, EntryKind, HardState, Identity, Incarnation, Index, Membership, NodeId,
+    Position, RaftId,
 };
+use founding::Founding;
 
 /// The log position of a newly bootstrapped cluster. Its first entry follows this position.
 pub(crate) const BOOTSTRAP: Position = Position { index: 1, term: 1 };
@@ -69,6 +74,7 @@ pub(crate) struct Opened {
     /// If this node was removed and has rejoined as a new member: the incarnation (the random id of
     /// the directory) that it had originally (R25).
     pub(crate) first: Option<Incarnation>,
+    pub(crate) founding: Founding,
     /// The snapshot, if any, from which the Store recovers, as found by [`Opened::check`].
     reach: Option<RecoveryPoint>,
     /// Keeps the node from counting as ended while the log still locks the directory. NB: must be
@@ -122,7 +128,8 @@ impl Opened {
 
     /// A directory whose log has been read.
     pub(crate) fn of(storage: Storage, recovered: Recovered, identity: Identity) -> Self {
-        Self { storage, recovered, identity, first: None, reach: None, lifetime: None }
+        let founding = Founding::default();
+        Self { storage, recovered, identity, first: None, founding, reach: None, lifetime: None }
     }
 
     /// Checks, before anything is written, that a node can start here with a Store that has applied
@@ -221,6 +228,19 @@ impl Opened {
             return Ok(None);
         }
         self.membership()
+    }
+
+    /// Whether the log reaches back to the bootstrap, and no entry in it changes the state.
+    pub(crate) fn has_no_writes(&self) -> bool {
+        let is_write = |entry: &Entry| match envelope::read(&entry.data, protocol::NEWEST) {
+            Ok(Envelope::Commands(body, _)) => !body.is_empty(),
+            Ok(Envelope::Replace(_) | Envelope::Wake(_)) | Err(_) => true,
+            Ok(
+                Envelope::Empty | Envelope::Membership(_) | Envelope::Raise(_) | Envelope::Time(_),
+            ) => false,
+        };
+        let mut entries = self.recovered.entries.iter().filter(|e| e.kind == EntryKind::Normal);
+        self.recovered.compacted == BOOTSTRAP && !entries.any(is_write)
     }
 
     /// The initial membership that this node has agreed to bootstrap with, if it has not taken

@@ -21,7 +21,7 @@ pub(super) struct Alarms {
     pub(super) of_node: Mutex<Vec<Alarm>>,
     /// The detail of each alarm that the driver has raised.
     raised: Mutex<LiteMap<Kind, String>>,
-    /// Whether [`Kind::RestoredAlone`] is raised. Every call checks it, so it takes no lock.
+    /// Whether one of [`Kind::REFUSING_CALLS`] is raised. Every call checks it, without a lock.
     refuses_calls: AtomicBool,
 }
 
@@ -123,8 +123,8 @@ impl ReplicaHandle {
             Some(detail) => lock(&self.alarms.raised).insert(kind, detail),
             None => lock(&self.alarms.raised).remove(&kind),
         };
-        if kind == Kind::RestoredAlone {
-            self.alarms.refuses_calls.store(detail.is_some(), Ordering::Release);
+        if Kind::REFUSING_CALLS.contains(&kind) {
+            self.alarms.refuses_calls.store(self.refusal().is_some(), Ordering::Release);
         }
         match (&before, &detail) {
             _ if before == detail => return,
@@ -157,7 +157,11 @@ impl ReplicaHandle {
         if !self.alarms.refuses_calls.load(Ordering::Acquire) {
             return Ok(());
         }
-        self.alarm(Kind::RestoredAlone).map_or(Ok(()), |reason| Err(Error::NotReady { reason }))
+        self.refusal().map_or(Ok(()), |reason| Err(Error::NotReady { reason }))
+    }
+
+    fn refusal(&self) -> Option<String> {
+        Kind::REFUSING_CALLS.into_iter().find_map(|kind| self.alarm(kind))
     }
 
     /// The detail of this alarm, if the driver has raised it.

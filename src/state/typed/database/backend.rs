@@ -71,6 +71,11 @@ pub(crate) trait Readers: Send + Sync + 'static {
 pub(crate) trait View: Send + 'static {
     fn mark(&self) -> Result<Option<Mark>, BoxError>;
 
+    /// Whether the database holds nothing yet. The default suits one that only the library fills.
+    fn is_new(&self) -> Result<bool, BoxError> {
+        Ok(self.mark()?.is_none())
+    }
+
     /// Passes the view from one read of the program to this one. False if it must end instead.
     fn reuse(&mut self, _read: &Interrupt) -> bool {
         true

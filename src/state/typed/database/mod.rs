@@ -273,6 +273,11 @@ impl<T: Backend, C: Codec> Internals for Database<T, C> {
         Some(Box::new(Reader::of(self).handle(mailbox.downcast_ref().cloned()?)))
     }
 
+    fn is_new_database(&self) -> bool {
+        // After an error, the caller takes a snapshot, which reports it.
+        Frozen::of(&self.files).is_ok_and(|frozen| frozen.view().is_new().unwrap_or(false))
+    }
+
     fn demands(&self) -> Demands {
         let pool = &self.files.pool;
         Demands { growth: pool.readers.growth(), views: pool.budget().map(|b| b.views.clone()) }

@@ -1,5 +1,5 @@
 //! Backups that are staged in the snapshot directory until the entry that restores them is applied
-//! (R27), and those that keep the state which a resync has replaced (R34).
+//! (R27), and those that keep the state which a resync or a join has replaced (R34, R48).
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -12,6 +12,10 @@ use crate::types::{BackupId, Index, SnapshotMeta};
 const PREFIX: &str = "backup-";
 /// No cleanup matches this prefix.
 const REPLACED_PREFIX: &str = "before-resync-";
+/// Nor does any match this one.
+const CONTENTS_PREFIX: &str = "before-join-";
+/// Follows that prefix if the contents were larger than the initial ones of the cluster.
+const LARGER: &str = "larger-";
 
 const REMEDY: &str = "Copy the backup that was restored to this path, and start the node again. \
                       If other members run, the node can also join again with an empty data \
@@ -51,6 +55,34 @@ impl SnapshotDir {
             // The file may have its name already, if only the sync of the directory has failed.
             Err(error) => self.drop_replaced_state(&path).and(Err(error)),
         }
+    }
+
+    /// Makes the backup of the contents with which a Store has begun durable. Their `digest` names
+    /// the file, so a repeated start leaves only one.
+    ///
+    /// # Errors
+    /// As [`SnapshotWriter::finish`].
+    pub(crate) fn keep_contents(
+        &self,
+        writer: SnapshotWriter,
+        digest: u64,
+        is_larger: bool,
+    ) -> Result<(), StorageError> {
+        let size = if is_larger { LARGER } else { "" };
+        let name = format!("{CONTENTS_PREFIX}{size}{digest:016x}{SUFFIX}");
+        writer.finish_as(Some(self.shared.dir.join(name))).map(drop)
+    }
+
+    /// The files of [`SnapshotDir::keep_contents`], each with its `is_larger`.
+    ///
+    /// # Errors
+    /// `Io`.
+    pub(crate) fn kept_contents(&self) -> Result<Vec<(PathBuf, bool)>, StorageError> {
+        let kept = |name: &String| {
+            let rest = name.strip_prefix(CONTENTS_PREFIX)?.strip_suffix(SUFFIX)?;
+            Some((self.shared.dir.join(name), rest.starts_with(LARGER)))
+        };
+        Ok(self.names()?.iter().filter_map(kept).collect())
     }
 
     /// Whether this is the path of a file of [`SnapshotDir::keep_replaced_state`].

@@ -1,7 +1,7 @@
 //! One machine: its disk, its settings, and the node that runs on it.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -12,15 +12,17 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 
 use super::network::Network;
+use crate::base::lock::lock;
 use crate::base::tasks;
 use crate::config::{Checks, Config};
 use crate::error::{Error, Result};
 use crate::mailbox::Mailbox;
 use crate::raft::Raft;
 use crate::status::{Role, Status};
-use crate::store::Store;
+use crate::store::stream::Snapshot;
+use crate::store::{Committed, Store};
 use crate::testing::vfs::{Fault, FaultyVfs};
-use crate::types::NodeId;
+use crate::types::{Index, NodeId};
 
 /// The call with which a machine starts its node.
 #[derive(Clone, Debug)]
@@ -43,6 +45,9 @@ pub(super) enum Restore {
     Fails(Duration),
 }
 
+/// The state of a durable Store and its applied index, once the Store was opened.
+type Database = Arc<Mutex<Option<(Vec<u8>, Index)>>>;
+
 pub(super) struct Machine {
     pub(super) id: NodeId,
     pub(super) addr: String,
@@ -61,6 +66,8 @@ pub(super) struct Machine {
     pub(super) strays: Arc<AtomicBool>,
     /// The writes with which the Store begins.
     pub(super) contents: Vec<u64>,
+    /// None if the state is in memory.
+    pub(super) database: Option<Database>,
     pub(super) restore: Restore,
     /// Whether the Store has restored a snapshot since the last start.
     pub(super) has_restored: Arc<AtomicBool>,
@@ -92,9 +99,21 @@ impl Machine {
             earlier_fault: None,
             strays: Arc::default(),
             contents: Vec::new(),
+            database: None,
             restore: Restore::Works,
             has_restored: Arc::default(),
             starts_at: Instant::now(),
+        }
+    }
+
+    /// Another machine with a copy of this one's disk and database.
+    pub(super) fn copy(&self, addr: String, call: Call) -> Self {
+        let database =
+            self.database.as_ref().map(|database| Arc::new(lock(database).clone().into()));
+        Self {
+            disk: self.disk.fork(),
+            database,
+            ..Self::new(self.id, addr, self.config.clone(), call)
         }
     }
 
@@ -102,9 +121,14 @@ impl Machine {
         let (id, addr, call) = (self.id, self.addr.clone(), self.call.clone());
         let (transport, config) = (network.endpoint(&addr), self.config.clone());
         self.has_restored = Arc::default();
+        let mut state = self.contents.iter().copied().flat_map(u64::to_be_bytes).collect();
+        if let Some(database) = &self.database {
+            state = lock(database).get_or_insert((state, 0)).0.clone();
+        }
         let store = Writes {
             id,
-            state: self.contents.iter().copied().flat_map(u64::to_be_bytes).collect(),
+            state,
+            database: self.database.clone(),
             strays: self.strays.clone(),
             restore: self.restore,
             has_restored: self.has_restored.clone(),
@@ -177,20 +201,36 @@ pub(super) fn is_stray(write: u64) -> bool {
 struct Writes {
     id: NodeId,
     state: Vec<u8>,
+    database: Option<Database>,
     /// See [`Machine::strays`].
     strays: Arc<AtomicBool>,
     restore: Restore,
     has_restored: Arc<AtomicBool>,
 }
 
+impl Writes {
+    fn commit(&self, index: Index) {
+        if let Some(database) = &self.database {
+            *lock(database) = Some((self.state.clone(), index));
+        }
+    }
+}
+
 #[async_trait]
 impl Store for Writes {
-    async fn apply(&mut self, command: &[u8]) -> Result<Vec<u8>> {
-        self.state.extend(command);
-        if self.strays.swap(false, Ordering::Relaxed) {
-            self.state.extend(stray(self.id).to_be_bytes());
+    async fn apply_batch(&mut self, batch: &[Committed<'_>]) -> Vec<Result<Vec<u8>>> {
+        for command in batch {
+            self.state.extend(command.data);
+            if self.strays.swap(false, Ordering::Relaxed) {
+                self.state.extend(stray(self.id).to_be_bytes());
+            }
+            self.commit(command.index);
         }
-        Ok(Vec::new())
+        batch.iter().map(|_| Ok(Vec::new())).collect()
+    }
+
+    fn applied(&self) -> Option<Index> {
+        lock(self.database.as_ref()?).as_ref().map(|(_, index)| *index)
     }
 
     async fn query(&self, _: &[u8]) -> Result<Vec<u8>> {
@@ -203,7 +243,8 @@ impl Store for Writes {
 
     /// Leaves out the stray writes of other nodes. A leader that differs passes its state on with
     /// any snapshot, and then no member might be left as the source of a resync.
-    async fn restore(&mut self, snapshot: &[u8]) -> Result<()> {
+    async fn restore_from(&mut self, snapshot: &mut Snapshot) -> Result<()> {
+        let bytes = snapshot.read_all().await?;
         match self.restore {
             Restore::Works => {}
             Restore::Takes(time) => sleep(time).await,
@@ -213,9 +254,10 @@ impl Store for Writes {
             }
         }
         self.has_restored.store(true, Ordering::Relaxed);
-        let writes = snapshot.as_chunks().0.iter().copied().map(u64::from_be_bytes);
+        let writes = bytes.as_chunks().0.iter().copied().map(u64::from_be_bytes);
         let kept = writes.filter(|write| !is_stray(*write) || *write == stray(self.id));
         self.state = kept.flat_map(u64::to_be_bytes).collect();
+        self.commit(snapshot.index());
         Ok(())
     }
 }

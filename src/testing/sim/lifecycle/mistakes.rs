@@ -18,7 +18,13 @@ const INTERVAL: Duration = Duration::from_millis(50);
 
 impl World {
     /// Starts a machine that the world does not supervise.
-    fn start_stray(&mut self, id: NodeId, addr: String, call: Call, disk: FaultyVfs) -> Machine {
+    pub(super) fn start_stray(
+        &mut self,
+        id: NodeId,
+        addr: String,
+        call: Call,
+        disk: FaultyVfs,
+    ) -> Machine {
         let mut machine = Machine { disk, ..Machine::new(id, addr, self.config.clone(), call) };
         machine.start(&self.network, self.trace.logger(100 + id));
         machine
@@ -94,9 +100,8 @@ impl World {
         self.begin("double recoveries", second, 0);
         self.recover_directory(second);
         for id in [first, second] {
-            let (network, logger) = (self.network.clone(), self.trace.logger(id));
             self.at(id).call = Call::Start(self.addrs());
-            self.at(id).start(&network, logger);
+            self.start_now(id);
         }
         let leads = |id| self.machines[&id].status().role == Role::Leader;
         observe(|| assert!(!(leads(first) && leads(second)), "L5: two recovered nodes lead")).await;
@@ -105,7 +110,7 @@ impl World {
 }
 
 /// Repeats a check for the time of [`OBSERVED`].
-async fn observe(check: impl Fn()) {
+pub(super) async fn observe(check: impl Fn()) {
     for _ in 0..OBSERVED.as_millis() / INTERVAL.as_millis() {
         sleep(INTERVAL).await;
         check();

@@ -17,9 +17,14 @@
 //! | L5 | a mistake of the operator is refused, and leaves the cluster as it was |
 //! | L6 | a resync keeps the old state as a backup, and that state never comes back |
 //! | L7 | two clusters both report each other, as soon as one can reach the other |
+//! | L8 | the largest contents of nodes that start together win, and replaced ones are in a backup |
+//! | L9 | a node bootstraps only among silent peers, and only if its settings allow it |
+//! | L10 | no other deployment and no copy gets into a cluster, and a member that has forked stops serving |
 //! | R17 | a node whose Store has not restored gets no vote, and the cluster takes writes without it |
 //! | R36 | a node replaces a damaged file while it runs, and reports no intact one |
 
+mod contents;
+mod forks;
 #[cfg(feature = "groups")]
 pub mod groups;
 mod machine;

@@ -12,17 +12,30 @@ use crate::base::lock::lock;
 use crate::base::pb;
 use crate::base::system;
 use crate::transport::memory::{MemoryNetwork, MemoryTransport};
-use crate::transport::{Handler, Held, Peers, SnapshotStream, Transport, TransportError};
+use crate::transport::{Handler, Held, Peers, Refusal, SnapshotStream, Transport, TransportError};
 use crate::types::{Message, RaftId};
 
 /// The name that resolves to all machines.
 pub(super) const NAME: &str = "all:1";
+
+/// What happens to the requests of one machine.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Hindrance {
+    /// Its peers refuse them, as with a wrong certificate.
+    Refused,
+    /// Each look-up takes five seconds.
+    SlowResolver,
+    /// None is answered.
+    Silence,
+}
 
 #[derive(Clone, Debug)]
 pub(super) struct Network {
     pub(super) links: MemoryNetwork,
     /// The addresses behind [`NAME`].
     pub(super) records: Arc<Mutex<Vec<String>>>,
+    /// The address of a machine, and its hindrance.
+    pub(super) hindered: Arc<Mutex<Option<(String, Hindrance)>>>,
     digest: Arc<Mutex<u64>>,
     /// The bytes that groups other than group 0 have sent.
     #[cfg_attr(not(feature = "groups"), expect(dead_code))]
@@ -31,12 +44,16 @@ pub(super) struct Network {
 
 impl Network {
     pub(super) fn new(seed: u64) -> Self {
-        let (records, digest, bundled) = Default::default();
-        Self { links: MemoryNetwork::new(seed), records, digest, bundled }
+        let (records, hindered, digest, bundled) = Default::default();
+        Self { links: MemoryNetwork::new(seed), records, hindered, digest, bundled }
     }
 
     pub(super) fn endpoint(&self, addr: &str) -> Arc<dyn Transport> {
-        Arc::new(Endpoint { inner: self.links.endpoint(addr), network: self.clone() })
+        Arc::new(Endpoint {
+            inner: self.links.endpoint(addr),
+            addr: addr.to_owned(),
+            network: self.clone(),
+        })
     }
 
     pub(super) fn digest(&self) -> u64 {
@@ -59,7 +76,15 @@ impl Network {
 #[derive(Debug)]
 struct Endpoint {
     inner: MemoryTransport,
+    addr: String,
     network: Network,
+}
+
+impl Endpoint {
+    fn hindrance(&self) -> Option<Hindrance> {
+        let hindered = lock(&self.network.hindered);
+        hindered.as_ref().filter(|(addr, _)| *addr == self.addr).map(|(_, hindrance)| *hindrance)
+    }
 }
 
 #[async_trait]
@@ -94,6 +119,9 @@ impl Transport for Endpoint {
     }
 
     async fn places(&self, addr: &str) -> Vec<String> {
+        if self.hindrance() == Some(Hindrance::SlowResolver) {
+            tokio::time::sleep(Duration::from_secs(5)).await;
+        }
         let records = lock(&self.network.records).clone();
         if addr == NAME && !records.is_empty() { records } else { vec![addr.to_owned()] }
     }
@@ -109,7 +137,14 @@ impl Transport for Endpoint {
         timeout: Duration,
     ) -> Result<pb::Response, TransportError> {
         self.network.record((addr, request.encode_to_vec()));
-        self.inner.call(addr, request, timeout).await
+        match self.hindrance() {
+            Some(Hindrance::Refused) => Err(Refusal::Sender("unknown CA".to_owned()).into()),
+            Some(Hindrance::Silence) => Err(TransportError::Unreachable {
+                addr: addr.to_owned(),
+                reason: "closed".to_owned(),
+            }),
+            Some(Hindrance::SlowResolver) | None => self.inner.call(addr, request, timeout).await,
+        }
     }
 
     async fn close(&self) {

@@ -16,7 +16,7 @@ use crate::types::NodeId;
 /// The number of operations after the bootstrap.
 const OPERATIONS: usize = 4;
 /// A write with which a Store begins. No client makes it.
-const CONTENTS: u64 = 1 << 40;
+pub(super) const CONTENTS: u64 = 1 << 40;
 /// The longest time with faults in one operation.
 pub(super) const FAULT_SECONDS: u64 = 6;
 
@@ -62,7 +62,9 @@ impl World {
     pub(super) fn add_machine(&mut self) -> NodeId {
         let (addr, id) = (self.new_addr(), self.counts.of("machines") + 1);
         self.counts.add("machines", 1);
-        self.machines.insert(id, Machine::new(id, addr, self.config.clone(), Call::Lead));
+        let mut machine = Machine::new(id, addr, self.config.clone(), Call::Lead);
+        machine.database = self.has_databases.then(Arc::default);
+        self.machines.insert(id, machine);
         id
     }
 
@@ -121,6 +123,7 @@ impl World {
         self.note("lost disks", id);
         self.power_off(id).await;
         self.at(id).disk = FaultyVfs::new();
+        self.at(id).database = self.has_databases.then(Arc::default);
     }
 
     fn join(&mut self) {

@@ -2,6 +2,7 @@
 //!
 //! Nodes start with gaps of up to 3 s, and pause for up to 3 s between their calls. They restart
 //! together, at new addresses or with a lost disk, and new ones are slow to restore, or fail to.
+//! Their Stores may hold data, and they meet refusals, copies and a second deployment.
 //! The rules are those of [`super`].
 //!
 //! An empty node of this program leads alone if all its peers are silent. So while a node is empty,
@@ -76,20 +77,34 @@ impl World {
         if is_volatile {
             self.config.durability = Durability::Volatile;
         }
+        self.has_databases = !is_volatile && self.rng.one_in(3);
         let size = self.rng.pick(&[2, 3, 3, 3, 4, 5]);
         (0..size).for_each(|_| _ = self.add_machine());
+        if !is_volatile && self.rng.one_in(10) {
+            self.copy_lone_node().await;
+        }
         match self.rng.below(8) {
             0 => self.start_partitioned().await,
+            1..=3 => {
+                self.start_empty();
+                self.start_with_contents().await;
+            }
+            4 if !is_volatile => self.interrupt_first_start(1).await,
             _ => self.start_empty(),
         }
         for _ in 0..OPERATIONS {
             self.converge().await;
             let (id, size) = (self.any(), self.machines.len());
-            match self.rng.below(5) {
+            match self.rng.below(10) {
                 0 => self.join_slowly(None).await,
                 1 if size > 2 => self.join_slowly(Some(id)).await,
+                2 => self.join_with_contents().await,
+                3 => self.join_with_hindrance().await,
                 _ if is_volatile => self.restart_volatile().await,
-                2 if size > 2 => self.restart_together(Some(id)).await,
+                4 if size > 2 => self.restart_together(Some(id)).await,
+                5 => self.deploy_at_reused_address(id).await,
+                6 => self.start_copies(id).await,
+                7 if size > 2 => self.restart_lost_disk_first(id).await,
                 _ => self.restart_together(None).await,
             }
         }
@@ -97,12 +112,12 @@ impl World {
     }
 
     /// No time, a moment, or up to 3 s.
-    fn some_time(&mut self) -> Duration {
+    pub(super) fn some_time(&mut self) -> Duration {
         let longest = self.rng.pick(&[0, 50, LONGEST_MILLIS, LONGEST_MILLIS]);
         Duration::from_millis(self.rng.below(longest + 1))
     }
 
-    fn ids(&self) -> Vec<NodeId> {
+    pub(super) fn ids(&self) -> Vec<NodeId> {
         self.machines.keys().copied().collect()
     }
 
@@ -162,10 +177,7 @@ impl World {
         let (lone, other) = (order[order.len() - 1], order[0]);
         let addr = self.machines[&lone].addr.clone();
         self.addrs().iter().filter(|at| **at != addr).for_each(|at| links.cut(&addr, at));
-        for id in order {
-            let (network, logger) = (self.network.clone(), self.trace.logger(id));
-            self.at(id).start(&network, logger);
-        }
+        order.into_iter().for_each(|id| self.start_now(id));
         self.await_all(&self.ids(), 60, "L3: a node has no leader", Status::has_leader).await;
         links.heal();
         let reports = |status: &Status| status.health.contains("the data directory belongs to");
@@ -178,7 +190,7 @@ impl World {
     }
 
     /// Waits, without the checks of a tick, until the status of each of these nodes is as `wanted`.
-    async fn await_all(
+    pub(super) async fn await_all(
         &self,
         ids: &[NodeId],
         seconds: u64,
@@ -192,8 +204,8 @@ impl World {
         }
     }
 
-    /// All nodes stop, and start again, perhaps at new addresses. One may have lost its disk.
-    async fn restart_together(&mut self, lost: Option<NodeId>) {
+    /// Stops all nodes. Returns whether they have got new addresses.
+    pub(super) async fn stop_all(&mut self) -> bool {
         let moves = self.rng.one_in(2);
         for id in self.ids() {
             self.power_off(id).await;
@@ -201,6 +213,12 @@ impl World {
                 self.at(id).addr = self.new_addr();
             }
         }
+        moves
+    }
+
+    /// All nodes stop, and start again, perhaps at new addresses. One may have lost its disk.
+    async fn restart_together(&mut self, lost: Option<NodeId>) {
+        let moves = self.stop_all().await;
         let (order, lists) = (self.shuffled_ids(), self.rng.pick(&[Lists::All, Lists::Others]));
         self.schedule(&order, lists);
         let Some(lost) = lost else {

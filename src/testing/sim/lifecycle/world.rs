@@ -43,6 +43,8 @@ pub(super) struct World {
     pub(super) history: Vec<u64>,
     /// Whether clients write while there are faults.
     pub(super) writes: bool,
+    /// Whether the Stores keep their state across restarts.
+    pub(super) has_databases: bool,
     /// How many node ids and addresses were used.
     pub(super) names: u64,
     /// The settings of the background checks. In every third run, the nodes verify their files.
@@ -83,6 +85,7 @@ impl World {
             cluster: None,
             history: Vec::new(),
             writes: true,
+            has_databases: false,
             names: 0,
             checks: Checks::default().scrub_every(seed.is_multiple_of(3).then_some(SCRUB_EVERY)),
             rotten: None,

@@ -34,6 +34,8 @@ fn with(n: NodeId, given: &[String], expect: Option<usize>) -> BootstrapPeer {
         agreed: None,
         heard: Vec::new(),
         state: None,
+        is_learner: false,
+        is_legacy: false,
     }
 }
 
@@ -71,7 +73,7 @@ fn proposal(step: Step) -> Membership {
 
 #[track_caller]
 fn assert_joins(step: Step, through: NodeId) {
-    assert!(matches!(&step, Step::Join(at) if *at == addr(through)), "{step:?}");
+    assert!(matches!(&step, Step::Join(at, _) if *at == addr(through)), "{step:?}");
 }
 
 /// The bootstrap record of nodes 1 to 3.
@@ -320,11 +322,24 @@ fn r48_of_different_initial_states_the_largest_is_the_only_voter() {
 }
 
 #[test]
-fn r48_all_vote_if_their_states_are_equal_or_not_comparable() {
-    let upgraded = holding(3, 20).state.map(|state| InitialState { program: 2, ..state });
-    let upgraded = BootstrapPeer { state: upgraded, ..node(3) };
-    for (size, third) in [(9, holding(3, 9)), (20, node(3)), (9, upgraded)] {
-        let proposed = proposal(step(&holding(1, 9), &answers([holding(2, size), third])));
-        assert_eq!(proposed.conf_state.voters, [1, 2, 3]);
+fn r48_states_that_are_not_comparable_differ_unless_an_earlier_release_takes_part() {
+    let voters =
+        |third| proposal(step(&holding(1, 9), &answers([holding(2, 9), third]))).conf_state.voters;
+    assert_eq!(voters(holding(3, 9)), [1, 2, 3]);
+    let upgraded = holding(3, 5).state.map(|state| InitialState { program: 2, ..state });
+    for third in [node(3), BootstrapPeer { state: upgraded, ..node(3) }] {
+        assert_eq!(voters(third.clone()), [1]);
+        assert_eq!(voters(BootstrapPeer { is_legacy: true, ..third }), [1, 2, 3]);
     }
+}
+
+#[test]
+fn r47_an_initial_member_that_is_meant_not_to_vote_stays_a_learner_unless_all_are() {
+    let learner = |n| BootstrapPeer { is_learner: true, ..node(n) };
+    let proposed = proposal(step(&node(2), &answers([learner(1), node(3)])));
+    assert_eq!(proposed.conf_state.voters, [2, 3]);
+    assert!(proposed.members[0].learner_only);
+    assert_eq!(may_agree(&learner(1), &node(2), &proposed), Ok(()));
+    let proposed = proposal(step(&learner(1), &answers([2, 3].map(learner))));
+    assert_eq!(proposed.conf_state.voters, [1, 2, 3]);
 }

@@ -227,6 +227,8 @@ impl World {
             agreed: agreed.clone(),
             heard: Vec::new(),
             state: None,
+            is_learner: false,
+            is_legacy: false,
         })
     }
 
@@ -323,7 +325,7 @@ impl World {
                 self.bootstraps += 1;
                 self.nodes[i].disk = Disk::Bootstrapped(r);
             }
-            Step::Join(_) => self.nodes[i].joining = true,
+            Step::Join(_, _) => self.nodes[i].joining = true,
             Step::Propose(r) => {
                 self.give();
                 self.agree(i, Some(r));

@@ -5,34 +5,44 @@ use bytes::Bytes;
 use super::PeerHandler;
 use crate::base::pb;
 use crate::runtime::host::introduction::Introduction;
+use crate::runtime::host::standing::Standing;
+use crate::status::alarm::Kind;
 use crate::types::Membership;
 
 impl PeerHandler {
     /// Answers `Info`, whose `order` may introduce the sender.
     pub(super) async fn info(&self, order: &[u8]) -> pb::InfoAnswer {
-        let Some(from) = Introduction::read(order) else { return self.describe() };
+        let Some(from) = Introduction::read(order) else { return self.describe(false) };
+        let lists_sender = self.group.view().seeds.contains(&from.addr);
         // NB: the sender is recorded before the view is read. So either it sees this node's claim,
         // or this node asks it after claiming (R47).
         self.group.host.meet(from);
         self.group.refresh_status();
-        self.found(pb::Found::default()).await
+        let founder = self.group.host.bootstrap.ask(pb::Found::default()).await;
+        founder.unwrap_or_else(|| self.describe(lists_sender))
     }
 
     /// Answers a peer's request to bootstrap a cluster. If no bootstrap with other nodes is in
     /// progress here, the answer is that of `Info`.
     pub(super) async fn found(&self, found: pb::Found) -> pb::InfoAnswer {
-        self.group.host.bootstrap.ask(found).await.unwrap_or_else(|| self.describe())
+        self.group.host.bootstrap.ask(found).await.unwrap_or_else(|| self.describe(false))
     }
 
-    fn describe(&self) -> pb::InfoAnswer {
+    fn describe(&self, lists_sender: bool) -> pb::InfoAnswer {
         let view = self.group.view();
         let (node_id, entering) = (view.identity.map_or(0, |i| i.node_id), &view.entering);
         let boot = view.identity.map_or(entering.may_hold_data.into(), |i| i.boot);
-        let info = pb::InfoAnswer { node_id, boot, addr: view.addr.clone(), ..Default::default() };
+        let listed = view.seeds.len() + entering.joins.len();
+        let is_learner = !self.group.config.auto_promote;
+        let has_forked = self.group.alarm(Kind::MemberElsewhere).is_some();
+        let reason =
+            Standing { is_learner, has_forked, listed, lists_sender, ..view.standing }.to_string();
+        let info =
+            pb::InfoAnswer { node_id, boot, reason, addr: view.addr.clone(), ..Default::default() };
         let Some((cluster, raft_id)) = view.cluster() else {
             let claim = entering.claims.then(|| (node_id, view.addr.clone()));
             let (leader_id, leader_addr) = claim.unwrap_or_default();
-            let places = [&view.seeds[..], &entering.met].concat();
+            let places = [&view.seeds[..], &entering.joins, &entering.met].concat();
             return pb::InfoAnswer { leader_id, leader_addr, places, ..info };
         };
         let (leader_id, leader_addr) =

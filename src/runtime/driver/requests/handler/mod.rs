@@ -11,6 +11,7 @@
 //!   nodes with stale leaders cannot forward in a loop.
 
 mod info;
+mod moves;
 mod propose;
 
 use std::sync::{Arc, OnceLock};
@@ -73,31 +74,6 @@ impl PeerHandler {
         Self { group, snapshots: OnceLock::new(), orders: None }
     }
 
-    /// Records a peer's advertised address, which is used while the membership lags behind.
-    fn note_address(&self, view: &View, hello: &pb::Hello, fresh: bool) {
-        let Some(incarnation) = Incarnation::from_slice(&hello.from_incarnation) else { return };
-        if !hello.from_addr.is_empty() && changes::check_addr(&hello.from_addr).is_err() {
-            return;
-        }
-        let peer = sender_of(hello, incarnation);
-        let mut news = false;
-        // The address is usually unchanged, so try it on a copy first to avoid the write lock.
-        if fresh || view.addresses.clone().heard(view.membership.as_ref(), peer.clone(), fresh) {
-            self.group.update_view(|view| {
-                view.generation += u64::from(fresh);
-                news = view.addresses.heard(view.membership.as_ref(), peer, fresh);
-            });
-        }
-        if !news {
-            return;
-        }
-        info!(self.group.logger, "learned the address of a peer"; "peer" => hello.from_node,
-            "addr" => &hello.from_addr);
-        if let Some(caller) = self.group.host.caller() {
-            self.group.host.set_peers(&caller);
-        }
-    }
-
     /// Posts a request of a peer and waits for its answer.
     async fn ask<T>(&self, event: impl FnOnce(Reply<T>) -> Event) -> Result<T> {
         self.group.ask(self.group.config.request_timeout, event).await
@@ -139,7 +115,7 @@ impl PeerHandler {
     async fn change(&self, change: pb::Change) -> Result<Answer> {
         let boot = change.boot;
         let change = self.group.host.normalize_addr(changes::from_pb(change)?)?;
-        self.check_boot(&change, boot)?;
+        moves::check_change(&self.group, &change, boot).await?;
         let changed = self.ask(|reply| Event::Change { change, reply }).await?;
         Ok(Answer::Done(changes::done(&changed)))
     }
@@ -150,26 +126,6 @@ impl PeerHandler {
         let comparison = self.group.ask(timeout, |reply| Event::Compare { reply }).await?;
         let report = Applied { index: comparison.index, data: wire::encode(comparison) };
         Ok(Answer::Proposed(pb::Proposed { outcomes: vec![outcomes::outcome(Ok(report), None)] }))
-    }
-
-    /// Refuses an address change from a copy of a data directory that runs alongside the original.
-    fn check_boot(&self, change: &Change, boot: u64) -> Result<()> {
-        let Change::Announce { node_id, incarnation, addr } = change else { return Ok(()) };
-        let view = self.group.view();
-        // A node records no boot counter for itself, and it knows its own address.
-        let is_own = view.identity.is_some_and(|own| own.incarnation == *incarnation);
-        if is_own && *addr != view.addr && !zoo::has(Bug::LeaderCopyAnnounces) {
-            return Err(Error::Membership(format!(
-                "node {node_id} is running at {}, so the node at {addr} runs on a copy of its data \
-                 directory. Stop the copy, or start it with an empty directory and its own node id",
-                view.addr
-            )));
-        }
-        let member =
-            view.membership.as_ref().and_then(|m| m.by_incarnation(*node_id, *incarnation));
-        let member = member.filter(|_| boot != 0 && !zoo::has(Bug::CopyAnnounces));
-        let Some(member) = member else { return Ok(()) };
-        self.group.host.boot_counters().check(member.raft_id, boot, addr).map_err(Error::Membership)
     }
 
     /// Checks the raft group and the cluster id of a request.
@@ -258,15 +214,7 @@ impl Handler for PeerHandler {
                 self.group.host.reports().called(hello);
             }
         })?;
-        let (from, boot, addr) = (hello.from, hello.from_boot, &hello.from_addr);
-        // Held until the address is recorded, so that an older hello cannot overwrite it.
-        let mut boot_counters = self.group.host.boot_counters();
-        if let Some(fresh) = boot_counters.record(view.membership.as_ref(), from, boot, addr)? {
-            self.note_address(&view, hello, fresh);
-            if fresh {
-                self.group.inbox.complete(Event::PeerStarted { peer: from });
-            }
-        }
+        moves::admit(&self.group, hello)?;
         Ok(back)
     }
 

@@ -1,0 +1,271 @@
+//! Protects what a Store holds before the log has changed it (R48). Every start passes here.
+//!
+//! Invariants:
+//! - The contents are measured before the node decides on a bootstrap, so that the largest win.
+//! - Contents that a snapshot will replace are durable as a backup before the node can receive or
+//!   restore one, unless they equal the initial contents of the cluster.
+//! - A durable Store gets the first command only on top of the initial contents.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use slog::warn;
+use tokio::time::timeout;
+
+use super::fingerprint;
+use crate::base::tasks;
+use crate::base::zoo::{self, Bug};
+use crate::config::Durability;
+use crate::consensus::node::Boot;
+use crate::error::{Error, Result};
+use crate::offline::numbering;
+use crate::runtime::cluster::context::Context;
+use crate::runtime::cluster::join;
+use crate::runtime::driver::applier::capture::write_view;
+use crate::runtime::driver::data_dir::founding::Founding;
+use crate::runtime::driver::data_dir::{BOOTSTRAP, Storage, blocking};
+use crate::runtime::driver::replica_handle::ReplicaHandle;
+use crate::runtime::host::Phase;
+use crate::runtime::host::standing::{Contents, Standing};
+use crate::status::alarm::Kind;
+use crate::storage::snapshot::dir::SnapshotDir;
+use crate::storage::vfs::Vfs;
+use crate::store::stream::Missing;
+use crate::store::{Store, digest};
+use crate::types::Position;
+
+/// How often a node checks whether the backups that it reports still exist.
+const REPORT_INTERVAL: Duration = Duration::from_secs(2);
+
+/// What the data directory does with the contents of the Store.
+#[derive(Clone, Copy, Debug)]
+enum Fate {
+    /// They become the initial contents of a new cluster.
+    Initial { is_alone: bool },
+    /// The first snapshot of the leader replaces them. A member has reported this standing.
+    Joins(Standing),
+    /// This snapshot replaces them. It `is_initial` at the first start after a restore.
+    Restores { position: Position, is_initial: bool },
+    /// The log is applied on top of them.
+    Replays,
+}
+
+/// A start whose directory belongs to a cluster, and whose Store is still untouched.
+pub(super) struct Arrival {
+    group: Arc<ReplicaHandle>,
+    vfs: Arc<dyn Vfs>,
+    dir: PathBuf,
+    snapshots: SnapshotDir,
+    fate: Fate,
+}
+
+impl Arrival {
+    /// A node without a log asks the members for the initial contents.
+    pub(super) fn new(
+        cx: &Context,
+        boot: &Boot,
+        storage: &Storage,
+        vfs: Arc<dyn Vfs>,
+    ) -> impl Future<Output = Self> + use<> {
+        let fate = boot.membership.as_ref().map(|m| fate_in_log(boot, m.members.len() == 1));
+        let cx = cx.clone();
+        let dir = storage.dir.clone();
+        let snapshots = storage.snapshots.clone();
+        async move {
+            let fate = match fate {
+                Some(fate) => fate,
+                None => Fate::Joins(join::find_standing(&cx).await),
+            };
+            Self { group: cx.group, vfs, dir, snapshots, fate }
+        }
+    }
+
+    /// Checks the contents of the Store or keeps a copy, and records the initial contents.
+    ///
+    /// # Errors
+    /// `DataDir` if the contents do not fit the log, or cannot be kept; `Storage`. The Store is
+    /// unchanged.
+    pub(super) async fn settle<S: Store>(
+        self,
+        store: &S,
+        measured: Option<Contents>,
+        recorded: Founding,
+    ) -> Result<()> {
+        let is_durable = store.applied().is_some();
+        let own = match measured {
+            None => self.measure_again(store).await?,
+            measured => measured,
+        };
+        let mut is_kept = false;
+        let founding = match self.fate {
+            Fate::Initial { is_alone } => {
+                Some(Founding { initial: recorded.initial.or(own), was_alone: is_alone })
+            }
+            Fate::Joins(Standing { initial, own: supplied, .. }) => {
+                is_kept = self.keep(store, own, [initial, supplied]).await?;
+                Some(Founding { initial, was_alone: false })
+            }
+            Fate::Restores { position, is_initial }
+                if is_initial || is_durable && own.is_some() =>
+            {
+                let program = digest::program(self.group.config.program_version, store).id;
+                let snapshots = self.snapshots.clone();
+                let read = move || fingerprint::of_file(&snapshots, position);
+                let restored = blocking(read).await?.contents(program);
+                // A state in memory is restored at every start, and its program supplies it again.
+                let at_stake = own.filter(|_| is_durable);
+                self.keep(store, at_stake, [recorded.initial, Some(restored)]).await?;
+                let initial = recorded.initial.or(Some(restored));
+                is_initial.then_some(Founding { initial, was_alone: false })
+            }
+            Fate::Restores { .. } | Fate::Replays => None,
+        };
+        // `kept_state` resets a state in memory.
+        if is_durable && matches!(self.fate, Fate::Initial { .. } | Fate::Replays) {
+            self.check(own, recorded.initial)?;
+        }
+        let Self { group, vfs, dir, .. } = self;
+        if let Some(founding) = founding {
+            blocking(move || Ok(founding.write(&*vfs, &dir)?)).await?;
+        }
+        group.update_view(|view| {
+            view.standing.initial = founding.unwrap_or(recorded).initial;
+            view.standing.own = own.filter(|_| !is_durable && !is_kept);
+            view.standing.is_settled = true;
+        });
+        Ok(())
+    }
+
+    /// A Store may need `belongs_to` before it can be read. One in memory may also stay unread,
+    /// because its program supplies the contents.
+    async fn measure_again<S: Store>(&self, store: &S) -> Result<Option<Contents>> {
+        let is_at_stake = store.applied().is_some()
+            && matches!(self.fate, Fate::Joins(_) | Fate::Restores { .. });
+        match fingerprint::measure(store, self.group.config.program_version).await {
+            Err(error) if is_at_stake && !Missing::is_in(&error) => Err(self.cannot_keep(error)),
+            measured => Ok(measured.unwrap_or_default()),
+        }
+    }
+
+    /// Refuses contents that are known to differ from those on which the log builds.
+    fn check(&self, own: Option<Contents>, initial: Option<Contents>) -> Result<()> {
+        let Some((own, initial)) = own.zip(initial) else { return Ok(()) };
+        // Without a digest, the snapshots of one state may differ in order.
+        let differs = match own.program == initial.program {
+            true => own.size != initial.size || own.digest != own.hash,
+            false => own.size == 0 || own.size.abs_diff(initial.size) > Contents::MARGIN,
+        };
+        if own.equals(&initial) || own.size.max(initial.size) == 0 || !differs {
+            return Ok(());
+        }
+        let reason = format!(
+            "the Store has applied no entry, but does not hold the contents with which this cluster \
+             began: its snapshot has {} bytes, and theirs had {}. Put back the Store that belongs to \
+             this directory. If other members run, you can empty the directory instead: the node \
+             then takes their state. To bring data into a cluster, import it: docs/coming-from.md. \
+             If only the format of the snapshots has changed, delete the file {}",
+            own.size,
+            initial.size,
+            Founding::file_name(initial)
+        );
+        Err(Error::DataDir { dir: self.dir.clone(), reason })
+    }
+
+    /// Writes the contents to a backup, unless they equal `usual` ones. Returns whether they differ.
+    async fn keep<S: Store>(
+        &self,
+        store: &S,
+        measured: Option<Contents>,
+        usual: [Option<Contents>; 2],
+    ) -> Result<bool> {
+        let group = &self.group;
+        // The catalogue of many groups always begins empty.
+        let measured = measured.filter(|measured| measured.size > 0 && group.host.mark() == 0);
+        let Some(contents) = measured else { return Ok(false) };
+        if usual.iter().flatten().any(|u| u.equals(&contents)) || zoo::has(Bug::ContentsUnkept) {
+            return Ok(false);
+        }
+        let margin =
+            |u: &Contents| if u.program == contents.program { 0 } else { Contents::MARGIN };
+        let limit = usual.iter().flatten().map(|u| u.size.saturating_add(margin(u))).max();
+        let is_larger = limit.is_some_and(|limit| contents.size > limit);
+        if group.config.durability == Durability::Volatile {
+            if contents.size > limit.unwrap_or(Contents::MARGIN) && store.applied().is_some() {
+                return Err(self.cannot_keep("a node with Durability::Volatile writes no files"));
+            }
+            warn!(group.logger, "the state of the cluster replaces the contents with which the Store \
+                has begun; a volatile node keeps no backup"; "bytes" => contents.size);
+            return Ok(true);
+        }
+        let membership = group.view().membership.clone().ok_or(Error::ShuttingDown)?;
+        let position = Position { index: membership.index, ..BOOTSTRAP };
+        let capture = fingerprint::capture(store).await.map_err(|e| self.cannot_keep(e))?;
+        let snapshots = self.snapshots.clone();
+        let write = move || {
+            let writer = write_view(&snapshots, position, membership, capture, |_| Ok(()))?;
+            Ok(snapshots.keep_contents(writer, contents.digest, is_larger)?)
+        };
+        match blocking(write).await {
+            Ok(()) => Ok(true),
+            Err(error @ Error::Storage(_)) => {
+                warn!(group.logger, "{}", self.cannot_keep(&error));
+                Err(error)
+            }
+            Err(error) => Err(self.cannot_keep(error)),
+        }
+    }
+
+    fn cannot_keep(&self, cause: impl std::fmt::Display) -> Error {
+        let reason = format!(
+            "the state of the cluster would replace the contents of the Store, and they cannot be \
+             kept as a backup: {cause}. Fix the cause, or move the files of the Store away. The \
+             Store was not changed"
+        );
+        Error::DataDir { dir: self.dir.clone(), reason }
+    }
+}
+
+/// The fate of the contents in a directory that has a log.
+fn fate_in_log(boot: &Boot, is_alone: bool) -> Fate {
+    let is_unused = boot.entries.is_empty();
+    let held = boot.store_applied.unwrap_or(0);
+    match &boot.snapshot {
+        Some((record, _)) if record.is_needed(held, boot.compacted) => {
+            let is_restored = record.installing && numbering::is_raised(boot.hard_state.term);
+            let is_initial = is_restored && is_unused && is_alone;
+            Fate::Restores { position: record.position, is_initial }
+        }
+        None if is_unused && boot.compacted == BOOTSTRAP => Fate::Initial { is_alone },
+        Some(_) | None => Fate::Replays,
+    }
+}
+
+/// Names the backups of replaced contents in the status, until the operator has moved them away.
+pub(super) async fn report(group: Arc<ReplicaHandle>, snapshots: SnapshotDir) -> Result<()> {
+    if !raise_alarms(&group, &snapshots).await? {
+        return Ok(());
+    }
+    tasks::spawn(async move {
+        while timeout(REPORT_INTERVAL, group.reached(Phase::Stopping)).await.is_err() {
+            // After an error, the alarms stay as they are.
+            if matches!(raise_alarms(&group, &snapshots).await, Ok(false)) {
+                return;
+            }
+        }
+    });
+    Ok(())
+}
+
+/// Returns whether there is a backup.
+async fn raise_alarms(group: &ReplicaHandle, snapshots: &SnapshotDir) -> Result<bool> {
+    let snapshots = snapshots.clone();
+    let kept = blocking(move || Ok(snapshots.kept_contents()?)).await?;
+    for (kind, is_larger) in [(Kind::ContentsKept, false), (Kind::ContentsReplaced, true)] {
+        let path =
+            kept.iter().find(|(_, larger)| *larger == is_larger).map(|(path, _)| path.display());
+        let detail = path.map(|path| format!("what the Store held before it joined is in {path}"));
+        group.set_alarm(kind, detail);
+    }
+    Ok(!kept.is_empty())
+}

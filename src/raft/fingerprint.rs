@@ -1,0 +1,112 @@
+//! Sizes and hashes of states, to compare them at a start without holding them in memory.
+
+use std::io::{self, Write};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+use futures::FutureExt;
+use sha2::{Digest as _, Sha256};
+
+use crate::consensus::replica::batch::panicked;
+use crate::error::{Error, Result};
+use crate::runtime::driver::data_dir::blocking;
+use crate::runtime::host::standing::Contents;
+use crate::storage::snapshot::dir::SnapshotDir;
+use crate::store::stream::Capture;
+use crate::store::{Store, digest};
+use crate::types::Position;
+
+/// A snapshot of at most this many bytes, all of them zero, holds nothing to keep. That is how the
+/// usual binary formats write empty collections.
+const MAX_BLANK: u64 = 256;
+
+/// The size and a hash of a snapshot. A blank one has the size 0.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) struct Fingerprint {
+    size: u64,
+    hash: u64,
+}
+
+impl Fingerprint {
+    /// The contents of a Store without a digest.
+    pub(super) fn contents(self, program: u64) -> Contents {
+        Contents { size: self.size, hash: self.hash, digest: self.hash, program }
+    }
+}
+
+/// Measures the contents of a Store. None if it has applied entries, so that the log accounts for it.
+///
+/// # Errors
+/// The Store has failed to take a snapshot.
+pub(super) async fn measure<S: Store>(store: &S, version: u32) -> Result<Option<Contents>> {
+    if store.applied() > Some(0) {
+        return Ok(None);
+    }
+    let program = digest::program(version, store).id;
+    let is_empty = || store.internals().is_some_and(|internals| internals.is_new_database());
+    if catch_unwind(AssertUnwindSafe(is_empty)).unwrap_or(false) {
+        return Ok(Some(Contents { program, ..Contents::default() }));
+    }
+    let fingerprint = of_capture(capture(store).await?).await?;
+    let mut contents = fingerprint.contents(program);
+    let view = AssertUnwindSafe(async { store.digest().await }).catch_unwind().await;
+    // The first comparison reports a digest that fails.
+    if let Ok(Ok(Some(view))) = view {
+        let digest = blocking(move || view.compute().map_err(Error::fatal)).await;
+        contents.digest = digest.unwrap_or(contents.hash);
+    }
+    Ok(Some(contents))
+}
+
+/// Calls [`Store::capture`], and turns a panic into an error.
+pub(super) async fn capture<S: Store>(store: &S) -> Result<Capture> {
+    let captured = AssertUnwindSafe(async { store.capture().await }).catch_unwind().await;
+    captured.unwrap_or_else(|panic| Err(Error::fatal(panicked("capture", &*panic))))
+}
+
+pub(super) async fn of_capture(capture: Capture) -> Result<Fingerprint> {
+    blocking(move || {
+        let mut hashing = Hashing::default();
+        capture.write_to(&mut hashing)?;
+        Ok(hashing.finish())
+    })
+    .await
+}
+
+/// Reads a snapshot to its end, which verifies the checksum. It blocks.
+pub(super) fn of_file(snapshots: &SnapshotDir, position: Position) -> Result<Fingerprint> {
+    let mut reader = snapshots.open_snapshot(position)?;
+    let mut hashing = Hashing::default();
+    while let Some(chunk) = reader.next_chunk(1 << 20)? {
+        hashing.write_all(&chunk)?;
+    }
+    Ok(hashing.finish())
+}
+
+/// Hashes a snapshot. NB: CRC-32 would not work. If a Store ends its snapshots with their own
+/// CRC-32, all of them have the same CRC-32.
+#[derive(Default)]
+struct Hashing {
+    hasher: Sha256,
+    size: u64,
+    has_data: bool,
+}
+
+impl Hashing {
+    fn finish(self) -> Fingerprint {
+        let size = if self.has_data { self.size } else { 0 };
+        Fingerprint { size, hash: digest::first_word(self.hasher) }
+    }
+}
+
+impl Write for Hashing {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.hasher.update(bytes);
+        self.size += bytes.len() as u64;
+        self.has_data |= self.size > MAX_BLANK || bytes.iter().any(|byte| *byte != 0);
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}

@@ -1,0 +1,228 @@
+//! Decides which cluster an empty node joins, or whether it may bootstrap a cluster of one, as a pure
+//! function of its peers' answers. [`super`] describes the protocol, and why it is safe.
+
+use std::collections::BTreeSet;
+
+use super::Purpose;
+use super::peer::{Peer, State};
+use crate::base::zoo::{self, Bug};
+use crate::error::Error;
+use crate::runtime::cluster::bootstrap::messages;
+use crate::runtime::cluster::join::Sighting;
+use crate::runtime::host::standing::Contents;
+use crate::types::NodeId;
+
+/// The node that looks for its cluster.
+#[derive(Clone, Debug)]
+pub(super) struct Seeker {
+    pub(super) node_id: NodeId,
+    pub(super) addr: String,
+    pub(super) purpose: Purpose,
+    pub(super) contents: Option<Contents>,
+    pub(super) is_learner: bool,
+    /// The addresses that it was given.
+    pub(super) list: Vec<String>,
+    /// The addresses of the nodes whose bootstrap it has waited for.
+    pub(super) awaited: BTreeSet<String>,
+    /// The addresses of the nodes that have contacted it.
+    pub(super) callers: BTreeSet<String>,
+    /// Whether it had claimed the bootstrap before it asked.
+    pub(super) claims: bool,
+    /// Whether nodes that start together with it may still be silent.
+    pub(super) is_early: bool,
+    /// Whether it still waits for a [`State::Paused`] peer.
+    pub(super) is_patient: bool,
+}
+
+/// What to do after a round.
+#[derive(Debug)]
+pub(super) enum Step {
+    Join(Sighting),
+    /// No peer objects: claim the bootstrap, or carry it out.
+    Lead,
+    /// Take part in the bootstrap of the initial members at these addresses.
+    Together(Vec<String>),
+    /// Ask again, because this node leaves the bootstrap to others.
+    Abstain,
+    /// Ask again.
+    Wait {
+        reason: String,
+        /// Whether this node claims the bootstrap meanwhile.
+        claims: bool,
+        /// The address of the node whose bootstrap it waits for.
+        founder: Option<String>,
+    },
+    /// Fail with this error, because waiting would not help.
+    Refuse(Error),
+}
+
+impl Step {
+    fn wait(reason: String, claims: bool) -> Self {
+        Self::Wait { reason, claims, founder: None }
+    }
+}
+
+/// What a node does after these answers.
+pub(super) fn decide(me: &Seeker, all: &[&Peer]) -> Step {
+    let (itself, others): (Vec<&Peer>, Vec<&Peer>) = all.iter().partition(|peer| me.is(peer));
+    let listed = me.circle(&others);
+    let (circle, strangers): (Vec<&Peer>, Vec<&Peer>) =
+        others.iter().partition(|peer| listed.contains(&peer.asked));
+    let own: Vec<&Peer> = circle.iter().copied().filter(|p| me.list.contains(&p.asked)).collect();
+    if let Some(step) = the_cluster_of(&own).or_else(|| the_cluster_of(&circle)) {
+        return step;
+    }
+    let is_silent = |addr: &&String| **addr != me.addr && all.iter().all(|p| p.asked != **addr);
+    let silent: Vec<&String> = listed.into_iter().filter(is_silent).collect();
+    if let Some(step) = strangers.iter().find_map(|peer| me.follow(peer, &circle, &silent)) {
+        return step;
+    }
+    // If only learners list each other, as with one `Config` for all nodes, one of them must begin.
+    let has_voters = !silent.is_empty() || circle.iter().any(|peer| !peer.is_learner);
+    if me.purpose == Purpose::Join || me.is_learner && has_voters {
+        return Step::Abstain;
+    }
+    let counts = |peer: &&Peer| {
+        me.purpose == Purpose::AnyCluster || Contents::exceed(peer.contents, me.contents)
+    };
+    let peers: Vec<&Peer> =
+        circle.into_iter().chain(strangers.into_iter().filter(counts)).collect();
+    let step = me.await_founders(&peers, &itself).or_else(|| me.contend(&peers));
+    step.or_else(|| me.await_data(&peers)).unwrap_or(Step::Lead)
+}
+
+/// The step into the cluster of these peers. None if they have none.
+fn the_cluster_of(peers: &[&Peer]) -> Option<Step> {
+    let members = || peers.iter().filter_map(|peer| Some((&peer.place, peer.cluster()?)));
+    let first @ (_, cluster) = members().next()?;
+    if let Some(second) = members().find(|(_, other)| *other != cluster) {
+        return Some(Step::Refuse(messages::two_clusters(first, second)));
+    }
+    let through = members().map(|(place, _)| place.clone()).collect();
+    let membership = peers.iter().filter_map(|peer| peer.membership()).max_by_key(|m| m.index);
+    Some(Step::Join(Sighting { cluster, through, membership: membership.cloned() }))
+}
+
+impl Seeker {
+    /// Whether an address leads to this node.
+    fn is(&self, peer: &Peer) -> bool {
+        (peer.node_id, &peer.addr) == (self.node_id, &self.addr) && peer.cluster().is_none()
+    }
+
+    /// The addresses that this node means: its own list, and the lists of the empty nodes there.
+    fn circle<'a>(&'a self, peers: &[&'a Peer]) -> BTreeSet<&'a String> {
+        let mut open: Vec<&String> = self.list.iter().chain(&self.awaited).collect();
+        let mut circle = BTreeSet::new();
+        while let Some(addr) = open.pop() {
+            if circle.insert(addr) {
+                open.extend(peers.iter().filter(|peer| peer.asked == *addr).flat_map(|p| &p.list));
+            }
+        }
+        circle
+    }
+
+    /// The step if the cluster of a node outside the circle may be that of this node (R56).
+    fn follow(&self, stranger: &Peer, circle: &[&Peer], silent: &[&String]) -> Option<Step> {
+        let cluster = stranger.cluster().filter(|_| self.callers.contains(&stranger.asked))?;
+        let has_id = stranger.membership().is_some_and(|m| m.by_node(self.node_id).is_some());
+        let is_wanted = match self.purpose {
+            Purpose::AnyCluster => true,
+            Purpose::NewCluster | Purpose::Start => has_id,
+            Purpose::Join => false,
+        };
+        let join = the_cluster_of(&[stranger]).filter(|_| is_wanted)?;
+        if zoo::has(Bug::JoinsAnyCaller) {
+            return Some(join);
+        }
+        let is_outside = |addr: &str| !stranger.has_member_at(addr);
+        if circle.iter().any(|peer| is_outside(&peer.asked) && is_outside(&peer.addr)) {
+            return None;
+        }
+        // The address of a member may have passed to another deployment, whose nodes start later.
+        let is_doubtful = self.is_early || !is_outside(&self.addr);
+        let Some(peer) = silent.iter().find(|addr| is_doubtful && is_outside(addr)) else {
+            return Some(join);
+        };
+        let reason = format!(
+            "waiting for {peer}: cluster {cluster} contacts this node from {0}, but has no member \
+             there, so it may be another deployment. To join it, add {0} to the list of peers",
+            stranger.place
+        );
+        Some(Step::wait(reason, false))
+    }
+
+    /// Whether a node in the circle is about to bootstrap a cluster with smaller contents.
+    pub(super) fn would_be_replaced(&self, peers: &[&Peer]) -> bool {
+        let circle = self.circle(peers);
+        let mut rivals =
+            peers.iter().filter(|p| p.state == State::Claims && circle.contains(&p.asked));
+        rivals.any(|rival| Contents::exceed(self.contents, rival.contents))
+    }
+
+    /// Waits for nodes that run `start`, and would bootstrap without this one. Takes part if one waits
+    /// for this node, and has larger contents.
+    fn await_founders(&self, peers: &[&Peer], itself: &[&Peer]) -> Option<Step> {
+        let is_me = |addr: &String| *addr == self.addr || itself.iter().any(|p| p.asked == *addr);
+        let needs_me = |peer: &&&Peer| {
+            matches!(peer.state, State::Founder { .. })
+                && peer.list.contains(&self.addr)
+                && Contents::exceed(peer.contents, self.contents)
+        };
+        if let Some(peer) = peers.iter().find(needs_me) {
+            return Some(Step::Together(peer.list.clone()));
+        }
+        let leaves_out = |peer: &Peer| {
+            self.purpose == Purpose::AnyCluster
+                && peer.state == State::Founder { is_behind_name: false }
+                && !peer.list.iter().any(is_me)
+        };
+        let peer = peers.iter().find(|peer| peer.state == State::Agreed || leaves_out(peer))?;
+        let reason =
+            format!("waiting for {}, which bootstraps a cluster with other nodes", peer.place);
+        Some(Step::Wait { reason, claims: false, founder: Some(peer.asked.clone()) })
+    }
+
+    /// Waits while another node claims the bootstrap.
+    fn contend(&self, peers: &[&Peer]) -> Option<Step> {
+        let rivals = peers.iter().filter(|peer| peer.state == State::Claims);
+        let rival = rivals.min_by_key(|rival| (self.outranks(rival), rival.node_id))?;
+        let Peer { node_id, addr, asked, .. } = rival;
+        if *node_id == self.node_id {
+            let reason = messages::same_id(self.node_id, &self.addr, addr);
+            return Some(Step::Refuse(Error::Config { field: "id", reason }));
+        }
+        if *addr == self.addr {
+            let reason = messages::same_addr(addr, self.node_id, *node_id);
+            return Some(Step::Refuse(Error::Config { field: "advertise_addr", reason }));
+        }
+        let reason = format!("waiting for node {node_id} at {addr}, which bootstraps the cluster");
+        Some(Step::Wait { reason, claims: self.outranks(rival), founder: Some(asked.clone()) })
+    }
+
+    /// The larger contents win, then the earlier claim, then the lower node id.
+    fn outranks(&self, rival: &Peer) -> bool {
+        let is_first = self.claims && self.node_id < rival.node_id;
+        Contents::exceed(self.contents, rival.contents)
+            || is_first && !Contents::exceed(rival.contents, self.contents)
+    }
+
+    /// Waits for a peer that holds data, or may. This node keeps its claim, because that ends a
+    /// repeated `find_leader_info` there, and lets a `join` with larger contents take over.
+    fn await_data(&self, peers: &[&Peer]) -> Option<Step> {
+        // A paused peer may be about to join a cluster that lists it.
+        let is_patient = self.is_patient || peers.iter().any(|peer| peer.cluster().is_some());
+        let reason = |peer: &&Peer| {
+            if peer.state == State::Paused && is_patient {
+                return Some(format!(
+                    "waiting for the node at {} to call lead or join",
+                    peer.place
+                ));
+            }
+            if Contents::exceed(peer.contents, self.contents) {
+                return Some(messages::holds_more(&peer.place));
+            }
+            peer.obstacle()
+        };
+        peers.iter().find_map(reason).map(|reason| Step::wait(reason, true))
+    }
+}

@@ -1,0 +1,65 @@
+//! Records how the cluster of a data directory began, in the names of empty files (R48, R56).
+//!
+//! Earlier releases ignore these files, and their directories have none.
+
+use std::io::ErrorKind;
+use std::path::Path;
+
+use crate::error::StorageError;
+use crate::runtime::host::standing::Contents;
+use crate::storage::vfs::{self, OpenMode, Vfs};
+
+const ALONE: &str = "bootstrapped-alone";
+const INITIAL: &str = "initial-contents-";
+
+/// How a cluster began, as far as one of its members knows.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Founding {
+    /// The state to which the first command was applied.
+    pub(crate) initial: Option<Contents>,
+    /// Whether this node has bootstrapped the cluster as its only initial member.
+    pub(crate) was_alone: bool,
+}
+
+impl Founding {
+    /// The name of the file that records these initial contents.
+    pub(crate) fn file_name(initial: Contents) -> String {
+        format!("{INITIAL}{initial}")
+    }
+
+    /// Reads the record of a data directory.
+    ///
+    /// # Errors
+    /// `Io`.
+    pub(crate) fn read(vfs: &dyn Vfs, dir: &Path) -> Result<Self, StorageError> {
+        let names = match vfs.list(dir) {
+            Err(e) if e.kind() == ErrorKind::NotFound => Vec::new(),
+            names => names.map_err(StorageError::io("list", dir))?,
+        };
+        Ok(Self {
+            initial: names.iter().find_map(|name| Contents::parse(name.strip_prefix(INITIAL)?)),
+            was_alone: names.iter().any(|name| name == ALONE),
+        })
+    }
+
+    /// Replaces the record durably. It is not atomic, so a start repeats it until the log has grown.
+    ///
+    /// # Errors
+    /// `Io`.
+    pub(crate) fn write(self, vfs: &dyn Vfs, dir: &Path) -> Result<(), StorageError> {
+        let found = Self::read(vfs, dir)?;
+        if found != self {
+            if found != Self::default() {
+                vfs::remove_all(vfs, dir, |name| name == ALONE || name.starts_with(INITIAL))
+                    .map_err(StorageError::io("remove files in", dir))?;
+            }
+            let names =
+                [self.initial.map(Self::file_name), self.was_alone.then(|| ALONE.to_owned())];
+            for path in names.into_iter().flatten().map(|name| dir.join(name)) {
+                vfs.open(&path, OpenMode::Create).map_err(StorageError::io("create", &path))?;
+            }
+        }
+        // The process that has created the files may have died before this sync.
+        vfs.sync_dir(dir).map_err(StorageError::io("sync directory", dir))
+    }
+}
