@@ -73,7 +73,7 @@ step_scripts() {
 step_main_job() {
   local crates
   crates=$(cargo tree --locked -p raftline --edges all --prefix none --format '{p} {f}')
-  if grep -E '^(rusqlite|redb|test-suite) |^raftline .*(internal|testing)' <<<"$crates"; then
+  if grep -E '^(rusqlite|redb|test-suite|protox|prost-build) |^raftline .*(internal|testing)' <<<"$crates"; then
     echo 'the first command must not build these' && return 1
   fi
   cargo run --locked -p raftline --example kv -- cluster
@@ -227,12 +227,11 @@ step_released_tests() { tests/released/programs --test 'it-*'; }
 step_generated() {
   local file
   rm -rf "$target/generated"
-  mkdir -p "$target/generated"
-  cargo run --locked -p raftline-generator "$target/generated"
+  RAFTLINE_GENERATE=$target/generated cargo clippy --locked -p raftline --no-default-features --features generate -- -D warnings
   for file in "$target"/generated/*; do
-    diff "proto/${file##*/}" "$file" || { echo 'run: cargo run -p raftline-generator' && return 1; }
+    diff "proto/${file##*/}" "$file" ||
+      { echo 'run: RAFTLINE_GENERATE=proto cargo check -p raftline --features generate' && return 1; }
   done
-  cargo clippy --locked -p raftline-generator -- -D warnings
 }
 
 step_features() {
