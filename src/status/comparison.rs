@@ -165,13 +165,28 @@ impl Replicas {
     /// The release that a member runs, such as "0.3.1", if this node knows it.
     pub(crate) fn release_of(&self, member: &MemberStatus) -> Option<String> {
         if let Some((_, release)) = self.releases.iter().find(|(id, _)| *id == member.id) {
-            return Some(release.number());
+            return Some(release.corrected(member.protocol).number());
         }
         // `Config::max_protocol` can hold release 0.2 at version 1, but only 0.1 reports no index.
         match (member.protocol?, member.applied) {
             (1, None) => Some("0.1".to_owned()),
             (1 | 2, _) => Some("0.2".to_owned()),
             _ => None,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_member_that_reports_0_3_0_and_speaks_version_4_runs_0_4_0() {
+        for (reported, spoken, runs) in [(3, 3, "0.3.0"), (3, 4, "0.4.0"), (5, 4, "0.5.0")] {
+            let releases = vec![(2, Release::of(reported))];
+            let replicas = Replicas { releases, ..Replicas::default() };
+            let member = MemberStatus { id: 2, protocol: Some(spoken), ..MemberStatus::default() };
+            assert_eq!(replicas.release_of(&member).as_deref(), Some(runs));
         }
     }
 }

@@ -247,7 +247,9 @@ async fn a_directory_lets_one_node_in_at_a_time_from_the_start() {
 /// version.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_files_record_which_protocol_version_a_reader_needs() {
-    for (max_protocol, version) in [(None, 4), (Some(2), 2), (Some(1), 1)] {
+    for (max_protocol, version) in
+        [(None, raftline::transport::PROTOCOL), (Some(2), 2), (Some(1), 1)]
+    {
         let root = tempfile::tempdir().unwrap();
         let dir = root.path().join("1");
         let config = Config { max_protocol, ..on_disk(&dir) };

@@ -6,7 +6,7 @@
 //! says what each version has brought, and how to hold one back.
 
 /// The newest version that this release reads and writes.
-pub(crate) const NEWEST: u32 = 4;
+pub(crate) const NEWEST: u32 = 5;
 
 /// The oldest protocol version. It is assumed when data or a peer specifies no version.
 pub(crate) const OLDEST: u32 = 1;
@@ -50,8 +50,13 @@ pub(crate) const DATABASE_RULES: u32 = 4;
 pub(crate) const CANCELLED_REMOVALS: u32 = 4;
 
 /// The first release that reads version 1, version 2, and so on.
-const RELEASES: [Release; NEWEST as usize] =
-    [Release(0x0001_0000), Release(0x0002_0000), Release(0x0003_0000), Release(0x0004_0000)];
+const RELEASES: [Release; NEWEST as usize] = [
+    Release(0x0001_0000),
+    Release(0x0002_0000),
+    Release(0x0003_0000),
+    Release(0x0004_0000),
+    Release(0x0005_0000),
+];
 
 /// A release number: one byte each for major and minor, then two for the patch. 0: unknown. Data in
 /// a new protocol version records the first release that reads it, so that an older release can
@@ -77,6 +82,12 @@ impl Release {
     pub(crate) fn of(version: u32) -> Self {
         let known = (version as usize).checked_sub(1).and_then(|at| RELEASES.get(at));
         known.copied().unwrap_or(Self(0))
+    }
+
+    /// The release of a node that reports this one, and speaks versions up to `spoken`. Release
+    /// 0.4.0 reports 0.3.0, and only its protocol version tells them apart.
+    pub(crate) fn corrected(self, spoken: Option<u32>) -> Self {
+        if self == Self::of(3) && spoken == Some(4) { Self::of(4) } else { self }
     }
 }
 
@@ -132,9 +143,20 @@ mod tests {
     use super::*;
 
     #[test]
+    fn the_newest_version_names_the_release_of_the_crate() {
+        let (named, own) = (Release::of(NEWEST), Release::OWN);
+        assert!(
+            named.0 >> 16 == own.0 >> 16,
+            "protocol version {NEWEST} names release {}, but Cargo.toml has {}: raise them together",
+            named.number(),
+            own.number()
+        );
+    }
+
+    #[test]
     fn each_version_names_the_release_to_install() {
         assert_eq!(Release::of(1).to_string(), "raftline 0.1.0 or newer");
-        assert_eq!(Release::of(NEWEST).to_string(), "raftline 0.4.0 or newer");
+        assert_eq!(Release::of(4).to_string(), "raftline 0.4.0 or newer");
         assert_eq!(Release(0x0102_0304).to_string(), "raftline 1.2.772 or newer");
         for unknown in [0, NEWEST + 1, u32::MAX] {
             assert_eq!(Release::of(unknown).to_string(), "a newer release of raftline");

@@ -136,7 +136,7 @@ async fn r50_an_older_group_keeps_its_tokens_and_changes_over_with_the_cluster()
     nodes.crash(1).await.unwrap();
     nodes.restart(1).unwrap();
     let group = kind(&nodes, 1).open("a").await.unwrap();
-    group.mailbox().unwrap().until(|status| status.protocol == 4).await;
+    group.mailbox().unwrap().until(|status| status.protocol >= 4).await;
     let (replayed, new) = (stamp(&group, "1").await, stamp(&group, "2").await);
     assert_eq!((replayed.token, replayed.seed), (old.token, old.seed));
     assert_eq!(new.token.to_string()[8..16], format!("{:08x}", group.id()));

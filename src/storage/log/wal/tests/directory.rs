@@ -102,7 +102,7 @@ fn a_copied_segment_and_one_of_another_directory_are_refused() {
 #[test]
 fn what_a_newer_release_wrote_is_refused_with_both_versions() {
     refuses(&["version 3", "up to 2"], |vfs, _| edit(vfs, &dir().join("identity"), |b| b[8] = 3));
-    refuses(&["version 9", "up to 4"], |vfs, first| edit_header(vfs, first, |h| h.protocol = 9));
+    refuses(&["version 9", "up to 5"], |vfs, first| edit_header(vfs, first, |h| h.protocol = 9));
 }
 
 #[test]
@@ -130,7 +130,7 @@ fn an_older_program_is_refused_once_the_log_may_hold_something_newer() {
     let before = image(&vfs);
     let error = older().unwrap_err();
     assert!(matches!(&error, StorageError::Foreign { .. }), "{error:?}");
-    has(error, &["start this node with raftline 0.4.0 or newer"]);
+    has(error, &[&format!("start this node with {}", protocol::Release::of(protocol::NEWEST))]);
     assert_eq!(image(&vfs), before);
     load(&vfs).unwrap().0.append(&[entries(11, 11, 1, 5)]).unwrap();
     assert!(older().is_err(), "the version never falls");
