@@ -111,6 +111,11 @@ pub(crate) fn newest(hello: &pb::Hello) -> u32 {
     protocol::or_oldest(hello.newest.max(hello.protocol))
 }
 
+/// Whether a request asks what is at an address. See [`Transport::call`].
+fn is_probe(request: &pb::Request) -> bool {
+    matches!(request.kind, Some(pb::request::Kind::Info(_) | pb::request::Kind::Found(_)))
+}
+
 /// The body of a snapshot in transit.
 pub type SnapshotStream = BoxStream<'static, std::io::Result<Bytes>>;
 
@@ -163,6 +168,10 @@ pub enum Refusal {
     /// The bytes are invalid.
     #[error("malformed: {0}")]
     Malformed(String),
+    /// Something answered a probe at that address, but not with a node's response: TLS has failed,
+    /// a server has denied access, or another service listens there. See [`Transport::call`].
+    #[error("{0}")]
+    Rejected(String),
 }
 
 impl Refusal {
@@ -205,6 +214,16 @@ impl TransportError {
 
     fn lost(addr: &str, reason: impl Into<String>) -> Self {
         Self::Lost { addr: addr.to_owned(), reason: reason.into() }
+    }
+
+    /// Turns this error into a refusal if `is_answered_probe`.
+    fn rejected_if(self, is_answered_probe: bool) -> Self {
+        match self {
+            Self::Unreachable { reason, .. } | Self::Lost { reason, .. } if is_answered_probe => {
+                Refusal::Rejected(reason).into()
+            }
+            Self::Unreachable { .. } | Self::Lost { .. } | Self::Refused(_) => self,
+        }
     }
 
     fn unanswered(addr: &str, limit: Duration) -> Self {
@@ -304,6 +323,14 @@ pub trait Transport: fmt::Debug + Send + Sync + 'static {
     /// # Errors
     /// `Unreachable` only if the node is known not to have processed the request, because the
     /// caller may send it again. `Lost` if that is unknown.
+    ///
+    /// A request of the kind `Info` or `Found` is a *probe*, which is always safe to repeat. A node
+    /// may bootstrap a new cluster if its probes meet only silence, so their errors must tell
+    /// silence from an answer, on every call:
+    /// - `Refused` if anything has answered. Use [`Refusal::Rejected`] for a TLS alert, an invalid
+    ///   certificate, TLS on one side only, denied access, or another protocol.
+    /// - `Unreachable` or `Lost` for silence: a name that does not resolve, a closed port, a
+    ///   timeout, a connection that ends without an answer, or a proxy that cannot reach the node.
     async fn call(
         &self,
         addr: &str,

@@ -10,6 +10,7 @@ use litemap::LiteMap;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 use super::GrpcOptions;
+use super::answers::DialError;
 use super::dial::{Dialled, Progress, Target, Traffic, connect_with, resolves_to};
 use crate::base::lock::lock;
 use crate::base::tasks;
@@ -39,7 +40,7 @@ pub(super) struct Channels {
 }
 
 /// An attempt to connect, running or finished.
-type Attempt = Shared<BoxFuture<'static, Result<Dialled, String>>>;
+type Attempt = Shared<BoxFuture<'static, Result<Dialled, DialError>>>;
 
 #[derive(Debug, Default)]
 struct Cache {
@@ -69,7 +70,7 @@ impl Channels {
         addr: &str,
         options: &Arc<GrpcOptions>,
         until: Instant,
-    ) -> Result<(Dialled, u64), String> {
+    ) -> Result<(Dialled, u64), DialError> {
         let (began, mut earlier) = (Instant::now(), None);
         loop {
             let (entry, begun) = self.attempt(addr, options);
@@ -146,7 +147,7 @@ fn begin(addr: &str, options: &Arc<GrpcOptions>, cache: Arc<Mutex<Cache>>, numbe
         }
     });
     tasks::spawn(task);
-    let stopped = |_| Err("this node is shutting down".to_owned());
+    let stopped = |_| Err(DialError::silent("this node is shutting down"));
     let attempt = connecting.map(move |done| done.unwrap_or_else(stopped)).boxed().shared();
     Entry { attempt, progress, number, used: Instant::now() }
 }
@@ -190,7 +191,7 @@ mod tests {
     }
 
     /// Gets a channel that sends no ping during a test, so that it never counts as silent.
-    async fn get(channels: &Channels, addr: &str) -> Result<(Dialled, u64), String> {
+    async fn get(channels: &Channels, addr: &str) -> Result<(Dialled, u64), DialError> {
         let options = GrpcOptions { keepalive_interval: MAX_IDLE * 9, ..GrpcOptions::default() };
         channels.get(addr, &Arc::new(options), Instant::now() + MAX_IDLE * 100).await
     }
@@ -216,7 +217,7 @@ mod tests {
         while dialled.state.is_usable(Duration::MAX) {
             tokio::task::yield_now().await;
         }
-        let reason = get(&channels, &addr).await.unwrap_err();
+        let reason = get(&channels, &addr).await.unwrap_err().reason;
         assert!(reason.contains("refused"), "{reason}");
     }
 
@@ -274,7 +275,7 @@ mod tests {
         let addr = "localhost:1".to_owned();
         for (at, address_changed) in [("127.0.0.1:1", false), ("127.0.0.9:1", true)] {
             let channels = Channels::default();
-            let attempt = ready(Err("never asked for".to_owned())).boxed().shared();
+            let attempt = ready(Err(DialError::silent("never asked for"))).boxed().shared();
             let entry =
                 Entry { attempt, progress: Arc::default(), number: 1, used: Instant::now() };
             lock(&channels.cache).by_addr.insert(addr.clone(), entry);

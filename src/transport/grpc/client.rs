@@ -344,7 +344,7 @@ impl Lane {
         }
         let dial = async {
             let Target { addr, node, traffic } = self.target();
-            let io = self.link.options.security.dial(at, addr, node).await?;
+            let io = self.link.options.security.dial(at, addr, node).await.map_err(|e| e.reason)?;
             let mut frames = Frames::dialled(io, traffic.keepalive(&self.link.options));
             frames.push(self.hello());
             let welcome = frames.receive().await.map_err(|status| match status.code() {

@@ -15,6 +15,7 @@ use tonic::ConnectError;
 use tonic::codegen::Service;
 use tonic::transport::{Channel, Endpoint, Uri};
 
+use super::answers::{DialError, Recording};
 use super::state::{Observed, State};
 use super::status::chain;
 use super::{GrpcOptions, names};
@@ -69,7 +70,7 @@ pub(super) struct Target<'a> {
 /// An established connection.
 #[derive(Clone, Debug)]
 pub(super) struct Dialled {
-    pub(super) client: RaftClient<Channel>,
+    pub(super) client: RaftClient<Recording>,
     /// The connection of `client`, for other services.
     #[cfg(feature = "client")]
     pub(super) channel: Channel,
@@ -82,18 +83,28 @@ pub(super) struct Dialled {
 #[derive(Debug, Default)]
 pub(super) struct Progress {
     resolved: AtomicBool,
-    /// The error of the last address that failed.
-    failure: Mutex<Option<String>>,
+    /// The error of the last address that answered, or else of the last that failed.
+    failure: Mutex<Option<DialError>>,
 }
 
 impl Progress {
-    /// The error message for a timeout after this time.
-    pub(super) fn timed_out(&self, after: Duration) -> String {
+    /// The error for a timeout after this time.
+    pub(super) fn timed_out(&self, after: Duration) -> DialError {
         if !self.resolved.load(Ordering::Relaxed) {
-            return format!("the name does not resolve (DNS has timed out after {after:.1?})");
+            let reason = format!("the name does not resolve (DNS has timed out after {after:.1?})");
+            return DialError::silent(reason);
         }
         let failure = lock(&self.failure).clone();
-        failure.unwrap_or_else(|| format!("no connection within {after:.1?}: {TIMEOUT_HINT}"))
+        failure.unwrap_or_else(|| {
+            DialError::silent(format!("no connection within {after:.1?}: {TIMEOUT_HINT}"))
+        })
+    }
+
+    fn record(&self, error: DialError) {
+        let mut failure = lock(&self.failure);
+        if error.is_answer || failure.as_ref().is_none_or(|earlier| !earlier.is_answer) {
+            *failure = Some(error);
+        }
     }
 }
 
@@ -102,7 +113,7 @@ impl Progress {
 /// # Errors
 /// A description: the name does not resolve, or the connection was refused or timed out.
 pub(super) async fn connect(to: Target<'_>, options: &GrpcOptions) -> Result<Dialled, String> {
-    connect_with(to, options, &Progress::default()).await
+    connect_with(to, options, &Progress::default()).await.map_err(|error| error.reason)
 }
 
 /// Like [`connect`], but records its progress for callers that time out earlier.
@@ -110,10 +121,10 @@ pub(super) async fn connect_with(
     to: Target<'_>,
     options: &GrpcOptions,
     progress: &Progress,
-) -> Result<Dialled, String> {
+) -> Result<Dialled, DialError> {
     let attempt = async {
         loop {
-            let targets = names::resolve(to.addr).await?;
+            let targets = names::resolve(to.addr).await.map_err(DialError::silent)?;
             progress.resolved.store(true, Ordering::Relaxed);
             tokio::select! {
                 made = first_of(&targets, to, options, progress) => return made,
@@ -150,30 +161,33 @@ async fn first_of(
     to: Target<'_>,
     options: &GrpcOptions,
     progress: &Progress,
-) -> Result<Dialled, String> {
+) -> Result<Dialled, DialError> {
     let (mut targets, mut attempts) = (targets.iter(), FuturesUnordered::new());
     loop {
         attempts.extend(targets.next().map(|at| connect_to(*at, to, options)));
         match timeout(NEXT_ADDRESS_DELAY, attempts.next()).await {
             Ok(Some(Ok(dialled))) => return Ok(dialled),
-            Ok(Some(Err(reason))) => *lock(&progress.failure) = Some(reason),
+            Ok(Some(Err(error))) => progress.record(error),
             Ok(None) => {
-                let failure = lock(&progress.failure).take();
-                return Err(failure.unwrap_or_else(|| "the name resolves to no address".to_owned()));
+                let failure = lock(&progress.failure).clone();
+                let none = || DialError::silent("the name resolves to no address");
+                return Err(failure.unwrap_or_else(none));
             }
             Err(_) => {}
         }
     }
 }
 
-async fn connect_to(at: SocketAddr, to: Target<'_>, o: &GrpcOptions) -> Result<Dialled, String> {
-    let endpoint = endpoint(at, to, o)?;
+async fn connect_to(at: SocketAddr, to: Target<'_>, o: &GrpcOptions) -> Result<Dialled, DialError> {
+    let endpoint = endpoint(at, to, o).map_err(DialError::silent)?;
     let (io, state) = Observed::new(o.security.dial(at, to.addr, to.node).await?);
     // `Endpoint::connect_with_connector` would make the compiler build the whole client twice.
     let made = Channel::connect(Once(Some(io)), endpoint).await;
-    let reason = |error| state.failure().map_or_else(|| chain(&error), str::to_owned);
-    let channel = made.map_err(reason)?;
-    let client = RaftClient::new(channel.clone())
+    let channel = made.map_err(|error| DialError {
+        reason: state.failure().map_or_else(|| chain(&error), str::to_owned),
+        is_answer: state.is_rejected(),
+    })?;
+    let client = RaftClient::new(Recording(channel.clone()))
         .max_decoding_message_size(o.message_size)
         .max_encoding_message_size(o.message_size);
     Ok(Dialled {
@@ -192,7 +206,7 @@ async fn connect_to(at: SocketAddr, to: Target<'_>, o: &GrpcOptions) -> Result<D
 pub(super) async fn bulk_client(
     peer: &Peer,
     options: &GrpcOptions,
-) -> Result<RaftClient<Channel>, TransportError> {
+) -> Result<RaftClient<Recording>, TransportError> {
     let addr = &peer.addr;
     let to = Target { addr, node: Some(peer.node_id), traffic: Traffic::Bulk };
     let dialled = connect(to, options).await;
@@ -272,6 +286,15 @@ mod tests {
         let progress = Progress::default();
         let first = timeout(Duration::from_secs(30), first_of(&targets, to, &options, &progress));
         assert_eq!(first.await.unwrap().unwrap().at, targets[1]);
+    }
+
+    /// A name may have an IPv6 address at which the node does not listen.
+    #[test]
+    fn a_silent_address_does_not_hide_the_answer_of_another() {
+        let progress = Progress { resolved: true.into(), ..Progress::default() };
+        progress.record(DialError { reason: "an alert".to_owned(), is_answer: true });
+        progress.record(DialError::silent("a closed port"));
+        assert!(progress.timed_out(Duration::ZERO).is_answer);
     }
 
     #[tokio::test(start_paused = true)]

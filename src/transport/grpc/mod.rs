@@ -14,6 +14,7 @@
 //! - No message is sent before the peer's welcome, or accepted before its hello.
 
 mod accept;
+mod answers;
 mod channels;
 mod client;
 mod closing;
@@ -55,9 +56,11 @@ use futures::{FutureExt, StreamExt, stream};
 use litemap::LiteMap;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, timeout};
+use tonic::Code;
 use tonic::service::interceptor::InterceptedService;
 use tonic::transport::Server;
 
+use answers::{DialError, HttpStatus};
 use channels::Channels;
 use client::Link;
 use closing::Closing;
@@ -73,7 +76,9 @@ use crate::base::pb::raft_server::RaftServer;
 use crate::base::tasks;
 use crate::config::LONGEST_TIMEOUT;
 use crate::error::Error;
-use crate::transport::{Handler, Held, Peer, Peers, SnapshotStream, Transport, TransportError};
+use crate::transport::{
+    Handler, Held, Peer, Peers, SnapshotStream, Transport, TransportError, is_probe,
+};
 use crate::types::{Message, RaftId, srv_name};
 
 const STREAM_WINDOW: u32 = 8 << 20;
@@ -245,9 +250,8 @@ impl GrpcTransport {
     }
 
     /// Returns a connection for requests, and its number. On an error, nothing has been sent.
-    async fn channel(&self, addr: &str, until: Instant) -> Result<(Dialled, u64), TransportError> {
-        let kept = self.channels.get(addr, &self.options, until).await;
-        kept.map_err(|reason| TransportError::unreachable(addr, reason))
+    async fn channel(&self, addr: &str, until: Instant) -> Result<(Dialled, u64), DialError> {
+        self.channels.get(addr, &self.options, until).await
     }
 
     /// Returns a member, and the hello for it.
@@ -361,7 +365,8 @@ impl Transport for GrpcTransport {
     }
 
     async fn reach(&self, addr: &str, limit: Duration) -> Result<(), TransportError> {
-        self.channel(addr, Instant::now() + limit.min(LONGEST_TIMEOUT)).await.map(drop)
+        let channel = self.channel(addr, Instant::now() + limit.min(LONGEST_TIMEOUT)).await;
+        channel.map(drop).map_err(|error| TransportError::unreachable(addr, error.reason))
     }
 
     async fn call(
@@ -371,16 +376,31 @@ impl Transport for GrpcTransport {
         limit: Duration,
     ) -> Result<pb::Response, TransportError> {
         let until = Instant::now() + limit.min(LONGEST_TIMEOUT);
+        let is_probe = is_probe(&request);
+        let unconnected = |DialError { reason, is_answer }| {
+            TransportError::unreachable(addr, reason).rejected_if(is_probe && is_answer)
+        };
         let mut attempts = 0;
         loop {
-            let (Dialled { mut client, state, .. }, number) = self.channel(addr, until).await?;
+            let (Dialled { mut client, state, .. }, number) =
+                self.channel(addr, until).await.map_err(unconnected)?;
             let left = until.saturating_duration_since(Instant::now());
             let mut request = tonic::Request::new(request.clone());
             request.set_timeout(left);
+            let http = is_probe.then(HttpStatus::default);
+            if let Some(http) = &http {
+                request.extensions_mut().insert(http.clone());
+            }
+            let is_answered_probe = |code| {
+                http.as_ref().is_some_and(|http| http.is_answer(code) || state.is_rejected())
+            };
             let status = match self.closing().interrupt(timeout(left, client.call(request))).await {
                 Some(Ok(Ok(response))) => return Ok(response.into_inner()),
                 Some(Ok(Err(status))) => status,
-                Some(Err(_)) => return Err(TransportError::unanswered(addr, limit)),
+                Some(Err(_)) => {
+                    let error = TransportError::unanswered(addr, limit);
+                    return Err(error.rejected_if(is_answered_probe(Code::DeadlineExceeded)));
+                }
                 None => return Err(closed(addr)),
             };
             let error = state.explain(status::failure(addr, &status));
@@ -389,6 +409,7 @@ impl Transport for GrpcTransport {
             if !matches!(error, TransportError::Refused(_)) && !status::is_refused_stream(&status) {
                 self.channels.forget(addr, number);
             }
+            let error = error.rejected_if(is_answered_probe(status.code()));
             attempts += 1;
             if !matches!(error, TransportError::Unreachable { .. }) || attempts >= MAX_ATTEMPTS {
                 return Err(error);

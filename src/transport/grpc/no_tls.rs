@@ -6,6 +6,7 @@ use std::sync::Arc;
 use slog::Logger;
 use tokio::net::TcpStream;
 
+use super::answers::DialError;
 use super::socket;
 use crate::config::Tls;
 use crate::error::{Error, Result};
@@ -79,7 +80,7 @@ impl Security {
         target: SocketAddr,
         addr: &str,
         _: Option<NodeId>,
-    ) -> Result<Io, String> {
+    ) -> Result<Io, DialError> {
         socket::connect(target, addr).await
     }
 

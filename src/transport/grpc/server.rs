@@ -28,8 +28,10 @@ use tokio::time::timeout;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::accept::{Activity, Busy, Connection, HangUp};
+use super::answers::SETTINGS;
 use super::closing::Closing;
 use super::frames::{self, Frames};
+use super::socket::{TLS_HANDSHAKE, close_with};
 use super::status::refuse;
 use super::{GrpcOptions, snapshot, snapshot_resume};
 use crate::base::lock::lock;
@@ -201,6 +203,10 @@ impl RaftService {
         let opened = Connection::open(socket, options, self.shared.closing.clone(), permit);
         let Some(mut connection) = opened.await else { return };
         let Ok(first) = connection.peek().await else { return };
+        if first == TLS_HANDSHAKE {
+            // Not an alert: only another protocol makes a node with `allow_plain` fall back.
+            return close_with(connection.into_parts().0, &SETTINGS).await;
+        }
         if first != frames::OPENING || !options.bare_lanes {
             return drop(for_grpc.send(connection));
         }

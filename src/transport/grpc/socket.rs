@@ -3,9 +3,13 @@
 use std::error::Error;
 use std::io;
 use std::net::SocketAddr;
+use std::time::Duration;
 
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
+use tokio::time::timeout;
 
+use super::answers::DialError;
 use crate::storage::vfs::is_out_of_files;
 
 /// Limit of unsent bytes in the kernel's send buffer. A ping waits behind them, and on a slow link
@@ -14,15 +18,33 @@ use crate::storage::vfs::is_out_of_files;
 #[cfg(any(target_os = "linux", target_os = "android"))]
 const MAX_UNSENT: u32 = 128 << 10;
 
+/// The first byte of every TLS connection: a handshake record (RFC 8446, section 5.1).
+pub(super) const TLS_HANDSHAKE: u8 = 0x16;
+/// How long a refused client may take to close its end. Then the connection is closed anyway.
+const LINGER: Duration = Duration::from_secs(1);
+
 /// Connects to `target`, to which `addr` has resolved.
 ///
 /// # Errors
 /// The error of the operating system. It names `target` only if that differs from `addr`, which
 /// callers name themselves.
-pub(super) async fn connect(target: SocketAddr, addr: &str) -> Result<TcpStream, String> {
-    open(target).await.map_err(|e| {
-        if addr.parse() == Ok(target) { explain(&e) } else { format!("{target}: {}", explain(&e)) }
+pub(super) async fn connect(target: SocketAddr, addr: &str) -> Result<TcpStream, DialError> {
+    open(target).await.map_err(|e| match addr.parse() == Ok(target) {
+        true => DialError::silent(explain(&e)),
+        false => DialError::silent(format!("{target}: {}", explain(&e))),
     })
+}
+
+/// Sends the last bytes, and waits until the client closes. Closing a socket with unread bytes
+/// resets it, and the client could lose the answer and take that for silence.
+pub(super) async fn close_with(mut io: impl AsyncRead + AsyncWrite + Unpin, last: &[u8]) {
+    let closing = async {
+        io.write_all(last).await?;
+        io.shutdown().await?;
+        tokio::io::copy(&mut io, &mut tokio::io::sink()).await
+    };
+    // A failure concerns only that client.
+    let _ = timeout(LINGER, closing).await;
 }
 
 /// Whether the peer has closed or reset the connection. Each system reports that differently:

@@ -14,6 +14,7 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Instant, sleep_until};
 
+use super::answers::Greeting;
 use super::socket::{CertificateRefused, is_closed_by_peer};
 use super::tls::{self, Io};
 use crate::base::lock::lock;
@@ -30,6 +31,9 @@ const RETIRE_JITTER_MS: u32 = 3000;
 pub(super) struct State {
     /// When bytes were last received.
     heard: Mutex<Instant>,
+    greeting: Mutex<Greeting>,
+    /// The peer has sent a TLS alert, or an invalid record.
+    tls_failed: AtomicBool,
     closed: AtomicBool,
     /// The first error of the socket, and whether it is a [`CertificateRefused`].
     failure: OnceLock<(String, bool)>,
@@ -48,6 +52,8 @@ impl State {
         let left = time_left.filter(|left| *left > latest);
         Self {
             heard: Mutex::new(now),
+            greeting: Mutex::default(),
+            tls_failed: AtomicBool::new(false),
             closed: AtomicBool::new(false),
             failure: OnceLock::new(),
             retires: left.and_then(|left| now.checked_add(left - RETIRE_MIN - jitter)),
@@ -76,6 +82,11 @@ impl State {
         self.failure.get().map(|(reason, _)| reason.as_str())
     }
 
+    /// Whether the peer has answered with a TLS alert, or in another protocol.
+    pub(super) fn is_rejected(&self) -> bool {
+        self.tls_failed.load(Ordering::Relaxed) || lock(&self.greeting).is_answer()
+    }
+
     /// Replaces the reason of a request's error by the socket's error, if there is one. If the peer
     /// refused the certificate, the request was not processed, and the error becomes `Unreachable`.
     pub(super) fn explain(&self, error: TransportError) -> TransportError {
@@ -94,6 +105,7 @@ impl State {
             let is_refusal = error.get_ref().is_some_and(|e| e.is::<CertificateRefused>());
             self.failure.get_or_init(|| (error.to_string(), is_refusal));
         }
+        self.tls_failed.fetch_or(error.kind() == io::ErrorKind::InvalidData, Ordering::Relaxed);
         self.closed.store(true, Ordering::Relaxed);
         error
     }
@@ -123,7 +135,9 @@ impl Observed {
         let error = loop {
             let mut rest = ReadBuf::new(&mut rest);
             match ready!(Pin::new(&mut self.io).poll_read(cx, &mut rest)) {
-                Ok(()) if !rest.filled().is_empty() => {}
+                Ok(()) if !rest.filled().is_empty() => {
+                    lock(&self.state.greeting).extend(rest.filled());
+                }
                 Err(alert) if alert.kind() == io::ErrorKind::InvalidData => break alert,
                 Ok(()) | Err(_) => break error,
             }
@@ -144,7 +158,9 @@ impl AsyncRead for Observed {
         cx: &mut Context<'_>,
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
+        let before = buf.filled().len();
         ready!(Pin::new(&mut self.io).poll_read(cx, buf)).map_err(|e| self.state.fail(e))?;
+        lock(&self.state.greeting).extend(&buf.filled()[before..]);
         *lock(&self.state.heard) = Instant::now();
         Poll::Ready(Ok(()))
     }

@@ -18,9 +18,10 @@ use crate::transport::{Refusal, TransportError};
 pub(crate) fn refuse(refusal: Refusal) -> Status {
     let code = match &refusal {
         Refusal::Protocol { .. } | Refusal::Receiver(_) => Code::FailedPrecondition,
-        Refusal::Cluster { .. } | Refusal::Removed(_) | Refusal::Sender(_) => {
-            Code::PermissionDenied
-        }
+        Refusal::Cluster { .. }
+        | Refusal::Removed(_)
+        | Refusal::Sender(_)
+        | Refusal::Rejected(_) => Code::PermissionDenied,
         Refusal::Busy(_) => Code::ResourceExhausted,
         Refusal::Malformed(_) => Code::InvalidArgument,
     };

@@ -14,7 +14,9 @@ use std::{fmt, io};
 
 use bytes::{BufMut, Bytes};
 use futures::{Stream, StreamExt, TryStreamExt, stream};
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader, BufWriter};
+use tokio::io::{
+    AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader, BufWriter,
+};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
@@ -23,7 +25,7 @@ use crate::base::internal::Opening;
 use crate::base::pb;
 use crate::transport::convert::malformed;
 use crate::transport::{
-    Handler, Held, Refusal, SnapshotStream, TransportError, check_welcome, shape,
+    Handler, Held, Refusal, SnapshotStream, TransportError, check_welcome, is_probe, shape,
 };
 use crate::types::Message;
 
@@ -51,6 +53,8 @@ pub struct Connection {
     addr: String,
     reader: Reader,
     writer: Writer,
+    /// Whether the other end has sent anything.
+    has_answered: bool,
 }
 
 impl fmt::Debug for Connection {
@@ -63,18 +67,22 @@ impl Connection {
     /// Wraps a stream that is connected to `addr`. The address is used only in errors.
     pub fn new(addr: &str, io: impl AsyncRead + AsyncWrite + Send + 'static) -> Self {
         let (reader, writer) = split(io);
-        Self { addr: addr.to_owned(), reader, writer }
+        Self { addr: addr.to_owned(), reader, writer, has_answered: false }
     }
 
     /// Sends a request and waits for its response. The caller applies its own timeout.
     ///
     /// # Errors
     /// `Lost` if the connection failed: the peer may have executed the request.
+    /// A [probe](crate::transport::Transport::call) is `Refused` if the peer has sent anything.
     pub async fn call(mut self, request: pb::Request) -> Result<pb::Response, TransportError> {
-        match self.ask(Frame::Request(request)).await? {
-            Frame::Response(response) => Ok(response),
-            _ => Err(self.unexpected()),
-        }
+        let is_probe = is_probe(&request);
+        let error = match self.ask(Frame::Request(request)).await {
+            Ok(Frame::Response(response)) => return Ok(response),
+            Ok(_) => self.unexpected(),
+            Err(error) => error,
+        };
+        Err(error.rejected_if(is_probe && self.has_answered))
     }
 
     /// Identifies this node with a hello from [`Handler::hello`], and verifies the peer's identity.
@@ -151,9 +159,19 @@ impl Connection {
         &mut self,
         frames: impl Stream<Item = io::Result<Frame>>,
     ) -> Result<Frame, TransportError> {
+        let reading = async {
+            let first = in_time(self.reader.fill_buf()).await;
+            self.has_answered |= match &first {
+                Ok(bytes) => !bytes.is_empty(),
+                // This is how a TLS stream reports an alert.
+                Err(error) => error.kind() == io::ErrorKind::InvalidData,
+            };
+            first?;
+            read(&mut self.reader).await
+        };
         let answer = tokio::select! {
             biased;
-            answer = read(&mut self.reader) => answer,
+            answer = reading => answer,
             Err(error) = write(&mut self.writer, frames) => Err(error),
         };
         match answer {

@@ -141,3 +141,21 @@ async fn a_snapshot_without_a_handshake_is_refused() {
     assert!(matches!(sent, Err(TransportError::Refused(Refusal::Malformed(_)))), "{sent:?}");
     assert!(served.is_ok() && events.try_recv().is_err());
 }
+
+#[tokio::test]
+async fn only_a_probe_that_got_some_answer_is_refused() {
+    let probe = Some(pb::request::Kind::Info(pb::Info {}));
+    for (kind, answer, is_refused) in [
+        (probe.clone(), &b"\x15\x03\x03\x00\x02\x02\x32"[..], true),
+        (probe.clone(), b"HTTP/1.1 401", true),
+        (probe, b"", false),
+        (None, b"HTTP/1.1 401", false),
+    ] {
+        let (near, mut far) = duplex(1024);
+        far.write_all(answer).await.unwrap();
+        far.shutdown().await.unwrap();
+        let request = pb::Request { kind, ..pb::Request::default() };
+        let error = Connection::new("n2:1", near).call(request).await.unwrap_err();
+        assert_eq!(matches!(error, TransportError::Refused(_)), is_refused, "{error:?}");
+    }
+}

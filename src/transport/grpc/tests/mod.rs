@@ -2,6 +2,7 @@
 
 mod bare;
 mod hostile;
+mod probes;
 mod requests;
 mod resume;
 mod rise;

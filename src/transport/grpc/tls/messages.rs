@@ -34,6 +34,11 @@ pub(super) fn speaks_no_tls(error: &io::Error) -> bool {
     }
 }
 
+/// Whether a handshake has failed on what the peer sent, and not because the connection ended.
+pub(super) fn is_answer(error: &io::Error) -> bool {
+    find(error).is_some_and(|error| *error != Error::AlertReceived(AlertDescription::CloseNotify))
+}
+
 /// Explains a failed handshake to the connecting end, which expected one of `names`. `shown` has
 /// the names in the peer's certificate, if that was refused.
 pub(super) fn dialled(error: &io::Error, names: &str, shown: Option<&Names>) -> String {

@@ -30,6 +30,7 @@ use tokio::time::sleep;
 use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
+use super::answers::DialError;
 use super::names::host;
 use super::socket;
 use crate::base::lock::lock;
@@ -50,9 +51,6 @@ use x509::{Names, Time};
 
 /// How often the files are read again, and how often open connections are checked.
 const RECHECK: Duration = Duration::from_secs(1);
-
-/// The first byte of every TLS connection: a handshake record (RFC 8446, section 5.1).
-const HANDSHAKE: u8 = 0x16;
 
 /// The names in the client certificate of an accepted connection. `None` without TLS.
 #[derive(Clone, Debug, Default)]
@@ -173,13 +171,20 @@ impl Security {
         if !self.is_off() {
             io.peek(&mut first).await?;
         }
-        let Some(loaded) = self.loaded().ok().filter(|_| first == [HANDSHAKE]) else {
+        let Some(loaded) = self.loaded().ok().filter(|_| first == [socket::TLS_HANDSHAKE]) else {
             // If TLS is required, the service refuses a plain connection with a clear message.
             return Ok((Io::Plain(io), PeerCertificate(None)));
         };
         let began = chain::now();
-        let accepted = TlsAcceptor::from(loaded.server.clone()).accept(io).await;
-        let stream = accepted.inspect_err(|error| self.failed(from, error))?;
+        let accepted = TlsAcceptor::from(loaded.server.clone()).accept(io).into_fallible().await;
+        let stream = match accepted {
+            Ok(stream) => stream,
+            Err((error, io)) => {
+                self.failed(from, &error);
+                socket::close_with(io, &[]).await;
+                return Err(error);
+            }
+        };
         let peer = stream.get_ref().1.peer_certificates().unwrap_or_default();
         if loaded.trust.is_also_member(peer) {
             let error = std::io::Error::other(
@@ -212,19 +217,20 @@ impl Security {
         target: SocketAddr,
         addr: &str,
         node: Option<NodeId>,
-    ) -> Result<Io, String> {
+    ) -> Result<Io, DialError> {
         let Some(tls) = &self.tls else {
             return socket::connect(target, addr).await.map(Io::Plain);
         };
         let names = self.expected(tls, addr, node);
         let servers: Result<Vec<_>, _> =
             names.iter().map(|name| ServerName::try_from(name.clone())).collect();
-        let servers =
-            servers.map_err(|e| format!("{names:?} has an invalid TLS server name: {e}"))?;
+        let servers = servers.map_err(|e| {
+            DialError::silent(format!("{names:?} has an invalid TLS server name: {e}"))
+        })?;
         let Some(first) = servers.first().cloned() else {
-            return Err("the address has no host name".to_owned());
+            return Err(DialError::silent("the address has no host name"));
         };
-        let loaded = self.loaded()?;
+        let loaded = self.loaded().map_err(DialError::silent)?;
         let mut client = (*loaded.client).clone();
         let verifier = loaded.trust.servers.clone();
         let verifier = Arc::new(AnyOf { verifier, names: servers, refused: OnceLock::new() });
@@ -236,10 +242,9 @@ impl Security {
                 let peer = stream.get_ref().1.peer_certificates().unwrap_or_default();
                 // An operator that has taken over a member's address must not receive the log.
                 if node.is_some() && peer.first().is_some_and(|c| Names::of(c).is_operator(tls)) {
-                    return Err(
-                        "the peer's certificate is an operator's, not a member's (Config::tls)"
-                            .to_owned(),
-                    );
+                    let reason =
+                        "the peer's certificate is an operator's, not a member's (Config::tls)";
+                    return Err(DialError { reason: reason.to_owned(), is_answer: true });
                 }
                 lock(&self.with_tls).extend(node);
                 let grant = self.grants.add(&loaded, Role::Client, peer, began);
@@ -249,9 +254,10 @@ impl Security {
                 lock(&self.with_tls).retain(|other| Some(*other) != node);
                 socket::connect(target, addr).await.map(Io::Plain)
             }
-            Err(error) => {
-                Err(messages::dialled(&error, &names.join(" or "), verifier.refused.get()))
-            }
+            Err(error) => Err(DialError {
+                reason: messages::dialled(&error, &names.join(" or "), verifier.refused.get()),
+                is_answer: messages::is_answer(&error),
+            }),
         }
     }
 

@@ -1,6 +1,7 @@
 //! Two ends of a connection on loopback, with certificates that the tests make.
 
 mod forms;
+mod probes;
 mod renewal;
 
 use std::path::Path;
@@ -123,7 +124,8 @@ async fn meet(from: &Security, to: &Arc<Security>, host: &str) -> Result<PeerCer
         }
     };
     let asking = async {
-        let mut io = from.dial(target, &format!("{host}:{}", target.port()), Some(1)).await?;
+        let addr = format!("{host}:{}", target.port());
+        let mut io = from.dial(target, &addr, Some(1)).await.map_err(|e| e.reason)?;
         let told = |e: std::io::Error| ended(&e).unwrap_or_else(|| e.to_string());
         io.write_all(&[7]).await.map_err(told)?;
         io.flush().await.map_err(told)?;

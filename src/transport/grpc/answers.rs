@@ -1,0 +1,100 @@
+//! Tells an answer from silence when a connection or a request fails, as `Transport::call` requires
+//! for probes.
+//!
+//! It never decides whether a request was processed. A proxy that reports its backend as
+//! unavailable counts as silence, because it does so for a node that has not started.
+
+use std::sync::{Arc, OnceLock};
+use std::task::{Context, Poll};
+
+use futures::future::BoxFuture;
+use futures::{FutureExt, TryFutureExt};
+use tonic::Code;
+use tonic::body::Body;
+use tonic::codegen::Service;
+use tonic::codegen::http::{Request, Response, StatusCode};
+use tonic::transport::Channel;
+
+/// An empty SETTINGS frame, with which an HTTP/2 server may begin (RFC 9113, section 3.4).
+pub(super) const SETTINGS: [u8; 9] = [0, 0, 0, 4, 0, 0, 0, 0, 0];
+/// How many bytes a [`Greeting`] keeps. Further ones are ignored.
+const MAX_GREETING: usize = "HTTP/1.1 503".len();
+
+/// Why an attempt to connect has failed.
+#[derive(Clone, Debug)]
+pub(super) struct DialError {
+    pub(super) reason: String,
+    /// Whether the other end has answered.
+    pub(super) is_answer: bool,
+}
+
+impl DialError {
+    pub(super) fn silent(reason: impl Into<String>) -> Self {
+        Self { reason: reason.into(), is_answer: false }
+    }
+}
+
+/// The first bytes that a server has sent.
+#[derive(Debug, Default)]
+pub(super) struct Greeting(Vec<u8>);
+
+impl Greeting {
+    pub(super) fn extend(&mut self, bytes: &[u8]) {
+        self.0.extend(bytes.iter().take(MAX_GREETING - self.0.len()));
+    }
+
+    /// Whether it is an answer in another protocol than HTTP/2.
+    pub(super) fn is_answer(&self) -> bool {
+        match &self.0[..] {
+            // SETTINGS come from a proxy without a backend, too.
+            [] | [0] | [0, _] | [0, _, _] | [0, _, _, 4, ..] => false,
+            [b'H', b'T', b'T', b'P', _, _, _, _, b' ', status @ ..] => {
+                !StatusCode::from_bytes(status).is_ok_and(lacks_backend)
+            }
+            _ => true,
+        }
+    }
+}
+
+/// As an extension of a request, receives the HTTP status of its response. tonic loses that status
+/// if the response has an error page, which it tries to decode.
+#[derive(Clone, Debug, Default)]
+pub(super) struct HttpStatus(Arc<OnceLock<StatusCode>>);
+
+impl HttpStatus {
+    /// Whether the request, which has failed with this code, was answered.
+    pub(super) fn is_answer(&self, code: Code) -> bool {
+        self.0.get().is_some_and(|status| match status.is_success() {
+            true => !matches!(code, Code::Unavailable | Code::DeadlineExceeded | Code::Cancelled),
+            false => !lacks_backend(*status),
+        })
+    }
+}
+
+fn lacks_backend(status: StatusCode) -> bool {
+    matches!(status.as_u16(), 502..=504)
+}
+
+/// A channel that sets the [`HttpStatus`] of its requests.
+#[derive(Clone, Debug)]
+pub(super) struct Recording(pub(super) Channel);
+
+impl Service<Request<Body>> for Recording {
+    type Response = Response<Body>;
+    type Error = tonic::transport::Error;
+    type Future = BoxFuture<'static, Result<Self::Response, Self::Error>>;
+
+    fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Self::Error>> {
+        self.0.poll_ready(cx)
+    }
+
+    fn call(&mut self, mut request: Request<Body>) -> Self::Future {
+        let wanted = request.extensions_mut().remove::<HttpStatus>();
+        let record = move |response: &Response<Body>| {
+            if let Some(HttpStatus(status)) = wanted {
+                status.get_or_init(|| response.status());
+            }
+        };
+        self.0.call(request).inspect_ok(record).boxed()
+    }
+}
