@@ -307,6 +307,9 @@ pub trait Transport: fmt::Debug + Send + Sync + 'static {
 
     /// Resolves a name that stands for several machines to one address per machine. The default
     /// returns the address itself.
+    ///
+    /// It waits for its look-ups, however slow they are. A [`Transport::call`] to one of the places
+    /// must then not time out on another look-up, which would count as silence.
     #[doc(alias = "resolve")]
     async fn places(&self, addr: &str) -> Vec<String> {
         vec![addr.to_owned()]

@@ -97,6 +97,8 @@ impl Target {
         let transport = Arc::new(GrpcTransport::mounted(options));
         let (mut best, mut failures) = (None::<Connection>, Vec::new());
         for addr in self.addresses(&transport)? {
+            // A slow resolver must not use up the time of the first request.
+            transport.places(&addr).await;
             let (transport, timeout) = (transport.clone(), self.timeout);
             let (peers, receiver, overview, facts) = Default::default();
             let mut node =

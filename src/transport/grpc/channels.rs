@@ -272,7 +272,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_channel_in_use_is_forgotten_when_its_name_leads_elsewhere() {
-        let addr = "localhost:1".to_owned();
+        let addr = "kv@127.0.0.1:1".to_owned();
         for (at, address_changed) in [("127.0.0.1:1", false), ("127.0.0.9:1", true)] {
             let channels = Channels::default();
             let attempt = ready(Err(DialError::silent("never asked for"))).boxed().shared();

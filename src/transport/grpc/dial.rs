@@ -16,6 +16,7 @@ use tonic::codegen::Service;
 use tonic::transport::{Channel, Endpoint, Uri};
 
 use super::answers::{DialError, Recording};
+use super::lookup::IfSlow;
 use super::state::{Observed, State};
 use super::status::chain;
 use super::{GrpcOptions, names};
@@ -122,15 +123,18 @@ pub(super) async fn connect_with(
     options: &GrpcOptions,
     progress: &Progress,
 ) -> Result<Dialled, DialError> {
+    // The system's resolver has time limits of its own, which may be far above ours.
+    let resolve = || names::resolve(to.addr, IfSlow::UsePrevious);
+    let mut targets = resolve().await.map_err(DialError::silent)?;
+    progress.resolved.store(true, Ordering::Relaxed);
     let attempt = async {
         loop {
-            let targets = names::resolve(to.addr).await.map_err(DialError::silent)?;
-            progress.resolved.store(true, Ordering::Relaxed);
             tokio::select! {
                 made = first_of(&targets, to, options, progress) => return made,
                 // If the node has restarted at another IP address, the old one may never respond.
                 () = address_changed(to.addr, &targets) => {}
             }
+            targets = resolve().await.map_err(DialError::silent)?;
         }
     };
     let limit = options.connect_timeout;
@@ -150,7 +154,7 @@ async fn address_changed(addr: &str, targets: &[SocketAddr]) {
 /// Whether the name resolves to one of these addresses. A DNS failure counts as yes, because it
 /// does not show that the node has moved.
 pub(super) async fn resolves_to(addr: &str, targets: &[SocketAddr]) -> bool {
-    let now = names::resolve(addr).await.unwrap_or_default();
+    let now = names::resolve(addr, IfSlow::UsePrevious).await.unwrap_or_default();
     now.is_empty() || now.iter().any(|at| targets.contains(at))
 }
 
@@ -302,7 +306,7 @@ mod tests {
         for (at, elsewhere) in [("127.0.0.1:1", false), ("127.0.0.9:1", true)] {
             let targets = [at.parse().unwrap()];
             let noticed =
-                timeout(RESOLVE_INTERVAL * 9, address_changed("localhost:1", &targets)).await;
+                timeout(RESOLVE_INTERVAL * 9, address_changed("kv@127.0.0.1:1", &targets)).await;
             assert_eq!(noticed.is_ok(), elsewhere);
         }
     }

@@ -22,6 +22,7 @@ pub(crate) mod codec;
 mod dial;
 mod exit;
 mod frames;
+mod lookup;
 mod names;
 mod options;
 mod outbox;
@@ -79,7 +80,7 @@ use crate::error::Error;
 use crate::transport::{
     Handler, Held, Peer, Peers, SnapshotStream, Transport, TransportError, is_probe,
 };
-use crate::types::{Message, RaftId, srv_name};
+use crate::types::{Message, RaftId};
 
 const STREAM_WINDOW: u32 = 8 << 20;
 const CONNECTION_WINDOW: u32 = 16 << 20;
@@ -353,11 +354,7 @@ impl Transport for GrpcTransport {
     }
 
     async fn places(&self, addr: &str) -> Vec<String> {
-        // An SRV look-up has the time limits of the system's resolver.
-        let limit = srv_name(addr).map_or(self.options.connect_timeout, |_| LONGEST_TIMEOUT);
-        let places = timeout(limit, names::places(addr, self.local_addr)).await;
-        // After a timeout, the attempt to connect will report the error.
-        places.unwrap_or_else(|_| vec![addr.to_owned()])
+        names::places(addr, self.local_addr, lookup::IfSlow::Wait).await
     }
 
     fn has_common_names(&self) -> bool {

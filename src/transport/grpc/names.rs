@@ -4,20 +4,13 @@
 //! then addressed as `name@ip:port`: it is dialled by its IP address, and its certificate is
 //! checked against the name. An entry `srv:name` stands for the targets of the name's SRV records.
 
-use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
-use std::time::Duration;
+use std::net::{SocketAddr, UdpSocket};
 
-use tokio::time::timeout;
-
-use super::{socket, srv};
+use super::lookup::{self, Found, IfSlow};
+use super::srv;
 use crate::base::sort::Sort;
 use crate::base::tasks::join_all;
-use crate::storage::vfs::is_out_of_files;
 use crate::types::srv_name;
-
-/// An SRV target that takes longer to resolve is assumed not to be this node, so that it does not
-/// delay the others.
-const SLOW_NAME: Duration = Duration::from_millis(500);
 
 /// Returns the address in lower case, with the IP address and the port in their shortest forms.
 ///
@@ -53,7 +46,7 @@ pub(super) fn host(addr: &str) -> &str {
 ///
 /// # Errors
 /// The reason why it does not resolve.
-pub(super) async fn resolve(addr: &str) -> Result<Vec<SocketAddr>, String> {
+pub(super) async fn resolve(addr: &str, if_slow: IfSlow) -> Found {
     let at = addr.split_once('@').map_or(addr, |(_, at)| at);
     if let Ok(literal) = at.parse() {
         return Ok(vec![literal]);
@@ -65,25 +58,19 @@ pub(super) async fn resolve(addr: &str) -> Result<Vec<SocketAddr>, String> {
         return Err(format!("the name does not resolve ({reason})"));
     }
     normalize(addr)?;
-    match tokio::net::lookup_host(addr).await {
-        Ok(found) => Ok(found.collect()),
-        // Without a free file descriptor, the system's resolver reports an unknown name.
-        Err(error) => Err(match UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)) {
-            Err(cause) if is_out_of_files(&cause) => socket::explain(&cause),
-            _ => format!("the host name does not resolve ({error}); correct the address"),
-        }),
-    }
+    lookup::find(addr, if_slow).await
 }
 
 /// If the name resolves to several machines, returns an address for each except this node, which
 /// listens on `listen`. One IPv4 and one IPv6 address count as one machine.
-pub(super) async fn places(addr: &str, listen: Option<SocketAddr>) -> Vec<String> {
+pub(super) async fn places(addr: &str, listen: Option<SocketAddr>, if_slow: IfSlow) -> Vec<String> {
     let alone = || vec![addr.to_owned()];
     if let Some(name) = srv_name(addr) {
-        let others = others_among(srv::lookup(name).await.unwrap_or_default(), listen).await;
+        let targets = srv::lookup(name).await.unwrap_or_default();
+        let others = others_among(targets, listen, if_slow).await;
         return if others.is_empty() { alone() } else { others };
     }
-    let Ok(mut all) = resolve(addr).await else { return alone() };
+    let Ok(mut all) = resolve(addr, if_slow).await else { return alone() };
     all.order();
     all.dedup();
     let many = |v4: bool| all.iter().filter(|at| at.is_ipv4() == v4).count() > 1;
@@ -98,10 +85,17 @@ pub(super) async fn places(addr: &str, listen: Option<SocketAddr>) -> Vec<String
 }
 
 /// Removes the addresses that resolve to this node.
-async fn others_among(addrs: Vec<String>, listen: Option<SocketAddr>) -> Vec<String> {
+async fn others_among(
+    addrs: Vec<String>,
+    listen: Option<SocketAddr>,
+    if_slow: IfSlow,
+) -> Vec<String> {
+    // A client is none of them, and must not wait for the slowest.
+    if listen.is_none() && if_slow == IfSlow::UsePrevious {
+        return addrs;
+    }
     let other = |addr: String| async move {
-        let found = timeout(SLOW_NAME, resolve(&addr)).await.ok().and_then(Result::ok);
-        let found = found.unwrap_or_default();
+        let found = resolve(&addr, if_slow).await.unwrap_or_default();
         (!found.into_iter().any(|at| is_own(at, listen))).then_some(addr)
     };
     join_all(addrs.into_iter().map(other)).await.into_iter().flatten().collect()
@@ -139,10 +133,10 @@ mod tests {
     #[tokio::test]
     async fn one_of_many_machines_is_dialled_by_its_ip_and_known_by_the_common_name() {
         let place = "kv-all@[::1]:5000";
-        assert_eq!(resolve(place).await.unwrap(), ["[::1]:5000".parse().unwrap()]);
+        assert_eq!(resolve(place, IfSlow::Wait).await.unwrap(), ["[::1]:5000".parse().unwrap()]);
         assert_eq!((host(place), host("[::1]:5000"), host("kv-1:5000")), ("kv-all", "::1", "kv-1"));
-        assert_eq!(places("10.0.0.1:5000", None).await, ["10.0.0.1:5000"]);
+        assert_eq!(places("10.0.0.1:5000", None, IfSlow::Wait).await, ["10.0.0.1:5000"]);
         // Its IPv4 and its IPv6 address are one machine.
-        assert_eq!(places("localhost:5000", None).await, ["localhost:5000"]);
+        assert_eq!(places("localhost:5000", None, IfSlow::Wait).await, ["localhost:5000"]);
     }
 }

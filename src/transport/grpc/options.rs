@@ -32,7 +32,7 @@ pub struct GrpcOptions {
     pub reuseaddr: bool,
     /// Sets `SO_REUSEPORT`. Ignored on Windows, which has no such option.
     pub reuseport: bool,
-    /// How long to wait for a connection, name resolution included. Default 3 s.
+    /// How long to wait for a connection, after its name has resolved. Default 3 s.
     pub connect_timeout: Duration,
     /// How long either side of a stream waits for the other's hello, and how long a connection
     /// may stay open without one. Default 5 s.

@@ -24,6 +24,7 @@ use tonic::transport::server::Connected;
 use super::accept::{self, Busy, Connection};
 use super::closing::Closing;
 use super::dial::{self, Target, Traffic};
+use super::lookup::IfSlow;
 use super::state::State;
 use super::tls::Security;
 use super::{GrpcOptions, MAX_HEADERS, names, status};
@@ -291,12 +292,12 @@ pub(crate) fn normalize(addr: &str) -> Result<String, String> {
 
 /// Resolves a name to one address for each machine.
 pub(crate) async fn places(addr: &str) -> Vec<String> {
-    names::places(addr, None).await
+    names::places(addr, None, IfSlow::UsePrevious).await
 }
 
 /// Whether two addresses lead to the same port.
 pub(crate) async fn is_same_place(one: &str, other: &str) -> bool {
-    let resolve = async |addr| names::resolve(addr).await.unwrap_or_default();
+    let resolve = async |addr| names::resolve(addr, IfSlow::UsePrevious).await.unwrap_or_default();
     one == other || {
         let (one, other) = (resolve(one).await, resolve(other).await);
         one.iter().any(|place| other.contains(place))

@@ -6,6 +6,7 @@ mod probes;
 mod requests;
 mod resume;
 mod rise;
+pub(super) mod slow_names;
 mod streams;
 mod undone;
 
