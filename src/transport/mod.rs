@@ -353,6 +353,10 @@ pub trait Transport: fmt::Debug + Send + Sync + 'static {
         false
     }
 
+    /// Frees the port at once, ahead of [`Transport::close`]. Called on any thread.
+    #[doc(hidden)]
+    fn stop_listening(&self) {}
+
     /// Stops serving and closes every connection.
     async fn close(&self);
 }

@@ -109,6 +109,36 @@ async fn dropping_the_future_frees_port_directory_and_callers() {
     again.stop().await;
 }
 
+#[test]
+fn port_and_directory_are_free_as_soon_as_the_runtime_is_dropped() {
+    let root = tempfile::tempdir().unwrap();
+    let mut addr = ANY_PORT.to_owned();
+    for _ in 0..8 {
+        let raft = listen_at(&addr, Config { own_thread: true, ..on_disk(&root) });
+        addr = raft.listen_addr().unwrap().to_string();
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+        let mailbox = raft.mailbox();
+        runtime.spawn(raft.lead(1));
+        runtime.block_on(mailbox.propose("x")).unwrap();
+        drop(runtime);
+        raftline::offline::inspect(&root).unwrap();
+    }
+}
+
+#[tokio::test]
+async fn the_port_is_free_as_soon_as_a_start_has_failed_or_is_dropped() {
+    for (own_thread, fails) in [(true, true), (true, false), (false, true), (false, false)] {
+        let raft = listen(Config { own_thread, ..config() });
+        let addr = raft.listen_addr().unwrap().to_string();
+        raft.find_leader_info(Vec::new()).await.unwrap();
+        match fails {
+            true => drop(raft.lead(0).await.unwrap_err()),
+            false => drop(raft.lead(1)),
+        }
+        std::net::TcpListener::bind(addr).unwrap();
+    }
+}
+
 /// A durable Store must not be reopened while the old instance is still applying, or commands would
 /// be applied twice.
 #[tokio::test(flavor = "multi_thread")]

@@ -43,7 +43,7 @@ pub(crate) struct HostThread {
 }
 
 impl HostThread {
-    /// Starts serving peers.
+    /// Starts serving peers. `holds` is dropped once the transport and the log are closed.
     ///
     /// # Errors
     /// If there is no thread or runtime, or the transport fails to start.
@@ -52,12 +52,20 @@ impl HostThread {
         transport: Arc<dyn Transport>,
         handler: Arc<dyn Handler>,
         lifetime: Arc<Lifetime>,
+        holds: mpsc::Sender<()>,
     ) -> Result<Self> {
         let (launch, launches) = oneshot::channel();
         let (end, ended) = oneshot::channel();
         let host = lifetime.group.host.clone();
-        let state =
-            HostState { host: host.clone(), transport, launches, parts: None, end, lifetime };
+        let state = HostState {
+            host: host.clone(),
+            transport,
+            launches,
+            parts: None,
+            holds,
+            end,
+            lifetime,
+        };
         match host.config.own_thread {
             true => state.on_thread(name, handler)?,
             false => state.in_runtime(handler)?,
@@ -98,6 +106,7 @@ struct HostState {
     launches: oneshot::Receiver<Launch>,
     /// What the shutdown waits for: `log_thread` and `store_gone` of the [`Launch`].
     parts: Option<(JoinHandle<()>, mpsc::Receiver<()>)>,
+    holds: mpsc::Sender<()>,
     end: oneshot::Sender<()>,
     lifetime: Arc<Lifetime>,
 }
@@ -181,7 +190,7 @@ impl HostState {
         let Some((log_thread, store_gone)) = self.parts.or(untaken) else { return };
         // The log thread holds the directory's lock. It reports its own panic.
         let _ = log_thread.join();
-        drop(self.end);
+        drop((self.holds, self.end));
         // Nothing is ever sent. A Store that hangs is abandoned after the timeout.
         let _ = store_gone.recv_timeout(limit);
     }

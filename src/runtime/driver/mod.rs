@@ -12,7 +12,9 @@
 //! - the supervisor never waits without a timeout: a disk or Store that hangs delays the shutdown,
 //!   but cannot prevent it;
 //! - dropping the supervisor's future also stops every component. The node counts as ended only
-//!   after the Store is dropped, so that the Store can be opened again.
+//!   after the Store is dropped, so that the Store can be opened again;
+//! - once the [`Driver`] is dropped, the port is free. So is the directory of a node with its own
+//!   thread, unless its disk hangs.
 
 pub(crate) mod applier;
 pub(crate) mod data_dir;
@@ -71,6 +73,9 @@ use snapshot_transfer::Turns;
 
 /// How long a component that hangs may delay the shutdown, beyond `Config::request_timeout`.
 const GRACE: Duration = Duration::from_secs(5);
+/// How long dropping a node blocks for its directory's lock. After that, the lock is released in
+/// the background.
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a node that has stopped waits for its clients to read their last responses.
 const CLIENT_LINGER: Duration = Duration::from_secs(1);
 
@@ -94,6 +99,20 @@ pub(crate) struct Driver {
     handler: Arc<PeerHandler>,
     pub(crate) lifetime: Arc<Lifetime>,
     thread: Mutex<Option<HostThread>>,
+    /// Disconnects once the node's own thread has closed the transport and the log.
+    released: Mutex<Option<mpsc::Receiver<()>>>,
+}
+
+/// The program may start the next node at once, and a dropped future cannot await anything.
+impl Drop for Driver {
+    fn drop(&mut self) {
+        self.transport.stop_listening();
+        drop(lock(&self.thread).take());
+        if let Some(released) = lock(&self.released).take() {
+            // Nothing is ever sent.
+            let _ = released.recv_timeout(RELEASE_TIMEOUT);
+        }
+    }
 }
 
 impl Driver {
@@ -103,7 +122,14 @@ impl Driver {
         handler: PeerHandler,
     ) -> Self {
         let (handler, lifetime) = (Arc::new(handler), Arc::new(Lifetime { group: group.clone() }));
-        Self { group, transport, handler, lifetime, thread: Mutex::default() }
+        Self {
+            group,
+            transport,
+            handler,
+            lifetime,
+            thread: Mutex::default(),
+            released: Mutex::default(),
+        }
     }
 
     /// Starts the node's host, which serves peers, if it does not run yet.
@@ -111,7 +137,11 @@ impl Driver {
         let mut thread = lock(&self.thread);
         if thread.is_none() {
             let (transport, handler) = (self.transport.clone(), self.handler.clone());
-            *thread = Some(HostThread::start(name, transport, handler, self.lifetime.clone())?);
+            let (holds, released) = mpsc::channel();
+            // A host in the user's runtime may need the very thread that would wait for it.
+            *lock(&self.released) = self.group.config.own_thread.then_some(released);
+            *thread =
+                Some(HostThread::start(name, transport, handler, self.lifetime.clone(), holds)?);
         }
         self.group.host.caller().ok_or(Error::ShuttingDown)
     }

@@ -9,11 +9,12 @@
 //!   So a peer whose connections break silently holds only one per lane.
 //! - The loop survives every error of `accept`.
 
+use std::future::poll_fn;
 use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -32,6 +33,7 @@ use super::GrpcOptions;
 use super::closing::Closing;
 use super::socket::{explain, is_closed_by_peer};
 use super::tls::{Io, PeerCertificate};
+use crate::base::lock::lock;
 use crate::base::logger::Throttle;
 use crate::config::LONGEST_TIMEOUT;
 use crate::error::Error;
@@ -40,6 +42,9 @@ use crate::error::Error;
 const BACKLOG: i32 = 1024;
 /// The delay after an error of `accept`, such as a lack of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+
+/// A listener that any thread can close by taking it.
+pub(super) type Port = Mutex<Option<TcpListener>>;
 
 /// Binds and listens. Needs no runtime.
 ///
@@ -87,16 +92,19 @@ fn hint(error: &io::Error) -> &'static str {
 
 /// Accepts connections within the limits and passes them to `take`, until the transport closes.
 pub(super) async fn accept_all(
-    listener: TcpListener,
+    port: Arc<Port>,
     options: Arc<GrpcOptions>,
     closing: Closing,
     mut take: impl FnMut(TcpStream, OwnedSemaphorePermit),
 ) {
     let permits = Arc::new(Semaphore::new(options.max_connections));
     let mut throttle = Throttle::default();
+    let poll = |cx: &mut Context<'_>| {
+        lock(&port).as_ref().map_or(Poll::Pending, |listener| listener.poll_accept(cx))
+    };
     let accepting = async {
         while let Ok(permit) = permits.clone().acquire_owned().await {
-            take(accept(&listener, &options.logger, &mut throttle).await, permit);
+            take(accept(poll, &options.logger, &mut throttle).await, permit);
         }
     };
     tokio::select! {
@@ -107,12 +115,12 @@ pub(super) async fn accept_all(
 }
 
 pub(super) async fn accept(
-    listener: &TcpListener,
+    poll: impl Fn(&mut Context<'_>) -> Poll<io::Result<(TcpStream, SocketAddr)>>,
     logger: &Logger,
     throttle: &mut Throttle,
 ) -> TcpStream {
     loop {
-        match listener.accept().await {
+        match poll_fn(&poll).await {
             Ok((io, _)) => {
                 // Without this, a single message would wait for the peer's delayed ACK. A socket
                 // that rejects the option is about to fail anyway.

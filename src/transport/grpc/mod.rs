@@ -48,7 +48,7 @@ mod tests;
 
 use std::fmt;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -116,6 +116,8 @@ impl GrpcOptions {
 pub struct GrpcTransport {
     options: Arc<GrpcOptions>,
     listener: Mutex<Option<std::net::TcpListener>>,
+    /// The listener after the start. The accept loop owns it.
+    port: Mutex<Weak<accept::Port>>,
     local_addr: Option<SocketAddr>,
     service: RaftService,
     links: Arc<Mutex<Links>>,
@@ -189,6 +191,7 @@ impl GrpcTransport {
         Self {
             options,
             listener: Mutex::new(listener),
+            port: Mutex::default(),
             local_addr,
             service,
             links,
@@ -218,13 +221,14 @@ impl GrpcTransport {
     fn serve(&self, listener: std::net::TcpListener) -> std::io::Result<()> {
         let o = &self.options;
         let (before_ping, after_ping) = o.accepted_keepalive();
-        let listener = tokio::net::TcpListener::from_std(listener)?;
+        let port = Arc::new(Mutex::new(Some(tokio::net::TcpListener::from_std(listener)?)));
+        *lock(&self.port) = Arc::downgrade(&port);
         let (for_grpc, mut grpc_connections) = mpsc::unbounded_channel();
         let service = self.service.clone();
         let dispatch = move |socket, permit| {
             drop(tasks::spawn(service.clone().dispatch(socket, permit, for_grpc.clone())))
         };
-        let accepting = accept::accept_all(listener, o.clone(), self.closing(), dispatch);
+        let accepting = accept::accept_all(port, o.clone(), self.closing(), dispatch);
         let connections =
             stream::poll_fn(move |cx| grpc_connections.poll_recv(cx)).map(std::io::Result::Ok);
         let service_for_checks = self.service.clone();
@@ -422,6 +426,12 @@ impl Transport for GrpcTransport {
         let links = lock(&self.links);
         let members = links.by_raft.values().map(|link| link.peer().node_id);
         links.peers.is_some() && self.options.security.plain_is_unneeded(members)
+    }
+
+    fn stop_listening(&self) {
+        if let Some(port) = lock(&self.port).upgrade() {
+            drop(lock(&port).take());
+        }
     }
 
     async fn close(&self) {

@@ -136,7 +136,9 @@ impl Listener {
         let accepting = async {
             let mut throttle = Throttle::default();
             loop {
-                let io = accept::accept(&socket, &options.logger, &mut throttle).await;
+                let io =
+                    accept::accept(|cx| socket.poll_accept(cx), &options.logger, &mut throttle)
+                        .await;
                 let Ok(slot) = slots.clone().try_acquire_owned() else {
                     refused();
                     continue;
