@@ -225,8 +225,13 @@ impl Member {
     /// voter with the highest weight, once that voter keeps up with the log.
     #[doc(alias = "priority")]
     pub fn leader_weight(&self) -> u32 {
-        let mut lines = std::str::from_utf8(&self.metadata).unwrap_or_default().lines();
-        lines.find_map(|line| line.strip_prefix(Self::WEIGHT)?.trim().parse().ok()).unwrap_or(0)
+        Self::weight_in(&self.metadata).unwrap_or(0)
+    }
+
+    /// The leader weight in this metadata, if it has one.
+    pub(crate) fn weight_in(metadata: &[u8]) -> Option<u32> {
+        let mut lines = std::str::from_utf8(metadata).ok()?.lines();
+        lines.find_map(|line| line.strip_prefix(Self::WEIGHT)?.trim().parse().ok())
     }
 
     /// Whether this member has joined. One that was added but has not joined only reserves a raft

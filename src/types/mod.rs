@@ -9,6 +9,7 @@ mod addr;
 pub(crate) mod digest;
 pub(crate) mod fields;
 mod membership;
+pub(crate) mod metadata;
 pub(crate) mod preview;
 pub(crate) mod sessions;
 pub(crate) mod spare;

@@ -273,6 +273,9 @@ pub(crate) enum Change {
     SetMembers { voters: Vec<NodeId>, learners: Vec<NodeId> },
     /// Change the recorded address or metadata of a member. None: leave it as it is.
     UpdateMember { node_id: NodeId, addr: Option<String>, metadata: Option<Bytes> },
+    /// Sets only the leader weight. `merged` is the metadata that the caller has seen, with this
+    /// weight: a leader of release 0.4 or earlier stores that instead.
+    SetWeight { node_id: NodeId, weight: u32, merged: Bytes },
 }
 
 /// A membership change that is in force, or that still waits for its node to join or catch up.

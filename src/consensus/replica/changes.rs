@@ -12,6 +12,10 @@ use crate::consensus::node::event::{Change, Changed};
 use crate::error::{Error, Result};
 use crate::types::{self, Incarnation, Member, NodeId, Progress};
 
+/// In `boot` of a `Describe`, which has no other use for it: take only the weight from the metadata.
+/// Earlier releases ignore it, and `pb` can get no new field.
+const ONLY_WEIGHT: u64 = u64::MAX;
+
 /// The maximum number of node ids in one change.
 const MAX_NAMED: usize = 1 << 10;
 
@@ -51,8 +55,12 @@ pub(crate) fn to_request(change: &Change) -> request::Kind {
         Change::UpdateMember { node_id, addr, metadata } => {
             Kind::Describe(pb::Description { node_id, addr, metadata })
         }
+        Change::SetWeight { node_id, merged, .. } => {
+            Kind::Describe(pb::Description { node_id, addr: None, metadata: Some(merged) })
+        }
     };
-    request::Kind::Change(pb::Change { kind: Some(kind), boot: 0 })
+    let boot = if matches!(change, Change::SetWeight { .. }) { ONLY_WEIGHT } else { 0 };
+    request::Kind::Change(pb::Change { kind: Some(kind), boot })
 }
 
 /// The change that a peer asks for.
@@ -75,6 +83,10 @@ pub(crate) fn from_pb(change: pb::Change) -> Result<Change> {
         Kind::Demote(node_id) => Change::Demote { node_id },
         Kind::Replace(r) => Change::Replace { old: r.old, new: r.new },
         Kind::Set(s) => Change::SetMembers { voters: s.voters, learners: s.learners },
+        Kind::Describe(pb::Description { node_id, metadata, .. }) if change.boot == ONLY_WEIGHT => {
+            let merged = metadata.unwrap_or_default();
+            Change::SetWeight { node_id, weight: Member::weight_in(&merged).unwrap_or(0), merged }
+        }
         Kind::Describe(pb::Description { node_id, addr, metadata }) => {
             Change::UpdateMember { node_id, addr, metadata }
         }
@@ -114,6 +126,7 @@ pub(crate) fn new_addr(change: &mut Change) -> Option<&mut String> {
         | Change::Remove { .. }
         | Change::Leave { .. }
         | Change::Replace { .. }
+        | Change::SetWeight { .. }
         | Change::SetMembers { .. } => None,
     }
 }
@@ -134,6 +147,7 @@ pub(crate) fn check(change: &Change) -> Result<()> {
         Change::Promote { node_id }
         | Change::Demote { node_id }
         | Change::Remove { node_id }
+        | Change::SetWeight { node_id, .. }
         | Change::Leave { node_id, .. } => check_id(*node_id),
         Change::Replace { old, new } => check_id(*old).and(check_id(*new)),
         Change::SetMembers { voters, learners } => {
@@ -218,6 +232,7 @@ mod tests {
             Change::Leave { node_id: 6, incarnation },
             Change::Replace { old: 7, new: 8 },
             Change::SetMembers { voters: vec![1, 2], learners: vec![3] },
+            Change::SetWeight { node_id: 9, weight: 3, merged: "a=b\nleader-weight=3\n".into() },
             Change::UpdateMember { node_id: 9, addr: Some(addr), metadata: None },
             Change::UpdateMember { node_id: 9, addr: None, metadata: Some(Bytes::new()) },
         ];

@@ -10,7 +10,7 @@
 
 use crate::consensus::node::event::Change;
 use crate::error::{Error, Result};
-use crate::types::{MemberRole, Membership, NodeId, Progress};
+use crate::types::{MemberRole, Membership, NodeId, Progress, metadata};
 
 /// The state of one call that changes the membership.
 #[derive(Debug)]
@@ -89,8 +89,13 @@ impl ChangeCall {
             Change::UpdateMember { node_id, addr, metadata } => {
                 m.by_node(*node_id).is_some_and(|known| {
                     addr.as_ref().is_none_or(|addr| *addr == known.addr)
-                        && metadata.as_ref().is_none_or(|metadata| *metadata == known.metadata)
+                        && metadata.as_ref().is_none_or(|new| {
+                            metadata::updated(known, new).is_ok_and(|new| new == known.metadata)
+                        })
                 })
+            }
+            Change::SetWeight { node_id, weight, .. } => {
+                m.by_node(*node_id).is_some_and(|known| known.leader_weight() == *weight)
             }
             Change::Join { node_id, incarnation, .. }
             | Change::Announce { node_id, incarnation, .. }

@@ -26,7 +26,7 @@ use crate::consensus::replica::member_call::ChangeCall;
 use crate::error::{Error, Result};
 use crate::runtime::cluster::leave;
 use crate::runtime::host::Phase;
-use crate::types::{Member, NodeId, Progress};
+use crate::types::{Member, NodeId, Progress, metadata};
 
 /// The shortest pause between two attempts of a change.
 const MIN_PAUSE: Duration = Duration::from_millis(20);
@@ -138,28 +138,17 @@ impl Mailbox {
     }
 
     /// Sets the [weight](Member::leader_weight) of a member, which is a line of its metadata. The
-    /// other lines stay, unless another caller changes them at the same moment.
+    /// other lines stay.
     ///
     /// # Errors
     /// `Membership` if it is not a member, or its metadata is not lines of `name=value`.
     pub async fn set_leader_weight(&self, node_id: NodeId, weight: u32) -> Result<()> {
         let members = self.members().await?;
-        let metadata =
-            members.iter().rfind(|m| m.node_id == node_id).map_or(&[][..], |m| &m.metadata);
-        let is_name = |name: &str| name.chars().all(|c| c.is_alphanumeric() || "-_./".contains(c));
-        let is_pair = |line: &str| line.split_once('=').is_some_and(|(name, _)| is_name(name));
-        let Some(text) =
-            std::str::from_utf8(metadata).ok().filter(|text| text.lines().all(is_pair))
-        else {
-            return Err(Error::Membership(format!(
-                "cannot store a leader weight in the metadata of node {node_id}, which is not \
-                 lines of name=value: convert the metadata with Mailbox::update_member first"
-            )));
+        let merged = match members.iter().rfind(|m| m.node_id == node_id) {
+            Some(member) => metadata::with_weight(member, weight).map_err(Error::Membership)?,
+            None => format!("{}{weight}\n", Member::WEIGHT).into(),
         };
-        let own = format!("{}{weight}\n", Member::WEIGHT);
-        let others = text.lines().filter(|line| !line.starts_with(Member::WEIGHT));
-        let lines: Vec<&str> = others.chain([&*own]).collect();
-        self.update_member(node_id, None, Some(lines.join("\n").into())).await
+        self.change(Change::SetWeight { node_id, weight, merged }).await
     }
 
     /// Updates the address of a member, and its metadata: free-form bytes, at most 64 KiB. None
@@ -167,8 +156,12 @@ impl Mailbox {
     /// once per start. So an address set here stays until that node restarts with another
     /// `Config::advertise_addr`.
     ///
+    /// A [leader weight](Mailbox::set_leader_weight) above 0 stays, as the last line of the
+    /// metadata, unless the new metadata has such a line itself.
+    ///
     /// # Errors
-    /// `Membership` when it is not a member, or the address is invalid.
+    /// `Membership` when it is not a member, the address is invalid, or a weight must stay and the
+    /// metadata is not lines of `name=value`.
     pub async fn update_member(
         &self,
         node_id: NodeId,

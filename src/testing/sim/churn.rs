@@ -199,6 +199,7 @@ impl World {
             | Change::Announce { .. }
             | Change::AddLearner { .. }
             | Change::Demote { .. }
+            | Change::SetWeight { .. }
             | Change::UpdateMember { .. } => {}
         }
     }
@@ -289,6 +290,7 @@ impl World {
             | Change::Announce { .. }
             | Change::Promote { .. }
             | Change::Leave { .. }
+            | Change::SetWeight { .. }
             | Change::UpdateMember { .. } => {}
         }
     }

@@ -15,6 +15,7 @@
 pub(super) mod answers;
 pub(super) mod apply;
 pub(super) mod catch_up;
+mod describe;
 pub(super) mod placement;
 mod plan;
 pub(super) mod replacement;

@@ -16,6 +16,7 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use raft_rs::Changer;
 
+use super::describe;
 use super::target::Target;
 use crate::base::pb;
 use crate::base::sort::Sort;
@@ -95,9 +96,11 @@ impl<'a> Planner<'a> {
             Change::SetMembers { voters, learners } => self.plan_set(voters, learners),
             Change::UpdateMember { node_id, addr, metadata } => {
                 let known = member(m, *node_id)?;
-                let addr = addr.clone().unwrap_or_else(|| known.addr.clone());
-                let metadata = metadata.clone().unwrap_or_else(|| known.metadata.clone());
-                Ok(record(known, Member { addr, metadata, ..known.clone() }))
+                Ok(record(known, describe::updated(known, addr.as_ref(), metadata.as_ref())?))
+            }
+            Change::SetWeight { node_id, weight, .. } => {
+                let known = member(m, *node_id)?;
+                Ok(record(known, describe::with_weight(known, *weight)?))
             }
         }
     }

@@ -64,8 +64,8 @@ impl Cluster {
 
     /// Asks node 1 to give a member this leader weight.
     pub(super) fn set_weight(&mut self, node_id: NodeId, weight: u64) {
-        let metadata = Some(format!("leader-weight={weight}").into());
-        self.change(1, Change::UpdateMember { node_id, addr: None, metadata }, "set weight");
+        let merged = format!("leader-weight={weight}").into();
+        self.change(1, Change::SetWeight { node_id, weight: weight as u32, merged }, "set weight");
     }
 
     /// Starts the machine of a node whose request to join was answered, unless it has one already.

@@ -152,7 +152,7 @@ impl Others {
             Change::Replace { .. } | Change::SetMembers { .. } => true,
             Change::Announce { .. } | Change::UpdateMember { .. } => false,
             Change::AddLearner { .. } | Change::AddVoter { .. } => false,
-            Change::Promote { .. } | Change::Demote { .. } => false,
+            Change::Promote { .. } | Change::Demote { .. } | Change::SetWeight { .. } => false,
         };
         if loses_a_directory && !root.has_replayed() {
             let reason = "this node has not applied the catalogue yet: try again";
