@@ -1,6 +1,7 @@
 //! Compatibility with data directories written by earlier releases (tests/released). The current
 //! code must find every acknowledged write in them, and keep running on them.
 
+mod fourth;
 mod pinned;
 mod second;
 mod third;
@@ -22,6 +23,8 @@ use crate::support::{
 use generator::{Lines, addr, moved};
 use parts::{Files, Log, Sum, Wire};
 
+#[path = "../released/archives.rs"]
+mod archives;
 #[path = "../released/books.rs"]
 mod books;
 #[expect(dead_code, reason = "it writes the directories; this module only reads them")]
@@ -31,6 +34,8 @@ mod generator;
 mod parts;
 #[path = "../released/pins/mod.rs"]
 mod pins;
+#[path = "../released/pins_4.rs"]
+mod pins_4;
 #[path = "../released/shelves.rs"]
 mod shelves;
 
@@ -86,7 +91,8 @@ impl Released {
             // Trailing zeros are stripped from the stored files. Restore the original length.
             let file = fs::File::options().write(true).open(&to).unwrap();
             file.set_len(number.parse().unwrap()).unwrap();
-            if let Some((id, _)) = below.split_once('/') {
+            if let Some((id, _)) = below.split_once('/').filter(|(dir, _)| *dir != archives::FOLDER)
+            {
                 dirs.insert(id.parse().unwrap(), copy.path().join(id));
             }
         }

@@ -247,7 +247,7 @@ macro_rules! books {
     )*};
 }
 
-fn own<M: raftline::typed::Replicated>(handle: &Handle<M>) -> Result<Mailbox> {
+pub(crate) fn own<M: raftline::typed::Replicated>(handle: &Handle<M>) -> Result<Mailbox> {
     Ok(handle.mailbox().clone())
 }
 

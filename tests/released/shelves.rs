@@ -137,14 +137,26 @@ where
     }
 }
 
+pub(crate) type Shelves = BTreeMap<&'static str, Box<dyn Shelf>>;
+
 pub(crate) struct Node {
     pub(crate) task: Task,
     pub(crate) cluster: Cluster,
-    pub(crate) kinds: BTreeMap<&'static str, Box<dyn Shelf>>,
+    pub(crate) kinds: Shelves,
 }
 
 /// Starts the nodes 1 to `count` on the directories below `root`, and waits until all of them vote.
 pub(crate) async fn start(root: &Path, count: u64, config: &Config) -> Result<Vec<Node>> {
+    start_with(root, count, config, |node, _| node).await
+}
+
+/// As [`start`]. `extend` adds the settings and the kinds of a later release to each node.
+pub(crate) async fn start_with(
+    root: &Path,
+    count: u64,
+    config: &Config,
+    extend: impl Fn(Groups, &mut Shelves) -> Groups,
+) -> Result<Vec<Node>> {
     let (network, mut nodes) = (MemoryNetwork::new(1), Vec::new());
     for id in 1..=count {
         let config = Config { data_dir: Some(root.join(id.to_string())), ..config.clone() };
@@ -158,9 +170,11 @@ pub(crate) async fn start(root: &Path, count: u64, config: &Config) -> Result<Ve
             ("redb", Box::new(node.redb("redb", |_| Tables))),
             ("shared", Box::new(node.database("shared", shared))),
         ];
+        let mut kinds = kinds.into();
+        let node = extend(node, &mut kinds);
         let (mailbox, cluster) = (node.mailbox(), node.cluster());
         let task = Task(mailbox, tokio::spawn(node.start(id, (1..=count).map(addr))));
-        nodes.push(Node { task, cluster, kinds: kinds.into() });
+        nodes.push(Node { task, cluster, kinds });
     }
     for node in &nodes {
         let voters = |s: &raftline::Status| s.members.iter().filter(|m| m.voter).count() as u64;

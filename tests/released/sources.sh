@@ -1,11 +1,12 @@
 # shellcheck shell=bash
 # Puts the sources of a released commit into the target folder. The scripts beside this file source it.
 
-# The commits of releases 0.1.0, 0.2.0 and 0.3.0.
+# The commits of releases 0.1.0, 0.2.0, 0.3.0 and 0.4.0.
 releases=(
   d4fb9b8b72524dc2f096ef4ac6947dddb8c292eb
   41bd29eab9866710cd12550c57563f9f809c7c2c
   806c929ffaad26c6cb86928ec76f85aeade956c2
+  2abe80a0ae12c16c2318237c90304c5e4953c6e8
 )
 
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
@@ -35,31 +36,41 @@ unpack() {
   echo "$dir"
 }
 
+# Whether the sources in a directory are a workspace with the package `tests`, as they are from release 0.4.0 on.
+is_workspace() { [ -e "$1/tests/Cargo.toml" ]; }
+
 # Prints the directory with the sources of a commit, and writes a manifest without targets there. It is that of
-# release 0.3.0 for all releases up to that one, so that they share one build of their dependencies. The version
-# carries a label: without it, Cargo would take the results of one directory for those of the other.
+# release 0.3.0 for all releases up to that one, so that they share one build of their dependencies. A later release
+# keeps its workspace, whose package `tests` selects the features, so it shares that build with today's tests.
+# The version carries a label: without it, Cargo would take the results of one directory for those of the other.
 sources() {
   local dir from
   dir=$(unpack "$1") || return 1
   from=$dir
-  [ ! -e "$dir/build.rs" ] || from=$(unpack "${releases[2]}") || return 1
+  is_workspace "$dir" || from=$(unpack "${releases[2]}") || return 1
   awk -v label="+$(basename "$dir")" -v root="$root" '
     /^protobuf-build = / { $0 = "protobuf-build = { path = \"" root "/protobuf-build\" }" }
-    /^\[/ { package = $0 ~ /package]$/; skipped = /^\[\[/ || $0 == "[workspace]" }
+    /^\[/ { package = $0 ~ /package]$/; skipped = /^\[\[/ }
     package && /^version = / { sub(/"$/, label "\"") }
     /^debug = / { $0 = "debug = false" }
     !skipped && !/^raftline = /
-    $0 == "[package]" { print "autoexamples = false" }
-    END { print "[workspace]" }' "$from/released.toml" >"$dir/Cargo.toml"
+    $0 == "[package]" { print "autoexamples = false" }' "$from/released.toml" >"$dir/Cargo.toml"
+  is_workspace "$dir" || echo '[workspace]' >>"$dir/Cargo.toml"
   [ -e "$dir/Cargo.lock" ] || cp "$from/released.lock" "$dir/Cargo.lock"
   echo "$dir"
+}
+
+# Runs Cargo with each feature that has public items: cargo_in DIRECTORY COMMAND..
+cargo_in() {
+  local options=(--manifest-path "$1/Cargo.toml" --target-dir "$target")
+  is_workspace "$1" || options+=(--all-features)
+  cargo "${@:2}" "${options[@]}"
 }
 
 # Describes the interface of the package in a directory. rustdoc does that for its own nightly builds only, unless
 # it is told to. Cargo does not hear of it, and so builds no dependency again.
 describe() {
-  RUSTDOC=$root/tests/released/rustdoc-json cargo rustdoc --package raftline --lib --all-features \
-    --manifest-path "$1/Cargo.toml" --target-dir "$target" >&2
+  RUSTDOC=$root/tests/released/rustdoc-json cargo_in "$1" doc --no-deps --lib >&2
   mv "$target/doc/raftline.json" "$2"
 }
 

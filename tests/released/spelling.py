@@ -26,6 +26,7 @@ MODULES = {
     "tonic::client": "tonic::client",
     "tonic::codec": "tonic::codec",
     "tonic::codegen": "tonic::codegen",
+    "tonic::metadata": "tonic::metadata",
     "tonic::server": "tonic::server",
     "tonic::service": "tonic::service",
     "tonic::service::interceptor": "tonic::service::interceptor",

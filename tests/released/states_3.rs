@@ -17,7 +17,7 @@ use crate::stores::BACKED_UP;
 
 pub(crate) const STATES: [&str; 5] = ["format-2", "sqlite", "redb", "groups", "databases"];
 
-fn config() -> Config {
+pub(crate) fn config() -> Config {
     Config {
         log_segment_size: 64 << 10,
         snapshot_trailing_entries: 3,
@@ -28,7 +28,7 @@ fn config() -> Config {
 
 /// Writes each command to all books, and prints it. It waits for each timer, so that the log gets an
 /// entry that holds only a wake.
-async fn write(books: &[Box<dyn Book>], commands: Range<usize>) -> Result<(), Failure> {
+pub(crate) async fn write(books: &[Box<dyn Book>], commands: Range<usize>) -> Result<(), Failure> {
     for n in commands {
         for book in books {
             book.write(n).await?;

@@ -16,16 +16,23 @@ from spelling import Spelling, Uncovered, angled, tagged
 
 # Traits of the compiler, which a program cannot name.
 UNSTABLE = {"Freeze", "StructuralPartialEq", "TrivialClone", "UnsafeUnpin"}
-# rustdoc lists the types of these files, although only a `#[doc(hidden)]` module exports them.
-HIDDEN = {"src/base/zoo.rs", "src/admin/wire/commands.rs", "src/admin/wire/answers.rs"}
+# rustdoc lists the types of these files, although they are private or only exported as `#[doc(hidden)]`.
+HIDDEN = (
+    "src/base/zoo.rs", "src/admin/wire/commands.rs", "src/admin/wire/answers.rs", "src/testing/hooks.rs",
+    "proto/grpc.health.v1.rs", "proto/raftline.internal.rs", "proto/raftline.internal.groups.rs",
+)
 # It also lists these items and their members, which are hidden or have no public path.
-UNNAMED = {"Internals", "Journal", "Kind", "ReplyDigests", "advance_wall_clock"}
+UNNAMED = {"Demands", "Internals", "Journal", "Kind", "ReplyDigests", "advance_wall_clock"}
+# Methods of the feature `internal`, which may change in any release.
+INTERNAL = {"<raftline::Context>::with_protocol"}
 # Futures that were not Send, and traits that rustdoc lists wrongly: the release itself fails these checks.
 NEVER_HELD = {"Raft::find_leader_info: Send", "Mailbox: UnwindSafe", "Mailbox: RefUnwindSafe"}
 # Traits that no program can implement: one has a private supertrait, the other requires a hidden method.
 CLOSED = {"raftline::redb::AnyTable", "raftline::typed::Queryable"}
 # A future that holds a command is Send only if that is.
 HAS_COMMAND = r": raftline::(StateMachine|typed::Replicated|typed::Queryable)\b"
+# These futures hold a reference to a closure or to a handle, which must then be Sync.
+BORROWING = r"::while_leading$|Cluster<.*, H>>::(group_leader|leader|start)$"
 NO_GENERICS: dict[str, list] = {"params": [], "where_predicates": []}
 # tests/architecture.rs allows 500 lines in a file, and 70 in a function.
 MAX_LINES, MAX_VARIANTS = 490, 50
@@ -109,7 +116,7 @@ class Program:
             kind, inner = tagged(item["inner"])
             is_path = kind == "use" or kind == "module" and inner["is_stripped"]
             is_implied = kind == "impl" and (inner["is_synthetic"] or inner["blanket_impl"])
-            is_hidden = item["span"] and item["span"]["filename"] in HIDDEN
+            is_hidden = item["span"] and item["span"]["filename"].endswith(HIDDEN)
             if item["crate_id"] == 0 and not (item["id"] in self.covered or is_path or is_implied or is_hidden):
                 left.append(f"{kind} {item['name']} at {item['span']}")
         left += [f"the exception for {path}" for path in self.exceptions]
@@ -174,7 +181,7 @@ class Program:
         is_opaque = header["is_async"] or result.startswith("impl ") and "+ Send" not in result
         if is_opaque and self.held(f"::{what}: Send"):
             # rustdoc does not tell whether it is Send. The check with the release does.
-            (params, clauses), args = head(spell.but(also=["Send"]))
+            (params, clauses), args = head(spell.but(also=["Send", "Sync"] if re.search(BORROWING, path) else ["Send"]))
             clauses += [f"{c.split(':')[0]}::Future: Send" for c in clauses if ": tonic::client::GrpcService" in c]
             clauses += [f"{c.split(':')[0]}::Command: Send" for c in clauses if re.search(HAS_COMMAND, c)]
             self.check(what + "_is_send", (params, clauses), args, "", f"send({call})")
@@ -289,7 +296,7 @@ class Program:
                 path = f"<{spell.own}>::{member['name']}"
                 if kind == "assoc_const":
                     self.constant(member["name"], path, spell, inner["type"], impl["generics"])
-                else:
+                elif path not in INTERNAL:
                     self.call(member["name"], path, inner, spell, impl["generics"])
         for (own, generics, _), bounds in alike.items():
             self.check("traits", generics, f"it: {own}", "impl " + " + ".join(sorted(bounds)), "it")
@@ -341,7 +348,8 @@ class Program:
         args = ", ".join(f"{n if n == 'self' else '_'}: {self.spell.type(t)}" for n, t in function["sig"]["inputs"])
         result = self.spell.type(function["sig"]["output"])
         before = "async " * function["header"]["is_async"]
-        return f"{before}fn {name}{angled(params)}({args}) -> {result}{where(clauses)} {{ any() }}"
+        body = "async { any() }" if result.startswith("impl Future") else "any()"
+        return f"{before}fn {name}{angled(params)}({args}) -> {result}{where(clauses)} {{ {body} }}"
 
 
 def formatted(code):

@@ -47,11 +47,25 @@ async fn typed_values_have_the_bytes_and_the_digests_of_a_release() {
 
 #[tokio::test]
 async fn tokens_seeds_and_databases_are_those_of_a_release() {
-    let dir = tempfile::tempdir().unwrap();
     let downgrade = |file: &Path| {
         rusqlite::Connection::open(file).unwrap().execute_batch("PRAGMA user_version = 1").unwrap();
     };
-    assert_kept("stores", &pins::stores::pins(dir.path(), |c| c.with_protocol(3), downgrade).await);
+    for release in releases() {
+        let dir = tempfile::tempdir().unwrap();
+        let today = match release.ends_with("0.3.0") {
+            true => pins::stores::pins(dir.path(), |c| c.with_protocol(3), downgrade).await,
+            false => pins::stores::pins(dir.path(), |c| c.with_protocol(4), |_| ()).await,
+        };
+        assert_kept_from(&release, "stores", &today);
+    }
+}
+
+#[tokio::test]
+async fn tokens_of_groups_packed_bytes_and_generated_columns_are_those_of_a_release() {
+    let today = super::pins_4::pins(tempfile::tempdir().unwrap().path()).await;
+    for release in super::releases(super::fourth::EARLIER) {
+        assert_kept_from(&release, "version-4", &today);
+    }
 }
 
 #[test]

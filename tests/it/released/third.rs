@@ -20,7 +20,7 @@ fn all(state: &str) -> Vec<Released> {
 }
 
 /// The stored times are old, or ahead of a slow clock, so nothing here depends on the health.
-fn small_segments() -> Config {
+pub(super) fn small_segments() -> Config {
     Config { log_segment_size: 64 << 10, ..config() }
 }
 

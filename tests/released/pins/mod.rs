@@ -16,11 +16,11 @@ use std::fmt::Display;
 pub(crate) struct Pins(pub(crate) BTreeSet<String>);
 
 impl Pins {
-    fn add(&mut self, name: impl Display, value: impl Display) {
+    pub(crate) fn add(&mut self, name: impl Display, value: impl Display) {
         self.0.insert(format!("{name} = {value}"));
     }
 
-    fn add_bytes(&mut self, name: impl Display, bytes: &[u8]) {
+    pub(crate) fn add_bytes(&mut self, name: impl Display, bytes: &[u8]) {
         self.add(name, bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>());
     }
 }

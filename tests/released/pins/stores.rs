@@ -15,24 +15,24 @@ use super::Pins;
 /// Gives an entry the protocol version of the release.
 type Adjust = fn(Context) -> Context;
 
-pub(super) async fn snapshot(store: &dyn Store) -> Vec<u8> {
+pub(crate) async fn snapshot(store: &dyn Store) -> Vec<u8> {
     let mut bytes = Vec::new();
     store.capture().await.unwrap().write_to(&mut bytes).unwrap();
     bytes
 }
 
-pub(super) async fn digest(store: &dyn Store) -> u64 {
+pub(crate) async fn digest(store: &dyn Store) -> u64 {
     store.digest().await.unwrap().unwrap().compute().unwrap()
 }
 
 /// The index and the digests of each entry of the last batch. Only `Debug` shows them.
-pub(super) fn reply_digests(store: &dyn Store) -> String {
+pub(crate) fn reply_digests(store: &dyn Store) -> String {
     let text = format!("{:?}", store.internals().unwrap().reply_digests());
     let numbers = text.split(|c: char| !c.is_ascii_digit()).filter(|number| !number.is_empty());
     numbers.collect::<Vec<_>>().join(" ")
 }
 
-fn context(index: u64, term: u64) -> Context {
+pub(crate) fn context(index: u64, term: u64) -> Context {
     let mut context = Context::new(index, UNIX_EPOCH + Duration::from_millis(1_000_000_000_250));
     context.term = term;
     context
