@@ -9,91 +9,18 @@
 //! - A state that holds only a part of an entry has a mark that says so. It is never captured or
 //!   compared, and its commands are not applied again (R35).
 
+mod mark;
+
 use async_trait::async_trait;
 
 use super::digest::{DigestView, Internals};
-use super::skipping::Handling;
 use super::stream::{BoxError, Capture, Snapshot};
 use super::{Command, Store};
 use crate::base::zoo::{self, Bug};
 use crate::error::{Error, Result};
 use crate::types::{Incarnation, Index};
-
-/// A flag in the index of a [`Mark`]: the state also holds the first commands of the next entry.
-/// Their number is XORed into the directory id, so a release without this flag refuses the state.
-const PARTIAL: Index = 1 << 63;
-
-/// The applied index of a database, and the id of the data directory that it belongs to.
-///
-/// The library passes a new mark with each change. Write it in the same transaction as the change,
-/// and return the last one from [`DurableStore::mark`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[doc(alias = "applied_index")]
-pub struct Mark {
-    directory: Incarnation,
-    index: Index,
-}
-
-impl Mark {
-    /// The length of a mark in bytes.
-    pub const SIZE: usize = 24;
-
-    /// The last log index whose whole effect is in the state.
-    pub fn index(self) -> Index {
-        self.index & !PARTIAL
-    }
-
-    /// Whether the state also holds the first commands of the next entry.
-    pub(crate) fn is_partial(self) -> bool {
-        self.index & PARTIAL != 0
-    }
-
-    /// The mark of a state that holds everything up to `index`, and `commands` of the next entry.
-    fn new(directory: Incarnation, index: Index, commands: u32) -> Self {
-        let directory = u128::from_be_bytes(directory.to_bytes()) ^ u128::from(commands);
-        let index = if commands > 0 { index | PARTIAL } else { index };
-        Self { directory: Incarnation::from_u128(directory), index }
-    }
-
-    /// The mark of the state between two commands of the batch that ends with this whole mark.
-    #[cfg(any(feature = "redb", feature = "sqlite"))]
-    pub(crate) fn between(self, last: &super::Context, next: &super::Context) -> Self {
-        match last.index == next.index {
-            true => Self::new(self.directory, last.index.saturating_sub(1), last.offset),
-            false => Self::new(self.directory, last.index, 0),
-        }
-    }
-
-    /// The inverse of [`Mark::new`]. None if the mark is of another directory.
-    pub(crate) fn commands(self, directory: Incarnation) -> Option<u32> {
-        let [own, other] = [self.directory, directory].map(|id| u128::from_be_bytes(id.to_bytes()));
-        u32::try_from(own ^ other).ok().filter(|count| (*count > 0) == self.is_partial())
-    }
-
-    /// Encodes the mark for storage.
-    pub fn to_bytes(self) -> [u8; Self::SIZE] {
-        let mut bytes = [0; Self::SIZE];
-        let (directory, index) = bytes.split_at_mut(16);
-        directory.copy_from_slice(&self.directory.to_bytes());
-        index.copy_from_slice(&self.index.to_be_bytes());
-        bytes
-    }
-
-    /// Decodes a stored mark.
-    ///
-    /// # Errors
-    /// If the length is not [`Mark::SIZE`].
-    pub fn from_bytes(bytes: &[u8]) -> Result<Self, BoxError> {
-        let parts = bytes.split_at_checked(16).and_then(|(directory, index)| {
-            Some((Incarnation::from_slice(directory)?, u64::from_be_bytes(index.try_into().ok()?)))
-        });
-        let Some((directory, index)) = parts else {
-            let found = bytes.len();
-            return Err(format!("invalid mark: expected {} bytes, got {found}", Self::SIZE).into());
-        };
-        Ok(Self { directory, index })
-    }
-}
+pub use mark::Mark;
+pub(crate) use mark::Marks;
 
 /// A replicated state machine whose state is in a database on the node's own disk.
 ///
@@ -226,91 +153,6 @@ pub trait DurableStore: Send + Sync + 'static {
     {
         let _ = snapshot;
         Ok(())
-    }
-}
-
-/// How far the state in a database is, and the marks of its next changes.
-#[derive(Debug)]
-pub(crate) struct Marks {
-    /// The mark that the database held when it was opened.
-    found: Option<Mark>,
-    /// The data directory of this node.
-    directory: Incarnation,
-    pub(crate) applied: Index,
-    /// How many commands of the entry after `applied` are in the state.
-    pub(crate) commands: u32,
-}
-
-impl Marks {
-    pub(crate) fn new(found: Option<Mark>) -> Self {
-        let applied = found.map_or(0, Mark::index);
-        // The number of commands is known only with the directory, in `belongs_to`.
-        let commands = found.is_some_and(Mark::is_partial).into();
-        Self { found, directory: Incarnation::from_u128(0), applied, commands }
-    }
-
-    /// As [`Store::belongs_to`].
-    pub(crate) fn belongs_to(&mut self, directory: Incarnation) -> Result<()> {
-        self.directory = directory;
-        let commands = self.found.and_then(|found| found.commands(directory));
-        self.commands = commands.unwrap_or(0);
-        match self.found {
-            Some(found) if commands.is_none() && !zoo::has(Bug::AnyDirectory) => {
-                Err(Error::rejected(format!(
-                    "the state that the Store holds, up to index {}, belongs to another data directory \
-                     (with the id {}; this one has the id {directory})",
-                    found.index(),
-                    found.directory
-                )))
-            }
-            _ => Ok(()),
-        }
-    }
-
-    /// The mark of the state once this batch is applied.
-    pub(crate) fn after(&self, batch: &[Command<'_>]) -> Result<Mark> {
-        if self.commands > 0 && batch.first().is_some_and(|first| first.position <= self.commands) {
-            let reason = "the database holds a part of this entry, which only an unwrapped Durable \
-                can resume: pass it to Raft::new directly";
-            return Err(Error::fatal(reason));
-        }
-        let (applied, commands) = match batch.last() {
-            Some(last) if last.handling == Handling::Unfinished => {
-                (last.context.index.saturating_sub(1), last.position)
-            }
-            Some(last) => (last.context.index, 0),
-            // The rest of a resumed entry is skipped.
-            None => (self.applied + u64::from(self.commands > 0), 0),
-        };
-        Ok(Mark::new(self.directory, applied, commands))
-    }
-
-    /// The mark of the state that a snapshot holds.
-    pub(crate) fn of_snapshot(&self, snapshot: &Snapshot) -> Mark {
-        Mark::new(self.directory, snapshot.index(), 0)
-    }
-
-    /// The mark of the present state, which no entry up to `index` changes.
-    pub(crate) fn through(&self, index: Index) -> Mark {
-        Mark::new(self.directory, index, self.commands)
-    }
-
-    /// Records that the database has committed one of these marks.
-    pub(crate) fn on_written(&mut self, mark: Mark) {
-        (self.applied, self.commands) = (mark.index(), mark.commands(self.directory).unwrap_or(0));
-    }
-
-    /// Refuses a query while the state is that of no index, because it holds a part of an entry (R35).
-    pub(crate) fn check_readable(&self) -> Result<()> {
-        if self.commands > 0 { Err(partly_applied()) } else { Ok(()) }
-    }
-
-    /// Refuses a state that holds only a part of an entry (R35).
-    pub(crate) fn check_whole(&self) -> Result<()> {
-        match self.commands {
-            0 => Ok(()),
-            _ => Err(Error::fatal("the database holds only a part of the next entry")),
-        }
     }
 }
 
