@@ -22,6 +22,7 @@ const MIN_OUTAGE: Duration = Duration::from_secs(1);
 pub struct Context {
     /// Index of the log entry. Several commands can share an entry, and a batch does not end in the
     /// middle of one, unless [`Store::allows_split_entries`](super::Store::allows_split_entries).
+    /// So it is no unique id or version of a write: use [`Context::token`] for that.
     pub index: Index,
     /// The term in which the entry was appended.
     pub term: Term,

@@ -55,7 +55,13 @@ pub(crate) fn resumes<S: Store + ?Sized>(store: &S) -> bool {
     store.applied_commands().is_some_and(|count| count > 0)
 }
 
-fn is_fatal(reply: &Result<Vec<u8>>) -> bool {
+/// The error of a Store that holds a part of the entry at `index`, of which it must hold nothing.
+pub(super) fn skipped_whole(index: Index) -> Error {
+    let reason = "the Store has applied a part of this entry, which is now skipped whole";
+    Error::StoreFailed { index, reason: reason.to_owned(), remedy: PART_REMEDY }
+}
+
+pub(super) fn is_fatal(reply: &Result<Vec<u8>>) -> bool {
     !matches!(reply, Ok(_) | Err(Error::Rejected(_)))
 }
 
@@ -64,21 +70,20 @@ pub(super) async fn apply<S: Store + ?Sized>(
     store: &mut S,
     batch: &[Command<'_>],
 ) -> Vec<Result<Vec<u8>>> {
-    if batch.iter().all(|command| command.handling == Handling::Batched) {
+    if batch.iter().all(|command| command.handling == Handling::Batched) && !resumes(store) {
         return store.apply_commands(batch).await;
     }
     let done = store.applied_commands();
+    let next = store.applied().map(|applied| applied + 1);
+    let passed = next.filter(|next| batch.first().is_some_and(|c| c.context.index > *next));
+    if let Some(index) = passed.filter(|_| resumes(store)) {
+        return vec![Err(skipped_whole(index))];
+    }
     let is_done = |command: &Command<'_>| (1..=done.unwrap_or(0)).contains(&command.position);
     if let Some(command) = batch.iter().find(|c| c.handling == Handling::Skipped && is_done(c))
         && batch.iter().all(|c| c.handling == Handling::Skipped)
     {
-        let reason =
-            "the Store has applied a part of this entry, which is now skipped whole".to_owned();
-        return vec![Err(Error::StoreFailed {
-            index: command.context.index,
-            reason,
-            remedy: PART_REMEDY,
-        })];
+        return vec![Err(skipped_whole(command.context.index))];
     }
     let is_due = |command: &Command<'_>| command.handling != Handling::Skipped && !is_done(command);
     let due: Vec<Command<'_>> = batch.iter().copied().filter(is_due).collect();
@@ -120,13 +125,7 @@ async fn split<S: Store + ?Sized>(store: &mut S, entry: &[Command<'_>]) -> Vec<R
         let handling = if count < entry.len() { Handling::Unfinished } else { Handling::Alone };
         let alone = [Command { handling, ..*command }];
         let call = AssertUnwindSafe(async { store.apply_commands(&alone).await });
-        let reply = match call.catch_unwind().await.map(<[_; 1]>::try_from) {
-            Ok(Ok([reply])) => reply,
-            Ok(Err(all)) => {
-                Err(Error::fatal(format!("apply_batch gave {} answers to 1 proposal", all.len())))
-            }
-            Err(panic) => Err(Panicked::error(&*panic)),
-        };
+        let reply = only_reply(call.catch_unwind().await);
         if is_fatal(&reply) {
             replies.push(reply.map_err(|error| Error::fatal(Isolated(error))));
             break;
@@ -134,6 +133,17 @@ async fn split<S: Store + ?Sized>(store: &mut S, entry: &[Command<'_>]) -> Vec<R
         replies.push(reply);
     }
     replies
+}
+
+/// The result of a call that held one command.
+pub(super) fn only_reply(given: std::thread::Result<Vec<Result<Vec<u8>>>>) -> Result<Vec<u8>> {
+    match given.map(<[_; 1]>::try_from) {
+        Ok(Ok([reply])) => reply,
+        Ok(Err(all)) => {
+            Err(Error::fatal(format!("apply_batch gave {} answers to 1 proposal", all.len())))
+        }
+        Err(panic) => Err(Panicked::error(&*panic)),
+    }
 }
 
 /// The idempotency key of a skipped command.

@@ -1,5 +1,7 @@
 //! A command that makes the Store panic: how it is named, shown and skipped (R32, R35).
 
+mod each_command;
+
 use std::collections::BTreeMap;
 use std::io::Read as _;
 use std::sync::{Arc, Mutex};
@@ -31,6 +33,10 @@ struct Words {
     committed: Arc<Mutex<Committed>>,
     is_fixed: bool,
     forbids_splits: bool,
+    commits_each: bool,
+    refuses_keys: bool,
+    /// A flaw: it writes only marks with a higher index.
+    omits_marks: bool,
 }
 
 impl Words {
@@ -76,6 +82,9 @@ impl DurableStore for Words {
         batch: &[Command<'_>],
         mark: Mark,
     ) -> Result<Vec<Result<Vec<u8>, String>>, BoxError> {
+        assert!(!self.commits_each || batch.len() <= 1);
+        let old = self.mark()?.filter(|old| self.omits_marks && old.index() == mark.index());
+        let mark = old.unwrap_or(mark);
         let mut words = self.words();
         let replies = batch.iter().map(|c| Ok(self.append(&mut words, c.data))).collect();
         *self.committed.lock().unwrap() = (words, Some(mark.to_bytes()));
@@ -101,9 +110,13 @@ impl DurableStore for Words {
         !self.forbids_splits
     }
 
+    fn commits_each_command(&self) -> bool {
+        self.commits_each
+    }
+
     /// No test repeats a key that the Store has seen.
     fn remembers_answers(&self) -> bool {
-        true
+        !self.refuses_keys
     }
 
     fn replies_are_comparable(&self) -> bool {

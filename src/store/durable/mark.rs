@@ -3,9 +3,9 @@
 use super::partly_applied;
 use crate::base::zoo::{self, Bug};
 use crate::error::{Error, Result};
-use crate::store::Command;
-use crate::store::skipping::Handling;
+use crate::store::skipping::{Handling, skipped_whole};
 use crate::store::stream::{BoxError, Snapshot};
+use crate::store::{Command, Context};
 use crate::types::{Incarnation, Index};
 
 /// A flag in the index of a [`Mark`]: the state also holds the first commands of the next entry.
@@ -45,12 +45,7 @@ impl Mark {
     }
 
     /// The mark of the state between two commands of the batch that ends with this whole mark.
-    #[cfg(any(feature = "redb", feature = "sqlite"))]
-    pub(crate) fn between(
-        self,
-        last: &crate::store::Context,
-        next: &crate::store::Context,
-    ) -> Self {
+    pub(crate) fn between(self, last: &Context, next: &Context) -> Self {
         match last.index == next.index {
             true => Self::new(self.directory, last.index.saturating_sub(1), last.offset),
             false => Self::new(self.directory, last.index, 0),
@@ -142,6 +137,15 @@ impl Marks {
             None => (self.applied + u64::from(self.commands > 0), 0),
         };
         Ok(Mark::new(self.directory, applied, commands))
+    }
+
+    /// Refuses to count the log up to `index` as applied if that passes a partly applied entry. An
+    /// entry of protocol version 2 or less is skipped whole, without a call of the Store (R35).
+    pub(super) fn check_reaches(&self, index: Index) -> Result<()> {
+        match self.commands > 0 && index > self.applied {
+            true => Err(skipped_whole(self.applied + 1)),
+            false => Ok(()),
+        }
     }
 
     /// The mark of the state that a snapshot holds.

@@ -11,16 +11,24 @@
 
 mod mark;
 
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
 use async_trait::async_trait;
 
 use super::digest::{DigestView, Internals};
+use super::skipping::{is_fatal, only_reply};
 use super::stream::{BoxError, Capture, Snapshot};
-use super::{Command, Store};
+use super::{Command, Context, Store};
 use crate::base::zoo::{self, Bug};
 use crate::error::{Error, Result};
 use crate::types::{Incarnation, Index};
 pub use mark::Mark;
 pub(crate) use mark::Marks;
+
+/// Entries below this protocol version can only be skipped whole (R35).
+const SKIPS_BY_COMMAND: u32 = 3;
+const NO_SKIP: &str = "Fix the Store and restart. Do not skip this entry: with its protocol version \
+    it is skipped whole, and its first commands are committed";
 
 /// A replicated state machine whose state is in a database on the node's own disk.
 ///
@@ -45,6 +53,9 @@ pub trait DurableStore: Send + Sync + 'static {
     /// Applies the commands in order and writes `mark`, in one transaction. Returns a reply or a
     /// rejection for each command. As with [`Store::apply`], it must be deterministic, have no side
     /// effects outside the database, and not call the `Mailbox` of its node.
+    ///
+    /// `mark` stands for the whole batch, which may be empty. If your code commits each command by
+    /// itself, implement [`DurableStore::commits_each_command`].
     ///
     /// # Errors
     /// If the database has failed. The transaction must not have been committed.
@@ -116,6 +127,18 @@ pub trait DurableStore: Send + Sync + 'static {
     /// lets the library name and skip a single failing command: see
     /// [`Store::allows_split_entries`].
     fn allows_split_entries(&self) -> bool {
+        false
+    }
+
+    /// Whether [`DurableStore::apply`] gets at most one command in each call, with a mark of its
+    /// own. Return true if your code has a transaction for each command, and write the mark in that
+    /// transaction, also for a rejection or a repeated key. After a crash, the node resumes with
+    /// the next command, even inside a log entry. It implies
+    /// [`DurableStore::allows_split_entries`].
+    ///
+    /// Store all of [`Mark::to_bytes`] each time: successive marks can have the same
+    /// [`Mark::index`]. Pass the [`Durable`] to the node without a further wrapper.
+    fn commits_each_command(&self) -> bool {
         false
     }
 
@@ -194,6 +217,39 @@ impl<D: DurableStore> Durable<D> {
         Ok(result)
     }
 
+    fn commit(&mut self, batch: &[Command<'_>], mark: Mark) -> Vec<Result<Vec<u8>>> {
+        match self.change(|store| store.apply(batch, mark)) {
+            Ok(answers) => {
+                self.marks.on_written(mark);
+                answers.into_iter().map(|answer| answer.map_err(Error::Rejected)).collect()
+            }
+            Err(error) => vec![Err(error)],
+        }
+    }
+
+    /// Commits the commands one at a time, until one fails. `end` is the mark of the whole batch.
+    fn commit_each(&mut self, batch: &[Command<'_>], end: Mark) -> Vec<Result<Vec<u8>>> {
+        let mut replies = Vec::with_capacity(batch.len());
+        for (at, command) in batch.iter().enumerate() {
+            let next = batch.get(at + 1);
+            let mark = next.map_or(end, |next| end.between(&command.context, &next.context));
+            // The earlier commands are committed, so a panic must not discard their replies.
+            let given = catch_unwind(AssertUnwindSafe(|| self.commit(&[*command], mark)));
+            let Context { index, protocol, .. } = command.context;
+            let forbids_skip = protocol < SKIPS_BY_COMMAND && self.marks.commands > 0;
+            replies.push(only_reply(given).map_err(|error| match error {
+                Error::Fatal(reason) if forbids_skip => {
+                    Error::StoreFailed { index, reason: reason.to_string(), remedy: NO_SKIP }
+                }
+                other => other,
+            }));
+            if replies.last().is_some_and(is_fatal) {
+                break;
+            }
+        }
+        replies
+    }
+
     fn working(&self) -> Result<&D> {
         match self.has_failed {
             true => Err(Error::fatal("the database failed earlier: reopen it")),
@@ -240,12 +296,9 @@ impl<D: DurableStore> Store for Durable<D> {
             Ok(mark) => mark,
             Err(error) => return vec![Err(error)],
         };
-        match self.change(|store| store.apply(batch, mark)) {
-            Ok(answers) => {
-                self.marks.on_written(mark);
-                answers.into_iter().map(|answer| answer.map_err(Error::Rejected)).collect()
-            }
-            Err(error) => vec![Err(error)],
+        match !batch.is_empty() && self.store.commits_each_command() {
+            true => self.commit_each(batch, mark),
+            false => self.commit(batch, mark),
         }
     }
 
@@ -282,7 +335,7 @@ impl<D: DurableStore> Store for Durable<D> {
     }
 
     fn allows_split_entries(&self) -> bool {
-        self.store.allows_split_entries()
+        self.store.allows_split_entries() || self.store.commits_each_command()
     }
 
     fn internals(&self) -> Option<&dyn Internals> {
@@ -297,6 +350,7 @@ impl<D: DurableStore> Store for Durable<D> {
         if zoo::has(Bug::StoreUnsynced) {
             return Ok(true);
         }
+        self.marks.check_reaches(index)?;
         let mark = self.marks.through(index);
         let synced = self.change(|store| store.sync_through(mark))?;
         if synced {

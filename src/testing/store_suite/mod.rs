@@ -41,7 +41,8 @@
 //!
 //! For a durable Store, whose [`Store::applied`] returns Some, use [`check_durable`]. Its closure
 //! takes a replica number and opens that replica's data. To simulate a crash, the suite drops the
-//! Store and opens the same data again. It cannot simulate a power loss.
+//! Store and opens the same data again. It cannot simulate a power loss. A `DurableStore` that
+//! commits each command, or allows split entries, also crashes between the commands of an entry.
 //!
 //! If its [`Store::remembers_answers`] is true, it also gets idempotency keys. They are repeated in
 //! the same entry, in later ones, after a crash and after a restore, within a minute of agreed time.

@@ -86,13 +86,18 @@ impl<S: Store> Replica<S> {
     /// Applies complete entries with one call of `apply_batch`.
     pub(super) async fn batch(&mut self, entries: &[Entry]) -> Result<Vec<Answer>, Fault> {
         let batch: Vec<Command<'_>> = entries.iter().flat_map(Entry::committed).collect();
+        self.apply(&batch).await
+    }
+
+    /// Applies these commands with one call.
+    pub(super) async fn apply(&mut self, batch: &[Command<'_>]) -> Result<Vec<Answer>, Fault> {
         let Some(last) = batch.last().map(|c| c.context.index) else { return Ok(Vec::new()) };
         let commands = || batch.iter().map(|c| c.data);
-        let call = self.progress.canonical.apply(&mut self.store, &batch);
+        let call = self.progress.canonical.apply(&mut self.store, batch);
         let answers = contained(&self.progress, self.pace, "apply_batch", commands(), call).await?;
         let (given, asked) = (answers.len(), batch.len());
         let answers: Vec<Answer> = answers.iter().map(Answer::from).collect();
-        for (answer, c) in answers.iter().zip(&batch) {
+        for (answer, c) in answers.iter().zip(batch) {
             check_answer(answer, c.data)?;
         }
         if given != asked {

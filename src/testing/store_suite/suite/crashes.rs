@@ -2,7 +2,8 @@
 
 use super::super::replica::{Fault, Replica};
 use super::{Law, Suite};
-use crate::store::Store;
+use crate::store::skipping::Handling;
+use crate::store::{Command, Store};
 use crate::types::Index;
 
 impl<S: Store, F: FnMut(usize) -> S> Suite<'_, F> {
@@ -72,6 +73,41 @@ impl<S: Store, F: FnMut(usize) -> S> Suite<'_, F> {
         if store.store.applied().is_none() {
             let text = "applied is None: this store is not durable, use check".to_owned();
             return Err((Law::AppliedIsTrue, text));
+        }
+        let store = store.store;
+        let splits = store.applied_commands().is_some() && store.allows_split_entries();
+        // The library's own databases write their marks themselves.
+        let is_due = splits && store.internals().is_none();
+        drop(store);
+        if is_due { self.crashes_inside_entries().await } else { Ok(()) }
+    }
+
+    /// Crashes between any two commands of an entry, and resumes as a node does (R35).
+    async fn crashes_inside_entries(&mut self) -> Result<(), Fault> {
+        let mut store = self.fresh().await?;
+        for (n, entry) in self.script.entries.clone().iter().enumerate() {
+            self.at(n + 1);
+            let mut answers = Vec::new();
+            for (position, command) in (1..).zip(entry.committed()) {
+                let is_last = position as usize == entry.commands.len();
+                let handling = if is_last { Handling::Alone } else { Handling::Unfinished };
+                answers.extend(store.apply(&[Command { handling, position, ..command }]).await?);
+                if is_last {
+                    break;
+                }
+                store = self.crash(store, entry.index).await?;
+                if store.store.applied_commands() != Some(position) {
+                    let text = format!(
+                        "the mark of command {position} of entry {} is lost. Write the mark in \
+                         every call of apply, also if its index is unchanged, the command is \
+                         rejected, or its key is known",
+                        entry.index
+                    );
+                    return Err((Law::CrashRecovers, text));
+                }
+            }
+            self.same_answers(Law::CrashRecovers, (n, n + 1), &answers)?;
+            self.same_state(Law::CrashRecovers, &store, n + 1).await?;
         }
         Ok(())
     }
