@@ -486,13 +486,22 @@ pub struct Introduction {
     #[prost(bytes = "bytes", tag = "3")]
     pub cluster_id: ::prost::bytes::Bytes,
 }
-/// Further fields of the `SnapshotHeader` in the backup of one of many groups.
+/// Further fields of the `SnapshotHeader` in a backup.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BackupLabel {
-    /// 0 in any other file.
+    /// With many groups, the one that it was taken from. Otherwise 0.
     #[prost(uint64, tag = "100")]
     pub group: u64,
     /// Its kind and name, as in `account/shop-17`.
     #[prost(string, tag = "101")]
     pub name: ::prost::alloc::string::String,
+    /// The agreed time, in milliseconds since 1970. 0: unknown.
+    #[prost(uint64, tag = "102")]
+    pub time: u64,
+    /// The version of the user's program that every member ran.
+    #[prost(uint32, tag = "103")]
+    pub program: u32,
+    /// The state was converted for a database. A cluster that begins with it keeps `time` and `program`.
+    #[prost(bool, tag = "104")]
+    pub is_converted: bool,
 }

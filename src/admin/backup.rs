@@ -1,13 +1,14 @@
 //! Snapshots and backups of a running node.
 
 use std::io::{self, Write};
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use super::chunks::on_thread;
 use crate::base::internal::BackupLabel;
+use crate::base::lock::lock;
 use crate::call::retry::Retry;
 use crate::config::LONGEST_TIMEOUT;
-use crate::consensus::node::event::Event;
+use crate::consensus::node::event::{Event, ResyncStep};
 use crate::error::{Error, Result};
 use crate::mailbox::{Call, Mailbox};
 use crate::offline::Backup;
@@ -77,7 +78,22 @@ impl Mailbox {
     }
 
     fn label(&self) -> BackupLabel {
-        BackupLabel { group: self.group.group_id, name: self.group.name.to_string() }
+        BackupLabel {
+            group: self.group.group_id,
+            name: self.group.name.to_string(),
+            ..Default::default()
+        }
+    }
+
+    /// The label with the agreed time and the program version of the snapshot at `index`.
+    async fn dated_label(&self, index: Index) -> BackupLabel {
+        let known = self.ask(|reply| Event::Resync(ResyncStep::Sessions { index, reply })).await;
+        let (time, program) = match known {
+            Ok(known) if !known.is_blank() => (known.time(), known.program()),
+            // The log may have been compacted meanwhile, which must not cost the backup.
+            _ => (0, self.group.status.borrow().program_version),
+        };
+        BackupLabel { time, program, ..self.label() }
     }
 
     async fn take_snapshot(&self) -> Result<SnapshotMeta> {
@@ -94,8 +110,12 @@ impl Mailbox {
             }
             self.read_index().await?;
             self.await_cleared().await?;
-            let reader = self.open_newest_snapshot().await?;
-            self.group.check_sound().map(|()| reader)
+            // This future must be Sync, and an open file is not.
+            let reader = Mutex::new(self.open_newest_snapshot().await?);
+            let index = lock(&reader).meta().position.index;
+            let label = self.dated_label(index).await;
+            let reader = reader.into_inner().unwrap_or_else(PoisonError::into_inner);
+            self.group.check_sound().map(|()| reader.with_label(label))
         })
     }
 

@@ -21,6 +21,8 @@ use bytes::Bytes;
 
 use super::addresses::check_addr;
 use super::{WAL, numbering, random, refuse};
+use crate::base::internal::BackupLabel;
+use crate::base::pb;
 use crate::error::{Result, StorageError};
 use crate::storage::log::wal::Wal;
 use crate::storage::log::{LogBatch, LogStorage, Recovered, SnapshotRecord};
@@ -28,6 +30,7 @@ use crate::storage::snapshot::dir::{SnapshotDir, SnapshotWriter};
 use crate::storage::snapshot::reader::{Reader, Source};
 use crate::storage::snapshot::sequential::BackupReader;
 use crate::storage::vfs::Vfs;
+use crate::types::sessions::{self, Sessions};
 use crate::types::{
     ClusterId, ConfState, HardState, Identity, Incarnation, Index, Member, Membership, NodeId,
     Position, SnapshotMeta, Term, placeholder_addr,
@@ -133,7 +136,7 @@ pub(super) fn restore<R: Read>(
         position.term.max(found.hard_state.term),
         crate::base::system::wall_clock(),
     );
-    write_log(&mut wal, position, term, &membership)?;
+    write_log(&mut wal, position, term, &membership, reader.label())?;
     copy(&snapshots, reader, position, membership)?.finish()?;
     // An interrupted call may have left a snapshot.
     snapshots.retain(index, |_| false)?;
@@ -144,12 +147,24 @@ pub(super) fn restore<R: Read>(
 }
 
 /// Begins the log of a cluster that has this state.
-fn write_log(wal: &mut Wal, position: Position, term: Term, membership: &Membership) -> Result<()> {
+fn write_log(
+    wal: &mut Wal,
+    position: Position,
+    term: Term,
+    membership: &Membership,
+    label: &BackupLabel,
+) -> Result<()> {
+    let mut known = Sessions::default();
+    // Any other restore is also the way back from a bad release or a wrong clock.
+    if label.is_converted {
+        let BackupLabel { time, program, .. } = *label;
+        known.record_notes(&pb::Notes { time, program, ..pb::Notes::default() });
+    }
     wal.use_protocol(membership.protocol);
     wal.append(&[LogBatch {
         reset: Some(position),
         hard_state: Some(HardState { term, vote: 0, commit: position.index }),
-        membership: Some(membership.encode()),
+        membership: Some(sessions::record(membership, [(position.index, &known)])),
         snapshot: Some(SnapshotRecord { position, installing: true }),
         ..LogBatch::default()
     }])?;

@@ -190,8 +190,10 @@ impl Reading {
             self.prepare_undo(std::slice::from_ref(chain)).await?;
             *lock(checked) = Instant::now();
         }
-        let (meta, label) =
-            (reader.meta().clone(), BackupLabel { group: chain.id, name: name.clone() });
+        let (meta, label) = (
+            reader.meta().clone(),
+            BackupLabel { group: chain.id, name: name.clone(), ..Default::default() },
+        );
         let (progress, size, mut sent) = (self.options.progress.clone(), meta.size >> 20, 0);
         let chunks = reader.chunks().inspect(move |chunk| {
             sent += chunk.as_ref().map_or(0, |chunk| chunk.len() as u64);

@@ -82,7 +82,7 @@ impl SnapshotReader {
         Ok(self.next_chunk(usize::MAX)?.unwrap_or_default().into())
     }
 
-    /// Makes copies of this file name their group.
+    /// Makes copies of this file carry this label.
     pub(crate) fn with_label(mut self, label: BackupLabel) -> Self {
         self.label = label;
         self
@@ -90,7 +90,7 @@ impl SnapshotReader {
 
     /// The head of a copy, if it is not that of the file.
     fn new_head(&self) -> Option<Vec<u8>> {
-        (self.label.group != 0).then(|| labelled_head(self.meta(), &self.label))
+        (self.label != BackupLabel::default()).then(|| labelled_head(self.meta(), &self.label))
     }
 
     /// The length of the whole file, in bytes.
