@@ -56,6 +56,7 @@
 //! | know who leads | [`Raft::election`], [`LeaderChange`] |
 //! | see who belongs to the cluster | [`Member`], [`Members`], [`Versions`], [`Progress`] |
 //! | back up continuously, and go back to a time | `Archive` and `Mailbox::history`, with the feature `archive` |
+//! | start a cluster with data that you have | [`import()`], then [`offline::restore_backup`] |
 //! | inspect or recover data directories | [`offline`] |
 //! | test your `Store` and your program | `testing`, with the feature of that name |
 //! | bring your own network, log or file layer | [`transport`], [`log`], [`vfs`] |
@@ -77,6 +78,7 @@ mod consensus;
 mod error;
 #[cfg(feature = "groups")]
 pub mod groups;
+mod import;
 mod mailbox;
 pub mod offline;
 mod raft;
@@ -116,6 +118,7 @@ pub use config::{Checks, Config, Durability, Tls};
 pub use error::{Error, Leader, Outcome, Result, StorageError};
 #[cfg(feature = "groups")]
 pub use groups::{Group, Groups, Kind, Shards};
+pub use import::import;
 pub use mailbox::listing::{Members, Versions};
 pub use mailbox::{Answer, Consistency, Mailbox};
 pub use raft::Raft;

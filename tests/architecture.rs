@@ -23,7 +23,7 @@ const LAYERS: &[&[&str]] = &[
     &["transport"],
     &["storage::log::memory", "storage::log::wal", "storage::snapshot::dir", "transport::memory"],
     &["consensus::node"],
-    &["consensus::replica", "offline"],
+    &["consensus::replica", "offline", "import"],
     &["runtime::host", "consensus::multi_raft"],
     &["runtime::driver", "transport::grpc"],
     &["runtime::cluster"],

@@ -10,7 +10,7 @@
 //! | [`recover`] | bootstraps a new cluster from one directory, if the quorum of the old one is permanently lost |
 //! | [`plan_recovery_as`], [`recover_as`] | the same if the identity file is lost; the caller supplies the node id |
 //! | [`inspect_backup`] | verifies a file that `Mailbox::backup` has written, and reports what it holds |
-//! | [`restore_backup`] | bootstraps a new cluster from such a file |
+//! | [`restore_backup`] | bootstraps a new cluster from such a file, or from one of [`import`](crate::import()) |
 //! | [`inspect_backup_from`], [`restore_backup_from`] | the same for a backup that comes from a reader |
 //! | [`set_addresses`] | records the members' new addresses, for a cluster in which every address has changed |
 //!

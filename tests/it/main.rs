@@ -28,6 +28,7 @@ mod limits;
 mod load;
 mod membership;
 mod monitoring;
+mod moving_in;
 mod offline;
 mod own_transport;
 mod parts;

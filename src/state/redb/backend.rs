@@ -158,6 +158,16 @@ impl<M: StateMachine> database::View for View<M> {
     }
 }
 
+impl<M: StateMachine> Writer<M> {
+    /// Commits rows that come from no command.
+    pub(super) fn fill(&mut self, fill: impl FnOnce(&Transaction) -> Result<()>) -> Result<()> {
+        let mut tx = Transaction::new(self.db.begin_write()?, M::TABLES);
+        tx.keeps_keys = true;
+        tx.run(fill)?;
+        Ok(self.db.commit(tx.tx)?)
+    }
+}
+
 impl<M: StateMachine> database::Writer<Redb<M>> for Writer<M> {
     type Transaction<'a> = Batch<'a, M>;
 

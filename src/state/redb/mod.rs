@@ -6,6 +6,7 @@
 //! `docs/databases.md` has a complete program.
 
 mod backend;
+mod convert;
 mod predecessor;
 mod shrinking;
 mod smooth;
@@ -34,6 +35,7 @@ use crate::state::typed::{Codec, Database, Handle, MessagePack, Queryable, Repli
 use crate::store::Context;
 use crate::store::durable::Durable;
 use crate::types::Index;
+pub use convert::convert;
 pub use predecessor::Predecessor;
 pub use snapshot::Rows;
 pub use tables::AnyTable;

@@ -1,9 +1,8 @@
 //! Turns a database that exists already into a backup.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::{self, BufWriter, Write};
+use std::io::Write;
 use std::path::Path;
-use std::sync::Arc;
 
 use rusqlite::{Connection, OpenFlags};
 
@@ -11,13 +10,9 @@ use super::rules::Rules;
 use super::schema::Object;
 use super::trial::{self, Trial};
 use super::{StateMachine, dump, migrate, modules, native, schema, tokens, writer};
-use crate::base::protocol::NEWEST;
-use crate::error::{Error, Result};
-use crate::storage::snapshot::CHUNK;
-use crate::storage::snapshot::dir::{SnapshotDir, SnapshotWriter};
-use crate::storage::vfs::RealVfs;
-use crate::store::stream::{BoxError, Snapshot};
-use crate::types::{ClusterId, ConfState, Membership, Position};
+use crate::error::Result;
+use crate::import::{NewBackup, failed};
+use crate::store::stream::BoxError;
 
 /// Writes the contents of a SQLite `database` to the new file `backup`. It may be an ordinary one,
 /// or the `state.db` of a node.
@@ -37,10 +32,8 @@ pub fn import<M: StateMachine>(
     backup: impl AsRef<Path>,
 ) -> Result<()> {
     let (database, backup) = (database.as_ref(), backup.as_ref());
-    write_backup::<M>(database, schema_version, backup).map_err(|reason| {
-        let (database, backup) = (database.display(), backup.display());
-        Error::Invalid(format!("cannot import {database} into {backup}: {reason}"))
-    })
+    write_backup::<M>(database, schema_version, backup)
+        .map_err(|reason| failed(database.display(), backup, &reason))
 }
 
 fn write_backup<M: StateMachine>(path: &Path, version: u32, backup: &Path) -> Result<(), BoxError> {
@@ -49,12 +42,8 @@ fn write_backup<M: StateMachine>(path: &Path, version: u32, backup: &Path) -> Re
     if migrations.last().is_none_or(|(last, _)| *last != version) {
         return Err(format!("MIGRATIONS has no version {version}").into());
     }
-    if backup.try_exists()? {
-        return Err("that file exists: remove it, or choose another name".into());
-    }
-    let directory = backup.parent().filter(|parent| *parent != Path::new(""));
-    let directory = directory.unwrap_or(Path::new("."));
-    let db = native::open(path, OpenFlags::SQLITE_OPEN_READ_ONLY, directory)?;
+    let backup = NewBackup::begin(backup)?;
+    let db = native::open(path, OpenFlags::SQLITE_OPEN_READ_ONLY, &backup.scratch)?;
     M::extend(&db)?;
     db.execute_batch("BEGIN")?;
     let is_own = schema::count_reserved(&db)? > 0;
@@ -63,27 +52,11 @@ fn write_backup<M: StateMachine>(path: &Path, version: u32, backup: &Path) -> Re
     schema::verify(&db, &[], Rules::Current)?;
     modules::check_integrity(&db, None)
         .map_err(|found| format!("it fails PRAGMA integrity_check ({found}): repair it first"))?;
-
-    let directory = SnapshotDir::peek(Arc::new(RealVfs), directory);
-    let membership = Membership {
-        cluster_id: ClusterId::random().map_err(|error| error.to_string())?,
-        index: 1,
-        conf_state: ConfState::default(),
-        members: Vec::new(),
-        next_raft_id: 1,
-        protocol: NEWEST,
+    let write = |out: &mut dyn Write| {
+        dump::write(&db, &migrations, Rules::Current, out)?;
+        if is_own { dump::write_records(&db, out) } else { dump::write_end(out) }
     };
-    let position = Position { index: 1, term: 1 };
-    let mut file = directory.create(position, membership)?;
-    let mut out = BufWriter::with_capacity(CHUNK, Body(&mut file));
-    dump::write(&db, &migrations, Rules::Current, &mut out)?;
-    if is_own { dump::write_records(&db, &mut out) } else { dump::write_end(&mut out) }?;
-    out.flush()?;
-    drop(out);
-    let written = Snapshot::new(position.index, file.written().0, file.read_back()?.into_body());
-    writer::check_snapshot::<M>(&mut written.beside(backup))?;
-    file.finish_as(Some(backup.to_owned()))?;
-    Ok(())
+    backup.write(write, writer::check_snapshot::<M>)
 }
 
 /// Checks the migrations that the database of a node has had.
@@ -163,16 +136,4 @@ fn clauses(sql: &str) -> Vec<String> {
 
 fn words(sql: &str) -> String {
     tokens::of(sql).map(|token| token.unquoted()).collect::<Vec<_>>().join(" ")
-}
-
-struct Body<'a>(&'a mut SnapshotWriter);
-
-impl Write for Body<'_> {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.0.write(bytes).map(|()| bytes.len()).map_err(io::Error::other)
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
-    }
 }

@@ -28,7 +28,7 @@ mod schema;
 mod shape;
 mod snapshot;
 mod stored;
-#[cfg(feature = "groups")]
+#[cfg(any(feature = "groups", feature = "redb", feature = "sqlite"))]
 pub(crate) mod value;
 mod wake;
 
@@ -60,7 +60,7 @@ pub use changes::Change;
 pub use codec::MessagePack;
 use codec::{Subject, decode_as, decode_noting, decode_stored};
 #[cfg(any(feature = "redb", feature = "sqlite"))]
-pub use database::{Database, Reader};
+pub use database::{Database, OldState, Reader};
 pub use handle::Handle;
 pub use replicated::{Queries, Queryable, Replicated};
 use snapshot::{encode_state, undecodable, write_state};

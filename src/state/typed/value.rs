@@ -3,11 +3,12 @@
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use super::Codec;
 use super::codec::{Subject, Unchecked, decode_noting};
-use super::{Codec, MessagePack, StateMachine, encode_state, write_state};
-use crate::base::protocol;
-use crate::store::digest::DigestView;
-use crate::store::stream::BoxError;
+#[cfg(feature = "groups")]
+use super::{MessagePack, StateMachine, encode_state, write_state};
+#[cfg(feature = "groups")]
+use crate::{base::protocol, store::digest::DigestView, store::stream::BoxError};
 
 /// # Errors
 /// If the bytes do not decode, or have a field that `T` would drop.
@@ -25,6 +26,7 @@ pub(crate) fn decode<T: Serialize + DeserializeOwned, C: Codec>(bytes: &[u8]) ->
 
 /// Appends the state of a group to `out`. Returns its digest, which, unlike the bytes, does not
 /// depend on the order of a `HashMap`.
+#[cfg(feature = "groups")]
 pub(crate) fn encode<M: StateMachine>(state: &M, out: &mut Vec<u8>) -> Result<u64, BoxError> {
     write_state::<M, MessagePack>(encode_state::<M, MessagePack>(state)?, out, protocol::GROUPS)?;
     // Not `feed_digest`, which may leave parts out.

@@ -46,7 +46,7 @@ pub(crate) const KEY_REUSED: &str = "this idempotency key came before with anoth
 pub(super) struct IdempotencyCache {
     pub(super) first: u64,
     pub(super) kept: VecDeque<Kept>,
-    horizon: Horizon,
+    pub(super) horizon: Horizon,
     pub(super) by_key: HashMap<Blob, u64>,
     pub(super) key_bytes: u64,
     /// Total size of the cached replies.

@@ -8,6 +8,8 @@
 pub(crate) mod cache;
 #[cfg(feature = "groups")]
 pub(crate) mod carried;
+#[cfg(any(feature = "redb", feature = "sqlite"))]
+pub(crate) mod exported;
 pub(crate) mod horizon;
 mod record;
 mod section;
@@ -33,7 +35,8 @@ use section::{EscapeMagic, read, scan, write};
 
 const ANSWERS_UNUSABLE: &str = "the snapshot contains cached replies for idempotency keys, which a \
     Store that persists its own state cannot take over. Run the previous version of the program, \
-    wait until a day has passed since the last command with a key, apply another command, and call \
+    and convert its backup with sqlite::convert or redb::convert. For another database, wait until \
+    a day has passed since the last command with a key, apply another command, and call \
     Mailbox::snapshot_now on every node";
 
 const NOT_TYPED: &str = "Run the program that wrote the entry, and pass its typed state to Raft \
@@ -94,6 +97,15 @@ fn whole_entries<'a, 'b>(
         None if replies.len() == batch.len() => batch,
         None => &[],
     }
+}
+
+/// Turns the view of a Store into the body of a snapshot that has no keys.
+pub(crate) fn without_keys(capture: Capture) -> Capture {
+    capture.wrap(0, |capture, out| {
+        let mut out = EscapeMagic::new(out);
+        capture.write_to(&mut out)?;
+        Ok(out.finish()?)
+    })
 }
 
 /// Returns the function that validates the snapshots of an [`IdempotentStore`] around `store`.
@@ -278,11 +290,7 @@ impl<S: Store + ?Sized> Store for IdempotentStore<S> {
         let skipped = Vec::from_iter(self.skipped_keys.records());
         let mut kept = self.cache.records().chain(skipped).peekable();
         if kept.peek().is_none() {
-            return Ok(capture.wrap(0, |capture, out| {
-                let mut out = EscapeMagic::new(out);
-                capture.write_to(&mut out)?;
-                Ok(out.finish()?)
-            }));
+            return Ok(without_keys(capture));
         }
         Ok(capture.wrap(self.cache.bytes + self.cache.key_bytes, move |capture, out| {
             write(&mut kept, out)?;

@@ -9,6 +9,7 @@
 mod backend;
 mod batch;
 mod budget;
+mod convert;
 mod files;
 mod keys;
 mod queue;
@@ -44,6 +45,8 @@ pub(crate) use backend::{Backend, Readers, Records, Transaction, View, ViewOf, W
 use batch::Progress;
 pub(crate) use budget::Budget;
 use budget::{Account, Lease};
+pub use convert::OldState;
+pub(crate) use convert::convert;
 use files::Files;
 pub(crate) use keys::hash_record;
 pub use reads::Reader;

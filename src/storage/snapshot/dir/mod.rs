@@ -15,6 +15,7 @@
 mod backups;
 mod file_numbers;
 mod in_store;
+mod labelled;
 pub(crate) mod recovery_point;
 mod removal;
 mod scrub;

@@ -24,6 +24,7 @@ use crate::store::digest::StateHasher;
 use crate::store::idempotency::cache::{
     KEY_REUSED, KEY_TTL, MAX_KEYS, MAX_REPLY_BYTES, SMALL_BYTES, fingerprint, hashed,
 };
+use crate::store::idempotency::exported::Exported;
 use crate::store::idempotency::horizon::{Horizon, KEY_FORGOTTEN, key_index};
 use crate::types::Index;
 
@@ -101,6 +102,42 @@ impl Head {
         let (index, key) = split_number(rest)?;
         let time = if number < self.reset_before { time.min(self.reset_time) } else { time };
         Ok((key.to_vec(), index, u128::from(now.saturating_sub(time)) > KEY_TTL.as_millis()))
+    }
+
+    /// Adds a key, and returns its number.
+    fn push(
+        &mut self,
+        records: &mut impl Records,
+        key: &[u8],
+        time: u64,
+        fingerprint: u64,
+        index: Index,
+    ) -> Result<u64> {
+        let number = self.next;
+        if time < self.newest {
+            (self.reset_before, self.reset_time) = (number, time);
+        }
+        let first = [number, fingerprint].map(u64::to_be_bytes);
+        records.set_record(&by_key(key), first.as_flattened())?;
+        let applied = [time, index].map(u64::to_be_bytes);
+        records
+            .set_record(&numbered(BY_NUMBER, number), &[applied.as_flattened(), key].concat())?;
+        (self.next, self.newest) = (number + 1, time);
+        Ok(number)
+    }
+
+    fn set_outcome(
+        &mut self,
+        records: &mut impl Records,
+        number: u64,
+        outcome: &Outcome,
+    ) -> Result<()> {
+        let outcome = match outcome {
+            Ok(reply) => [reply.as_slice(), &[APPLIED]].concat(),
+            Err(reason) => [reason.as_bytes(), &[REFUSED]].concat(),
+        };
+        self.large_bytes += large(&outcome);
+        records.set_record(&numbered(OUTCOME, number), &outcome)
     }
 
     /// Removes the oldest keys if they have expired, or are too many.
@@ -217,25 +254,26 @@ impl Keys {
         if records.remember_elsewhere(command, outcome)? {
             return Ok(());
         }
-        let (head, now) = (self.head(records)?, millis(command));
-        let number = head.next;
-        if now < head.newest {
-            (head.reset_before, head.reset_time) = (number, now);
-        }
-        let outcome = match outcome {
-            Ok(reply) => [reply.as_slice(), &[APPLIED]].concat(),
-            Err(reason) => [reason.as_bytes(), &[REFUSED]].concat(),
-        };
-        let first = [number, fingerprint(command.data)].map(u64::to_be_bytes);
-        records.set_record(&by_key(&key), first.as_flattened())?;
-        let applied = [now, key_index(command)].map(u64::to_be_bytes);
-        records
-            .set_record(&numbered(BY_NUMBER, number), &[applied.as_flattened(), &key].concat())?;
-        records.set_record(&numbered(OUTCOME, number), &outcome)?;
-        (head.next, head.newest) = (number + 1, now);
-        head.large_bytes += large(&outcome);
+        let head = self.head(records)?;
+        let check = fingerprint(command.data);
+        let number = head.push(records, &key, millis(command), check, key_index(command))?;
+        head.set_outcome(records, number, outcome)?;
         head.expire(records, command)?;
         head.evict_replies(records)
+    }
+
+    /// Stores the keys of a state in memory in a database that has none.
+    pub(super) fn adopt(
+        records: &mut impl Records,
+        keys: Vec<Exported>,
+        horizon: Horizon,
+    ) -> Result<()> {
+        let mut head = Head { horizon, ..Head::default() };
+        for Exported { key, time, fingerprint, index, outcome } in keys {
+            let number = head.push(records, &key, time, fingerprint, index)?;
+            outcome.map_or(Ok(()), |outcome| head.set_outcome(records, number, &outcome))?;
+        }
+        Self { head: Some(head) }.save(records)
     }
 
     /// Call it before the commit.

@@ -1,0 +1,42 @@
+//! The idempotency keys of a state in memory, on their way into a database.
+
+use super::cache::{IdempotencyCache, SMALL_BYTES, hashed};
+use super::horizon::Horizon;
+use super::record::Kept;
+use super::section;
+use crate::base::pb::kept::Answer;
+use crate::error::Result;
+use crate::store::stream::Snapshot;
+use crate::types::Index;
+
+/// A key, and what is known about its command.
+pub(crate) struct Exported {
+    /// The key, or the hash of a long one.
+    pub(crate) key: Vec<u8>,
+    /// The agreed time, in milliseconds since 1970.
+    pub(crate) time: u64,
+    pub(crate) fingerprint: u64,
+    /// Its `key_index`.
+    pub(crate) index: Index,
+    /// The reply, or the reason of a rejection. None if it is evicted.
+    pub(crate) outcome: Option<Result<Vec<u8>, String>>,
+}
+
+/// Reads the keys of a snapshot, oldest first. The state remains to be read.
+pub(crate) fn read(snapshot: &mut Snapshot) -> Result<(Vec<Exported>, Horizon)> {
+    let (records, bytes) = snapshot.read_here(section::read)?;
+    snapshot.exclude_prefix(bytes);
+    let cache = IdempotencyCache::restored(records, true);
+    Ok((cache.kept.iter().map(export).collect(), cache.horizon))
+}
+
+fn export(kept: &Kept) -> Exported {
+    // Protocol version 2 has kept long keys as they are.
+    let is_long = kept.key.len() > SMALL_BYTES;
+    let key = if is_long { hashed(&kept.key).into() } else { kept.key.to_vec() };
+    let outcome = kept.answer().map(|answer| match answer {
+        Answer::Reply(reply) => Ok(reply.into()),
+        Answer::Rejected(reason) => Err(reason),
+    });
+    Exported { key, time: kept.time, fingerprint: kept.check, index: kept.index, outcome }
+}
