@@ -12,7 +12,7 @@ use crate::consensus::node::event::{Change, Changed};
 use crate::error::{Error, Result};
 use crate::types::{self, Incarnation, Member, NodeId, Progress};
 
-/// In `boot` of a `Describe`, which has no other use for it: take only the weight from the metadata.
+/// In `boot` of a `Describe`, which is otherwise unused: take only the weight from the metadata.
 /// Earlier releases ignore it, and `pb` can get no new field.
 const ONLY_WEIGHT: u64 = u64::MAX;
 

@@ -23,7 +23,7 @@ pub(super) fn with_weight(known: &Member, weight: u32) -> Result<Member> {
     Ok(Member { metadata: checked(metadata::with_weight(known, weight))?, ..known.clone() })
 }
 
-/// The request was within the limit, but the merged metadata may not be, and no node would apply it.
+/// The request was within the limit, but the merged metadata may not be: no node would apply it.
 fn checked(merged: Result<Bytes, String>) -> Result<Bytes> {
     let merged = merged.map_err(Error::Membership)?;
     if merged.len() > MAX_METADATA {
