@@ -93,6 +93,18 @@ impl World {
         }
     }
 
+    /// L10: a member is down, and an empty node with a new id asks to join at its address.
+    pub(super) async fn rebuild_under_new_id(&mut self, id: NodeId) {
+        self.begin("new ids at old addresses", id, 0);
+        self.power_off(id).await;
+        let addr = self.at(id).addr.clone();
+        let call = Call::Plain(self.addrs(), Duration::ZERO);
+        let mut new = self.start_stray(100 + id, addr, call, FaultyVfs::new());
+        observe(|| assert!(new.status().cluster_id.is_empty(), "L10: one machine counts twice"))
+            .await;
+        new.kill().await;
+    }
+
     /// L10: the disks of running members are copied, and start at other addresses. A copy may be
     /// unable to reach its original.
     pub(super) async fn start_copies(&mut self, id: NodeId) {

@@ -95,7 +95,7 @@ impl World {
         for _ in 0..OPERATIONS {
             self.converge().await;
             let (id, size) = (self.any(), self.machines.len());
-            match self.rng.below(10) {
+            match self.rng.below(11) {
                 0 => self.join_slowly(None).await,
                 1 if size > 2 => self.join_slowly(Some(id)).await,
                 2 => self.join_with_contents().await,
@@ -105,6 +105,7 @@ impl World {
                 5 => self.deploy_at_reused_address(id).await,
                 6 => self.start_copies(id).await,
                 7 if size > 2 => self.restart_lost_disk_first(id).await,
+                8 if size > 2 => self.rebuild_under_new_id(id).await,
                 _ => self.restart_together(None).await,
             }
         }
