@@ -14,7 +14,7 @@ use std::sync::Arc;
 use futures::FutureExt;
 
 use crate::base::internal::BackupLabel;
-use crate::base::protocol::NEWEST;
+use crate::base::protocol::IMPORTS;
 use crate::base::{system, tasks};
 use crate::error::{Error, Result, StorageError};
 use crate::storage::snapshot::CHUNK;
@@ -104,7 +104,7 @@ impl NewBackup {
             conf_state: ConfState::default(),
             members: Vec::new(),
             next_raft_id: 1,
-            protocol: NEWEST,
+            protocol: IMPORTS,
         };
         let scratch = parent(path).join(format!("raftline-import-{:016x}", system::random()?));
         RealVfs.create_dir_all(&scratch).map_err(StorageError::io("create directory", &scratch))?;

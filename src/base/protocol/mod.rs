@@ -49,6 +49,10 @@ pub(crate) const DATABASE_RULES: u32 = 4;
 #[cfg(feature = "groups")]
 pub(crate) const CANCELLED_REMOVALS: u32 = 4;
 
+/// The protocol version of an imported backup: the first with today's formats of snapshots, so that
+/// a cluster which is held back can restore it.
+pub(crate) const IMPORTS: u32 = 4;
+
 /// The first release that reads version 1, version 2, and so on.
 const RELEASES: [Release; NEWEST as usize] = [
     Release(0x0001_0000),

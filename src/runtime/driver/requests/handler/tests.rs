@@ -93,10 +93,13 @@ fn a_copy_of_a_directory_that_runs_beside_it_is_refused_by_its_address() {
 #[test]
 fn what_a_copy_of_a_directory_announces_is_not_recorded() {
     let handler = handler();
+    let check = |change: &Change, boot| {
+        futures::executor::block_on(moves::check_change(&handler.group, change, boot))
+    };
     let said = |addr: &str, boot| {
         let Member { node_id, incarnation, .. } = Member::numbered(2);
         let change = Change::Announce { node_id, incarnation, addr: addr.to_owned() };
-        handler.check_boot(&change, boot).map_err(|e| e.to_string())
+        check(&change, boot).map_err(|e| e.to_string())
     };
     assert_eq!(said("n9:1", 1), Ok(()), "nothing was heard of it");
     handler.admit(&pb::Hello { from_boot: 2, ..hello() }).unwrap();
@@ -106,8 +109,7 @@ fn what_a_copy_of_a_directory_announces_is_not_recorded() {
     assert_eq!(said("n9:1", 3), Ok(()), "it was started again, elsewhere");
     assert_eq!(said("n9:1", 0), Ok(()), "an earlier release sends no boot counter");
     let Member { node_id, incarnation, .. } = Member::numbered(1);
-    let own =
-        |addr: String| handler.check_boot(&Change::Announce { node_id, incarnation, addr }, 9);
+    let own = |addr: String| check(&Change::Announce { node_id, incarnation, addr }, 9);
     assert!(own("n9:1".to_owned()).is_err(), "a copy of the leader's own directory");
     own(handler.group.view().addr.clone()).unwrap();
 }
