@@ -44,7 +44,7 @@ use crate::storage::log::LogStorage;
 use crate::storage::vfs::Vfs;
 use crate::store::idempotency::{IdempotentStore, snapshot_check};
 use crate::store::stream::Missing;
-use crate::store::{SnapshotCheck, Store};
+use crate::store::{SnapshotCheck, Store, digest};
 use crate::transport::Transport;
 use crate::transport::grpc::{GrpcOptions, GrpcTransport, RaftService};
 use crate::types::{Identity, NodeId};
@@ -325,7 +325,12 @@ async fn measure(driver: &Driver, store: IdempotentStore<dyn Store>) -> Result<M
         // A database that cannot be read yet equals no other, so no two serve it unchecked.
         Err(error) if store.applied().is_some() && !Missing::is_in(error) => {
             let hash = random_number()?;
-            Some(Contents { hash, digest: hash, ..Contents::default() })
+            Some(Contents {
+                size: 0,
+                hash,
+                digest: hash,
+                program: digest::program(version, &store).id,
+            })
         }
         Err(_) => None,
     };

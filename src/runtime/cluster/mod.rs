@@ -10,5 +10,6 @@ pub(crate) mod enter;
 pub(crate) mod join;
 pub(crate) mod leave;
 mod other_clusters;
+mod peer;
 pub(crate) mod rejoin;
 pub(crate) mod search;

@@ -15,7 +15,7 @@ use crate::base::pb::{self, request::Kind};
 use crate::base::protocol;
 use crate::base::tasks::join_all;
 use crate::consensus::replica::changes::check_addr;
-use crate::runtime::cluster::search::peer::Peer;
+use crate::runtime::cluster::peer::Peer;
 use crate::runtime::host::caller::{Caller, Reply};
 use crate::runtime::host::standing::{Contents, Standing};
 use crate::types::{ClusterId, Incarnation, Membership};

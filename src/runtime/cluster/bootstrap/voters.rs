@@ -3,8 +3,9 @@
 
 use std::cmp::Reverse;
 
-use super::peer::BootstrapPeer;
+use super::peer::{BootstrapPeer, InitialState};
 use crate::base::zoo::{self, Bug};
+use crate::runtime::host::standing::Contents;
 use crate::types::{Member, Membership, NodeId};
 
 /// The first voters among these initial members, in the same order. If the Stores begin with
@@ -30,9 +31,17 @@ fn differ(group: &[&BootstrapPeer]) -> bool {
     let first = group.first().and_then(|c| c.state);
     let is_comparable =
         |c: &&BootstrapPeer| c.state.zip(first).is_some_and(|(a, b)| a.program == b.program);
-    let hash = first.map(|state| state.hash);
-    group.iter().any(|c| c.state.map(|state| state.hash) != hash)
+    group.iter().any(|a| group.iter().any(|b| !are_alike(a.state, b.state)))
         && (group.iter().all(|c| !c.is_legacy) || group.iter().all(is_comparable))
+}
+
+/// Two versions of a program write different snapshots of an empty state, and the older one may be
+/// unable to restore that of the newer. So their states count as equal if both are that small.
+fn are_alike(a: Option<InitialState>, b: Option<InitialState>) -> bool {
+    let Some((a, b)) = a.zip(b) else { return a == b };
+    let is_small = |state: InitialState| (1..=Contents::MARGIN).contains(&state.size);
+    a.hash == b.hash
+        || a.program != b.program && (is_small(a) && is_small(b) || a.size.max(b.size) == 0)
 }
 
 /// Gives the members of a record in which all vote the roles that this group has.

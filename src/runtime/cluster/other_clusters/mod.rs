@@ -144,7 +144,7 @@ impl Watch {
                     has_other = true;
                 }
                 Some(_) if !view.is_twin(raft_id, &view.addr, info) => {
-                    drop(own.insert(place.clone()))
+                    own.insert(place.clone());
                 }
                 Some(_) | None => {}
             }

@@ -4,11 +4,11 @@
 use std::collections::BTreeSet;
 
 use super::Purpose;
-use super::peer::{Peer, State};
 use crate::base::zoo::{self, Bug};
 use crate::error::Error;
 use crate::runtime::cluster::bootstrap::messages;
 use crate::runtime::cluster::join::Sighting;
+use crate::runtime::cluster::peer::{Peer, State};
 use crate::runtime::host::standing::Contents;
 use crate::types::NodeId;
 

@@ -19,7 +19,6 @@
 //! [`super::other_clusters`] reports.
 
 mod decide;
-pub(super) mod peer;
 #[cfg(test)]
 mod tests;
 
@@ -33,13 +32,13 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::context::Context;
 use super::join::{CHECK_PEER, INFO_TIMEOUT, RECONNECT_INTERVAL, Sighting};
+use super::peer::{Peer, State};
 use crate::base::zoo::{self, Bug};
 use crate::error::{Error, Result};
 use crate::runtime::host::caller::Reply;
 use crate::runtime::host::introduction::{Introduction, MAX_LEARNED};
 use crate::types::{self, NodeId};
 use decide::{Seeker, Step, decide};
-use peer::{Peer, State};
 
 /// The pause between two rounds.
 const PAUSE: Duration = Duration::from_millis(50);

@@ -326,7 +326,9 @@ fn r48_states_that_are_not_comparable_differ_unless_an_earlier_release_takes_par
     let voters =
         |third| proposal(step(&holding(1, 9), &answers([holding(2, 9), third]))).conf_state.voters;
     assert_eq!(voters(holding(3, 9)), [1, 2, 3]);
-    let upgraded = holding(3, 5).state.map(|state| InitialState { program: 2, ..state });
+    let upgraded = holding(3, 0).state.map(|state| InitialState { program: 2, ..state });
+    let small = upgraded.map(|state| InitialState { size: 20, ..state });
+    assert_eq!(voters(BootstrapPeer { state: small, ..node(3) }), [1, 2, 3]);
     for third in [node(3), BootstrapPeer { state: upgraded, ..node(3) }] {
         assert_eq!(voters(third.clone()), [1]);
         assert_eq!(voters(BootstrapPeer { is_legacy: true, ..third }), [1, 2, 3]);

@@ -7,7 +7,7 @@ use crate::types::{ClusterId, Membership, NodeId};
 
 /// A machine that is not silent.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(in crate::runtime::cluster) struct Peer {
+pub(super) struct Peer {
     /// The address that was asked. A name may lead to several machines.
     pub(super) asked: String,
     /// The address of this machine behind it.
@@ -17,7 +17,7 @@ pub(in crate::runtime::cluster) struct Peer {
     pub(super) node_id: NodeId,
     pub(super) state: State,
     /// What its Store holds, while it has no cluster.
-    pub(in crate::runtime::cluster) contents: Option<Contents>,
+    pub(super) contents: Option<Contents>,
     pub(super) is_learner: bool,
     /// The addresses at which it looks for its cluster, while it has none.
     pub(super) list: Vec<String>,
@@ -50,12 +50,12 @@ pub(super) enum State {
 
 impl Peer {
     /// The machine at `place`, which has refused a request.
-    pub(in crate::runtime::cluster) fn refusing(place: &str, reason: String) -> Self {
+    pub(super) fn refusing(place: &str, reason: String) -> Self {
         Self { place: place.to_owned(), state: State::Refuses(reason), ..Self::default() }
     }
 
     /// The machine at `place`, which has given this answer to the node at `own`.
-    pub(in crate::runtime::cluster) fn of(place: &str, info: &InfoAnswer, own: &str) -> Self {
+    pub(super) fn of(place: &str, info: &InfoAnswer, own: &str) -> Self {
         // An earlier release does not report its contents, or which of its places it lists.
         let earlier = Standing { is_measured: true, listed: usize::MAX, ..Standing::default() };
         let standing = Standing::of(info).unwrap_or(earlier);
@@ -91,7 +91,7 @@ impl Peer {
     }
 
     /// Why no node may bootstrap a cluster beside this peer, whichever call has started it (R47).
-    pub(in crate::runtime::cluster) fn obstacle(&self) -> Option<String> {
+    pub(super) fn obstacle(&self) -> Option<String> {
         let place = &self.place;
         match &self.state {
             State::Refuses(reason) if !zoo::has(Bug::RefusalIsSilence) => Some(format!(
