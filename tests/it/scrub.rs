@@ -138,7 +138,7 @@ async fn r36_a_store_in_a_database_replaces_its_files() {
         (Damage::Snapshot, Disk::default()),
     ];
     join_all(cases.iter().map(|(damage, disk)| survives(*damage, || disk.open()))).await;
-    assert_eq!(cases[1].1.captures(), 0, "a sync is enough to compact the log");
+    assert_eq!(cases[1].1.captures(), 1, "only at the first start: a sync compacts the log");
 }
 
 /// Damages the same kind of file on the leader and on a follower, while the third member is down.

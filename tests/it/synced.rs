@@ -44,7 +44,7 @@ async fn r26_the_log_is_cut_without_a_copy_and_a_lost_store_is_refused() {
     assert!(error.contains("Do NOT empty") && !error.contains("is damaged"), "{error}");
     let node = alone(dir.path(), disk.open(), short_log());
     assert_eq!(node.count().await, 10);
-    assert_eq!((disk.captures(), disk.restores()), (0, 0));
+    assert_eq!((disk.captures(), disk.restores()), (1, 0), "only the first start captures");
     // The second backup is taken at the index of a sync.
     for _ in 0..2 {
         assert_eq!(node.backup(std::io::sink()).await.unwrap().size, 10);
