@@ -35,6 +35,9 @@ use crate::store::stream::Missing;
 use crate::store::{Store, digest};
 use crate::types::Position;
 
+/// If the initial contents are unknown, health reports only a backup of more bytes than this, because
+/// the snapshot of an empty database may have several pages.
+const MAX_EMPTY: u64 = 64 << 10;
 /// How often a node checks whether the backups that it reports still exist.
 const REPORT_INTERVAL: Duration = Duration::from_secs(2);
 
@@ -121,8 +124,13 @@ impl Arrival {
             }
             Fate::Restores { .. } | Fate::Replays => None,
         };
-        // `kept_state` resets a state in memory.
-        if is_durable && matches!(self.fate, Fate::Initial { .. } | Fate::Replays) {
+        // `kept_state` resets a state in memory once the log has entries.
+        let needs_check = match self.fate {
+            Fate::Initial { is_alone } => is_durable || !is_alone,
+            Fate::Replays => is_durable,
+            Fate::Joins(_) | Fate::Restores { .. } => false,
+        };
+        if needs_check {
             self.check(own, recorded.initial)?;
         }
         let Self { group, vfs, dir, .. } = self;
@@ -189,7 +197,7 @@ impl Arrival {
         let margin =
             |u: &Contents| if u.program == contents.program { 0 } else { Contents::MARGIN };
         let limit = usual.iter().flatten().map(|u| u.size.saturating_add(margin(u))).max();
-        let is_larger = limit.is_some_and(|limit| contents.size > limit);
+        let is_larger = contents.size > limit.unwrap_or(MAX_EMPTY);
         if group.config.durability == Durability::Volatile {
             if contents.size > limit.unwrap_or(Contents::MARGIN) && store.applied().is_some() {
                 return Err(self.cannot_keep("a node with Durability::Volatile writes no files"));
@@ -204,7 +212,7 @@ impl Arrival {
         let snapshots = self.snapshots.clone();
         let write = move || {
             let writer = write_view(&snapshots, position, membership, capture, |_| Ok(()))?;
-            Ok(snapshots.keep_contents(writer, contents.digest, is_larger)?)
+            Ok(snapshots.keep_contents(writer, contents.size, contents.digest, is_larger)?)
         };
         match blocking(write).await {
             Ok(()) => Ok(true),

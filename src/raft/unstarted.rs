@@ -320,10 +320,11 @@ async fn measure(driver: &Driver, store: IdempotentStore<dyn Store>) -> Result<M
         reentry::scope(inbox, fingerprint::measure(store, version)).boxed()
     })
     .await?;
+    let is_durable = store.applied().is_some();
     let own = match &measured {
         Ok(measured) => *measured,
         // A database that cannot be read yet equals no other, so no two serve it unchecked.
-        Err(error) if store.applied().is_some() && !Missing::is_in(error) => {
+        Err(error) if is_durable && !Missing::is_in(error) => {
             let hash = random_number()?;
             Some(Contents {
                 size: 0,
@@ -338,6 +339,7 @@ async fn measure(driver: &Driver, store: IdempotentStore<dyn Store>) -> Result<M
     let measured = measured.unwrap_or_default();
     driver.group.update_view(|view| {
         view.standing.own = own;
+        view.standing.is_durable = is_durable;
         view.standing.is_measured = true;
     });
     Ok((store, measured))

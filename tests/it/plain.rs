@@ -252,3 +252,12 @@ async fn lead_announces_its_name_from_the_list() {
     assert_eq!(node.voters(1).await.members[0].addr, names[0]);
     node.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn r47_nodes_that_join_take_part_in_the_bootstrap_that_expects_them() {
+    let network = MemoryNetwork::new(1);
+    let config = Config { bootstrap_expect: Some(3), peers: addrs(3), ..volatile() };
+    let node = |id| in_memory(&network, id, (), config.clone());
+    let join = |id| node(id).spawn_join(id, &addr(1));
+    one_cluster(&[node(1).spawn_lead(1), join(2), join(3)], 3).await;
+}

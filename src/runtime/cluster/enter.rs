@@ -20,7 +20,7 @@ use crate::error::{Error, Result};
 use crate::offline::numbering;
 use crate::runtime::driver::data_dir::{Opened, blocking, random_failed};
 use crate::runtime::host::caller::Caller;
-use crate::types::{self, ClusterId};
+use crate::types::{self, ClusterId, Member};
 
 /// How a node starts when its directory is empty.
 pub(crate) struct StartMode {
@@ -88,12 +88,16 @@ fn has_partners(cx: &Context, opened: &Opened, purpose: Purpose, list: &[String]
     let config = &cx.host().config;
     let lists_others = !cx.others(list).is_empty();
     let is_required = config.bootstrap_expect > Some(1) || config.min_members > 1 && lists_others;
-    let has_agreed = opened.agreed()?.is_some();
+    let agreed = opened.agreed()?;
+    let has_agreed = agreed.is_some();
+    // After a restart, `lead` and `join` continue a bootstrap in which they have taken part.
+    let is_listed = |member: &Member| member.addr == cx.addr() || list.contains(&member.addr);
+    let continues =
+        agreed.is_some_and(|record| is_required || record.members.iter().all(is_listed));
     let has_partners = match purpose {
         Purpose::Start => is_required || lists_others || has_agreed,
-        Purpose::NewCluster | Purpose::AnyCluster => is_required,
-        // After a restart, `find_leader_info` finds the cluster to which `lead` had agreed.
-        Purpose::Join => is_required && has_agreed,
+        Purpose::NewCluster | Purpose::AnyCluster => is_required || continues,
+        Purpose::Join => continues,
     };
     Ok(has_partners && opened.interrupted_bootstrap()?.is_none())
 }

@@ -55,6 +55,10 @@ pub(crate) struct Host {
     /// Whether it is still loading the replicas of its further groups.
     pub(crate) is_loading: AtomicBool,
     pub(crate) rates: pace::Rates,
+    /// Why no replica of this node may serve calls (R56).
+    refusal: Mutex<Option<String>>,
+    /// Whether there is such a reason. Every call checks it, so it takes no lock.
+    refuses_calls: AtomicBool,
     caller: RwLock<Option<Caller>>,
     reports: Mutex<PeerReports>,
     boot_counters: Mutex<BootCounters>,
@@ -76,6 +80,8 @@ impl Host {
             bootstrap: BootstrapInbox::default(),
             has_groups: AtomicBool::new(false),
             is_loading: AtomicBool::new(false),
+            refusal: Mutex::default(),
+            refuses_calls: AtomicBool::new(false),
             caller: RwLock::default(),
             reports: Mutex::default(),
             boot_counters: Mutex::default(),
@@ -122,6 +128,24 @@ impl Host {
         // Shorter than the timeout with which a member announces its address.
         let answers = caller.infos(&[old.to_owned()], self.config.election_timeout() / 2).await;
         answers.iter().any(|(_, info)| self.view().is_twin(member, new, info))
+    }
+
+    /// Makes all replicas refuse calls for this reason, or serve them again.
+    pub(crate) fn set_refusal(&self, reason: Option<String>) {
+        let mut refusal = lock(&self.refusal);
+        self.refuses_calls.store(reason.is_some(), Ordering::Release);
+        *refusal = reason;
+    }
+
+    /// Checks that this node may serve calls.
+    ///
+    /// # Errors
+    /// `NotReady` while it must serve neither writes nor reads.
+    pub(crate) fn check_serving(&self) -> Result<()> {
+        if !self.refuses_calls.load(Ordering::Acquire) {
+            return Ok(());
+        }
+        lock(&self.refusal).clone().map_or(Ok(()), |reason| Err(Error::NotReady { reason }))
     }
 
     /// Whether this node asked to be removed, so that its removal is no failure.

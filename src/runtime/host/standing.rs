@@ -65,6 +65,8 @@ pub(crate) struct Standing {
     /// The contents with which its Store has begun this run. A settled node reports them only if
     /// its program supplies them at every start.
     pub(crate) own: Option<Contents>,
+    /// Whether that Store keeps its state across restarts.
+    pub(crate) is_durable: bool,
     /// The initial contents of its cluster.
     pub(crate) initial: Option<Contents>,
     /// Whether it is meant not to vote (`Config::auto_promote`).
@@ -89,6 +91,7 @@ impl Standing {
             is_settled: is_set("settled"),
             own: value("own").and_then(Contents::parse),
             initial: value("initial").and_then(Contents::parse),
+            is_durable: is_set("durable"),
             is_learner: is_set("learner"),
             listed: value("listed").and_then(|count| count.parse().ok()).unwrap_or(0),
             lists_sender: is_set("lists-sender"),
@@ -99,18 +102,20 @@ impl Standing {
 
 impl fmt::Display for Standing {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self {
-            is_measured,
-            is_settled,
-            own,
-            initial,
-            is_learner,
-            listed,
-            lists_sender,
-            has_forked,
-        } = self;
-        write!(f, "{PREFIX} measured={is_measured} settled={is_settled} learner={is_learner}")?;
-        write!(f, " listed={listed} lists-sender={lists_sender} forked={has_forked}")?;
+        let flags = [
+            ("measured", self.is_measured),
+            ("settled", self.is_settled),
+            ("durable", self.is_durable),
+            ("learner", self.is_learner),
+            ("lists-sender", self.lists_sender),
+            ("forked", self.has_forked),
+        ];
+        let Self { own, initial, listed, .. } = self;
+        write!(f, "{PREFIX} listed={listed}")?;
+        flags
+            .iter()
+            .filter(|(_, is_set)| *is_set)
+            .try_for_each(|(name, _)| write!(f, " {name}=true"))?;
         own.iter().try_for_each(|own| write!(f, " own={own}"))?;
         initial.iter().try_for_each(|initial| write!(f, " initial={initial}"))
     }
@@ -126,8 +131,7 @@ mod tests {
 
     #[test]
     fn a_standing_keeps_its_form_and_ignores_unknown_words() {
-        let text = "standing measured=true settled=false learner=true listed=3 lists-sender=false \
-            forked=false own=10-2-3-4";
+        let text = "standing listed=3 measured=true learner=true own=10-2-3-4";
         let own = Some(Contents { size: 16, hash: 2, digest: 3, program: 4 });
         let standing =
             Standing { is_measured: true, is_learner: true, listed: 3, own, ..Standing::default() };

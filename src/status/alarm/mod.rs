@@ -96,10 +96,6 @@ pub enum Kind {
 impl Kind {
     const COUNT: usize = Self::CopyRuns as usize + 1;
 
-    /// With one of these, a node serves neither writes nor reads (R56).
-    pub(crate) const REFUSING_CALLS: [Self; 3] =
-        [Self::RestoredAlone, Self::MemberElsewhere, Self::CopyRuns];
-
     pub(crate) fn level(self) -> Level {
         self.wording().level
     }

@@ -139,6 +139,7 @@ pub(crate) async fn run(
         agreed: opened.agreed()?,
         heard: Vec::new(),
         state: cx.host().view().standing.own.map(Into::into),
+        is_durable: cx.host().view().standing.is_durable,
         is_learner,
         is_legacy: false,
     };

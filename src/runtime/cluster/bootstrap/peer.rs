@@ -22,6 +22,8 @@ pub(crate) struct BootstrapPeer {
     pub(crate) heard: Vec<String>,
     /// None if the Store cannot take a snapshot, or an earlier release does not report it.
     pub(crate) state: Option<InitialState>,
+    /// Whether its Store keeps that state across restarts.
+    pub(crate) is_durable: bool,
     /// Whether the node is meant not to vote (`Config::auto_promote`).
     pub(crate) is_learner: bool,
     /// Whether the node runs a release before 0.5. All must then choose the voters as that one does.

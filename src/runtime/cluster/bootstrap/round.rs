@@ -144,6 +144,7 @@ pub(super) fn peer_from_pb(p: pb::Founder) -> Option<BootstrapPeer> {
         agreed: p.agreed.map(Membership::from_pb).transpose().ok()?,
         heard: p.heard,
         state: None,
+        is_durable: false,
         is_learner: false,
         is_legacy: false,
     })
@@ -159,9 +160,10 @@ fn from_pb(info: pb::InfoAnswer) -> Answer {
     let state = info.boot.checked_sub(1).map(|size| InitialState { size, hash, program });
     let standing = Standing::of(&info);
     let is_learner = standing.is_some_and(|standing| standing.is_learner);
+    let is_durable = standing.is_some_and(|standing| standing.is_durable);
     let is_legacy = standing.is_none();
     let peer = info.founder.and_then(peer_from_pb);
     peer.map_or(Answer::Other, |peer| {
-        Answer::Empty(BootstrapPeer { state, is_learner, is_legacy, ..peer })
+        Answer::Empty(BootstrapPeer { state, is_durable, is_learner, is_legacy, ..peer })
     })
 }

@@ -31,15 +31,16 @@ fn differ(group: &[&BootstrapPeer]) -> bool {
     let first = group.first().and_then(|c| c.state);
     let is_comparable =
         |c: &&BootstrapPeer| c.state.zip(first).is_some_and(|(a, b)| a.program == b.program);
-    group.iter().any(|a| group.iter().any(|b| !are_alike(a.state, b.state)))
+    group.iter().any(|a| group.iter().any(|b| !are_alike(a, b)))
         && (group.iter().all(|c| !c.is_legacy) || group.iter().all(is_comparable))
 }
 
 /// Two versions of a program write different snapshots of an empty state, and the older one may be
-/// unable to restore that of the newer. So their states count as equal if both are that small.
-fn are_alike(a: Option<InitialState>, b: Option<InitialState>) -> bool {
-    let Some((a, b)) = a.zip(b) else { return a == b };
-    let is_small = |state: InitialState| (1..=Contents::MARGIN).contains(&state.size);
+/// unable to restore that of the newer. So states in memory count as equal if both are that small.
+fn are_alike(a: &BootstrapPeer, b: &BootstrapPeer) -> bool {
+    let in_memory = !a.is_durable && !b.is_durable;
+    let Some((a, b)) = a.state.zip(b.state) else { return a.state == b.state };
+    let is_small = |state: InitialState| in_memory && (1..=Contents::MARGIN).contains(&state.size);
     a.hash == b.hash
         || a.program != b.program && (is_small(a) && is_small(b) || a.size.max(b.size) == 0)
 }

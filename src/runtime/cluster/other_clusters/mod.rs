@@ -223,10 +223,11 @@ impl Watch {
             Role::Starting => "",
             _ => "; this node has already served calls, so it may hold new writes",
         };
-        for kind in Kind::REFUSING_CALLS {
-            let mut conflicts = findings.values().filter_map(|found| found.conflict.as_ref());
-            let conflict = conflicts.find(|conflict| conflict.kind == kind);
-            group.set_alarm(kind, conflict.map(|conflict| format!("{}{served}", conflict.detail)));
+        let conflicts = || findings.values().filter_map(|found| found.conflict.as_ref());
+        let describe = |conflict: &Conflict| format!("{}{served}", conflict.detail);
+        group.host.set_refusal(conflicts().next().map(describe));
+        for kind in [Kind::RestoredAlone, Kind::MemberElsewhere, Kind::CopyRuns] {
+            group.set_alarm(kind, conflicts().find(|conflict| conflict.kind == kind).map(describe));
         }
         // A silent address may be mistyped, and hide a cluster.
         let is_only_member = group.view().membership.as_ref().is_some_and(|m| m.members.len() == 1);

@@ -20,6 +20,8 @@ pub(super) struct Seeker {
     pub(super) purpose: Purpose,
     pub(super) contents: Option<Contents>,
     pub(super) is_learner: bool,
+    /// Whether `Config::bootstrap_expect` asks for several initial members.
+    pub(super) expects_partners: bool,
     /// The addresses that it was given.
     pub(super) list: Vec<String>,
     /// The addresses of the nodes whose bootstrap it has waited for.
@@ -76,6 +78,9 @@ pub(super) fn decide(me: &Seeker, all: &[&Peer]) -> Step {
     let silent: Vec<&String> = listed.into_iter().filter(is_silent).collect();
     if let Some(step) = strangers.iter().find_map(|peer| me.follow(peer, &circle, &silent)) {
         return step;
+    }
+    if let Some(founder) = others.iter().find(|peer| me.is_needed_by(peer, circle.contains(peer))) {
+        return Step::Together(founder.list.clone());
     }
     // If only learners list each other, as with one `Config` for all nodes, one of them must begin.
     let has_voters = !silent.is_empty() || circle.iter().any(|peer| !peer.is_learner);
@@ -159,18 +164,20 @@ impl Seeker {
         rivals.any(|rival| Contents::exceed(self.contents, rival.contents))
     }
 
-    /// Waits for nodes that run `start`, and would bootstrap without this one. Takes part if one waits
-    /// for this node, and has larger contents.
+    /// Whether this peer waits for this node as an initial member, and no other bootstrap can end that.
+    fn is_needed_by(&self, peer: &Peer, is_in_circle: bool) -> bool {
+        let has_no_choice = match self.purpose == Purpose::Join {
+            true => self.expects_partners && is_in_circle,
+            false => Contents::exceed(peer.contents, self.contents),
+        };
+        has_no_choice
+            && matches!(peer.state, State::Founder { .. })
+            && peer.list.contains(&self.addr)
+    }
+
+    /// Waits for nodes that run `start`, and would bootstrap without this one.
     fn await_founders(&self, peers: &[&Peer], itself: &[&Peer]) -> Option<Step> {
         let is_me = |addr: &String| *addr == self.addr || itself.iter().any(|p| p.asked == *addr);
-        let needs_me = |peer: &&&Peer| {
-            matches!(peer.state, State::Founder { .. })
-                && peer.list.contains(&self.addr)
-                && Contents::exceed(peer.contents, self.contents)
-        };
-        if let Some(peer) = peers.iter().find(needs_me) {
-            return Some(Step::Together(peer.list.clone()));
-        }
         let leaves_out = |peer: &Peer| {
             self.purpose == Purpose::AnyCluster
                 && peer.state == State::Founder { is_behind_name: false }

@@ -115,6 +115,7 @@ pub(super) async fn run(
         purpose,
         contents: cx.host().view().standing.own.filter(|_| !zoo::has(Bug::FirstLeads)),
         is_learner: !cx.host().config.auto_promote,
+        expects_partners: cx.host().config.bootstrap_expect > Some(1),
         list: known.to_vec(),
         awaited: BTreeSet::new(),
         callers: BTreeSet::new(),

@@ -21,6 +21,7 @@ fn me() -> Seeker {
         purpose: Purpose::AnyCluster,
         contents: sized(5),
         is_learner: false,
+        expects_partners: false,
         list: vec![addr(1), addr(3)],
         awaited: BTreeSet::new(),
         callers: BTreeSet::from([addr(9)]),

@@ -1,7 +1,7 @@
 //! The alarms of a replica: those of its node, and those that the driver raises.
 
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::Ordering;
 
 use litemap::LiteMap;
 use slog::{info, warn};
@@ -21,8 +21,6 @@ pub(super) struct Alarms {
     pub(super) of_node: Mutex<Vec<Alarm>>,
     /// The detail of each alarm that the driver has raised.
     raised: Mutex<LiteMap<Kind, String>>,
-    /// Whether one of [`Kind::REFUSING_CALLS`] is raised. Every call checks it, without a lock.
-    refuses_calls: AtomicBool,
 }
 
 impl ReplicaHandle {
@@ -123,9 +121,6 @@ impl ReplicaHandle {
             Some(detail) => lock(&self.alarms.raised).insert(kind, detail),
             None => lock(&self.alarms.raised).remove(&kind),
         };
-        if Kind::REFUSING_CALLS.contains(&kind) {
-            self.alarms.refuses_calls.store(self.refusal().is_some(), Ordering::Release);
-        }
         match (&before, &detail) {
             _ if before == detail => return,
             (None, Some(reason)) if kind.level() != Level::Unavailable => {
@@ -147,21 +142,6 @@ impl ReplicaHandle {
     #[cfg(feature = "groups")]
     pub(crate) fn start_with_alarm(&self, kind: Kind, detail: &str) {
         lock(&self.alarms.raised).insert(kind, detail.to_owned());
-    }
-
-    /// Checks that this node may serve calls.
-    ///
-    /// # Errors
-    /// `NotReady` while this node must serve neither writes nor reads.
-    pub(crate) fn check_serving(&self) -> Result<()> {
-        if !self.alarms.refuses_calls.load(Ordering::Acquire) {
-            return Ok(());
-        }
-        self.refusal().map_or(Ok(()), |reason| Err(Error::NotReady { reason }))
-    }
-
-    fn refusal(&self) -> Option<String> {
-        Kind::REFUSING_CALLS.into_iter().find_map(|kind| self.alarm(kind))
     }
 
     /// The detail of this alarm, if the driver has raised it.

@@ -347,7 +347,7 @@ impl ReplicaHandle {
     }
 
     fn admit(&self, bytes: u64) -> Result<(Reply<Applied>, Waiter<Applied>)> {
-        self.check_serving()?;
+        self.host.check_serving()?;
         Ok(reply(Some(self.admission.admit(bytes)?)))
     }
 

@@ -57,19 +57,20 @@ impl SnapshotDir {
         }
     }
 
-    /// Makes the backup of the contents with which a Store has begun durable. Their `digest` names
-    /// the file, so a repeated start leaves only one.
+    /// Makes the backup of the contents with which a Store has begun durable. Their size and digest
+    /// name the file, so a repeated start leaves only one.
     ///
     /// # Errors
     /// As [`SnapshotWriter::finish`].
     pub(crate) fn keep_contents(
         &self,
         writer: SnapshotWriter,
+        size: u64,
         digest: u64,
         is_larger: bool,
     ) -> Result<(), StorageError> {
-        let size = if is_larger { LARGER } else { "" };
-        let name = format!("{CONTENTS_PREFIX}{size}{digest:016x}{SUFFIX}");
+        let larger = if is_larger { LARGER } else { "" };
+        let name = format!("{CONTENTS_PREFIX}{larger}{size}-bytes-{digest:016x}{SUFFIX}");
         writer.finish_as(Some(self.shared.dir.join(name))).map(drop)
     }
 

@@ -34,6 +34,7 @@ fn with(n: NodeId, given: &[String], expect: Option<usize>) -> BootstrapPeer {
         agreed: None,
         heard: Vec::new(),
         state: None,
+        is_durable: false,
         is_learner: false,
         is_legacy: false,
     }
@@ -329,6 +330,8 @@ fn r48_states_that_are_not_comparable_differ_unless_an_earlier_release_takes_par
     let upgraded = holding(3, 0).state.map(|state| InitialState { program: 2, ..state });
     let small = upgraded.map(|state| InitialState { size: 20, ..state });
     assert_eq!(voters(BootstrapPeer { state: small, ..node(3) }), [1, 2, 3]);
+    let smaller = small.map(|state| InitialState { size: 5, ..state });
+    assert_eq!(voters(BootstrapPeer { state: smaller, is_durable: true, ..node(3) }), [1]);
     for third in [node(3), BootstrapPeer { state: upgraded, ..node(3) }] {
         assert_eq!(voters(third.clone()), [1]);
         assert_eq!(voters(BootstrapPeer { is_legacy: true, ..third }), [1, 2, 3]);

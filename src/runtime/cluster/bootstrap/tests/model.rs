@@ -227,6 +227,7 @@ impl World {
             agreed: agreed.clone(),
             heard: Vec::new(),
             state: None,
+            is_durable: false,
             is_learner: false,
             is_legacy: false,
         })
