@@ -184,7 +184,8 @@ pub enum Error {
     #[error(
         "node {node} was removed from the cluster, by a membership change or because another data \
          directory replaced it (see the leader's log); to rejoin, start it with an empty data \
-         directory, or with Config::rejoin"
+         directory, or with Config::rejoin. Keep the old directory if it holds a backup, \
+         snapshots/before-*.snap"
     )]
     Removed {
         /// This node's id.

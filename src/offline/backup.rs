@@ -100,9 +100,11 @@ impl fmt::Display for Restored {
         write!(
             f,
             "{} holds the state of log index {} now. Start node {node_id} with it: that is the \
-             new cluster {cluster}. Then start the other nodes with empty data directories.",
+             new cluster {cluster}. Then start the other nodes with empty data directories. The \
+             state has {} bytes.",
             dir.display(),
-            backup.position.index
+            backup.position.index,
+            backup.size
         )
     }
 }

@@ -67,7 +67,7 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
         level: Level::Unavailable,
         summary: "this node was restored from a backup and has found another cluster",
         remedy: "restore on one node only, and start the others with empty data \
-            directories; keep the node that has taken writes, if there is one: \
+            directories; of several restored nodes, keep the one that has taken writes: \
             docs/recovery.md",
         command: None,
     },
@@ -287,11 +287,13 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
         code: "contents-replaced",
         level: Level::Degraded,
         summary: "this node has brought data that the cluster does not have",
-        remedy: "if the cluster should have that data, restore the file with Mailbox::restore, which \
-            replaces its state. Then move or delete the file: docs/bootstrap.md",
+        remedy: "move the file out of the data directory, because it may be the only copy. If the \
+            cluster should have that data, back the cluster up, then replace its whole state with \
+            Mailbox::restore: docs/bootstrap.md",
         command: Some(
-            "if the cluster should have that data, run `raftctl restore` with the file, which \
-            replaces its state. Then move or delete the file: docs/bootstrap.md",
+            "move the file out of the data directory, because it may be the only copy. If the \
+            cluster should have that data, back the cluster up, then replace its whole state with \
+            `raftctl restore`: docs/bootstrap.md",
         ),
     },
     Wording {

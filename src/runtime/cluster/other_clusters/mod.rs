@@ -221,7 +221,7 @@ impl Watch {
         let group = &self.cx.group;
         let served = match group.status.borrow().role {
             Role::Starting => "",
-            _ => "; this node has already served calls, so it may hold new writes",
+            _ => "; this node has been in service, so it may hold new writes",
         };
         let conflicts = || findings.values().filter_map(|found| found.conflict.as_ref());
         let describe = |conflict: &Conflict| format!("{}{served}", conflict.detail);
