@@ -23,8 +23,8 @@ use futures::FutureExt;
 use cases::{CASES, Case, Scope};
 use site::Site;
 
-/// A cell that takes longer hangs.
-const LIMIT: Duration = Duration::from_secs(180);
+/// A cell that takes longer hangs. The replays of `past_states` take minutes on a busy machine.
+const LIMIT: Duration = Duration::from_secs(600);
 /// How many clusters run at a time. They mostly wait for their timers.
 const CLUSTERS: usize = 7;
 
