@@ -148,7 +148,8 @@ mod tests {
 
     #[test]
     fn the_newest_version_names_the_release_of_the_crate() {
-        let (named, own) = (Release::of(NEWEST), Release::OWN);
+        let named = Release::of(NEWEST);
+        let own = Release::OWN;
         assert!(
             named.0 >> 16 == own.0 >> 16,
             "protocol version {NEWEST} names release {}, but Cargo.toml has {}: raise them together",

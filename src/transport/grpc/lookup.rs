@@ -39,7 +39,7 @@ pub(super) type Found = Result<Vec<SocketAddr>, String>;
 pub(super) enum IfSlow {
     /// It waits until the system's resolver returns.
     Wait,
-    /// It takes the previous result, and waits only if there is none.
+    /// It takes the previous result, and waits only for the first look-up.
     UsePrevious,
 }
 

@@ -90,7 +90,7 @@ async fn others_among(
     listen: Option<SocketAddr>,
     if_slow: IfSlow,
 ) -> Vec<String> {
-    // A client is none of them, and must not wait for the slowest.
+    // A client is not one of these nodes, so it need not wait for the slowest.
     if listen.is_none() && if_slow == IfSlow::UsePrevious {
         return addrs;
     }

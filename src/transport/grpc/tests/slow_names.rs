@@ -31,7 +31,9 @@ fn script(addr: &'static str) -> impl Fn(&str) {
 
 #[tokio::test]
 async fn a_connection_waits_for_a_look_up_beyond_its_own_timeout() {
-    let (one, two, answer) = (node(1), node(2), script("first.test:1"));
+    let one = node(1);
+    let two = node(2);
+    let answer = script("first.test:1");
     let mut reaching = pin!(one.transport.reach("first.test:1", LONG * 2));
     pause();
     timeout(LONG, &mut reaching).await.unwrap_err();
@@ -42,7 +44,9 @@ async fn a_connection_waits_for_a_look_up_beyond_its_own_timeout() {
 
 #[tokio::test]
 async fn places_waits_for_the_look_up_and_the_call_after_it_does_not() {
-    let (one, two, answer) = (node(1), node(2), script("places.test:1"));
+    let one = node(1);
+    let two = node(2);
+    let answer = script("places.test:1");
     let mut places = pin!(one.transport.places("places.test:1"));
     pause();
     timeout(LONG, &mut places).await.unwrap_err();
@@ -53,7 +57,8 @@ async fn places_waits_for_the_look_up_and_the_call_after_it_does_not() {
 
 #[tokio::test]
 async fn callers_share_one_look_up_whose_result_replaces_the_previous() {
-    let (addr, answer) = ("shared.test:1", script("shared.test:1"));
+    let addr = "shared.test:1";
+    let answer = script("shared.test:1");
     for at in ["127.0.0.1:1", "127.0.0.1:2"] {
         let mut all = Vec::from_iter((0..20).map(|_| find(addr, IfSlow::Wait).boxed()));
         assert!(all.iter_mut().all(|one| one.now_or_never().is_none()));

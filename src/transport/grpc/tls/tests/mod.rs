@@ -151,7 +151,8 @@ async fn both_ends_show_a_certificate_of_one_ca() {
 
 #[tokio::test]
 async fn each_end_says_what_is_wrong_and_who_has_to_change_it() {
-    let (ca, other) = (Ca::new(), Ca::new());
+    let ca = Ca::new();
+    let other = Ca::new();
     let fine = ca.node();
     let expired = ca.issue("old", &["localhost"], 2001);
     let elsewhere = ca.issue("elsewhere", &["kv-9"], 3000);
@@ -249,7 +250,8 @@ async fn new_files_are_used_and_broken_ones_are_reported() {
 /// With TLS 1.3 the refusal comes after the handshake, and races with the request.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_call_with_a_refused_certificate_says_so_every_time() {
-    let (ca, other) = (Ca::new(), Ca::new());
+    let ca = Ca::new();
+    let other = Ca::new();
     let options = |tls| GrpcOptions { tls: Some(tls), ..GrpcOptions::default() };
     let two = GrpcTransport::bind("127.0.0.1:0".parse().unwrap(), options(ca.node())).unwrap();
     let (handler, _events) = recorder(2);

@@ -9,7 +9,8 @@ fn options(tls: Option<Tls>) -> GrpcOptions {
 }
 
 async fn assert_probes(tls: Option<Tls>, at: SocketAddr, is_answer: bool) {
-    let (one, addr) = (GrpcTransport::mounted(options(tls)), at.to_string());
+    let one = GrpcTransport::mounted(options(tls));
+    let addr = at.to_string();
     let probe = || async {
         let kind = Some(pb::request::Kind::Info(pb::Info {}));
         let request = pb::Request { kind, ..pb::Request::default() };
@@ -23,7 +24,8 @@ async fn assert_probes(tls: Option<Tls>, at: SocketAddr, is_answer: bool) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_mismatch_of_tls_refuses_every_probe() {
-    let (ca, other) = (Ca::new(), Ca::new());
+    let ca = Ca::new();
+    let other = Ca::new();
     let (good, foreign) = (ca.node(), other.node());
     let wrong = [
         Some(Tls { ca: good.ca.clone(), ..foreign.clone() }),
