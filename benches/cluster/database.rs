@@ -115,6 +115,10 @@ impl<S: Store> Store for Timed<S> {
         self.0.capture().await
     }
 
+    async fn holds_no_data(&self) -> Result<bool> {
+        self.0.holds_no_data().await
+    }
+
     async fn restore_from(&mut self, snapshot: &mut Snapshot) -> Result<()> {
         self.0.restore_from(snapshot).await
     }

@@ -131,7 +131,7 @@ impl Arrival {
             Fate::Joins(_) | Fate::Restores { .. } => false,
         };
         if needs_check {
-            self.check(own, recorded.initial)?;
+            self.check(store, own, recorded.initial).await?;
         }
         let Self { group, vfs, dir, .. } = self;
         if let Some(founding) = founding {
@@ -157,7 +157,12 @@ impl Arrival {
     }
 
     /// Refuses contents that are known to differ from those on which the log builds.
-    fn check(&self, own: Option<Contents>, initial: Option<Contents>) -> Result<()> {
+    async fn check<S: Store>(
+        &self,
+        store: &S,
+        own: Option<Contents>,
+        initial: Option<Contents>,
+    ) -> Result<()> {
         let Some((own, initial)) = own.zip(initial) else { return Ok(()) };
         // Without a digest, the snapshots of one state may differ in order.
         let differs = match own.program == initial.program {
@@ -166,6 +171,13 @@ impl Arrival {
         };
         if own.equals(&initial) || own.size.max(initial.size) == 0 || !differs {
             return Ok(());
+        }
+        // The cluster may have begun empty, before its program implemented `holds_no_data`.
+        if own.size == 0 {
+            let measured = fingerprint::of_state(store, own.program).await;
+            if measured.is_ok_and(|measured| measured.equals(&initial)) {
+                return Ok(());
+            }
         }
         let reason = format!(
             "the Store has applied no entry, but does not hold the contents with which this cluster \

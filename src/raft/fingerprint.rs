@@ -1,7 +1,7 @@
 //! Sizes and hashes of states, to compare them at a start without holding them in memory.
 
 use std::io::{self, Write};
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::panic::AssertUnwindSafe;
 
 use futures::FutureExt;
 use sha2::{Digest as _, Sha256};
@@ -42,10 +42,15 @@ pub(super) async fn measure<S: Store>(store: &S, version: u32) -> Result<Option<
         return Ok(None);
     }
     let program = digest::program(version, store).id;
-    let is_empty = || store.internals().is_some_and(|internals| internals.is_new_database());
-    if catch_unwind(AssertUnwindSafe(is_empty)).unwrap_or(false) {
+    let is_empty = AssertUnwindSafe(async { store.holds_no_data().await }).catch_unwind().await;
+    if matches!(is_empty, Ok(Ok(true))) {
         return Ok(Some(Contents { program, ..Contents::default() }));
     }
+    of_state(store, program).await.map(Some)
+}
+
+/// Measures the snapshot and the digest, even of a Store that holds no data.
+pub(super) async fn of_state<S: Store>(store: &S, program: u64) -> Result<Contents> {
     let fingerprint = of_capture(capture(store).await?).await?;
     let mut contents = fingerprint.contents(program);
     let view = AssertUnwindSafe(async { store.digest().await }).catch_unwind().await;
@@ -54,7 +59,7 @@ pub(super) async fn measure<S: Store>(store: &S, version: u32) -> Result<Option<
         let digest = blocking(move || view.compute().map_err(Error::fatal)).await;
         contents.digest = digest.unwrap_or(contents.hash);
     }
-    Ok(Some(contents))
+    Ok(contents)
 }
 
 /// Calls [`Store::capture`], and turns a panic into an error.

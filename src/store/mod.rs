@@ -8,7 +8,8 @@
 //! - `capture` and `digest` run between two log entries. Their views are read while applies
 //!   continue.
 //! - At the start, a Store that has applied nothing is captured and digested, to compare it with the
-//!   initial contents of the cluster. `belongs_to` runs next, before any change.
+//!   initial contents of the cluster, unless it `holds_no_data`. `belongs_to` runs next, before any
+//!   change.
 //! - Within one run, no entry is applied twice. After a restart, the entries above the newest
 //!   snapshot are applied again, except those that [`Store::applied`] covers.
 //! - After a failure or a panic in an apply, restore or sync, the Store is not called again in that
@@ -188,6 +189,21 @@ pub trait Store: Send + Sync + 'static {
     #[doc(alias = "checksum", alias = "hash")]
     async fn digest(&self) -> Result<Option<DigestView>> {
         Ok(None)
+    }
+
+    /// Whether the state is known to be empty. Called at the start, if the Store has applied no
+    /// entry. With false, the default, the library goes by the snapshot, and may take that of an
+    /// empty state for data: a node that joins then keeps a needless backup, and reports it.
+    ///
+    /// **If true, the state of the cluster replaces this one without a backup.** So check all that
+    /// a snapshot would hold. [`Store::applied`] is not enough: another program may have written
+    /// the data.
+    ///
+    /// # Errors
+    /// An error or a panic counts as false.
+    #[doc(alias = "is_empty")]
+    async fn holds_no_data(&self) -> Result<bool> {
+        Ok(false)
     }
 
     /// Whether every replica gives the same reply to a command, byte for byte. If true, replicas

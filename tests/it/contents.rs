@@ -68,6 +68,53 @@ impl DurableStore for Rows {
     }
 }
 
+/// A database whose snapshots begin with a line, so that an empty one is not blank.
+struct Headed {
+    rows: Rows,
+    header: &'static str,
+    reports_empty: bool,
+}
+
+impl Headed {
+    fn new(header: &'static str, rows: &str) -> Self {
+        Self { rows: Rows::new(rows), header, reports_empty: true }
+    }
+}
+
+impl DurableStore for Headed {
+    fn mark(&self) -> Result<Option<Mark>, BoxError> {
+        self.rows.mark()
+    }
+
+    fn apply(
+        &mut self,
+        batch: &[Command<'_>],
+        mark: Mark,
+    ) -> Result<Vec<Result<Vec<u8>, String>>, BoxError> {
+        self.rows.apply(batch, mark)
+    }
+
+    fn query(&self, query: &[u8]) -> Result<Vec<u8>, BoxError> {
+        self.rows.query(query)
+    }
+
+    fn capture(&self) -> Result<Capture, BoxError> {
+        Ok(format!("{}\n{}", self.header, self.rows.text()).into_bytes().into())
+    }
+
+    fn restore(&mut self, snapshot: &mut Snapshot, mark: Mark) -> Result<(), BoxError> {
+        let mut text = String::new();
+        snapshot.read_to_string(&mut text)?;
+        let (_, rows) = text.split_once('\n').ok_or("no header")?;
+        *self.rows.0.lock().unwrap() = (rows.to_owned(), Some(mark));
+        Ok(())
+    }
+
+    fn holds_no_data(&self) -> Result<bool, BoxError> {
+        Ok(self.reports_empty && self.rows.text().is_empty())
+    }
+}
+
 struct Site {
     root: TempDir,
     network: MemoryNetwork,
@@ -84,6 +131,10 @@ impl Site {
 
     fn node(&self, id: u64, rows: &Rows) -> Raft<Durable<Rows>> {
         in_memory(&self.network, id, Durable::new(rows.clone()).unwrap(), self.config(id))
+    }
+
+    fn headed(&self, id: u64, store: Headed) -> Raft<Durable<Headed>> {
+        in_memory(&self.network, id, Durable::new(store).unwrap(), self.config(id))
     }
 
     /// Node 1, in a cluster that began with the rows `seed`, and has taken a write.
@@ -189,6 +240,48 @@ async fn r48_a_database_that_is_put_beside_a_used_directory_is_kept() {
     second.reports("contents-replaced").await;
     assert_eq!(second.query(Vec::new()).await.unwrap(), b"seed+");
     stop_all([leader, second]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn r48_only_a_database_with_data_is_kept_when_it_joins_an_imported_cluster() {
+    let site = Site::new();
+    let backup = site.root.path().join("first.backup");
+    let old = Durable::new(Headed::new("v1", "rows")).unwrap();
+    raftline::import(&old, &backup).await.unwrap();
+    raftline::offline::restore_backup(&backup, site.root.path().join("1"), 1, &addr(1)).unwrap();
+    let start = |(id, rows)| site.headed(id, Headed::new("v1", rows)).spawn_start(id, &addrs(3));
+    let nodes = [(1, ""), (2, ""), (3, "few")].map(start);
+    one_cluster(&nodes, 3).await;
+    for node in &nodes {
+        assert_eq!(node.query(Vec::new()).await.unwrap(), b"rows");
+        assert_eq!(site.backups(node.id).len(), usize::from(node.id == 3), "node {}", node.id);
+    }
+    stop_all(nodes).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn r48_an_empty_database_whose_snapshot_has_grown_joins_without_a_report() {
+    let site = Site::new();
+    let earlier = Headed { reports_empty: false, ..Headed::new("v1", "") };
+    let leader = site.headed(1, earlier).spawn_lead(1);
+    leader.put("+").await;
+    let late = site.headed(2, Headed::new("a longer header", "")).spawn_join(2, &addr(1));
+    let status = late.voters(2).await;
+    assert!(!status.health.contains("contents-"), "{}", status.health);
+    assert_eq!(site.backups(2), [] as [PathBuf; 0]);
+    stop_all([leader, late]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn r48_a_log_is_replayed_after_the_program_has_added_holds_no_data() {
+    let site = Site::new();
+    let earlier = Headed { reports_empty: false, ..Headed::new("v1", "") };
+    let node = site.headed(1, earlier).spawn_lead(1);
+    node.put("+").await;
+    node.stop().await;
+    let node = site.headed(1, Headed::new("v1", "")).spawn_lead(1);
+    assert_eq!(node.query(Vec::new()).await.unwrap(), b"+");
+    node.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -117,6 +117,17 @@ pub trait DurableStore: Send + Sync + 'static {
         Ok(None)
     }
 
+    /// Whether the database is known to be empty, so that the state of the cluster may replace it
+    /// **without a backup**. Check every table that a snapshot would hold: a database without a
+    /// mark may have the rows of another program. See [`Store::holds_no_data`].
+    ///
+    /// # Errors
+    /// An error or a panic counts as false, and does not stop the node.
+    #[doc(alias = "is_empty")]
+    fn holds_no_data(&self) -> Result<bool, BoxError> {
+        Ok(false)
+    }
+
     /// Whether every replica gives the same reply to a command, byte for byte. See
     /// [`Store::replies_are_comparable`].
     fn replies_are_comparable(&self) -> bool {
@@ -321,6 +332,10 @@ impl<D: DurableStore> Store for Durable<D> {
 
     fn replies_are_comparable(&self) -> bool {
         self.store.replies_are_comparable()
+    }
+
+    async fn holds_no_data(&self) -> Result<bool> {
+        self.working()?.holds_no_data().map_err(failure)
     }
 
     async fn restore_from(&mut self, snapshot: &mut Snapshot) -> Result<()> {

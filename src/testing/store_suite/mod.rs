@@ -130,6 +130,8 @@ pub enum Law {
     /// A durable Store whose `remembers_answers` is true gives a repeated idempotency key its first
     /// answer and changes nothing, also after a crash or a restore.
     KeysAreRemembered,
+    /// `holds_no_data` is false whenever a query or the digest differs from that of a new Store.
+    DataIsReported,
 }
 
 impl fmt::Display for Law {
@@ -153,6 +155,7 @@ impl fmt::Display for Law {
             Self::CheckIsPure => "check depends on the bytes alone",
             Self::DigestIsStable => "an unchanged store keeps its digest",
             Self::KeysAreRemembered => "a repeated key gets its first answer and changes nothing",
+            Self::DataIsReported => "holds_no_data is false once the store holds data",
         })
     }
 }

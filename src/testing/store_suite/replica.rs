@@ -157,6 +157,17 @@ impl<S: Store> Replica<S> {
         digest.map_err(|e| (Law::Total, format!("digest failed: {e}")))
     }
 
+    /// Checks that a Store whose state differs from that of a new one does not claim to be empty.
+    pub(super) async fn check_reports_data(&self) -> Result<(), Fault> {
+        let call = self.store.holds_no_data();
+        let is_empty = contained(&self.progress, Duration::ZERO, "holds_no_data", [], call).await?;
+        if is_empty.map_err(|e| (Law::Total, format!("holds_no_data failed: {e}")))? {
+            let text = "holds_no_data is true, but the state differs from that of a new store";
+            return Err((Law::DataIsReported, text.to_owned()));
+        }
+        Ok(())
+    }
+
     /// A view for a digest, to be computed later by [`Self::compute`].
     pub(super) async fn digest_view(&self) -> Result<Option<DigestView>, Fault> {
         let view = contained(&self.progress, self.pace, "digest", [], self.store.digest()).await?;

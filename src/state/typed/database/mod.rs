@@ -225,6 +225,11 @@ impl<T: Backend, C: Codec> DurableStore for Database<T, C> {
         true
     }
 
+    fn holds_no_data(&self) -> Result<bool, BoxError> {
+        // After an error, the caller takes a snapshot, which reports it.
+        Ok(Frozen::of(&self.files).is_ok_and(|frozen| frozen.view().is_new().unwrap_or(false)))
+    }
+
     fn allows_split_entries(&self) -> bool {
         true
     }
@@ -274,11 +279,6 @@ impl<T: Backend, C: Codec> Internals for Database<T, C> {
     #[cfg(feature = "archive")]
     fn typed_handle(&self, mailbox: &dyn std::any::Any) -> Option<Box<dyn std::any::Any>> {
         Some(Box::new(Reader::of(self).handle(mailbox.downcast_ref().cloned()?)))
-    }
-
-    fn is_new_database(&self) -> bool {
-        // After an error, the caller takes a snapshot, which reports it.
-        Frozen::of(&self.files).is_ok_and(|frozen| frozen.view().is_new().unwrap_or(false))
     }
 
     fn demands(&self) -> Demands {

@@ -270,6 +270,9 @@ impl<S: Store, F: FnMut(usize) -> S> Suite<'_, F> {
             let digest = store.digest().await?;
             self.same_digest(Law::DigestIsStable, digest, store.digest().await?)?;
             trace.digests.push(digest);
+            if trace.view(n + 1) != trace.view(0) || digest != trace.digest(0) {
+                store.check_reports_data().await?;
+            }
         }
         // Ask now: the default is true for a durable Store whose `applied` is None while it is empty.
         trace.remembers_answers = store.store.remembers_answers();

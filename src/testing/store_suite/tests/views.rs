@@ -15,6 +15,8 @@ enum Slip {
     ForeignMark,
     /// Serializing the captured state fails.
     NoView,
+    /// `holds_no_data` is always true.
+    HidesData,
 }
 
 /// What a database has committed.
@@ -56,12 +58,16 @@ impl DurableStore for Bytes {
         Ok(self.held.lock().unwrap().bytes.clone())
     }
 
+    fn holds_no_data(&self) -> Result<bool, BoxError> {
+        Ok(self.slip == Slip::HidesData || self.held.lock().unwrap().bytes.is_empty())
+    }
+
     fn capture(&self) -> Result<Capture, BoxError> {
         let (slip, held) = (self.slip, self.held.clone());
         let view = held.lock().unwrap().clone();
         Ok(Capture::new(move |out| {
             match slip {
-                Slip::None => out.write_all(&view.bytes)?,
+                Slip::None | Slip::HidesData => out.write_all(&view.bytes)?,
                 Slip::LiveView => out.write_all(&held.lock().unwrap().bytes)?,
                 Slip::ForeignMark => {
                     out.write_all(&view.mark.map_or([0; Mark::SIZE], Mark::to_bytes))?;
@@ -104,6 +110,7 @@ fn a_store_in_a_database_passes_and_its_slips_are_caught() {
         (Slip::LiveView, Law::ViewStaysAsItIs),
         (Slip::ForeignMark, Law::KeepsItsDirectory),
         (Slip::NoView, Law::Total),
+        (Slip::HidesData, Law::DataIsReported),
     ] {
         let broken = found(slip).expect_err("a slip");
         assert_eq!(broken.law, law, "{slip:?}: {broken}");
