@@ -54,6 +54,9 @@ pub(super) fn inspect_locked(
     let raft_id = report.place().map_or(0, |(_, id)| id);
     let remedy = recovery_point::remedy(report.membership.as_ref(), raft_id).into();
     inspect_snapshots(&snapshots, &mut report, log, remedy);
+    // `inspect_snapshots` has reported a directory that cannot be listed.
+    let kept = snapshots.kept_contents().unwrap_or_default();
+    report.kept_contents = kept.into_iter().map(|(path, _)| path).collect();
     let empty = report.log.segments.is_empty() && report.snapshots.is_empty();
     if report.identity.is_none() && empty {
         // The error about unrelated files advises how to start a node there.

@@ -33,6 +33,9 @@ pub struct Report {
     pub log: LogReport,
     /// The intact snapshots, newest first.
     pub snapshots: Vec<SnapshotFile>,
+    /// The backups of what the Store held before it joined. They are not checked here: use
+    /// [`super::inspect_backup`].
+    pub kept_contents: Vec<PathBuf>,
     /// The index up to which the Store holds the state in place of a snapshot. Its files are not
     /// checked here.
     pub in_store: Option<Index>,
@@ -160,6 +163,7 @@ impl Report {
             agreed: None,
             log: LogReport::default(),
             snapshots: Vec::new(),
+            kept_contents: Vec::new(),
             in_store: None,
             differs: false,
             moved: Vec::new(),
@@ -341,6 +345,14 @@ impl fmt::Display for Report {
             writeln!(
                 f,
                 "  ITS STATE DIFFERS from that of a quorum: prefer another directory for a recovery"
+            )?;
+        }
+        for path in &self.kept_contents {
+            writeln!(
+                f,
+                "  what the Store held before it joined is in {}: it may be the only copy, and is \
+                 not checked here",
+                path.display()
             )?;
         }
         self.groups.iter().try_for_each(|group| writeln!(f, "  {group}"))?;

@@ -176,6 +176,9 @@ async fn r48_the_rows_of_a_late_node_are_reported_until_their_backup_is_moved_an
     let late = site.node(2, &rows).spawn_join(2, &addr(1));
     late.voters(2).await;
     late.stop().await;
+    let report = raftline::offline::inspect(site.root.path().join("2")).unwrap();
+    assert_eq!(report.kept_contents, site.backups(2));
+    assert_contains(report, &["before-join-larger-"]);
     let late = site.node(2, &rows).spawn_join(2, &addr(1));
     let backup = site.backups(2).remove(0);
     let status = late.reports("contents-replaced").await;

@@ -134,6 +134,10 @@ pub(crate) fn inspected(report: Report) -> Result<Output> {
     if report.log.replicas.is_some() {
         facts["groups"] = report.groups.iter().map(of_group).collect();
     }
+    if !report.kept_contents.is_empty() {
+        let paths = report.kept_contents.iter().map(|path| path.display().to_string());
+        facts["kept_contents"] = paths.collect();
+    }
     output(report.is_sound(), &report, facts)
 }
 

@@ -225,9 +225,10 @@ fn loss(
                 "replace the state of node {id} in {part}cluster {cluster} by that of {source}{risk}"
             ))
         }
-        Command::Restore { yes: false, .. } => {
-            Some(format!("undo every write to cluster {cluster} since the backup"))
-        }
+        Command::Restore { yes: false, .. } => Some(format!(
+            "replace the whole state of cluster {cluster}, and undo every write that the backup \
+             lacks (ALL WRITES if it is an import or a before-join file)"
+        )),
         _ => None,
     })
 }
