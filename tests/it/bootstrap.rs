@@ -280,10 +280,8 @@ async fn lead_warns_of_peers_that_did_not_answer() {
     assert_err!(rack.node(3, logger()).lead(3).await, Error::ClusterExists { .. });
 }
 
-/// A node that agreed to a bootstrap may already count as a member, so it refuses `lead` and
-/// `join`.
-#[tokio::test(flavor = "multi_thread")]
-async fn a_directory_that_agreed_to_a_bootstrap_is_bound_to_it() {
+/// A stopped cluster of four. Node 2 has agreed to its bootstrap, and does not know the result.
+async fn rack_with_an_agreement() -> Rack {
     let mut rack = Rack::new();
     let nodes = rack.start_all(3);
     nodes[0].voters(3).await;
@@ -301,6 +299,23 @@ async fn a_directory_that_agreed_to_a_bootstrap_is_bound_to_it() {
     let batch = LogBatch { membership: Some(agreed), ..Default::default() };
     log.append(&[batch]).unwrap();
     rack.disks.insert(2, (log, MemVfs::default()));
+    rack
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn lead_continues_an_agreed_bootstrap_whose_members_it_knows() {
+    let mut rack = rack_with_an_agreement().await;
+    let mut nodes = Vec::from([1, 3, 4].map(|id| rack.start(id, &addrs(3))));
+    rack.config.peers = addrs(4);
+    nodes.push(rack.node(2, logger()).spawn_lead(2));
+    one_cluster(&nodes, 4).await;
+}
+
+/// A node that agreed to a bootstrap may already count as a member, so it refuses `lead` and
+/// `join` if they do not know the other initial members.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_directory_that_agreed_to_a_bootstrap_is_bound_to_it() {
+    let mut rack = rack_with_an_agreement().await;
     let joined = rack.node(2, logger()).join(2, addr(2), None, addr(1)).await;
     let led = rack.node(2, logger()).lead(2).await;
     for error in [joined, led].map(|ended| ended.unwrap_err().to_string()) {

@@ -61,7 +61,8 @@ pub(crate) async fn enter(
             let mut seeds = mode.given.iter().chain(&known);
             seeds.try_for_each(|seed| check_seed(&cx.caller, seed)).map_err(invalid("peers"))?;
             check_addr(&cx.caller, &cx.addr()).map_err(invalid("advertise_addr"))?;
-            let list = mode.list(&known);
+            let agreed = agreed_list(cx, &opened, mode.purpose, &known)?;
+            let list = agreed.as_deref().unwrap_or(mode.list(&known));
             match has_partners(cx, &opened, mode.purpose, list)? {
                 true => bootstrap_together(cx, opened, list, &all).await?,
                 false => join_or_lead(cx, opened, &all, mode.purpose, reopen).await?,
@@ -81,6 +82,23 @@ fn is_disposable(cx: &Context, opened: &Opened) -> bool {
         (None, _) => false,
     };
     has_contents && opened.has_no_writes()
+}
+
+/// The list with which `lead` or `join` continues a bootstrap. The node may know further addresses,
+/// but a list that differs from that of the other initial members would end their start.
+fn agreed_list(
+    cx: &Context,
+    opened: &Opened,
+    purpose: Purpose,
+    known: &[String],
+) -> Result<Option<Vec<String>>> {
+    if purpose == Purpose::Start || cx.host().config.bootstrap_expect.is_some() {
+        return Ok(None);
+    }
+    let Some(record) = opened.agreed()? else { return Ok(None) };
+    let list: Vec<String> = record.members.iter().map(|member| member.addr.clone()).collect();
+    let is_known = list.iter().all(|addr| *addr == cx.addr() || known.contains(addr));
+    Ok(is_known.then_some(list))
 }
 
 /// Whether an empty node may bootstrap only together with others of its list.
