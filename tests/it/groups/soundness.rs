@@ -7,7 +7,7 @@ use futures::StreamExt;
 use futures::future::select_all;
 use raftline::groups::cluster::ReplicaState;
 use raftline::groups::{Group, Raw};
-use raftline::{ChangesError, Status};
+use raftline::{ChangesError, Mailbox, Resynced, Status};
 
 use super::nodes::{Node, SEGMENT, Site, stop};
 use super::operators::{ctl, has_applied_all, have, until};
@@ -111,6 +111,19 @@ async fn r49_the_last_copy_of_a_side_is_wiped_only_by_force() {
     stop(nodes).await;
 }
 
+/// Resyncs node 3. A starved node may miss the survey, and the resync then changes nothing.
+async fn resync_third(replica: &Mailbox) -> Resynced {
+    within_limit(async {
+        loop {
+            match replica.resync(3).await {
+                Err(error) if error.is_retryable() => {}
+                resynced => return resynced.unwrap(),
+            }
+        }
+    })
+    .await
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn r49_a_resync_keeps_no_backup_only_if_a_new_snapshot_fails_too() {
     for is_damaged in [false, true] {
@@ -125,7 +138,7 @@ async fn r49_a_resync_keeps_no_backup_only_if_a_new_snapshot_fails_too() {
         replica.reports("unreadable").await;
         failures.store(is_damaged.into(), Relaxed);
         let sound = nodes[0].counters.open("a").await.unwrap().mailbox().unwrap();
-        let backup = sound.resync(3).await.unwrap().backup;
+        let backup = resync_third(&sound).await.backup;
         assert_eq!(backup.map(is_spoilt), (!is_damaged).then_some(true));
         until(&nodes[0], have(3)).await;
         stop(nodes).await;
@@ -156,12 +169,7 @@ async fn r49_a_replica_that_needs_a_snapshot_and_cannot_keep_its_state_is_rebuil
     failures.store(1, Relaxed);
     until(&nodes[0], |_| failures.load(Relaxed) > 2).await;
     let replica = group.mailbox().unwrap();
-    let resynced = match replica.resync(3).await {
-        // A starved node may miss the survey, and an ordinary resync then changes nothing.
-        Err(error) if error.is_retryable() => replica.resync(3).await,
-        resynced => resynced,
-    };
-    assert_eq!(resynced.unwrap().backup, None);
+    assert_eq!(resync_third(&replica).await.backup, None);
     until(&nodes[0], have(3)).await;
     stop(nodes).await;
 }
