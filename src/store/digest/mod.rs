@@ -215,11 +215,6 @@ pub trait Internals {
         false
     }
 
-    /// Whether it is a database that is known to hold neither rows nor a mark (R48).
-    fn is_new_database(&self) -> bool {
-        false
-    }
-
     /// What it needs from its node. The result never changes.
     fn demands(&self) -> Demands {
         Demands::default()

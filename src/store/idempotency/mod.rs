@@ -302,6 +302,10 @@ impl<S: Store + ?Sized> Store for IdempotentStore<S> {
         self.store.digest().await
     }
 
+    async fn holds_no_data(&self) -> Result<bool> {
+        self.store.holds_no_data().await
+    }
+
     fn replies_are_comparable(&self) -> bool {
         self.digests.is_some()
     }
@@ -386,10 +390,6 @@ impl<S: Store + ?Sized> Internals for IdempotentStore<S> {
     #[cfg(feature = "archive")]
     fn typed_handle(&self, mailbox: &dyn std::any::Any) -> Option<Box<dyn std::any::Any>> {
         self.store.internals()?.typed_handle(mailbox)
-    }
-
-    fn is_new_database(&self) -> bool {
-        self.store.internals().is_some_and(Internals::is_new_database)
     }
 
     fn demands(&self) -> Demands {
