@@ -14,7 +14,7 @@ use std::sync::Arc;
 use futures::FutureExt;
 
 use crate::base::internal::BackupLabel;
-use crate::base::protocol::IMPORTS;
+use crate::base::protocol::{IMPORTS, NeedsProtocol};
 use crate::base::{system, tasks};
 use crate::error::{Error, Result, StorageError};
 use crate::storage::snapshot::CHUNK;
@@ -54,7 +54,11 @@ use crate::types::{ClusterId, ConfState, Membership, Position};
 /// a directory `raftline-import-*` beside it, which you can delete.
 pub async fn import<S: Store>(store: &S, backup: impl AsRef<Path>) -> Result<()> {
     let backup = backup.as_ref().to_owned();
-    let written = write_store(store, snapshot_check(store), backup.clone()).await;
+    let mut written = write_store(store, snapshot_check(store), backup.clone(), IMPORTS).await;
+    let needed = written.as_ref().err().and_then(|e| e.downcast_ref::<NeedsProtocol>());
+    if let Some(&NeedsProtocol { needed, .. }) = needed {
+        written = write_store(store, snapshot_check(store), backup.clone(), needed).await;
+    }
     written.map_err(|reason| failed("the Store", &backup, &reason))
 }
 
@@ -62,13 +66,16 @@ async fn write_store(
     store: &dyn Store,
     check: SnapshotCheck,
     path: PathBuf,
+    protocol: u32,
 ) -> Result<(), BoxError> {
     let captured = AssertUnwindSafe(async { store.capture().await }).catch_unwind().await;
     let capture =
         captured.map_err(|panic| format!("capture panicked: {}", panic_text(&*panic)))??;
     let write = move || {
-        NewBackup::begin(&path)?
-            .write(|out| without_keys(capture).write_to(out), |written| Ok(check(written)?))
+        let mut backup = NewBackup::begin(&path)?;
+        backup.membership.protocol = protocol;
+        let capture = without_keys(capture).for_protocol(protocol);
+        backup.write(|out| capture.write_to(out), |written| Ok(check(written)?))
     };
     tasks::blocking(move || contained(write)).await?
 }

@@ -144,17 +144,19 @@ impl<M: StateMachine> Kind<M> {
     pub async fn create_with(&self, name: &str, state: M, origin: &Origin) -> Result<Group<M>> {
         names::check_restored(name)?;
         let (keys, numbers) = (origin.keys.clone(), origin.keys_of(name));
-        let encode = move || -> Result<(Vec<u8>, u32), BoxError> {
+        let encode = move || -> Result<(Vec<u8>, u32, u32), BoxError> {
             let mut body = Vec::new();
             keys.write(&numbers, &mut body)?;
-            let check = crc32fast::hash(&body) ^ value::encode(&state, &mut body)? as u32;
-            Ok((body, check))
+            let check = crc32fast::hash(&body);
+            let (digest, needed) = value::encode(&state, &mut body)?;
+            Ok((body, check ^ digest as u32, needed))
         };
         let encoded = on_thread("encode", move || Ok(encode())).await?;
-        let (body, check) = encoded
+        let (body, check, needed) = encoded
             .unwrap_or_else(|panic| Err(panic.into()))
             .map_err(|reason| Error::Invalid(format!("no group was created: {reason}")))?;
-        let backup = origin.backup(body.into(), check);
+        let mut backup = origin.backup(body.into(), check);
+        backup.meta.membership.protocol = needed.max(backup.meta.membership.protocol);
         Box::pin(self.kind.create_with(name, backup)).await.map(Group::new)
     }
 }

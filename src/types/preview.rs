@@ -10,6 +10,8 @@ use std::fmt::Write as _;
 const MAX_DEPTH: usize = 100;
 /// In the default codec, these bytes precede a value in format 2.
 const FORMAT_2: [u8; 2] = [0xc1, 2];
+/// These begin the header of format 4. It counts the `Some`s around each nil, which JSON omits.
+const FORMAT_4: [u8; 2] = [0xc1, 4];
 
 /// How bytes are shown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -116,9 +118,13 @@ impl Output {
         self.put('"');
     }
 
-    /// Writes a value of the default codec: in format 1, in format 2, or in both. None if the
+    /// Writes a value of the default codec: in format 1, 2 or both, or in format 4. None if the
     /// bytes are anything else.
     fn typed(&mut self, mut bytes: &[u8]) -> Option<()> {
+        if let Some(mut rest) = bytes.strip_prefix(&FORMAT_4) {
+            take(number(2, &mut rest)?, &mut rest)?;
+            bytes = rest;
+        }
         if !bytes.starts_with(&FORMAT_2) {
             self.value(&mut bytes, 0)?;
         }

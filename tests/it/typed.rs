@@ -234,14 +234,13 @@ impl StateMachine for Patches {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_value_that_would_arrive_changed_is_an_error_and_the_node_goes_on() {
+async fn nested_options_arrive_unchanged_in_commands_and_replies() {
     let dir = tempfile::tempdir().unwrap();
     let (patches, node) = start::<Patches>(dir.path());
-    for (value, outcome) in [(Some(None), Outcome::NotApplied), (None, Outcome::Applied)] {
-        let error = patches.propose([(0, value)].into()).await.unwrap_err();
-        assert!(error.outcome() == outcome && error.to_string().contains("Some(None)"), "{error}");
+    for value in [Some(None), None] {
+        assert_eq!(patches.propose([(0, value)].into()).await.unwrap(), Some(value));
     }
-    assert_eq!(patches.read(|p| p.0).await.unwrap(), 1);
+    assert_eq!(patches.read(|p| p.0).await.unwrap(), 2);
     assert!(MessagePack::decode::<u8>(&[0xc1, 3, 7]).unwrap_err().contains("format 3"));
     node.stop().await;
 }

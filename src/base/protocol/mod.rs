@@ -37,6 +37,10 @@ pub(crate) const GROUP_IDENTITY: u32 = 4;
 #[cfg(feature = "typed")]
 pub(crate) const PACKED_BYTES: u32 = 4;
 
+/// The first protocol version in which typed commands, replies and snapshots can hold `Some(None)`.
+#[cfg(feature = "typed")]
+pub(crate) const NIL_IN_SOME: u32 = 5;
+
 /// The first protocol version in which `Context::next_probe` returns a time.
 pub(crate) const PROBES: u32 = 4;
 
@@ -50,7 +54,7 @@ pub(crate) const DATABASE_RULES: u32 = 4;
 pub(crate) const CANCELLED_REMOVALS: u32 = 4;
 
 /// The protocol version of an imported backup: the first with today's formats of snapshots, so that
-/// a cluster which is held back can restore it.
+/// a cluster which is held back can restore it. A state that needs a later version gets that one.
 pub(crate) const IMPORTS: u32 = 4;
 
 /// The first release that reads version 1, version 2, and so on.
@@ -103,6 +107,28 @@ impl std::fmt::Display for Release {
         }
     }
 }
+
+/// A value cannot be written in the protocol version that the cluster uses.
+#[derive(Debug)]
+pub(crate) struct NeedsProtocol {
+    /// The subject of the message.
+    pub(crate) what: String,
+    pub(crate) needed: u32,
+    pub(crate) used: u32,
+}
+
+impl std::fmt::Display for NeedsProtocol {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(
+            f,
+            "{} needs protocol version {}, and the cluster uses {}: upgrade every member, and do \
+             not hold the version back with Config::max_protocol",
+            self.what, self.needed, self.used
+        )
+    }
+}
+
+impl std::error::Error for NeedsProtocol {}
 
 const fn number(digits: &str) -> u32 {
     match u32::from_str_radix(digits, 10) {

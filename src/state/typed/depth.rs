@@ -82,6 +82,14 @@ pub(super) fn split_item<'a>(bytes: &mut &'a [u8]) -> Option<&'a [u8]> {
     all.get(..all.len() - bytes.len())
 }
 
+/// How many values belong to the array or map with this head. 0 for a scalar.
+pub(super) fn values_after(mut item: &[u8]) -> u64 {
+    match next(&mut item) {
+        Some(Item::Level(values)) => values,
+        Some(Item::Plain) | None => 0,
+    }
+}
+
 enum Item {
     Plain,
     /// The head of an array or a map, with the number of values that follow.

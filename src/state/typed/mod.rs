@@ -21,6 +21,7 @@ mod handle;
 #[cfg(feature = "client")]
 mod lending;
 mod narrow;
+mod nils;
 pub(crate) mod remote;
 mod replicated;
 mod scalar;

@@ -1,14 +1,15 @@
 //! Writes a 128-bit number as an ordinary integer if it fits into 64 bits.
 //!
 //! rmp-serde writes 16 bytes otherwise, which an untagged enum may take for a string. It reads both
-//! forms.
+//! forms. The same wrapper applies the [`Style`] of a format.
 
 use std::any::type_name;
 
 use serde::ser::{self, Serialize, SerializeSeq as _, Serializer};
 
+use super::nils::{self, MAX_SOMES, TOO_MANY_SOMES};
 use super::scalar::packed_length;
-use super::shape::byte_of;
+use super::shape::{byte_of, somes_around_nil};
 
 /// Wraps a value, a serializer or a compound serializer, so that 128-bit integers at any depth are
 /// written as 64-bit ones where they fit.
@@ -19,13 +20,26 @@ pub(super) struct Narrow<T> {
 
 /// rmp-serde has other types of serializers for these, for which a program would compile each
 /// `Serialize` again.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Style {
-    Compact,
+#[derive(Clone, Copy)]
+pub(super) struct Style(u8);
+
+impl Style {
+    pub(super) const COMPACT: Self = Self(0);
     /// A type with two forms writes the readable one.
-    Readable,
+    pub(super) const READABLE: Self = Self(1);
     /// A long list of bytes becomes a `bin`.
-    Packed,
+    pub(super) const PACKED: Self = Self(2);
+    /// Each nil is reported to [`nils::note`].
+    pub(super) const NOTING_NILS: Self = Self(4);
+
+    pub(super) fn with(self, other: Self) -> Self {
+        Self(self.0 | other.0)
+    }
+
+    #[inline]
+    pub(super) fn has(self, other: Self) -> bool {
+        self.0 & other.0 != 0
+    }
 }
 
 impl<T: Serialize + ?Sized> Serialize for Narrow<&T> {
@@ -43,7 +57,7 @@ macro_rules! plain {
     )*};
 }
 
-/// Forwards the serializer methods for `Some` and newtypes.
+/// Forwards the serializer methods for newtypes.
 macro_rules! around {
     ($($name:ident($($arg:ident: $type:ty),*))*) => {$(
         fn $name<T: Serialize + ?Sized>(self, $($arg: $type,)* value: &T) -> Result<S::Ok, S::Error> {
@@ -84,12 +98,11 @@ impl<S: Serializer> Serializer for Narrow<S> {
         serialize_i8(v: i8) serialize_i16(v: i16) serialize_i32(v: i32) serialize_i64(v: i64)
         serialize_u8(v: u8) serialize_u16(v: u16) serialize_u32(v: u32) serialize_u64(v: u64)
         serialize_bool(v: bool) serialize_f32(v: f32) serialize_f64(v: f64) serialize_char(v: char)
-        serialize_str(v: &str) serialize_bytes(v: &[u8]) serialize_none() serialize_unit()
+        serialize_str(v: &str) serialize_bytes(v: &[u8])
         serialize_unit_struct(name: Name) serialize_unit_variant(name: Name, at: u32, variant: Name)
     }
 
     around! {
-        serialize_some()
         serialize_newtype_struct(name: Name)
         serialize_newtype_variant(name: Name, at: u32, variant: Name)
     }
@@ -102,6 +115,29 @@ impl<S: Serializer> Serializer for Narrow<S> {
         SerializeMap serialize_map(len: Option<usize>)
         SerializeStruct serialize_struct(name: Name, len: usize)
         SerializeStructVariant serialize_struct_variant(name: Name, at: u32, variant: Name, len: usize)
+    }
+
+    fn serialize_none(self) -> Result<S::Ok, S::Error> {
+        self.serialize_unit()
+    }
+
+    fn serialize_unit(self) -> Result<S::Ok, S::Error> {
+        if self.style.has(Style::NOTING_NILS) {
+            nils::note(0);
+        }
+        self.wrapped.serialize_unit()
+    }
+
+    fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result<S::Ok, S::Error> {
+        let somes = if self.style.has(Style::NOTING_NILS) { somes_around_nil(value) } else { 0 };
+        match somes {
+            0 => self.wrapped.serialize_some(&Narrow { wrapped: value, style: self.style }),
+            1..=MAX_SOMES => {
+                nils::note(somes);
+                self.wrapped.serialize_unit()
+            }
+            _ => Err(ser::Error::custom(TOO_MANY_SOMES)),
+        }
     }
 
     fn serialize_i128(self, value: i128) -> Result<S::Ok, S::Error> {
@@ -122,7 +158,7 @@ impl<S: Serializer> Serializer for Narrow<S> {
         let mut items = items.into_iter();
         let hint @ (least, most) = items.size_hint();
         if let Some(length) = packed_length(type_name::<I::Item>(), hint)
-            && self.style == Style::Packed
+            && self.style.has(Style::PACKED)
         {
             let mut bytes = vec![0; length];
             for byte in &mut bytes {
@@ -139,7 +175,7 @@ impl<S: Serializer> Serializer for Narrow<S> {
     }
 
     fn is_human_readable(&self) -> bool {
-        self.style == Style::Readable || self.wrapped.is_human_readable()
+        self.style.has(Style::READABLE) || self.wrapped.is_human_readable()
     }
 }
 

@@ -121,9 +121,12 @@ pub(crate) fn decode_value<T: DeserializeOwned, C: Codec>(what: &str, bytes: &[u
         .map_err(|reason| Error::Invalid(format!("the {what} cannot be decoded: {reason}")))
 }
 
-/// Turns a value of the default codec into plain MessagePack.
+/// Turns a value of the default codec into plain MessagePack, in which `Some(None)` is nil.
 #[cfg(feature = "client")]
-pub(crate) fn plain(value: Bytes) -> Bytes {
+pub(crate) fn plain(mut value: Bytes) -> Bytes {
+    if let header @ 1.. = value.len() - super::nils::split(&value).1.len() {
+        value = value.slice(header..);
+    }
     let prefix = codec::READABLE_PREFIX;
     if value.starts_with(&prefix) {
         return value.slice(prefix.len()..);

@@ -2,9 +2,9 @@
 
 use std::io::Write;
 
-use super::codec::{Subject, Unchecked, unpack};
+use super::codec::{Subject, Unchecked, newest_part, unpack};
 use super::{Codec, StateMachine};
-use crate::base::protocol::PACKED_BYTES;
+use crate::base::protocol::{NeedsProtocol, PACKED_BYTES};
 use crate::error::Error;
 use crate::store::stream::BoxError;
 
@@ -33,12 +33,8 @@ pub(super) fn write_state<M: StateMachine, C: Codec>(
 ) -> Result<(), BoxError> {
     let checked = encoded.check::<M, C>().map_err(|reason| unencodable(&reason))?;
     if checked.protocol > protocol {
-        return Err(unencodable(&format!(
-            "its encoding needs protocol version {}, and the cluster uses {protocol}: \
-             upgrade every member, and do not hold the version back with Config::max_protocol",
-            checked.protocol
-        ))
-        .into());
+        let what = unencodable(&newest_part(&checked.bytes));
+        return Err(NeedsProtocol { what, needed: checked.protocol, used: protocol }.into());
     }
     let plain = (checked.is_packed && protocol < PACKED_BYTES).then(|| unpack(&checked.bytes));
     Ok(out.write_all(&plain.flatten().unwrap_or(checked.bytes))?)

@@ -25,10 +25,15 @@ pub(crate) fn decode<T: Serialize + DeserializeOwned, C: Codec>(bytes: &[u8]) ->
 }
 
 /// Appends the state of a group to `out`. Returns its digest, which, unlike the bytes, does not
-/// depend on the order of a `HashMap`.
+/// depend on the order of a `HashMap`, and the protocol version that the bytes need.
 #[cfg(feature = "groups")]
-pub(crate) fn encode<M: StateMachine>(state: &M, out: &mut Vec<u8>) -> Result<u64, BoxError> {
-    write_state::<M, MessagePack>(encode_state::<M, MessagePack>(state)?, out, protocol::GROUPS)?;
+pub(crate) fn encode<M: StateMachine>(
+    state: &M,
+    out: &mut Vec<u8>,
+) -> Result<(u64, u32), BoxError> {
+    let encoded = encode_state::<M, MessagePack>(state)?;
+    let needed = encoded.protocol().max(protocol::GROUPS);
+    write_state::<M, MessagePack>(encoded, out, needed)?;
     // Not `feed_digest`, which may leave parts out.
-    DigestView::in_place(|hasher| hasher.serialize(state))?.compute()
+    Ok((DigestView::in_place(|hasher| hasher.serialize(state))?.compute()?, needed))
 }

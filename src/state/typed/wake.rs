@@ -94,7 +94,7 @@ impl<M: StateMachine, C: Codec> Machine<M, C> {
             let machine = Arc::get_mut(&mut state.machine).expect("invariant: it is reclaimed");
             if let Some(context) = self.journal.wake_before(first, deadline) {
                 if let Some(reply) = machine.wake(&context) {
-                    let (encoded, digest) = codec::encode_reply::<_, C>(&reply);
+                    let (encoded, digest) = codec::encode_reply::<_, C>(&reply, context.protocol);
                     self.replies.add(index, Some(digest));
                     self.journal.woke(context, encoded);
                 }
@@ -106,10 +106,9 @@ impl<M: StateMachine, C: Codec> Machine<M, C> {
                 // One at a time, so that each reuses the memory that the last one has freed.
                 let decoded = if count == 1 { Ok(ahead.take()) } else { decode(command) };
                 let decoded = decoded.inspect_err(|_| state.is_torn = true)?;
-                // A reply need not wait for a protocol version: a caller that cannot read its
-                // format could not have read this value in the older one.
                 let (encoded, digest) = decoded.map_or((Ok(Vec::new()), 0), |decoded| {
-                    codec::encode_reply::<_, C>(&machine.apply(decoded, &command.context))
+                    let reply = machine.apply(decoded, &command.context);
+                    codec::encode_reply::<_, C>(&reply, command.context.protocol)
                 });
                 // After a failure, the commands of the entry are marked to find the cause.
                 let is_alone = command.handling == Handling::Alone;

@@ -1,13 +1,15 @@
-//! The default codec, its two formats, and the check that a value survives a round trip.
+//! The default codec, its formats, and the check that a value survives a round trip.
 //!
 //! Some types have a compact and a readable form. serde expects the readable one under `tag`,
 //! `flatten` and `untagged`, whatever the codec has written. Format 1 holds the compact form, and
-//! format 2 the readable one.
+//! format 2 the readable one. Format 4 puts a header before either, for values such as `Some(None)`.
 //!
 //! Invariant: a node writes format 1 whenever that preserves the value, because every release reads
 //! it.
 
+mod explain;
 mod packed;
+mod path;
 
 use std::any::TypeId;
 use std::cell::Cell;
@@ -20,8 +22,11 @@ use super::Codec;
 use super::depth::{self, MAX_DEPTH, MAX_STATE_DEPTH, MAX_STORED_DEPTH, with_stack};
 use super::dropped;
 use super::narrow::{Narrow, Style};
-use super::shape::{Shape, reply_digest};
+use super::nils;
+use super::shape::{Shape, is_too_deep, reply_digest};
 use crate::base::buffers;
+use crate::base::protocol::{NIL_IN_SOME, NeedsProtocol};
+pub(super) use explain::newest_part;
 pub(super) use packed::unpack;
 
 /// Data in any format after format 1 begins with this byte, followed by the format number. No
@@ -40,10 +45,13 @@ const CHANGED: &str = "it would decode to a different value. The usual causes ar
     with an earlier variant that fits the same data, a flattened Option, a field that is \
     serialized but not deserialized, and a text that is built in the order of a HashSet or HashMap";
 
+const UNGATED: &str = "a value such as Some(None) needs protocol version 5, which a direct call of \
+    MessagePack::encode cannot check: pass it to a typed handle, or use an enum in its place";
+
 /// The default codec: [MessagePack](https://msgpack.org), with the names of fields and variants.
 ///
-/// It refuses `Some(None)` and `Some(())`, because it would read them as `None`, and values that
-/// are nested more than 1023 levels deep.
+/// It refuses values that are nested more than 1023 levels deep. `Some(None)`, `Some(())` and the
+/// like need protocol version 5, so it encodes them for a node or a client, but not in a direct call.
 #[derive(Clone, Copy, Debug)]
 pub struct MessagePack;
 
@@ -57,6 +65,10 @@ struct Call {
     notes_dropped: bool,
     /// Whether a packed value must decode as it is, which is all that earlier releases try.
     is_strict: bool,
+    /// Whether an error in decoding names its place.
+    names_path: bool,
+    /// Set by the call once it has written format 4.
+    has_nil_in_some: bool,
 }
 
 /// The kind of value being encoded or decoded, which sets the depth limit.
@@ -111,6 +123,8 @@ impl Call {
         subject: Subject::Own,
         notes_dropped: false,
         is_strict: false,
+        names_path: false,
+        has_nil_in_some: false,
     };
 
     /// Runs `work` with these options.
@@ -134,55 +148,77 @@ impl Codec for MessagePack {
             // For a `Serialize` that calls the codec itself: its bytes are a part of the value.
             CALL.set(Call { formats: Formats::Compact, ..call });
         }
-        let shape = Shape::of(value, call.subject.max_depth())?;
-        encode_with(call, shape, &|bytes, style| {
+        let write: Writer<'_> = &|bytes, style| {
             value
                 .serialize(Narrow { wrapped: &mut Serializer::new(bytes).with_struct_map(), style })
-        })
+        };
+        match Shape::of(value, call.subject.max_depth()) {
+            Ok(shape) if shape.has_nil_in_some => encode_with_counts(call, shape, write),
+            Ok(shape) => encode_with(call, shape, write),
+            Err(reason) => Err(explain::unwalked(
+                call.subject,
+                reason,
+                &|limit| is_too_deep(value, limit),
+                write,
+            )),
+        }
     }
 
     fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
         let Call { subject, notes_dropped, is_strict, .. } = CALL.get();
-        let (value, depth, style) = locate(bytes, subject)?;
+        let Located { value, depth, style, counts } = locate(bytes, subject)?;
         let mut reader = Deserializer::from_read_ref(value);
         reader.set_max_depth(MAX_STORED_DEPTH);
-        match with_stack(depth, || dropped::deserialize(&mut reader, notes_dropped, style)) {
+        match with_stack(depth, || dropped::deserialize(&mut reader, notes_dropped, style, counts))
+        {
             Ok(value) => Ok(value),
             // The type may have changed into one that reads only an array.
             Err(error) => match if is_strict { None } else { unpack(bytes) } {
                 Some(plain) => Self::decode(&plain),
-                None => Err(error.to_string()),
+                None => Err(explain::undecoded(&error, value, &mut reader)),
             },
         }
     }
 }
 
 type Written = Result<(), rmp_serde::encode::Error>;
+/// Appends a value in a style.
+type Writer<'a> = &'a dyn Fn(&mut Vec<u8>, Style) -> Written;
+
+/// As [`encode_with`], in format 4.
+#[cold]
+fn encode_with_counts(call: Call, shape: Shape, write: Writer<'_>) -> Result<Vec<u8>, String> {
+    if call.formats == Formats::Both {
+        return Err(UNGATED.to_owned());
+    }
+    CALL.set(Call { has_nil_in_some: true, ..CALL.get() });
+    encode_with(call, shape, &|bytes, style| {
+        let header = nils::header_of(|| write(bytes, style.with(Style::NOTING_NILS)))?;
+        bytes.splice(..0, header);
+        Ok(())
+    })
+}
 
 /// Has `write` append a value in the formats of this call.
-fn encode_with(
-    call: Call,
-    shape: Shape,
-    write: &dyn Fn(&mut Vec<u8>, Style) -> Written,
-) -> Result<Vec<u8>, String> {
+fn encode_with(call: Call, shape: Shape, write: Writer<'_>) -> Result<Vec<u8>, String> {
     let mut bytes = SCRATCH.try_with(Cell::take).unwrap_or_default();
     bytes.clear();
     let written = with_stack(shape.depth, || {
         match call.formats {
             Formats::Packed if shape.can_pack => {
-                return write(&mut bytes, Style::Packed).map(|()| bytes.extend(packed::SUFFIX));
+                return write(&mut bytes, Style::PACKED).map(|()| bytes.extend(packed::SUFFIX));
             }
-            Formats::Both if shape.has_two_forms => write(&mut bytes, Style::Compact)?,
+            Formats::Both if shape.has_two_forms => write(&mut bytes, Style::COMPACT)?,
             Formats::Compact | Formats::Packed | Formats::Both => {
-                return write(&mut bytes, Style::Compact);
+                return write(&mut bytes, Style::COMPACT);
             }
             Formats::Readable => {}
         }
         bytes.extend(READABLE_PREFIX);
-        write(&mut bytes, Style::Readable)
+        write(&mut bytes, Style::READABLE)
     });
     SHAPE.set(Some(shape));
-    written.map_err(|error| error.to_string())?;
+    written.map_err(|error| explain::unwritten(call.subject, error.to_string(), &bytes))?;
     if bytes.capacity() > MAX_SCRATCH {
         return Ok(bytes);
     }
@@ -192,31 +228,46 @@ fn encode_with(
     Ok(exact)
 }
 
-/// Returns the encoding in `bytes` that is to be decoded, its depth, and its style.
-fn locate(bytes: &[u8], subject: Subject) -> Result<(&[u8], usize, Style), String> {
+/// The MessagePack that is to be decoded, and how it was written.
+struct Located<'a> {
+    value: &'a [u8],
+    depth: usize,
+    style: Style,
+    /// Empty unless it has format 4.
+    counts: &'a [u8],
+}
+
+fn locate(bytes: &[u8], subject: Subject) -> Result<Located<'_>, String> {
     if depth::is_plainly_shallow(bytes) {
-        return Ok((bytes, depth::SHALLOW, Style::Compact));
+        return Ok(Located {
+            value: bytes,
+            depth: depth::SHALLOW,
+            style: Style::COMPACT,
+            counts: &[],
+        });
     }
+    let (counts, bytes) = nils::split(bytes);
     let limit = subject.max_depth();
     let (depth, rest) = match bytes {
         [LATER_FORMAT, format, ..] if *format != READABLE => {
             return Err(format!(
-                "the data is encoded in format {format}, but this release of raftline reads only \
-                 formats 1 and {READABLE}"
+                "the data is damaged or encoded in format {format}: this release of raftline reads \
+                 only formats 1, 2 and 4"
             ));
         }
         [LATER_FORMAT, ..] => (0, bytes),
         _ => depth::of_bytes(bytes, limit)?,
     };
-    match rest {
+    let (value, depth, style) = match rest {
         [LATER_FORMAT, READABLE, readable @ ..]
             if subject == Subject::Own || rest.len() == bytes.len() =>
         {
-            Ok((readable, depth::of_bytes(readable, limit)?.0, Style::Readable))
+            (readable, depth::of_bytes(readable, limit)?.0, Style::READABLE)
         }
-        _ if rest == packed::SUFFIX => Ok((bytes, depth, Style::Packed)),
-        _ => Ok((bytes, depth, Style::Compact)),
-    }
+        _ if rest == packed::SUFFIX => (bytes, depth, Style::PACKED),
+        _ => (bytes, depth, Style::COMPACT),
+    };
+    Ok(Located { value, depth, style, counts })
 }
 
 /// Decodes bytes from the log, from a snapshot or from a reply, which an earlier release may have
@@ -248,6 +299,7 @@ pub(super) struct Unchecked {
     subject: Subject,
     compact: Vec<u8>,
     is_packed: bool,
+    has_nil_in_some: bool,
     readable: Option<Vec<u8>>,
     /// The shape of the original value. `None` for other codecs, which need not preserve a value
     /// exactly.
@@ -262,11 +314,21 @@ pub(super) struct Checked {
     pub(super) is_packed: bool,
 }
 
+/// Checks a candidate. The flag asks for a path in the error, which only the last candidate needs.
+type Check<'a> = &'a dyn Fn(&[u8], bool) -> Result<(), String>;
+
 impl Unchecked {
     /// # Errors
     /// If the codec fails.
     pub(super) fn new<T: Serialize, C: Codec>(subject: Subject, value: &T) -> Result<Self, String> {
-        let encode = |formats| Call { formats, subject, ..Call::OWN }.run(|| C::encode(value));
+        let mut has_nil_in_some = false;
+        let mut encode = |formats| {
+            Call { formats, subject, ..Call::OWN }.run(|| {
+                let encoded = C::encode(value);
+                has_nil_in_some |= CALL.get().has_nil_in_some;
+                encoded
+            })
+        };
         let is_default = TypeId::of::<C>() == TypeId::of::<MessagePack>();
         let packs = is_default && matches!(subject, Subject::Command | Subject::State);
         SHAPE.set(None);
@@ -275,7 +337,14 @@ impl Unchecked {
         let has_two_forms = shape.is_some_and(|shape| shape.has_two_forms);
         let readable = has_two_forms.then(|| encode(Formats::Readable)).transpose()?;
         let is_packed = packs && shape.is_some_and(|shape| shape.can_pack);
-        Ok(Self { is_packed, subject, compact, readable, shape: shape.filter(|_| is_default) })
+        let shape = shape.filter(|_| is_default);
+        Ok(Self { is_packed, has_nil_in_some, subject, compact, readable, shape })
+    }
+
+    /// The protocol version that every candidate needs, or 0 for any.
+    #[inline]
+    pub(super) fn protocol(&self) -> u32 {
+        if self.has_nil_in_some { NIL_IN_SOME } else { 0 }
     }
 
     /// The size in the first format, in bytes.
@@ -297,30 +366,34 @@ impl Unchecked {
         self,
     ) -> Result<Checked, String> {
         let (subject, shape) = (self.subject, self.shape);
-        self.choose(&|bytes| {
-            let call = Call { subject, is_strict: true, ..Call::OWN };
+        self.choose(&|bytes, names_path| {
+            let call = Call { subject, is_strict: true, names_path, ..Call::OWN };
             let back: T = call
                 .run(|| C::decode(bytes))
                 .map_err(|reason| format!("its encoding cannot be decoded again ({reason})"))?;
             match shape {
                 Some(shape) if !Shape::of(&back, subject.max_depth())?.matches(shape) => {
-                    Err(CHANGED.to_owned())
+                    Err(explain::changed(call, bytes, &|| C::encode(&back)))
                 }
                 _ => Ok(()),
             }
         })
     }
 
-    fn choose(self, check: &dyn Fn(&[u8]) -> Result<(), String>) -> Result<Checked, String> {
-        let Err(reason) = check(&self.compact) else {
-            return Ok(Checked { bytes: self.compact, protocol: 0, is_packed: self.is_packed });
+    fn choose(self, check: Check<'_>) -> Result<Checked, String> {
+        let protocol = self.protocol();
+        let is_state = self.subject == Subject::State;
+        let names_path = is_state && !self.is_packed && self.readable.is_none();
+        let Err(reason) = check(&self.compact, names_path) else {
+            return Ok(Checked { bytes: self.compact, protocol, is_packed: self.is_packed });
         };
         if let Some(compact) = self.is_packed.then(|| unpack(&self.compact)).flatten() {
             drop(self.compact);
             return Self { compact, is_packed: false, ..self }.choose(check);
         }
         let bytes = self.readable.ok_or(reason)?;
-        check(&bytes).map(|()| Checked { bytes, protocol: READABLE_PROTOCOL, is_packed: false })
+        let protocol = protocol.max(READABLE_PROTOCOL);
+        check(&bytes, is_state).map(|()| Checked { bytes, protocol, is_packed: false })
     }
 }
 
@@ -336,14 +409,23 @@ pub(super) fn encode_checked<T: Serialize + DeserializeOwned, C: Codec>(
 ///
 /// The round-trip check runs only to choose between two formats: every replica encodes every reply,
 /// and a failed check could not undo the command anyway.
+///
+/// `protocol` is the version of the entry. Snapshots hold the replies to commands with keys, so
+/// below version 5 a reply in format 4 fails, as it does on a replica with an older release.
 pub(super) fn encode_reply<T: Serialize + DeserializeOwned, C: Codec>(
     reply: &T,
+    protocol: u32,
 ) -> (Result<Vec<u8>, String>, u64) {
     let encoded = match Unchecked::new::<T, C>(Subject::Message, reply) {
         Ok(encoded) => encoded,
         Err(reason) => return (Err(reason), reply_digest(reply)),
     };
     let digest = encoded.shape.map_or_else(|| reply_digest(reply), |shape| shape.digest);
+    if encoded.has_nil_in_some && protocol < NIL_IN_SOME {
+        let what = "a value such as Some(None)".to_owned();
+        let error = NeedsProtocol { what, needed: NIL_IN_SOME, used: protocol };
+        return (Err(error.to_string()), digest);
+    }
     let Some(compact) = encoded.readable.as_ref().map(|_| encoded.compact.clone()) else {
         return (Ok(encoded.compact), digest);
     };

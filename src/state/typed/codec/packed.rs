@@ -7,15 +7,18 @@
 //! [`unpack`] needs no type, and returns exactly the bytes that the value has without packing.
 
 use crate::state::typed::depth::{self, MAX_STORED_DEPTH};
+use crate::state::typed::nils;
 use crate::state::typed::scalar::MIN_PACKED;
 
 pub(super) const SUFFIX: [u8; 2] = [super::LATER_FORMAT, 3];
 
 /// None if `bytes` is not a packed value.
 pub(in crate::state::typed) fn unpack(bytes: &[u8]) -> Option<Vec<u8>> {
-    let mut rest = bytes.strip_suffix(&SUFFIX)?;
-    depth::of_bytes(bytes, MAX_STORED_DEPTH).ok().filter(|(_, after)| *after == SUFFIX)?;
+    let (_, value) = nils::split(bytes);
+    let mut rest = value.strip_suffix(&SUFFIX)?;
+    depth::of_bytes(value, MAX_STORED_DEPTH).ok().filter(|(_, after)| *after == SUFFIX)?;
     let mut out = Vec::with_capacity(bytes.len());
+    out.extend_from_slice(&bytes[..bytes.len() - value.len()]);
     while let Some(item) = depth::split_item(&mut rest) {
         match item {
             [0xc4, _, list @ ..] | [0xc5, _, _, list @ ..] | [0xc6, _, _, _, _, list @ ..]

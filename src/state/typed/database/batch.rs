@@ -184,7 +184,7 @@ impl<X> Attempt<'_, X> {
         match outcome {
             Ok(None) => {}
             Ok(Some(reply)) => {
-                let (encoded, digest) = encode_reply::<_, C>(&reply);
+                let (encoded, digest) = encode_reply::<_, C>(&reply, context.protocol);
                 self.progress.replies.add(context.index, Some(digest));
                 self.progress.journal.woke(context, encoded);
             }
@@ -230,7 +230,7 @@ impl<X> Attempt<'_, X> {
                 let reply = call::<T, _, _>(&mut self.tx, |tx| {
                     tx.apply(decode_command::<_, C>(command)?, context)
                 });
-                reply.map(|reply| encode_reply::<_, C>(&reply))
+                reply.map(|reply| encode_reply::<_, C>(&reply, context.protocol))
             }
         };
         let outcome = match applied {

@@ -15,6 +15,7 @@ use super::queue::{Queue, Source};
 use super::turns::{Interrupt, MAX_READS, Turns};
 use super::{Backend, Database, Readers, View, ViewOf};
 use crate::base::lock::lock;
+use crate::base::protocol::NEWEST;
 use crate::call::reply::clock::Time;
 use crate::error::{Error, Result};
 use crate::mailbox::Mailbox;
@@ -244,7 +245,8 @@ impl<T: Backend, C: Codec> Durable<Database<T, C>> {
         self.store_mut().answer = Some(|readers, query| {
             let query = decode_as::<T::Query, C>(Subject::Message, query)
                 .map_err(|reason| Error::rejected(format!("not a query: {reason}")))?;
-            let answer = encode_reply::<_, C>(&T::answer(readers, &readers.view()?, query)?).0;
+            let answer =
+                encode_reply::<_, C>(&T::answer(readers, &readers.view()?, query)?, NEWEST).0;
             answer.map_err(|why| Error::rejected(format!("the answer cannot be encoded: {why}")))
         });
         self

@@ -8,6 +8,7 @@
 //! - The decoded value and any error are the same as without the notes, and a packed value
 //!   decodes to the same as its arrays, or not at all.
 //! - Only names of structs, variants and fields are noted, never keys of maps or values.
+//! - A value in format 4 decodes only if each of its nils was matched with its count of `Some`s.
 
 use std::cell::{Cell, RefCell};
 use std::fmt;
@@ -15,6 +16,7 @@ use std::fmt;
 use serde::de::{self, Deserialize, DeserializeSeed, Deserializer, Visitor};
 
 use super::narrow::Style;
+use super::nils::Nil;
 use super::scalar::MIN_PACKED;
 
 /// Further fields are not noted.
@@ -75,18 +77,28 @@ impl fmt::Display for Fields {
 }
 
 /// Decodes a value. If `notes_dropped`, [`Fields::collect`] gets the fields that it skips.
-/// `style` is that in which it was written.
+/// `style` is that in which it was written, and `counts` are those of format 4, if any.
 ///
-/// Both are flags and not types, because a program compiles the `Deserialize` of each of its types
+/// These are values and not types, because a program compiles the `Deserialize` of each of its types
 /// once for each type of deserializer.
 pub(super) fn deserialize<'de, T: Deserialize<'de>, D: Deserializer<'de>>(
     deserializer: D,
     notes_dropped: bool,
     style: Style,
+    counts: &'de [u8],
 ) -> Result<T, D::Error> {
-    let decoding =
-        &Decoding { notes_dropped, style, text: Cell::new(""), needs_arrays: false.into() };
-    match T::deserialize(Noting(deserializer, Place { decoding, owner: None, is_list: false })) {
+    let decoding = &Decoding {
+        notes_dropped,
+        style,
+        counts,
+        nils: Cell::new(0),
+        text: Cell::new(""),
+        needs_arrays: false.into(),
+    };
+    match T::deserialize(Place { decoding, owner: None, is_list: false }.wrap(deserializer)) {
+        Ok(_) if decoding.nils.get() != counts.len() => {
+            Err(de::Error::custom("the type reads another number of nils than was written"))
+        }
         Ok(_) if decoding.needs_arrays.get() => Err(de::Error::custom("a packed list is misread")),
         result => result,
     }
@@ -96,6 +108,10 @@ pub(super) fn deserialize<'de, T: Deserialize<'de>, D: Deserializer<'de>>(
 struct Decoding<'de> {
     notes_dropped: bool,
     style: Style,
+    /// For each nil, the number of `Some`s around it. Empty unless the value has format 4.
+    counts: &'de [u8],
+    /// How many nils of a value in format 4 were read.
+    nils: Cell<usize>,
     /// The last string that was read. At the start of a field or variant, that is its name.
     text: Cell<&'de str>,
     /// Whether a type may have read a packed list differently from an array, such as for a text.
@@ -103,10 +119,21 @@ struct Decoding<'de> {
 }
 
 impl Decoding<'_> {
+    /// Notes that a nil was read, and returns the number of `Some`s around it.
+    #[inline]
+    fn next_nil(&self) -> u8 {
+        if self.counts.is_empty() { 0 } else { self.next_count() }
+    }
+
+    #[cold]
+    fn next_count(&self) -> u8 {
+        self.counts.get(self.nils.replace(self.nils.get() + 1)).copied().unwrap_or(0)
+    }
+
     /// Notes that something of this length was not read as a list.
     #[inline]
     fn suspect(&self, length: usize) {
-        if self.style == Style::Packed && length >= MIN_PACKED {
+        if self.style.has(Style::PACKED) && length >= MIN_PACKED {
             self.needs_arrays.set(true);
         }
     }
@@ -152,7 +179,10 @@ impl<'a, 'de> Place<'a, 'de> {
 }
 
 /// Wraps a deserializer, a visitor, a seed or an accessor, and all that it passes on.
-struct Noting<'a, 'de, T>(T, Place<'a, 'de>);
+///
+/// `ANY` marks the visitor of `deserialize_any`, for which a unit may stand for a `Some`. It is a
+/// constant, so that a program does not compile that case for its other visitors.
+struct Noting<'a, 'de, T, const ANY: bool = false>(T, Place<'a, 'de>);
 
 macro_rules! requests {
     ($($name:ident $(($($arg:ident: $type:ty),*))?)*) => {$(
@@ -170,10 +200,15 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Noting<'_, 'de, D> {
         deserialize_u8 deserialize_u16 deserialize_u32 deserialize_u64 deserialize_u128
         deserialize_f32 deserialize_f64 deserialize_bool deserialize_char deserialize_unit
         deserialize_str deserialize_string deserialize_bytes deserialize_byte_buf
-        deserialize_any deserialize_option deserialize_map deserialize_identifier
+        deserialize_option deserialize_map deserialize_identifier
         deserialize_unit_struct(name: Name) deserialize_newtype_struct(name: Name)
         deserialize_tuple(len: usize) deserialize_tuple_struct(name: Name, len: usize)
         deserialize_enum(name: Name, variants: Names)
+    }
+
+    fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
+        let visitor: Noting<'_, 'de, V, true> = Noting(visitor, self.1.within(None));
+        self.0.deserialize_any(visitor)
     }
 
     fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
@@ -192,11 +227,15 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Noting<'_, 'de, D> {
 
     fn deserialize_ignored_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
         self.1.note_skipped();
-        self.0.deserialize_ignored_any(visitor)
+        if self.1.decoding.counts.is_empty() {
+            return self.0.deserialize_ignored_any(visitor);
+        }
+        // The nils in a skipped value have counts too.
+        self.0.deserialize_ignored_any(self.1.within(None).wrap(visitor))
     }
 
     fn is_human_readable(&self) -> bool {
-        self.1.decoding.style == Style::Readable || self.0.is_human_readable()
+        self.1.decoding.style.has(Style::READABLE) || self.0.is_human_readable()
     }
 }
 
@@ -214,7 +253,7 @@ macro_rules! compounds {
     )*};
 }
 
-impl<'de, V: Visitor<'de>> Visitor<'de> for Noting<'_, 'de, V> {
+impl<'de, V: Visitor<'de>, const ANY: bool> Visitor<'de> for Noting<'_, 'de, V, ANY> {
     type Value = V::Value;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -225,13 +264,28 @@ impl<'de, V: Visitor<'de>> Visitor<'de> for Noting<'_, 'de, V> {
         visit_i8(v: i8) visit_i16(v: i16) visit_i32(v: i32) visit_i64(v: i64) visit_i128(v: i128)
         visit_u8(v: u8) visit_u16(v: u16) visit_u32(v: u32) visit_u64(v: u64) visit_u128(v: u128)
         visit_f32(v: f32) visit_f64(v: f64) visit_bool(v: bool) visit_char(v: char)
-        visit_str(v: &str) visit_string(v: String) visit_none() visit_unit()
+        visit_str(v: &str) visit_string(v: String)
         visit_bytes(v: &[u8]) visit_byte_buf(v: Vec<u8>)
     }
 
     compounds! {
         visit_some(Deserializer<'de>) visit_newtype_struct(Deserializer<'de>)
         visit_enum(de::EnumAccess<'de>)
+    }
+
+    fn visit_none<E: de::Error>(self) -> Result<V::Value, E> {
+        match self.1.decoding.next_nil() {
+            0 => self.0.visit_none(),
+            somes => self.0.visit_some(Nil::<E>::inside(somes - 1)),
+        }
+    }
+
+    fn visit_unit<E: de::Error>(self) -> Result<V::Value, E> {
+        let somes = self.1.decoding.next_nil();
+        if ANY && somes > 0 {
+            return self.0.visit_some(Nil::<E>::inside(somes - 1));
+        }
+        self.0.visit_unit()
     }
 
     fn visit_borrowed_str<E: de::Error>(self, text: &'de str) -> Result<V::Value, E> {

@@ -1,8 +1,4 @@
-//! Walks a value through serde: computes its depth and digest, and refuses what MessagePack cannot
-//! represent.
-//!
-//! MessagePack writes `None` and `()` as nil, and `Some(x)` as `x`. So `Some(None)` and `Some(())`
-//! would come back as `None`, and a replica that restores a snapshot would differ from the others.
+//! Walks a value through serde: computes its depth and digest, and finds the format that it needs.
 //!
 //! Invariants:
 //! - Replicas compare digests, so these depend on neither the architecture nor the compiler. A
@@ -41,6 +37,8 @@ pub(super) struct Shape {
     pub(super) has_two_forms: bool,
     /// Whether it holds long lists of bytes, and no long `bin` that would be taken for one.
     pub(super) can_pack: bool,
+    /// Whether it holds a value such as `Some(None)`, which plain MessagePack turns into `None`.
+    pub(super) has_nil_in_some: bool,
     /// A hash of types, names and values. It ignores the order in maps and sequences, which hashed
     /// collections do not keep. It is never stored.
     ///
@@ -53,14 +51,21 @@ pub(super) struct Shape {
 
 impl Shape {
     /// # Errors
-    /// The value has more levels than `limit`, holds a `Some` that would be read as `None`, or
-    /// fails to serialize.
+    /// The value has more levels than `limit`, or fails to serialize.
     pub(super) fn of<T: Serialize + ?Sized>(value: &T, limit: usize) -> Result<Self, String> {
-        let found = Found { limit, refuses_nil_in_some: true, ..Found::default() };
+        let found = Found { limit, ..Found::default() };
         let digest = value.serialize(found.walk()).map_err(|e| e.to_string())?;
         let (depth, has_two_forms) = (found.depth.get(), found.has_two_forms.get());
         let can_pack = found.has_byte_list.get() && !found.has_long_bin.get();
-        Ok(Self { depth, has_two_forms, can_pack, digest, blanks: found.blanks.get() })
+        let has_nil_in_some = found.somes.get() > 0;
+        Ok(Self {
+            depth,
+            has_two_forms,
+            can_pack,
+            has_nil_in_some,
+            digest,
+            blanks: found.blanks.get(),
+        })
     }
 
     /// Whether both values are the same, including their blank fields.
@@ -100,10 +105,28 @@ pub(super) fn byte_of<T: Serialize>(item: &T) -> u8 {
     item.serialize(Found { returns_byte: true, ..Found::default() }.walk()).unwrap_or(0) as u8
 }
 
+/// How many `Some`s are around the nil that `Some(value)` is written as, or 0 if it is no nil.
+#[cold]
+pub(super) fn somes_around_nil<T: Serialize + ?Sized>(value: &T) -> u8 {
+    let found = Found { limit: MAX_STORED_DEPTH, stops_at_compound: true, ..Found::default() };
+    _ = value.serialize(Walk { depth: found.limit, somes: 1, ..found.walk() });
+    found.somes.get()
+}
+
+/// Whether the value exceeds `limit` levels before it ends or fails to serialize.
+pub(super) fn is_too_deep<T: Serialize + ?Sized>(value: &T, limit: usize) -> bool {
+    let found = Found { limit, ..Found::default() };
+    _ = value.serialize(found.walk());
+    found.depth.get() > limit
+}
+
 #[derive(Default)]
 struct Found<'a> {
     limit: usize,
-    refuses_nil_in_some: bool,
+    /// Set only in [`somes_around_nil`].
+    stops_at_compound: bool,
+    /// The number of `Some`s around the last nil that had any.
+    somes: Cell<u8>,
     /// Present only in [`state_digest`].
     state: Option<&'a StateWalk<'a>>,
     depth: Cell<usize>,
@@ -116,9 +139,18 @@ struct Found<'a> {
 }
 
 impl Found<'_> {
+    #[cold]
+    fn refuse_depth(&self) -> Error {
+        self.depth.set(usize::MAX);
+        if self.stops_at_compound {
+            return Error::DepthLimitExceeded;
+        }
+        Error::custom(too_deep(self.limit))
+    }
+
     #[inline]
     fn walk(&self) -> Walk<'_> {
-        Walk { found: self, depth: 0, calls: 0, in_some: false, origin: Origin::Unknown }
+        Walk { found: self, depth: 0, calls: 0, somes: 0, origin: Origin::Unknown }
     }
 }
 
@@ -127,8 +159,8 @@ struct Walk<'a> {
     found: &'a Found<'a>,
     depth: usize,
     calls: usize,
-    /// Whether the value is directly inside a `Some`.
-    in_some: bool,
+    /// How many `Some`s are directly around the value.
+    somes: u8,
     origin: Origin,
 }
 
@@ -137,10 +169,10 @@ impl<'a> Walk<'a> {
     fn begin(self, levels: usize, digest: u64) -> Result<Parts<'a>, Error> {
         let depth = self.depth + levels;
         if depth > self.found.limit {
-            return Err(Error::custom(too_deep(self.found.limit)));
+            return Err(self.found.refuse_depth());
         }
         self.found.depth.set(self.found.depth.get().max(depth));
-        let walk = Self { depth, in_some: false, ..self };
+        let walk = Self { depth, somes: 0, ..self };
         Ok(Parts { walk, digest, key: 0, entries: Entries::Unknown, first_in_doubt: None })
     }
 
@@ -160,7 +192,7 @@ impl<'a> Walk<'a> {
     /// [`Walk::part`] for each of its types.
     fn deep(self, serialize: &dyn Fn() -> Result<u64, Error>) -> Result<u64, Error> {
         if self.calls > CALLS_PER_LEVEL * self.found.limit {
-            return Err(Error::custom(too_deep(self.found.limit)));
+            return Err(self.found.refuse_depth());
         }
         stacker::maybe_grow(RED_ZONE, NEW_STACK, || match self.found.state {
             Some(state) => state.mark_stack(serialize),
@@ -209,11 +241,12 @@ impl<'a> Walk<'a> {
         Ok(unordered_bytes(kind, bytes))
     }
 
-    fn nil(self, digest: u64) -> Result<u64, Error> {
-        let reason = "MessagePack would turn Some(None) or Some(()) into None: use an enum or a bool \
-                      in its place, or another typed::Codec";
-        let is_refused = self.in_some && self.found.refuses_nil_in_some;
-        if is_refused { Err(Error::custom(reason)) } else { Ok(digest) }
+    #[inline]
+    fn nil(self, digest: u64) -> u64 {
+        if self.somes > 0 {
+            self.found.somes.set(self.somes);
+        }
+        digest
     }
 }
 
@@ -306,15 +339,15 @@ impl<'a> Serializer for Walk<'a> {
     }
 
     fn serialize_none(self) -> Result<u64, Error> {
-        self.nil(17)
+        Ok(self.nil(17))
     }
 
     fn serialize_unit(self) -> Result<u64, Error> {
-        self.nil(18)
+        Ok(self.nil(18))
     }
 
     fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result<u64, Error> {
-        Ok(mix(19, Self { in_some: true, ..self }.field(value)?))
+        Ok(mix(19, Self { somes: self.somes.saturating_add(1), ..self }.field(value)?))
     }
 
     fn serialize_unit_struct(self, name: Name) -> Result<u64, Error> {

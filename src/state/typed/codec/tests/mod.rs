@@ -5,10 +5,14 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use serde::Deserialize;
 
 use super::*;
+use crate::base::protocol::NEWEST;
 
 macro_rules! types {
-    ($($item:item)*) => { $(#[derive(Debug, PartialEq, Serialize, Deserialize)] $item)* };
+    ($($item:item)*) => { $(#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)] $item)* };
 }
+
+mod options;
+mod paths;
 
 types! {
     #[serde(tag = "type")] enum Tagged<T> { One { value: T } }
@@ -75,11 +79,11 @@ fn a_value_that_would_not_come_back_is_refused() {
 
 fn judge<T: Serialize + DeserializeOwned + PartialEq + Debug>(value: T) {
     let back: T = rmp_serde::from_slice(&rmp_serde::to_vec_named(&value).unwrap()).unwrap();
-    assert_eq!(Shape::of(&value, 9).is_ok(), back == value, "{value:?}");
+    assert_eq!(Shape::of(&value, 9).unwrap().has_nil_in_some, back != value, "{value:?}");
 }
 
 #[test]
-fn exactly_the_values_that_would_change_are_refused() {
+fn exactly_the_values_that_would_change_need_format_4() {
     judge(Some(()));
     judge(Some(Unit));
     judge(Some(Ok::<(), ()>(())));
@@ -141,13 +145,17 @@ fn a_state_machine_reads_bytes_of_the_bare_codec_as_release_0_2_does() {
 
 #[test]
 fn replies_and_deep_states_that_release_0_2_carried_still_pass() {
-    let reply = encode_reply::<_, MessagePack>(&Either::<f64, i64>::B(1)).0;
+    let reply = encode_reply::<_, MessagePack>(&Either::<f64, i64>::B(1), NEWEST).0;
     assert_eq!(reply, Ok(vec![1]));
     let tagged = Tagged::One { value: IpAddr::from(IP) };
-    let reply = encode_reply::<_, MessagePack>(&tagged).0.unwrap();
+    let reply = encode_reply::<_, MessagePack>(&tagged, NEWEST).0.unwrap();
     assert_eq!(decode_stored::<_, MessagePack>(&reply), Ok(tagged));
     let state = Unchecked::new::<_, MessagePack>(Subject::State, &nested(2 * MAX_DEPTH)).unwrap();
     assert!(state.check::<Filter, MessagePack>().is_ok());
+}
+
+fn as_state<T: Serialize + DeserializeOwned>(value: &T) -> Result<Checked, String> {
+    Unchecked::new::<T, MessagePack>(Subject::State, value)?.check::<T, MessagePack>()
 }
 
 fn as_command<T: Serialize + DeserializeOwned>(value: &T) -> Checked {

@@ -8,7 +8,7 @@ use crate::state::typed::Machine;
 use crate::store::digest::{Internals, ReplyDigests};
 use crate::store::{Command, Context, Store};
 
-/// A queue that has a view if `VIEW` is true. Its reply to 0 cannot be encoded.
+/// A queue that has a view if `VIEW` is true. Its reply to 0 cannot be encoded in protocol 4.
 #[derive(Clone, Default, Serialize, Deserialize)]
 struct Queue<const VIEW: bool> {
     items: Vec<u32>,
@@ -33,7 +33,10 @@ impl<const VIEW: bool> StateMachine for Queue<VIEW> {
 }
 
 async fn apply<const VIEW: bool>(store: &mut Machine<Queue<VIEW>>, items: &[u8]) {
-    let context = |item: &u8| Context::new(u64::from(*item) + 1, SystemTime::UNIX_EPOCH);
+    let context = |item: &u8| Context {
+        protocol: 4,
+        ..Context::new(u64::from(*item) + 1, SystemTime::UNIX_EPOCH)
+    };
     let command = |item| Command::new(std::slice::from_ref(item), context(item));
     store.apply_commands(&items.iter().map(command).collect::<Vec<_>>()).await;
 }

@@ -13,6 +13,7 @@ use serde::{Deserialize, Serializer};
 use serde_json::{Value, json};
 
 use super::*;
+use crate::base::protocol::NEWEST;
 use crate::state::typed::codec::encode_reply;
 use crate::state::typed::{Codec, MessagePack};
 use crate::types::digest::StateDigest;
@@ -22,8 +23,8 @@ fn state<T: Serialize>(value: T) -> StateDigest {
 }
 
 fn reply<T: Serialize + DeserializeOwned>(value: T) -> u64 {
-    let digest = encode_reply::<T, MessagePack>(&value).1;
-    assert_eq!(digest, encode_reply::<T, Json>(&value).1, "the codec must not matter");
+    let digest = encode_reply::<T, MessagePack>(&value, NEWEST).1;
+    assert_eq!(digest, encode_reply::<T, Json>(&value, NEWEST).1, "the codec must not matter");
     digest
 }
 

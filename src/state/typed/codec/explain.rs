@@ -1,0 +1,85 @@
+//! Words the failures of the default codec. For a state, it adds the path of the value at fault.
+
+use rmp_serde::Deserializer;
+use rmp_serde::decode::{Error, ReadRefReader};
+
+use super::{CALL, CHANGED, Call, Formats, READABLE_PREFIX, Subject, Writer, path};
+use crate::state::typed::depth::{MAX_STATE_DEPTH, with_stack};
+use crate::state::typed::narrow::Style;
+use crate::state::typed::nils;
+
+/// The error of a deeper state has no path, because writing it may overflow the largest stack.
+const MAX_TRACED_DEPTH: usize = 4 * MAX_STATE_DEPTH;
+
+/// The MessagePack after the prefixes of formats 4 and 2.
+fn bare(bytes: &[u8]) -> &[u8] {
+    let (_, value) = nils::split(bytes);
+    value.strip_prefix(&READABLE_PREFIX).unwrap_or(value)
+}
+
+/// The value is too deep, or fails to serialize. Writing it anyway shows where.
+#[cold]
+pub(super) fn unwalked(
+    subject: Subject,
+    reason: String,
+    is_too_deep: &dyn Fn(usize) -> bool,
+    write: Writer<'_>,
+) -> String {
+    if subject != Subject::State || is_too_deep(MAX_TRACED_DEPTH) {
+        return reason;
+    }
+    let mut bytes = Vec::new();
+    _ = with_stack(MAX_TRACED_DEPTH, || write(&mut bytes, Style::PACKED));
+    unwritten(subject, reason, &bytes)
+}
+
+/// The serializer has failed after it has written `bytes`.
+#[cold]
+pub(super) fn unwritten(subject: Subject, reason: String, bytes: &[u8]) -> String {
+    if subject != Subject::State {
+        return reason;
+    }
+    format!("at {}, {reason}", path::of_unwritten(bare(bytes), MAX_STATE_DEPTH))
+}
+
+/// `reader` has failed to decode `bytes`.
+#[cold]
+pub(super) fn undecoded<'a>(
+    error: &Error,
+    bytes: &'a [u8],
+    reader: &mut Deserializer<ReadRefReader<'a, [u8]>>,
+) -> String {
+    if !CALL.get().names_path {
+        return error.to_string();
+    }
+    format!("{error}, after reading {}", path::of_last_read(bytes, reader))
+}
+
+/// `bytes` have decoded to another value, which `encode` encodes.
+#[cold]
+pub(super) fn changed(
+    call: Call,
+    bytes: &[u8],
+    encode: &dyn Fn() -> Result<Vec<u8>, String>,
+) -> String {
+    let is_readable = nils::split(bytes).1.starts_with(&READABLE_PREFIX);
+    let formats = if is_readable { Formats::Readable } else { Formats::Compact };
+    let Some(Ok(again)) = call.names_path.then(|| Call { formats, ..call }.run(encode)) else {
+        return CHANGED.to_owned();
+    };
+    match path::of_difference(bare(bytes), bare(&again)) {
+        Some(path) => format!("at {path}, {CHANGED}"),
+        None => {
+            format!("{CHANGED}. Both values have the same data, so only a type or an order differs")
+        }
+    }
+}
+
+/// Names the part of an encoded state that determines its protocol version.
+pub(in crate::state::typed) fn newest_part(bytes: &[u8]) -> String {
+    let (counts, _) = nils::split(bytes);
+    if counts.is_empty() {
+        return "its encoding".to_owned();
+    }
+    format!("the None, () or null inside a Some at {}", path::of_nil_in_some(bare(bytes), counts))
+}

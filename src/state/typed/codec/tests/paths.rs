@@ -1,0 +1,80 @@
+//! The place that the error names if a state cannot be stored.
+
+use std::time::{Duration, SystemTime};
+
+use super::*;
+use crate::state::typed::StateMachine;
+use crate::state::typed::snapshot::{encode_state, write_state};
+use crate::store::Context;
+
+#[track_caller]
+fn assert_names<T: Serialize + DeserializeOwned>(value: T, expected: &str) {
+    let reason = as_state(&Field { value }).map(drop).unwrap_err();
+    assert!(reason.contains(expected), "{reason}");
+}
+
+#[test]
+fn a_value_that_fails_to_serialize_is_named() {
+    let epoch = SystemTime::UNIX_EPOCH;
+    let times = vec![epoch, epoch - Duration::from_secs(1), epoch];
+    assert_names(BTreeMap::from([(3, Vec::new()), (7, times)]), "at `value[7][1]`");
+}
+
+#[test]
+fn a_value_that_fails_to_decode_is_named() {
+    let sparse = |length: usize| Sparse { list: vec![1; length] };
+    assert_names(vec![sparse(64), sparse(0), sparse(1)], "after reading `value[1]`");
+    assert_names((1, Tagged::One { value: 1_u128 }, 2), "after reading `value[1].value`");
+}
+
+#[test]
+fn a_value_that_changes_is_named_in_any_order_of_its_map() {
+    let entry =
+        |n: i64| (n, vec![Either::A(0.5), if n == 42 { Either::B(n) } else { Either::A(1.5_f64) }]);
+    assert_names((0..99).map(entry).collect::<HashMap<_, _>>(), "at `value[42][1]`");
+}
+
+#[test]
+fn a_path_is_short_and_printable() {
+    let map = BTreeMap::from([("\n".repeat(99), Sparse { list: Vec::new() })]);
+    assert_names(map, &format!("`value.{}`", "?".repeat(40)));
+    let expected = format!("at `value{}..`", ".Not".repeat(11));
+    with_stack(MAX_STATE_DEPTH, || assert_names(nested(MAX_STATE_DEPTH), &expected));
+}
+
+#[test]
+fn too_many_somes_are_named() {
+    types! { struct Chain(Option<Box<Chain>>); }
+    let chain = |somes: u8| (0..somes).fold(Chain(None), |rest, _| Chain(Some(Box::new(rest))));
+    assert!(as_state(&chain(nils::MAX_SOMES)).is_ok());
+    assert_names(chain(nils::MAX_SOMES + 1), "at `value`, more than 32");
+}
+
+types! { struct Flags { audit: Vec<Field<Option<()>>> } }
+
+impl StateMachine for Flags {
+    type Command = ();
+    type Reply = ();
+
+    fn apply(&mut self, (): (), _: &Context) {}
+}
+
+#[test]
+fn a_snapshot_below_protocol_5_names_the_value_that_needs_it() {
+    let flags = Flags { audit: vec![Field { value: None }, Field { value: Some(()) }] };
+    let write = |protocol| {
+        let encoded = encode_state::<Flags, MessagePack>(&flags).unwrap();
+        write_state::<Flags, MessagePack>(encoded, &mut std::io::sink(), protocol)
+    };
+    let reason = write(4).unwrap_err().to_string();
+    assert!(reason.contains("at `audit[1].value` needs protocol version 5"), "{reason}");
+    assert!(write(5).is_ok());
+}
+
+#[tokio::test]
+async fn an_import_raises_its_protocol_version_if_the_state_needs_that() {
+    let dir = tempfile::tempdir().unwrap();
+    let flags = Flags { audit: vec![Field { value: Some(()) }] };
+    let store = crate::state::typed::Machine::<Flags>::new(flags);
+    crate::import::import(&store, dir.path().join("backup")).await.unwrap();
+}
