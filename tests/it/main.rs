@@ -44,6 +44,7 @@ mod restart;
 mod restore;
 mod resume;
 mod resync;
+mod reused_keys;
 mod scrub;
 mod skip;
 mod slow_store;

@@ -24,6 +24,7 @@ mod narrow;
 mod nils;
 pub(crate) mod remote;
 mod replicated;
+mod retries;
 mod scalar;
 mod schema;
 mod shape;
@@ -50,7 +51,7 @@ use crate::config::Config;
 use crate::error::{Error, Result};
 use crate::mailbox::Mailbox;
 use crate::raft::Raft;
-use crate::store::digest::{DigestView, Internals, ReplyDigests, StateHasher};
+use crate::store::digest::{CommandHasher, DigestView, Internals, ReplyDigests, StateHasher};
 use crate::store::stream::{BoxError, Capture, Snapshot};
 use crate::store::wake::Journal;
 use crate::store::{self, Context, Store};
@@ -135,6 +136,14 @@ pub trait StateMachine: Serialize + DeserializeOwned + Send + Sync + 'static {
     type Command: Serialize + DeserializeOwned;
     /// The reply to a command. Use a `Result` if a command can be refused.
     type Reply: Serialize + DeserializeOwned;
+
+    /// Whether another command under a used [idempotency key](Handle::propose_once) fails with
+    /// [`Error::Rejected`]. Recommended. Default: `false`, and it gets the reply to the first
+    /// command. It is applied in neither case, so a rolling upgrade may change this.
+    ///
+    /// Commands are compared by value, so a retry must not get a new timestamp or random id.
+    /// `docs/guarantees.md` has the cost, and the keys that are not compared.
+    const REFUSES_REUSED_KEYS: bool = false;
 
     /// Changes the state. Every node applies the same commands in the same order. Use
     /// [`Context::time`] instead of the system clock.
@@ -459,6 +468,10 @@ impl<M: StateMachine, C: Codec> Internals for Machine<M, C> {
     #[cfg(feature = "archive")]
     fn typed_handle(&self, mailbox: &dyn std::any::Any) -> Option<Box<dyn std::any::Any>> {
         Some(Box::new(self.handle(mailbox.downcast_ref().cloned()?)))
+    }
+
+    fn command_hasher(&self) -> Option<CommandHasher> {
+        if M::REFUSES_REUSED_KEYS { Some(retries::hasher::<M, C>()) } else { None }
     }
 
     fn is_slow_to_read(&self) -> bool {

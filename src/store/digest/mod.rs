@@ -2,6 +2,8 @@
 //!
 //! Digests travel between nodes and are never stored. A change of how they are computed must
 //! change [`FORMAT`], so that releases do not take each other's digests for a difference.
+//!
+//! The digests of commands are an exception: snapshots hold them, with [`CommandHasher::id`].
 
 use std::fmt;
 use std::io::{self, Write};
@@ -220,10 +222,32 @@ pub trait Internals {
         Demands::default()
     }
 
+    /// How to compare the commands of one idempotency key, if the state asks for that.
+    fn command_hasher(&self) -> Option<CommandHasher> {
+        None
+    }
+
     /// The `Handle` of this state, with this `Mailbox`.
     #[cfg(feature = "archive")]
     fn typed_handle(&self, _mailbox: &dyn std::any::Any) -> Option<Box<dyn std::any::Any>> {
         None
+    }
+}
+
+/// Hashes the values of typed commands, whose bytes may differ between retries.
+#[derive(Clone, Copy, Debug)]
+#[expect(unnameable_types, reason = "it is a part of `Internals`")]
+pub struct CommandHasher {
+    /// Identifies the type of the commands.
+    pub(crate) schema: u64,
+    /// Returns None for a command that cannot be compared. It may panic.
+    pub(crate) digest: fn(&[u8]) -> Option<u64>,
+}
+
+impl CommandHasher {
+    /// Identifies the hasher in this version of the program. Only digests of one id are comparable.
+    pub(crate) fn id(self, version: u32) -> u64 {
+        mix(mix(FORMAT, version.into()), self.schema)
     }
 }
 

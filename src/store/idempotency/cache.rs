@@ -12,6 +12,7 @@ use sha2::{Digest as _, Sha256};
 use super::horizon::{Horizon, KEY_FORGOTTEN, key_index};
 use super::record::{Blob, Kept};
 use super::section;
+use super::values::{self, Comparison};
 use crate::base::pb::{self, kept::Answer};
 use crate::error::legacy::ANSWER_DROPPED;
 use crate::error::{Error, Result};
@@ -57,6 +58,7 @@ pub(super) struct IdempotencyCache {
     dropped: u64,
     /// Whether a retry may have other bytes than the first command with its key.
     pub(super) ignores_payload: bool,
+    pub(super) comparison: Comparison,
 }
 
 impl IdempotencyCache {
@@ -72,16 +74,32 @@ impl IdempotencyCache {
         let indices =
             if let Some(Answer::Reply(bytes)) = last.answer { bytes } else { Bytes::new() };
         let mut indices = indices.as_chunks().0.iter().copied().map(Index::from_le_bytes);
+        let digests = records.iter().rev().filter(|kept| is_horizon(kept)).nth(1).cloned();
         for kept in records.into_iter().filter(|kept| !is_horizon(kept)) {
             cache.push(Kept::decode(kept, indices.next().unwrap_or(0)));
         }
+        if let Some(digests) = digests {
+            cache.comparison = values::restore(digests, &mut cache.kept);
+        }
         cache
+    }
+
+    /// Sets how typed commands are compared, and forgets the digests of any other program.
+    pub(super) fn set_comparison(&mut self, comparison: Comparison) {
+        if comparison.id != self.comparison.id {
+            self.kept.iter_mut().for_each(|kept| kept.digest = None);
+        }
+        self.comparison = comparison;
     }
 
     /// A copy with only the keys at these positions, counted from the oldest.
     #[cfg(feature = "groups")]
     pub(super) fn select(&self, positions: &[usize]) -> Self {
-        let mut part = Self { horizon: self.horizon, ..Self::new(self.ignores_payload) };
+        let mut part = Self {
+            horizon: self.horizon,
+            comparison: self.comparison,
+            ..Self::new(self.ignores_payload)
+        };
         for kept in positions.iter().filter_map(|position| self.kept.get(*position)) {
             part.push(kept.clone());
         }
@@ -89,15 +107,17 @@ impl IdempotencyCache {
     }
 
     /// The records for a snapshot. `pb::Kept` is public and can get no field, so the horizon and the
-    /// indices follow in a record without a key, unless all are 0.
+    /// indices follow in a record without a key, unless all are 0 and no digests precede it.
     pub(super) fn records(&self) -> impl Iterator<Item = pb::Kept> + use<> {
-        let is_needed = self.horizon.0 > 0 || self.kept.iter().any(|kept| kept.index > 0);
+        let digests = self.comparison.record(&self.kept);
+        let is_needed =
+            digests.is_some() || self.horizon.0 > 0 || self.kept.iter().any(|kept| kept.index > 0);
         let horizon = is_needed.then(|| {
             let indices: Vec<_> = self.kept.iter().map(|kept| kept.index.to_le_bytes()).collect();
             let answer = Some(Answer::Reply(indices.into_flattened().into()));
             pb::Kept { check: self.horizon.0, answer, ..pb::Kept::default() }
         });
-        self.kept.clone().into_iter().map(|kept| kept.encode()).chain(horizon)
+        self.kept.clone().into_iter().map(|kept| kept.encode()).chain(digests).chain(horizon)
     }
 
     /// Evicts the keys that have expired at the time of `command`. Call it for every entry, not
@@ -206,16 +226,20 @@ impl IdempotencyCache {
             }
             let key = Blob::new(hashed.as_deref().filter(|_| protocol >= V3).unwrap_or(key));
             let (index, answer) = (key_index(command), None);
-            let number = self.push(Kept { key, time, check, index, answer, is_rejected: false });
+            let digest = self.comparison.digest(command);
+            let number =
+                self.push(Kept { key, time, check, digest, index, answer, is_rejected: false });
             while self.kept.len() > MAX_KEYS || (protocol < V3 && self.key_bytes > MAX_KEY_BYTES) {
                 self.evict_oldest(command);
             }
             return Source::Store(Some(number));
         };
-        if !self
-            .at(number)
-            .is_some_and(|kept| ignores_payload || [check, ANY_COMMAND].contains(&kept.check))
-        {
+        let comparison = self.comparison;
+        let is_retry = self.at(number).is_some_and(|kept| match ignores_payload {
+            true => !comparison.differs(kept, command),
+            false => [check, ANY_COMMAND].contains(&kept.check),
+        });
+        if !is_retry {
             return Source::Cached(Err(Error::rejected(KEY_REUSED)));
         }
         // Copy the reply now: a later command of the batch may evict the record.
@@ -235,7 +259,7 @@ impl IdempotencyCache {
     }
 }
 
-/// Whether this record of a snapshot holds the horizon. No key is empty.
+/// Whether this record of a snapshot holds the horizon, or the digests before it. No key is empty.
 pub(super) fn is_horizon(kept: &pb::Kept) -> bool {
     kept.key.is_empty()
 }

@@ -13,6 +13,7 @@ pub(crate) mod exported;
 pub(crate) mod horizon;
 mod record;
 mod section;
+mod values;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -32,6 +33,7 @@ use crate::error::{Error, Result};
 use crate::types::{Incarnation, Index};
 use cache::{IdempotencyCache, Source, is_horizon};
 use section::{EscapeMagic, read, scan, write};
+use values::Comparison;
 
 const ANSWERS_UNUSABLE: &str = "the snapshot contains cached replies for idempotency keys, which a \
     Store that persists its own state cannot take over. Run the previous version of the program, \
@@ -151,6 +153,15 @@ impl<S: Store + ?Sized> IdempotentStore<S> {
         let digests = store.replies_are_comparable().then(ReplyDigests::default);
         let (skipped_keys, oldest) = Default::default();
         Self { store, cache, skipped_keys, feed: FeedGuard(feed), digests, in_memory, oldest }
+    }
+
+    /// Compares the commands of each key if the typed state asks for that. `version` is
+    /// `Config::program_version`. It changes only the answers to callers, so a replay can omit it.
+    pub(crate) fn comparing(mut self, version: u32) -> Self {
+        if let Some(hasher) = self.store.internals().and_then(Internals::command_hasher) {
+            self.cache.set_comparison(Comparison::new(hasher, version));
+        }
+        self
     }
 
     /// Applies commands to the user's Store, and records the digests of its replies.
@@ -322,7 +333,9 @@ impl<S: Store + ?Sized> Store for IdempotentStore<S> {
             self.skipped_keys.add(keys.ok_or(Error::fatal(ANSWERS_UNUSABLE))?.into_iter())?;
         }
         snapshot.exclude_prefix(bytes);
+        let comparison = self.cache.comparison;
         self.cache = IdempotencyCache::restored(kept, self.cache.ignores_payload);
+        self.cache.set_comparison(comparison);
         self.store.restore_from(snapshot).await?;
         self.refresh();
         self.feed.0.restored(snapshot.index());

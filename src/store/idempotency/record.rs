@@ -3,6 +3,7 @@
 
 use std::borrow::Borrow;
 use std::hash::{Hash, Hasher};
+use std::num::NonZeroU32;
 use std::ops::Deref;
 use std::sync::Arc;
 
@@ -59,6 +60,8 @@ pub(super) struct Kept {
     pub(super) key: Blob,
     pub(super) time: u64,
     pub(super) check: u64,
+    /// The digest of a typed command: see [`super::values`].
+    pub(super) digest: Option<NonZeroU32>,
     /// Its `key_index`.
     pub(super) index: Index,
     /// The reply, or the reason of a rejection. None if it is evicted.
@@ -73,7 +76,7 @@ impl Kept {
             Answer::Reply(reply) => Blob::new(&reply),
             Answer::Rejected(reason) => Blob::new(reason.as_bytes()),
         });
-        Self { key: Blob::new(&key), time, check, index, answer, is_rejected }
+        Self { key: Blob::new(&key), time, check, digest: None, index, answer, is_rejected }
     }
 
     pub(super) fn encode(&self) -> pb::Kept {

@@ -330,6 +330,8 @@ fn add_to_runs(runs: &mut Vec<pb::Run>, again: &Again, own: &Sender) {
 
 /// Whether this leader of one of many groups may not have applied a raise that its predecessor has
 /// used. Its commands would then get lower tokens than earlier ones (R50).
+///
+/// Other versions need no such wait, because their rules allow an older entry after a newer one.
 fn may_be_outdated(core: &Core) -> bool {
     core.hosting.is_hosted()
         && core.protocol() < GROUP_IDENTITY

@@ -171,7 +171,8 @@ impl ReplicaHandle {
         store: Box<dyn Store>,
         check_snapshot: SnapshotCheck,
     ) -> (Arc<Self>, IdempotentStore<dyn Store>) {
-        let store = IdempotentStore::new(store, self.feed.clone());
+        let store =
+            IdempotentStore::new(store, self.feed.clone()).comparing(self.config.program_version);
         (self.check_snapshot, self.key_tracking) = (check_snapshot, KeyTracking::of(&store));
         self.staging.store_takes_it = store.restores_at_any_index();
         (Arc::new(self), store)

@@ -1,0 +1,23 @@
+//! Hashes commands for [`StateMachine::REFUSES_REUSED_KEYS`].
+//!
+//! Invariant: in one program, a command and its retry never have two different digests.
+
+use super::codec::decode_stored;
+use super::remote::encode_command;
+use super::shape::state_digest;
+use super::{Codec, StateMachine, schema};
+use crate::store::digest::CommandHasher;
+
+pub(super) fn hasher<M: StateMachine, C: Codec>() -> CommandHasher {
+    CommandHasher { schema: schema::of::<M::Command>(), digest: digest::<M, C> }
+}
+
+fn digest<M: StateMachine, C: Codec>(bytes: &[u8]) -> Option<u64> {
+    let command = decode_stored::<M::Command, C>(bytes).ok()?;
+    let digest = state_digest(&command, &|_| Ok(())).ok()?;
+    // A node with another program may have dropped a field that the other attempt still has. The
+    // length shows that, and does not depend on the order in a map.
+    let own = encode_command::<M, C>(command).ok()?;
+    let has_same_fields = own.bytes.len() == bytes.len() || own.unpacked().len() == bytes.len();
+    has_same_fields.then_some(digest.value)
+}

@@ -1,0 +1,78 @@
+//! Compares the typed commands of one idempotency key by their values.
+//!
+//! It never decides whether a command is applied, only which answer a duplicate gets. That answer
+//! is in no state, reply digest or change feed, so replicas need not agree on the digests.
+//!
+//! Invariants:
+//! - A command is refused only if one program has computed both digests.
+//! - A digest is never the `check` of a key, which a later Store would compare with a hash of bytes.
+
+use std::collections::VecDeque;
+use std::num::NonZeroU32;
+use std::panic::catch_unwind;
+
+use super::record::Kept;
+use crate::base::pb::{self, kept::Answer};
+use crate::store::Command;
+use crate::store::digest::CommandHasher;
+use crate::store::skipping::Handling;
+
+/// The first protocol version in which typed commands are compared, and snapshots hold their digests.
+const COMMAND_DIGESTS: u32 = 5;
+
+/// How commands are compared. By default they are not.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Comparison {
+    /// The [`CommandHasher::id`] of all digests in the cache.
+    pub(super) id: u64,
+    hasher: Option<CommandHasher>,
+}
+
+impl Comparison {
+    pub(super) fn new(hasher: CommandHasher, version: u32) -> Self {
+        Self { id: hasher.id(version), hasher: Some(hasher) }
+    }
+
+    /// The digest to store with the key. 32 bits fit into the padding of a [`Kept`].
+    pub(super) fn digest(&self, command: &Command<'_>) -> Option<NonZeroU32> {
+        let hash = self.hasher?.digest;
+        // A command may have been skipped because decoding it hangs.
+        if command.context.protocol < COMMAND_DIGESTS || command.handling == Handling::Skipped {
+            return None;
+        }
+        let data = command.data;
+        // The Store decodes a new command again, and reports a panic with its entry.
+        let digest = catch_unwind(move || hash(data)).ok()??;
+        NonZeroU32::new((digest ^ (digest >> 32)) as u32)
+    }
+
+    /// Whether `command` is certainly not the one with which the key came first.
+    pub(super) fn differs(&self, kept: &Kept, command: &Command<'_>) -> bool {
+        kept.digest.is_some_and(|first| self.digest(command).is_some_and(|now| now != first))
+    }
+
+    /// The record of a snapshot with the digests of these keys, if any has one.
+    pub(super) fn record(&self, keys: &VecDeque<Kept>) -> Option<pb::Kept> {
+        keys.iter().any(|kept| kept.digest.is_some()).then(|| {
+            let digests = keys.iter().map(|kept| kept.digest.map_or(0, NonZeroU32::get));
+            let bytes: Vec<u8> = digests.flat_map(u32::to_le_bytes).collect();
+            let answer = Some(Answer::Reply(bytes.into()));
+            pb::Kept { check: self.id, answer, ..pb::Kept::default() }
+        })
+    }
+}
+
+/// The inverse of [`Comparison::record`]. The result only identifies the digests.
+pub(super) fn restore(record: pb::Kept, keys: &mut VecDeque<Kept>) -> Comparison {
+    if let Some(Answer::Reply(bytes)) = &record.answer {
+        for (kept, digest) in keys.iter_mut().zip(bytes.as_chunks::<4>().0) {
+            kept.digest = NonZeroU32::new(u32::from_le_bytes(*digest));
+        }
+    }
+    Comparison { id: record.check, hasher: None }
+}
+
+#[cfg(test)]
+#[cfg(feature = "typed")]
+#[expect(clippy::unwrap_used, reason = "tests")]
+mod tests;
