@@ -53,6 +53,7 @@ mod sqlite;
 mod status;
 mod strangers;
 mod support;
+mod switches;
 mod synced;
 mod timers;
 mod tls;
