@@ -79,7 +79,15 @@ pub(super) fn decide(me: &Seeker, all: &[&Peer]) -> Step {
     if let Some(step) = strangers.iter().find_map(|peer| me.follow(peer, &circle, &silent)) {
         return step;
     }
-    if let Some(founder) = others.iter().find(|peer| me.is_needed_by(peer, circle.contains(peer))) {
+    // A stranger that leaves out a peer of this node may be another deployment (R56).
+    let is_meant = |founder: &Peer| {
+        let lists = |addr: &String| founder.list.contains(addr);
+        let lists_all = circle.iter().all(|peer| lists(&peer.asked) || lists(&peer.addr))
+            && silent.iter().copied().all(lists);
+        circle.contains(&founder) || lists_all
+    };
+    let mut founders = others.iter().filter(|peer| me.is_needed_by(peer, circle.contains(peer)));
+    if let Some(founder) = founders.find(|founder| is_meant(founder)) {
         return Step::Together(founder.list.clone());
     }
     // If only learners list each other, as with one `Config` for all nodes, one of them must begin.

@@ -133,3 +133,16 @@ fn a_rival_with_the_id_or_the_address_of_this_node_is_refused() {
 fn a_starting_node_of_an_earlier_release_blocks_nothing() {
     assert_eq!(Peer::of("n1:1", &InfoAnswer::default(), "n2:1").state, State::Empty);
 }
+
+#[test]
+fn r56_a_node_takes_no_part_in_the_bootstrap_of_a_stranger_that_leaves_out_its_peer() {
+    let me = Seeker { list: vec![addr(3)], contents: Some(Contents::default()), ..me() };
+    for (third, expected) in [(3, "takes part"), (8, "claims")] {
+        let stranger = Peer {
+            list: vec![addr(9), me.addr.clone(), addr(third)],
+            contents: Some(Contents { size: 1 << 20, hash: 1, digest: 1, program: 0 }),
+            ..peer(9, State::Founder { is_behind_name: false })
+        };
+        assert_eq!(does(&me, [stranger]), expected);
+    }
+}
