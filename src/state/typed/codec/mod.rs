@@ -381,6 +381,22 @@ impl Unchecked {
     }
 
     fn choose(self, check: Check<'_>) -> Result<Checked, String> {
+        if !self.has_nil_in_some {
+            return self.choose_style(check);
+        }
+        // A `deserialize_with` may supply the `Some` itself, as in serde's idiom for a patch.
+        let header = Cell::new(0);
+        let mut checked = self.choose_style(&|bytes, names_path| {
+            check(bytes, names_path).or_else(|reason| {
+                let (_, bare) = nils::split(bytes);
+                check(bare, false).map(|()| header.set(bytes.len() - bare.len())).or(Err(reason))
+            })
+        })?;
+        checked.bytes.drain(..header.get());
+        Ok(checked)
+    }
+
+    fn choose_style(self, check: Check<'_>) -> Result<Checked, String> {
         let protocol = self.protocol();
         let is_state = self.subject == Subject::State;
         let names_path = is_state && !self.is_packed && self.readable.is_none();
@@ -389,7 +405,7 @@ impl Unchecked {
         };
         if let Some(compact) = self.is_packed.then(|| unpack(&self.compact)).flatten() {
             drop(self.compact);
-            return Self { compact, is_packed: false, ..self }.choose(check);
+            return Self { compact, is_packed: false, ..self }.choose_style(check);
         }
         let bytes = self.readable.ok_or(reason)?;
         let protocol = protocol.max(READABLE_PROTOCOL);
@@ -425,6 +441,9 @@ pub(super) fn encode_reply<T: Serialize + DeserializeOwned, C: Codec>(
         let what = "a value such as Some(None)".to_owned();
         let error = NeedsProtocol { what, needed: NIL_IN_SOME, used: protocol };
         return (Err(error.to_string()), digest);
+    }
+    if encoded.has_nil_in_some {
+        return (encoded.check::<T, C>().map(|checked| checked.bytes), digest);
     }
     let Some(compact) = encoded.readable.as_ref().map(|_| encoded.compact.clone()) else {
         return (Ok(encoded.compact), digest);

@@ -15,8 +15,9 @@ use crate::types::digest::mix_bytes;
 
 /// Further steps of a path are shown as `..`.
 const MAX_STEPS: usize = 12;
-/// A longer name is cut off after this many characters.
+/// A text is shown only if it has at most this many bytes, and this many digits, all at its end.
 const MAX_NAME: usize = 40;
+const MAX_DIGITS: usize = 3;
 const NIL: [u8; 1] = [0xc0];
 
 /// The steps from a value to one of its parts.
@@ -46,10 +47,11 @@ impl Step<'_> {
             Self::Key(key) => key,
         };
         if let Ok(name) = rmp_serde::from_slice::<&str>(key) {
-            // A key may come from a caller, and goes into the log and the health report.
-            let printable =
-                |c: char| if c.is_alphanumeric() || "_-/:".contains(c) { c } else { '?' };
-            return ".".chars().chain(name.chars().take(MAX_NAME).map(printable)).collect();
+            // A key may be a secret, and goes into the log and the health report.
+            let stem = name.trim_end_matches(|c: char| c.is_ascii_digit());
+            let may_be_field = name.len() <= MAX_NAME.min(stem.len() + MAX_DIGITS)
+                && stem.chars().all(|c| c.is_alphabetic() || c == '_' || c == '-');
+            return if may_be_field { format!(".{name}") } else { "[?]".to_owned() };
         }
         rmp_serde::from_slice::<i128>(key).map_or_else(|_| "[?]".to_owned(), |n| format!("[{n}]"))
     }

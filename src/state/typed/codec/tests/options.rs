@@ -92,3 +92,18 @@ fn a_client_in_another_language_gets_a_plain_nil() {
     let plain = crate::state::typed::remote::plain(as_command(&value).bytes.into());
     assert_eq!(plain, rmp_serde::to_vec_named(&value).unwrap());
 }
+
+#[test]
+fn a_field_whose_deserializer_supplies_the_some_comes_back() {
+    #[derive(Debug, PartialEq, Serialize, Deserialize)]
+    struct Update {
+        #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "some")]
+        value: Option<Option<Value>>,
+    }
+
+    fn some<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Option<Option<Value>>, D::Error> {
+        Deserialize::deserialize(from).map(Some)
+    }
+
+    assert_eq!(kept(Update { value: Some(None) }), 5);
+}

@@ -36,8 +36,10 @@ fn a_value_that_changes_is_named_in_any_order_of_its_map() {
 
 #[test]
 fn a_path_is_short_and_printable() {
-    let map = BTreeMap::from([("\n".repeat(99), Sparse { list: Vec::new() })]);
-    assert_names(map, &format!("`value.{}`", "?".repeat(40)));
+    for key in ["\n", &"a".repeat(99), "3f9a0c71", "ann@example.org"] {
+        let map = BTreeMap::from([(key.to_owned(), Sparse { list: Vec::new() })]);
+        assert_names(map, "`value[?]`");
+    }
     let expected = format!("at `value{}..`", ".Not".repeat(11));
     with_stack(MAX_STATE_DEPTH, || assert_names(nested(MAX_STATE_DEPTH), &expected));
 }
