@@ -38,6 +38,7 @@ use crate::state::typed::{
 };
 use crate::store::cursor::Cursor;
 use crate::store::feed::{ChangesError, batch};
+use crate::store::idempotency::GENERATED_KEY;
 use crate::transport::grpc::outside::{self, Dialer};
 use crate::types::{Index, NodeId};
 use changes::Follower;
@@ -427,8 +428,11 @@ impl Calls {
 }
 
 fn random_key() -> Result<[u8; 16]> {
-    let (mut key, failed) = ([0; 16], |reason| Error::NotReady { reason });
-    getrandom::fill(&mut key).map(|()| key).map_err(|e| failed(format!("random generator: {e}")))
+    let mut key = [0; 16];
+    let failed = |e| Error::NotReady { reason: format!("random generator: {e}") };
+    getrandom::fill(&mut key).map_err(failed)?;
+    key[..GENERATED_KEY.len()].copy_from_slice(&GENERATED_KEY);
+    Ok(key)
 }
 
 fn check_size(node: &Node, request: &impl Message) -> Result<()> {

@@ -18,6 +18,13 @@ pub(crate) const VITALS: u32 = 3;
 /// The first protocol version in which members probe their links for the leader (R30).
 pub(crate) const LINK_PROBES: u32 = 4;
 
+/// The first protocol version in which a leader finishes the comparison of its predecessor (R41),
+/// and takes reports of changed replays (R57).
+pub(crate) const TURNS_AND_REPLAYS: u32 = 5;
+
+/// The first protocol version in which typed commands are compared, and snapshots hold their digests.
+pub(crate) const COMMAND_DIGESTS: u32 = 5;
+
 /// The first protocol version in which state machines are woken at their deadlines.
 pub(crate) const WAKES: u32 = 3;
 

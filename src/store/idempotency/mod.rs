@@ -41,6 +41,9 @@ const ANSWERS_UNUSABLE: &str = "the snapshot contains cached replies for idempot
     a day has passed since the last command with a key, apply another command, and call \
     Mailbox::snapshot_now on every node";
 
+/// How the keys begin that a `Client` generates. They are never reused for another command.
+pub(crate) const GENERATED_KEY: [u8; 3] = [0xff, 0xc1, 0];
+
 const NOT_TYPED: &str = "Run the program that wrote the entry, and pass its typed state to Raft \
     without a wrapper. Before you change to a Store of bytes, call Mailbox::snapshot_now on every \
     node while no deadline is set";

@@ -13,12 +13,10 @@ use std::panic::catch_unwind;
 
 use super::record::Kept;
 use crate::base::pb::{self, kept::Answer};
+use crate::base::protocol::COMMAND_DIGESTS;
 use crate::store::Command;
 use crate::store::digest::CommandHasher;
 use crate::store::skipping::Handling;
-
-/// The first protocol version in which typed commands are compared, and snapshots hold their digests.
-const COMMAND_DIGESTS: u32 = 5;
 
 /// How commands are compared. By default they are not.
 #[derive(Clone, Copy, Debug, Default)]
@@ -36,6 +34,9 @@ impl Comparison {
     /// The digest to store with the key. 32 bits fit into the padding of a [`Kept`].
     pub(super) fn digest(&self, command: &Command<'_>) -> Option<NonZeroU32> {
         let hash = self.hasher?.digest;
+        if command.key.is_some_and(|key| key.starts_with(&super::GENERATED_KEY)) {
+            return None;
+        }
         // A command may have been skipped because decoding it hangs.
         if command.context.protocol < COMMAND_DIGESTS || command.handling == Handling::Skipped {
             return None;
