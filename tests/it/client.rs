@@ -65,11 +65,19 @@ impl StateMachine for List {
     fn needs(number: &u64) -> u32 {
         if *number == NEW { 2 } else { 0 }
     }
+
+    fn view(&self) -> Option<Self> {
+        Some(Self(self.0.clone()))
+    }
 }
 
 impl Queries for List {
     type Query = Query;
     type Answer = Vec<u64>;
+
+    fn runs_on_view(query: &Query) -> bool {
+        matches!(query, Query::Slow)
+    }
 
     fn query(&self, query: Query) -> Vec<u64> {
         match query {

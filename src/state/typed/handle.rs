@@ -8,6 +8,7 @@ use std::time::Duration;
 use super::remote::{self, Encoded, decode_reply, encode_command};
 use super::{Codec, Machine, MessagePack, Replicated, StateMachine};
 use crate::base::buffers;
+use crate::call::reply::clock;
 use crate::error::{Error, Result};
 use crate::mailbox::Mailbox;
 use crate::runtime::driver::replica_handle::KeyTracking;
@@ -141,7 +142,7 @@ impl<M: Replicated, C: Codec> Handle<M, C> {
 
 impl<M: StateMachine, C: Codec> Handle<M, C> {
     /// Reads this node's state linearizably: `inspect` sees every write that was acknowledged
-    /// before the call. Keep it short, because it blocks applies on this node.
+    /// before the call. Keep it short, because applies on this node wait for it.
     ///
     /// # Errors
     /// As [`Mailbox::read_index`].
@@ -156,11 +157,34 @@ impl<M: StateMachine, C: Codec> Handle<M, C> {
     /// As [`Handle::read`].
     pub async fn read_indexed<R>(&self, inspect: impl FnOnce(&M) -> R) -> Result<(R, Index)> {
         let least = self.mailbox.read_index().await?;
-        let state = self.shared.read().map_err(|_| Error::ShuttingDown)?;
-        Ok((inspect(&state.machine), state.index.max(least)))
+        self.await_apply().await?;
+        let (result, index) = self.with_state(|state| {
+            let _loan = self.mailbox.group.loans.to_program(self.mailbox.timeout());
+            inspect(state)
+        })?;
+        Ok((result, index.max(least)))
     }
 
-    /// Reads this node's state without contacting the leader, so the result may be stale.
+    /// Lets an apply go first that already waits for earlier queries.
+    pub(super) async fn await_apply(&self) -> Result<()> {
+        let readers = &self.shared.state.readers;
+        if !readers.is_closed() {
+            return Ok(());
+        }
+        // Boxed, so that the rare wait does not enlarge the future of every read.
+        let reopened = Box::pin(clock::timeout(self.mailbox.timeout(), readers.reopened()));
+        reopened.await.ok_or(Error::Timeout)
+    }
+
+    /// Runs `inspect` on the live state, and also returns the index of that.
+    pub(super) fn with_state<R>(&self, inspect: impl FnOnce(&M) -> R) -> Result<(R, Index)> {
+        let _reader = self.shared.state.readers.reader();
+        let state = self.shared.read().map_err(|_| Error::ShuttingDown)?;
+        Ok((inspect(&state.machine), state.index))
+    }
+
+    /// Reads this node's state without contacting the leader, so the result may be stale. Keep
+    /// it short, because an apply blocks its thread until `inspect` returns.
     ///
     /// # Errors
     /// `ShuttingDown` if [`StateMachine::apply`] has panicked, or a command that cannot be decoded
@@ -171,7 +195,7 @@ impl<M: StateMachine, C: Codec> Handle<M, C> {
     pub fn peek<R>(&self, inspect: impl FnOnce(&M) -> R) -> Result<R> {
         // Detect a call from inside `apply`: only the Store takes the write lock, so if the Store
         // is the caller and the lock is taken, waiting for it would deadlock.
-        if matches!(self.shared.state.try_read(), Err(TryLockError::WouldBlock)) {
+        if matches!(self.shared.state.lock.try_read(), Err(TryLockError::WouldBlock)) {
             self.mailbox.check_caller()?;
         }
         self.mailbox.group.check_not_isolated()?;

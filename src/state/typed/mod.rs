@@ -1,6 +1,6 @@
 //! A state machine in your own types: the library encodes commands, replies and snapshots.
 //!
-//! This is a thin layer over [`Store`]; the lower layers do not depend on it. Invariants:
+//! This is a thin layer over [`Store`](crate::Store); the lower layers do not depend on it. Invariants:
 //! - A node never proposes a command that it cannot decode.
 //! - If a replica cannot decode a committed command, it stops. It never skips the command, because
 //!   its state would then differ from that of the others.
@@ -8,6 +8,7 @@
 //! - Equal states and equal replies have equal digests, in whatever order their hashed collections
 //!   iterate.
 
+mod adapter;
 pub(crate) mod calls;
 pub(crate) mod changes;
 mod codec;
@@ -18,10 +19,9 @@ mod digest;
 mod dropped;
 mod extent;
 mod handle;
-#[cfg(feature = "client")]
-mod lending;
 mod narrow;
 mod nils;
+mod readers;
 pub(crate) mod remote;
 mod replicated;
 mod retries;
@@ -35,14 +35,12 @@ pub(crate) mod value;
 mod wake;
 
 use std::fmt;
-use std::io::Read as _;
 use std::marker::PhantomData;
 use std::net::ToSocketAddrs;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::{Arc, OnceLock, PoisonError, RwLock, RwLockReadGuard};
+use std::sync::{Arc, OnceLock, RwLock, RwLockReadGuard};
 use std::time::SystemTime;
 
-use async_trait::async_trait;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use slog::Logger;
@@ -51,21 +49,20 @@ use crate::config::Config;
 use crate::error::{Error, Result};
 use crate::mailbox::Mailbox;
 use crate::raft::Raft;
-use crate::store::digest::{CommandHasher, DigestView, Internals, ReplyDigests, StateHasher};
-use crate::store::stream::{BoxError, Capture, Snapshot};
+use crate::store::digest::{ReplyDigests, StateHasher};
+use crate::store::stream::BoxError;
 use crate::store::wake::Journal;
-use crate::store::{self, Context, Store};
+use crate::store::{self, Context};
 use crate::types::Index;
-use crate::types::digest::mix;
 pub use calls::{Locator, TypedHandle};
 pub use changes::Change;
 pub use codec::MessagePack;
-use codec::{Subject, decode_as, decode_noting, decode_stored};
+use codec::{decode_noting, decode_stored};
 #[cfg(any(feature = "redb", feature = "sqlite"))]
 pub use database::{Database, OldState, Reader};
 pub use handle::Handle;
 pub use replicated::{Queries, Queryable, Replicated};
-use snapshot::{encode_state, undecodable, write_state};
+use snapshot::{encode_state, undecodable};
 
 const UNKNOWN_COMMAND: &str = "The command was proposed by another program, or by an older or newer \
     version of this one. Run a program that can read it on this node: if a field or variant was \
@@ -113,9 +110,9 @@ const UNKNOWN_COMMAND: &str = "The command was proposed by another program, or b
 ///
 /// A node applies no command while it encodes its state for a snapshot or hashes it for a
 /// comparison, unless you implement [`StateMachine::view`]. Above 8 MiB, a leader therefore
-/// [transfers leadership](Raft::with_snapshot_handover) before a periodic snapshot, so that writes
+/// [transfers leadership](Raft::with_snapshot_handover) before its own turn, so that writes
 /// do not wait. A snapshot is decoded again on another thread as a check, which takes the memory of
-/// a second state. For a state above a few hundred megabytes, implement [`Store`].
+/// a second state. For a state above a few hundred megabytes, implement [`Store`](crate::Store).
 ///
 /// # New versions of your types
 /// Fields and variants are stored by name. `docs/changing.md` has the steps for each change.
@@ -125,8 +122,8 @@ const UNKNOWN_COMMAND: &str = "The command was proposed by another program, or b
 /// - A field that is really new needs `#[serde(default)]`.
 /// - A node that restores a snapshot with a field that it does not know drops that field, and
 ///   reports it in its log and its health.
-/// - A field with `#[serde(skip)]` is reset whenever a snapshot is restored, or the state is copied
-///   for a slow query on a node that serves clients. So `apply` must not depend on it.
+/// - A field with `#[serde(skip)]` is reset whenever a snapshot is restored, so `apply` must not
+///   depend on it.
 /// - Propose a command with a new variant or field only when every node runs a program that knows
 ///   it; [`StateMachine::needs`] enforces that. An older program ignores an unknown field, and
 ///   stops with an error at an unknown variant.
@@ -188,8 +185,8 @@ pub trait StateMachine: Serialize + DeserializeOwned + Send + Sync + 'static {
     /// copies the whole map, and writes wait for that.
     ///
     /// Later commands must not change the copy, so it must not share a `Mutex` or an atomic with
-    /// the state. The copy must be complete: during a slow query, a node that serves clients
-    /// continues with it.
+    /// the state. It may leave out what only queries read, unless they
+    /// [run on it](Queries::runs_on_view).
     fn view(&self) -> Option<Self> {
         None
     }
@@ -238,10 +235,7 @@ pub trait Codec: Send + Sync + 'static {
 
 /// The state, and the index of the last entry applied to it.
 struct Applied<M> {
-    /// Shared only with the queries of clients.
-    machine: Arc<M>,
-    #[cfg(feature = "client")]
-    loans: lending::Loans,
+    machine: M,
     index: Index,
     /// A command in the middle of an entry did not decode, so the state must not be read.
     is_torn: bool,
@@ -255,9 +249,15 @@ impl<M: StateMachine> Applied<M> {
     }
 }
 
-/// Adapts a [`StateMachine`] to [`Store`]. Clones share the state.
+/// What the clones of a [`Machine`] share.
+struct Shared<M> {
+    lock: RwLock<Applied<M>>,
+    readers: readers::Readers,
+}
+
+/// Adapts a [`StateMachine`] to [`Store`](crate::Store). Clones share the state.
 pub struct Machine<M, C = MessagePack> {
-    state: Arc<RwLock<Applied<M>>>,
+    state: Arc<Shared<M>>,
     /// The digests of the replies in the last batch that this clone has applied.
     replies: ReplyDigests,
     journal: Journal,
@@ -269,23 +269,17 @@ pub struct Machine<M, C = MessagePack> {
 
 impl<M, C> Machine<M, C> {
     fn holding(machine: M) -> Self {
-        Self::sharing(Arc::new(RwLock::new(Applied {
-            machine: Arc::new(machine),
-            #[cfg(feature = "client")]
-            loans: lending::Loans::default(),
-            index: 0,
-            is_torn: false,
-            deadline: OnceLock::new(),
-        })))
+        let applied = Applied { machine, index: 0, is_torn: false, deadline: OnceLock::new() };
+        Self::sharing(Arc::new(Shared { lock: applied.into(), readers: Default::default() }))
     }
 
-    fn sharing(state: Arc<RwLock<Applied<M>>>) -> Self {
+    fn sharing(state: Arc<Shared<M>>) -> Self {
         let (replies, journal, dropped, extent) = Default::default();
         Self { state, replies, journal, dropped, extent, codec: PhantomData }
     }
 
     fn read(&self) -> Result<RwLockReadGuard<'_, Applied<M>>> {
-        let state = self.state.read().ok().filter(|state| !state.is_torn);
+        let state = self.state.lock.read().ok().filter(|state| !state.is_torn);
         state.ok_or_else(|| Error::fatal("apply has failed in the middle of an entry"))
     }
 }
@@ -304,17 +298,19 @@ impl<M: StateMachine, C: Codec> Machine<M, C> {
     }
 
     /// Replaces the state, and its index if that is known.
-    fn replace(&mut self, snapshot: &[u8], index: Option<Index>) -> Result<()> {
+    async fn replace(&mut self, snapshot: &[u8], index: Option<Index>) -> Result<()> {
         let (state, mut dropped) = decode_noting::<M, C>(snapshot).map_err(undecodable)?;
         {
-            let mut applied = self.state.write().unwrap_or_else(PoisonError::into_inner);
-            (applied.machine, applied.deadline, applied.is_torn) =
-                (Arc::new(state), OnceLock::new(), false);
+            let mut writer = self.state.readers.writer();
+            let mut applied = writer.lock(&self.state.lock).await;
+            applied.machine = state;
+            applied.deadline = OnceLock::new();
+            applied.is_torn = false;
             applied.index = index.unwrap_or(applied.index);
         }
         self.journal = Journal::default();
         self.extent.set_size(snapshot.len() as u64);
-        self.state.clear_poison();
+        self.state.lock.clear_poison();
         if !dropped.is_empty() {
             // A field that this program writes too is not lost. If the state cannot be encoded,
             // the next snapshot reports that.
@@ -362,121 +358,6 @@ pub(crate) fn encode_command<M: StateMachine, C: Codec>(
 
 fn lost_reply(step: &str, reason: &str) -> Error {
     Error::rejected(format!("the command was applied, and its reply cannot be {step}: {reason}"))
-}
-
-#[async_trait]
-impl<M: StateMachine, C: Codec> Store for Machine<M, C> {
-    async fn apply_commands(&mut self, batch: &[store::Command<'_>]) -> Vec<Result<Vec<u8>>> {
-        let mut replies = Vec::with_capacity(batch.len());
-        self.replies.clear();
-        self.journal.begin(batch);
-        for entry in batch.chunk_by(|a, b| a.context.index == b.context.index) {
-            if let Err(failure) = self.apply_entry(entry, &mut replies) {
-                replies.push(Err(failure));
-                break;
-            }
-        }
-        replies
-    }
-
-    async fn query(&self, _query: &[u8]) -> Result<Vec<u8>> {
-        Err(Error::rejected(
-            "this state machine is read with typed::Handle::read, not with queries",
-        ))
-    }
-
-    async fn capture(&self) -> Result<Capture> {
-        let state = self.read()?;
-        if let Some(view) = self.extent.view(&*state.machine) {
-            return Ok(Capture::checked(None, move |out, protocol| {
-                let encoded = encode_state::<M, C>(&view)?;
-                drop(view);
-                write_state::<M, C>(encoded, out, protocol)
-            }));
-        }
-        let encoded = encode_state::<M, C>(&state.machine).map_err(Error::fatal)?;
-        self.extent.set_size(encoded.size());
-        Ok(Capture::checked(Some(encoded.size()), move |out, protocol| {
-            write_state::<M, C>(encoded, out, protocol)
-        }))
-    }
-
-    async fn digest(&self) -> Result<Option<DigestView>> {
-        digest::view_of(&*self.read()?.machine).map(Some)
-    }
-
-    fn replies_are_comparable(&self) -> bool {
-        true
-    }
-
-    fn internals(&self) -> Option<&dyn Internals> {
-        Some(self)
-    }
-
-    async fn snapshot(&self) -> Result<Vec<u8>> {
-        let mut bytes = Vec::new();
-        self.capture().await?.write_to(&mut bytes)?;
-        Ok(bytes)
-    }
-
-    async fn restore(&mut self, snapshot: &[u8]) -> Result<()> {
-        self.replace(snapshot, None)
-    }
-
-    async fn restore_from(&mut self, snapshot: &mut Snapshot) -> Result<()> {
-        let bytes = snapshot.read_all().await?;
-        self.replace(&bytes, Some(snapshot.index()))
-    }
-
-    fn check_snapshot(snapshot: &mut Snapshot) -> Result<()> {
-        let mut bytes = Vec::new();
-        snapshot.read_to_end(&mut bytes)?;
-        decode_stored::<M, C>(&bytes).map(drop).map_err(undecodable)
-    }
-
-    fn repeats_are_equal(&self) -> bool {
-        false
-    }
-
-    fn check(message: &[u8]) -> Result<()> {
-        let decoded = decode_as::<M::Command, C>(Subject::Message, message);
-        decoded.map(drop).map_err(|reason| Error::Rejected(format!("not a command: {reason}")))
-    }
-}
-
-impl<M: StateMachine, C: Codec> Internals for Machine<M, C> {
-    fn schema(&self) -> u64 {
-        mix(schema::of::<M>(), schema::of::<M::Reply>())
-    }
-
-    fn reply_digests(&self) -> &ReplyDigests {
-        &self.replies
-    }
-
-    fn dropped_fields(&self) -> Option<String> {
-        (!self.dropped.is_empty()).then(|| self.dropped.to_string())
-    }
-
-    fn next_wake(&self) -> Result<Option<SystemTime>> {
-        Ok(self.read()?.deadline())
-    }
-
-    fn journal(&self) -> &Journal {
-        &self.journal
-    }
-
-    #[cfg(feature = "archive")]
-    fn typed_handle(&self, mailbox: &dyn std::any::Any) -> Option<Box<dyn std::any::Any>> {
-        Some(Box::new(self.handle(mailbox.downcast_ref().cloned()?)))
-    }
-
-    fn command_hasher(&self) -> Option<CommandHasher> {
-        if M::REFUSES_REUSED_KEYS { Some(retries::hasher::<M, C>()) } else { None }
-    }
-
-    fn is_slow_to_read(&self) -> bool {
-        self.read().is_ok_and(|state| self.extent.is_slow(&*state.machine))
-    }
 }
 
 impl<M: StateMachine> Raft<Machine<M>> {

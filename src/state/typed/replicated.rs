@@ -55,9 +55,17 @@ pub trait Queries: StateMachine {
     /// The answer to a query. Use a `Result` if a query can be refused.
     type Answer: Serialize + DeserializeOwned + Send + 'static;
 
-    /// Answers a query. Keep it short, because it blocks applies on this node. For the slow
-    /// queries of clients, see `docs/clients.md`.
+    /// Answers a query. Applies on this node wait for it, unless it
+    /// [runs on a view](Queries::runs_on_view).
     fn query(&self, query: Self::Query) -> Self::Answer;
+
+    /// Whether this query runs on [`StateMachine::view`], so that applies do not wait for it. The
+    /// view must then hold everything that the query reads. It has no effect without a view.
+    /// Default: `false`.
+    fn runs_on_view(query: &Self::Query) -> bool {
+        let _ = query;
+        false
+    }
 }
 
 /// A [`Replicated`] state that answers queries. The library implements it for everything that
@@ -110,8 +118,9 @@ impl<M: Queries> Queryable for M {
         handle: &Handle<Self, C>,
         query: M::Query,
     ) -> Result<(M::Answer, Index)> {
-        let state = handle.shared.read().map_err(|_| Error::ShuttingDown)?;
-        Ok((state.machine.query(query), state.index))
+        handle.await_apply().await?;
+        let mailbox = &handle.mailbox;
+        answer(handle, query, || mailbox.group.loans.to_program(mailbox.timeout()))
     }
 
     #[cfg(feature = "client")]
@@ -120,23 +129,34 @@ impl<M: Queries> Queryable for M {
         query: M::Query,
         encode: impl FnOnce(M::Answer) -> Result<Vec<u8>> + Send + 'static,
     ) -> Result<(Vec<u8>, Index)> {
-        // A Store that wraps the `Machine` may set fields after a restore, and would miss a copy.
-        let bare = std::any::TypeId::of::<super::Machine<M, C>>();
-        let may_lend = handle.mailbox.group.store_type.is_none_or(|store| store == bare);
-        let (shared, group) = (handle.shared.clone(), handle.mailbox.group.clone());
-        // The channel holds the count until this call ends.
-        let (count, _counted) = tokio::sync::oneshot::channel();
+        handle.shared.state.readers.reopened().await;
+        let handle = handle.clone();
+        // The channel holds the loan until this call ends, at the latest at its deadline.
+        let (lend, _loan) = tokio::sync::oneshot::channel();
         on_blocking_thread(move || {
-            let locked = shared.read().map_err(|_| Error::ShuttingDown)?;
-            let (state, index) = (locked.lend(), locked.index);
-            let locked = (!may_lend).then_some(locked);
-            drop(count.send(group.lent.clone()));
-            let answer = state.query(query);
-            drop((state, locked));
+            let lend = || drop(lend.send(handle.mailbox.group.loans.to_client()));
+            let (answer, index) = answer(&handle, query, lend)?;
             Ok((encode(answer)?, index))
         })
         .await
     }
+}
+
+/// Runs a query on a view, or else on the live state while it holds the result of `lend`.
+fn answer<M: Queries, C: Codec, L>(
+    handle: &Handle<M, C>,
+    query: M::Query,
+    lend: impl FnOnce() -> L,
+) -> Result<(M::Answer, Index)> {
+    if M::runs_on_view(&query)
+        && let (Some(view), index) = handle.with_state(M::view)?
+    {
+        return Ok((view.query(query), index));
+    }
+    handle.with_state(|state| {
+        let _loan = lend();
+        state.query(query)
+    })
 }
 
 impl<M: Queryable, C: Codec> Handle<M, C> {

@@ -6,7 +6,7 @@ use serde::de::DeserializeOwned;
 use super::Codec;
 use super::codec::{Subject, Unchecked, decode_noting};
 #[cfg(feature = "groups")]
-use super::{MessagePack, StateMachine, encode_state, write_state};
+use super::{MessagePack, StateMachine, encode_state, snapshot::write_state};
 #[cfg(feature = "groups")]
 use crate::{base::protocol, store::digest::DigestView, store::stream::BoxError};
 

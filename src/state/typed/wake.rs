@@ -8,10 +8,10 @@
 //!   entry.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::{Arc, PoisonError};
+use std::sync::RwLockWriteGuard;
 use std::time::SystemTime;
 
-use super::{Codec, Machine, StateMachine, codec, decode_command, lost_reply};
+use super::{Applied, Codec, Machine, StateMachine, codec, decode_command, lost_reply};
 use crate::base::protocol::WAKES;
 use crate::error::{Error, Result};
 use crate::store::skipping::Handling;
@@ -74,6 +74,7 @@ impl<M: StateMachine, C: Codec> Machine<M, C> {
     /// place of the reply to the command that has caused it.
     pub(super) fn apply_entry(
         &mut self,
+        state: RwLockWriteGuard<'_, Applied<M>>,
         entry: &[Command<'_>],
         replies: &mut Vec<Result<Vec<u8>>>,
     ) -> Result<()> {
@@ -86,12 +87,10 @@ impl<M: StateMachine, C: Codec> Machine<M, C> {
                 (!command.is_no_op).then(|| decode_command::<M::Command, C>(command)).transpose()
             };
             let mut ahead = decode(first)?;
-            let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
-            #[cfg(feature = "client")]
-            state.reclaim::<C>(&self.extent);
+            let mut state = state;
             step = Step::Wake;
             let (deadline, state) = (state.deadline(), &mut *state);
-            let machine = Arc::get_mut(&mut state.machine).expect("invariant: it is reclaimed");
+            let machine = &mut state.machine;
             if let Some(context) = self.journal.wake_before(first, deadline) {
                 if let Some(reply) = machine.wake(&context) {
                     let (encoded, digest) = codec::encode_reply::<_, C>(&reply, context.protocol);

@@ -41,7 +41,7 @@ mod whole_state;
 use std::panic::AssertUnwindSafe;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, mpsc};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -227,7 +227,7 @@ impl Applier {
         let waits_since = self.queue.waits_since().filter(|_| !is_excused());
         self.slow_calls.check_progress(waits_since);
         self.slot.check_progress();
-        if Arc::strong_count(&self.group.lent) > 1 {
+        if self.group.loans.is_in_time(|| self.slow_calls.elapsed().unwrap_or(Duration::MAX)) {
             self.group.inbox.complete(Event::StoreLent);
         }
         #[cfg(feature = "sqlite")]

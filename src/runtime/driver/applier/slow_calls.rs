@@ -94,6 +94,11 @@ impl SlowCallMonitor {
         }
     }
 
+    /// How long the current call has taken.
+    pub(crate) fn elapsed(&self) -> Option<Duration> {
+        lock(&self.state).call.map(|call| call.started.elapsed())
+    }
+
     pub(crate) fn query_cancelled(&self, limit: Duration, applied: u64) {
         let Some(suppressed) = lock(&self.state).cancelled.admit() else { return };
         warn!(self.logger, "query cancelled: it took longer than request_timeout";

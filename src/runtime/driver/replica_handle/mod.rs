@@ -12,6 +12,7 @@ pub(crate) mod database;
 pub(crate) mod further;
 mod idempotency;
 pub(crate) mod link;
+pub(crate) mod loans;
 pub(crate) mod outcomes;
 
 use std::fmt;
@@ -67,8 +68,7 @@ pub(crate) struct ReplicaHandle {
     pub(crate) check: Check,
     /// The type of the user's Store. None in a further group.
     pub(crate) store_type: Option<std::any::TypeId>,
-    /// Each call of a client holds a clone while its query reads a state in memory.
-    pub(crate) lent: Arc<()>,
+    pub(crate) loans: loans::Loans,
     /// `Store::check_snapshot` of the user's Store.
     pub(crate) check_snapshot: SnapshotCheck,
     alarms: alarms::Alarms,
@@ -137,7 +137,7 @@ impl ReplicaHandle {
             admission,
             check,
             store_type: None,
-            lent: Arc::default(),
+            loans: loans::Loans::default(),
             check_snapshot: |_| Ok(()),
             alarms: alarms::Alarms::default(),
             calls: Outcomes::default(),

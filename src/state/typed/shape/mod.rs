@@ -40,7 +40,7 @@ pub(super) struct Shape {
     /// Whether it holds a value such as `Some(None)`, which plain MessagePack turns into `None`.
     pub(super) has_nil_in_some: bool,
     /// A hash of types, names and values. It ignores the order in maps and sequences, which hashed
-    /// collections do not keep. It is never stored.
+    /// collections do not keep.
     ///
     /// It also leaves out blank fields, so a program that adds such a field or a
     /// `skip_serializing_if` still computes the same digest.

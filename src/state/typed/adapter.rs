@@ -1,0 +1,139 @@
+//! A [`Machine`] as the [`Store`] of a node.
+
+use std::io::Read as _;
+use std::time::SystemTime;
+
+use async_trait::async_trait;
+
+use super::codec::{Subject, decode_as, decode_stored};
+use super::snapshot::{encode_state, undecodable, write_state};
+use super::{Codec, Machine, StateMachine, digest, retries, schema};
+use crate::error::{Error, Result};
+use crate::store::digest::{CommandHasher, DigestView, Internals, ReplyDigests};
+use crate::store::stream::{Capture, Snapshot};
+use crate::store::wake::Journal;
+use crate::store::{self, Store};
+use crate::types::digest::mix;
+
+#[async_trait]
+impl<M: StateMachine, C: Codec> Store for Machine<M, C> {
+    async fn apply_commands(&mut self, batch: &[store::Command<'_>]) -> Vec<Result<Vec<u8>>> {
+        let mut replies = Vec::with_capacity(batch.len());
+        self.replies.clear();
+        self.journal.begin(batch);
+        let shared = self.state.clone();
+        let mut writer = shared.readers.writer();
+        for entry in batch.chunk_by(is_same_entry) {
+            let state = writer.lock(&shared.lock).await;
+            if let Err(failure) = self.apply_entry(state, entry, &mut replies) {
+                replies.push(Err(failure));
+                break;
+            }
+        }
+        replies
+    }
+
+    async fn query(&self, _query: &[u8]) -> Result<Vec<u8>> {
+        Err(Error::rejected(
+            "this state machine is read with typed::Handle::read, not with queries",
+        ))
+    }
+
+    async fn capture(&self) -> Result<Capture> {
+        let state = self.read()?;
+        if let Some(view) = self.extent.view(&state.machine) {
+            return Ok(Capture::checked(None, move |out, protocol| {
+                let encoded = encode_state::<M, C>(&view)?;
+                drop(view);
+                write_state::<M, C>(encoded, out, protocol)
+            }));
+        }
+        let encoded = encode_state::<M, C>(&state.machine).map_err(Error::fatal)?;
+        self.extent.set_size(encoded.size());
+        Ok(Capture::checked(Some(encoded.size()), move |out, protocol| {
+            write_state::<M, C>(encoded, out, protocol)
+        }))
+    }
+
+    async fn digest(&self) -> Result<Option<DigestView>> {
+        digest::view_of(&self.read()?.machine).map(Some)
+    }
+
+    fn replies_are_comparable(&self) -> bool {
+        true
+    }
+
+    fn internals(&self) -> Option<&dyn Internals> {
+        Some(self)
+    }
+
+    async fn snapshot(&self) -> Result<Vec<u8>> {
+        let mut bytes = Vec::new();
+        self.capture().await?.write_to(&mut bytes)?;
+        Ok(bytes)
+    }
+
+    async fn restore(&mut self, snapshot: &[u8]) -> Result<()> {
+        self.replace(snapshot, None).await
+    }
+
+    async fn restore_from(&mut self, snapshot: &mut Snapshot) -> Result<()> {
+        let bytes = snapshot.read_all().await?;
+        self.replace(&bytes, Some(snapshot.index())).await
+    }
+
+    fn check_snapshot(snapshot: &mut Snapshot) -> Result<()> {
+        let mut bytes = Vec::new();
+        snapshot.read_to_end(&mut bytes)?;
+        decode_stored::<M, C>(&bytes).map(drop).map_err(undecodable)
+    }
+
+    fn repeats_are_equal(&self) -> bool {
+        false
+    }
+
+    fn check(message: &[u8]) -> Result<()> {
+        let decoded = decode_as::<M::Command, C>(Subject::Message, message);
+        decoded.map(drop).map_err(|reason| Error::Rejected(format!("not a command: {reason}")))
+    }
+}
+
+impl<M: StateMachine, C: Codec> Internals for Machine<M, C> {
+    fn schema(&self) -> u64 {
+        mix(schema::of::<M>(), schema::of::<M::Reply>())
+    }
+
+    fn reply_digests(&self) -> &ReplyDigests {
+        &self.replies
+    }
+
+    fn dropped_fields(&self) -> Option<String> {
+        (!self.dropped.is_empty()).then(|| self.dropped.to_string())
+    }
+
+    fn next_wake(&self) -> Result<Option<SystemTime>> {
+        Ok(self.read()?.deadline())
+    }
+
+    fn journal(&self) -> &Journal {
+        &self.journal
+    }
+
+    #[cfg(feature = "archive")]
+    fn typed_handle(&self, mailbox: &dyn std::any::Any) -> Option<Box<dyn std::any::Any>> {
+        Some(Box::new(self.handle(mailbox.downcast_ref().cloned()?)))
+    }
+
+    fn command_hasher(&self) -> Option<CommandHasher> {
+        if M::REFUSES_REUSED_KEYS { Some(retries::hasher::<M, C>()) } else { None }
+    }
+
+    fn is_slow_to_read(&self) -> bool {
+        self.read().is_ok_and(|state| self.extent.is_slow(&state.machine))
+    }
+}
+
+#[inline]
+fn is_same_entry(a: &store::Command<'_>, b: &store::Command<'_>) -> bool {
+    a.context.index == b.context.index
+}
