@@ -135,7 +135,7 @@ pub struct Report {
     /// The member has recently stepped down because its followers could not call it.
     #[prost(bool, tag = "4")]
     pub was_uncallable: bool,
-    /// The member takes a snapshot that blocks its Store, or is about to (R41).
+    /// The member takes its turn at a snapshot or a comparison that blocks its Store (R41).
     #[prost(bool, tag = "5")]
     pub slow_snapshot: bool,
     /// The index of the member's newest snapshot file; 0 if it has none.
@@ -198,6 +198,9 @@ pub struct Question {
     pub entry: u64,
     #[prost(message, optional, tag = "4")]
     pub verdict: ::core::option::Option<Verdict>,
+    /// The answer to `Answer.turn`.
+    #[prost(message, optional, tag = "5")]
+    pub turn_end: ::core::option::Option<TurnEnd>,
 }
 /// What a member reports to its leader.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -221,6 +224,85 @@ pub struct Answer {
     /// The member has restarted, and its state has not been compared since.
     #[prost(bool, tag = "7")]
     pub is_unchecked: bool,
+    #[prost(message, optional, tag = "8")]
+    pub turn: ::core::option::Option<Turn>,
+    /// The member has not finished the check of its replay, so the next two fields mean nothing.
+    #[prost(bool, tag = "9")]
+    pub is_replaying: bool,
+    #[prost(message, optional, tag = "10")]
+    pub changed_replay: ::core::option::Option<ChangedReplay>,
+    #[prost(message, repeated, tag = "11")]
+    pub witnesses: ::prost::alloc::vec::Vec<Witness>,
+}
+/// A former leader has compared only its followers, and asks its successor for a second round (R41).
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Turn {
+    /// The index of the first round.
+    #[prost(uint64, tag = "1")]
+    pub index: u64,
+    /// The members whose states were equal in it.
+    #[prost(message, repeated, tag = "2")]
+    pub equal: ::prost::alloc::vec::Vec<Origin>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct TurnEnd {
+    /// The result of both rounds. Absent if they do not combine to one.
+    #[prost(message, optional, tag = "1")]
+    pub result: ::core::option::Option<Compared>,
+}
+/// A member has replayed entries to other replies than it gave before its restart (R57).
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ChangedReplay {
+    /// A raft id.
+    #[prost(uint64, tag = "1")]
+    pub id: u64,
+    /// The `Origin.run` that has found it. It identifies this report.
+    #[prost(fixed64, tag = "2")]
+    pub run: u64,
+    /// The first entry with another reply is in this range.
+    #[prost(uint64, tag = "3")]
+    pub first: u64,
+    #[prost(uint64, tag = "4")]
+    pub last: u64,
+    /// The program versions then and now.
+    #[prost(uint32, tag = "5")]
+    pub given_by: u32,
+    #[prost(uint32, tag = "6")]
+    pub replayed_by: u32,
+    /// Includes all entries with another reply. `sums` has one digest, of the replayed replies.
+    #[prost(message, optional, tag = "7")]
+    pub replayed: ::core::option::Option<Range>,
+    /// The leader has found the state of the member to be right.
+    #[prost(bool, tag = "8")]
+    pub is_cleared: bool,
+}
+/// The state of a member does not result from the changed replay that has this `run`.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Witness {
+    #[prost(fixed64, tag = "1")]
+    pub run: u64,
+    /// Its replies to `ChangedReplay.replayed` have the same digest.
+    #[prost(bool, tag = "2")]
+    pub has_same_replies: bool,
+}
+/// The digest of the replies that a member gave to a range of entries.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReplySpan {
+    /// The first and the last entry with commands.
+    #[prost(uint64, tag = "1")]
+    pub first: u64,
+    #[prost(uint64, tag = "2")]
+    pub last: u64,
+    #[prost(fixed64, tag = "3")]
+    pub sum: u64,
+    /// The sum of the digests of the contents, each multiplied by the index of its entry.
+    #[prost(fixed32, tag = "4")]
+    pub weighted: u32,
+    /// `Config::program_version` and `Checks::reply_format`.
+    #[prost(uint32, tag = "5")]
+    pub version: u32,
+    #[prost(uint32, tag = "6")]
+    pub format: u32,
 }
 /// One comparison of states. Later ones compare greater, by the fields in this order.
 #[derive(PartialOrd, Ord)]
@@ -315,6 +397,8 @@ pub struct Verdict {
     /// The index of the last comparison that has left out no member, and has found no difference.
     #[prost(uint64, tag = "13")]
     pub agreed_at: u64,
+    #[prost(message, repeated, tag = "14")]
+    pub changed_replays: ::prost::alloc::vec::Vec<ChangedReplay>,
 }
 /// The fields of the log's membership record that raft.proto lacks. Its bytes follow those of the
 /// record, which protobuf reads as one message. Older releases ignore them.
@@ -327,6 +411,17 @@ pub struct RecordExtension {
     pub replaced_at: u64,
     #[prost(uint64, tag = "102")]
     pub source: u64,
+    /// In the order of the log. A release that computes other digests must use another field.
+    #[prost(message, repeated, tag = "103")]
+    pub replies: ::prost::alloc::vec::Vec<ReplySpan>,
+    #[prost(message, optional, tag = "104")]
+    pub changed_replay: ::core::option::Option<ChangedReplay>,
+    /// The program version of the last run, and the index up to which its state has the results of
+    /// earlier versions, or results that were accepted.
+    #[prost(uint32, tag = "105")]
+    pub program_version: u32,
+    #[prost(uint64, tag = "106")]
+    pub inherited_through: u64,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Class {

@@ -8,7 +8,7 @@ use crate::base::internal::BackupLabel;
 use crate::base::lock::lock;
 use crate::call::retry::Retry;
 use crate::config::LONGEST_TIMEOUT;
-use crate::consensus::node::event::{Event, ResyncStep};
+use crate::consensus::node::event::{Event, Purpose, ResyncStep};
 use crate::error::{Error, Result};
 use crate::mailbox::{Call, Mailbox};
 use crate::offline::Backup;
@@ -26,15 +26,15 @@ const MANY_GROUPS: &str = "a node with many groups has no backup of its own. `ra
 
 impl Mailbox {
     /// Takes a snapshot of this node's Store now. Returns its log index when the snapshot is
-    /// durable. If the newest snapshot holds everything already, returns the index of that one. If
-    /// the Store syncs ([`Store::sync_through`](crate::Store::sync_through)), the file is removed
-    /// after a few seconds.
+    /// durable. If the node has taken one since its start that holds everything, returns the index
+    /// of that one. If the Store syncs ([`Store::sync_through`](crate::Store::sync_through)), the file
+    /// is removed after a few seconds.
     ///
     /// # Errors
     /// `NotReady` if no snapshot could be taken, and why. `Timeout` if it took longer than the
     /// deadline: the snapshot is still taken.
     pub async fn snapshot_now(&self) -> Result<Index> {
-        Ok(self.take_snapshot().await?.position.index)
+        Ok(self.take_snapshot(Purpose::Rewrite).await?.position.index)
     }
 
     /// Writes a backup: a consistent copy of the replicated state, with its position and checksums.
@@ -96,9 +96,9 @@ impl Mailbox {
         BackupLabel { time, program, ..self.label() }
     }
 
-    async fn take_snapshot(&self) -> Result<SnapshotMeta> {
+    async fn take_snapshot(&self, purpose: Purpose) -> Result<SnapshotMeta> {
         self.check_caller()?;
-        self.ask(|reply| Event::Snapshot { reply }).await
+        self.ask(|reply| Event::Snapshot { purpose, reply }).await
     }
 
     /// A verified snapshot that holds every acknowledged write. If the newest one is damaged or
@@ -111,7 +111,7 @@ impl Mailbox {
             self.read_index().await?;
             self.await_cleared().await?;
             // This future must be Sync, and an open file is not.
-            let reader = Mutex::new(self.open_newest_snapshot().await?);
+            let reader = Mutex::new(self.open_newest_snapshot(Purpose::Backup).await?);
             let index = lock(&reader).meta().position.index;
             let label = self.dated_label(index).await;
             let reader = reader.into_inner().unwrap_or_else(PoisonError::into_inner);
@@ -134,11 +134,11 @@ impl Mailbox {
     }
 
     /// As [`Mailbox::open_backup`], for everything that the Store has been given so far.
-    pub(crate) async fn open_newest_snapshot(&self) -> Result<SnapshotReader> {
+    pub(crate) async fn open_newest_snapshot(&self, purpose: Purpose) -> Result<SnapshotReader> {
         let patient = self.with_timeout(LONGEST_TIMEOUT);
         let mut attempts = 1;
         loop {
-            let position = patient.take_snapshot().await?.position;
+            let position = patient.take_snapshot(purpose).await?.position;
             let snapshots = self.group.snapshots.get().ok_or(Error::ShuttingDown)?.clone();
             match on_thread("read", move || snapshots.open_snapshot(position)?.verified()).await? {
                 Err(e) if attempts < MAX_ATTEMPTS && !e.is_out_of_files() => attempts += 1,

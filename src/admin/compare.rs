@@ -15,8 +15,8 @@ use crate::status::comparison::{Comparison, Difference};
 
 impl Mailbox {
     /// Compares the whole state of all members at one log index, which is not older than this call.
-    /// It appends nothing to the log. The leader also does this
-    /// periodically: see [`Checks`](crate::Checks).
+    /// A large state without a view takes two indices and a leadership transfer. The leader also
+    /// does this periodically: see [`Checks`](crate::Checks).
     ///
     /// A [`StateMachine`](crate::StateMachine) takes part by itself, a `Store` if it implements
     /// [`Store::digest`](crate::Store::digest). Each member reads its whole state, so for a large

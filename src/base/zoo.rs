@@ -173,6 +173,7 @@ bugs! {
     HalfView "half-view" "R20" Sim(500), "a view that failed while it was written counts as a snapshot";
     SlowSnapshotOnLeader "slow-snapshot-on-leader" "R41" Lean(300, "slow_capture=800 snapshot_entries=20 durable_store=0"), "a leader takes a slow snapshot without a transfer";
     SlowSnapshotUnreported "slow-snapshot-unreported" "R41" Lean(300, "slow_capture=800 snapshot_entries=20 durable_store=0"), "a leader does not learn that its successor takes a slow snapshot";
+    ReplayUnchecked "replay-unchecked" "R57" Sim(300), "a replay is not compared with the replies of the last run";
     AnyDirectory "any-directory" "R21" Sim(500), "a Store is used beside the log of another data directory";
     RestoreForgotten "restore-forgotten" "R11" Lean(500, "snapshot_entries=4 trailing=0 power=4000"), "a start forgets that a restore was interrupted";
     TransferUnreported "transfer-unreported" "H7" Sim(500), "the engine never hears how a snapshot's transfer ended";

@@ -31,6 +31,8 @@ pub struct Checks {
     #[serde(deserialize_with = "size")]
     compare_rate: u64,
     pub(crate) isolate_minority: bool,
+    pub(crate) reply_format: u32,
+    pub(crate) accept_changed_replay: Option<u32>,
     #[serde(deserialize_with = "maybe_duration")]
     pub(crate) scrub_every: Option<Duration>,
     #[serde(deserialize_with = "size")]
@@ -43,6 +45,8 @@ impl Default for Checks {
             compare_every: Some(Duration::from_secs(3600)),
             compare_rate: 64 * MIB,
             isolate_minority: false,
+            reply_format: 0,
+            accept_changed_replay: None,
             scrub_every: Some(Duration::from_secs(24 * 3600)),
             scrub_rate: 4 * MIB,
         }
@@ -69,6 +73,22 @@ impl Checks {
     /// Default: false, and only calls that can go to another replica avoid it.
     pub fn isolate_minority(self, isolate: bool) -> Self {
         Self { isolate_minority: isolate, ..self }
+    }
+
+    /// The version of the form and the wording of this program's replies. Raise it if old commands
+    /// get other replies although their effect is the same. A replay of the commands that another
+    /// format has answered is then checked only for which of them failed with `Error::Rejected`,
+    /// which none of a `StateMachine` does. So change no rule in the same release. Default: 0.
+    pub fn reply_format(self, version: u32) -> Self {
+        Self { reply_format: version, ..self }
+    }
+
+    /// Consents to a replay that gives other results than callers got, and so ends the health
+    /// problem `replay-differs`. **Acknowledged writes may lose their effect.** It holds only while
+    /// [`Config::program_version`](crate::Config::program_version) is at most `program_version`, so
+    /// the next version is checked again. Default: `None`.
+    pub fn accept_changed_replay(self, program_version: impl Into<Option<u32>>) -> Self {
+        Self { accept_changed_replay: program_version.into(), ..self }
     }
 
     /// The time between two verifications of this node's log and snapshot files, including those of

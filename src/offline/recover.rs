@@ -26,6 +26,7 @@ use super::report::{Report, unfinished};
 use super::survey::{Survey, nodes};
 use super::{WAL, described, inspect, numbering, random, refuse};
 use crate::base::{pb, protocol};
+use crate::consensus::node::soundness;
 use crate::error::Result;
 use crate::storage::log::wal::{Wal, rejoin};
 use crate::storage::log::{LogBatch, LogStorage, Recovered as Log};
@@ -245,9 +246,13 @@ fn write_new_cluster(
         log.hard_state.term.max(last.term),
         crate::base::system::wall_clock(),
     );
+    let record = sessions::record(&membership, [(begin, &sessions)]);
     wal.append(&[LogBatch {
         hard_state: Some(HardState { term, vote: 0, commit: last.index }),
-        membership: Some(sessions::record(&membership, [(begin, &sessions)])),
+        membership: Some(soundness::recovered(
+            record,
+            log.membership.as_deref().unwrap_or_default(),
+        )),
         ..LogBatch::default()
     }])?;
     Ok((cluster_id, raft_id))

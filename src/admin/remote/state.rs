@@ -6,6 +6,7 @@ use std::time::Duration;
 use super::transfer::{Transfers, download};
 use crate::admin::overview::json;
 use crate::admin::wire::{Absent, Compared, OnState};
+use crate::consensus::node::event::Purpose;
 use crate::error::{Error, Result};
 use crate::mailbox::Mailbox;
 use crate::status::comparison::{Comparison, LeftOut};
@@ -35,7 +36,11 @@ pub(crate) async fn execute(
         OnState::ResetTime => timed.reset_time().await.map(|()| json(&0))?,
         OnState::Backup(stale) => {
             let open = async move {
-                if stale { timed.open_newest_snapshot().await } else { timed.open_backup().await }
+                if stale {
+                    timed.open_newest_snapshot(Purpose::Backup).await
+                } else {
+                    timed.open_backup().await
+                }
             };
             json(&downloads.begin(node, |requests| download(open, requests))?)
         }

@@ -9,7 +9,7 @@ use futures::StreamExt;
 use super::files;
 use super::wire::{Open, Polls, Response};
 use crate::base::lock::lock;
-use crate::consensus::node::event::{Event, ResyncStep};
+use crate::consensus::node::event::{Event, Purpose, ResyncStep};
 use crate::error::{Error, Result};
 use crate::mailbox::Mailbox;
 use crate::storage::snapshot::{CHUNK, SnapshotReader};
@@ -53,7 +53,7 @@ pub(super) async fn serve(mailbox: Mailbox, open: Open, mut polls: Polls) {
 /// Opens a snapshot that covers the requested index. Also returns the response that describes it.
 async fn prepare(mailbox: &Mailbox, open: Open) -> Result<(SnapshotReader, Response)> {
     super::await_applied(mailbox, open.index).await?;
-    let reader = mailbox.open_newest_snapshot().await?;
+    let reader = mailbox.open_newest_snapshot(Purpose::Resync).await?;
     // The target may not know of the latest comparison yet.
     let own = mailbox.watch().borrow().id;
     let difference = lock(&mailbox.group.replicas).difference.clone();

@@ -27,7 +27,7 @@ use crate::base::logger::ALWAYS;
 use crate::call::reply::reply;
 use crate::call::retry::Retry;
 use crate::config::{Durability, LONGEST_TIMEOUT};
-use crate::consensus::node::event::{Event, ResyncStep};
+use crate::consensus::node::event::{Event, Purpose, ResyncStep};
 use crate::consensus::node::resync::sources;
 use crate::consensus::replica::batch::reason_of;
 use crate::error::{Error, Result};
@@ -235,7 +235,8 @@ impl Target {
 
     /// Copies a new snapshot of the Store to a temporary file.
     async fn copy_state(&self) -> Result<Partial> {
-        let (group, reader) = (&self.mailbox.group, self.mailbox.open_newest_snapshot().await?);
+        let (group, reader) =
+            (&self.mailbox.group, self.mailbox.open_newest_snapshot(Purpose::Resync).await?);
         // The backup, the snapshot of the source, and the copy that a database restores it into.
         files::require_space(group, reader.file_len().saturating_mul(3)).await?;
         let mut file = Partial::create(group, reader.meta().clone()).await?;

@@ -10,6 +10,7 @@ use super::common::Common;
 use super::leaders::Return;
 use super::measured::StoreVolume;
 use super::node_of;
+use super::pulses::Readiness;
 use super::sleep::{Facts, Sleep};
 use super::waiting::Keys;
 use crate::base::zoo::{self, Bug};
@@ -234,6 +235,9 @@ impl Slot {
             return false;
         }
         self.port.stepped(self.replica.node(), ticks);
+        if common.pulses.readiness == Readiness::Stopping {
+            self.log_progress(common);
+        }
         let before = std::mem::replace(&mut self.lag, self.replica.node().lag());
         common.lag = common.lag - before + self.lag;
         self.defer(common);
@@ -369,6 +373,13 @@ impl Slot {
             .decide(&facts, |to, signal| bundles.push(node_of(to), group, Item::Signal(signal)))
     }
 
+    /// Writes what would wait for a later step, because none may come.
+    fn log_progress(&mut self, common: &mut Common) {
+        if let Some(batch) = self.replica.node_mut().unlogged_commit() {
+            common.writes.push(Record::Append { replica: self.id, batch, file: None }, None);
+        }
+    }
+
     fn fall_asleep(&mut self, common: &mut Common) -> bool {
         (self.sleep.since, self.owes_tick) = (Some(common.pulses.tick), false);
         let (node, pulses) = (self.replica.node_mut(), &common.pulses);
@@ -381,9 +392,7 @@ impl Slot {
         let wake_at = wake_in.map(|ticks| pulses.clock + (ticks + 1) * pulses.tick_millis);
         self.alarm = node.fall_asleep().into_iter().chain(wake_at).min();
         self.counted = node.is_leader().then(|| node.position().index);
-        if let Some(batch) = node.unlogged_commit() {
-            common.writes.push(Record::Append { replica: self.id, batch, file: None }, None);
-        }
+        self.log_progress(common);
         // One more step publishes the status that stays until the replica wakes.
         let Common { input, buffers, effects, .. } = common;
         self.replica.step_hosted(input, StepTicks::default(), Applies::Now, buffers, effects);

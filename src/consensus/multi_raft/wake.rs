@@ -151,8 +151,10 @@ impl MultiRaft {
         self.common.pulses.readiness = Readiness::Stopping;
         // The others must know that first, or they would return the leaderships at once.
         self.pulse_all();
-        // The successor is chosen by the acknowledgements, of which some may wait for a step.
-        let waiting = self.slots.values().filter(|slot| !slot.messages.is_empty());
+        // The successor is chosen by the acknowledgements, of which some may wait for a step. So
+        // may the digests of the last replies.
+        let waiting =
+            self.slots.values().filter(|s| !s.messages.is_empty() || s.sleep.since.is_none());
         Vec::from_iter(waiting.map(|slot| slot.id.group))
             .into_iter()
             .for_each(|g| self.run(g, Cause::HandOver));

@@ -110,7 +110,8 @@ pub(crate) enum Job {
     /// Restore the Store from this backup, as the entry at this index. Then report `Applied`.
     Replace { index: Index, backup: BackupId },
     /// Compute the digest of the Store after all earlier jobs. Then report `Digested`.
-    Digest { round: RoundId },
+    /// `may_decline` is as for a capture.
+    Digest { round: RoundId, may_decline: bool },
     /// Write the state to a backup file, because a snapshot of a member that differs is about to
     /// replace it. Then report `Kept`.
     Keep { position: Position, membership: Box<Membership> },

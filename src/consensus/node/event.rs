@@ -61,7 +61,7 @@ pub(crate) enum Event {
     /// The Store is next to be woken at this agreed time, in milliseconds since 1970. It comes
     /// before the `Applied` or `Installed` of the state that has this deadline.
     Deadline(Option<u64>),
-    /// A query holds the state, and its client still waits for the answer.
+    /// A query holds the state, and its caller still waits for the answer.
     StoreLent,
     /// Asks whether it is certain that no entry above `after` and up to `through` has a command.
     HasNoCommands { after: Index, through: Index, reply: Reply<bool> },
@@ -112,7 +112,7 @@ pub(crate) enum Event {
     /// theirs. A turn is now reserved for it.
     CaptureTurn,
     /// Asks for a snapshot that holds everything that the Store has been given until now.
-    Snapshot { reply: Reply<SnapshotMeta> },
+    Snapshot { purpose: Purpose, reply: Reply<SnapshotMeta> },
     /// The file of the snapshot at this position cannot be read.
     SnapshotUnreadable { position: Position },
     /// A result of the verification of files.
@@ -126,12 +126,26 @@ pub(crate) enum Event {
     Stop,
 }
 
+/// Why a caller asks for a snapshot.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Purpose {
+    /// To read the file.
+    Backup,
+    /// To store the state as this program writes it, so no file of an earlier run or a peer will do.
+    Rewrite,
+    /// For a resync, which the operator has chosen over the old snapshot (R57). It moves no
+    /// leadership, because its target must not lead (R34).
+    Resync,
+}
+
 /// How a `Job::Digest` ended.
 #[derive(Debug)]
 pub(crate) enum Digested {
     Digest(StateDigest),
     /// The Store does not implement `digest`.
     Unsupported,
+    /// Applies would wait long for it (R41).
+    Declined,
     /// A later snapshot or comparison came first.
     Superseded,
     Failed(String),

@@ -109,17 +109,22 @@ impl Node {
         self.core.commit()
     }
 
-    /// The hard state, if only its commit index is not in the log. A sleeping replica writes that, so
-    /// that it still applies all its writes after a restart without a quorum (R46).
+    /// The commit index and the digests of the last replies, if the log lacks only those. A sleeping
+    /// replica writes them, so that it still applies all its writes after a restart without a quorum
+    /// (R46), and checks them (R57).
     pub(crate) fn unlogged_commit(&mut self) -> Option<LogBatch> {
         let (now, core) = (self.core.hard_state(), &mut self.core);
-        let is_due = (now.term, now.vote) == (core.logged.term, core.logged.vote)
-            && now.commit > core.logged.commit
+        let may_write = (now.term, now.vote) == (core.logged.term, core.logged.vote)
             && now.commit <= core.raw.raft.raft_log.persisted
             && !zoo::has(Bug::CommitUnlogged);
-        is_due.then(|| {
+        if !may_write {
+            return None;
+        }
+        let has_replies = core.soundness.replies.flush(self.snapshots.newest());
+        let membership = if has_replies { core.record(&[core.compacted()]) } else { None };
+        (has_replies || now.commit > core.logged.commit).then(|| {
             core.logged = now;
-            LogBatch { hard_state: Some(now), ..LogBatch::default() }
+            LogBatch { hard_state: Some(now), membership, ..LogBatch::default() }
         })
     }
 
@@ -185,7 +190,8 @@ impl Node {
     pub(crate) fn rewrite(&mut self) {
         self.trim();
         let core = &mut self.core;
-        if let Some(position) = snapshots::readable(core).map(|meta| meta.position) {
+        let newest = snapshots::readable(core).filter(|_| !core.soundness.replies.keeps_history());
+        if let Some(position) = newest.map(|meta| meta.position) {
             snapshots::on_unreadable(core, position);
         }
         core.persist_record();
@@ -275,7 +281,8 @@ impl Node {
     /// Whether the applied entries in the log are larger than `least` bytes, and than the state.
     pub(crate) fn is_worth_trimming(&self, least: u64) -> bool {
         let applied = self.core.cache().bytes_between(0, self.core.store.applied);
-        !self.is_trimming() && applied > least.max(self.snapshots.newest_size())
+        let may_trim = !self.is_trimming() && !self.core.soundness.replies.keeps_history();
+        may_trim && applied > least.max(self.snapshots.newest_size())
     }
 
     /// Takes a snapshot, and then drops the applied entries that no active member needs.

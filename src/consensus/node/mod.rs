@@ -51,6 +51,7 @@ mod proposals;
 mod reads;
 mod ready;
 mod replay;
+mod replies;
 mod report;
 pub(crate) mod resync;
 mod scrub;
@@ -145,7 +146,7 @@ impl Node {
             E::Database(database) => database::on_changed(core, database),
             E::Persisted { number } => self.on_persisted(number),
             E::Applied { index } => self.on_applied(index),
-            E::Replied { index, digest } => comparer.on_replied(index, digest),
+            E::Replied { index, digest } => comparer.on_replied(core, index, digest),
             E::Deadline(deadline) => self.timers.on_deadline(deadline),
             E::HasNoCommands { after, through, reply } => self.on_gap(after, through, reply),
             E::Digested { round, digested } => comparer.on_digested(core, round, digested),
@@ -169,7 +170,7 @@ impl Node {
             E::SnapshotReceiving { from, percent } => snapshots.on_receiving(core, from, percent),
             E::SnapshotUnreadable { position } => snapshots::on_unreadable(core, position),
             E::Scrub(report) => self.scrub.on_report(core, snapshots, report),
-            E::Snapshot { reply } => snapshots.request(core, reply),
+            E::Snapshot { purpose, reply } => snapshots.request(core, purpose, reply),
             E::Propose(proposal) => proposals.propose(core, proposal),
             E::ProposeAll(all) => all.into_iter().for_each(|p| proposals.propose(core, p)),
             E::Read(read) => self.on_read(read),
@@ -258,7 +259,10 @@ impl Node {
 
     fn on_applied(&mut self, index: Index) {
         self.core.store.applied = self.core.store.applied.max(index);
-        self.comparer.on_applied(index);
+        self.comparer.on_applied(&mut self.core, index);
+        if self.core.stopping {
+            self.core.schedule_replies(self.snapshots.newest());
+        }
     }
 
     fn on_gap(&self, after: Index, through: Index, reply: Reply<bool>) {
@@ -267,7 +271,7 @@ impl Node {
 
     fn on_installed(&mut self, index: Index) {
         snapshots::on_installed(&mut self.core, index);
-        self.comparer.on_installed(index);
+        self.comparer.on_installed(&mut self.core, index);
     }
 
     fn on_read(&mut self, read: Read) {
@@ -342,13 +346,11 @@ impl Node {
         self.apply_progress.tick(core);
         leadership.step_down_if_unhealthy(core, &self.apply_progress, vitals);
         leadership.follow_weights(core);
-        // A transfer would abort a comparison of states.
-        if !self.comparer.is_comparing() {
-            leadership.step_down_for_snapshot(core, &mut self.snapshots);
-        }
+        leadership.step_down_for_turn(core, &mut self.snapshots, &mut self.comparer);
         failure_detector::expire(core);
         vitals.tick(core);
         self.comparer.tick(core);
+        core.schedule_replies(self.snapshots.newest());
         self.timers.tick(core);
         self.published.tick(core, self.inbound.refused);
     }
@@ -440,8 +442,9 @@ impl Node {
         self.proposals.stop();
         self.changes.stop();
         self.reads.clear();
-        self.comparer.stop(&self.core);
+        self.comparer.stop(&mut self.core);
         self.snapshots.refuse_requests("this node is stopping");
+        self.core.schedule_replies(self.snapshots.newest());
         if self.core.hard_state() != self.core.logged {
             self.core.persist_hard_state();
         }

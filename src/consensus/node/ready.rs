@@ -208,7 +208,7 @@ impl Node {
             if let Some(backup) = backup.filter(|backup| backup.names_a_file() && !skipped) {
                 queue_commands(core, &mut items);
                 core.queue_for_store(Effect::Store(Job::Replace { index, backup }));
-                comparer.on_replaced(index);
+                comparer.on_replaced(core, index);
             } else {
                 if core.is_isolated(core.raft_id()) {
                     replies.drain(..).for_each(|reply| proposals.replyless.push(index, reply));

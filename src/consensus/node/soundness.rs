@@ -4,6 +4,7 @@
 use bytes::Bytes;
 use prost::Message as _;
 
+use super::replies::Replies;
 use crate::base::internal::{RecordExtension, Verdict};
 use crate::base::zoo::{self, Bug};
 use crate::types::{Index, NodeId, RaftId};
@@ -45,6 +46,7 @@ pub(super) enum Backup {
 #[derive(Debug, Default)]
 pub(super) struct Soundness {
     pub(super) verdict: Verdict,
+    pub(super) replies: Replies,
     /// Whether the log's record holds the verdict. It also holds the end of a difference, so that a
     /// member which has missed that cannot bring it back, and the last agreement, after which a copy
     /// is no second opinion.
@@ -76,20 +78,33 @@ pub(crate) fn extension(record: &[u8]) -> RecordExtension {
     extension.filter(|_| !zoo::has(Bug::VerdictForgotten)).unwrap_or_default()
 }
 
+/// The record of a recovered replica. It keeps what `old` holds about its own past, so that its
+/// replay is still checked (R57).
+pub(crate) fn recovered(record: Bytes, old: &[u8]) -> Bytes {
+    let own = RecordExtension { verdict: None, source: 0, ..extension(old) };
+    [&record[..], &own.encode_to_vec()].concat().into()
+}
+
 impl Soundness {
-    pub(super) fn new(RecordExtension { verdict, replaced_at, source }: RecordExtension) -> Self {
-        let (is_recorded, replaced) = (verdict.is_some(), (replaced_at, source));
-        Self { verdict: verdict.unwrap_or_default(), is_recorded, replaced, ..Self::default() }
+    pub(super) fn new(mut record: RecordExtension) -> Self {
+        Self {
+            is_recorded: record.verdict.is_some(),
+            verdict: record.verdict.take().unwrap_or_default(),
+            replaced: (record.replaced_at, record.source),
+            replies: Replies::recorded(record),
+            ..Self::default()
+        }
     }
 
+    /// Whether a replica differs from another one, or from its own past.
     pub(super) fn has_difference(&self) -> bool {
-        self.verdict.has_difference()
+        self.verdict.has_findings()
     }
 
     /// Replaces the verdict by a newer one.
     pub(super) fn adopt(&mut self, verdict: Verdict) {
         self.is_changed |= verdict.agreed_at > self.verdict.agreed_at;
-        let differed = std::mem::replace(&mut self.verdict, verdict).has_difference();
+        let differed = std::mem::replace(&mut self.verdict, verdict).has_findings();
         self.is_changed |= differed || self.has_difference();
         self.is_recorded |= self.is_changed;
         if differed && !self.has_difference() {
@@ -97,14 +112,15 @@ impl Soundness {
         }
     }
 
-    /// Adds the verdict and the origin of the state to a membership record.
+    /// Adds the verdict, the origin of the state and the digests of its replies to a membership record.
     pub(super) fn extend(&self, record: Bytes) -> Bytes {
         let (replaced_at, source) = self.replaced;
-        if !self.is_recorded && replaced_at == 0 {
-            return record;
-        }
-        let verdict = self.is_recorded.then(|| self.verdict.clone());
-        let extension = RecordExtension { verdict, replaced_at, source };
+        let extension = RecordExtension {
+            verdict: self.is_recorded.then(|| self.verdict.clone()),
+            replaced_at,
+            source,
+            ..self.replies.for_record()
+        };
         [&record[..], &extension.encode_to_vec()].concat().into()
     }
 

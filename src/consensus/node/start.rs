@@ -244,7 +244,7 @@ impl Node {
     /// Sets how this node compares its replica with the others (R33).
     pub(crate) fn with_checks(mut self, checks: Checks, program: Program) -> Self {
         self.core.checks = checks;
-        self.comparer.set_program(&self.core, program);
+        self.comparer.set_program(&mut self.core, program);
         self
     }
 

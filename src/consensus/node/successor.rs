@@ -82,8 +82,8 @@ pub(super) fn unfit(core: &Core, id: RaftId) -> Option<Unfit> {
         )
     } else if core.peers[id].has_slow_snapshot() {
         format!(
-            "node {node} is taking a snapshot that blocks its Store: choose another node, or retry \
-             once it has finished"
+            "node {node} is taking a snapshot or a digest that blocks its Store: choose another \
+             node, or retry once it has finished"
         )
     } else if core.store_lags(id) {
         format!(

@@ -97,7 +97,7 @@ impl Superseded {
             match job {
                 Job::Apply(entries) => skip_covered(entries),
                 Job::Capture { .. } | Job::Sync { .. } => report(Event::CaptureReplaced),
-                Job::Digest { round } => {
+                Job::Digest { round, .. } => {
                     report(Event::Digested { round, digested: Digested::Superseded });
                 }
                 Job::Keep { .. } => report(Event::Kept(false)),

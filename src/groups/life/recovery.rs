@@ -9,6 +9,7 @@ use slog::warn;
 use super::{Life, Wanted};
 use crate::base::protocol::GROUP_IDENTITY;
 use crate::base::system::wall_clock;
+use crate::consensus::node::soundness;
 use crate::error::{Error, Result};
 use crate::offline::numbering;
 use crate::runtime::driver::replica_handle::ReplicaHandle;
@@ -36,7 +37,7 @@ pub(super) async fn apply(life: &Life, loaded: Loaded, next_raft_id: RaftId) -> 
         return Ok(loaded);
     }
     let (begin, last) = (log.compacted.index, log.last_position());
-    let sessions = sessions::recorded(record, begin).map_err(Error::fatal)?;
+    let sessions = sessions::recorded(record.clone(), begin).map_err(Error::fatal)?;
     // The survivor may have missed the raise, and its tokens would then fall (R50).
     let least = if shared.catalogue.read().is_upgraded() { GROUP_IDENTITY } else { 0 };
     let membership = Membership {
@@ -49,9 +50,10 @@ pub(super) async fn apply(life: &Life, loaded: Loaded, next_raft_id: RaftId) -> 
         ..old
     };
     let term = numbering::term_above(log.hard_state.term.max(last.term), wall_clock());
+    let new = sessions::record(&membership, [(begin, &sessions)]);
     let batch = LogBatch {
         hard_state: Some(HardState { term, vote: 0, commit: last.index }),
-        membership: Some(sessions::record(&membership, [(begin, &sessions)])),
+        membership: Some(soundness::recovered(new, &record)),
         ..LogBatch::default()
     };
     warn!(shared.hub.host.logger, "recovering a group from this replica alone; writes that only \

@@ -51,6 +51,10 @@ pub(super) fn node(
     let mut node =
         node.map_err(|e| Error::Internal { part: "node", reason: panic_text(&*e) })??;
     adapt(&mut node);
+    #[cfg(feature = "groups")]
+    if group.is_catalogue() {
+        node.set_catalogue();
+    }
     let program = digest::program(config.program_version, store);
     Ok(node.with_window(window).with_checks(*lock(&group.checks), program))
 }

@@ -91,10 +91,12 @@ pub enum Kind {
     MemberElsewhere,
     /// This node is the only voter, and a copy of its data directory runs at a listed address.
     CopyRuns,
+    /// A member has replayed its log to other replies than it gave before its restart.
+    ReplayDiffers,
 }
 
 impl Kind {
-    const COUNT: usize = Self::CopyRuns as usize + 1;
+    const COUNT: usize = Self::ReplayDiffers as usize + 1;
 
     pub(crate) fn level(self) -> Level {
         self.wording().level

@@ -172,9 +172,9 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
         code: "fields-dropped",
         level: Level::Degraded,
         summary: "this program has dropped fields of its snapshot",
-        remedy: "if a field was renamed, give the field its old name, and resync this node from one that still has the \
-            value, or restore a backup; if it was \
-            removed on purpose, take a snapshot and restart: docs/changing.md",
+        remedy: "after a rollback, or if the field was removed on purpose, take a snapshot on this \
+            node and restart it; if it was renamed, give it its old name, and restart before the \
+            next snapshot: docs/changing.md",
         command: None,
     },
     Wording {
@@ -313,6 +313,18 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
         summary: "two nodes run on copies of one data directory",
         remedy: "stop one, and start it with an empty data directory and its own node id; keep the \
             one that has taken writes: docs/recovery.md",
+        command: None,
+    },
+    Wording {
+        kind: Kind::ReplayDiffers,
+        code: "replay-differs",
+        level: Level::AtRisk,
+        summary: "a replay of the log has changed what callers were told",
+        remedy: "stop the rollout; that node takes no snapshot or backup. Start the old program \
+            there; a database also needs a resync. Then put the change behind a gate, or take a \
+            snapshot with the old program on every node before the upgrade. If only the form of \
+            replies has changed, raise Checks::reply_format. To consent to the new results, set \
+            Checks::accept_changed_replay: docs/changing.md",
         command: None,
     },
 ];

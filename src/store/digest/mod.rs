@@ -1,7 +1,8 @@
 //! Digests of a Store's state and of its replies, which replicas compare (R33).
 //!
-//! Digests travel between nodes and are never stored. A change of how they are computed must
-//! change [`FORMAT`], so that releases do not take each other's digests for a difference.
+//! Digests travel between nodes, and the log keeps those of replies (R57). A change of how they are
+//! computed must change [`FORMAT`] and the number of `RecordExtension.replies`, so that releases do
+//! not take each other's digests for a difference.
 //!
 //! The digests of commands are an exception: snapshots hold them, with [`CommandHasher::id`].
 
@@ -27,6 +28,11 @@ const PIECE: usize = 64 << 10;
 /// Gets the size of each piece of the state, and may block or cancel.
 type Pace<'a> = &'a dyn Fn(usize) -> io::Result<()>;
 type Compute = Box<dyn FnOnce(Pace<'_>) -> Result<StateDigest, BoxError> + Send>;
+
+tokio::task_local! {
+    /// Whether to give up a digest that is computed within `Store::digest`, which takes no argument.
+    pub(crate) static CANCELS_IN_PLACE: Box<dyn Fn() -> bool + Send>;
+}
 
 /// A frozen view of a Store's state that feeds a hasher. [`Store::digest`](crate::Store::digest)
 /// returns it.
@@ -67,7 +73,11 @@ impl DigestView {
     pub(crate) fn in_place(
         feed: impl FnOnce(&mut StateHasher<'_>) -> Result<(), BoxError>,
     ) -> Result<Self, BoxError> {
-        let digest = StateHasher::run(feed, &|_| Ok(()))?;
+        let pace = |_| match CANCELS_IN_PLACE.try_with(|is_cancelled| is_cancelled()) {
+            Ok(true) => Err(io::Error::other(CANCELLED)),
+            Ok(false) | Err(_) => Ok(()),
+        };
+        let digest = StateHasher::run(feed, &pace)?;
         Ok(Self(Box::new(move |_| Ok(digest))))
     }
 

@@ -82,8 +82,8 @@ impl World {
             Some(Job::Replace { index, backup }) => {
                 self.restore_backup(id, epoch, index, backup).map_err(Cause::of_backup)
             }
-            Some(Job::Digest { round }) => {
-                self.digest(id, epoch, round);
+            Some(Job::Digest { round, may_decline }) => {
+                self.digest(id, epoch, round, may_decline);
                 Ok(())
             }
             Some(Job::Keep { .. }) => {

@@ -3,11 +3,12 @@
 //! In every run, the nodes compare their replies and states, and must report no difference. The
 //! releases count as programs whose digests differ. At the end of a run with the simulator's own
 //! Store, the Store of one node goes wrong at a random entry, and every member must name that node
-//! and that entry.
+//! and that entry. A restart then replays it correctly, which the node must notice (R57).
 
 use std::time::Duration;
 
 use super::applier::state_of;
+use super::life::Crash;
 use super::marks::Mark;
 use super::schedule::{MS, SECOND, Time};
 use super::subject::{Act, DIGEST, Op, mix};
@@ -59,7 +60,8 @@ impl Divergence {
 
 /// The settings of a node, and its program.
 pub(super) fn checks(speaks: u32, store: &dyn Store) -> (Checks, Program) {
-    (Checks::default().compare_every(Duration::from_secs(3)), program(speaks, store))
+    let checks = Checks::default().compare_every(Duration::from_secs(3)).reply_format(speaks);
+    (checks, program(speaks, store))
 }
 
 /// The digests of the last batch, as the program of this release computes them.
@@ -72,7 +74,11 @@ pub(super) fn replied(speaks: u32, store: &dyn Store) -> Vec<Event> {
 }
 
 impl World {
-    pub(super) fn digest(&mut self, id: NodeId, epoch: u64, round: RoundId) {
+    pub(super) fn digest(&mut self, id: NodeId, epoch: u64, round: RoundId, may_decline: bool) {
+        if may_decline && self.capture_pause() > 0 {
+            let digested = Digested::Declined;
+            return self.complete(id, epoch, Event::Digested { round, digested });
+        }
         let Some(r) = self.machines[&id].process() else { return };
         let compute = async { r.store.digest().await?.map(|view| view.compute()).transpose() };
         let digested = match self.caller.must(id, "digest", None, compute) {
@@ -148,6 +154,32 @@ impl World {
         }
         self.hit(Mark::DivergenceNamed);
         self.check_comparison();
+        self.check_replay(node, index);
+    }
+
+    /// Kills the node that has answered this entry wrongly, and requires that its replay reports it.
+    fn check_replay(&mut self, id: NodeId, index: Index) {
+        let status = |w: &Self| Some(w.machines[&id].process()?.replica.node().status());
+        self.run_until(self.now() + 2 * SECOND);
+        let is_in_memory =
+            self.machines[&id].process().is_some_and(|r| r.store.applied().is_none());
+        if !is_in_memory || status(self).is_none_or(|status| status.snapshot >= index) {
+            return;
+        }
+        self.crash(id, Crash::Kill);
+        self.boot(id);
+        let end = self.now() + NAMED_WITHIN;
+        while let Some(status) = status(self).filter(|status| status.snapshot < index) {
+            if status.health.contains(&format!("has replayed entry {index} ")) {
+                return;
+            }
+            // Later replies may differ too, and then the report can have a range.
+            if status.health.contains("has replayed some of the entries") {
+                return;
+            }
+            assert!(self.now() < end, "R57: node {id} replays entry {index}: {}", status.health);
+            self.run_until(self.now() + 10 * MS);
+        }
     }
 
     fn write_and_rest(&mut self) {

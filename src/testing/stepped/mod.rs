@@ -21,6 +21,7 @@ use crate::consensus::replica::job_queue::JobQueue;
 use crate::consensus::replica::{Now, Replica};
 use crate::error::{Error, Result};
 use crate::transport::convert;
+use crate::types::digest::Program;
 use crate::types::{Index, Membership, Message};
 use disk::{Disk, Write};
 use store::Store;
@@ -93,7 +94,11 @@ impl Machine {
         self.config = config.clone();
         let boot = self.disk.boot(seed, self.store.start(self.disk.durable.compacted.index));
         let (seed, logger) = (boot.token, slog::Logger::root(slog::Discard, slog::o!()));
-        let node = Node::new(config, boot, seed, &logger)?.with_window(window);
+        let mut node = Node::new(config, boot, seed, &logger)?.with_window(window);
+        if let Some(checks) = self.store.checks {
+            let id = config.program_version.into();
+            node = node.with_checks(checks, Program { id, compares_replies: true, resumes: false });
+        }
         let config = Config { heartbeat: PERIOD, ..config.clone() };
         (self.replica, self.now.uptime) = (Some(Replica::new(node, &config)), Duration::ZERO);
         Ok(())

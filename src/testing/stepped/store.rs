@@ -21,8 +21,14 @@ pub(crate) struct Store {
     pub(crate) syncs: bool,
     pub(crate) captures_fail: bool,
     pub(crate) digests_fail: bool,
-    /// Whether it declines the snapshots that it may decline.
+    /// Whether it declines the snapshots and digests that it may decline.
     pub(crate) is_slow: bool,
+    pub(crate) hashed_as_leader: u32,
+    /// If set, its replies are compared, with these settings.
+    pub(crate) checks: Option<crate::config::Checks>,
+    /// A command that it refuses, and one to which it replies in other words.
+    pub(crate) refused: &'static str,
+    pub(crate) reworded: &'static str,
     /// Whether its state and its applied index survive a crash.
     durable: bool,
     /// The index that an empty Store counts as: 1 after a bootstrap, which no Store applies.
@@ -77,10 +83,15 @@ impl Machine {
                 self.store.applied = index;
                 Event::Applied { index }
             }
-            Job::Digest { round } if self.store.digests_fail => {
+            Job::Digest { round, may_decline: true } if self.store.is_slow => {
+                Event::Digested { round, digested: Digested::Declined }
+            }
+            Job::Digest { round, .. } if self.store.digests_fail => {
                 Event::Digested { round, digested: Digested::Failed("injected failure".to_owned()) }
             }
-            Job::Digest { round } => {
+            Job::Digest { round, .. } => {
+                self.store.hashed_as_leader +=
+                    u32::from(self.node().is_some_and(|n| n.is_leader()));
                 let value = mix_bytes(0, self.store.state.join(" ").as_bytes());
                 let digested = Digested::Digest(StateDigest { value, is_partial: false });
                 Event::Digested { round, digested }
@@ -104,7 +115,18 @@ impl Machine {
             let batch = Batch::new(&entries, &skip, self.store.applied, 0);
             let Batch { proposals, counts, last, .. } = batch.unwrap_or_else(|e| panic!("R8: {e}"));
             let commands = proposals.iter().map(|p| String::from_utf8_lossy(p.data).into_owned());
-            self.store.state.extend(commands);
+            let mut digests = crate::store::digest::ReplyDigests::default();
+            for (command, proposal) in commands.zip(&proposals) {
+                let is_refused = !command.is_empty() && command == self.store.refused;
+                let reply = is_refused || command == self.store.reworded;
+                digests.add(proposal.context.index, Some(reply.into()));
+                self.store.state.extend((!is_refused).then_some(command));
+            }
+            if self.store.checks.is_some() {
+                for &(index, digest) in digests.entries() {
+                    self.push(Event::Replied { index, digest });
+                }
+            }
             self.store.applied = last;
             let answers = proposals.iter().map(|_| Ok(Vec::new())).collect();
             drop(proposals);

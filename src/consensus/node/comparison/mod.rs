@@ -5,15 +5,19 @@
 //! submodules:
 //! - `history`: the digests of this Store's recent replies.
 //! - `leader`, `replies`, `rounds`: the leader's questions, about replies and about states.
+//! - `turns`: comparing a state that is slow to hash.
+//! - `replays`: members whose replay has changed a reply.
 //! - `verdict`: which members are known to differ.
 //! - `soundness`: what such a member may still do.
 //! - `wire`: the messages.
 
 mod history;
 mod leader;
+mod replays;
 mod replies;
 mod rounds;
 mod soundness;
+mod turns;
 mod verdict;
 pub(crate) mod wire;
 
@@ -22,8 +26,9 @@ use std::time::Duration;
 use super::core::Core;
 use super::effect::Effect;
 use super::event::Digested;
+use super::snapshots::slow::may_take_turns;
 use super::soundness::Check;
-use crate::base::internal::{Answer, Origin, Question, RecordExtension, Verdict};
+use crate::base::internal::{Answer, Origin, Question, RecordExtension, TurnEnd, Verdict};
 use crate::base::protocol::Release;
 use crate::base::zoo::{self, Bug};
 use crate::call::reply::Reply;
@@ -33,8 +38,9 @@ use crate::status::comparison::{Comparison, ISOLATED, LeftOut, Replicas};
 use crate::types::digest::{Program, ReplyDigest, RoundId};
 use crate::types::{Index, MessageType, NodeId, RaftId, SnapshotMeta};
 use history::History;
-use leader::Leader;
+use leader::{Ended, Leader};
 use rounds::Task;
+use turns::OwnTurn;
 
 /// The first periodic comparison of a single group comes this soon after a start.
 const FIRST_ROUND: Duration = Duration::from_secs(60);
@@ -64,6 +70,7 @@ pub(super) struct Comparer {
     /// This node has restarted or replaced its state, and its Store was not asked for a digest since.
     is_unchecked: bool,
     leader: Option<Leader>,
+    turn: Option<Box<OwnTurn>>,
     /// The results for callers, until the status is published.
     pub(super) finished: Vec<Effect>,
 }
@@ -86,33 +93,43 @@ impl Comparer {
             failure: None,
             is_unchecked: has_restarted && !zoo::has(Bug::RestartUnchecked),
             leader: None,
+            turn: None,
             finished: Vec::new(),
         }
     }
 
     /// Describes the program, before the Store has applied anything.
-    pub(super) fn set_program(&mut self, core: &Core, program: Program) {
+    pub(super) fn set_program(&mut self, core: &mut Core, program: Program) {
         self.origin.program = program.id;
         let floor = if zoo::has(Bug::HistoryFromZero) { 0 } else { core.store.floor };
         self.history =
             program.compares_replies.then(|| History::at(floor + u64::from(program.resumes)));
+        core.start_replay_check(self.origin.run, self.history.as_ref().map(|h| h.after));
     }
 
-    pub(super) fn on_replied(&mut self, index: Index, digest: ReplyDigest) {
-        self.history.iter_mut().for_each(|history| history.push(index, digest));
+    pub(super) fn on_replied(&mut self, core: &mut Core, index: Index, digest: ReplyDigest) {
+        let Some(history) = &mut self.history else { return };
+        // The digest of a resumed entry lacks its first replies.
+        if index > history.after {
+            core.soundness.replies.on_replied(index, digest);
+        }
+        history.push(index, digest);
     }
 
-    pub(super) fn on_applied(&mut self, index: Index) {
+    pub(super) fn on_applied(&mut self, core: &mut Core, index: Index) {
         self.history.iter_mut().for_each(|history| history.through = index);
+        if core.soundness.replies.is_checking() && core.soundness.replies.on_applied(index) {
+            core.on_replay_checked();
+        }
     }
 
     /// The Store has restored a snapshot.
-    pub(super) fn on_installed(&mut self, index: Index) {
+    pub(super) fn on_installed(&mut self, core: &mut Core, index: Index) {
         if !zoo::has(Bug::HistoryOutlivesRestore) {
             self.history.iter_mut().for_each(|history| *history = History::at(index));
         }
         if self.own_snapshot.take() != Some(index) {
-            self.on_replaced(index);
+            self.on_replaced(core, index);
         }
     }
 
@@ -122,11 +139,12 @@ impl Comparer {
     }
 
     /// The state at this index does not come from this node's earlier state.
-    pub(super) fn on_replaced(&mut self, index: Index) {
+    pub(super) fn on_replaced(&mut self, core: &mut Core, index: Index) {
         if index > self.origin.replaced_at {
             let source = self.resync.take_if(|(at, _)| *at == index).map_or(0, |(_, node)| node);
             (self.origin.replaced_at, self.origin.source) = (index, source);
             self.is_unchecked = true;
+            core.soundness.replies.on_replaced(index);
         }
     }
 
@@ -150,6 +168,10 @@ impl Comparer {
         let (result, failure) = match digested {
             Digested::Digest(digest) => (Ok(digest), None),
             Digested::Unsupported => (Err(LeftOut::NoDigest), None),
+            Digested::Declined => {
+                self.leader.iter_mut().for_each(|leader| leader.on_declined(round));
+                (Err(LeftOut::NoDigest), self.failure.take())
+            }
             Digested::Superseded => (Err(LeftOut::Missed), self.failure.take()),
             Digested::Failed(reason) => {
                 slog::warn!(core.logger, "the Store cannot compute the digest of its state";
@@ -163,7 +185,14 @@ impl Comparer {
 
     /// Whether this node leads a comparison of states, or is about to.
     pub(super) fn is_comparing(&self) -> bool {
-        self.leader.as_ref().is_some_and(|leader| leader.has_round() || leader.is_granted)
+        let is_busy =
+            |leader: &Leader| leader.has_round() || leader.owes_round() || leader.is_granted;
+        self.leader.as_ref().is_some_and(|leader| is_busy(leader) || self.turn.is_some())
+    }
+
+    /// The voter to which this leader must now transfer leadership for its turn, if any.
+    pub(super) fn choose_successor(&mut self, core: &Core) -> Option<RaftId> {
+        self.turn.as_mut()?.choose_successor(core)
     }
 
     /// Whether no comparison of states is running or asked for, and the members know the verdict.
@@ -173,6 +202,8 @@ impl Comparer {
         let has_work = |leader: &Leader| leader.recheck || leader.judged.is_some_and(is_recent);
         self.task.as_ref().is_none_or(|(task, _)| task.result.is_some())
             && !self.is_comparing()
+            && self.turn.is_none()
+            && core.is_replay_judged()
             && !self.leader.as_ref().is_some_and(has_work)
     }
 
@@ -218,7 +249,7 @@ impl Comparer {
     /// Whether a member knows the verdict, if that concerns it. Only then does it keep its state
     /// before a snapshot replaces it.
     pub(super) fn has_informed(&self, core: &Core, id: RaftId) -> bool {
-        core.soundness.verdict.class_of(id).is_none()
+        core.sides().class_of(id).is_none()
             || self.leader.as_ref().is_some_and(|leader| leader.has_informed(id))
     }
 
@@ -238,14 +269,18 @@ impl Comparer {
             core.soundness.check = Check::None;
         }
         self.leader = self.leader.take().or(term.map(Leader::new));
+        self.review_turn(core);
     }
 
     /// Answers the callers, so that a comparison does not delay the shutdown.
-    pub(super) fn stop(&mut self, core: &Core) {
+    pub(super) fn stop(&mut self, core: &mut Core) {
+        self.review_turn(core);
         self.leader.take().into_iter().for_each(|leader| leader.resign(core));
     }
 
     pub(super) fn tick(&mut self, core: &mut Core) {
+        core.accept_cleared_replay();
+        self.review_turn(core);
         self.lead(core);
     }
 
@@ -267,10 +302,16 @@ impl Comparer {
     /// Takes a question of the current leader. Only that of a heartbeat is answered.
     pub(super) fn on_question(&mut self, core: &mut Core, question: Question, kind: MessageType) {
         if let Some(round) = question.round.filter(|round| round.term == core.term()) {
-            self.join(core, round);
+            self.join(core, round, false);
         }
         if let Some(verdict) = &question.verdict {
             adopt(core, verdict);
+        }
+        if let Some(end) = &question.turn_end
+            && let Some(turn) = self.turn.take()
+        {
+            turn.end(core, end.clone(), &mut self.finished);
+            core.store.slow_digest = false;
         }
         if kind == MessageType::MsgHeartbeat {
             self.question = Some(question);
@@ -312,7 +353,7 @@ impl Comparer {
         });
         let isolated = core.is_isolated(core.raft_id()).then(|| own(Kind::Isolated, ISOLATED));
         let failure = self.failure.as_ref().map(|reason| own(Kind::DigestFails, reason));
-        [difference, isolated, failure].into_iter().flatten().collect()
+        core.replay_alarms().chain([difference, isolated, failure].into_iter().flatten()).collect()
     }
 
     pub(super) fn replicas(&self, core: &Core) -> Replicas {
@@ -323,7 +364,7 @@ impl Comparer {
         let releases = core.members().iter();
         let releases =
             releases.filter_map(|m| Some((m.node_id, Release(origin(m.raft_id)?.release))));
-        let verdict = &core.soundness.verdict;
+        let verdict = core.sides();
         Replicas {
             difference: verdict.difference(core),
             compared_at: verdict.compared_at,
@@ -350,12 +391,16 @@ impl Comparer {
             result: task.and_then(|task| task.result).map(Into::into),
             verdict: is_newer.then(|| verdict.clone()),
             is_unchecked: self.is_unchecked,
+            turn: self.turn.as_ref().filter(|_| !core.is_leader()).map(|own| own.turn.clone()),
+            is_replaying: core.soundness.replies.is_checking(),
+            changed_replay: core.soundness.replies.report.as_deref().cloned(),
+            witnesses: core.witnesses(history),
         }
     }
 
-    fn join(&mut self, core: &mut Core, round: RoundId) {
+    fn join(&mut self, core: &mut Core, round: RoundId, may_decline: bool) {
         if self.task.as_ref().is_none_or(|(task, _)| task.round < round) {
-            self.task = Some((Task::new(round), core.tick));
+            self.task = Some((Task::new(round, may_decline), core.tick));
         }
     }
 
@@ -365,19 +410,23 @@ impl Comparer {
         let own = self.answer(core, &Question { entry: leader.polled(), ..Question::default() });
         leader.on_answer(core, core.raft_id(), &own, None);
         let mut verdict = core.soundness.verdict.clone();
-        let finished = leader.judge(core, &mut verdict);
+        let ended = leader.judge(core, &mut verdict);
         core.soundness.copied.clear();
         if verdict != core.soundness.verdict {
-            let concerns_all = verdict.has_difference() || core.soundness.has_difference();
+            let concerns_all = verdict.has_findings() || core.soundness.has_difference();
             leader.judged = concerns_all.then_some(core.tick).or(leader.judged);
             (verdict.term, verdict.serial) = (core.term(), verdict.serial.saturating_add(1));
             adopt(core, &verdict);
         }
-        if let Some((callers, comparison)) = finished {
-            slog::debug!(core.logger, "compared the replicas"; "result" => ?comparison);
-            let answer = |caller| Effect::Compared(caller, Box::new(comparison.clone()));
-            self.finished.extend(callers.into_iter().map(answer));
-            core.end_check(&comparison);
+        match ended {
+            Some(Ended::Compared(callers, comparison)) => {
+                slog::debug!(core.logger, "compared the replicas"; "result" => ?comparison);
+                let answer = |caller| Effect::Compared(caller, Box::new(comparison.clone()));
+                self.finished.extend(callers.into_iter().map(answer));
+                core.end_check(&comparison);
+            }
+            Some(Ended::HandOver(turn)) => self.turn = Some(Box::new(turn)),
+            None => {}
         }
         leader.recheck &= core.soundness.has_difference();
         self.leader = Some(leader);
@@ -387,17 +436,36 @@ impl Comparer {
     /// Begins a comparison of states, if there is a reason for one.
     fn begin_round(&mut self, core: &mut Core) {
         let is_due = self.due_in(core) == Some(0);
-        let Some(leader) = &mut self.leader else { return };
+        let Some(leader) = self.leader.as_mut().filter(|_| self.turn.is_none()) else { return };
         let may_begin = std::mem::take(&mut leader.is_granted) || !core.hosting.is_hosted();
         let is_urgent = (leader.recheck && core.tick >= leader.recheck_after)
             || matches!(core.soundness.check, Check::Wanted(_));
-        let is_wanted = is_urgent || !leader.callers.is_empty() || (is_due && may_begin);
+        let is_wanted =
+            is_urgent || leader.owes_round() || !leader.callers.is_empty() || (is_due && may_begin);
         if is_wanted && let Some(round) = leader.begin_round(core, is_urgent) {
             if let Check::Wanted(ends) = core.soundness.check {
                 core.soundness.check = Check::Running(ends);
             }
-            self.join(core, round);
+            let may_decline = !std::mem::take(&mut leader.takes_part) && may_take_turns(core);
+            self.join(core, round, may_decline);
         }
+    }
+
+    /// Ends the turn of this node, if no successor will compare its state.
+    fn review_turn(&mut self, core: &mut Core) {
+        if let Some(turn) = self.turn.take_if(|turn| turn.is_lost(core)) {
+            turn.end(core, TurnEnd::default(), &mut self.finished);
+        }
+        if let Some(leader) = &mut self.leader
+            && let Some(mut turn) = self.turn.take_if(|turn| turn.has_failed(core))
+        {
+            // A successor that has just stopped, as in a rolling restart, is no reason to pause.
+            leader.takes_part = !turn.has_transferred
+                || !turn.callers.is_empty()
+                || core.soundness.has_difference();
+            leader.callers.append(&mut turn.callers);
+        }
+        core.store.slow_digest = self.turn.is_some();
     }
 }
 

@@ -33,13 +33,15 @@ pub(super) struct Task {
     pub(super) round: RoundId,
     /// Whether the Store has yet to be asked.
     waits: bool,
+    /// Whether the Store may leave the round to the followers (R41).
+    may_decline: bool,
     /// None until the Store has answered.
     pub(super) result: Option<Result<StateDigest, LeftOut>>,
 }
 
 impl Task {
-    pub(super) fn new(round: RoundId) -> Self {
-        Self { round, waits: true, result: None }
+    pub(super) fn new(round: RoundId, may_decline: bool) -> Self {
+        Self { round, waits: true, may_decline, result: None }
     }
 
     /// Whether the Store must be asked once it has been given the entries up to `emitted`.
@@ -51,7 +53,8 @@ impl Task {
     pub(super) fn start(&mut self, core: &mut Core, emitted: Index) {
         self.waits = false;
         if emitted.max(core.store.floor) == self.round.index || zoo::has(Bug::DigestLate) {
-            core.queue_for_store(Effect::Store(Job::Digest { round: self.round }));
+            let Self { round, may_decline, .. } = *self;
+            core.queue_for_store(Effect::Store(Job::Digest { round, may_decline }));
         } else {
             self.result = Some(Err(LeftOut::Missed));
         }
@@ -66,6 +69,10 @@ pub(super) struct Round {
     deadline: u64,
     /// A move or a leadership transfer waits for it, so a Store that hangs must not delay it long.
     pub(super) is_urgent: bool,
+    /// The Store of the leader has declined, and counts as one without a digest.
+    pub(super) is_declined: bool,
+    /// The changed replays that were known at its start. Only those can it clear.
+    pub(super) replays: Vec<u64>,
     /// The program of each member that has acknowledged the round, and its result once known.
     members: LiteMap<RaftId, (u64, Option<Result<StateDigest, LeftOut>>)>,
     pub(super) callers: Vec<Reply<Comparison>>,
@@ -80,6 +87,8 @@ impl Round {
             started: core.tick,
             deadline,
             is_urgent: false,
+            is_declined: false,
+            replays: core.soundness.verdict.changed_replays.iter().map(|r| r.run).collect(),
             members: LiteMap::new(),
             callers,
         }
@@ -100,10 +109,18 @@ impl Round {
         if self.members.get(&id).is_none_or(|(_, known)| known.is_none()) {
             self.members.insert(id, (program, result));
         }
-        if matches!(result, Some(Ok(_) | Err(LeftOut::NoDigest))) {
+        let has_worked = !(self.is_declined && id == core.raft_id());
+        if has_worked && matches!(result, Some(Ok(_) | Err(LeftOut::NoDigest))) {
             let grace = core.after_timeouts(GRACE_TIMEOUTS) + SLOWER * (core.tick - self.started);
             self.deadline = self.deadline.min(grace);
         }
+    }
+
+    /// Gives the leader the digest of one of these members. Returns whether one has a digest.
+    pub(super) fn borrow_digest(&mut self, core: &Core, equal: &[RaftId]) -> bool {
+        let mut known = equal.iter().filter_map(|id| self.members.get(id).copied());
+        let found = known.find(|(_, result)| matches!(result, Some(Ok(_))));
+        found.map(|found| self.members.insert(core.raft_id(), found)).is_some()
     }
 
     /// The groups of equal members and the result for callers, once every member has answered or

@@ -28,7 +28,7 @@ impl Core {
     /// Whether a member is known to differ from the majority.
     #[inline]
     pub(in crate::consensus::node) fn is_in_minority(&self, id: RaftId) -> bool {
-        self.soundness.has_difference() && self.soundness.verdict.minority(self).contains(&id)
+        self.soundness.has_difference() && self.sides().minority(self).contains(&id)
     }
 
     /// Whether a member answers nothing from its own state.
@@ -40,13 +40,16 @@ impl Core {
     /// Whether a member must not lead, and gets no call that another one can take. Replies can differ
     /// although the states are equal, so without isolation that waits for a comparison of states.
     pub(in crate::consensus::node) fn is_avoided(&self, id: RaftId) -> bool {
-        let is_certain = self.checks.isolate_minority || !self.soundness.verdict.is_unconfirmed;
+        let is_certain = self.checks.isolate_minority
+            || !self.soundness.verdict.is_unconfirmed
+            || self.soundness.verdict.replay_of(id).is_some();
         is_certain && self.is_in_minority(id) && !zoo::has(Bug::MinorityIsSource)
     }
 
     /// Whether this replica is on one side of a difference, and that member is not known to be.
     pub(in crate::consensus::node) fn differs_from(&self, other: RaftId) -> bool {
-        let class_of = |id| self.soundness.verdict.class_of(id);
+        let sides = self.sides();
+        let class_of = |id| sides.class_of(id);
         class_of(self.raft_id()).is_some_and(|own| class_of(other) != Some(own))
     }
 
@@ -59,9 +62,9 @@ impl Core {
     /// Whether the library may remove a member of its own accord: no difference is known, or the
     /// majority has this leader, and the member holds no other state.
     pub(in crate::consensus::node) fn may_give_up(&self, id: RaftId) -> bool {
-        let verdict = &self.soundness.verdict;
+        let verdict = self.sides();
         let is_sound = |id| !self.is_in_minority(id);
-        !verdict.has_difference()
+        !verdict.has_findings()
             || (verdict.majority(self).is_some() && is_sound(id) && is_sound(self.raft_id()))
     }
 

@@ -22,6 +22,7 @@ mod transfer;
 
 use super::core::Core;
 use super::effect::{Effect, Obsolete};
+use super::event::Purpose;
 use crate::base::zoo::{self, Bug};
 use crate::call::reply::Reply;
 use crate::error::Error;
@@ -45,16 +46,19 @@ pub(super) struct Snapshots {
     /// Incremented whenever another snapshot becomes the newest. The position does not identify a
     /// snapshot, because the replacement for a lost one may have the same position.
     generation: u64,
+    /// Whether this run has taken the newest snapshot itself.
+    is_own: bool,
     /// Whether a snapshot is being taken, or its record is not durable yet.
     capturing: bool,
     /// Why the last attempt to take a snapshot failed. Empty if it succeeded.
     failure: String,
     /// The callers that wait for a snapshot, each with the index that it must cover.
-    requests: Vec<(Index, Reply<SnapshotMeta>)>,
+    requests: Vec<(Index, Purpose, Reply<SnapshotMeta>)>,
     /// The peer that is sending this node a snapshot, and the percentage received.
     receiving: Option<(RaftId, u8)>,
     schedule: policy::Schedule,
     slow: slow::Slow,
+    postponed: slow::Postponed,
     checkpoint: checkpoint::Checkpoint,
     /// Whether the next poll tries to compact the log.
     compaction_due: bool,
@@ -115,6 +119,7 @@ impl Snapshots {
 
     fn advance(&mut self, index: Index, size: u64) {
         self.generation += 1;
+        self.is_own = false;
         (self.newest, self.newest_size) = (index, size);
     }
 
@@ -134,8 +139,8 @@ impl Snapshots {
 
     /// A caller asks for a snapshot, for example for a backup. It is answered once the newest one
     /// covers everything that had been queued for the Store at the time of the request.
-    pub(super) fn request(&mut self, core: &Core, reply: Reply<SnapshotMeta>) {
-        self.requests.push((core.store.emitted, reply));
+    pub(super) fn request(&mut self, core: &Core, purpose: Purpose, reply: Reply<SnapshotMeta>) {
+        self.requests.push((core.store.emitted, purpose, reply));
     }
 
     /// Answers the requests that the newest snapshot satisfies, and drops those that timed out.
@@ -144,17 +149,21 @@ impl Snapshots {
             return;
         }
         self.checkpoint.keep_file(core);
-        for (index, reply) in std::mem::take(&mut self.requests) {
-            match readable(core) {
+        for (index, purpose, reply) in std::mem::take(&mut self.requests) {
+            match readable(core).filter(|_| self.is_own || purpose != Purpose::Rewrite) {
                 Some(meta) if meta.position.index >= index => reply.send(Ok(meta.clone())),
                 _ if reply.is_closed() => {}
-                _ => self.requests.push((index, reply)),
+                _ => self.requests.push((index, purpose, reply)),
             }
         }
     }
 
+    fn is_requested_for(&self, wanted: Purpose) -> bool {
+        self.requests.iter().any(|(_, purpose, _)| *purpose == wanted)
+    }
+
     pub(super) fn refuse_requests(&mut self, reason: &str) {
-        for (_, reply) in self.requests.drain(..) {
+        for (.., reply) in self.requests.drain(..) {
             let reason = format!("no snapshot could be taken: {reason}");
             reply.send(Err(Error::NotReady { reason }));
         }
@@ -186,6 +195,7 @@ impl Snapshots {
             return;
         }
         self.set_newest(&meta);
+        self.is_own = true;
         core.raw.mut_store().set_snapshot(meta);
         self.checkpoint.keep_file(core);
         self.compaction_due = true;
@@ -215,10 +225,10 @@ impl Snapshots {
         core.status_changed = true;
     }
 
-    /// Whether there is a readable snapshot that is at least as new, or the log starts above it.
+    /// Whether there is a newer snapshot, or the log starts above it. One at the same index has just
+    /// lost its file to this one.
     fn is_superseded(&self, core: &Core, meta: &SnapshotMeta) -> bool {
-        let (index, known) = (meta.position.index, self.newest.max(core.compacted()));
-        index < known || (index == known && readable(core).is_some())
+        meta.position.index < self.newest.max(core.compacted())
     }
 }
 

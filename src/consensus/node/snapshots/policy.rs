@@ -3,11 +3,12 @@
 //! One is taken when the log has grown enough, the disk is nearly full, the last attempt failed,
 //! the newest snapshot is lost, or a peer or a caller needs one. At most one is taken at a time.
 
-use super::slow::Turn;
+use super::slow::{Need, Turn};
 use super::{RETRY_TIMEOUTS, Snapshots, pins, retention};
 use crate::base::zoo::{self, Bug};
 use crate::consensus::node::core::Core;
 use crate::consensus::node::effect::{Effect, Job};
+use crate::consensus::node::event::Purpose;
 use crate::types::{Index, Position};
 
 /// The minimum time between two snapshots that are taken because the disk is nearly full or the
@@ -17,6 +18,9 @@ const PRESSURE_TIMEOUTS: u64 = 60;
 /// Each member lowers its snapshot thresholds by a different fraction, below `1 / STAGGER`, so that
 /// members rarely take snapshots at the same time.
 const STAGGER: u64 = 5;
+
+const KEEPS_HISTORY: &str = "this replica has replayed its log to other replies, and keeps its old \
+    snapshot and log for the old program: see its health";
 
 /// The earliest tick for each reason to take a snapshot.
 #[derive(Debug, Default)]
@@ -58,6 +62,13 @@ impl Snapshots {
         if core.disk.is_store_full() {
             return self.refuse_requests("the disk of the Store is full: free some space");
         }
+        // The old snapshot and the log are the only way back to the results that callers got (R57).
+        if core.soundness.replies.is_checking() {
+            return;
+        }
+        if core.soundness.replies.keeps_history() && !self.is_requested_for(Purpose::Resync) {
+            return self.refuse_requests(KEEPS_HISTORY);
+        }
         let newest = self.newest.max(core.compacted());
         let pressed = self.is_under_pressure(core);
         let due = self.is_periodic_due(core, newest) || (pressed && emitted > newest);
@@ -69,28 +80,34 @@ impl Snapshots {
         let wanted =
             !paused && core.cache().take_wanted() && core.is_leader() && !lost && !current();
         let resumes = has_turn && emitted >= newest && (lost || !current());
-        let needs_file = wanted || replaces || requested || resumes;
+        let need = if replaces || resumes || (requested && self.is_requested_for(Purpose::Resync)) {
+            Some(Need::FileNow)
+        } else {
+            // The need for a declined snapshot outlasts the leadership, and the caller.
+            let need = if requested { Some(Need::Caller) } else { wanted.then_some(Need::Peer) };
+            need.or(self.postponed.need)
+        };
         // Index 1 is the bootstrap entry. It holds no commands, so it never needs a snapshot.
-        if core.store.installing.is_some() || emitted < 2 || !(due || needs_file) {
+        if core.store.installing.is_some() || emitted < 2 || !(due || need.is_some()) {
             return self.on_not_due(core);
         }
-        self.capture(core, newest, pressed, needs_file);
+        self.capture(core, newest, pressed, need);
     }
 
     /// Begins the snapshot or the checkpoint that is due, unless it is the turn of another member.
     #[cold]
-    fn capture(&mut self, core: &mut Core, newest: Index, pressed: bool, needs_file: bool) {
+    fn capture(&mut self, core: &mut Core, newest: Index, pressed: bool, need: Option<Need>) {
         let Some(position) = position(core) else { return };
-        let is_periodic = !(needs_file || pressed || is_urgent(core, newest));
-        let turn = match is_periodic && !core.uses_checkpoints() {
-            true => self.turn(core, newest),
-            false => Turn::Take,
+        let turn = match need {
+            _ if pressed || core.uses_checkpoints() => Turn::Take,
+            None if !is_urgent(core, newest) => self.turn(core, newest),
+            _ => self.urgent_turn(core, newest, need),
         };
         let Some(membership) = core.membership.as_ref().filter(|_| turn != Turn::Wait) else {
             return;
         };
         let may_decline = turn == Turn::Offer;
-        self.checkpoint.was_last = core.uses_checkpoints() && !needs_file;
+        self.checkpoint.was_last = core.uses_checkpoints() && need.is_none();
         let job = match self.checkpoint.was_last {
             true => Job::Sync { position },
             false => {
@@ -98,7 +115,7 @@ impl Snapshots {
             }
         };
         self.capturing = true;
-        self.on_begun(core, may_decline);
+        self.on_begun(core, may_decline, need);
         if pressed {
             self.schedule.pressure_after = core.after_timeouts(PRESSURE_TIMEOUTS);
         }
@@ -106,6 +123,7 @@ impl Snapshots {
             self.schedule.replace_after = core.after_timeouts(RETRY_TIMEOUTS);
         }
         self.delete_old_snapshots(core);
+        core.soundness.replies.cut_at(position.index);
         core.sessions.save_for_snapshot(position.index);
         core.queue_for_store(Effect::Store(job));
     }

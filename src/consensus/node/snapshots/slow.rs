@@ -1,18 +1,19 @@
 //! Keeps slow snapshots away from the leader (R41).
 //!
-//! A Store that applies nothing while it captures a large state declines a periodic snapshot. The
+//! A Store that applies nothing while it captures a large state declines a snapshot. The
 //! node then reports to its leader that a slow snapshot is due, and takes it as a follower. Writes
 //! do not wait for it there, because the leader replies to forwarded commands. A leader first
 //! transfers leadership to a voter that reports no slow snapshot. Invariants:
 //! - A leader begins at most one transfer for a snapshot.
 //! - A follower begins only once its leader has had time to receive the report.
 //! - A snapshot is postponed for at most [`WAIT_TIMEOUTS`], and only while the log is below twice
-//!   its limit in bytes. Only a periodic one is postponed.
+//!   its limit in bytes.
+//! - If a peer needs the snapshot, the successor returns the leadership once it is taken.
 
 use std::cmp::Reverse;
 
 use super::{Snapshots, pins};
-use crate::base::protocol::VITALS;
+use crate::base::protocol::{TURNS_AND_REPLAYS, VITALS};
 use crate::base::zoo::{self, Bug};
 use crate::consensus::node::core::Core;
 use crate::consensus::node::successor::is_good_choice;
@@ -27,7 +28,7 @@ const REST_TIMEOUTS: u64 = 2;
 /// How far this node is with a slow snapshot.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) enum Slow {
-    /// The Store has not declined the last periodic snapshot.
+    /// The Store has not declined the last snapshot.
     #[default]
     No,
     /// The Store has declined a snapshot at this tick.
@@ -38,7 +39,29 @@ pub(super) enum Slow {
     Resting { until: u64 },
 }
 
-/// What to do with a periodic snapshot that is due.
+/// Why a snapshot file is needed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Need {
+    /// It cannot wait for a transfer.
+    FileNow,
+    Caller,
+    /// This leader must send one.
+    Peer,
+}
+
+/// What a node remembers about the snapshots that its Store may decline.
+#[derive(Debug, Default)]
+pub(super) struct Postponed {
+    /// The need for the snapshot that the Store was last offered.
+    offered: Option<Need>,
+    /// The need for the one that it has declined.
+    pub(super) need: Option<Need>,
+    /// The `least_for_peer` for which this node has last given up the leadership. It does so once
+    /// for each, or the leadership could circle for ever.
+    for_peer: Index,
+}
+
+/// What to do with a snapshot that is due.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Turn {
     /// Ask the Store for it. The Store may decline.
@@ -50,6 +73,7 @@ pub(super) enum Turn {
 impl Snapshots {
     pub(in crate::consensus::node) fn on_capture_declined(&mut self, core: &mut Core) {
         self.capturing = false;
+        self.postponed.need = self.postponed.offered;
         self.set_slow(core, Slow::Due { since: core.tick, has_transferred: false });
     }
 
@@ -74,8 +98,28 @@ impl Snapshots {
         }
     }
 
+    /// Decides about any other snapshot. Only a leader that can expect a successor postpones it.
+    pub(super) fn urgent_turn(&mut self, core: &Core, newest: Index, need: Option<Need>) -> Turn {
+        let is_declined = matches!(self.slow, Slow::Due { .. });
+        let is_repeated =
+            need == Some(Need::Peer) && self.postponed.for_peer == least_for_peer(core);
+        let may_wait = match core.is_leader() {
+            true => may_take_turns(core) && (is_declined || !is_repeated),
+            false => is_declined,
+        };
+        if !may_wait || need == Some(Need::FileNow) {
+            return Turn::Take;
+        }
+        if is_declined {
+            self.postponed.need = need;
+        }
+        self.turn(core, newest)
+    }
+
     /// A snapshot or a checkpoint begins. Unless the Store may decline it, it is as slow as the last.
-    pub(super) fn on_begun(&mut self, core: &mut Core, may_decline: bool) {
+    pub(super) fn on_begun(&mut self, core: &mut Core, may_decline: bool, need: Option<Need>) {
+        self.postponed.offered = need;
+        self.postponed.need = None;
         let is_slow = !may_decline && !matches!(self.slow, Slow::No);
         let backlog = core.store.emitted;
         self.set_slow(core, if is_slow { Slow::Taking { backlog } } else { Slow::No });
@@ -84,6 +128,7 @@ impl Snapshots {
     /// No snapshot is due, for example because one has arrived from the leader.
     pub(super) fn on_not_due(&mut self, core: &mut Core) {
         if let Slow::Due { .. } = self.slow {
+            self.postponed.need = None;
             self.set_slow(core, Slow::Resting { until: 0 });
         }
     }
@@ -101,19 +146,17 @@ impl Snapshots {
     /// The voter to which this leader must now transfer leadership, if any.
     pub(in crate::consensus::node) fn choose_successor(&mut self, core: &Core) -> Option<RaftId> {
         let Slow::Due { has_transferred: tried @ false, .. } = &mut self.slow else { return None };
-        let may_transfer = core.is_established_leader() && !core.stopping && !core.is_joint();
-        if !may_transfer || pins::must_keep_leading(core) {
-            return None;
+        let mut least = 0;
+        let is_for_peer = self.postponed.need == Some(Need::Peer);
+        if is_for_peer && core.incoming_voters().iter().any(|id| will_serve_peer(core, *id)) {
+            least = least_for_peer(core);
         }
-        // The voter with the newest snapshot can lead for the longest time.
-        let rank = |member: &Member| {
-            let (id, received) = (member.raft_id, core.peers[member.raft_id].report.as_ref()?);
-            let is_fresh = core.tick - received.tick <= core.limits.heartbeat_tick;
-            let rank = (member.leader_weight(), received.report.snapshot, Reverse(id));
-            (is_fresh && is_good_choice(core, id)).then_some(rank)
-        };
-        let (.., Reverse(best)) = core.members().iter().filter_map(rank).max()?;
+        let best = successor(core, |id| snapshot_of(core, id) >= least)?;
         *tried = true;
+        if is_for_peer {
+            self.postponed.for_peer = least_for_peer(core);
+            self.postponed.need.take_if(|_| least > 0);
+        }
         Some(best)
     }
 
@@ -124,9 +167,52 @@ impl Snapshots {
     }
 }
 
+/// Whether this leader can leave work that blocks its Store to its time as a follower.
+pub(in crate::consensus::node) fn may_take_turns(core: &Core) -> bool {
+    let voters = core.incoming_voters();
+    let may_lead =
+        |id: &RaftId| *id != core.raft_id() && !core.peers[*id].disk_low && !core.is_avoided(*id);
+    core.protocol() >= TURNS_AND_REPLAYS && voters.len() >= 3 && voters.iter().any(may_lead)
+}
+
+/// The best of the accepted voters that can take over now, for the turn of this leader.
+pub(in crate::consensus::node) fn successor(
+    core: &Core,
+    accepts: impl Fn(RaftId) -> bool,
+) -> Option<RaftId> {
+    let may_transfer = core.is_established_leader() && !core.stopping && !core.is_joint();
+    if !may_transfer || pins::must_keep_leading(core) {
+        return None;
+    }
+    // The voter with the newest snapshot can lead for the longest time.
+    let rank = |member: &Member| {
+        let (id, received) = (member.raft_id, core.peers[member.raft_id].report.as_ref()?);
+        let is_fresh = core.tick - received.tick <= core.limits.heartbeat_tick;
+        let rank = (member.leader_weight(), received.report.snapshot, Reverse(id));
+        (is_fresh && accepts(id) && is_good_choice(core, id)).then_some(rank)
+    };
+    let (.., Reverse(best)) = core.members().iter().filter_map(rank).max()?;
+    Some(best)
+}
+
+/// A snapshot at this index or above lists every member, so it suits any peer (H13).
+fn least_for_peer(core: &Core) -> Index {
+    core.membership.as_ref().map_or(0, |membership| membership.index)
+}
+
+fn snapshot_of(core: &Core, id: RaftId) -> Index {
+    core.peers[id].report.as_ref().map_or(0, |received| received.report.snapshot)
+}
+
+/// Whether the previous leader takes a snapshot that suits any peer, or a voter has one.
+fn will_serve_peer(core: &Core, id: RaftId) -> bool {
+    let is_taking = id == core.election.followed.0 && core.peers[id].has_slow_snapshot();
+    core.is_active(id) && (is_taking || snapshot_of(core, id) >= least_for_peer(core))
+}
+
 /// Whether this leader may have to remove a voter. A new leader would count its silence from zero,
 /// so with regular transfers `Config::remove_dead_after` would never pass.
-fn times_a_silent_voter(core: &Core) -> bool {
+pub(in crate::consensus::node) fn times_a_silent_voter(core: &Core) -> bool {
     core.is_leader()
         && core.limits.remove_dead_after.is_some()
         && core.incoming_voters().iter().any(|voter| !core.is_active(*voter))

@@ -18,6 +18,7 @@
 //! - H17: `probe_throttle.rs`.
 
 mod calls;
+mod changed_replays;
 mod clocks;
 mod cluster;
 mod comparison;
@@ -42,6 +43,7 @@ mod soundness;
 mod status;
 mod successor;
 mod text;
+mod turns;
 mod walk;
 mod weights;
 

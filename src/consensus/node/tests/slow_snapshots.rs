@@ -1,9 +1,10 @@
 //! R41: a slow snapshot is taken on a follower.
 
+use super::calls::{Answer, join};
 use super::cluster::Cluster;
 use crate::call::reply::reply;
 use crate::consensus::node::effect::Job;
-use crate::consensus::node::event::Event;
+use crate::consensus::node::event::{Event, Purpose};
 use crate::storage::log::FreeSpace;
 use crate::types::{Index, NodeId};
 
@@ -170,11 +171,11 @@ fn r41_a_transfer_that_fails_is_not_repeated() {
 }
 
 #[test]
-fn r41_a_snapshot_for_a_caller_is_not_postponed() {
+fn r41_a_snapshot_for_a_resync_is_not_postponed() {
     let mut c = led(3, &[1]);
     write(&mut c, ENTRIES);
     let (reply, _waiter) = reply(None);
-    c.event(1, Event::Snapshot { reply });
+    c.event(1, Event::Snapshot { purpose: Purpose::Resync, reply });
     assert!(newest(&mut c, 1) > 0);
     c.tick_all(20);
     assert_eq!(c.leader(), Some(1));
@@ -190,4 +191,33 @@ fn r41_the_heaviest_voter_leads_again_equally_soon_after_each_snapshot() {
         c.tick_all(75);
         assert_eq!(c.leader(), Some(1), "round {round}");
     }
+}
+
+#[test]
+fn r41_a_leader_of_three_takes_the_snapshot_of_a_caller_as_a_follower() {
+    for (nodes, leader) in [(3, 2), (2, 1)] {
+        let mut c = led(nodes, &[1]);
+        write(&mut c, 1);
+        let (reply, mut waiter) = reply(None);
+        c.event(1, Event::Snapshot { purpose: Purpose::Backup, reply });
+        assert_eq!(newest(&mut c, 1) > 0, leader == 1);
+        c.tick_all(10);
+        assert!(matches!(waiter.answer(), Some(Ok(_))));
+        assert_eq!(c.leader(), Some(leader));
+    }
+}
+
+#[test]
+fn r41_the_snapshot_for_a_new_member_is_taken_by_one_follower() {
+    let mut c = led(3, &[1, 2, 3]);
+    let term = c.core(1).term();
+    c.change(1, join(4, false), "join");
+    c.tick_all(3);
+    let Some((call, Ok(Answer::Members(membership, _)))) = c.answers().pop() else { panic!() };
+    c.start_joiner(&call, &membership, false);
+    assert_eq!(await_snapshot(&mut c, 1).1, Some(2));
+    assert_eq!(await_snapshot(&mut c, 4).1, Some(1));
+    c.tick_all(10);
+    assert_eq!([2, 3].map(|id| newest(&mut c, id)), [0, 0]);
+    assert_eq!(c.core(1).term(), term + 2);
 }

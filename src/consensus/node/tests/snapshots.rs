@@ -8,7 +8,7 @@ use crate::call::reply::reply;
 use crate::config::Config;
 use crate::consensus::node::disk_space::Resources;
 use crate::consensus::node::effect::Job;
-use crate::consensus::node::event::{Change, Event};
+use crate::consensus::node::event::{Change, Event, Purpose};
 use crate::consensus::node::snapshots::{RESUME_WITHIN, pins};
 use crate::storage::log::FreeSpace;
 use crate::testing::stepped::disk::{addr, incarnation};
@@ -54,7 +54,7 @@ fn members_take_snapshots_after_different_numbers_of_bytes() {
 
 fn snapshot_now(c: &mut Cluster) -> Index {
     let (reply, _waiter) = reply(None);
-    c.event(1, Event::Snapshot { reply });
+    c.event(1, Event::Snapshot { purpose: Purpose::Backup, reply });
     newest(c, 1)
 }
 

@@ -118,7 +118,7 @@ impl Vitals {
                 .take(MAX_LISTED)
                 .collect(),
             was_uncallable: core.tick < self.uncallable_until,
-            slow_snapshot: core.store.slow_snapshot,
+            slow_snapshot: core.store.slow_snapshot || core.store.slow_digest,
             snapshot: core.cache().snapshot_meta().map_or(0, |meta| meta.position.index),
             sqlite: core.database.sqlite,
         })

@@ -2,13 +2,16 @@
 //!
 //! Invariants:
 //! - each `Job::Digest` produces exactly one `Event::Digested`, unless its view hangs;
-//! - a new job cancels the previous one. Views that hang hold at most [`MAX_RUNNING`] threads.
+//! - a new job cancels the previous one. Views that hang hold at most [`MAX_RUNNING`] threads;
+//! - a state without a view is hashed in place. That ends with the term of its round, so that no
+//!   write waits for it on a new leader (R41).
 
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use futures::FutureExt;
 use futures::future::OptionFuture;
 use tokio::sync::Semaphore;
 
@@ -20,7 +23,7 @@ use crate::consensus::replica::batch::{panicked, reason_of};
 use crate::error::Error;
 use crate::runtime::host::pace::Pace;
 use crate::store::Store;
-use crate::store::digest::DigestView;
+use crate::store::digest::{CANCELS_IN_PLACE, DigestView};
 use crate::types::digest::RoundId;
 
 const MAX_RUNNING: usize = 3;
@@ -45,7 +48,12 @@ impl Drop for Latest {
 }
 
 impl<S: Store> Task<S> {
-    pub(super) async fn digest(&mut self, round: RoundId) {
+    pub(super) async fn digest(&mut self, round: RoundId, may_decline: bool) {
+        let is_slow = self.is_slow_to_read();
+        if is_slow && may_decline && self.shared.group.snapshot_handover.load(Ordering::Relaxed) {
+            let digested = Digested::Declined;
+            return self.shared.group.inbox.complete(Event::Digested { round, digested });
+        }
         // The view must be of this index, so commands wait meanwhile.
         let turn = OptionFuture::from(self.view_turns().map(Semaphore::acquire_owned));
         let Some(turn) = clock::timeout(MAX_WAIT, turn).await else {
@@ -53,7 +61,7 @@ impl<S: Store> Task<S> {
             let digested = Digested::Superseded;
             return self.shared.group.inbox.complete(Event::Digested { round, digested });
         };
-        let view = match self.view(round).await {
+        let view = match self.view(round, is_slow).await {
             Ok(view) => view,
             Err(digested) => {
                 return self.shared.group.inbox.complete(Event::Digested { round, digested });
@@ -78,7 +86,7 @@ impl<S: Store> Task<S> {
         });
     }
 
-    async fn view(&self, round: RoundId) -> Result<DigestView, Digested> {
+    async fn view(&self, round: RoundId, is_slow: bool) -> Result<DigestView, Digested> {
         if Arc::strong_count(&self.digests.0) > MAX_RUNNING {
             return Err(Digested::Failed("the views of earlier comparisons hang".to_owned()));
         }
@@ -86,9 +94,18 @@ impl<S: Store> Task<S> {
         if let Some(reason) = self.shared.disk.lack() {
             return Err(Digested::Failed(reason));
         }
-        let call = self.read_state(self.is_slow_to_read(), |store| store.digest());
+        let shared = self.shared.clone();
+        let is_outdated = move || {
+            let has_newer_term = shared.group.status.borrow().term > round.term;
+            is_slow && (has_newer_term || shared.queue.is_closed())
+        };
+        let is_cancelled = Box::new(is_outdated.clone());
+        let call = self.read_state(is_slow, |store| {
+            CANCELS_IN_PLACE.scope(is_cancelled, store.digest()).boxed()
+        });
         match self.shared.slow_calls.watch("digest", round.index, 0, call).await {
             Ok(Ok(view)) => view.ok_or(Digested::Unsupported),
+            Ok(Err(_)) if is_outdated() => Err(Digested::Superseded),
             Ok(Err(error)) => Err(Digested::Failed(reason_of(error))),
             Err(panic) => Err(Digested::Failed(panicked("digest", &*panic))),
         }

@@ -327,7 +327,7 @@ impl<S: Store> Task<S> {
                 Job::Install { meta } => self.install(*meta).await?,
                 Job::Sync { position } => self.sync(position).await?,
                 Job::Replace { index, backup } => self.replace(index, backup).await?,
-                Job::Digest { round } => self.digest(round).await,
+                Job::Digest { round, may_decline } => self.digest(round, may_decline).await,
                 Job::Keep { position, membership } => self.keep(position, *membership).await,
                 Job::DropBackups { below } => self.drop_backups(below),
             }

@@ -100,7 +100,7 @@ impl<S: Store> Task<S> {
     pub(super) async fn read_state<T: Send + 'static>(
         &self,
         is_slow: bool,
-        call: for<'a> fn(&'a S) -> BoxFuture<'a, Result<T>>,
+        call: impl for<'a> FnOnce(&'a S) -> BoxFuture<'a, Result<T>> + Send + 'static,
     ) -> Result<Result<T>, Panic> {
         let store = self.store.clone();
         let call = AssertUnwindSafe(async move { call(&store).await }).catch_unwind();

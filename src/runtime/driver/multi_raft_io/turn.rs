@@ -112,7 +112,6 @@ impl Others {
         }
         // A replica that has started must not miss the bundles of this turn.
         self.take_posted();
-        root.set_catalogue();
         root.set_disk_stalled(self.multi.is_disk_stalled());
         for (from, bundle) in input.messages.extract_if(.., |(_, message)| is_bundle(message)) {
             self.multi.receive(from, &bundle, &mut self.out);

@@ -74,11 +74,16 @@ impl Verdict {
     /// Whether it fits into a heartbeat.
     pub(super) fn is_within_limit(&self) -> bool {
         let placed = self.classes.iter().map(|class| class.members.len().max(1)).sum::<usize>();
-        placed.max(self.witnesses.len()) <= MAX_LISTED
+        placed.max(self.witnesses.len()).max(self.changed_replays.len()) <= MAX_LISTED
     }
 
     pub(in crate::consensus::node) fn has_difference(&self) -> bool {
         !self.classes.is_empty()
+    }
+
+    /// Whether it holds a difference, or a changed replay.
+    pub(in crate::consensus::node) fn has_findings(&self) -> bool {
+        self.has_difference() || !self.changed_replays.is_empty()
     }
 
     pub(super) fn class_of(&self, id: RaftId) -> Option<usize> {
@@ -90,6 +95,12 @@ impl Verdict {
         groups.iter().any(|group| {
             self.classes.iter().filter(|class| group.iter().any(|id| class.has(*id))).count() > 1
         })
+    }
+
+    /// Whether all members of different groups are already known to differ.
+    pub(super) fn explains(&self, groups: &Groups) -> bool {
+        let is_placed = groups.iter().flatten().all(|id| self.class_of(*id).is_some());
+        groups.len() < 2 || (is_placed && self.classes.iter().all(|c| c.spread(groups).len() < 2))
     }
 
     /// Records that these groups differ at `index`. It joins no classes.
@@ -263,7 +274,8 @@ impl Verdict {
     }
 
     pub(super) fn majority(&self, core: &Core) -> Option<&Class> {
-        let has_quorum = |class: &&Class| core.is_quorum(|id| class.has(id) && self.counts(id));
+        let counts = |id| self.counts(id) && self.replay_of(id).is_none();
+        let has_quorum = |class: &&Class| core.is_quorum(|id| class.has(id) && counts(id));
         let marked = self.classes.iter().find(|class| class.is_majority);
         marked.or_else(|| self.classes.iter().find(has_quorum))
     }
@@ -273,7 +285,7 @@ impl Verdict {
         self.witnesses.is_empty() || self.witnesses.contains(&id)
     }
 
-    fn note_difference(&mut self, index: Index, in_replies: bool) {
+    pub(super) fn note_difference(&mut self, index: Index, in_replies: bool) {
         if !self.has_difference() || index < self.since || (index == self.since && in_replies) {
             (self.since, self.in_replies) = (index, in_replies);
         }

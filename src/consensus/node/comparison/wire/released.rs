@@ -9,14 +9,15 @@ fn questions_and_answers_have_the_released_bytes() {
     let (round, verdict) =
         (Some(RoundId { term: 1, number: 2, index: BIG }), Some(Verdict::default()));
     let range = |after| Some(Range { after, through: BIG, sums: vec![3] });
-    let question = Question { round, range: range(1), entry: BIG, verdict: verdict.clone() };
+    let question =
+        Question { round, range: range(1), entry: BIG, verdict: verdict.clone(), turn_end: None };
     let released = "\
         2b0a0b080110021880808080802012130801108080808080201a080300000000000000188080808080202200";
     assert_messages(&[question], released);
     let origin = Origin { program: 1, release: 2, run: 3, replaced_at: BIG, source: 5 };
     let result = Some(Hashed { digest: 1, reason: 2, is_partial: false });
     let (range, entry) = (range(2), range(3));
-    let answer = Answer { origin, range, entry, round, result, verdict, is_unchecked: false };
+    let answer = Answer { origin, range, entry, round, result, verdict, ..Answer::default() };
     let released = "\
         650a1d090100000000000000100219030000000000000020808080808020280512130802108080808080201a\
         0803000000000000001a130803108080808080201a080300000000000000220b08011002188080808080202a\

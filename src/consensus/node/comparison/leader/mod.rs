@@ -1,25 +1,26 @@
 //! What a leader asks the members, and how their answers change the verdict.
 
+mod results;
+
 use litemap::LiteMap;
 
 use super::history::History;
 use super::replies::{Cursor, Poll};
 use super::rounds::Round;
-use super::verdict::Groups;
-use crate::base::internal::{Answer, Origin, Question, Verdict};
+use super::turns::OwnTurn;
+use crate::base::internal::{
+    Answer, ChangedReplay, Origin, Question, Range, Turn, TurnEnd, Verdict, Witness,
+};
 use crate::call::reply::Reply;
 use crate::consensus::node::core::Core;
+use crate::consensus::node::peers::MAX_LISTED;
 use crate::error::Error;
-use crate::status::comparison::{Comparison, LeftOut};
+use crate::status::comparison::Comparison;
 use crate::types::digest::{ReplyDigest, RoundId};
 use crate::types::{Index, RaftId, Term};
 
 /// The origin of a member is forgotten after this many election timeouts without an answer.
 const SILENT_TIMEOUTS: u64 = 2;
-/// After a round that differing replies have caused in vain, the next such round waits this many
-/// times as long as it took, but at most [`LONGEST_PAUSE_TIMEOUTS`] election timeouts.
-const PAUSE_FACTOR: u64 = 10;
-const LONGEST_PAUSE_TIMEOUTS: u64 = 60;
 
 /// What the leader knows about one member, or about itself.
 #[derive(Debug, Default)]
@@ -33,6 +34,29 @@ struct Member {
     asked: Option<u64>,
     /// It has restarted or replaced its state, which has not been compared since.
     is_unchecked: bool,
+    /// It has led before, and waits for the end of the second round (R41).
+    awaits_turn: bool,
+    /// These three are as in its last answer (R57).
+    is_replaying: bool,
+    changed_replay: Option<Box<ChangedReplay>>,
+    witnesses: Vec<Witness>,
+    /// The first entry of its changed replay whose replies differ from the leader's.
+    changed_entry: Option<Index>,
+}
+
+/// The round that the previous leader has asked for (R41).
+#[derive(Debug, Default)]
+enum Second {
+    #[default]
+    None,
+    Wanted(Turn),
+    Ended(Box<TurnEnd>),
+}
+
+/// How a round has ended.
+pub(super) enum Ended {
+    Compared(Vec<Reply<Comparison>>, Comparison),
+    HandOver(OwnTurn),
 }
 
 /// The state of one term of leadership.
@@ -43,6 +67,9 @@ pub(super) struct Leader {
     poll: Option<Poll>,
     round: Option<Round>,
     rounds: u64,
+    second: Second,
+    /// A round in which this leader takes part is due, however slow its Store is.
+    pub(super) takes_part: bool,
     /// The callers that came after the current round began.
     pub(super) callers: Vec<Reply<Comparison>>,
     /// Whether a comparison of states may change a known difference: replies have differed, or a
@@ -54,6 +81,27 @@ pub(super) struct Leader {
     pub(super) is_granted: bool,
     /// The tick at which it has last changed what is known about a difference.
     pub(super) judged: Option<u64>,
+}
+
+impl Member {
+    /// As [`Cursor::on_answer`]. It also narrows a changed replay down to one entry, for which the
+    /// contents of the replies count across programs.
+    fn find_difference(
+        &mut self,
+        own: &History,
+        range: &Range,
+        is_same_program: bool,
+    ) -> Option<(Index, ReplyDigest)> {
+        let sought = self.changed_replay.as_ref().filter(|report| {
+            let is_ahead = report.first.max(self.cursor.checked) < report.last;
+            is_ahead && self.changed_entry.is_none()
+        });
+        let found = self.cursor.on_answer(own, range, is_same_program || sought.is_some())?;
+        if sought.is_some_and(|report| (report.first..=report.last).contains(&found.0)) {
+            self.changed_entry = Some(found.0);
+        }
+        Some(found)
+    }
 }
 
 impl Leader {
@@ -79,7 +127,7 @@ impl Leader {
         history: Option<&History>,
     ) -> Option<Question> {
         let verdict = &core.soundness.verdict;
-        let Member { asked, cursor, origin, .. } = self.members.entry(to).or_default();
+        let Member { asked, cursor, origin, awaits_turn, .. } = self.members.entry(to).or_default();
         if asked.replace(core.tick) == Some(core.tick) {
             return self.announcement(to);
         }
@@ -92,6 +140,10 @@ impl Leader {
             range: history.and_then(|history| cursor.question(history, verdict.cleared_at)),
             entry: self.poll.as_ref().filter(|poll| poll.lacks(to)).map_or(0, |poll| poll.index),
             verdict: verdict.is_newer_than(None).then(|| verdict.clone()),
+            turn_end: match &self.second {
+                Second::Ended(end) if *awaits_turn => Some(TurnEnd::clone(end)),
+                Second::None | Second::Wanted(_) | Second::Ended(_) => None,
+            },
         })
     }
 
@@ -115,10 +167,19 @@ impl Leader {
             return;
         }
         (member.answered, member.is_unchecked) = (core.tick, answer.is_unchecked);
-        let is_new = member.origin.replace(origin) != Some(origin);
+        member.awaits_turn = answer.turn.is_some();
+        if let (Some(turn), Second::None) = (&answer.turn, &self.second) {
+            self.second = Second::Wanted(turn.clone());
+        }
+        let has_new_report = member.changed_replay.as_deref() != answer.changed_replay.as_ref();
+        member.is_replaying = answer.is_replaying;
+        member.changed_replay = answer.changed_replay.clone().map(Box::new);
+        member.witnesses.clone_from(&answer.witnesses);
+        let is_new = member.origin.replace(origin) != Some(origin) || has_new_report;
         if is_new {
             // A restarted member applies old entries again, perhaps with another program.
             member.cursor = Cursor::default();
+            member.changed_entry = None;
             self.poll.iter_mut().for_each(|poll| poll.forget(from));
             self.recheck |= core.soundness.has_difference();
             core.status_changed = true;
@@ -127,7 +188,7 @@ impl Leader {
         if let (Some(range), Some(history), Some(own)) = (&answer.range, history, own)
             && !is_new
             && let Some((index, digest)) =
-                member.cursor.on_answer(history, range, own.program == origin.program)
+                member.find_difference(history, range, own.program == origin.program)
             && !self.poll.as_ref().is_some_and(|poll| poll.precedes(core, index))
         {
             member.cursor.checked = index;
@@ -163,6 +224,15 @@ impl Leader {
         self.round.is_some()
     }
 
+    /// Whether a round must begin to complete an earlier one.
+    pub(super) fn owes_round(&self) -> bool {
+        self.takes_part || matches!(self.second, Second::Wanted(_))
+    }
+
+    pub(super) fn on_declined(&mut self, id: RoundId) {
+        self.round.iter_mut().for_each(|round| round.is_declined |= round.id == id);
+    }
+
     /// Whether a member has answered since the verdict last changed.
     pub(super) fn has_informed(&self, id: RaftId) -> bool {
         let is_current = |m: &Member| m.origin.is_some() && Some(m.answered) > self.judged;
@@ -187,12 +257,8 @@ impl Leader {
         Some(round.id)
     }
 
-    /// Updates the verdict from the answers so far. Returns a finished round with its result.
-    pub(super) fn judge(
-        &mut self,
-        core: &Core,
-        verdict: &mut Verdict,
-    ) -> Option<(Vec<Reply<Comparison>>, Comparison)> {
+    /// Updates the verdict from the answers so far. Returns the end of a round.
+    pub(super) fn judge(&mut self, core: &Core, verdict: &mut Verdict) -> Option<Ended> {
         let is_member = |id: RaftId| core.members().iter().any(|member| member.raft_id == id);
         let differed = verdict.has_difference();
         self.members.retain(|id, _| is_member(*id));
@@ -215,57 +281,41 @@ impl Leader {
             self.recheck |= verdict.classes.len() > classes;
             verdict.is_unconfirmed |= !differed;
         }
-        let compares = |id| self.origin(id).is_some();
-        let finished = self.round.as_ref().and_then(|round| round.finish(core, compares));
-        if let Some((groups, comparison)) = &finished {
-            self.conclude(core, verdict, groups, comparison);
-        }
+        self.collect_replays(core, verdict);
+        let mut ended = self.finish_round(core, verdict);
+        verdict.changed_replays.retain(|report| is_member(report.id));
         self.trace_copies(core, verdict);
         verdict.prune(is_member);
         verdict.mark_majority(core);
         if differed && !verdict.has_difference() {
             self.poll = None;
         }
-        let majority = finished.as_ref().and_then(|_| verdict.difference(core)).map(|d| d.majority);
-        let (_, comparison) = finished?;
-        Some((self.round.take()?.callers, Comparison { majority, ..comparison }))
+        if let Some(Ended::Compared(_, comparison)) = &mut ended {
+            comparison.majority = verdict.difference(core).map(|difference| difference.majority);
+            self.end_second(Some(comparison));
+        }
+        ended
     }
 
-    /// Updates the verdict from a round that has finished.
-    fn conclude(
-        &mut self,
-        core: &Core,
-        verdict: &mut Verdict,
-        groups: &Groups,
-        found: &Comparison,
-    ) {
-        let is_refuted = groups.len() == 1 && verdict.is_joined_by(groups);
-        let lacks = |why| found.left_out.iter().any(|(_, reason)| *reason == why);
-        let is_missed = lacks(LeftOut::Missed) || (groups.len() < 2 && lacks(LeftOut::TooSlow));
-        if verdict.is_unconfirmed && (is_refuted || is_missed) {
-            let took = self.round.as_ref().map_or(0, |round| core.tick - round.started);
-            let longest = LONGEST_PAUSE_TIMEOUTS * core.limits.election_tick;
-            self.recheck_after = core.tick + longest.min(PAUSE_FACTOR * took.max(1));
-            self.recheck |= is_missed;
-        } else if groups.len() > 1 || (found.index >= verdict.since && !lacks(LeftOut::Unreachable))
-        {
-            verdict.is_unconfirmed = false;
+    /// Updates the changed replays in the verdict, and clears those that a quorum confirms.
+    fn collect_replays(&mut self, core: &Core, verdict: &mut Verdict) {
+        let known = self.members.iter().filter(|(_, m)| m.origin.is_some() && !m.is_replaying);
+        for (id, member) in known {
+            self.recheck |= verdict.set_replay(*id, member.changed_replay.as_deref());
         }
-        verdict.replace(groups, found.index);
-        // The next answer of a member that was away causes another comparison.
-        for (id, member) in self.members.iter_mut().filter(|_| verdict.has_difference()) {
-            let was_away = found.left_out.contains(&(core.node_of(*id), LeftOut::Unreachable));
-            member.origin.take_if(|_| was_away);
+        verdict.changed_replays.truncate(MAX_LISTED);
+        for report in &mut verdict.changed_replays {
+            if let Some(entry) = self.members.get(&report.id).and_then(|m| m.changed_entry) {
+                report.first = entry;
+                report.last = entry;
+            }
+            let agrees = |id| self.witness(id, report.run).is_some_and(|w| w.has_same_replies);
+            report.is_cleared |= core.is_quorum(agrees);
         }
-        let is_partial = found.is_partial || !found.left_out.is_empty();
-        if groups.concat().len() > 1 {
-            (verdict.compared_at, verdict.compared_millis) = (found.index, core.clock);
-            verdict.is_partial = is_partial;
-        }
-        if groups.len() == 1 && found.left_out.is_empty() {
-            verdict.agreed_at = found.index;
-            verdict.equal_at = if is_partial { verdict.equal_at } else { found.index };
-        }
+    }
+
+    fn witness(&self, id: RaftId, run: u64) -> Option<&Witness> {
+        self.members.get(&id)?.witnesses.iter().find(|witness| witness.run == run)
     }
 
     /// Updates the verdict for the members that have replaced their states.

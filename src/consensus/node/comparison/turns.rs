@@ -1,0 +1,119 @@
+//! Compares a state that is slow to hash in two rounds, so that no leader hashes it (R41).
+//!
+//! The first round compares the followers. The leader then transfers leadership to one of them, and
+//! is compared with the others in the second round. The new leader counts as equal to a member that
+//! it has equalled in the first one.
+//!
+//! Invariant: two rounds only confirm equal states, or a known difference. A new difference is
+//! judged by one round of all members, because no replica that may be the wrong one must take over.
+
+use super::verdict::Groups;
+use super::wire;
+use crate::base::internal::{Turn, TurnEnd, Verdict};
+use crate::call::reply::Reply;
+use crate::consensus::node::core::Core;
+use crate::consensus::node::effect::Effect;
+use crate::consensus::node::snapshots::slow::{self, WAIT_TIMEOUTS};
+use crate::consensus::node::soundness::Check;
+use crate::error::Error;
+use crate::status::comparison::Comparison;
+use crate::types::{RaftId, Term};
+
+/// What follows a round without the leader.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Next {
+    /// The result counts as it is.
+    Conclude,
+    HandOver,
+    /// A round in which the leader takes part.
+    Repeat,
+}
+
+/// A round without the leader that has finished.
+pub(super) struct Partial<'a> {
+    pub(super) groups: &'a Groups,
+    pub(super) has_callers: bool,
+    pub(super) is_urgent: bool,
+    /// It was the second round of the previous leader.
+    pub(super) is_second: bool,
+}
+
+impl Partial<'_> {
+    pub(super) fn next(&self, core: &Core, verdict: &Verdict) -> Next {
+        let Self { groups, has_callers, is_urgent, is_second } = *self;
+        // While a difference is known, each new leader compares, so the leadership would circle.
+        let concerns_leader =
+            verdict.is_unconfirmed && groups.len() == 1 && !verdict.is_joined_by(groups);
+        let is_for_move = matches!(core.soundness.check, Check::Running(_));
+        let is_routine = !verdict.has_findings() && !is_for_move && !is_second;
+        let equal = groups.first().filter(|group| group.len() > 1);
+        let may_lead = |id: &RaftId| core.incoming_voters().contains(id) && !core.is_avoided(*id);
+        let has_successor = equal.is_some_and(|group| group.iter().any(may_lead))
+            && !slow::times_a_silent_voter(core);
+        let is_unsettled = is_urgent && verdict.has_difference() && groups.concat().len() < 2;
+        if !verdict.explains(groups) {
+            Next::Repeat
+        } else if has_successor && (has_callers || concerns_leader || is_routine) {
+            Next::HandOver
+        } else if has_callers || concerns_leader || is_unsettled {
+            Next::Repeat
+        } else {
+            Next::Conclude
+        }
+    }
+}
+
+/// The turn of this node, from the end of its first round until the result of the second.
+#[derive(Debug)]
+pub(super) struct OwnTurn {
+    pub(super) turn: Turn,
+    pub(super) callers: Vec<Reply<Comparison>>,
+    /// The members of `Turn::equal`.
+    equal: Vec<RaftId>,
+    term: Term,
+    deadline: u64,
+    pub(super) has_transferred: bool,
+}
+
+impl OwnTurn {
+    pub(super) fn new(
+        core: &Core,
+        turn: Turn,
+        equal: Vec<RaftId>,
+        callers: Vec<Reply<Comparison>>,
+    ) -> Self {
+        let deadline = core.after_timeouts(WAIT_TIMEOUTS);
+        Self { turn, callers, equal, term: core.term(), deadline, has_transferred: false }
+    }
+
+    /// The voter to transfer leadership to now. It chooses one only once.
+    pub(super) fn choose_successor(&mut self, core: &Core) -> Option<RaftId> {
+        let accepts = |id| !self.has_transferred && self.equal.contains(&id);
+        slow::successor(core, accepts).inspect(|_| self.has_transferred = true)
+    }
+
+    /// Whether this node still leads, and no longer expects a successor.
+    pub(super) fn has_failed(&self, core: &Core) -> bool {
+        let is_over = self.has_transferred || core.tick >= self.deadline;
+        core.is_leader() && is_over && core.raw.raft.lead_transferee.is_none()
+    }
+
+    /// Whether no direct successor will finish the comparison.
+    pub(super) fn is_lost(&self, core: &Core) -> bool {
+        let has_no_leader =
+            core.raw.raft.leader_id == 0 && core.leader_ticks() > core.limits.election_tick;
+        let last_term = self.term + u64::from(!core.is_leader());
+        core.term() > last_term || has_no_leader || core.stopping
+    }
+
+    /// Answers the callers. Without a result they ask the current leader again.
+    pub(super) fn end(self, core: &Core, end: TurnEnd, answers: &mut Vec<Effect>) {
+        let result = end.result.map(wire::from_message);
+        for caller in self.callers {
+            match result.clone() {
+                Some(result) => answers.push(Effect::Compared(caller, Box::new(result))),
+                None => caller.send(Err(Error::NotLeader { leader: core.leader() })),
+            }
+        }
+    }
+}

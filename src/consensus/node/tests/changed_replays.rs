@@ -1,0 +1,166 @@
+//! R57: a replay gives the replies that callers got, or the node reports that.
+
+use super::cluster::Cluster;
+use crate::call::reply::reply;
+use crate::config::Checks;
+use crate::consensus::node::event::{Event, Purpose};
+use crate::error::Result;
+use crate::types::{Index, NodeId};
+
+/// A cluster of version 0 that has applied "delete" at the returned index.
+fn with_history(nodes: u64, is_durable: bool) -> (Cluster, Index) {
+    let mut c = Cluster::new(1).bootstrap(nodes, is_durable);
+    for id in 1..=nodes {
+        c.at(id).store.checks = Some(Checks::default());
+        c.restart(id);
+    }
+    c.elect(1);
+    c.tick_all(5);
+    c.write(3);
+    let index = delete(&mut c);
+    (c, index)
+}
+
+/// Also lets a second pass, within which the digests are recorded.
+fn delete(c: &mut Cluster) -> Index {
+    c.append("delete");
+    c.stabilize();
+    c.tick_all(10);
+    c.core(1).last_index()
+}
+
+/// Kills a node, and starts a version that refuses this command.
+fn run(c: &mut Cluster, id: NodeId, version: u32, refused: &'static str) {
+    c.config.program_version = version;
+    c.at(id).store.refused = refused;
+    c.restart(id);
+}
+
+fn reports(c: &mut Cluster, id: NodeId) -> bool {
+    c.node(id).status().health.contains("[replay-differs")
+}
+
+fn snapshot(c: &mut Cluster, id: NodeId) -> Result<()> {
+    let (reply, mut waiter) = reply(None);
+    c.event(id, Event::Snapshot { purpose: Purpose::Rewrite, reply });
+    waiter.answer().expect("an answer").map(drop)
+}
+
+#[test]
+fn r57_a_changed_replay_differs_until_the_old_program_is_back() {
+    let (mut c, index) = with_history(3, false);
+    delete(&mut c);
+    c.write(200);
+    c.tick_all(10);
+    c.config.snapshot_entries = 10;
+    for _ in 0..2 {
+        run(&mut c, 3, 1, "delete");
+        c.tick_all(30);
+        let text = format!("version 1 has replayed entry {index} to other replies than version 0");
+        for id in 1..=3 {
+            let health = c.node(id).status().health;
+            assert!(health.starts_with("at risk") && health.contains(&text), "{health}");
+            assert!(c.core(id).is_avoided(3));
+        }
+        assert!(snapshot(&mut c, 3).is_err());
+        assert_eq!(c.node(3).snapshots.newest(), 0);
+    }
+    // The new version answers this one differently, so the old one also replays it differently.
+    delete(&mut c);
+    run(&mut c, 3, 0, "");
+    assert!(reports(&mut c, 3));
+    c.tick_all(30);
+    assert_eq!([1, 2, 3].map(|id| reports(&mut c, id)), [false; 3]);
+    assert_eq!(c.machines[&3].store.state, c.machines[&1].store.state);
+    assert!(!c.core(1).soundness.has_difference());
+}
+
+#[test]
+fn r57_upgraded_members_outvote_no_other_and_keep_serving_until_they_consent() {
+    let (mut c, _) = with_history(3, false);
+    for id in [3, 2, 1] {
+        run(&mut c, id, 1, "delete");
+        c.tick_all(100);
+        assert_eq!([1, 2, 3].map(|other| c.core(1).is_avoided(other)), [false, false, id == 3]);
+        assert!(c.core(3).soundness.replies.keeps_history());
+    }
+    for (version, is_reported) in [(0, true), (1, false)] {
+        c.at(3).store.checks = Some(Checks::default().accept_changed_replay(version));
+        c.restart(3);
+        c.tick_all(100);
+        assert_eq!([1, 2, 3].map(|id| reports(&mut c, id)), [is_reported; 3]);
+    }
+    c.restart(1);
+    assert!(!reports(&mut c, 1), "the new replies count as given");
+}
+
+#[test]
+fn r57_an_upgraded_member_that_has_missed_the_entry_is_no_witness() {
+    let (mut c, _) = with_history(3, false);
+    (1..=3).for_each(|id| snapshot(&mut c, id).expect("a snapshot"));
+    c.crash(2);
+    delete(&mut c);
+    run(&mut c, 2, 1, "delete");
+    c.tick_all(30);
+    c.restart(2);
+    run(&mut c, 3, 1, "delete");
+    c.tick_all(100);
+    assert_eq!(c.machines[&2].store.state, c.machines[&3].store.state);
+    assert!(reports(&mut c, 3));
+}
+
+#[test]
+fn r57_other_words_pass_by_an_equal_state_or_by_a_declaration() {
+    for (nodes, format, expected) in [(3, 0, [true, false]), (1, 0, [true; 2]), (1, 1, [false; 2])]
+    {
+        let (mut c, _) = with_history(nodes, false);
+        c.at(nodes).store.reworded = "delete";
+        c.at(nodes).store.checks = Some(Checks::default().reply_format(format));
+        run(&mut c, nodes, 1, "");
+        let at_first = reports(&mut c, nodes);
+        c.tick_all(30);
+        assert_eq!([at_first, reports(&mut c, nodes)], expected);
+    }
+}
+
+#[test]
+fn r57_a_quorum_with_the_same_replies_clears_the_report_of_a_store_without_a_digest() {
+    let (mut c, _) = with_history(3, false);
+    c.machines.values_mut().for_each(|machine| machine.store.digests_fail = true);
+    c.at(3).store.refused = "delete";
+    delete(&mut c);
+    c.isolate(2);
+    run(&mut c, 3, 0, "");
+    c.tick_all(30);
+    assert!(reports(&mut c, 3));
+    c.cut.clear();
+    c.tick_all(30);
+    assert!(!reports(&mut c, 3));
+}
+
+#[test]
+fn r57_a_database_keeps_the_report_although_it_replays_only_once() {
+    let (mut c, index) = with_history(1, true);
+    let store = &mut c.at(1).store;
+    store.state.pop();
+    store.applied = index - 1;
+    for _ in 0..2 {
+        run(&mut c, 1, 1, "delete");
+        c.tick_all(10);
+        assert!(reports(&mut c, 1));
+    }
+}
+
+#[test]
+fn a_requested_snapshot_replaces_one_of_an_earlier_run_at_the_same_index() {
+    let (mut c, _) = with_history(3, false);
+    snapshot(&mut c, 3).expect("a snapshot");
+    run(&mut c, 3, 1, "delete");
+    c.tick_all(30);
+    assert!(!reports(&mut c, 3), "a snapshot by the old program leaves nothing to replay");
+    let before = c.node(3).snapshots.generation();
+    for _ in 0..2 {
+        snapshot(&mut c, 3).expect("a snapshot");
+        assert_eq!(c.node(3).snapshots.generation(), before + 1);
+    }
+}
