@@ -19,6 +19,7 @@
 //! cargo bench --bench cluster -- transfer --sqlite        # the same in SQLite
 //! cargo bench --bench cluster -- transfer --gb 0.8 --jobs # the same with examples/jobs
 //! cargo bench --bench cluster -- snapshots                # a StateMachine of 2,000,000 values
+//! cargo bench --bench cluster -- pauses                   # the same with restarts, comparisons
 //! cargo bench --bench cluster -- digests                  # the cost of comparisons
 //! cargo bench --bench cluster -- groups                   # 10,000 groups, against their goals
 //! cargo bench --bench cluster -- groups --row quiet,restart --groups 1000
@@ -44,6 +45,7 @@ mod load;
 mod node;
 mod open;
 mod paths;
+mod pauses;
 mod relay;
 mod scenarios;
 mod snapshots;
@@ -118,6 +120,12 @@ enum What {
     Transfer(transfer::TransferArgs),
     /// Measures the slowest write beside the periodic snapshots of a large `StateMachine`.
     Snapshots(snapshots::SnapshotArgs),
+    /// Measures the slowest write of such a state without a view, against the time of one hash.
+    Pauses {
+        /// Values of 100 bytes in the map.
+        #[arg(long, default_value_t = 2_000_000)]
+        values: u64,
+    },
     /// Measures the instructions and the memory that comparisons take. Needs valgrind.
     Digests,
     #[command(hide = true)]
@@ -167,6 +175,7 @@ fn main() {
         What::State { mb } => stress::state(&mb),
         What::Transfer(args) => transfer::run(&args),
         What::Snapshots(args) => snapshots::run(&args),
+        What::Pauses { values } => pauses::run(values),
         What::Digests => digests::run(),
         What::DigestLoad(load) => digests::load(&load),
         What::Groups(args) => groups::run(&args),

@@ -15,7 +15,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 const VALUE_BYTES: usize = 100;
 /// One command of the initial fill adds this many values.
-const FILL: u64 = 10_000;
+pub(crate) const FILL: u64 = 10_000;
 const SHARDS: usize = 4096;
 const WRITE_EVERY: Duration = Duration::from_millis(1);
 const READ_EVERY: Duration = Duration::from_millis(20);
@@ -38,14 +38,14 @@ pub(crate) struct SnapshotArgs {
 
 /// Sets `count` values, from this key on.
 #[derive(Serialize, Deserialize)]
-struct Set {
+pub(crate) struct Set {
     key: u64,
     count: u64,
     value: String,
 }
 
 #[derive(Default, Serialize, Deserialize)]
-struct Plain(HashMap<u64, String>);
+pub(crate) struct Plain(HashMap<u64, String>);
 
 impl StateMachine for Plain {
     type Command = Set;
@@ -156,7 +156,7 @@ where
     }
 }
 
-fn set(key: u64, count: u64) -> Set {
+pub(crate) fn set(key: u64, count: u64) -> Set {
     Set { key, count, value: "v".repeat(VALUE_BYTES) }
 }
 

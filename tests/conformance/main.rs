@@ -7,6 +7,7 @@
 
 mod calls;
 mod cases;
+mod hooks;
 mod model;
 mod nodes;
 mod site;

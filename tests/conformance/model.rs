@@ -10,10 +10,13 @@ use raftline::redb::{AnyTable, ReadTransaction, ReadableTable, Redb, TableDefini
 use raftline::sqlite::Sqlite;
 use raftline::typed::Queryable;
 use raftline::{
-    Context, DigestView, Error, Queries, Result, StateMachine, Store, async_trait, redb, sqlite,
+    BoxError, Context, DigestView, Error, Queries, Result, StateHasher, StateMachine, Store,
+    async_trait, redb, sqlite,
 };
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+
+use crate::hooks::{self, Point};
 
 pub(crate) const REFUSAL: &str = "the model refuses this";
 /// The item of a wake.
@@ -32,6 +35,14 @@ pub(crate) enum Command {
     WakeIn(Duration),
     /// Has another effect on the second replica that applies it. The number must be unique.
     Diverge(u64),
+    /// Names the hooks of queries and digests.
+    Hook(Option<u64>),
+    /// Pushes 0, unless the hook of this rule is set.
+    Ruled(u64),
+    /// Sets the length of the padding.
+    Resize(usize),
+    /// Is refused if the state has this note already.
+    Note(Option<Option<u32>>),
 }
 
 /// The number of items after the command.
@@ -52,9 +63,19 @@ pub(crate) struct Model {
     items: Vec<u32>,
     padding: String,
     wake_at: Option<SystemTime>,
+    hook: Option<u64>,
+    /// Equals `hook`, unless the state was replaced by a copy since.
+    #[serde(skip)]
+    live_hook: Option<u64>,
+    note: Option<Option<u32>>,
 }
 
 impl Model {
+    fn answer(&self) -> Vec<u32> {
+        hooks::pass(Point::Query, self.hook);
+        self.items.clone()
+    }
+
     fn execute(&mut self, command: Command, time: SystemTime) -> Reply {
         static APPLIES: Mutex<BTreeMap<u64, u32>> = Mutex::new(BTreeMap::new());
         match command {
@@ -65,6 +86,15 @@ impl Model {
             }
             Command::Refuse => return Err(REFUSAL.to_owned()),
             Command::WakeIn(delay) => self.wake_at = Some(time + delay),
+            Command::Hook(number) => {
+                self.hook = number;
+                self.live_hook = number;
+            }
+            Command::Ruled(number) if hooks::is_set(Point::Rule, Some(number)) => {}
+            Command::Ruled(_) => self.items.push(0),
+            Command::Resize(bytes) => self.padding = "x".repeat(bytes),
+            Command::Note(note) if note == self.note => return Err(REFUSAL.to_owned()),
+            Command::Note(note) => self.note = note,
             Command::Diverge(number) => {
                 let mut applies = APPLIES.lock().unwrap();
                 let count = applies.entry(number).or_default();
@@ -96,6 +126,11 @@ impl StateMachine for Model {
         self.wake_at = None;
         Some(self.execute(Command::Push(WOKE), context.time))
     }
+
+    fn feed_digest(&self, hasher: &mut StateHasher<'_>) -> Result<(), BoxError> {
+        hooks::pass(Point::Digest, self.hook);
+        hasher.serialize(self)
+    }
 }
 
 impl Queries for Model {
@@ -103,7 +138,7 @@ impl Queries for Model {
     type Answer = Vec<u32>;
 
     fn query(&self, (): ()) -> Vec<u32> {
-        self.items.clone()
+        if self.live_hook == self.hook { self.answer() } else { Vec::new() }
     }
 }
 
@@ -127,6 +162,10 @@ impl Store for InBytes {
     }
 
     async fn query(&self, _: &[u8]) -> Result<Vec<u8>> {
+        let hook = self.0.hook;
+        if hooks::is_set(Point::Query, hook) {
+            tokio::task::spawn_blocking(move || hooks::pass(Point::Query, hook)).await.unwrap();
+        }
         Ok(encode(&self.0.items))
     }
 
@@ -141,7 +180,15 @@ impl Store for InBytes {
 
     async fn digest(&self) -> Result<Option<DigestView>> {
         let bytes = encode(&self.0);
-        Ok(Some(DigestView::new(move |hasher| Ok(hasher.write_all(&bytes)?))))
+        let hook = self.0.hook;
+        Ok(Some(DigestView::new(move |hasher| {
+            hooks::pass(Point::Digest, hook);
+            Ok(hasher.write_all(&bytes)?)
+        })))
+    }
+
+    fn replies_are_comparable(&self) -> bool {
+        true
     }
 }
 
@@ -211,7 +258,7 @@ impl<const V: usize> sqlite::Queries for InSqlite<V> {
     type Answer = Vec<u32>;
 
     fn query(&self, tx: &sqlite::Transaction<'_>, (): ()) -> Result<Vec<u32>> {
-        Ok(Self::load(tx)?.items)
+        Ok(Self::load(tx)?.answer())
     }
 }
 
@@ -246,6 +293,6 @@ impl redb::Queries for InRedb {
     fn query(&self, tx: &ReadTransaction, (): ()) -> Result<Vec<u32>> {
         let table = tx.open_table(MODEL)?;
         let row = table.get(0)?;
-        Ok(row.map(|row| decode::<Model>(row.value()).items).unwrap_or_default())
+        Ok(row.map(|row| decode::<Model>(row.value()).answer()).unwrap_or_default())
     }
 }

@@ -7,6 +7,7 @@ mod archive;
 mod changes;
 mod operations;
 mod outcomes;
+mod state;
 mod status;
 
 use std::time::Duration;
@@ -27,6 +28,8 @@ pub(crate) struct Case {
 pub(crate) enum Scope {
     All,
     Typed,
+    /// Through a node with a replica, or a client.
+    Direct,
     Operation,
     /// An operation, on nodes that verify their files all the time.
     Files,
@@ -57,6 +60,10 @@ pub(crate) const CASES: &[Case] = cases![
     changes::reads_then_changes: Scope::All,
     changes::unreached_index: Scope::All,
     changes::timers: Scope::Typed,
+    state::slow_query: Scope::Direct,
+    state::nested_option: Scope::Operation,
+    state::changed_replay: Scope::Operation,
+    state::large_state: Scope::Operation,
     operations::backup: Scope::Operation,
     operations::compare: Scope::Operation,
     operations::resync: Scope::Operation,
@@ -86,6 +93,7 @@ impl Scope {
             (Self::Operation | Self::Files, _, Way::Routed | Way::Client | Way::ClientGroup) => {
                 Some("operations are calls of the Mailbox of a replica")
             }
+            (Self::Direct, _, Way::Routed) => Some("the query would block the runtime of the test"),
             _ => None,
         }
     }
