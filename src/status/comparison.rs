@@ -93,6 +93,10 @@ pub struct Difference {
     /// If no quorum agrees: the members whose state came from another one after all had last agreed.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub copies: Vec<NodeId>,
+    /// Whether a member has replayed its log to other replies than it gave before. A resync alone
+    /// does not help then, because its program still applies commands differently.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub in_replay: bool,
 }
 
 impl Difference {

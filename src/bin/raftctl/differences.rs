@@ -148,10 +148,13 @@ pub(crate) fn known(difference: &Difference) -> String {
         [] => String::new(),
         copies => format!("\n  copies: {}, which are no second opinion", ids(copies)),
     };
+    let remedy = match difference.in_replay {
+        true => "follow the advice for replay-differs; a resync alone only hides it".to_owned(),
+        false => remedy((!majority.is_empty()).then_some(&others.concat()[..]), None),
+    };
     format!(
-        "THE REPLICAS DIFFER {when}\n  agree:  {}\n  differ: {}{copies}\n  what to do: {}",
+        "THE REPLICAS DIFFER {when}\n  agree:  {}\n  differ: {}{copies}\n  what to do: {remedy}",
         if majority.is_empty() { "no quorum".to_owned() } else { ids(majority) },
         others.iter().map(|group| ids(group)).collect::<Vec<_>>().join(" / "),
-        remedy((!majority.is_empty()).then_some(&others.concat()[..]), None),
     )
 }

@@ -99,6 +99,8 @@ pub(crate) struct MultiRaft {
     awake: BTreeSet<GroupId>,
     /// Those of them that knew no leader after their last step.
     leaderless: BTreeSet<GroupId>,
+    /// The replicas whose replay has changed a reply, or still may.
+    doubtful: BTreeSet<GroupId>,
     queue: Queue,
     /// The replicas that have not had the current tick yet. The next one waits for them, so an
     /// overloaded node ticks less often.
@@ -126,6 +128,7 @@ impl MultiRaft {
             common: Common::new(config, node, boot),
             awake: BTreeSet::new(),
             leaderless: BTreeSet::new(),
+            doubtful: BTreeSet::new(),
             queue: Queue::new(calls_per_turn),
             ticking: Vec::new(),
             ticked: 0,
@@ -158,6 +161,7 @@ impl MultiRaft {
         self.queue.push(&mut slot);
         self.slots.insert(id.group, slot);
         self.awake.insert(id.group);
+        self.doubtful.insert(id.group);
     }
 
     /// Stops a replica, if it runs. It writes nothing after the current turn.
@@ -165,6 +169,7 @@ impl MultiRaft {
         let Some(mut slot) = self.slots.remove(&group) else { return };
         self.awake.remove(&group);
         self.leaderless.remove(&group);
+        self.doubtful.remove(&group);
         self.common.handing.remove(&group);
         self.common.waiting.drain(&mut slot.messages, drop);
         self.common.log_bytes -= slot.log_bytes;
@@ -172,6 +177,10 @@ impl MultiRaft {
         self.common.trimming -= usize::from(matches!(slot.trim, Trim::Runs { .. }));
         self.wakes.on_removed(&slot);
         self.comparisons.forget(&slot);
+    }
+
+    pub(crate) fn has_doubtful_replays(&self) -> bool {
+        !self.doubtful.is_empty()
     }
 
     /// Sets what the catalogue wants of a group.
@@ -447,6 +456,9 @@ impl MultiRaft {
             return self.remove(group);
         }
         self.wakes.on_stepped(slot);
+        if !self.doubtful.is_empty() && !slot.replica.node().has_doubtful_replay() {
+            self.doubtful.remove(&group);
+        }
         if due.any() || slot.sleep.since.is_some() {
             self.comparisons.schedule(slot, self.common.pulses.tick, self.common.election_tick);
         }

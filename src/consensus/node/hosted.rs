@@ -58,6 +58,16 @@ impl Node {
         self.core.hosting.is_catalogue = true;
     }
 
+    /// Whether its replay has changed a reply, or still may (R57).
+    pub(crate) fn has_doubtful_replay(&self) -> bool {
+        self.core.soundness.replies.is_in_doubt()
+    }
+
+    /// Sets on group 0 whether that holds for any other replica of the node.
+    pub(crate) fn set_doubtful_replays(&mut self, exist: bool) {
+        self.core.hosting.has_doubtful_replays = exist;
+    }
+
     /// The preferred leader, unless it is about to be removed; 0: none.
     pub(crate) fn preferred(&self) -> RaftId {
         let hosting = &self.core.hosting;

@@ -27,6 +27,8 @@ pub(super) struct Hosting {
     pub(super) slept_until: u64,
     /// This is the group 0 of a node with many groups.
     pub(super) is_catalogue: bool,
+    /// Of group 0: the replay of another replica of this node has changed a reply, or still may.
+    pub(super) has_doubtful_replays: bool,
 }
 
 impl Hosting {

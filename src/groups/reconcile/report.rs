@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
-use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::Ordering::{Relaxed, Release};
 
 use tokio::time::{Instant, sleep};
 
@@ -32,7 +32,7 @@ fn watch_loading(shared: &GroupsState, last: &mut (usize, Instant)) {
             *last = (left, Instant::now());
         }
         let is_stuck = last.1.elapsed() >= shared.config.election_timeout() * LOADING_TIMEOUTS;
-        host.is_loading.store(!(knows_all && (left == 0 || is_stuck)), Relaxed);
+        host.is_loading.store(!(knows_all && (left == 0 || is_stuck)), Release);
     }
 }
 

@@ -77,6 +77,9 @@ pub(super) async fn changed_replay(site: &mut Site) {
     home.wait_for(|status| status.health.contains(&text)).await.unwrap();
     site.nodes.mailbox(id).wait_for(|s| s.health().level == Level::AtRisk).await.unwrap();
     assert!(home.difference().unwrap().is_in_minority(id));
+    let root = site.nodes.mailbox(site.home).wait_for(|s| s.has_leader()).await.unwrap().leader_id;
+    let members = site.nodes.mailbox(root).status().await.unwrap().members;
+    assert!(members.iter().all(|m| m.program_version < Some(2)), "it holds the version back");
     let refused = site.replica(id).await.snapshot_now().await;
     assert!(matches!(refused, Err(Error::NotReady { .. })), "{refused:?}");
 

@@ -353,7 +353,7 @@ impl Comparer {
         });
         let isolated = core.is_isolated(core.raft_id()).then(|| own(Kind::Isolated, ISOLATED));
         let failure = self.failure.as_ref().map(|reason| own(Kind::DigestFails, reason));
-        core.replay_alarms().chain([difference, isolated, failure].into_iter().flatten()).collect()
+        [core.replay_alarm(), difference, isolated, failure].into_iter().flatten().collect()
     }
 
     pub(super) fn replicas(&self, core: &Core) -> Replicas {

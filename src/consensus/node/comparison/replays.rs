@@ -26,7 +26,7 @@ impl Verdict {
         self.open_replays().find(|report| report.id == id)
     }
 
-    fn open_replays(&self) -> impl Iterator<Item = &ChangedReplay> {
+    pub(super) fn open_replays(&self) -> impl Iterator<Item = &ChangedReplay> {
         self.changed_replays.iter().filter(|report| !report.is_cleared)
     }
 
@@ -156,14 +156,15 @@ impl Core {
         self.soundness.verdict.open_replays().filter(is_independent).map(witness).collect()
     }
 
-    pub(super) fn replay_alarms(&self) -> impl Iterator<Item = Alarm> {
+    /// The own report, or else that of another member.
+    pub(super) fn replay_alarm(&self) -> Option<Alarm> {
         let own = self.judged_replay().or(self.soundness.replies.report.as_deref());
-        let others = self.soundness.verdict.open_replays().filter(|r| r.id != self.raft_id());
-        own.into_iter().chain(others).map(|report| {
-            let node = self.node_of(report.id);
-            let detail = format!("on node {node}, {}", describe(report));
-            Alarm { kind: Kind::ReplayDiffers, node, detail }
-        })
+        let mut others = self.soundness.verdict.open_replays().filter(|r| r.id != self.raft_id());
+        let report = own.or_else(|| others.next())?;
+        let node = self.node_of(report.id);
+        let mut detail = format!("on node {node}, {}", describe(report));
+        detail.extend(others.map(|other| format!(", also on node {}", self.node_of(other.id))));
+        Some(Alarm { kind: Kind::ReplayDiffers, node, detail })
     }
 }
 

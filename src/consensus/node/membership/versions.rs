@@ -24,9 +24,18 @@ use crate::types::{Index, Member, RaftId};
 
 /// On a leader, the versions of a member, if it has reported them.
 pub(in crate::consensus::node) fn of(core: &Core, id: RaftId) -> Option<Versions> {
-    let own = Versions { protocol: core.limits.protocol, program: core.limits.program };
+    let own = Versions { protocol: core.limits.protocol, program: offered_program(core) };
     let versions = if id == core.raft_id() { Some(own) } else { core.peers[id].versions };
     versions.filter(|_| core.is_leader())
+}
+
+/// The program version that this member reports. While a replay may have changed a reply, that is the
+/// version of the cluster, so that the old program can still start (R57).
+pub(in crate::consensus::node) fn offered_program(core: &Core) -> u32 {
+    match core.soundness.replies.is_in_doubt() || core.hosting.has_doubtful_replays {
+        true => core.limits.program.min(core.sessions.current.program()),
+        false => core.limits.program,
+    }
 }
 
 /// Forgets the versions of silent members, which may come back with a different program.

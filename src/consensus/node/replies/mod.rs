@@ -101,6 +101,12 @@ impl Replies {
         self.check.is_some()
     }
 
+    /// Whether the replay has changed a reply, or still may.
+    #[inline]
+    pub(super) fn is_in_doubt(&self) -> bool {
+        self.is_checking() || self.keeps_history()
+    }
+
     /// Whether the snapshot and the log must stay as they are.
     #[inline]
     pub(super) fn keeps_history(&self) -> bool {

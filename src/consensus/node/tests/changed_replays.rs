@@ -83,6 +83,7 @@ fn r57_upgraded_members_outvote_no_other_and_keep_serving_until_they_consent() {
         c.tick_all(100);
         assert_eq!([1, 2, 3].map(|other| c.core(1).is_avoided(other)), [false, false, id == 3]);
         assert!(c.core(3).soundness.replies.keeps_history());
+        assert_eq!(c.node(1).status().program_version, 0, "the old program can still start");
     }
     for (version, is_reported) in [(0, true), (1, false)] {
         c.at(3).store.checks = Some(Checks::default().accept_changed_replay(version));
@@ -90,6 +91,7 @@ fn r57_upgraded_members_outvote_no_other_and_keep_serving_until_they_consent() {
         c.tick_all(100);
         assert_eq!([1, 2, 3].map(|id| reports(&mut c, id)), [is_reported; 3]);
     }
+    assert_eq!(c.node(1).status().program_version, 1);
     c.restart(1);
     assert!(!reports(&mut c, 1), "the new replies count as given");
 }

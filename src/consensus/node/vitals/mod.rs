@@ -75,7 +75,7 @@ impl Vitals {
                 applied: core.store.applied + 1,
                 health: if core.disk.refuses_commands() { DISK_LOW } else { 0 },
                 protocol: core.limits.protocol,
-                program: core.limits.program,
+                program: super::versions::offered_program(core),
             };
         }
         let has_findings = kind == T::MsgHeartbeat

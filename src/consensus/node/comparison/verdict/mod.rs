@@ -270,6 +270,7 @@ impl Verdict {
             majority,
             others,
             copies,
+            in_replay: self.open_replays().next().is_some(),
         })
     }
 
