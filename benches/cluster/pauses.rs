@@ -1,7 +1,9 @@
 //! The slowest write on the leader while the library works on a large `StateMachine` without a
 //! view, as a share of the time that one hash of that state takes.
 //!
-//! Three durable nodes share this process. Each has its own runtime, and they talk over TCP.
+//! Three durable nodes share this process. Each has its own runtime, and they talk over TCP. They
+//! also share the disk of `TMPDIR`, so the snapshot file of one delays the log syncs of all. A tmpfs
+//! shows the pauses of the library alone.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};

@@ -122,7 +122,7 @@ pub trait DurableStore: Send + Sync + 'static {
     /// mark may have the rows of another program. See [`Store::holds_no_data`].
     ///
     /// # Errors
-    /// An error or a panic counts as false, and does not stop the node.
+    /// An error or a panic counts as false.
     #[doc(alias = "is_empty")]
     fn holds_no_data(&self) -> Result<bool, BoxError> {
         Ok(false)

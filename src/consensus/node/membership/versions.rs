@@ -32,7 +32,9 @@ pub(in crate::consensus::node) fn of(core: &Core, id: RaftId) -> Option<Versions
 /// The program version that this member reports. While a replay may have changed a reply, that is the
 /// version of the cluster, so that the old program can still start (R57).
 pub(in crate::consensus::node) fn offered_program(core: &Core) -> u32 {
-    match core.soundness.replies.is_in_doubt() || core.hosting.has_doubtful_replays {
+    // Below that version, each group raises its own, and would run ahead of the catalogue (R51).
+    let waits_for_groups = core.hosting.has_doubtful_replays && core.protocol() >= GROUP_IDENTITY;
+    match core.soundness.replies.is_in_doubt() || waits_for_groups {
         true => core.limits.program.min(core.sessions.current.program()),
         false => core.limits.program,
     }
