@@ -84,7 +84,7 @@ impl Node {
         Condition { facts: self.facts(), alarms }
     }
 
-    #[cfg(any(test, feature = "internal"))]
+    #[cfg(any(test, feature = "testing"))]
     pub(crate) fn status(&self) -> Status {
         self.condition().into_status()
     }
