@@ -164,6 +164,22 @@ impl Inbound {
     }
 }
 
+/// Gives the current term to a refused pre-vote that commits an entry of this log. The engine would
+/// ignore it if its sender has a lower term. That entry may remove the sender, which then neither
+/// votes for a shorter log nor campaigns, so no leader would ever be elected (I15).
+#[inline]
+fn renew_refusal(core: &Core, message: &mut Message) {
+    let m = &mut message.inner;
+    if m.get_msg_type() == MessageType::MsgRequestPreVoteResponse
+        && m.reject
+        && (m.commit_term..core.term()).contains(&m.term)
+        && (core.commit() + 1..=core.last_index()).contains(&m.commit)
+        && term_of(core, m.commit) == Some(m.commit_term)
+    {
+        m.term = core.term();
+    }
+}
+
 impl Node {
     /// Validates a message of an authenticated peer, and passes it to the engine.
     pub(super) fn on_message(&mut self, from: RaftId, mut message: Message) {
@@ -171,6 +187,7 @@ impl Node {
             return self.leadership.bridge.on_probe(&mut self.core, from, probe);
         }
         let Self { core, inbound, reads, .. } = self;
+        renew_refusal(core, &mut message);
         let kind = message.inner.get_msg_type();
         let (membership, max_bytes) = (core.membership.as_ref(), core.limits.max_inbound);
         let view = GateView::new(&core.raw.raft, from, membership, reads.nonce(), max_bytes);

@@ -142,3 +142,21 @@ fn r40_a_restarted_follower_deposes_no_leader() {
     c.tick_all(5);
     assert_eq!((c.leader(), c.core(1).term()), (Some(3), term));
 }
+
+#[test]
+fn a_refused_pre_vote_commits_also_if_its_sender_has_a_lower_term() {
+    let mut c = Cluster::new(1).led(2);
+    c.append("committed");
+    let index = c.core(1).last_index();
+    // The follower stores the next entry and the commit index. The leader loses both.
+    c.at(1).disk_held = true;
+    c.stabilize();
+    c.write(1);
+    [1, 2].into_iter().for_each(|id| c.restart(id));
+    let term = c.core(1).term() + 1;
+    c.core(1).raw.raft.become_follower(term, 0);
+    assert_eq!([1, 2].map(|id| c.core(id).commit()), [index - 1, index]);
+    c.campaign(1);
+    c.stabilize();
+    assert_eq!(c.core(1).commit(), index);
+}
