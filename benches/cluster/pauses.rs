@@ -2,8 +2,8 @@
 //! view, as a share of the time that one hash of that state takes.
 //!
 //! Three durable nodes share this process. Each has its own runtime, and they talk over TCP. They
-//! also share the disk of `TMPDIR`, so the snapshot file of one delays the log syncs of all. A tmpfs
-//! shows the pauses of the library alone.
+//! also share the allocator and the disk, so a follower that frees a state or writes a snapshot
+//! delays the leader. Set `MALLOC_ARENA_MAX=256` and `TMPDIR=/dev/shm` to leave that out.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
