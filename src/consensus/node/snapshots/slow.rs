@@ -186,7 +186,8 @@ pub(in crate::consensus::node) fn successor(
     }
     // The voter with the newest snapshot can lead for the longest time.
     let rank = |member: &Member| {
-        let (id, received) = (member.raft_id, core.peers[member.raft_id].report.as_ref()?);
+        let id = member.raft_id;
+        let received = core.peers[id].report.as_ref()?;
         let is_fresh = core.tick - received.tick <= core.limits.heartbeat_tick;
         let rank = (member.leader_weight(), received.report.snapshot, Reverse(id));
         (is_fresh && accepts(id) && is_good_choice(core, id)).then_some(rank)
