@@ -133,6 +133,7 @@ pub use store::cursor::Cursor;
 pub use store::digest::{DigestView, StateHasher};
 pub use store::durable::{Durable, DurableStore, Mark};
 pub use store::feed::{Change, ChangesError, Missed};
+pub use store::space::OutOfSpace;
 pub use store::stream::{BoxError, Capture, Snapshot};
 pub use store::token::Token;
 pub use store::{Command, Committed, Context, Store};

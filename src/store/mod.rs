@@ -24,6 +24,7 @@ pub(crate) mod durable;
 pub(crate) mod feed;
 pub(crate) mod idempotency;
 pub(crate) mod skipping;
+pub(crate) mod space;
 pub(crate) mod stream;
 pub(crate) mod token;
 pub(crate) mod wake;

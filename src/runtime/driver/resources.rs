@@ -33,6 +33,15 @@ pub(super) const RETRY: Duration = Duration::from_millis(200);
 pub(crate) static FREE_SPACE: Mutex<std::collections::BTreeMap<PathBuf, u64>> =
     Mutex::new(std::collections::BTreeMap::new());
 
+/// The free bytes on the disk of a [`Store::disk_path`], if they are known.
+pub(crate) fn free_space(path: &Path) -> Option<u64> {
+    #[cfg(any(test, feature = "internal"))]
+    if let Some(free) = lock(&FREE_SPACE).get(path) {
+        return Some(*free);
+    }
+    RealVfs.free_space(path)
+}
+
 /// The disk of a Store that is durable by itself. The default value represents a Store in memory.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct StoreDisk(Option<Arc<Watched>>);
@@ -86,11 +95,7 @@ impl StoreDisk {
 
     pub(super) fn measure(&self) -> Option<FreeSpace> {
         let Watched { path, snapshots, reserve, .. } = self.0.as_deref()?;
-        #[cfg(any(test, feature = "internal"))]
-        if let Some(free) = path.as_ref().and_then(|path| lock(&FREE_SPACE).get(path).copied()) {
-            return Some(FreeSpace { free, reserve: *reserve });
-        }
-        let free = path.as_ref().map_or_else(|| snapshots.free_space(), |p| RealVfs.free_space(p));
+        let free = path.as_deref().map_or_else(|| snapshots.free_space(), free_space);
         Some(FreeSpace { free: free?, reserve: *reserve })
     }
 

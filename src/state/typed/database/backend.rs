@@ -99,6 +99,16 @@ pub(crate) trait Writer<T: Backend>: Send + 'static {
     /// Begins a write transaction. Dropping it rolls it back.
     fn begin(&mut self) -> Result<Self::Transaction<'_>>;
 
+    /// From now on, a transaction or a restore fails with `OutOfSpace` if it would leave fewer free
+    /// bytes on the disk, now or once its pages are in their final place. Initially 0.
+    fn keep_free(&mut self, _bytes: u64) {}
+
+    /// Called after an `OutOfSpace`, once its transaction is dropped. Gives back the space that the
+    /// attempt has taken. The state must then be that of the last commit.
+    fn recover(&mut self) -> Result<()> {
+        Ok(())
+    }
+
     /// Begins a read transaction for a snapshot or a comparison, which may stay open for minutes.
     fn freeze(&mut self) -> Result<ViewOf<T>>;
 
@@ -142,8 +152,8 @@ pub(crate) trait Records {
     }
 }
 
-/// A write transaction, which holds a batch of commands. Any error stops the node, unless a method
-/// documents otherwise.
+/// A write transaction, which holds a batch of commands. Any error but `OutOfSpace` stops the
+/// node, unless a method documents otherwise.
 pub(crate) trait Transaction<T: Backend>: Records {
     /// Runs the user's `apply`. `Error::Rejected` is a refusal: the backend has undone the changes
     /// of this command or is aborted, and has made sure that the cause was not the disk or another
@@ -168,6 +178,12 @@ pub(crate) trait Transaction<T: Backend>: Records {
     /// Asked after each command: whether the next one should get another transaction.
     /// `is_repeated`: this one has caught up with a transaction that was aborted.
     fn should_commit(&self, is_repeated: bool) -> bool;
+
+    /// Fails with `OutOfSpace` if the changes so far could not be committed. After a lack of space,
+    /// it is called behind each command and wake, to name the one that does not fit.
+    fn check_space(&mut self) -> Result<()> {
+        Ok(())
+    }
 
     /// Commits the first commands of a batch, without a sync.
     fn commit_part(self, mark: Mark) -> Result<()>;
