@@ -39,6 +39,12 @@ pub struct Entry {
     /// The digest of the replies: their outcomes in the upper half, their content in the lower one.
     #[prost(fixed64, optional, tag = "6")]
     pub replies: ::core::option::Option<u64>,
+    /// The positions of the commands that fitted on no replica.
+    #[prost(uint32, repeated, tag = "7")]
+    pub refused: ::prost::alloc::vec::Vec<u32>,
+    /// The agreed version of the program.
+    #[prost(uint32, tag = "8")]
+    pub program: u32,
 }
 /// The data of a piece.
 #[derive(Clone, PartialEq, ::prost::Message)]

@@ -569,6 +569,25 @@ pub struct Standing {
     /// That call has only taken too long, so another member may have finished it.
     #[prost(bool, tag = "8")]
     pub has_hung: bool,
+    /// Set while its Store has no space for the entry.
+    #[prost(message, optional, tag = "9")]
+    pub lack: ::core::option::Option<Lack>,
+}
+/// An attempt at an entry that was rolled back for lack of space.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Lack {
+    /// The command to refuse. 0: none can be.
+    #[prost(uint32, tag = "1")]
+    pub position: u32,
+    /// How many commands of the entry the Store has committed.
+    #[prost(uint32, tag = "2")]
+    pub done: u32,
+    /// No run of this member has applied the entry.
+    #[prost(bool, tag = "3")]
+    pub is_unapplied: bool,
+    /// Set if this is a report: the member makes no attempt until the log has decided this round.
+    #[prost(uint32, optional, tag = "4")]
+    pub round: ::core::option::Option<u32>,
 }
 /// The sender of an Info request. It is the `order` of that request, behind the prefix "introduction ".
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

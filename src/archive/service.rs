@@ -55,16 +55,18 @@ impl Archiving for Member {
         digests: &[(Index, ReplyDigest)],
     ) {
         let mut tails = lock(&self.tails);
-        for &Committed { index, term, time, protocol, ref data, .. } in entries {
+        for &Committed { index, term, time, protocol, program, ref data, .. } in entries {
             let data = match data.len() {
                 _ if skips.whole.contains(&index) => Bytes::new(),
                 0..MIN_SHARED => Bytes::copy_from_slice(data),
                 _ => data.clone(),
             };
-            let (mark, skipped) =
-                (Mark { term, index }, skips.recorded(index).into_iter().collect());
+            let mark = Mark { term, index };
+            let skipped = skips.recorded(index).into_iter().collect();
+            let refused = skips.refusals.refused(index).into_iter().collect();
             let replies = Entry::replies_at(index, digests);
-            tails.push(group, Entry { mark, time, protocol, data, skipped, replies });
+            let entry = Entry { mark, time, protocol, data, skipped, replies, refused, program };
+            tails.push(group, entry);
         }
     }
 

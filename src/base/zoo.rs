@@ -30,8 +30,8 @@ macro_rules! bugs {
 
 #[cfg(any(test, feature = "internal"))]
 use Layer::{
-    CrashStates, Flawed, Flips, Groups, IoFaults, Lean, Lifecycle, Plain, Planner, SharedLog, Sim,
-    Skips, Tenants,
+    CrashStates, Flawed, Flips, Groups, IoFaults, Lean, Lifecycle, NoSpace, Plain, Planner,
+    SharedLog, Sim, Skips, Tenants,
 };
 
 /// The knobs with which a run begins by killing its leader.
@@ -101,6 +101,10 @@ bugs! {
     RecoveredServes "recovered-serves" "L5" Lifecycle(300), "a recovered node serves although its list names another cluster";
     DamagedSegmentKept "damaged-segment-kept" "R36" Lifecycle(300), "a damaged segment counts as repaired while it is still written";
 
+    // Refusing a command for lack of space.
+    RefusedWithoutAll "refused-without-all" "R58" NoSpace(1000), "a command is refused although a member does not answer";
+    ReportNotBinding "report-not-binding" "R58" NoSpace(1000), "a member that has reported tries again before the log has decided";
+    ReplayRefused "replay-refused" "R58" NoSpace(1000), "a member reports an entry that it may have applied before a crash";
     // Skipping a command.
     SkipWithoutQuorum "skip-without-quorum" "R35" Skips(500), "a command is skipped although only a minority has failed at it";
     AppliedSkipped "applied-skipped" "R35" Skips(5000), "a command is skipped that a running member has applied";
@@ -295,6 +299,8 @@ pub enum Layer {
     Planner(u64),
     /// The simulation of skips, within so many seeds.
     Skips(u64),
+    /// The simulation of an entry that does not fit, within so many seeds.
+    NoSpace(u64),
     /// Crash states of the files, within so many.
     CrashStates(u64),
     /// Every failing call of the file layer.

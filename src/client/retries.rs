@@ -203,11 +203,15 @@ fn is_final(failure: &Failure, is_retry: bool) -> bool {
     match failure {
         Failure::Applied(..) => true,
         Failure::Error(error) => {
-            use Error::{Invalid, NoSuchGroup, PermissionDenied, TooLarge};
+            use Error::{DiskFull, Invalid, NoSuchGroup, PermissionDenied, TooLarge};
             !is_retry
                 && matches!(
                     error,
-                    Invalid(_) | PermissionDenied(_) | TooLarge { .. } | NoSuchGroup { .. }
+                    Invalid(_)
+                        | PermissionDenied(_)
+                        | TooLarge { .. }
+                        | NoSuchGroup { .. }
+                        | DiskFull { node: 0, .. }
                 )
         }
         Failure::KeyExpired(_) | Failure::Missed(_) | Failure::Retracted(..) => false,
@@ -226,7 +230,11 @@ fn is_lasting(failure: &Failure) -> bool {
     matches!(
         failure,
         Failure::KeyExpired(_)
-            | Failure::Error(Error::NoSuchGroup { .. } | Error::PermissionDenied(_))
+            | Failure::Error(
+                Error::NoSuchGroup { .. }
+                    | Error::PermissionDenied(_)
+                    | Error::DiskFull { node: 0, .. }
+            )
     )
 }
 

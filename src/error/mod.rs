@@ -6,11 +6,13 @@
 mod codes;
 mod convert;
 pub(crate) mod legacy;
+mod text;
 
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
 
-use crate::types::{ClusterId, Index, NodeId, node_name};
+use crate::types::{ClusterId, Index, NodeId};
+use text::{disk_full, hint};
 
 /// The result of every fallible call of the crate.
 pub type Result<T, E = Error> = std::result::Result<T, E>;
@@ -105,14 +107,12 @@ pub enum Error {
     },
     /// The disk of the leader's log is nearly full. Not applied. Free some space there: the leader
     /// then accepts proposals again automatically.
-    #[error(
-        "the disk of the leader, node {node}, is nearly full and has no space for this command: \
-         its log can write {free} more bytes, and keeps {reserve} bytes in reserve \
-         (Config::disk_reserve). Free some space there, or transfer leadership to a node that has \
-         more"
-    )]
+    ///
+    /// If `node` is 0, the command has run, has fitted into the database of no replica, and was rolled
+    /// back. That is not retryable: split the command, or enlarge the disks.
+    #[error("{}", disk_full(*.node, *.free, *.reserve))]
     DiskFull {
-        /// The leader.
+        /// The leader, or 0 for all members.
         node: NodeId,
         /// Bytes that its log can still write.
         free: u64,
@@ -141,7 +141,7 @@ pub enum Error {
     /// The command was applied, once, but the Store's reply is not known here: this node has
     /// restored a snapshot that holds the command, or the answer under its key was dropped. Do not
     /// repeat the command. Read the state to see its effect: the lost reply may have been
-    /// `Rejected`, as for a command that was skipped.
+    /// `Rejected`, as for a command that was skipped, or `DiskFull`.
     #[error(
         "the command was applied, and its reply is lost: this node restored a snapshot that \
          already includes the command, or the reply cached for its idempotency key was evicted. \
@@ -440,7 +440,7 @@ impl Error {
                 | Self::NotReady { .. }
                 | Self::Dropped
                 | Self::Overloaded { .. }
-                | Self::DiskFull { .. }
+                | Self::DiskFull { node: 1.., .. }
                 | Self::Timeout
                 | Self::Unreachable { .. }
         )
@@ -453,11 +453,6 @@ impl Error {
             _ => None,
         }
     }
-}
-
-fn hint(leader: &Option<Leader>) -> String {
-    let describe = |l: &Leader| format!("; the leader is {}", node_name(l.id, &l.addr));
-    leader.as_ref().map(describe).unwrap_or_default()
 }
 
 #[cfg(feature = "bincode")]

@@ -53,7 +53,8 @@ pub struct LogEntry {
     pub index: Index,
     /// The term of the leader that appended it.
     pub term: Term,
-    /// `commands`, `empty`, `membership`, `protocol`, `restore`, `time`, `wake` or `unreadable`.
+    /// `commands`, `decision`, `empty`, `membership`, `protocol`, `restore`, `time`, `wake` or
+    /// `unreadable`.
     pub kind: &'static str,
     /// The leader's timestamp, if the entry has one.
     pub time: Option<SystemTime>,
@@ -113,6 +114,7 @@ impl LogEntry {
             (entry.kind == EntryKind::Normal).then(|| envelope::read(&entry.data, NEWEST));
         let (kind, millis, commands) = match envelope {
             None | Some(Ok(Envelope::Membership(_))) => ("membership", 0, Vec::new()),
+            Some(Ok(Envelope::Decision(_))) => ("decision", 0, Vec::new()),
             Some(Ok(Envelope::Empty)) => ("empty", 0, Vec::new()),
             Some(Ok(Envelope::Raise(_))) => ("protocol", 0, Vec::new()),
             Some(Ok(Envelope::Replace(_))) => ("restore", 0, Vec::new()),

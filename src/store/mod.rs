@@ -39,6 +39,7 @@ use crate::types::{Incarnation, Index};
 pub use context::Context;
 use digest::{DigestView, Internals};
 use skipping::Handling;
+use space::Room;
 use stream::{Capture, Missing, Snapshot};
 
 /// A committed command, as [`Store::apply_batch`] receives it.
@@ -68,13 +69,31 @@ pub struct Command<'a> {
     pub(crate) position: u32,
     /// It has no data, and only brings the agreed time to a typed layer whose deadline is due.
     pub(crate) is_no_op: bool,
+    pub(crate) room: Room,
+    /// How the wake before its entry is handled.
+    pub(crate) waking: Handling,
+    /// The `wake::fingerprint` of the last wake that an operator has skipped. 0: none.
+    pub(crate) skipped_wake: u32,
+    /// The agreed version of the program.
+    pub(crate) program: u32,
 }
 
 impl<'a> Command<'a> {
     /// Creates a command, for testing a Store.
     pub fn new(data: &'a [u8], context: Context) -> Self {
-        let handling = Handling::Batched;
-        Self { data, context, key: None, since: 0, handling, position: 0, is_no_op: false }
+        Self {
+            data,
+            context,
+            key: None,
+            since: 0,
+            handling: Handling::Batched,
+            position: 0,
+            is_no_op: false,
+            room: Room::Ample,
+            waking: Handling::Batched,
+            skipped_wake: 0,
+            program: 0,
+        }
     }
 
     /// Adds an idempotency key.
@@ -351,6 +370,13 @@ pub trait Store: Send + Sync + 'static {
     /// the start. With `None`, the default, the node watches the disk of its data directory.
     fn disk_path(&self) -> Option<std::path::PathBuf> {
         None
+    }
+
+    /// Returns a function that recognises the commands which free space, such as deletes. They may
+    /// use `Config::disk_reserve` when others get [`Error::DiskFull`]. Called once, at the start. The
+    /// function must not block. By default it recognises none.
+    fn frees_space(&self) -> fn(&[u8]) -> bool {
+        |_| false
     }
 
     /// Validates a command on the proposing node, before it enters the log. It runs in the caller's

@@ -16,7 +16,8 @@ use std::time::SystemTime;
 use futures::FutureExt;
 use sha2::{Digest as _, Sha256};
 
-use super::{Command, Panicked, Store};
+use super::space::OutOfSpace;
+use super::{Command, Panicked, Store, wake};
 use crate::base::pb;
 use crate::error::{Error, Result};
 use crate::types::Index;
@@ -31,6 +32,10 @@ const PART_REMEDY: &str =
 const KEY_TTL: u64 = 24 * 3600 * 1000;
 /// In a snapshot, the key of a [`SkippedKey`] is this and its hash.
 const KEY_PREFIX: &[u8] = b"\x9d\x3a\xe1\x7cskipped:";
+/// In place of the hash of a [`SkippedKey`]: a wake, whose fingerprint is in place of the time.
+const OF_A_WAKE: u64 = 0;
+/// In place of a position: the wake before the commands of the entry.
+pub(crate) const WAKE: u32 = u32::MAX - 1;
 
 /// How a command reaches the Store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,10 +44,18 @@ pub(crate) enum Handling {
     Batched,
     /// Not at all.
     Skipped,
+    /// Not at all, because it fits on no replica. Its key stays unused (R58).
+    Refused,
     /// In a call of its own, if the Store allows that.
     Alone,
     /// In a call of its own, and the Store gets more commands of its entry afterwards.
     Unfinished,
+}
+
+impl Handling {
+    pub(crate) fn is_withheld(self) -> bool {
+        matches!(self, Self::Skipped | Self::Refused)
+    }
 }
 
 /// The failure of a call that held only one command of a split entry.
@@ -80,12 +93,12 @@ pub(super) async fn apply<S: Store + ?Sized>(
         return vec![Err(skipped_whole(index))];
     }
     let is_done = |command: &Command<'_>| (1..=done.unwrap_or(0)).contains(&command.position);
-    if let Some(command) = batch.iter().find(|c| c.handling == Handling::Skipped && is_done(c))
-        && batch.iter().all(|c| c.handling == Handling::Skipped)
+    if let Some(command) = batch.iter().find(|c| c.handling.is_withheld() && is_done(c))
+        && batch.iter().all(|c| c.handling.is_withheld())
     {
         return vec![Err(skipped_whole(command.context.index))];
     }
-    let is_due = |command: &Command<'_>| command.handling != Handling::Skipped && !is_done(command);
+    let is_due = |command: &Command<'_>| !command.handling.is_withheld() && !is_done(command);
     let due: Vec<Command<'_>> = batch.iter().copied().filter(is_due).collect();
     // A state machine in memory is locked for a whole entry, and names the command by itself.
     let is_typed = store.internals().is_some();
@@ -104,7 +117,8 @@ pub(super) async fn apply<S: Store + ?Sized>(
     let mut replies = Vec::with_capacity(batch.len());
     for command in batch {
         let reply = match command.handling {
-            Handling::Skipped => Err(Error::rejected(SKIPPED)),
+            // The apply task gives the caller of a refused command another error.
+            Handling::Skipped | Handling::Refused => Err(Error::rejected(SKIPPED)),
             _ if is_done(command) => Err(Error::rejected(APPLIED_EARLIER)),
             Handling::Batched | Handling::Alone | Handling::Unfinished => match given.next() {
                 Some(reply) if !is_fatal(&reply) => reply,
@@ -146,6 +160,40 @@ pub(super) fn only_reply(given: std::thread::Result<Vec<Result<Vec<u8>>>>) -> Re
     }
 }
 
+/// The replies to the commands that a database had committed of an entry when its space ran out.
+#[derive(Debug, Default)]
+pub(super) struct EarlyReplies {
+    index: Index,
+    replies: Vec<Result<Vec<u8>, String>>,
+}
+
+impl EarlyReplies {
+    /// Puts them into the replies of the next attempt, and keeps those of one that has failed.
+    #[inline]
+    pub(super) fn exchange(&mut self, batch: &[Command<'_>], replies: &mut [Result<Vec<u8>>]) {
+        if batch.first().is_some_and(|first| first.context.index == self.index) {
+            let given = replies.iter_mut().take_while(|reply| !is_fatal(reply));
+            for (reply, early) in given.zip(&self.replies) {
+                *reply = early.clone().map_err(Error::Rejected);
+            }
+        }
+        if let Some((Err(error), before)) = replies.split_last()
+            && OutOfSpace::find(error).is_some()
+            && let Some(failed) = batch.get(before.len())
+            && !before.is_empty()
+        {
+            self.index = failed.context.index;
+            let begin = batch.partition_point(|command| command.context.index < self.index);
+            let copy = |reply: &Result<Vec<u8>>| match reply {
+                Ok(reply) => Ok(reply.clone()),
+                Err(Error::Rejected(reason)) => Err(reason.clone()),
+                Err(other) => Err(other.to_string()),
+            };
+            self.replies = before.iter().skip(begin).map(copy).collect();
+        }
+    }
+}
+
 /// The idempotency key of a skipped command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct SkippedKey {
@@ -170,6 +218,10 @@ impl SkippedKey {
         Some(Self { hash, index: kept.check, time: kept.time })
     }
 
+    pub(super) fn is_of_a_wake(&self) -> bool {
+        self.hash == OF_A_WAKE
+    }
+
     fn encode(&self) -> pb::Kept {
         let key = [KEY_PREFIX, &self.hash.to_be_bytes()].concat().into();
         pb::Kept { key, time: self.time, check: self.index, answer: None }
@@ -181,6 +233,7 @@ pub(crate) type Recorder = Box<dyn Fn(&[SkippedKey]) -> Result<()> + Send + Sync
 
 /// The skipped keys of a Store that persists its own state. Such a Store keeps its replies itself,
 /// but never sees a skipped command. The set only grows, by the commands that an operator skips.
+/// It also has the skipped wakes of any typed state.
 #[derive(Default)]
 pub(crate) struct SkippedKeys {
     keys: BTreeSet<SkippedKey>,
@@ -209,13 +262,36 @@ impl SkippedKeys {
         Ok(())
     }
 
-    /// Records the keys of the skipped commands in a batch, and marks retries as skipped too.
-    pub(super) fn screen<'a, 'b>(
+    /// The last wake that was skipped at or before this entry.
+    fn last_wake(&self, index: Index) -> Option<&SkippedKey> {
+        self.keys.range(..=SkippedKey { hash: OF_A_WAKE, index, time: u64::MAX }).next_back()
+    }
+
+    #[cold]
+    fn add_wake(&mut self, first: &Command<'_>, deadline: Option<SystemTime>) -> Result<()> {
+        let index = first.context.index;
+        // The first commands of a resumed entry may have moved the deadline.
+        let is_new = self.last_wake(index).is_none_or(|last| last.index < index);
+        let time =
+            deadline.filter(|_| is_new).map(|due| wake::fingerprint(due, first.program).into());
+        self.add(time.map(|time| SkippedKey { hash: OF_A_WAKE, index, time }).into_iter())
+    }
+
+    /// Records the skipped keys and the skipped wake of a batch, and marks their retries.
+    pub(super) fn screen<'a, 'b, S: Store + ?Sized>(
         &mut self,
         batch: &'a [Command<'b>],
+        store: &S,
     ) -> Result<Cow<'a, [Command<'b>]>> {
-        let skipped = batch.iter().filter(|command| command.handling == Handling::Skipped);
-        self.add(skipped.filter_map(SkippedKey::of))?;
+        if store.applied().is_some() {
+            let skipped = batch.iter().filter(|command| command.handling == Handling::Skipped);
+            self.add(skipped.filter_map(SkippedKey::of))?;
+        }
+        if let Some(first) = batch.first().filter(|first| first.waking == Handling::Skipped)
+            && let Some(typed) = store.internals()
+        {
+            self.add_wake(first, typed.next_wake()?)?;
+        }
         if self.keys.is_empty() {
             return Ok(Cow::Borrowed(batch));
         }
@@ -224,9 +300,11 @@ impl SkippedKeys {
             let mut earlier = self.keys.range(lowest..=SkippedKey { hash, index, time: u64::MAX });
             earlier.any(|key| time.saturating_sub(key.time) <= KEY_TTL)
         };
-        let screened = |command: &Command<'b>| match SkippedKey::of(command).is_some_and(is_retry) {
-            true => Command { handling: Handling::Skipped, ..*command },
-            false => *command,
+        let screened = |command: &Command<'b>| {
+            let is_skipped = SkippedKey::of(command).is_some_and(is_retry);
+            let handling = if is_skipped { Handling::Skipped } else { command.handling };
+            let skipped_wake = self.last_wake(command.context.index).map_or(0, |w| w.time as u32);
+            Command { handling, skipped_wake, ..*command }
         };
         Ok(batch.iter().map(screened).collect())
     }

@@ -11,7 +11,7 @@ use crate::error::Error;
 /// [`Error::DiskFull`].
 ///
 /// Do not return it after a failed sync, or if the database has lost earlier commits.
-#[derive(Debug, Default, thiserror::Error)]
+#[derive(Clone, Debug, Default, thiserror::Error)]
 #[error("the disk of the database has no space for this write")]
 #[doc(alias = "ENOSPC", alias = "DiskFull")]
 pub struct OutOfSpace {
@@ -32,8 +32,19 @@ impl OutOfSpace {
 
     /// Finds it in an error and its sources.
     pub(crate) fn find<'a>(error: &'a (dyn StdError + 'static)) -> Option<&'a Self> {
-        iter::successors(Some(error), |&error| error.source()).find_map(|error| error.downcast_ref())
+        iter::successors(Some(error), |&error| error.source())
+            .find_map(|error| error.downcast_ref())
     }
+}
+
+/// How a database treats the space on its disk for a command.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Room {
+    Ample,
+    /// An attempt has failed, so the database checks the space after each command.
+    Tight,
+    /// The same, and it may use the reserve: the command frees space, or can no longer be refused.
+    Reserve,
 }
 
 impl From<OutOfSpace> for Error {

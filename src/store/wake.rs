@@ -8,6 +8,7 @@ use super::token::Token;
 use super::{Context, Store, panic_text};
 use crate::error::{Error, Result};
 use crate::types::Index;
+use crate::types::digest::mix;
 
 /// The wakes and the repeats in the last batch. The calls of a split entry count as one batch.
 #[derive(Clone, Debug, Default)]
@@ -43,6 +44,21 @@ pub(crate) fn deadline(store: &dyn Store, index: Index) -> Result<Option<u64>> {
         reason,
         remedy: "Fix `next_wake` or its database, and restart",
     })
+}
+
+/// A panic in the wake before this entry, which an operator may skip (R35).
+#[derive(Debug, thiserror::Error)]
+#[error("{reason}")]
+#[cfg_attr(not(feature = "typed"), allow(dead_code, reason = "only typed layers wake"))]
+pub(crate) struct WakePanicked {
+    pub(crate) index: Index,
+    pub(crate) reason: String,
+}
+
+/// Identifies a wake, as a key does a command. So a skip lasts until the deadline or the agreed
+/// version of the program changes. It is never 0, and snapshots hold it.
+pub(crate) fn fingerprint(deadline: SystemTime, program: u32) -> u32 {
+    ((mix(mix(0, rounded_up(deadline)), program.into()) >> 32) as u32).max(1)
 }
 
 fn rounded_up(time: SystemTime) -> u64 {

@@ -29,6 +29,7 @@ mod load;
 mod membership;
 mod monitoring;
 mod moving_in;
+mod no_space;
 mod offline;
 mod own_transport;
 mod parts;

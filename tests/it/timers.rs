@@ -194,6 +194,32 @@ async fn a_panic_in_wake_stops_the_node_and_a_fixed_program_continues() {
     node.stop().await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn r35_a_skipped_wake_stays_skipped_until_the_version_of_the_program_rises() {
+    let dir = tempfile::tempdir().unwrap();
+    let (node, handle) = single::<false>(on_disk(&dir));
+    node.until(|s| s.protocol >= 5).await;
+    handle.propose(lease(POISON, 0)).await.unwrap();
+    let raftline::Error::StoreFailed { index, .. } = node.error().await else { panic!() };
+    let (node, handle) = single::<false>(Config { skip_apply: vec![index], ..on_disk(&dir) });
+    assert_eq!(handle.propose(lease("a", HOUR)).await.unwrap().0, [POISON]);
+    node.snapshot_now().await.unwrap();
+    node.stop().await;
+    // A new member has only the snapshot.
+    for file in dir.path().read_dir().unwrap().map(Result::unwrap) {
+        if file.file_name().to_string_lossy().starts_with("skip") {
+            std::fs::remove_file(file.path()).unwrap();
+        }
+    }
+    let (node, handle) = single::<false>(on_disk(&dir));
+    assert_eq!(handle.propose(lease("b", HOUR)).await.unwrap().0, ["a", POISON]);
+    node.stop().await;
+    let (node, handle) = single::<true>(Config { program_version: 2, ..on_disk(&dir) });
+    node.until(|s| s.program_version == 2).await;
+    assert_eq!(handle.propose(lease("c", HOUR)).await.unwrap().0, ["a", "b"]);
+    node.stop().await;
+}
+
 /// Proposes leases for an hour in one entry.
 async fn propose_together(mailbox: &Mailbox, names: &[&str]) -> Vec<raftline::Result<Vec<u8>>> {
     let encode = |name: &&str| MessagePack::encode(&lease(name, HOUR)).unwrap();

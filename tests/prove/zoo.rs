@@ -100,6 +100,7 @@ fn budget(layer: Layer) -> String {
         Layer::Tenants(seeds) => format!("tenants, {seeds} seeds"),
         Layer::Flawed(seeds) => format!("flawed, {seeds} seeds"),
         Layer::Planner(seeds) => format!("planner, {seeds} seeds"),
+        Layer::NoSpace(seeds) => format!("no space, {seeds} seeds"),
         Layer::Skips(seeds) => format!("skips, {seeds} seeds"),
         Layer::CrashStates(states) => format!("crash-states, {states}"),
         Layer::SharedLog(cases) => format!("shared-log, {cases}"),
@@ -129,7 +130,10 @@ fn choose(args: &Args) -> Result<Vec<&'static Entry>, String> {
 fn weight(layer: Layer) -> u64 {
     match layer {
         Layer::Sim(seeds) | Layer::Lean(seeds, _) | Layer::Lifecycle(seeds) => seeds * 100,
-        Layer::CrashStates(cases) | Layer::Skips(cases) | Layer::Planner(cases) => cases,
+        Layer::CrashStates(cases)
+        | Layer::Skips(cases)
+        | Layer::NoSpace(cases)
+        | Layer::Planner(cases) => cases,
         Layer::SharedLog(cases) | Layer::Groups(cases) | Layer::Plain(cases) => cases * 100,
         Layer::Flawed(seeds) | Layer::Tenants(seeds) => seeds * 100,
         Layer::IoFaults | Layer::Flips => u64::MAX,
@@ -262,10 +266,8 @@ fn child(name: &str, first: u64) -> ExitCode {
             let report = sim::planner::check(first..first + seeds, 1);
             (report.cases, first_line(report))
         }
-        Layer::Skips(seeds) => match sim::skips::check(first..first + seeds) {
-            Ok(_) => (seeds, String::new()),
-            Err((seed, violation)) => (seed - first + 1, violation),
-        },
+        Layer::Skips(seeds) => of_model(sim::skips::check(first..first + seeds), first, seeds),
+        Layer::NoSpace(seeds) => of_model(sim::no_space::check(first..first + seeds), first, seeds),
         Layer::CrashStates(states) => {
             let report = crash_states::crash_states(&Options { states, ..options });
             (report.distinct, first_line(report))
@@ -308,4 +310,12 @@ fn simulate(first: u64, seeds: u64, knobs: &str) -> (u64, String) {
 pub(crate) fn leaning(seed: u64, knobs: &str) -> Plan {
     // In the text form of a plan, a later setting overrides an earlier one.
     format!("{} {knobs}", Plan::draw(seed)).parse().unwrap()
+}
+
+/// How many seeds a model has run, and its violation.
+fn of_model(checked: Result<u64, (u64, String)>, first: u64, seeds: u64) -> (u64, String) {
+    match checked {
+        Ok(_) => (seeds, String::new()),
+        Err((seed, violation)) => (seed - first + 1, violation),
+    }
 }

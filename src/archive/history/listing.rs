@@ -106,13 +106,13 @@ impl Reading {
 
 fn commands_of(
     chain: &Chain<'_>,
-    Entry { mark, time, data, skipped, .. }: &Entry,
+    Entry { mark, time, data, skipped, refused, .. }: &Entry,
 ) -> Vec<ArchivedCommand> {
     let command = |((_, _, command), position)| ArchivedCommand {
         index: mark.index,
         time: time_at(*time),
         is_after: chain.is_after(mark.index, *time),
-        is_skipped: skipped.contains(&position) || skipped.contains(&ALL),
+        is_skipped: skipped.iter().chain(refused).any(|at| [position, ALL].contains(at)),
         text: (*data != envelope::NO_OP)
             .then(|| Preview::of_command(command, PREVIEW_BYTES).to_string()),
     };

@@ -186,11 +186,13 @@ impl Reading {
 
 /// `compared` has the bits of the digests of replies that must be as they were.
 async fn apply(store: &mut Wrapped, group: u64, entries: Vec<Entry>, compared: u64) -> Result<()> {
-    for run in entries.chunk_by(|a, b| a.skipped.is_empty() && b.skipped.is_empty()) {
+    let is_plain = |entry: &Entry| entry.skipped.is_empty() && entry.refused.is_empty();
+    for run in entries.chunk_by(|a, b| is_plain(a) && is_plain(b)) {
         let (committed, mut done) = (Vec::from_iter(run.iter().map(committed)), 0);
         while let Some(first) = run.get(done) {
             let mut batch = Batch::new(&committed[done..], &BTreeSet::new(), 0, group)?;
             batch.mark(&first.skipped.iter().copied().collect(), false);
+            batch.refuse(&first.refused.iter().copied().collect());
             let answers = store.apply_commands(&batch.proposals).await;
             if let (_, Some(failed)) = examine(&batch.proposals, Ok(answers)) {
                 return Err(failure(failed.into_error(None)));
@@ -215,13 +217,14 @@ async fn apply(store: &mut Wrapped, group: u64, entries: Vec<Entry>, compared: u
 }
 
 fn committed(
-    &Entry { mark: Mark { term, index }, time, protocol, ref data, .. }: &Entry,
+    &Entry { mark: Mark { term, index }, time, protocol, program, ref data, .. }: &Entry,
 ) -> Committed {
     Committed {
         index,
         term,
         time,
         protocol,
+        program,
         is_suspect: false,
         data: data.clone(),
         replies: Default::default(),

@@ -25,6 +25,10 @@ pub(crate) const TURNS_AND_REPLAYS: u32 = 5;
 /// The first protocol version in which typed commands are compared, and snapshots hold their digests.
 pub(crate) const COMMAND_DIGESTS: u32 = 5;
 
+/// The first protocol version whose commands can be refused for lack of space (R58), and whose wakes
+/// can be skipped (R35).
+pub(crate) const REFUSALS: u32 = 5;
+
 /// The first protocol version in which state machines are woken at their deadlines.
 pub(crate) const WAKES: u32 = 3;
 

@@ -1,9 +1,14 @@
 //! Predicts free disk space, so that commands are refused before the disk is full (R19).
 
+use std::panic::catch_unwind;
+
 use super::core::Core;
-use super::disk_space::{GROWTH, Resources};
+use super::disk_space::{GROWTH, Resources, StoreWait};
+use super::envelope::{self, Decision};
+use super::event::Proposal;
+use crate::base::protocol::REFUSALS;
 use crate::storage::log::FreeSpace;
-use crate::types::Index;
+use crate::types::{Index, Position};
 
 /// For how many election timeouts a node remembers a command that did not fit on its disk.
 const REFUSAL_TIMEOUTS: u64 = 60;
@@ -17,6 +22,24 @@ pub(super) fn on_resources_measured(core: &mut Core, resources: Resources) {
     let disk = &mut core.disk;
     (disk.resources, disk.applied, disk.compacted) = (resources, core.store.applied, 0);
     update(core);
+}
+
+pub(super) fn on_store_waits(core: &mut Core, wait: StoreWait) {
+    core.disk.store_wait = wait;
+    core.status_changed = true;
+}
+
+/// On a leader, appends a decision unless its last one is still uncommitted. It may use the reserve,
+/// because the Stores wait for it (R58).
+pub(super) fn append_decision(core: &mut Core, decision: Decision) {
+    let is_pending = |last: Position| last.term == core.term() && last.index > core.store.emitted;
+    let can_append = core.is_leader()
+        && core.protocol() >= REFUSALS
+        && !core.disk.last_decision.is_some_and(is_pending)
+        && !core.disk.log.is_some_and(FreeSpace::is_exhausted);
+    if can_append && core.propose_data(decision.encode()).is_ok() {
+        core.disk.last_decision = Some(Position { index: core.last_index(), term: core.term() });
+    }
 }
 
 /// Counts the bytes that a log compaction is about to drop, because the last measurement of the
@@ -36,7 +59,18 @@ pub(super) fn record_refusal(core: &mut Core, size: u64) {
 /// its commands delete and move the groups that fill the disk.
 pub(super) fn refuses(core: &Core, size: u64) -> bool {
     let space = remaining_after(core, size);
-    if core.hosting.is_catalogue { space.is_exhausted() } else { space.is_low() }
+    let is_short = if core.hosting.is_catalogue { space.is_exhausted() } else { space.is_low() };
+    is_short || core.disk.store_wait.is_overdue
+}
+
+/// Whether this command frees space, and fits into the part of the reserve that followers use too.
+pub(super) fn may_use_reserve(core: &Core, proposal: &Proposal) -> bool {
+    let Some(frees_space) = core.disk.frees_space else { return false };
+    let keyed = envelope::split_key(&proposal.data).filter(|_| proposal.keyed);
+    let command = keyed.map_or(&proposal.data[..], |(.., command)| command);
+    !core.disk.store_wait.is_overdue
+        && !remaining_after(core, proposal.data.len() as u64).is_critical()
+        && catch_unwind(|| frees_space(command)).unwrap_or(false)
 }
 
 /// The free space that remains once all entries accepted since the last measurement, and `more`

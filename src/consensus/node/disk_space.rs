@@ -4,7 +4,7 @@
 //! a Store the free space on its own disk counts too.
 
 use crate::storage::log::FreeSpace;
-use crate::types::Index;
+use crate::types::{Index, Position};
 
 /// A database is assumed to grow by up to this multiple of the size of a command, because it copies
 /// pages, rounds sizes up, and may store the response.
@@ -20,6 +20,18 @@ pub(crate) struct Resources {
     /// Whether the process has no free file descriptors.
     pub(crate) out_of_files: bool,
 }
+
+/// How a Store waits for disk space (R58). The default: it does not.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct StoreWait {
+    /// It needs a decision from further on in the log.
+    pub(crate) has_reported: bool,
+    /// It has waited for longer than a refusal takes.
+    pub(crate) is_overdue: bool,
+}
+
+/// Whether the program has marked a command as one that frees space.
+pub(crate) type FreesSpace = fn(&[u8]) -> bool;
 
 /// The latest measurements of free disk space and file descriptors.
 #[derive(Debug, Default)]
@@ -38,6 +50,10 @@ pub(super) struct DiskSpace {
     pub(super) refused_until: u64,
     /// The log must be compacted through this index to free a damaged segment; 0: none (R36).
     pub(super) damaged_through: Index,
+    pub(super) store_wait: StoreWait,
+    /// The entry of the last decision that this node has appended.
+    pub(super) last_decision: Option<Position>,
+    pub(super) frees_space: Option<FreesSpace>,
 }
 
 impl DiskSpace {
@@ -48,7 +64,7 @@ impl DiskSpace {
 
     /// Whether free space is below the reserve, or a command recently did not fit.
     pub(super) fn is_low(&self) -> bool {
-        self.space.is_low() || self.refused_size > 0
+        self.space.is_low() || self.refused_size > 0 || self.store_wait.is_overdue
     }
 
     pub(super) fn out_of_files(&self) -> bool {

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use smallvec::SmallVec;
 
+use super::envelope::Decision;
 use super::event::{Applied, Change, Changed, Proposal, Read};
 use crate::call::reply::Reply;
 use crate::error::Leader;
@@ -42,6 +43,8 @@ pub(crate) enum Effect {
     Forward { leader: Leader, work: Forward },
     /// The membership changed and its record is durable: connect to these members.
     SetPeers(Box<Membership>),
+    /// This decision is committed. The Store waits for it at an earlier entry, so it is no job.
+    Decided(Decision),
     /// The status changed.
     Publish(Box<Condition>),
     /// What the node knows about the replicas has changed.
@@ -128,6 +131,8 @@ pub(crate) struct Committed {
     pub(crate) time: u64,
     /// The protocol version that the entry was written with. The oldest one if it has no commands.
     pub(crate) protocol: u32,
+    /// The agreed version of the program at this entry.
+    pub(crate) program: u32,
     /// The Store of a leader has failed in a call with this entry, so it is a batch of its own.
     pub(crate) is_suspect: bool,
     /// The body of an [`super::envelope::Envelope::Commands`]. The node has opened and checked it;

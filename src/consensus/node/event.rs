@@ -71,6 +71,10 @@ pub(crate) enum Event {
     Kept(bool),
     /// The Store has failed at one of these entries, and the node is about to stop.
     StoreFailed { first: Index, last: Index },
+    /// The wait of the Store for disk space has begun, changed or ended.
+    StoreWaits(super::disk_space::StoreWait),
+    /// A member wants this decision in the log. Only a leader acts on it, and the member repeats it.
+    Decide(super::envelope::Decision),
     /// Asks the leader to compare the states of all members.
     Compare { reply: Reply<Comparison> },
     /// The Store has restored the snapshot at this index.
@@ -124,6 +128,22 @@ pub(crate) enum Event {
     Status { reply: Reply<Condition> },
     /// The node will stop: it takes no new requests.
     Stop,
+}
+
+impl Event {
+    /// Whether a node that is stopping drops it, which sends its caller an error.
+    pub(super) fn is_dropped_when_stopping(&self) -> bool {
+        matches!(
+            self,
+            Self::Read(_)
+                | Self::Change { .. }
+                | Self::Snapshot { .. }
+                | Self::Compare { .. }
+                | Self::ResetTime { .. }
+                | Self::ReplaceState { .. }
+                | Self::Decide(_)
+        )
+    }
 }
 
 /// Why a caller asks for a snapshot.

@@ -360,7 +360,10 @@ fn term_of(core: &Core, index: Index) -> Option<Term> {
 /// Whether the Store or the disk is too far behind. Entries that are durable but not committed do
 /// not count, because only further appends can commit or overwrite them.
 fn is_backlogged(core: &Core) -> bool {
-    backlog(core) > core.max_lag()
+    // A Store that waits for a decision would never get it (R58).
+    let bytes =
+        if core.disk.store_wait.has_reported { core.pipeline.bytes() } else { backlog(core) };
+    bytes > core.max_lag()
 }
 
 /// The bytes that wait for the Store or for the disk, whichever are more.
@@ -368,11 +371,12 @@ pub(super) fn backlog(core: &Core) -> u64 {
     core.bytes_emitted_after(core.store.applied).max(core.pipeline.bytes())
 }
 
-/// Whether the disk lacks space for the commands in an append. Membership changes and the empty
-/// entry of a new leader are always accepted: they are small, and may help to free space.
+/// Whether the disk lacks space for the commands in an append. Membership changes, decisions and
+/// the empty entry of a new leader are always accepted: they are small, and may help to free space.
 fn exceeds_disk_space(core: &Core, append: &Message) -> bool {
     let commands =
         append.inner.entries.iter().filter(|e| e.get_entry_type() == EntryType::EntryNormal);
+    let commands = commands.filter(|e| super::envelope::Decision::decode(&e.data).is_none());
     let bytes: u64 = commands.map(|e| e.data.len() as u64).sum();
     // The catalogue goes on for longer, because it drops the replicas that free the space.
     let limit =

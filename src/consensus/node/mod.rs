@@ -128,14 +128,7 @@ impl Node {
         let Self { core, proposals, leadership, snapshots, comparer, .. } = self;
         match event {
             _ if core.failed => return,
-            // The node is stopping, so requests are dropped. That sends their callers an error.
-            E::Read(_)
-            | E::Change { .. }
-            | E::Snapshot { .. }
-            | E::Compare { .. }
-            | E::ResetTime { .. }
-            | E::ReplaceState { .. }
-                if core.stopping => {}
+            _ if core.stopping && event.is_dropped_when_stopping() => {}
             E::Tick => self.on_tick(),
             #[cfg(any(test, feature = "internal"))]
             E::Message { from, message } => return self.receive(from, *message),
@@ -153,6 +146,8 @@ impl Node {
             E::Compare { reply } => comparer.request(core, reply),
             E::Kept(is_kept) => core.soundness.on_kept(is_kept),
             E::StoreFailed { first, last } => vitals::announce_failure(core, first..last + 1),
+            E::StoreWaits(wait) => backpressure::on_store_waits(core, wait),
+            E::Decide(decision) => backpressure::append_decision(core, decision),
             E::LogRead(from, read) => self.eviction.on_log_read(core, from, read),
             E::FreeSpace(space) => backpressure::on_log_measured(core, space),
             E::Resources(resources) => self.on_resources(resources),

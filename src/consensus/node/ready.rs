@@ -6,11 +6,12 @@ use raft_rs::eraftpb;
 use super::context::ReadContext;
 use super::core::Core;
 use super::deduplication::deduplicate;
-use super::effect::{Committed, Effect, Job};
+use super::effect::{Committed, Effect, Job, Replies};
 use super::envelope::{self, Envelope};
 use super::event::Applied;
 use super::membership::{apply, replacement};
 use super::pipeline::{Pending, Released};
+use super::proposals::Proposals;
 use super::{Node, versions};
 use crate::base::pb;
 use crate::base::protocol::{OLDEST, of_entry};
@@ -173,7 +174,7 @@ impl Node {
             }
             let appended = proposals.decide(term, index);
             let Content { membership_changed, commands, notes, backup, is_control } =
-                match apply_entry(core, &entry) {
+                match apply_entry(core, proposals, &entry) {
                     Ok(content) => content,
                     Err(error) => return core.fail(error),
                 };
@@ -213,10 +214,7 @@ impl Node {
                 if core.is_isolated(core.raft_id()) {
                     replies.drain(..).for_each(|reply| proposals.replyless.push(index, reply));
                 }
-                let time = core.sessions.current.time();
-                let protocol = if data.is_empty() { OLDEST } else { of_entry(&entry.data) };
-                let is_suspect = core.store.suspects.contains(&index);
-                items.push(Committed { index, term, time, protocol, is_suspect, data, replies });
+                items.push(for_store(core, &entry, data, replies));
             }
         }
         let counted = if zoo::has(Bug::CountUncommitted) { core.last_index() } else { last };
@@ -285,7 +283,11 @@ fn notify_persisted(core: &mut Core, ready: u64, installed: Index) {
 }
 
 /// Decodes one committed entry, and applies what is not meant for the Store.
-fn apply_entry(core: &mut Core, entry: &Entry) -> Result<Content, Error> {
+fn apply_entry(
+    core: &mut Core,
+    proposals: &mut Proposals,
+    entry: &Entry,
+) -> Result<Content, Error> {
     let index = entry.index;
     // After a restart, the membership record may already include this entry (R7).
     let recorded = core.membership.as_ref().map_or(0, |m| m.index);
@@ -320,6 +322,13 @@ fn apply_entry(core: &mut Core, entry: &Entry) -> Result<Content, Error> {
             core.sessions.current.set_time(millis);
             Content { is_control: true, ..Content::default() }
         }
+        Envelope::Decision(decision) => {
+            if decision.refused.is_some() {
+                proposals.replyless.on_refusal(core.limits.election_tick);
+            }
+            core.out.push(Effect::Decided(decision));
+            Content::default()
+        }
         Envelope::Wake(time) => {
             let notes = pb::Notes { time, ..pb::Notes::default() };
             Content { commands: Bytes::from_static(envelope::NO_OP), notes, ..Content::default() }
@@ -345,6 +354,21 @@ fn record_membership(core: &mut Core, number: u64, batch: &mut LogBatch, logged:
         core.queue_for_store(Effect::SetPeers(membership));
     }
     core.status_changed = true;
+}
+
+/// An entry as the Store gets it. `data` has its commands without the repeats.
+#[inline]
+fn for_store(core: &Core, entry: &Entry, data: Bytes, replies: Replies) -> Committed {
+    Committed {
+        index: entry.index,
+        term: entry.term,
+        time: core.sessions.current.time(),
+        protocol: if data.is_empty() { OLDEST } else { of_entry(&entry.data) },
+        program: core.sessions.current.program(),
+        is_suspect: core.store.suspects.contains(&entry.index),
+        data,
+        replies,
+    }
 }
 
 fn queue_commands(core: &mut Core, items: &mut Vec<Committed>) {

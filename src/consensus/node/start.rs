@@ -241,6 +241,11 @@ impl Node {
         self
     }
 
+    /// Sets which commands may use the reserve of the disk (R19).
+    pub(crate) fn set_frees_space(&mut self, frees_space: super::disk_space::FreesSpace) {
+        self.core.disk.frees_space = Some(frees_space);
+    }
+
     /// Sets how this node compares its replica with the others (R33).
     pub(crate) fn with_checks(mut self, checks: Checks, program: Program) -> Self {
         self.core.checks = checks;

@@ -65,7 +65,7 @@ impl Delay {
             }
             Self::NoSpace => "the leader lacks disk space or file descriptors for an entry",
             Self::Waiting => "the log is not committed or applied in time",
-            Self::Unmoved => "wake is called, but next_wake stays in the past",
+            Self::Unmoved => "wake is called, but next_wake stays in the past, or wake is skipped",
         }
     }
 }

@@ -18,7 +18,8 @@ use crate::consensus::node::effect::Committed;
 use crate::consensus::node::envelope;
 use crate::consensus::node::event::Applied;
 use crate::error::{Error, Result};
-use crate::store::skipping::{Handling, Isolated};
+use crate::store::skipping::{Handling, Isolated, WAKE};
+use crate::store::wake::WakePanicked;
 use crate::store::{self, Context, Panicked, SKIP_REMEDY, panic_text};
 use crate::types::Index;
 use crate::types::preview::Preview;
@@ -29,6 +30,9 @@ pub(crate) const MAX_BATCH: usize = 4096;
 pub(crate) const MAX_BATCH_BYTES: usize = 4 << 20;
 /// An error shows about this much of a command, and of its key.
 const PREVIEW_BYTES: usize = 256;
+const WAKE_REMEDY: &str = "Fix `wake` and restart; nothing is lost. Do not skip it unless you cannot fix \
+    the program, and no replica has run it. To skip it, list this index in Config::skip_apply on every \
+    node, and restart them all. See docs/timers.md";
 
 /// The decoded proposals of consecutive entries.
 pub(crate) struct Batch<'a> {
@@ -74,6 +78,7 @@ impl<'a> Batch<'a> {
                     key,
                     since,
                     is_no_op,
+                    program: entry.program,
                     ..store::Command::new(data, Context { offset, ..context })
                 };
                 batch.proposals.extend(envelope::keyed_commands(&entry.data).zip(1..).map(command));
@@ -91,12 +96,29 @@ impl<'a> Batch<'a> {
         if skipped.is_empty() && !split {
             return;
         }
+        for command in
+            self.proposals.iter_mut().filter(|c| split && c.context.protocol >= BY_COMMAND)
+        {
+            command.handling = Handling::Alone;
+        }
+        self.withhold(skipped, Handling::Skipped);
+    }
+
+    /// Marks those that fitted on no replica. Call it after [`Batch::mark`].
+    pub(crate) fn refuse(&mut self, refused: &Positions) {
+        if !refused.is_empty() {
+            self.withhold(refused, Handling::Refused);
+        }
+    }
+
+    fn withhold(&mut self, positions: &Positions, handling: Handling) {
         for (position, command) in (1..).zip(&mut self.proposals) {
             command.position = position;
-            if skipped.contains(&position) || skipped.contains(&ALL) {
-                command.handling = Handling::Skipped;
-            } else if split && command.context.protocol >= BY_COMMAND {
-                command.handling = Handling::Alone;
+            if positions.contains(&position) || positions.contains(&ALL) {
+                command.handling = handling;
+            }
+            if positions.contains(&WAKE) {
+                command.waking = handling;
             }
         }
     }
@@ -131,6 +153,9 @@ impl Failed {
         let index = rest.first().map_or(0, |failed| failed.context.index);
         let begin = batch.partition_point(|c| c.context.index < index);
         let entry = &batch[begin..batch.partition_point(|c| c.context.index <= index)];
+        if let Some(wake) = error.source().and_then(|source| source.downcast_ref()) {
+            return Self::in_wake(&batch[begin..], wake);
+        }
         let (reason, remedy) = match error {
             Error::StoreFailed { reason, remedy, .. } => (reason, Some(remedy)),
             other => (reason_of(other), None),
@@ -138,8 +163,7 @@ impl Failed {
         // A transactional Store returns one error for the whole batch, so the failing command is
         // known only if results precede the error. Results of commands with an idempotency key do
         // not count, because they may come from the library's cache and not from the Store.
-        let is_from_store =
-            |c: &store::Command<'_>| c.key.is_none() && c.handling != Handling::Skipped;
+        let is_from_store = |c: &store::Command<'_>| c.key.is_none() && !c.handling.is_withheld();
         let is_exact = cause == Cause::Bug || before.iter().any(is_from_store);
         let failed = match remedy {
             _ if is_isolated => Self::named(entry, at - begin, Culprit::Isolated, cause, reason),
@@ -149,6 +173,18 @@ impl Failed {
             None => Self::among(&batch[begin..], cause, reason),
         };
         Self { remedy, ..failed }
+    }
+
+    /// None of these entries counts as applied. A database also rolls back those before the wake.
+    fn in_wake(entries: &[store::Command<'_>], wake: &WakePanicked) -> Self {
+        let reason = wake.reason.clone();
+        let first = entries.first().map_or(0, |c| c.context.index);
+        if first < wake.index {
+            return Self::among(entries, Cause::Bug, reason);
+        }
+        let failure =
+            Failure { first, last: first, cause: Cause::Bug, culprit: Culprit::Command(WAKE) };
+        Self { failure, reason, remedy: Some(WAKE_REMEDY) }
     }
 
     /// The Store has failed at the command at this offset of an entry.
@@ -173,7 +209,7 @@ impl Failed {
     fn among(entries: &[store::Command<'_>], cause: Cause, reason: String) -> Self {
         let first = entries.first().map_or(0, |c| c.context.index);
         let last = entries.last().map_or(0, |c| c.context.index);
-        let given = entries.iter().enumerate().filter(|(_, c)| c.handling != Handling::Skipped);
+        let given = entries.iter().enumerate().filter(|(_, c)| !c.handling.is_withheld());
         let (culprit, place) = match given.take(2).collect::<Vec<_>>()[..] {
             _ if first < last => {
                 (Culprit::Unknown, format!("in the batch of entries {first} to {last}"))

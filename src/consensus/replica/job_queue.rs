@@ -72,6 +72,14 @@ impl JobQueue {
         first
     }
 
+    /// Takes the queries out of the queue.
+    pub(crate) fn take_queries(&mut self) -> VecDeque<Job> {
+        let queries;
+        (queries, self.jobs) =
+            mem::take(&mut self.jobs).into_iter().partition(|job| matches!(job, Job::Query(_)));
+        queries
+    }
+
     /// Whether a snapshot above this index was queued.
     pub(crate) fn covers(&self, index: Index) -> bool {
         self.covered > index

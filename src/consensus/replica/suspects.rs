@@ -12,6 +12,7 @@
 
 use std::ops::RangeInclusive;
 
+use crate::base::internal::Lack;
 use crate::consensus::node::effect::Committed;
 use crate::store::skipping::SkippedKey;
 use crate::types::Index;
@@ -41,6 +42,10 @@ pub(crate) enum Note {
     Skipped(Index),
     /// This command was skipped, or with `skip::ALL` each one. The note is never removed.
     SkippedCommand { index: Index, position: u32 },
+    /// This command fitted on no replica. The note stays as long as its entry is in the log.
+    Refused { index: Index, position: u32 },
+    /// The last attempt at this entry has lacked space.
+    NoSpace { index: Index, lack: Lack },
     /// A retry with this key is skipped too. The note is never removed.
     SkippedKey(SkippedKey),
     /// `Config::skip_apply` listed this entry before the state included it.
@@ -135,6 +140,8 @@ impl Suspects {
                 | Note::SkippedCommand { .. }
                 | Note::SkippedKey(_)
                 | Note::Listed(_)
+                | Note::Refused { .. }
+                | Note::NoSpace { .. }
                 | Note::Unsettled { .. } => continue,
                 Note::Applying { first, last } => new.earlier = Some(first..=last),
                 Note::Failed { first, last, unapplied, culprit } => {

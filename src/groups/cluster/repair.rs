@@ -13,8 +13,8 @@ use crate::types::{Index, NodeId, RaftId};
 
 impl Cluster {
     /// Starts the replicas of a group again that have failed, and returns their nodes. It needs no
-    /// quorum, and does not wait for them. In SQLite, a replica that hangs at an entry in `skip`
-    /// counts as failed. Without `skip`, a migration that has failed runs again.
+    /// quorum, and does not wait for them. A replica that lacks space for an entry in `skip`, or
+    /// hangs at it in SQLite, counts as failed. Without `skip`, a failed migration runs again.
     ///
     /// `skip` is `Config::skip_apply` for this one start, with the same checks: a command is skipped
     /// only if a quorum has failed at it, and no replica has applied it. Mostly it is empty.

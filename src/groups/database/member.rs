@@ -141,6 +141,10 @@ impl<D: SharedDatabase> Store for Member<D> {
         self.access.guard.database.disk_path()
     }
 
+    fn frees_space(&self) -> fn(&[u8]) -> bool {
+        D::frees_space
+    }
+
     fn check(command: &[u8]) -> Result<()> {
         D::check(command).map_err(refusal)
     }

@@ -157,6 +157,16 @@ pub trait SharedDatabase: Send + Sync + 'static {
         None
     }
 
+    /// Whether this command frees space, as a delete does. It may then use `Config::disk_reserve`
+    /// when other commands get `Error::DiskFull`. It must not block.
+    fn frees_space(command: &[u8]) -> bool
+    where
+        Self: Sized,
+    {
+        let _ = command;
+        false
+    }
+
     /// Validates a command before it enters the log. It must not block. See [`Store::check`].
     ///
     /// # Errors

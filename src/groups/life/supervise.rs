@@ -46,11 +46,11 @@ impl Life {
             #[cfg(feature = "sqlite")]
             tokio::select! {
                 biased;
-                skip = group.database.skip_requested() => Stop::Restarts { skip },
+                skip = group.skip_requested() => Stop::Restarts { skip },
                 never = group.database.maintain(&self.shared().migrating) => match never {},
             }
             #[cfg(not(feature = "sqlite"))]
-            pending::<Stop>().await
+            Stop::Restarts { skip: group.skip_requested().await }
         });
         let stop = loop {
             let placement = match wanted.borrow_and_update().clone() {

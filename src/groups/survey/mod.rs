@@ -164,9 +164,8 @@ pub(super) async fn answer(shared: &GroupsState, question: Bytes) -> Result<Byte
         }
         if question.retries {
             shared.retry(group, &question.skip);
-            #[cfg(feature = "sqlite")]
             if let Some(hosted) = hub.hosted(group) {
-                row.has_failed |= hosted.group.database.retry(&question.skip);
+                row.has_failed |= hosted.group.retry(&question.skip);
             }
         }
         if let Some(hosted) = hub.hosted(group).filter(|_| question.releases != 0) {

@@ -51,6 +51,7 @@ pub(super) fn node(
     let mut node =
         node.map_err(|e| Error::Internal { part: "node", reason: panic_text(&*e) })??;
     adapt(&mut node);
+    node.set_frees_space(store.frees_space());
     #[cfg(feature = "groups")]
     if group.is_catalogue() {
         node.set_catalogue();
@@ -98,17 +99,24 @@ impl Parts {
         let group = &self.group;
         match effect {
             Effect::SendSnapshot { to, message } => self.snapshotter.send(to, *message),
-            Effect::Compact { keep_snapshot, .. } => self.retain_snapshots(keep_snapshot),
+            Effect::Compact { through, keep_snapshot } => {
+                lock(&group.failures.log).on_compaction(through.index);
+                self.retain_snapshots(keep_snapshot);
+            }
+            Effect::Decided(decision) => lock(&group.failures.log).decisions.record(decision),
             Effect::DropSnapshots(obsolete) => self.remove_snapshots(obsolete),
             Effect::Scrub(order) => self.scrubber.carry_out(order, group, log),
             Effect::Forward { leader, work } => {
                 self.forwarder.forward(&group.view().reach(leader), work);
             }
-            Effect::SetPeers(membership) => group.update_view(|view| {
-                view.generation += 1;
-                view.addresses.prune(&membership);
-                view.membership = Some(*membership);
-            }),
+            Effect::SetPeers(membership) => {
+                lock(&group.failures.log).on_membership(&membership);
+                group.update_view(|view| {
+                    view.generation += 1;
+                    view.addresses.prune(&membership);
+                    view.membership = Some(*membership);
+                });
+            }
             Effect::Publish(condition) => group.publish(*condition),
             Effect::PublishReplicas(replicas) => {
                 group.feed.hold(replicas.is_isolated);

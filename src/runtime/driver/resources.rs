@@ -4,9 +4,8 @@
 //! It never decides what is refused: the node does (R19). But the node learns of a full disk up to
 //! a second late, so a Store is also checked right before it writes.
 
-use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -14,10 +13,8 @@ use slog::{info, warn};
 
 use super::replica_handle::ReplicaHandle;
 use crate::base::lock::lock;
-use crate::call::reply::clock;
-use crate::consensus::node::disk_space::{GROWTH, Resources};
+use crate::consensus::node::disk_space::Resources;
 use crate::consensus::node::event::Event;
-use crate::error::StorageError;
 use crate::status::alarm::Kind;
 use crate::storage::log::FreeSpace;
 use crate::storage::snapshot::dir::SnapshotDir;
@@ -53,9 +50,6 @@ struct Watched {
     snapshots: SnapshotDir,
     reserve: u64,
     growth: Option<Arc<Growth>>,
-    /// The bytes that the Store is waiting to write.
-    awaited: AtomicU64,
-    is_waiting: AtomicBool,
 }
 
 impl StoreDisk {
@@ -64,9 +58,9 @@ impl StoreDisk {
     pub(crate) fn of(store: &impl Store, snapshots: &SnapshotDir, reserve: u64) -> Self {
         let watched = (reserve > 0 && store.applied().is_some()).then(|| {
             let (path, snapshots) = (store.disk_path(), snapshots.clone());
-            let (awaited, is_waiting) = Default::default();
+            store.internals().inspect(|store| store.set_reserve(reserve));
             let growth = store.internals().and_then(|store| store.demands().growth);
-            Arc::new(Watched { path, snapshots, reserve, growth, awaited, is_waiting })
+            Arc::new(Watched { path, snapshots, reserve, growth })
         });
         Self(watched)
     }
@@ -99,67 +93,41 @@ impl StoreDisk {
         Some(FreeSpace { free: free?, reserve: *reserve })
     }
 
+    /// If the Store must not write this many bytes now, the free bytes that it needs.
+    pub(super) fn needed_for(&self, bytes: u64) -> Option<u64> {
+        let room = self.room()?;
+        let next = self.growth().map_or(0, |growth| growth.next.load(Ordering::Relaxed));
+        let left = FreeSpace { free: room.free.saturating_sub(bytes), ..room };
+        left.is_exhausted().then(|| bytes.saturating_add(next).saturating_add(room.reserve / 4))
+    }
+
     /// Why the Store must not write now. None: it may.
     pub(crate) fn lack(&self) -> Option<String> {
-        let (room, awaited) = (self.measure()?, self.0.as_ref()?.awaited.load(Ordering::Relaxed));
-        let left = FreeSpace { free: self.usable(room).free.saturating_sub(awaited), ..room };
-        left.is_exhausted().then(|| {
-            let next = self.growth().map_or(0, |growth| growth.next.load(Ordering::Relaxed));
-            let awaited = awaited.saturating_add(next);
-            let (free, needed) = (room.free >> 10, awaited.saturating_add(room.reserve / 4) >> 10);
-            format!(
-                "the disk of the Store has {free} KiB free, and the Store needs {needed} KiB for \
-                 its write"
-            )
-        })
+        self.needed_for(0).map(|needed| self.describe(needed))
     }
 
-    /// Whether the Store's task is waiting for free space.
-    pub(crate) fn is_waiting(&self) -> bool {
-        self.0.as_ref().is_some_and(|watched| watched.is_waiting.load(Ordering::Relaxed))
+    /// Describes a write that has not fitted. `needed` is a lower bound.
+    pub(super) fn describe(&self, needed: u64) -> String {
+        let Some(FreeSpace { free, .. }) = self.measure() else {
+            return "the disk of the Store has no space for its write".to_owned();
+        };
+        let needed = if needed > free {
+            format!("{} KiB or more", needed.div_ceil(1024))
+        } else {
+            "more".to_owned()
+        };
+        format!(
+            "the disk of the Store has {} KiB free, and the Store needs {needed} for its write",
+            free >> 10
+        )
     }
 
-    /// Waits until the Store may apply commands of this size.
-    ///
-    /// # Errors
-    /// If `stops` returns true meanwhile.
-    pub(crate) async fn wait_to_apply(
-        &self,
-        bytes: usize,
-        stops: impl Fn() -> bool,
-    ) -> Result<(), StorageError> {
-        self.wait(GROWTH.saturating_mul(bytes as u64), stops).await
-    }
-
-    /// Waits until the Store may restore a snapshot of this size.
-    pub(crate) async fn wait_to_restore(
-        &self,
-        size: u64,
-        stops: impl Fn() -> bool,
-    ) -> Result<(), StorageError> {
+    /// How much the restore of a snapshot of this size is expected to write.
+    pub(super) fn cost_of_restore(&self, size: u64) -> u64 {
         // A file that doubles may take twice what it holds.
         let size = if self.growth().is_some() { size.saturating_mul(2) } else { size };
         // A Store that names no path may be on a larger disk than the one that is measured.
-        self.wait(if self.path().is_some() { size } else { 0 }, stops).await
-    }
-
-    async fn wait(&self, bytes: u64, stops: impl Fn() -> bool) -> Result<(), StorageError> {
-        let Some(watched) = &self.0 else { return Ok(()) };
-        watched.awaited.store(bytes, Ordering::Relaxed);
-        while let Some(lack) = self.lack() {
-            if stops() {
-                let reason =
-                    format!("{lack}: free some space and start the node again. Nothing is lost");
-                let source = io::Error::new(ErrorKind::StorageFull, reason);
-                let path = watched.path.clone().unwrap_or_else(|| "the Store".into());
-                return Err(StorageError::Io { op: "write to", path, source });
-            }
-            watched.is_waiting.store(true, Ordering::Relaxed);
-            clock::sleep(RETRY).await;
-        }
-        watched.is_waiting.store(false, Ordering::Relaxed);
-        watched.awaited.store(0, Ordering::Relaxed);
-        Ok(())
+        if self.path().is_some() { size } else { 0 }
     }
 }
 
@@ -204,6 +172,7 @@ impl Monitor {
             }
             self.group.set_alarm(Kind::OutOfFiles, files);
         }
-        self.group.set_alarm(Kind::StoreDiskFull, self.store.lack());
+        let wait = lock(&self.group.failures.wait).clone().map(|(_, reason)| reason);
+        self.group.set_alarm(Kind::StoreDiskFull, wait.or_else(|| self.store.lack()));
     }
 }

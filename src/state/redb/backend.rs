@@ -77,6 +77,10 @@ impl<M: StateMachine> Backend for Redb<M> {
         Self(link)
     }
 
+    fn frees_space(command: &M::Command) -> bool {
+        M::frees_space(command)
+    }
+
     fn link(&self) -> &Link<OpenDatabase<M>> {
         &self.0
     }

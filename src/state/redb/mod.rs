@@ -105,6 +105,13 @@ pub trait StateMachine: Send + Sync + 'static {
         0
     }
 
+    /// Whether this command frees space, as a delete does. It may then use `Config::disk_reserve`
+    /// when other commands get `Error::DiskFull`. It must not block. Default: false.
+    fn frees_space(command: &Self::Command) -> bool {
+        let _ = command;
+        false
+    }
+
     /// As [`crate::StateMachine::next_wake`]. It runs after every entry, so read the first row of a
     /// table that is ordered by time. It must not write.
     ///

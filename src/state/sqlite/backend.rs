@@ -64,6 +64,10 @@ impl<M: StateMachine> Backend for Sqlite<M> {
         Self(link)
     }
 
+    fn frees_space(command: &M::Command) -> bool {
+        M::frees_space(command)
+    }
+
     fn link(&self) -> &Link<Readers<M>> {
         &self.0
     }

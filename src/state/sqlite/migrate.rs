@@ -24,7 +24,7 @@ use crate::call::reply::clock::{self, Time};
 use crate::config::LONGEST_TIMEOUT;
 use crate::error::{Error, Outcome, Result};
 use crate::mailbox::Mailbox;
-use crate::runtime::driver::replica_handle::database::{Allowed, Schema, make_sync};
+use crate::runtime::driver::replica_handle::database::{Allowed, HasRoom, Schema, make_sync};
 use crate::state::typed::{Codec, Handle, MessagePack, database};
 use crate::types::Index;
 
@@ -102,6 +102,12 @@ impl Schema for Progress {
                 // The turn is kept, so a node asks once per heartbeat however many groups wait.
                 clock::sleep(group.config.heartbeat).await;
             }
+        }
+    }
+
+    fn on_refused(&self, command: &[u8], has_room: HasRoom) {
+        if command.starts_with(database::RESERVED) {
+            self.set_too_large(has_room);
         }
     }
 
@@ -225,7 +231,8 @@ impl<'a> Migrator<'a> {
             false => database::propose_reserved(&self.bounded(), &payload).await,
         };
         let refusal = match proposed {
-            Ok(()) | Err(Error::ReplyLost) => None,
+            // The apply task of each node records a refusal for lack of space.
+            Ok(()) | Err(Error::ReplyLost | Error::DiskFull { node: 0, .. }) => None,
             Err(Error::Rejected(reason)) => Some(reason),
             Err(error @ Error::TooLarge { .. }) => {
                 Some(format!("the migrations do not fit into one entry: {error}"))

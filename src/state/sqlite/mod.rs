@@ -129,6 +129,13 @@ pub trait StateMachine: Send + Sync + 'static {
         0
     }
 
+    /// Whether this command frees space, as a delete does. It may then use `Config::disk_reserve`
+    /// when other commands get `Error::DiskFull`. It must not block. Default: false.
+    fn frees_space(command: &Self::Command) -> bool {
+        let _ = command;
+        false
+    }
+
     /// The agreed time at which [`wake`](Self::wake) is next due. It is called after each entry, so
     /// give its query an index. It must only read, and has no current time: a date function gives
     /// NULL for `'now'`. It is not called before the first migration. Default: never.

@@ -16,8 +16,8 @@ use crate::call::reply::clock::Time;
 use crate::consensus::node::event::{Database, Event};
 use crate::error::{Error, Result};
 use crate::mailbox::Mailbox;
-use crate::runtime::driver::replica_handle::database::Allowed;
 use crate::runtime::driver::replica_handle::database::calls::{Calls, Running};
+use crate::runtime::driver::replica_handle::database::{Allowed, HasRoom};
 use crate::status::alarm::Kind;
 use crate::store::Context;
 use crate::types::NodeId;
@@ -56,6 +56,8 @@ struct Failure {
     reason: String,
     /// The protocol version of the attempt. 0 if it was only a trial, or is to be repeated.
     protocol: u32,
+    /// Set if it has fitted on no replica. It is repeated when there is more room.
+    has_room: Option<HasRoom>,
 }
 
 impl Progress {
@@ -118,7 +120,9 @@ impl Progress {
     /// the first [`Progress::begin_attempt`], a failure only raises the alarm.
     pub(super) fn set_failure(&self, reason: Option<String>) {
         let protocol = self.attempted_with.load(Ordering::Relaxed);
-        self.change(|failure| *failure = reason.map(|reason| Failure { reason, protocol }));
+        self.change(|failure| {
+            *failure = reason.map(|reason| Failure { reason, protocol, has_room: None })
+        });
     }
 
     /// Records that the migrations after the first `count` were refused, perhaps before the writer
@@ -126,9 +130,20 @@ impl Progress {
     pub(super) fn set_refused(&self, count: usize, reason: String, protocol: u32) {
         self.change(|failure| {
             if count == self.count() && failure.as_ref().is_none_or(|f| f.protocol < protocol) {
-                *failure = Some(Failure { reason, protocol });
+                *failure = Some(Failure { reason, protocol, has_room: None });
             }
         });
+    }
+
+    /// Records that the log has refused the next migration for lack of space (R58).
+    pub(super) fn set_too_large(&self, has_room: HasRoom) {
+        let Some((version, _)) = self.pending().first() else { return };
+        let reason = format!(
+            "migration {version} fits on the disk of no replica, and changed nothing: free some space \
+             on every node, and it runs again"
+        );
+        let new = Failure { reason, protocol: DATABASE_RULES, has_room: Some(has_room) };
+        self.change(|failure| *failure = Some(new));
     }
 
     pub(super) fn set_conflict(&self, node: Option<NodeId>) {
@@ -184,13 +199,16 @@ impl Progress {
     pub(super) fn check(&self) -> Result<()> {
         let rules = self.mailbox()?.group.view().protocol().min(DATABASE_RULES);
         match &*lock(&self.failure) {
-            Some(Failure { reason, protocol }) if *protocol >= rules => {
-                Err(Error::Invalid(format!(
-                    "{reason}. This call needs that migration, and had no effect. Repair the rows and \
+            Some(Failure { protocol, .. }) if *protocol < rules => Ok(()),
+            Some(Failure { has_room: Some(has_room), .. }) if has_room() => Ok(()),
+            Some(Failure { reason, has_room: Some(_), .. }) => Err(Error::Invalid(format!(
+                "{reason}. This call needs that migration, and had no effect"
+            ))),
+            Some(Failure { reason, .. }) => Err(Error::Invalid(format!(
+                "{reason}. This call needs that migration, and had no effect. Repair the rows and \
                  run `raftctl retry`, or deploy a program with a fixed migration"
-                )))
-            }
-            _ => Ok(()),
+            ))),
+            None => Ok(()),
         }
     }
 }

@@ -20,7 +20,7 @@ impl<M: StateMachine, C: Codec> Store for Machine<M, C> {
     async fn apply_commands(&mut self, batch: &[store::Command<'_>]) -> Vec<Result<Vec<u8>>> {
         let mut replies = Vec::with_capacity(batch.len());
         self.replies.clear();
-        self.journal.begin(batch);
+        self.journal.begin(batch.first().map(|first| first.context.index));
         let shared = self.state.clone();
         let mut writer = shared.readers.writer();
         for entry in batch.chunk_by(is_same_entry) {
@@ -90,6 +90,12 @@ impl<M: StateMachine, C: Codec> Store for Machine<M, C> {
 
     fn repeats_are_equal(&self) -> bool {
         false
+    }
+
+    fn frees_space(&self) -> fn(&[u8]) -> bool {
+        |bytes| {
+            decode_as::<M::Command, C>(Subject::Message, bytes).is_ok_and(|c| M::frees_space(&c))
+        }
     }
 
     fn check(message: &[u8]) -> Result<()> {

@@ -160,6 +160,13 @@ pub trait StateMachine: Serialize + DeserializeOwned + Send + Sync + 'static {
         0
     }
 
+    /// Whether this command frees space, as a delete does. It may then use `Config::disk_reserve`
+    /// when other commands get `Error::DiskFull`. It must not block. Default: false.
+    fn frees_space(command: &Self::Command) -> bool {
+        let _ = command;
+        false
+    }
+
     /// The agreed time at which [`StateMachine::wake`] is next due. Default: `None`, never. It must
     /// depend only on the state, and be quick: it is called after each log entry.
     #[doc(alias = "timer", alias = "deadline")]

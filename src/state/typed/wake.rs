@@ -12,10 +12,10 @@ use std::sync::RwLockWriteGuard;
 use std::time::SystemTime;
 
 use super::{Applied, Codec, Machine, StateMachine, codec, decode_command, lost_reply};
-use crate::base::protocol::WAKES;
+use crate::base::protocol::{REFUSALS, WAKES};
 use crate::error::{Error, Result};
 use crate::store::skipping::Handling;
-use crate::store::wake::Journal;
+use crate::store::wake::{Journal, WakePanicked, fingerprint};
 use crate::store::{Command, Context, Panicked, SKIP_REMEDY, panic_text};
 use crate::types::Index;
 
@@ -29,15 +29,11 @@ impl Journal {
         Self { entry: index, ..Self::default() }
     }
 
-    /// Starts a call of the Store. Forgets the last batch and returns true, unless this call
-    /// continues a split entry.
-    pub(crate) fn begin(&mut self, batch: &[Command<'_>]) -> bool {
-        let is_new = batch.first().is_none_or(|first| first.context.index != self.entry);
-        if is_new {
-            self.wakes.clear();
-            self.repeats.clear();
-        }
-        is_new
+    /// Starts a call of the Store at this entry, or with None an empty one. Forgets all other
+    /// entries: the call may continue a split one.
+    pub(crate) fn begin(&mut self, index: Option<Index>) {
+        self.wakes.retain(|(context, _)| Some(context.index) == index);
+        self.repeats.retain(|token| Some(token.index) == index);
     }
 
     /// Call it for each command. Returns the context for `wake`, if that must run first.
@@ -69,6 +65,25 @@ pub(crate) fn failed(index: Index, reason: String) -> Error {
     Error::StoreFailed { index, reason, remedy: WAKE_REMEDY }
 }
 
+/// The fatal error for a panic in the wake with this context.
+pub(crate) fn panicked(context: &Context, text: &str) -> Error {
+    let reason = format!("wake panicked: {text}");
+    match context.protocol >= REFUSALS {
+        true => Error::fatal(WakePanicked { index: context.index, reason }),
+        false => failed(context.index, reason),
+    }
+}
+
+/// Why the wake before this command must not run, although this deadline is due.
+pub(crate) fn withheld(first: &Command<'_>, deadline: Option<SystemTime>) -> Option<&'static str> {
+    if first.waking == Handling::Refused {
+        return Some("it fits on the disk of no replica: free some space");
+    }
+    (fingerprint(deadline?, first.program) == first.skipped_wake).then_some(
+        "it is skipped by Config::skip_apply, until next_wake changes or Config::program_version rises",
+    )
+}
+
 impl<M: StateMachine, C: Codec> Machine<M, C> {
     /// Applies the commands of one entry, and appends their replies. The caller appends an error in
     /// place of the reply to the command that has caused it.
@@ -91,7 +106,9 @@ impl<M: StateMachine, C: Codec> Machine<M, C> {
             step = Step::Wake;
             let (deadline, state) = (state.deadline(), &mut *state);
             let machine = &mut state.machine;
-            if let Some(context) = self.journal.wake_before(first, deadline) {
+            if let Some(context) = self.journal.wake_before(first, deadline)
+                && withheld(first, deadline).is_none()
+            {
                 if let Some(reply) = machine.wake(&context) {
                     let (encoded, digest) = codec::encode_reply::<_, C>(&reply, context.protocol);
                     self.replies.add(index, Some(digest));
@@ -136,7 +153,7 @@ impl<M: StateMachine, C: Codec> Machine<M, C> {
                     Error::StoreFailed { index, reason, remedy: SKIP_REMEDY }
                 }
                 Step::NextWake { .. } => failed(index, format!("next_wake panicked: {text}")),
-                Step::Wake => failed(index, format!("wake panicked: {text}")),
+                Step::Wake => panicked(&first.context, &text),
             })
         })
     }

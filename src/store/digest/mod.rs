@@ -232,6 +232,9 @@ pub trait Internals {
         Demands::default()
     }
 
+    /// Passes `Config::disk_reserve`, at the start.
+    fn set_reserve(&self, _bytes: u64) {}
+
     /// How to compare the commands of one idempotency key, if the state asks for that.
     fn command_hasher(&self) -> Option<CommandHasher> {
         None
@@ -307,6 +310,12 @@ impl ReplyDigests {
             let contents = own.iter().map(|reply| reply.as_ref().ok().map(|r| mix_bytes(0, r)));
             self.0.push((index, contents.fold(start, ReplyDigest::then)));
         }
+    }
+
+    /// Forgets all entries but this one.
+    #[cfg(any(feature = "redb", feature = "sqlite"))]
+    pub(crate) fn keep_only(&mut self, index: Index) {
+        self.0.retain(|(own, _)| *own == index);
     }
 
     pub(crate) fn extend(&mut self, other: &Self) {

@@ -5,7 +5,7 @@
 //! - A state is only used with the data directory that it was written with.
 //! - A database error never becomes the reply to a command.
 //! - After `apply`, `restore` or `sync_through` has failed or panicked, the database is not called
-//!   again (R3).
+//!   again (R3), unless it has only lacked space (R58).
 //! - A state that holds only a part of an entry has a mark that says so. It is never captured or
 //!   compared, and its commands are not applied again (R35).
 
@@ -17,6 +17,7 @@ use async_trait::async_trait;
 
 use super::digest::{DigestView, Internals};
 use super::skipping::{is_fatal, only_reply};
+use super::space::OutOfSpace;
 use super::stream::{BoxError, Capture, Snapshot};
 use super::{Command, Context, Store};
 use crate::base::zoo::{self, Bug};
@@ -35,7 +36,7 @@ const NO_SKIP: &str = "Fix the Store and restart. Do not skip this entry: with i
 /// Every method but `check` may block: the library calls them one at a time on a dedicated thread.
 /// Any error can be returned with `?`, and means that the database has failed. After an error or a
 /// panic, the node stops without calling the Store again, and its next start resumes from the last
-/// [`Mark`].
+/// [`Mark`]. The exception is [`OutOfSpace`], after which the node waits.
 ///
 /// Wrap it in [`Durable`] and pass that to [`Raft::new`](crate::Raft::new). For SQLite and redb, the
 /// modules `sqlite` and `redb` implement all of this.
@@ -164,6 +165,16 @@ pub trait DurableStore: Send + Sync + 'static {
         None
     }
 
+    /// Whether this command frees space, as a delete does. It may then use `Config::disk_reserve`
+    /// when other commands get [`Error::DiskFull`]. It must not block.
+    fn frees_space(command: &[u8]) -> bool
+    where
+        Self: Sized,
+    {
+        let _ = command;
+        false
+    }
+
     /// Validates a command before it enters the log. It must not block. See [`Store::check`].
     ///
     /// # Errors
@@ -223,9 +234,9 @@ impl<D: DurableStore> Durable<D> {
     fn change<T>(&mut self, call: impl FnOnce(&mut D) -> Result<T, BoxError>) -> Result<T> {
         self.working()?;
         self.has_failed = true;
-        let result = call(&mut self.store).map_err(failure)?;
-        self.has_failed = false;
-        Ok(result)
+        let result = call(&mut self.store).map_err(failure);
+        self.has_failed = result.as_ref().is_err_and(|error| OutOfSpace::find(error).is_none());
+        result
     }
 
     fn commit(&mut self, batch: &[Command<'_>], mark: Mark) -> Vec<Result<Vec<u8>>> {
@@ -234,8 +245,31 @@ impl<D: DurableStore> Durable<D> {
                 self.marks.on_written(mark);
                 answers.into_iter().map(|answer| answer.map_err(Error::Rejected)).collect()
             }
-            Err(error) => vec![Err(error)],
+            Err(error) => match OutOfSpace::find(&error).cloned() {
+                Some(lack) => self.replies_before(lack, batch),
+                None => vec![Err(error)],
+            },
         }
+    }
+
+    /// The replies to the commands that were committed before the space ran out, and then the error.
+    fn replies_before(
+        &mut self,
+        mut lack: OutOfSpace,
+        batch: &[Command<'_>],
+    ) -> Vec<Result<Vec<u8>>> {
+        let committed = std::mem::take(&mut lack.committed);
+        if !committed.is_empty() {
+            match self.change(|store| store.mark()) {
+                Ok(mark) => mark.into_iter().for_each(|mark| self.marks.on_written(mark)),
+                Err(error) => return vec![Err(error)],
+            }
+        }
+        if let [lone] = batch {
+            lack.position.get_or_insert(lone.context.offset);
+        }
+        let replies = committed.into_iter().map(|outcome| outcome.map_err(Error::Rejected));
+        replies.chain([Err(lack.into())]).collect()
     }
 
     /// Commits the commands one at a time, until one fails. `end` is the mark of the whole batch.
@@ -249,7 +283,7 @@ impl<D: DurableStore> Durable<D> {
             let Context { index, protocol, .. } = command.context;
             let forbids_skip = protocol < SKIPS_BY_COMMAND && self.marks.commands > 0;
             replies.push(only_reply(given).map_err(|error| match error {
-                Error::Fatal(reason) if forbids_skip => {
+                Error::Fatal(reason) if forbids_skip && !reason.is::<OutOfSpace>() => {
                     Error::StoreFailed { index, reason: reason.to_string(), remedy: NO_SKIP }
                 }
                 other => other,
@@ -392,6 +426,10 @@ impl<D: DurableStore> Store for Durable<D> {
 
     fn blocks(&self) -> bool {
         true
+    }
+
+    fn frees_space(&self) -> fn(&[u8]) -> bool {
+        D::frees_space
     }
 
     fn check(message: &[u8]) -> Result<()> {

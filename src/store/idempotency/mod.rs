@@ -25,7 +25,7 @@ use async_trait::async_trait;
 use super::demands::Demands;
 use super::digest::{DigestView, Internals, ReplyDigests};
 use super::feed::Feed;
-use super::skipping::{self, Handling, SkippedKey, SkippedKeys};
+use super::skipping::{self, EarlyReplies, SkippedKey, SkippedKeys};
 use super::stream::{Capture, Snapshot};
 use super::wake::Journal;
 use super::{Command, SnapshotCheck, Store, panic_text};
@@ -55,6 +55,7 @@ pub(crate) struct IdempotentStore<S: ?Sized> {
     store: Box<S>,
     cache: IdempotencyCache,
     pub(crate) skipped_keys: SkippedKeys,
+    early_replies: EarlyReplies,
     feed: FeedGuard,
     /// The digests of the replies that the Store gave in the last batch. None if they are not
     /// comparable. Cached replies are left out: they may be from another version of the program.
@@ -154,8 +155,16 @@ impl<S: Store + ?Sized> IdempotentStore<S> {
         let cache = IdempotencyCache::new(!store.repeats_are_equal());
         let in_memory = Arc::new(applied.is_none().into());
         let digests = store.replies_are_comparable().then(ReplyDigests::default);
-        let (skipped_keys, oldest) = Default::default();
-        Self { store, cache, skipped_keys, feed: FeedGuard(feed), digests, in_memory, oldest }
+        Self {
+            store,
+            cache,
+            skipped_keys: SkippedKeys::default(),
+            early_replies: EarlyReplies::default(),
+            feed: FeedGuard(feed),
+            digests,
+            in_memory,
+            oldest: Arc::default(),
+        }
     }
 
     /// Compares the commands of each key if the typed state asks for that. `version` is
@@ -170,13 +179,14 @@ impl<S: Store + ?Sized> IdempotentStore<S> {
     /// Applies commands to the user's Store, and records the digests of its replies.
     async fn apply_to_store(&mut self, batch: &[Command<'_>]) -> Vec<Result<Vec<u8>>> {
         // Other replicas wake their state at a no-op, and this Store would take it for a command.
-        let mut no_ops = batch.iter().filter(|c| c.is_no_op && c.handling != Handling::Skipped);
+        let mut no_ops = batch.iter().filter(|c| c.is_no_op && !c.handling.is_withheld());
         if let Some(no_op) = self.store.internals().is_none().then(|| no_ops.next()).flatten() {
             let index = no_op.context.index;
             let reason = format!("entry {index} wakes a typed state, and this Store is none");
             return vec![Err(Error::StoreFailed { index, reason, remedy: NOT_TYPED })];
         }
-        let replies = skipping::apply(&mut *self.store, batch).await;
+        let mut replies = skipping::apply(&mut *self.store, batch).await;
+        self.early_replies.exchange(batch, &mut replies);
         match (&mut self.digests, self.store.internals()) {
             (None, _) => {}
             (Some(digests), Some(typed)) => digests.extend(typed.reply_digests()),
@@ -256,12 +266,11 @@ impl<S: Store + ?Sized> IdempotentStore<S> {
 impl<S: Store + ?Sized> Store for IdempotentStore<S> {
     async fn apply_commands(&mut self, batch: &[Command<'_>]) -> Vec<Result<Vec<u8>>> {
         self.digests.iter_mut().for_each(ReplyDigests::clear);
-        let screened = match self.store.applied().map(|_| self.skipped_keys.screen(batch)) {
-            Some(Err(error)) => return vec![Err(error)],
-            screened => screened.and_then(Result::ok),
+        let batch = &*match self.skipped_keys.screen(batch, &*self.store) {
+            Ok(screened) => screened,
+            Err(error) => return vec![Err(error)],
         };
-        let batch = screened.as_deref().unwrap_or(batch);
-        let is_skipped = |c: &Command<'_>| c.handling == Handling::Skipped;
+        let is_skipped = |c: &Command<'_>| c.handling.is_withheld();
         let mut repeated: Vec<usize> =
             (0..batch.len()).filter(|at| is_skipped(&batch[*at])).collect();
         let keyed = batch.iter().find(|c| c.key.is_some());
@@ -334,6 +343,10 @@ impl<S: Store + ?Sized> Store for IdempotentStore<S> {
             let keys = kept.drain(..).filter(|kept| !is_horizon(kept));
             let keys: Option<Vec<_>> = keys.map(|kept| SkippedKey::decode(&kept)).collect();
             self.skipped_keys.add(keys.ok_or(Error::fatal(ANSWERS_UNUSABLE))?.into_iter())?;
+        } else {
+            let wake = |kept: &_| SkippedKey::decode(kept).filter(SkippedKey::is_of_a_wake);
+            self.skipped_keys.add(kept.iter().filter_map(wake))?;
+            kept.retain(|kept| wake(kept).is_none());
         }
         snapshot.exclude_prefix(bytes);
         let comparison = self.cache.comparison;
@@ -376,6 +389,10 @@ impl<S: Store + ?Sized> Store for IdempotentStore<S> {
     fn disk_path(&self) -> Option<std::path::PathBuf> {
         self.store.disk_path()
     }
+
+    fn frees_space(&self) -> fn(&[u8]) -> bool {
+        self.store.frees_space()
+    }
 }
 
 impl<S: Store + ?Sized> Internals for IdempotentStore<S> {
@@ -406,6 +423,12 @@ impl<S: Store + ?Sized> Internals for IdempotentStore<S> {
     #[cfg(feature = "archive")]
     fn typed_handle(&self, mailbox: &dyn std::any::Any) -> Option<Box<dyn std::any::Any>> {
         self.store.internals()?.typed_handle(mailbox)
+    }
+
+    fn set_reserve(&self, bytes: u64) {
+        if let Some(typed) = self.store.internals() {
+            typed.set_reserve(bytes);
+        }
     }
 
     fn demands(&self) -> Demands {

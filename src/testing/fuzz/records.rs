@@ -51,6 +51,7 @@ fn payload(data: &Bytes) {
         Ok(Envelope::Wake(millis)) => {
             assert_eq!(envelope::wake(protocol::of_entry(data), millis), *data)
         }
+        Ok(Envelope::Decision(decision)) => assert_eq!(decision.encode(), *data),
         Ok(Envelope::Raise(version)) => assert_eq!(version, protocol::of_entry(data)),
         Err(_) => {}
     }

@@ -105,6 +105,9 @@ mod marks;
 mod minimise;
 mod nemesis;
 mod net;
+#[cfg(any(test, feature = "internal"))]
+#[doc(hidden)]
+pub mod no_space;
 mod oracle;
 mod phases;
 mod plan;

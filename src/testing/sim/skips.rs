@@ -128,6 +128,7 @@ impl World {
         let held = Held {
             floor: if member.stored.is_some() { ENTRY } else { ENTRY - 2 },
             seen: if member.has_seen && !self.is_durable { ENTRY } else { 0 },
+            last: ENTRY,
             protocol: BY_COMMAND,
         };
         let skips = Skips::new(is_listed.then_some(ENTRY).as_slice(), &member.notes, held);

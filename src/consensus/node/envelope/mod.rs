@@ -5,7 +5,7 @@
 //! ```text
 //! byte 0      protocol version
 //! byte 1      kind: 1 commands, 2 membership update, 3 raise, 4 state replacement, 5 agreed time,
-//!             6 wake
+//!             6 wake, 7 decision
 //! commands:   from version 2 on: length of all commands, u32 LE
 //!             { length u32 LE, bytes } *
 //!             from version 2 on: the top bit of a length marks an idempotency key (`with_key`)
@@ -16,6 +16,7 @@
 //! replacement: two u64 LE, the fields of [`BackupId`]
 //! agreed time: from version 3 on: u64 LE, milliseconds since 1970
 //! wake:       from version 3 on: u64 LE, the timestamp
+//! decision:   from version 5 on: the fields of [`Decision`], as u64, u32 and u32 LE
 //! ```
 
 mod blocks;
@@ -24,7 +25,7 @@ mod notes;
 use bytes::Bytes;
 
 use crate::base::pb;
-use crate::base::protocol::{self, KEY_HORIZON, Release, VITALS, WAKES};
+use crate::base::protocol::{self, KEY_HORIZON, REFUSALS, Release, VITALS, WAKES};
 use crate::types::fields::Part as _;
 use crate::types::spare::Spare;
 use crate::types::{BackupId, Index, sessions};
@@ -36,6 +37,7 @@ const RAISE: u8 = 3;
 const REPLACE: u8 = 4;
 const TIME: u8 = 5;
 const WAKE: u8 = 6;
+const DECISION: u8 = 7;
 /// The size of an entry's header: one byte for the protocol version, and one for the kind.
 const HEADER: usize = 2;
 /// Protocol version 2, which adds sessions, idempotency keys and timestamps to commands.
@@ -72,6 +74,32 @@ pub(crate) enum Envelope {
     Time(u64),
     /// A no-op with this timestamp, for a typed state whose deadline is due (R38).
     Wake(u64),
+    Decision(Decision),
+}
+
+/// What becomes of an earlier entry for which Stores have no space (R58). Only the first decision
+/// for a round of an entry counts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Decision {
+    pub(crate) index: Index,
+    pub(crate) round: u32,
+    /// The position of the command that is refused. None: the members may try again.
+    pub(crate) refused: Option<u32>,
+}
+
+impl Decision {
+    /// The payload of its entry.
+    pub(crate) fn encode(self) -> Bytes {
+        let rest = u64::from(self.round) | u64::from(self.refused.unwrap_or(0)) << 32;
+        payload(REFUSALS, DECISION, [self.index, rest].map(u64::to_le_bytes).as_flattened())
+    }
+
+    /// None if the payload is anything else.
+    pub(crate) fn decode(data: &[u8]) -> Option<Self> {
+        let [index, rest] = numbers(data.strip_prefix(&[version_byte(REFUSALS), DECISION])?)?;
+        let refused = Some((rest >> 32) as u32).filter(|position| *position > 0);
+        Some(Self { index, round: rest as u32, refused })
+    }
 }
 
 /// Packs commands into one payload.
@@ -266,6 +294,9 @@ pub(super) fn read_with(
         (WAKES.., WAKE) => {
             let [millis] = numbers(body).ok_or("the entry's timestamp is damaged")?;
             Ok(Envelope::Wake(millis))
+        }
+        (REFUSALS, DECISION) => {
+            Ok(Envelope::Decision(Decision::decode(data).ok_or("the entry's decision is damaged")?))
         }
         (protocol::OLDEST, COMMANDS) => {
             count_commands(body, version)?;

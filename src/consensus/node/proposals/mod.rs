@@ -11,6 +11,7 @@
 //! - A retryable command is retried instead of failing: under a new sequence number if it was
 //!   certainly not applied, otherwise under the same one ([`own`]).
 
+mod append;
 pub(super) mod own;
 mod replyless;
 
@@ -18,20 +19,15 @@ use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
 
-use super::core::Core;
-use super::envelope::{self, Blocks, V2};
-use super::event::{Again, Applied, Proposal};
+use super::envelope::{Blocks, V2};
+use super::event::{Again, Proposal};
 use super::replay::Replay;
-use super::{backpressure, clocks};
 use crate::base::pb;
-use crate::base::protocol::GROUP_IDENTITY;
 use crate::base::zoo::{self, Bug};
-use crate::call::reply::Reply;
 use crate::error::Error;
-use crate::storage::log::FreeSpace;
 use crate::types::sessions::{Sender, SessionId, Sessions};
 use crate::types::spare::Spare;
-use crate::types::{Index, Position, Term, eraftpb};
+use crate::types::{Index, Position, Term};
 use own::Own;
 use replyless::Replyless;
 
@@ -153,6 +149,7 @@ impl Proposals {
         self.queue.extend(self.parked.drain(..));
         self.queue.retain(|p| !p.reply.is_closed());
         self.own.sweep();
+        self.replyless.tick();
         self.replay.held.retain(|p| !p.reply.is_closed());
     }
 
@@ -326,169 +323,6 @@ fn add_to_runs(runs: &mut Vec<pb::Run>, again: &Again, own: &Sender) {
         (run.start, run.token, run.settled) = (session.start, session.token, *settled);
     }
     runs.push(run);
-}
-
-/// Whether this leader of one of many groups may not have applied a raise that its predecessor has
-/// used. Its commands would then get lower tokens than earlier ones (R50).
-///
-/// Other versions need no such wait, because their rules allow an older entry after a newer one.
-fn may_be_outdated(core: &Core) -> bool {
-    core.hosting.is_hosted()
-        && core.protocol() < GROUP_IDENTITY
-        && core.raw.raft.raft_log.applied < core.commit().min(core.election.inherited)
-}
-
-/// Methods that accept or refuse proposals, and append them to the log.
-impl Proposals {
-    /// Queues a command of a local caller, or one that another member has forwarded.
-    pub(super) fn propose(&mut self, core: &Core, proposal: Proposal) {
-        if core.stopping {
-            return self.own.close(&proposal);
-        }
-        // Proposals wait until the Store has replayed the log. One with a sequence number need not:
-        // the node that numbered it has finished its own replay.
-        let is_numbered = matches!(proposal.again, Again::Own(_) | Again::Of(..));
-        if !self.replay.is_done() && !is_numbered {
-            return self.replay.held.push(proposal);
-        }
-        let origin = match &proposal.again {
-            Again::Of(sender, _) => Some(sender.session.origin).filter(|id| *id != core.raft_id()),
-            Again::Never | Again::Allowed | Again::Own(_) => None,
-        };
-        if origin.zip(core.membership.as_ref()).is_some_and(|(id, m)| m.was_removed(id)) {
-            return proposal.reply.send(Err(match core.hosting.is_hosted() {
-                // A move has removed that replica. Once its node drops it, the router takes over.
-                true => Error::NotLeader { leader: None },
-                false => Error::membership("the proposing node was removed from the cluster"),
-            }));
-        }
-        // A command that needs protocol version 2 (sessions, keys) can arrive before this node has
-        // applied the upgrade, and is refused. Commands of local callers wait in `parked` instead.
-        let needs_v2 = origin.is_some() || (proposal.keyed && proposal.again == Again::Never);
-        // So can one that needs version 3. A local caller has waited for that.
-        let is_too_new = proposal.keyed && envelope::is_too_new(&proposal.data, core.protocol());
-        if is_too_new || (needs_v2 && core.protocol() < V2) {
-            return proposal.reply.send(Err(Error::NotLeader { leader: None }));
-        }
-        self.push(proposal);
-    }
-
-    /// Queues the held proposals once the Store has replayed the log (R31).
-    pub(super) fn release_after_replay(&mut self, core: &Core) {
-        if !self.replay.is_done() {
-            self.replay.poll(core).into_iter().for_each(|p| self.propose(core, p));
-        }
-    }
-
-    /// Whether this node can append the queued proposals now. As backpressure, a leader refuses
-    /// them if it could not open the next log segment, or if its Store lags too far (R19).
-    pub(super) fn admit(&mut self, core: &Core) -> bool {
-        if !core.is_leader() || core.raw.raft.lead_transferee.is_some() || !self.has_queued() {
-            return false;
-        }
-        if may_be_outdated(core) {
-            return false;
-        }
-        let (node, bound) = (core.identity.node_id, core.config.max_apply_lag);
-        if core.disk.out_of_files() {
-            self.refuse_first(usize::MAX, || Error::NotReady {
-                reason: format!(
-                    "the leader, node {node}, has no free file descriptors: close connections \
-                     there, or raise its limit of open files. The command was not applied"
-                ),
-            });
-        } else if core.apply_lag() > core.max_lag() {
-            let what = "the store's apply lag";
-            self.refuse_first(usize::MAX, || Error::Overloaded { what, bound });
-        }
-        self.has_queued()
-    }
-
-    /// Appends as many queued proposals as fit into one message, because the engine sends each peer
-    /// one message per call. Returns false if there is nothing more to append now.
-    pub(super) fn append_next(&mut self, core: &mut Core) -> bool {
-        while let Some(next) = self.queue.front().filter(|_| !core.failed) {
-            let size = next.data.len() as u64;
-            if backpressure::refuses(core, size) {
-                self.refuse_for_space(core, size);
-                continue;
-            }
-            let protocol =
-                if zoo::has(Bug::SpokenTooEarly) { core.limits.speaks } else { core.protocol() };
-            let Some(time) = clocks::timestamp(core) else { break };
-            let mut packed = self.pack(core.config.max_size_per_msg as usize, protocol, time);
-            if packed.is_empty() {
-                continue;
-            }
-            let entry = |data| eraftpb::Entry { data, ..eraftpb::Entry::default() };
-            let mut entries = core.spare_proposed.take();
-            entries.extend(packed.iter_mut().map(|p| entry(std::mem::take(&mut p.data))));
-            let proposals = packed.drain(..).map(|p| p.proposals);
-            let first = core.last_index() + 1;
-            if let Err(error) = core.propose(entries) {
-                slog::debug!(core.logger, "proposals dropped"; "reason" => %error);
-                for p in proposals.flatten() {
-                    self.retry(p, Error::NotLeader { leader: None });
-                }
-                break;
-            }
-            for (index, proposals) in (first..).zip(proposals) {
-                self.register(core.term(), index, proposals);
-            }
-            self.spare_packed.put(packed);
-            return true;
-        }
-        false
-    }
-
-    /// Appends an entry without commands, whose caller is answered at the commit. Returns whether
-    /// it was appended.
-    pub(super) fn append_control(
-        &mut self,
-        core: &mut Core,
-        data: Bytes,
-        reply: Reply<Applied>,
-    ) -> bool {
-        if !reply.begin() {
-            return false;
-        }
-        if let Err(error) = core.propose_data(data) {
-            reply.send(Err(error));
-            return false;
-        }
-        let waits = Proposal { data: Bytes::new(), keyed: false, reply, again: Again::Never };
-        self.register(core.term(), core.last_index(), vec![waits]);
-        true
-    }
-
-    /// Handles low disk space: refuses the first queued proposal, because its `size` does not fit
-    /// on the disk. If no proposal would fit, refuses all of them.
-    fn refuse_for_space(&mut self, core: &mut Core, size: u64) {
-        let (node, FreeSpace { free, reserve }) = (core.identity.node_id, core.disk.space);
-        let error = || Error::DiskFull { node, free, reserve };
-        if backpressure::refuses(core, 0) {
-            return self.refuse_first(usize::MAX, error);
-        }
-        if !core.disk.is_low() {
-            slog::warn!(core.logger, "the disk is nearly full: free some space. This leader \
-                refused a command that does not fit"; "bytes" => size, "free" => free,
-                "reserve" => reserve);
-        }
-        backpressure::record_refusal(core, size);
-        self.refuse_first(1, error);
-    }
-
-    /// Refuses up to `count` queued proposals. One whose earlier copy may have been applied is
-    /// parked instead, because a later retry can still determine its outcome.
-    fn refuse_first(&mut self, count: usize, error: impl Fn() -> Error) {
-        for p in self.queue.drain(..count.min(self.queue.len())) {
-            if p.reply.is_in_doubt() && self.own.number_of(&p).is_some() {
-                self.parked.push(p);
-            } else {
-                p.reply.send(Err(error()));
-            }
-        }
-    }
 }
 
 #[cfg(test)]

@@ -84,6 +84,7 @@ fn entry(e: &Entry) -> String {
         Ok(Envelope::Replace(backup)) => format!("{backup:?}"),
         Ok(Envelope::Raise(version)) => format!("protocol {version}"),
         Ok(Envelope::Time(millis)) => format!("time {millis}"),
+        Ok(Envelope::Decision(decision)) => format!("{decision:?}"),
         Ok(Envelope::Wake(millis)) => format!("wake {millis}"),
         Err(reason) => reason,
     };

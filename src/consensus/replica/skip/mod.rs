@@ -4,8 +4,9 @@
 //! It does no IO: the apply task asks the members for their [`Standing`], and writes the notes.
 //!
 //! The setting names an entry, and the failures of the Stores name the command. A deterministic
-//! Store fails at the same commands everywhere, so all replicas find the same ones. The decision
-//! is not a log entry, because no Store could apply an entry behind the one that stops it.
+//! Store fails at the same commands everywhere, so all replicas find the same ones. A panic, an
+//! error, a hang and a lack of space all count as failures, of a command, a migration or a wake. Only
+//! for the last one, the members need no operator: see [`refusal`].
 //!
 //! Invariants:
 //! - A command is skipped only if a quorum of the voters has failed at its entry, or another
@@ -15,6 +16,8 @@
 //!   has applied the last one. Only the answers of all members show that an entry is not skipped.
 //! - An entry that release 0.2 can read is skipped whole and without a failure, as 0.2 does it.
 
+pub(crate) mod refusal;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::suspects::{Culprit, Note};
@@ -23,6 +26,7 @@ use crate::base::zoo::{self, Bug};
 use crate::consensus::node::effect::Committed;
 use crate::error::{Error, Result};
 use crate::types::{Index, NodeId};
+use refusal::Refusals;
 
 /// The first protocol version whose entries every member can skip in part.
 pub(crate) const BY_COMMAND: u32 = 3;
@@ -81,6 +85,8 @@ pub(crate) struct Held {
     pub(crate) floor: Index,
     /// A Store in memory may have applied the entries up to this index in an earlier run.
     pub(crate) seen: Index,
+    /// The last index of the log.
+    pub(crate) last: Index,
     /// The protocol version of the cluster, as the directory records it.
     pub(crate) protocol: u32,
 }
@@ -96,7 +102,7 @@ pub(crate) struct Skips {
     pub(crate) whole: BTreeSet<Index>,
     /// The first and last entry of the call in which the last run failed, and the command.
     failure: Option<(Index, Index, u32)>,
-    /// Whether that call has only taken too long.
+    /// Whether that call has only taken too long or lacked space, which it may not have elsewhere.
     has_hung: bool,
     /// The first and last entry of that call, and of each [`Note::Unsettled`].
     unsettled: BTreeSet<(Index, Index)>,
@@ -108,13 +114,15 @@ pub(crate) struct Skips {
     held: Held,
     /// The listed entry that the Store is given although nothing of it is skipped.
     trial: Option<Index>,
+    pub(crate) refusals: Refusals,
 }
 
 impl Skips {
     pub(crate) fn new(listed: &[Index], found: &[Note], held: Held) -> Self {
         // The entries up to index 1 hold no commands.
         let listed = listed.iter().copied().filter(|index| *index > 1).collect();
-        let mut new = Self { listed, held, ..Self::default() };
+        let refusals = Refusals::new(found, held.floor, held.last);
+        let mut new = Self { listed, held, refusals, ..Self::default() };
         for note in found {
             match *note {
                 Note::Skipped(_) | Note::SkippedCommand { .. } => new.record(*note),
@@ -124,6 +132,7 @@ impl Skips {
                     // A command that hangs in this call has a more exact note.
                     new.failure.get_or_insert((first, last, if first == last { ALL } else { 0 }));
                 }
+                Note::NoSpace { .. } | Note::Refused { .. } => {}
                 // The disk was the cause.
                 Note::Failed { unapplied: 0, .. } | Note::SkippedKey(_) => {}
                 Note::Failed { first, last, culprit, .. } => {
@@ -138,6 +147,12 @@ impl Skips {
                     new.has_hung = matches!(culprit, Culprit::Hung(_));
                 }
             }
+        }
+        if let Some((index, lack)) = new.refusals.last_lack().filter(|(_, lack)| lack.position > 0)
+        {
+            new.unsettled.extend(new.failure.map(|(first, last, _)| (first, last)));
+            new.failure = Some((index, index, lack.position));
+            new.has_hung = true;
         }
         new.unsettled.extend(new.failure.map(|(first, last, _)| (first, last)));
         new
@@ -182,6 +197,8 @@ impl Skips {
             | Note::Listed(_)
             | Note::Unsettled { .. }
             | Note::Applying { .. }
+            | Note::NoSpace { .. }
+            | Note::Refused { .. }
             | Note::Failed { .. } => return,
         };
         self.recorded.entry(index).or_default().insert(position);
@@ -253,7 +270,8 @@ impl Skips {
 
     /// How many of these entries, from the first on, may be in one batch.
     pub(crate) fn batch_len(&self, entries: &[Committed]) -> usize {
-        let concerned = entries.iter().position(|entry| self.concerns(entry.index));
+        let is_alone = |index| self.concerns(index) || self.refusals.concerns(index);
+        let concerned = entries.iter().position(|entry| is_alone(entry.index));
         concerned.map_or(entries.len(), |at| at.max(1))
     }
 
@@ -271,6 +289,7 @@ impl Skips {
             is_unsure: may_have_applied || self.is_on_trial(index),
             failed: failure.filter(|_| !has_applied && !is_covered).map(|(.., at)| at),
             has_hung: self.has_hung && failure.is_some(),
+            lack: self.refusals.lack(index),
             next_skip: self.recorded.keys().copied().find(|skipped| *skipped > index),
         }
     }

@@ -2,7 +2,7 @@
 
 use super::*;
 
-const HELD: Held = Held { floor: 1, seen: 0, protocol: 3 };
+const HELD: Held = Held { floor: 1, seen: 0, last: 7, protocol: 3 };
 
 fn failed(culprit: Culprit) -> Note {
     Note::Failed { first: 7, last: 7, unapplied: 7, culprit }
@@ -106,7 +106,7 @@ fn r35_a_start_refuses_an_entry_that_the_node_has_applied() {
 
 #[test]
 fn r35_the_skips_of_release_0_2_stay_whole() {
-    let old = Held { floor: 7, seen: 7, protocol: 2 };
+    let old = Held { floor: 7, seen: 7, last: 7, protocol: 2 };
     assert_eq!(Skips::new(&[7], &[], old).admit().unwrap().0, [Note::Listed(7)]);
     let (own, upgraded) =
         (Skips::new(&[7], &[], Held { floor: 1, ..old }), Skips::new(&[], &[], old));

@@ -7,8 +7,9 @@
 //! Invariants:
 //! - jobs run in the order they were pushed, except those that a newer snapshot from a peer
 //!   supersedes before they start ([`StoreQueue`]). An `apply` is never cancelled, timed out or
-//!   repeated, except that a replica which stops interrupts SQL that hangs;
-//! - the Store is not called again after it has failed to apply, restore or sync;
+//!   repeated, except that a replica which stops interrupts SQL that hangs, and that one which was
+//!   rolled back for lack of space is repeated (R58);
+//! - the Store is not called again after it has otherwise failed to apply, restore or sync;
 //! - a command is skipped only after the skip is recorded durably, and then in every later run;
 //! - a batch holds whole log entries. An entry counts as applied, and its proposers get their
 //!   replies, only when the Store has returned a result for all of its commands;
@@ -22,6 +23,7 @@
 //!   node. That includes a shutdown of the user's runtime.
 
 pub(crate) mod capture;
+mod commands;
 mod digest;
 #[cfg(feature = "sqlite")]
 mod hangs;
@@ -33,15 +35,16 @@ mod queries;
 pub(crate) mod queue;
 mod recording;
 pub(crate) mod reentry;
+mod refusing;
+mod shortage;
 pub(crate) mod skipping;
 mod slow_calls;
 pub(crate) mod thread;
 mod whole_state;
 
-use std::panic::AssertUnwindSafe;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, mpsc};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -54,14 +57,10 @@ use crate::base::tasks;
 use crate::consensus::node::Boot;
 use crate::consensus::node::effect::{Committed, Job};
 use crate::consensus::node::event::Event;
-use crate::consensus::replica::batch::{Batch, MAX_BATCH, answer, examine};
-use crate::consensus::replica::job_queue::skip_covered;
-use crate::consensus::replica::skip::{self, BY_COMMAND, Held, Skips};
-use crate::consensus::replica::suspects::{Failure, Suspects};
+use crate::consensus::replica::skip::{BY_COMMAND, Held, Skips};
+use crate::consensus::replica::suspects::Suspects;
 use crate::error::{Error, Result};
 use crate::storage::snapshot::dir::SnapshotDir;
-use crate::store::digest::of_last_batch;
-use crate::store::skipping::resumes;
 use crate::store::{Store, wake};
 use crate::types::Index;
 use capture::SnapshotSlot;
@@ -97,6 +96,7 @@ impl Origin {
         let held = Held {
             floor: applied.max(snapshot).max(boot.compacted.index),
             seen: if boot.store_applied.is_some() { 0 } else { boot.hard_state.commit },
+            last,
             protocol: boot.membership.as_ref().map_or(BY_COMMAND, |m| m.protocol),
         };
         let (add, remove) = Skips::new(skip_apply, &found, held).admit()?;
@@ -188,6 +188,7 @@ impl Applier {
             deadline: None,
             skips: Skips::new(&group.config.skip_apply, &found, held),
             suspects,
+            space: shortage::Space::default(),
             notes,
             note_warnings: Throttle::default(),
             queries: JoinSet::new(),
@@ -221,10 +222,9 @@ impl Applier {
     /// Warns if the Store or its runtime has been busy for too long, and cancels a stalled
     /// snapshot. Call it periodically, from a thread that the Store cannot block.
     pub(crate) fn check_progress(self: &Arc<Self>) {
-        // A wait for free space has an alarm of its own. A wait for a thread of the pool is caused
-        // by other Stores, and not by the runtime.
-        let is_excused = || self.disk.is_waiting() || self.is_pooled.load(Ordering::Relaxed);
-        let waits_since = self.queue.waits_since().filter(|_| !is_excused());
+        // A wait for a thread of the pool is caused by other Stores, and not by the runtime.
+        let waits_since =
+            self.queue.waits_since().filter(|_| !self.is_pooled.load(Ordering::Relaxed));
         self.slow_calls.check_progress(waits_since);
         self.slot.check_progress();
         if self.group.loans.is_in_time(|| self.slow_calls.elapsed().unwrap_or(Duration::MAX)) {
@@ -270,7 +270,7 @@ impl Drop for ExitGuard {
 async fn supervise<S: Store>(mut task: Task<S>, mut exit: ExitGuard) -> Option<S> {
     let fatal = exit.applier.group.fatal.clone();
     let ran = match task.run().await {
-        // The node was stopped while it waited for the verdict on a skip, or while SQL hung.
+        // The node was stopped while it waited for space or a verdict, or while SQL hung.
         Ok(()) | Err(Error::ShuttingDown) => Ok(()),
         Err(error) => Err(error),
     };
@@ -297,6 +297,7 @@ struct Task<S> {
     deadline: Option<u64>,
     skips: Skips,
     suspects: Suspects,
+    space: shortage::Space,
     notes: Notes,
     /// Rate-limits the warning that a note (a marker file for later runs) cannot be written.
     note_warnings: Throttle,
@@ -338,92 +339,6 @@ impl<S: Store> Task<S> {
             }
         }
         Ok(())
-    }
-
-    async fn apply(&mut self, mut entries: Vec<Committed>) -> Result<()> {
-        self.drain_queries().await;
-        let mut done = 0;
-        while let Some(first) = entries.get(done) {
-            // A snapshot that arrived meanwhile covers the remaining entries.
-            if self.shared.queue.covers(first.index) {
-                skip_covered(entries.drain(done..));
-                break;
-            }
-            let (index, is_whole) = (first.index, first.protocol < BY_COMMAND);
-            if self.skips.concerns(index) && !self.settle(index, is_whole).await? {
-                continue;
-            }
-            let rest = entries.get_mut(done..).unwrap_or_default();
-            let most = if resumes(&*self.store) {
-                1
-            } else {
-                self.suspects.batch_len(rest).min(MAX_BATCH)
-            };
-            let count = self.skips.batch_len(rest.get(..most).unwrap_or_default());
-            done += self.apply_batch(rest.get_mut(..count).unwrap_or_default()).await?;
-        }
-        self.shared.queue.put_spare(entries);
-        self.note_success().await;
-        Ok(())
-    }
-
-    /// Applies one batch from the front of `entries`, and returns how many entries it held.
-    async fn apply_batch(&mut self, entries: &mut [Committed]) -> Result<usize> {
-        let mut batch =
-            Batch::new(entries, &self.skips.whole, self.applied, self.shared.group.group_id)?;
-        let first = entries.first().map_or(batch.last, |first| first.index);
-        let split =
-            resumes(&*self.store) || self.suspects.splits(first) || self.skips.is_on_trial(first);
-        batch.mark(&self.skips.recorded(first), split);
-        let Batch { proposals, counts, last, bytes } = { batch };
-        self.note_call(first, last).await;
-        let answers = match proposals.first() {
-            None => Ok(Vec::new()),
-            Some(first) => {
-                self.shared.disk.wait_to_apply(bytes, || self.shared.queue.is_closed()).await?;
-                let store = Arc::get_mut(&mut self.store).ok_or_else(still_shared)?;
-                let call = async { store.apply_commands(&proposals).await };
-                let call = AssertUnwindSafe(call).catch_unwind();
-                let (Applier { group, slow_calls, .. }, begin) = (&*self.shared, Instant::now());
-                let answers =
-                    slow_calls.watch("apply", first.context.index, proposals.len(), call).await;
-                group.metrics().apply.record(begin.elapsed());
-                group.metrics().history.applied(proposals.len());
-                answers
-            }
-        };
-        #[cfg(feature = "sqlite")]
-        self.shared.settle_hang()?;
-        let (answers, failure) = examine(&proposals, answers);
-        self.work += proposals.len();
-        let was_called = !proposals.is_empty();
-        drop(proposals);
-        let failed = failure.as_ref().map(|failed| failed.failure.first);
-        #[cfg(feature = "archive")]
-        if let Some(archive) = self.shared.group.archiving() {
-            let count = entries
-                .partition_point(|e| e.index <= last && failed.is_none_or(|at| e.index < at));
-            // The digests of a split entry may cover only a part of it.
-            let digests = if split || failed.is_some() { &[] } else { of_last_batch(&*self.store) };
-            archive.applied(self.shared.group.group_id, &entries[..count], &self.skips, digests);
-        }
-        answer(entries, &counts, answers, &self.skips.whole, failed);
-        if let Some(failed) = failure {
-            let Failure { first, last, .. } = failed.failure;
-            self.shared.group.inbox.complete(Event::StoreFailed { first, last });
-            let remedy = self.note_failure(failed.failure).await;
-            return Err(failed.into_error(remedy));
-        }
-        self.applied = last;
-        if self.skips.is_on_trial(first) {
-            self.note_success().await;
-            return Err(skip::needless(first));
-        }
-        self.report_deadline()?;
-        let digests = if was_called { of_last_batch(&*self.store) } else { &[] };
-        self.shared.group.inbox.applied(last, digests);
-        self.yield_if_busy().await;
-        Ok(counts.len())
     }
 
     /// Call it whenever the state has changed, before the node learns of the new index (R38).

@@ -11,6 +11,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use crate::consensus::replica::skip::ALL;
+use crate::consensus::replica::skip::refusal::Lack;
 use crate::consensus::replica::suspects::Culprit;
 pub(crate) use crate::consensus::replica::suspects::Note;
 use crate::error::StorageError;
@@ -26,6 +27,12 @@ impl Note {
             Self::SkippedCommand { index, position } => format!("skipped-{index}-{position}"),
             Self::SkippedKey(SkippedKey { hash, index, time }) => {
                 format!("skipped-key-{index}-{time}-{hash}")
+            }
+            Self::Refused { index, position } => format!("skip-refused-{index}-{position}"),
+            Self::NoSpace { index, lack: Lack { position, done, is_unapplied, round } } => {
+                let unsure = if is_unapplied { "" } else { "-unsure" };
+                let round = round.map(|round| format!("-{round}")).unwrap_or_default();
+                format!("apply-no-space-{index}-{position}-{done}{round}{unsure}")
             }
             Self::Listed(index) => format!("skip-listed-{index}"),
             Self::Unsettled { first, last } => format!("skip-unsettled-{first}-{last}"),
@@ -52,6 +59,12 @@ impl Note {
         let numbers: Vec<Index> = name.split('-').filter_map(|part| part.parse().ok()).collect();
         let [first, last, third, fourth] = [0, 1, 2, 3].map(|at| numbers.get(at).map_or(0, |n| *n));
         let failed = |culprit| Self::Failed { first, last, unapplied: third, culprit };
+        let lack = Lack {
+            position: last as u32,
+            done: third as u32,
+            is_unapplied: !name.ends_with("-unsure"),
+            round: numbers.get(3).map(|round| *round as u32),
+        };
         // A number that is too large for a position changes the name, and so matches no note.
         let candidates = [
             Self::Skipped(first),
@@ -59,6 +72,8 @@ impl Note {
             Self::SkippedCommand { index: first, position: last as u32 },
             Self::SkippedKey(SkippedKey { index: first, time: last, hash: third }),
             Self::Listed(first),
+            Self::Refused { index: first, position: last as u32 },
+            Self::NoSpace { index: first, lack },
             Self::Unsettled { first, last },
             Self::Applying { first, last },
             failed(Culprit::Unknown),
@@ -164,6 +179,8 @@ pub(crate) fn skipped(notes: &[Note]) -> BTreeSet<Index> {
         Note::Skipped(index) | Note::SkippedCommand { index, .. } => Some(*index),
         Note::SkippedKey(_)
         | Note::Listed(_)
+        | Note::Refused { .. }
+        | Note::NoSpace { .. }
         | Note::Unsettled { .. }
         | Note::Applying { .. }
         | Note::Failed { .. } => None,

@@ -3,6 +3,7 @@
 //! Pushing never blocks, and wakes the task only if the queue was empty. Jobs that are pushed after
 //! [`StoreQueue::close`] are dropped; the task still takes the earlier ones.
 
+use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::mem;
 use std::sync::{Mutex, MutexGuard};
@@ -33,6 +34,8 @@ struct State {
     waker: Option<Waker>,
     /// The emptied list of the last small apply, on its way back to the node.
     spare: Vec<Committed>,
+    /// While the Store waits for disk space: the queries, which overtake the other jobs.
+    overtaking: Option<VecDeque<Job>>,
 }
 
 /// Unlocks the queue, and wakes the task.
@@ -62,6 +65,12 @@ impl StoreQueue {
         let mut state = lock(&self.state);
         if state.closed {
             return Default::default();
+        }
+        if let Some(overtaking) = &mut state.overtaking {
+            let (queries, others): (Vec<_>, Vec<_>) =
+                jobs.into_iter().partition(|job| matches!(job, Job::Query(_)));
+            overtaking.extend(queries);
+            return (state.jobs.push(others), state.waker.take());
         }
         let was_empty = state.jobs.is_empty();
         let superseded = state.jobs.push(jobs);
@@ -102,6 +111,35 @@ impl StoreQueue {
             state.since = (!state.jobs.is_empty()).then(Instant::now);
             Poll::Ready(job)
         })
+    }
+
+    /// From now on, only [`StoreQueue::next_query`] returns queries.
+    pub(super) fn begin_overtaking(&self) {
+        let mut state = lock(&self.state);
+        state.overtaking = Some(state.jobs.take_queries());
+        // A wait for free space has an alarm of its own.
+        state.since = None;
+    }
+
+    /// Returns None when the queue is closed. Cancel safe.
+    pub(super) fn next_query(&self) -> impl Future<Output = Option<Job>> {
+        poll_fn(|context| {
+            let mut state = lock(&self.state);
+            let query = state.overtaking.as_mut().and_then(VecDeque::pop_front);
+            if query.is_none() && !state.closed {
+                state.waker = Some(context.waker().clone());
+                return Poll::Pending;
+            }
+            Poll::Ready(query)
+        })
+    }
+
+    /// Queues this query and the remaining ones behind all jobs, and so behind those that they need.
+    pub(super) fn end_overtaking(&self, query: Job) {
+        let mut state = lock(&self.state);
+        let rest = state.overtaking.take().into_iter().flatten();
+        // A query supersedes nothing.
+        drop(state.jobs.push(rest.chain([query])));
     }
 
     /// When the queue last made progress. None if it is empty.

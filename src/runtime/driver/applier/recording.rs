@@ -1,5 +1,7 @@
 //! Writes the [`Note`]s about calls of the Store: a replay before it, and a failure after it.
 
+use std::io::ErrorKind::{QuotaExceeded, StorageFull};
+
 use slog::warn;
 
 use super::notes::Note;
@@ -90,16 +92,15 @@ impl<S: Store> Task<S> {
 }
 
 impl Applier {
-    /// Runs work on a blocking thread. While the process has no free file descriptor, it is retried
-    /// until the node stops.
+    /// Runs work on a blocking thread. While the process has no free file descriptor, or the disk no
+    /// space, it is retried until the node stops.
     pub(super) async fn on_disk_with_retry<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> Result<T, StorageError> + Clone + Send + 'static,
     ) -> Result<T> {
         loop {
             match on_disk(work.clone()).await {
-                Err(Error::Storage(error))
-                    if error.is_out_of_files() && !self.queue.is_closed() => {}
+                Err(Error::Storage(error)) if is_shortage(&error) && !self.queue.is_closed() => {}
                 ended => return ended,
             }
             clock::sleep(resources::RETRY).await;
@@ -107,7 +108,12 @@ impl Applier {
     }
 }
 
-async fn on_disk<T: Send + 'static>(
+fn is_shortage(error: &StorageError) -> bool {
+    let StorageError::Io { source, .. } = error else { return false };
+    error.is_out_of_files() || matches!(source.kind(), StorageFull | QuotaExceeded)
+}
+
+pub(super) async fn on_disk<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, StorageError> + Send + 'static,
 ) -> Result<T> {
     Ok(tasks::blocking(work)

@@ -17,16 +17,19 @@ use crate::base::lock::lock;
 use crate::base::pb::{self, outcome, response};
 use crate::base::tasks::join_all;
 use crate::call::reply::clock::sleep;
+use crate::consensus::node::envelope::Decision;
 use crate::consensus::replica::outcomes;
 use crate::consensus::replica::skip::{ALL, Poll, Positions, Skips, Standing, Verdict};
 use crate::error::{Error, Leader, Result};
 use crate::runtime::driver::replica_handle::{ReplicaHandle, wrong_receiver};
 use crate::status::alarm::Kind;
 use crate::store::Store;
+use crate::store::skipping::WAKE;
 use crate::types::{Index, Member, MemberRole};
 
 /// A question is this order, the index of the entry and the raft id of the receiver, as u64 LE.
-/// After members have swapped addresses, the answer of one must not count for another.
+/// After members have swapped addresses, the answer of one must not count for another. A
+/// [`Decision`] may follow, for whichever member leads.
 const QUESTION: &[u8] = b"standing ";
 /// For how many election timeouts a skip waits for members that do not answer. Afterwards a quorum
 /// is enough.
@@ -36,27 +39,33 @@ const PATIENCE: u32 = 3;
 /// started yet.
 pub(crate) fn answer(group: &ReplicaHandle, order: &[u8]) -> Option<response::Kind> {
     let (index, to) = order.strip_prefix(QUESTION)?.split_first_chunk()?;
+    let (to, proposed) = to.split_first_chunk()?;
     let (index, (_, me)) = (Index::from_le_bytes(*index), group.view().cluster()?);
-    if to != me.to_le_bytes() {
+    if *to != me.to_le_bytes() {
         return Some(response::Kind::Refused(outcomes::refuse(&wrong_receiver(), None)));
+    }
+    if let Some(decision) = Decision::decode(proposed) {
+        group.propose_decision(decision);
     }
     // The index is read first: a skip is published before the Store moves past its entry.
     let applied = group.status.borrow().applied;
-    let standing = lock(&group.skips).as_ref()?.standing(index, applied);
+    let standing = lock(&group.failures.skips).as_ref()?.standing(index, applied);
     let outcome =
         pb::Outcome { index, kind: Some(outcome::Kind::Reply(standing.encode_to_vec().into())) };
     Some(response::Kind::Proposed(pb::Proposed { outcomes: vec![outcome] }))
 }
 
 /// None if the member does not answer, or runs an older release.
-async fn ask(
+pub(super) async fn ask(
     group: &ReplicaHandle,
     member: &Member,
     index: Index,
+    proposed: Option<Decision>,
     timeout: Duration,
 ) -> Option<Standing> {
     let to = member.raft_id.to_le_bytes();
-    let order = Bytes::from([QUESTION, &index.to_le_bytes(), &to].concat());
+    let proposed = proposed.map(Decision::encode).unwrap_or_default();
+    let order = Bytes::from([QUESTION, &index.to_le_bytes(), &to, &proposed].concat());
     let member = group.view().reach(Leader { id: member.node_id, addr: member.addr.clone() });
     let request = pb::Request { order, ..pb::Request::default() };
     let answer = group.send(&member, request, timeout).await;
@@ -81,7 +90,7 @@ async fn poll(group: &ReplicaHandle, skips: &Skips, index: Index, is_patient: bo
         true => group.config.election_timeout(),
         false => group.config.heartbeat,
     };
-    let asked: Vec<_> = others.iter().map(|m| ask(group, m, index, timeout(m))).collect();
+    let asked: Vec<_> = others.iter().map(|m| ask(group, m, index, None, timeout(m))).collect();
     let mut poll = Poll { own, voters, ..Poll::default() };
     for (other, answer) in others.iter().zip(join_all(asked).await) {
         match answer {
@@ -94,10 +103,19 @@ async fn poll(group: &ReplicaHandle, skips: &Skips, index: Index, is_patient: bo
     poll
 }
 
+/// A position, for the log.
+pub(super) fn name_of(position: u32) -> String {
+    match position {
+        ALL => "all".to_owned(),
+        WAKE => "wake".to_owned(),
+        command => command.to_string(),
+    }
+}
+
 impl<S: Store> Task<S> {
     /// Lets the node answer questions with the current state of `self.skips`.
     pub(super) fn publish_skips(&self) {
-        *lock(&self.shared.group.skips) = Some(self.skips.clone());
+        *lock(&self.shared.group.failures.skips) = Some(self.skips.clone());
     }
 
     /// Decides which commands of the next entry are skipped, and records them. Returns false if a
@@ -126,7 +144,7 @@ impl<S: Store> Task<S> {
             self.publish_skips();
         }
         for position in positions {
-            let command = if position == ALL { "all".to_owned() } else { position.to_string() };
+            let command = name_of(position);
             warn!(self.shared.group.logger, "a command is skipped by Config::skip_apply, now and at every later start";
                 "index" => index, "command" => command);
         }
@@ -163,7 +181,7 @@ impl<S: Store> Task<S> {
         Ok(None)
     }
 
-    async fn write_notes(&self, add: Vec<Note>, remove: Vec<Note>) -> Result<()> {
+    pub(super) async fn write_notes(&self, add: Vec<Note>, remove: Vec<Note>) -> Result<()> {
         let notes = self.notes.clone();
         self.shared.on_disk_with_retry(move || notes.change(&add, &remove)).await
     }

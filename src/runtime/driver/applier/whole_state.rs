@@ -3,6 +3,7 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Instant;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -10,6 +11,7 @@ use slog::{info, warn};
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 
+use super::shortage::Shortage;
 use super::{Applier, Task, still_shared};
 use crate::base::lock::lock;
 use crate::base::tasks;
@@ -124,8 +126,15 @@ impl<S: Store> Task<S> {
         let store = Arc::get_mut(&mut self.store).ok_or_else(still_shared)?;
         let call = async { Ok((store.sync_through(index).await?, store.applied())) };
         let call = AssertUnwindSafe(call).catch_unwind();
-        match check_sync(index, self.shared.slow_calls.watch("sync_through", index, 0, call).await)?
+        let synced = self.shared.slow_calls.watch("sync_through", index, 0, call).await;
+        if let Ok(Err(error)) = &synced
+            && let Some(lack) = self.lack_in(error)
         {
+            let reason = self.shared.disk.describe(lack.needed);
+            self.shared.group.inbox.complete(Event::SnapshotFailed { reason });
+            return Ok(());
+        }
+        match check_sync(index, synced)? {
             true => self.report_sync(position),
             false => self.shared.group.inbox.complete(Event::SyncDeclined),
         }
@@ -168,6 +177,7 @@ impl<S: Store> Task<S> {
         let position @ Position { index, term } = meta.position;
         self.skips.restore(index);
         self.publish_skips();
+        self.forget_lacks(index).await?;
         let open = move |dir: &SnapshotDir| dir.open_snapshot(position)?.verified();
         match self.restore(index, open, Snapshot::of_replica).await? {
             Restored::Whole(size) => {
@@ -230,6 +240,24 @@ impl<S: Store> Task<S> {
         label: fn(Snapshot) -> Snapshot,
     ) -> Result<Restored> {
         self.drain_queries().await;
+        loop {
+            match self.try_restore(index, open, label).await? {
+                Ok(restored) => return Ok(restored),
+                Err(shortage) => Box::pin(self.await_room(index, shortage)).await?,
+            }
+            if self.shared.queue.covers(index) {
+                return Ok(Restored::Superseded);
+            }
+        }
+    }
+
+    async fn try_restore(
+        &mut self,
+        index: Index,
+        open: impl Fn(&SnapshotDir) -> Result<SnapshotReader, StorageError> + Copy + Send + 'static,
+        label: fn(Snapshot) -> Snapshot,
+    ) -> Result<Result<Restored, Shortage>> {
+        let begin = Instant::now();
         let dir = self.shared.snapshots.clone();
         let is_in_memory = dir.is_in_memory();
         let opened = match is_in_memory {
@@ -238,24 +266,33 @@ impl<S: Store> Task<S> {
         };
         let reader = match opened {
             Err(Error::Storage(_)) if self.shared.queue.covers(index) => {
-                return Ok(Restored::Superseded);
+                return Ok(Ok(Restored::Superseded));
             }
             opened => opened?,
         };
         let size = reader.meta().size;
-        self.shared.disk.wait_to_restore(size, || self.shared.queue.is_closed()).await?;
+        if let Some(shortage) = self.shared.predict_shortage(self.shared.disk.cost_of_restore(size))
+        {
+            return Ok(Err(shortage));
+        }
         let mut snapshot = label(Snapshot::new(index, size, reader.into_body()));
         snapshot.is_in_memory = is_in_memory;
         let store = Arc::get_mut(&mut self.store).ok_or_else(still_shared)?;
         let call = AssertUnwindSafe(async { store.restore_from(&mut snapshot).await });
         let restored = self.shared.slow_calls.watch("restore", index, 0, call.catch_unwind()).await;
-        if let Err(failed) = check_restore(&snapshot, restored) {
-            return Ok(Restored::Failed(failed));
+        if let Ok(Err(error)) = &restored
+            && let Some(lack) = self.lack_in(error)
+        {
+            return Ok(Err(self.shared.shortage_after(begin.elapsed(), lack.needed)));
         }
+        if let Err(failed) = check_restore(&snapshot, restored) {
+            return Ok(Ok(Restored::Failed(failed)));
+        }
+        self.end_wait();
         self.applied = index;
         self.report_deadline()?;
         let dropped = self.store.internals().and_then(|internals| internals.dropped_fields());
         self.shared.group.set_alarm(Kind::FieldsDropped, dropped);
-        Ok(Restored::Whole(size))
+        Ok(Ok(Restored::Whole(size)))
     }
 }

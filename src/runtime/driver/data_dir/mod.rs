@@ -236,7 +236,11 @@ impl Opened {
             Ok(Envelope::Commands(body, _)) => !body.is_empty(),
             Ok(Envelope::Replace(_) | Envelope::Wake(_)) | Err(_) => true,
             Ok(
-                Envelope::Empty | Envelope::Membership(_) | Envelope::Raise(_) | Envelope::Time(_),
+                Envelope::Empty
+                | Envelope::Membership(_)
+                | Envelope::Raise(_)
+                | Envelope::Time(_)
+                | Envelope::Decision(_),
             ) => false,
         };
         let mut entries = self.recovered.entries.iter().filter(|e| e.kind == EntryKind::Normal);

@@ -75,11 +75,12 @@ impl ReplicaHandle {
         Err(Error::NotReady { reason })
     }
 
-    /// The details of a hung command and of a failed migration, which a summary leaves out.
+    /// The details of a hung command, a failed migration and a full disk, which a summary leaves out.
     #[cfg(feature = "groups")]
     pub(crate) fn database_details(&self) -> String {
         let raised = lock(&self.alarms.raised);
-        let details = [Kind::CommandHangs, Kind::MigrationFailed].map(|kind| raised.get(&kind));
+        let kinds = [Kind::CommandHangs, Kind::MigrationFailed, Kind::StoreDiskFull];
+        let details = kinds.map(|kind| raised.get(&kind));
         details.into_iter().flatten().flat_map(|detail| [": ", detail]).collect()
     }
 

@@ -9,6 +9,7 @@ mod alarms;
 pub(crate) mod archiving;
 #[cfg(feature = "sqlite")]
 pub(crate) mod database;
+mod failures;
 pub(crate) mod further;
 mod idempotency;
 pub(crate) mod link;
@@ -34,7 +35,6 @@ use crate::config::Checks;
 use crate::consensus::node::event::{Applied, Event, Freshness, Read};
 use crate::consensus::replica::forward;
 use crate::consensus::replica::input::Stop;
-use crate::consensus::replica::skip::Skips;
 use crate::error::{Error, Leader, Result};
 use crate::runtime::host::{Host, Phase, Scope};
 use crate::status::comparison::Replicas;
@@ -91,8 +91,7 @@ pub(crate) struct ReplicaHandle {
     pub(crate) unkept_at: AtomicU64,
     /// The snapshot directory. None until the node runs.
     pub(crate) snapshots: OnceLock<SnapshotDir>,
-    /// What the apply task knows about skipped entries. None until it runs.
-    pub(crate) skips: Mutex<Option<Skips>>,
+    pub(crate) failures: failures::Failures,
     pub(crate) staging: Staging,
     #[cfg(feature = "archive")]
     pub(crate) archive: OnceLock<Arc<dyn archiving::Archiving>>,
@@ -148,7 +147,7 @@ impl ReplicaHandle {
             checks: Mutex::default(),
             snapshot_handover: AtomicBool::new(true),
             snapshots: OnceLock::new(),
-            skips: Mutex::default(),
+            failures: failures::Failures::default(),
             capture_failed: AtomicBool::new(false),
             unkept_at: AtomicU64::new(0),
             staging: Staging::default(),

@@ -27,6 +27,8 @@ pub(crate) trait Backend: Replicated + Sized {
 
     fn link(&self) -> &Link<Self::Readers>;
 
+    fn frees_space(command: &Self::Command) -> bool;
+
     /// The file descriptors of an open database that has had this many views at once.
     fn descriptors(views: usize) -> usize;
 

@@ -16,6 +16,8 @@ use crate::state::typed::codec::encode_reply;
 use crate::state::typed::{Codec, decode_command, lost_reply, wake};
 use crate::store::digest::ReplyDigests;
 use crate::store::durable::Mark;
+use crate::store::skipping::WAKE;
+use crate::store::space::{OutOfSpace, Room};
 use crate::store::wake::Journal;
 use crate::store::{Command, Context, panic_text};
 use crate::types::Index;
@@ -30,6 +32,16 @@ pub(super) struct Progress {
     pub(super) journal: Journal,
     /// Why `next_wake` was refused, or the last wake while the deadline stays due.
     pub(super) refused_wake: Option<String>,
+}
+
+/// How far a batch has come, also if it has failed.
+#[derive(Default)]
+pub(super) struct Reached {
+    /// The outcomes of the committed commands, and their mark.
+    pub(super) outcomes: Vec<Outcome>,
+    pub(super) mark: Option<Mark>,
+    /// The position in its entry of the command or the wake that is running.
+    pub(super) position: Option<u32>,
 }
 
 impl Progress {
@@ -62,18 +74,22 @@ impl Progress {
         Ok(false)
     }
 
+    /// Forgets the last batch, except for this entry: the calls for a split one are reported together.
+    pub(super) fn begin(&mut self, index: Option<Index>) {
+        self.journal.begin(index);
+        self.replies.keep_only(index.unwrap_or(0));
+    }
+
     /// Applies and commits a batch.
     pub(super) fn apply<T: Backend, C: Codec>(
         &mut self,
         writer: &mut T::Writer,
         batch: &[Command<'_>],
         mark: Mark,
-    ) -> Result<Vec<Outcome>> {
-        // The calls for a split entry are reported together.
-        if self.journal.begin(batch) {
-            self.replies.clear();
-        }
-        let (mut refused, mut all, mut rest) = (BTreeMap::new(), Vec::new(), batch);
+        reached: &mut Reached,
+    ) -> Result<()> {
+        let mut refused = BTreeMap::new();
+        let mut rest = batch;
         loop {
             let mut attempt = Attempt {
                 tx: writer.begin()?,
@@ -82,22 +98,27 @@ impl Progress {
                 outcomes: Vec::new(),
                 is_repeated: false,
                 refused: &mut refused,
+                position: &mut reached.position,
             };
             if !attempt.apply_batch::<T, C>(rest)? {
                 continue;
             }
             let Attempt { mut tx, progress, keys, outcomes, .. } = attempt;
             let (done, left) = rest.split_at(outcomes.len());
+            reached.position = None;
             keys.save(&mut tx)?;
-            match done.last().zip(left.first()) {
-                Some((last, next)) => tx.commit_part(mark.between(&last.context, &next.context))?,
+            let split = done.last().zip(left.first());
+            let part = split.map(|(last, next)| mark.between(&last.context, &next.context));
+            match part {
+                Some(part) => tx.commit_part(part)?,
                 None => tx.commit(mark, false)?,
             }
+            reached.mark = part.or(Some(mark));
             (*self, rest) = (progress, left);
-            all.extend(outcomes);
+            reached.outcomes.extend(outcomes);
             refused.clear();
             if rest.is_empty() {
-                return Ok(all);
+                return Ok(());
             }
         }
     }
@@ -121,6 +142,8 @@ struct Attempt<'a, X> {
     is_repeated: bool,
     /// The refusals that have aborted earlier attempts.
     refused: &'a mut BTreeMap<Step, String>,
+    /// [`Reached::position`].
+    position: &'a mut Option<u32>,
 }
 
 impl<X> Attempt<'_, X> {
@@ -134,12 +157,18 @@ impl<X> Attempt<'_, X> {
             let Context { protocol, time, .. } = first.context;
             self.tx.begin_entry(&first.context)?;
             if let Some(context) = self.progress.journal.wake_before(first, self.progress.deadline)
-                && !self.wake::<T, C>(context)?
             {
-                return Ok(false);
+                *self.position = Some(WAKE);
+                match wake::withheld(first, self.progress.deadline) {
+                    Some(reason) => self.progress.refused_wake = Some(reason.to_owned()),
+                    None if self.wake::<T, C>(context)? => self.check_space::<T>(first)?,
+                    None => return Ok(false),
+                }
             }
             for (count, command) in (1..).zip(entry) {
+                *self.position = Some(command.context.offset);
                 let Some(outcome) = self.apply_once::<T, C>(command)? else { return Ok(false) };
+                self.check_space::<T>(command)?;
                 self.outcomes.push(outcome);
                 let may_split = count < entry.len() && protocol >= DATABASE_RULES;
                 if may_split && self.tx.should_commit(self.is_repeated) {
@@ -158,13 +187,24 @@ impl<X> Attempt<'_, X> {
         Ok(true)
     }
 
+    fn check_space<T: Backend>(&mut self, command: &Command<'_>) -> Result<()>
+    where
+        X: Transaction<T>,
+    {
+        if command.room == Room::Ample { Ok(()) } else { self.tx.check_space() }
+    }
+
     /// Runs `wake`. A refusal leaves the deadline due, so that a command can remove its cause (R38).
     /// Returns false if the transaction is aborted.
     fn wake<T: Backend, C: Codec>(&mut self, context: Context) -> Result<bool>
     where
         X: Transaction<T>,
     {
-        let (step, failed) = (Step::Wake(context.index), |why| wake::failed(context.index, why));
+        let step = Step::Wake(context.index);
+        let failed = |error: Error| match OutOfSpace::find(&error) {
+            Some(_) => error,
+            None => wake::failed(context.index, format!("wake failed: {error}")),
+        };
         self.is_repeated |= self.refused.contains_key(&step);
         let wake = || match call::<T, _, _>(&mut self.tx, |tx| tx.wake(&context)) {
             // If `wake` leaves a state on which `next_wake` fails, no command must be blamed.
@@ -177,8 +217,8 @@ impl<X> Attempt<'_, X> {
         let outcome = match self.refused.get(&step) {
             Some(reason) => Err(reason.clone()),
             None => catch_unwind(AssertUnwindSafe(wake))
-                .map_err(|panic| failed(format!("wake panicked: {}", panic_text(&*panic))))?
-                .map_err(|error| failed(format!("wake failed: {error}")))?,
+                .map_err(|panic| wake::panicked(&context, &panic_text(&*panic)))?
+                .map_err(failed)?,
         };
         self.progress.refused_wake = outcome.as_ref().err().cloned();
         match outcome {

@@ -3,7 +3,7 @@
 //! Invariants:
 //! - The commands of a batch, the replies for their keys and the mark are committed together.
 //! - Only a refusal becomes a reply. Any other error, and a command that does not decode, stops the
-//!   node, and nothing of its transaction is committed.
+//!   node, and nothing of its transaction is committed. A lack of space only rolls it back (R58).
 //! - What an entry does depends only on the state before it, not on how entries are batched.
 
 mod backend;
@@ -22,7 +22,7 @@ use std::fmt;
 use std::marker::PhantomData;
 use std::net::ToSocketAddrs;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::SystemTime;
 
 use slog::Logger;
@@ -39,10 +39,11 @@ use crate::store::Command;
 use crate::store::demands::Demands;
 use crate::store::digest::{DigestView, Internals, ReplyDigests};
 use crate::store::durable::{Durable, DurableStore, Mark};
+use crate::store::space::{OutOfSpace, Room};
 use crate::store::stream::{BoxError, Capture, Snapshot};
 use crate::store::wake::Journal;
 pub(crate) use backend::{Backend, Readers, Records, Transaction, View, ViewOf, Writer};
-use batch::Progress;
+use batch::{Progress, Reached};
 pub(crate) use budget::Budget;
 use budget::{Account, Lease};
 pub use convert::OldState;
@@ -56,7 +57,7 @@ pub(crate) use reserved::{propose_first, propose_reserved};
 pub(crate) use turns::Interrupt;
 
 /// The commands of a backend begin with these bytes. No MessagePack or JSON value does.
-const RESERVED: &[u8] = b"\xc1\x00raftline.database:";
+pub(crate) const RESERVED: &[u8] = b"\xc1\x00raftline.database:";
 
 /// The reply to a command, or the text of its refusal.
 pub(crate) type Outcome = Result<Vec<u8>, String>;
@@ -70,6 +71,8 @@ pub struct Database<T: Backend, C = MessagePack> {
     files: Arc<Files<T>>,
     directory: PathBuf,
     progress: Progress,
+    /// `Config::disk_reserve`.
+    reserve: OnceLock<u64>,
     /// None until [`Durable::answering_queries`].
     answer: Option<AnswerBytes<T>>,
     codec: PhantomData<C>,
@@ -92,7 +95,14 @@ pub(crate) fn store<T: Backend, C: Codec>(
     let progress = Progress::at::<T>(mark, &mut writer)?;
     let (files, directory) = (Files::new(readers, writer, mark), directory.to_owned());
     files.pool.report_wake(progress.refused_wake.as_deref());
-    Durable::new(Database { files, directory, progress, answer: None, codec: PhantomData })
+    Durable::new(Database {
+        files,
+        directory,
+        progress,
+        reserve: OnceLock::new(),
+        answer: None,
+        codec: PhantomData,
+    })
 }
 
 /// Opens a database once the budget has room for it. From then on it may be closed between uses.
@@ -165,21 +175,64 @@ impl<T: Backend> Frozen<T> {
     }
 }
 
+/// Makes a change that leaves `free` bytes on the disk. The caller holds a lease.
+fn write<T: Backend>(
+    files: &Files<T>,
+    free: u64,
+    change: impl FnOnce(&mut T::Writer) -> Result<(), BoxError>,
+) -> Result<(), BoxError> {
+    files.with_writer(|writer| {
+        writer.keep_free(free);
+        let changed = change(writer);
+        if changed.as_ref().is_err_and(|error| OutOfSpace::find(&**error).is_some()) {
+            writer.recover()?;
+        }
+        changed
+    })
+}
+
+/// What a write must leave of the reserve. A leader refuses commands before that, unless they write
+/// far more than their own size.
+fn kept_free(reserve: &OnceLock<u64>, room: Room) -> u64 {
+    let quarter = reserve.get().map_or(0, |bytes| bytes / 4);
+    if room == Room::Reserve { quarter } else { 3 * quarter }
+}
+
 impl<T: Backend, C: Codec> DurableStore for Database<T, C> {
     fn mark(&self) -> Result<Option<Mark>, BoxError> {
         Ok(*lock(&self.files.mark))
     }
 
     fn apply(&mut self, batch: &[Command<'_>], mark: Mark) -> Result<Vec<Outcome>, BoxError> {
-        let (_lease, _applying) = (self.files.pool.lease(None)?, self.files.pool.begin_apply());
+        let is_unchanged = *lock(&self.files.mark) == Some(mark) || mark.index() == 0;
+        let Some(entry) = batch
+            .first()
+            .map(|first| first.context.index)
+            .or((!is_unchanged).then(|| mark.index()))
+        else {
+            // An entry of which all is refused must need no space.
+            self.progress.begin(None);
+            return Ok(Vec::new());
+        };
+        self.progress.begin(Some(entry));
+        let _lease = self.files.pool.lease(None)?;
+        let _applying = self.files.pool.begin_apply();
         let was_refused = self.progress.refused_wake.is_some();
-        let outcomes =
-            self.files.with_writer(|writer| self.progress.apply::<T, C>(writer, batch, mark))?;
-        *lock(&self.files.mark) = Some(mark);
+        let free =
+            kept_free(&self.reserve, batch.first().map_or(Room::Reserve, |first| first.room));
+        let mut reached = Reached::default();
+        let applied = write(&self.files, free, |writer| {
+            Ok(self.progress.apply::<T, C>(writer, batch, mark, &mut reached)?)
+        });
+        if reached.mark.is_some() {
+            *lock(&self.files.mark) = reached.mark;
+        }
         if was_refused || self.progress.refused_wake.is_some() {
             self.files.pool.report_wake(self.progress.refused_wake.as_deref());
         }
-        Ok(outcomes)
+        let Err(error) = applied else { return Ok(reached.outcomes) };
+        let Some(&OutOfSpace { needed, .. }) = OutOfSpace::find(&*error) else { return Err(error) };
+        Err(OutOfSpace { needed, position: reached.position, committed: reached.outcomes }.into())
     }
 
     fn query(&self, query: &[u8]) -> Result<Vec<u8>, BoxError> {
@@ -203,7 +256,8 @@ impl<T: Backend, C: Codec> DurableStore for Database<T, C> {
         let _lease = self.files.pool.lease(None)?;
         // A restore may open further files, and cannot be repeated.
         self.files.pool.budget().map(|budget| budget.await_descriptors(None)).transpose()?;
-        self.files.with_writer(|writer| writer.restore(snapshot, mark))?;
+        let free = kept_free(&self.reserve, Room::Reserve);
+        write(&self.files, free, |writer| writer.restore(snapshot, mark))?;
         *lock(&self.files.mark) = Some(mark);
         self.progress = self.files.with_writer(|writer| Progress::at::<T>(Some(mark), writer))?;
         self.files.pool.report_wake(self.progress.refused_wake.as_deref());
@@ -212,7 +266,7 @@ impl<T: Backend, C: Codec> DurableStore for Database<T, C> {
 
     fn sync_through(&mut self, mark: Mark) -> Result<bool, BoxError> {
         let _lease = self.files.pool.lease(None)?;
-        self.files.with_writer(|writer| writer.begin()?.commit(mark, true))?;
+        write(&self.files, 0, |writer| Ok(writer.begin()?.commit(mark, true)?))?;
         *lock(&self.files.mark) = Some(mark);
         Ok(true)
     }
@@ -240,6 +294,10 @@ impl<T: Backend, C: Codec> DurableStore for Database<T, C> {
 
     fn internals(&self) -> Option<&dyn Internals> {
         Some(self)
+    }
+
+    fn frees_space(command: &[u8]) -> bool {
+        decode_as::<T::Command, C>(Subject::Message, command).is_ok_and(|c| T::frees_space(&c))
     }
 
     fn check(command: &[u8]) -> Result<(), BoxError> {
@@ -279,6 +337,10 @@ impl<T: Backend, C: Codec> Internals for Database<T, C> {
     #[cfg(feature = "archive")]
     fn typed_handle(&self, mailbox: &dyn std::any::Any) -> Option<Box<dyn std::any::Any>> {
         Some(Box::new(Reader::of(self).handle(mailbox.downcast_ref().cloned()?)))
+    }
+
+    fn set_reserve(&self, bytes: u64) {
+        self.reserve.get_or_init(|| bytes);
     }
 
     fn demands(&self) -> Demands {

@@ -94,12 +94,11 @@ async fn a_wait_for_free_space_is_not_blamed_on_the_runtime() {
     rig.begun().await;
     let second = rig.apply(3, &["b"]);
     tokio::time::sleep(LONG).await;
-    assert!(rig.applier.queue.waits_since().is_some());
     rig.applier.check_progress();
-    assert_eq!(*warnings.0.lock().unwrap(), [""; 0]);
+    assert_eq!(*warnings.0.lock().unwrap(), ["this node is unavailable"]);
     rig.disk.set_capacity(None);
     assert_eq!(answers(second).await, [(3, "b=2".into())]);
-    assert!(!rig.applier.disk.is_waiting());
+    assert_eq!(*rig.applier.group.failures.wait.lock().unwrap(), None);
 }
 
 /// Nobody polls the apply task: its runtime is blocked.

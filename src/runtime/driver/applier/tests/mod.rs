@@ -246,7 +246,7 @@ pub(crate) fn new_notes() -> Notes {
 
 /// A start with nothing to replay.
 pub(crate) fn origin(applied: Index, notes: &Notes) -> Origin {
-    let held = Held { floor: applied, seen: 0, protocol: 3 };
+    let held = Held { floor: applied, seen: 0, last: applied, protocol: 3 };
     Origin { applied, last: applied, notes: notes.clone(), found: notes.read().unwrap(), held }
 }
 
@@ -270,6 +270,7 @@ fn entry(index: Index, commands: &[&str]) -> (Committed, Vec<Waiter<Applied>>) {
             time: 0,
             protocol: 3,
             is_suspect: false,
+            program: 0,
             data: body(commands),
             replies,
         },

@@ -16,13 +16,14 @@ use super::ReplicaHandle;
 use crate::base::lock::lock;
 use crate::base::pb::{self, outcome, response};
 use crate::error::Result;
-#[cfg(feature = "groups")]
-use crate::types::Index;
 use calls::Calls;
 
 /// Asks a member for the migrations of its program. The raft id of the receiver follows, as u64 LE.
 /// It is the `order` of an `Info` request, which earlier releases ignore.
 pub(crate) const KNOWN_MIGRATIONS: &[u8] = b"migrations ";
+
+/// Whether a disk has become large enough for another attempt.
+pub(crate) type HasRoom = Box<dyn Fn() -> bool + Send>;
 
 /// The migrations of a replica.
 #[async_trait]
@@ -41,6 +42,9 @@ pub(crate) trait Schema: Send + Sync {
 
     /// Proposes each migration once it is due, while it holds the `turn` of its node.
     async fn maintain(&self, turn: &tokio::sync::Mutex<()>) -> Infallible;
+
+    /// The log has refused this command for lack of space. If it is a migration, that has failed.
+    fn on_refused(&self, command: &[u8], has_room: HasRoom);
 
     /// Allows one more attempt at a migration that has failed. Returns false if none has.
     fn allow_retry(&self) -> bool;
@@ -62,9 +66,6 @@ pub(crate) struct Database {
     parts: OnceLock<(Weak<dyn Schema>, Arc<Calls>)>,
     attached: Notify,
     allowed: Mutex<Option<Allowed>>,
-    /// The entries that the operator wants to skip, while one of them is being applied.
-    #[cfg(feature = "groups")]
-    skip: (Mutex<Vec<Index>>, Notify),
 }
 
 /// The futures of public calls are `Sync`, and those of requests to members are not.
@@ -104,28 +105,6 @@ impl Database {
         }
         let Some(schema) = self.schema() else { return pending().await };
         schema.maintain(turn).await
-    }
-
-    /// Carries out `raftctl retry` for a replica that runs. Returns whether that has an effect.
-    #[cfg(feature = "groups")]
-    pub(crate) fn retry(&self, skip: &[Index]) -> bool {
-        if skip.is_empty() {
-            return self.schema().is_some_and(|schema| schema.allow_retry());
-        }
-        let command = self.calls().and_then(|calls| calls.running()?.command);
-        let is_listed = command.is_some_and(|(index, _)| skip.contains(&index));
-        if is_listed {
-            *lock(&self.skip.0) = skip.to_vec();
-            self.skip.1.notify_one();
-        }
-        is_listed
-    }
-
-    /// Waits until the replica is to start again, and returns the entries that it may skip then.
-    #[cfg(feature = "groups")]
-    pub(crate) async fn skip_requested(&self) -> Vec<Index> {
-        self.skip.1.notified().await;
-        lock(&self.skip.0).clone()
     }
 }
 

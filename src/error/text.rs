@@ -1,0 +1,24 @@
+//! The parts of error messages that depend on the values of their fields.
+
+use super::Leader;
+use crate::types::{NodeId, node_name};
+
+pub(super) fn hint(leader: &Option<Leader>) -> String {
+    let describe = |l: &Leader| format!("; the leader is {}", node_name(l.id, &l.addr));
+    leader.as_ref().map(describe).unwrap_or_default()
+}
+
+pub(super) fn disk_full(node: NodeId, free: u64, reserve: u64) -> String {
+    if node == 0 {
+        return format!(
+            "the disk of every replica is nearly full or too small for this command, so it was not \
+             applied: {free} bytes are free, and {reserve} bytes are kept in reserve \
+             (Config::disk_reserve). Split the command, or free some space on every node"
+        );
+    }
+    format!(
+        "the disk of the leader, node {node}, is nearly full and has no space for this command: its \
+         log can write {free} more bytes, and keeps {reserve} bytes in reserve \
+         (Config::disk_reserve). Free some space there, or transfer leadership to a node that has more"
+    )
+}

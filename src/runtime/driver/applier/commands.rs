@@ -1,0 +1,177 @@
+//! Gives committed entries to the Store in batches, and answers their proposers.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+use std::time::Instant;
+
+use futures::FutureExt;
+
+use super::{Applier, Task, still_shared};
+use crate::consensus::node::disk_space::GROWTH;
+use crate::consensus::node::effect::Committed;
+use crate::consensus::node::event::Event;
+use crate::consensus::replica::batch::{Answers, Batch, Failed, MAX_BATCH, answer, examine};
+use crate::consensus::replica::job_queue::skip_covered;
+use crate::consensus::replica::skip::{self, BY_COMMAND};
+use crate::consensus::replica::suspects::Failure;
+use crate::error::Result;
+use crate::store::digest::of_last_batch;
+use crate::store::skipping::resumes;
+use crate::store::space::{OutOfSpace, Room};
+use crate::store::{Command, Store};
+use crate::types::Index;
+
+/// How a call of the Store has ended.
+enum Ended {
+    Applied,
+    /// The entries from this index on have not fitted, and are tried again.
+    NoSpace(Index),
+    Failed(Failed),
+}
+
+impl<S: Store> Task<S> {
+    pub(super) async fn apply(&mut self, mut entries: Vec<Committed>) -> Result<()> {
+        self.drain_queries().await;
+        let mut done = 0;
+        while let Some(first) = entries.get_mut(done) {
+            let index = first.index;
+            let has_lacked = self.skips.refusals.lack(index).is_some();
+            if has_lacked {
+                Box::pin(self.await_decision(first)).await?;
+            }
+            // A snapshot that arrived meanwhile covers the remaining entries.
+            if self.shared.queue.covers(index) {
+                skip_covered(entries.drain(done..));
+                break;
+            }
+            if self.skips.concerns(index)
+                && !self.settle(index, first.protocol < BY_COMMAND).await?
+            {
+                continue;
+            }
+            if has_lacked {
+                self.forget_lacks(index).await?;
+            }
+            let rest = entries.get_mut(done..).unwrap_or_default();
+            let is_alone = resumes(&*self.store) || index <= self.space.tight_through;
+            let most = if is_alone { 1 } else { self.suspects.batch_len(rest).min(MAX_BATCH) };
+            let count = self.skips.batch_len(rest.get(..most).unwrap_or_default());
+            done += self.apply_batch(rest.get_mut(..count).unwrap_or_default()).await?;
+        }
+        self.shared.queue.put_spare(entries);
+        self.note_success().await;
+        Ok(())
+    }
+
+    /// Call it before the state may come to include this entry.
+    pub(super) async fn forget_lacks(&mut self, index: Index) -> Result<()> {
+        let outdated = self.skips.refusals.take_outdated(index);
+        if outdated.is_empty() { Ok(()) } else { self.write_notes(Vec::new(), outdated).await }
+    }
+
+    /// Applies one batch from the front of `entries`, and returns how many entries are done.
+    async fn apply_batch(&mut self, entries: &mut [Committed]) -> Result<usize> {
+        let mut batch =
+            Batch::new(entries, &self.skips.whole, self.applied, self.shared.group.group_id)?;
+        let first = entries.first().map_or(batch.last, |first| first.index);
+        let split =
+            resumes(&*self.store) || self.suspects.splits(first) || self.skips.is_on_trial(first);
+        let refused = self.skips.refusals.refused(first);
+        batch.mark(&self.skips.recorded(first), split);
+        batch.refuse(&refused);
+        let Batch { mut proposals, counts, last, bytes } = { batch };
+        self.set_room(first, &mut proposals);
+        self.note_call(first, last).await;
+        let (mut answers, ended) = self.call_store(&proposals, bytes).await?;
+        if !refused.is_empty() {
+            self.explain_refusals(&proposals, &mut answers);
+        }
+        self.work += proposals.len();
+        drop(proposals);
+        let unapplied = match &ended {
+            Ended::Applied => None,
+            Ended::NoSpace(index) => Some(*index),
+            Ended::Failed(failed) => Some(failed.failure.first),
+        };
+        let count = unapplied.map_or(counts.len(), |at| entries.partition_point(|e| e.index < at));
+        let has_digests = !answers.is_empty() && !matches!(ended, Ended::Failed(_));
+        #[cfg(feature = "archive")]
+        if let Some(archive) = self.shared.group.archiving() {
+            // The digests of a split entry may cover only a part of it.
+            let digests = if has_digests && !split { of_last_batch(&*self.store) } else { &[] };
+            archive.applied(self.shared.group.group_id, &entries[..count], &self.skips, digests);
+        }
+        if count > 0 {
+            self.end_wait();
+        }
+        answer(entries, &counts, answers, &self.skips.whole, unapplied);
+        if let Ended::Failed(failed) = ended {
+            let Failure { first, last, .. } = failed.failure;
+            self.shared.group.inbox.complete(Event::StoreFailed { first, last });
+            let remedy = self.note_failure(failed.failure).await;
+            return Err(failed.into_error(remedy));
+        }
+        let Some(&Committed { index: applied, .. }) = entries[..count].last() else { return Ok(0) };
+        self.applied = applied;
+        if self.skips.is_on_trial(first) && refused.is_empty() {
+            self.note_success().await;
+            return Err(skip::needless(first));
+        }
+        self.report_deadline()?;
+        let digests = if has_digests { of_last_batch(&*self.store) } else { &[] };
+        let whole = digests.partition_point(|(index, _)| *index <= applied);
+        self.shared.group.inbox.applied(applied, &digests[..whole]);
+        self.yield_if_busy().await;
+        Ok(count)
+    }
+
+    fn set_room(&self, index: Index, batch: &mut [Command<'_>]) {
+        let frees_space = || {
+            let mut due = batch.iter().filter(|command| !command.handling.is_withheld());
+            let all = || due.all(|c| !c.is_no_op && self.store.frees_space()(c.data));
+            catch_unwind(AssertUnwindSafe(all)).unwrap_or(false)
+        };
+        let room = self.space.room(index, frees_space);
+        if room != Room::Ample {
+            batch.iter_mut().for_each(|command| command.room = room);
+        }
+    }
+
+    /// Returns the answers up to the first command that has failed. `bytes` is the size of the entries.
+    async fn call_store(
+        &mut self,
+        batch: &[Command<'_>],
+        bytes: usize,
+    ) -> Result<(Answers, Ended)> {
+        let Some(first) = batch.first().map(|first| first.context.index) else {
+            return Ok((Vec::new(), Ended::Applied));
+        };
+        if let Some(shortage) = self.shared.predict_shortage(GROWTH.saturating_mul(bytes as u64))
+            && !batch.iter().all(|command| command.handling.is_withheld())
+        {
+            Box::pin(self.on_shortage(batch, None, shortage)).await;
+            return Ok((Vec::new(), Ended::NoSpace(first)));
+        }
+        let store = Arc::get_mut(&mut self.store).ok_or_else(still_shared)?;
+        let call = AssertUnwindSafe(async { store.apply_commands(batch).await }).catch_unwind();
+        let Applier { group, slow_calls, .. } = &*self.shared;
+        let begin = Instant::now();
+        let mut answers = slow_calls.watch("apply", first, batch.len(), call).await;
+        group.metrics().apply.record(begin.elapsed());
+        group.metrics().history.applied(batch.len());
+        #[cfg(feature = "sqlite")]
+        self.shared.settle_hang()?;
+        if let Ok(answers) = &mut answers
+            && let Some((Err(error), before)) = answers.split_last()
+            && let Some(&OutOfSpace { needed, position, .. }) = self.lack_in(error)
+            && let Some(rest @ [failed, ..]) = batch.get(before.len()..)
+        {
+            answers.pop();
+            let shortage = self.shared.shortage_after(begin.elapsed(), needed);
+            Box::pin(self.on_shortage(rest, position, shortage)).await;
+            return Ok((std::mem::take(answers), Ended::NoSpace(failed.context.index)));
+        }
+        let (answers, failed) = examine(batch, answers);
+        Ok((answers, failed.map_or(Ended::Applied, Ended::Failed)))
+    }
+}

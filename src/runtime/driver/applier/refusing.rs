@@ -1,0 +1,181 @@
+//! Asks the members about an entry for which the Store has no space, and carries out the steps that
+//! [`Refusals`](crate::consensus::replica::skip::refusal::Refusals) decides on (R58).
+
+use slog::warn;
+
+use super::Task;
+use super::notes::Note;
+use super::recording::on_disk;
+use super::shortage::Shortage;
+use super::skipping::{ask, name_of};
+use crate::base::lock::lock;
+use crate::base::protocol::REFUSALS;
+use crate::base::tasks::join_all;
+use crate::consensus::node::effect::Committed;
+use crate::consensus::node::envelope::Decision;
+use crate::consensus::replica::batch::Answers;
+use crate::consensus::replica::skip::ALL;
+use crate::consensus::replica::skip::refusal::{Lack, Situation, Step};
+use crate::error::{Error, Result};
+use crate::runtime::driver::replica_handle::ReplicaHandle;
+use crate::store::skipping::Handling;
+use crate::store::space::Room;
+use crate::store::{Command, Store};
+use crate::types::{Index, NodeId, RaftId};
+
+/// Asks the other members at this entry, and passes a decision to the leader among the present ones.
+async fn poll(group: &ReplicaHandle, index: Index, proposed: Option<Decision>) -> Situation {
+    let view = group.view();
+    let Some((membership, (_, own))) = view.membership.as_ref().zip(view.cluster()) else {
+        return Situation::default();
+    };
+    if let Some(decision) = proposed {
+        group.propose_decision(decision);
+    }
+    let asked =
+        Vec::from_iter(membership.members.iter().filter(|m| m.raft_id != own && m.has_joined()));
+    let timeout = group.config.election_timeout();
+    let questions: Vec<_> = asked.iter().map(|m| ask(group, m, index, proposed, timeout)).collect();
+    let answers = join_all(questions).await;
+    let answer = |(id, node): (RaftId, NodeId)| {
+        let found = asked.iter().zip(&answers).find(|(member, _)| member.raft_id == id);
+        (node, found.and_then(|(_, answer)| answer.clone()))
+    };
+    let members = lock(&group.failures.log).members_at(index);
+    let knows_members = members.is_some();
+    let members = members.unwrap_or_else(|| asked.iter().map(|m| (m.raft_id, m.node_id)).collect());
+    let others = members.into_iter().filter(|(id, _)| *id != own).map(answer).collect();
+    Situation { others, knows_members, ..Situation::default() }
+}
+
+impl<S: Store> Task<S> {
+    /// The Store has had no space for these commands, and has perhaps named the position of the cause.
+    pub(super) async fn on_shortage(
+        &mut self,
+        rest: &[Command<'_>],
+        named: Option<u32>,
+        shortage: Shortage,
+    ) {
+        let Some((first, last)) = rest.first().zip(rest.last()) else { return };
+        if first.room == Room::Ample {
+            self.space.tight_through = last.context.index;
+            return;
+        }
+        let index = first.context.index;
+        let done = self.store.applied_commands().unwrap_or(0);
+        let due = rest.iter().find(|c| c.context.offset > done && !c.handling.is_withheld());
+        let position = match due {
+            Some(due) => named.unwrap_or(if done > 0 { due.context.offset } else { ALL }),
+            None => 0,
+        };
+        self.space.shortage = shortage;
+        let lack = self.skips.refusals.failed(index, position, done);
+        // Without this note, the next run only does not know that the entry is unapplied.
+        if let Err(error) = self.note_lack(index, lack).await
+            && self.note_warnings.admit().is_some()
+        {
+            warn!(self.shared.group.logger, "cannot record in the data directory that an entry does not fit"; "error" => %error);
+        }
+        self.skips.refusals.set_lack(index, lack);
+        self.publish_skips();
+    }
+
+    async fn note_lack(&mut self, index: Index, lack: Lack) -> Result<()> {
+        let note = self.skips.refusals.note(index, lack);
+        let notes = self.notes.clone();
+        on_disk(move || notes.change(&[note], &[])).await
+    }
+
+    /// Waits until there is room for this entry, a command of it is refused, or a snapshot covers it.
+    ///
+    /// # Errors
+    /// `ShuttingDown`; `Storage` if a refusal cannot be recorded.
+    pub(super) async fn await_decision(&mut self, entry: &mut Committed) -> Result<()> {
+        let index = entry.index;
+        self.space.tight_through = self.space.tight_through.max(index);
+        self.shared.queue.begin_overtaking();
+        let refused = self.negotiate(index, entry.protocol < REFUSALS).await?;
+        self.end_overtaking().await;
+        if let Some(position) = refused {
+            let compacted = lock(&self.shared.group.failures.log).compacted.min(self.applied);
+            let obsolete = self.skips.refusals.take_compacted(compacted);
+            self.write_notes(vec![Note::Refused { index, position }], obsolete).await?;
+            warn!(self.shared.group.logger, "a command fits on the disk of no replica, and is refused";
+                "index" => index, "command" => name_of(position));
+        }
+        if self.shared.queue.covers(index) {
+            // A snapshot does not show which commands were refused.
+            entry.replies.drain(..).for_each(|reply| reply.leave_undecided());
+        }
+        self.skips.refusals.resume(index, refused);
+        self.publish_skips();
+        Ok(())
+    }
+
+    /// Returns the position that the log has refused, if any.
+    async fn negotiate(&mut self, index: Index, is_old: bool) -> Result<Option<u32>> {
+        let shared = self.shared.clone();
+        let mut proposed = None;
+        while !shared.queue.covers(index) {
+            let asking = Box::pin(poll(&shared.group, index, proposed));
+            let mut situation = self.reading_during(asking).await?;
+            if situation.is_applied_elsewhere() && self.space.obligatory < index {
+                self.space.obligatory = index;
+                self.space.shortage = Shortage::default();
+            }
+            situation.is_old = is_old;
+            situation.has_room = shared.has_room(self.space.shortage);
+            let step = self.skips.refusals.step(
+                index,
+                &situation,
+                &lock(&shared.group.failures.log).decisions,
+            );
+            let why = match step {
+                Step::Resume(refused) => return Ok(refused),
+                Step::Report(lack) => match self.note_lack(index, lack).await {
+                    Ok(()) => {
+                        self.skips.refusals.set_lack(index, lack);
+                        self.publish_skips();
+                        continue;
+                    }
+                    Err(error) => format!("this node cannot record its report: {error}"),
+                },
+                Step::Propose(decision) if proposed.replace(decision).is_none() => continue,
+                Step::Propose(_) => "the log has not decided yet".to_owned(),
+                Step::Wait(why) => why,
+            };
+            let has_reported =
+                self.skips.refusals.lack(index).is_some_and(|lack| lack.round.is_some());
+            self.report_wait(
+                index,
+                has_reported,
+                &format!("Entry {index} is not refused, because {why}"),
+            );
+            self.pause().await?;
+        }
+        Ok(None)
+    }
+
+    /// Gives the callers of refused commands their error, and reports a refused migration.
+    pub(super) fn explain_refusals(&self, batch: &[Command<'_>], answers: &mut Answers) {
+        let reserve = self.shared.group.config.disk_reserve;
+        for (command, answer) in batch.iter().zip(answers) {
+            if command.handling == Handling::Refused {
+                *answer = Err(Error::DiskFull { node: 0, free: self.shared.free_space(), reserve });
+                #[cfg(feature = "sqlite")]
+                self.report_to_schema(command);
+            }
+        }
+    }
+
+    /// Each attempt at a migration delays all writes, so the next one needs a quarter more space.
+    #[cfg(feature = "sqlite")]
+    fn report_to_schema(&self, command: &Command<'_>) {
+        let Some(schema) = self.shared.group.database.schema() else { return };
+        let Shortage { needed, free, .. } = self.space.shortage;
+        let wanted = needed.max(free.saturating_add(free / 4));
+        let disk = self.shared.disk.clone();
+        let has_room = move || disk.measure().is_some_and(|space| space.free >= wanted);
+        schema.on_refused(command.data, Box::new(has_room));
+    }
+}

@@ -1,0 +1,198 @@
+//! Waits while the disk of the Store has no space for a write (R58).
+//!
+//! Invariant: meanwhile a read is answered only if it accepts the state as it is. Any other one waits
+//! for as long as a refusal takes, and then fails with the cause.
+
+use std::mem;
+use std::pin::pin;
+use std::time::Duration;
+
+use futures::future::{BoxFuture, Either, select};
+use tokio::time::Instant;
+
+use super::{Applier, Task};
+use crate::base::lock::lock;
+use crate::call::reply::clock;
+use crate::consensus::node::disk_space::StoreWait;
+use crate::consensus::node::effect::Job;
+use crate::consensus::node::event::{Event, Freshness, Read};
+use crate::error::{Error, Result};
+use crate::runtime::driver::resources::RETRY;
+use crate::status::alarm::Kind;
+use crate::store::Store;
+use crate::store::space::{OutOfSpace, Room};
+use crate::types::Index;
+
+/// A write is repeated at once if the disk has gained this many bytes, and has what it asked for.
+const LEAST_GAIN: u64 = 1 << 20;
+/// Otherwise it is repeated after this multiple of its duration, and this many election timeouts. The
+/// free space does not show a quota, or a reader that has kept the WAL from being reused.
+const PAUSE_FACTOR: u32 = 10;
+const PAUSE_TIMEOUTS: u32 = 3;
+
+/// A write that has not fitted. The default stands for one of an earlier run, which is repeated at once.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Shortage {
+    /// The bytes that it was expected to write.
+    expected: u64,
+    /// The free bytes that it needs at least, and those that were left after it.
+    pub(super) needed: u64,
+    pub(super) free: u64,
+    /// None if it was not attempted, because `expected` did not fit.
+    retry_at: Option<Instant>,
+}
+
+/// What the apply task knows about its last shortage.
+#[derive(Debug, Default)]
+pub(super) struct Space {
+    pub(super) shortage: Shortage,
+    /// The entries up to this index are applied one at a time, to find the one that does not fit.
+    pub(super) tight_through: Index,
+    /// An entry that another member has applied, so that it may use the reserve.
+    pub(super) obligatory: Index,
+    /// Since when the Store has made no progress.
+    since: Option<Instant>,
+    reported: StoreWait,
+    /// The reads that need a later state.
+    deferred: Vec<Read>,
+}
+
+impl Space {
+    pub(super) fn room(&self, index: Index, frees_space: impl FnOnce() -> bool) -> Room {
+        if index > self.tight_through {
+            Room::Ample
+        } else if index == self.obligatory || frees_space() {
+            Room::Reserve
+        } else {
+            Room::Tight
+        }
+    }
+}
+
+impl Applier {
+    pub(super) fn free_space(&self) -> u64 {
+        self.disk.measure().map_or(0, |space| space.free)
+    }
+
+    /// The shortage, if the Store must not be asked to write this many bytes now.
+    pub(super) fn predict_shortage(&self, expected: u64) -> Option<Shortage> {
+        let needed = self.disk.needed_for(expected)?;
+        Some(Shortage { expected, needed, free: self.free_space(), retry_at: None })
+    }
+
+    /// The shortage of an attempt that has failed after this time.
+    pub(super) fn shortage_after(&self, took: Duration, needed: u64) -> Shortage {
+        let pause = took * PAUSE_FACTOR + self.group.config.election_timeout() * PAUSE_TIMEOUTS;
+        let retry_at = Some(Instant::now() + pause);
+        Shortage { expected: 0, needed, free: self.free_space(), retry_at }
+    }
+
+    pub(super) fn has_room(&self, shortage: Shortage) -> bool {
+        let Shortage { expected, needed, free, retry_at } = shortage;
+        match retry_at {
+            None => needed == 0 || self.disk.needed_for(expected).is_none(),
+            Some(at) => {
+                at <= Instant::now()
+                    || self.free_space() >= needed.max(free.saturating_add(LEAST_GAIN))
+            }
+        }
+    }
+}
+
+impl<S: Store> Task<S> {
+    /// Only a Store with marks shows how far a call has come, so only its calls can be repeated.
+    pub(super) fn lack_in<'a>(&self, error: &'a Error) -> Option<&'a OutOfSpace> {
+        OutOfSpace::find(error).filter(|_| self.store.applied_commands().is_some())
+    }
+
+    /// Waits until the restore at this index is worth another attempt, or is superseded.
+    ///
+    /// # Errors
+    /// `ShuttingDown`.
+    pub(super) async fn await_room(&mut self, index: Index, shortage: Shortage) -> Result<()> {
+        self.space.shortage = shortage;
+        self.shared.queue.begin_overtaking();
+        while !self.shared.has_room(shortage) && !self.shared.queue.covers(index) {
+            self.report_wait(index, false, "It has to restore a snapshot or a backup");
+            self.pause().await?;
+        }
+        self.end_overtaking().await;
+        Ok(())
+    }
+
+    pub(super) async fn end_overtaking(&mut self) {
+        self.shared.queue.end_overtaking(Job::Query(mem::take(&mut self.space.deferred)));
+        self.set_wait(StoreWait { has_reported: false, ..self.space.reported });
+        self.drain_queries().await;
+    }
+
+    /// The pause between two checks. It is short while a refusal may be on its way.
+    pub(super) async fn pause(&mut self) -> Result<()> {
+        let heartbeat = self.shared.group.config.heartbeat;
+        let time =
+            if self.space.reported.is_overdue { RETRY.max(heartbeat) } else { heartbeat / 4 };
+        self.reading_during(Box::pin(clock::sleep(time))).await
+    }
+
+    /// Answers reads until `work` is done.
+    ///
+    /// # Errors
+    /// `ShuttingDown`.
+    pub(super) async fn reading_during<T>(&mut self, mut work: BoxFuture<'_, T>) -> Result<T> {
+        let shared = self.shared.clone();
+        loop {
+            let reads = match select(&mut work, pin!(shared.queue.next_query())).await {
+                Either::Left((result, _)) => return Ok(result),
+                Either::Right((Some(Job::Query(reads)), _)) => reads,
+                Either::Right(_) => return Err(Error::ShuttingDown),
+            };
+            let (possible, later): (Vec<_>, Vec<_>) =
+                reads.into_iter().partition(|read| match read.freshness {
+                    Freshness::Stale => true,
+                    Freshness::AtLeast(index) => index <= self.applied,
+                    Freshness::Linearizable => false,
+                });
+            self.space.deferred.extend(later);
+            self.fail_deferred();
+            self.query(possible).await;
+        }
+    }
+
+    fn fail_deferred(&mut self) {
+        let Some((_, reason)) = lock(&self.shared.group.failures.wait).clone() else { return };
+        for read in self.space.deferred.drain(..) {
+            read.reply.send(Err(Error::NotReady { reason: reason.clone() }));
+        }
+    }
+
+    /// Reports the wait to the node, and after an election timeout also to the health and to readers.
+    pub(super) fn report_wait(&mut self, index: Index, has_reported: bool, cause: &str) {
+        let Applier { group, disk, .. } = &*self.shared;
+        let since = *self.space.since.get_or_insert_with(Instant::now);
+        let is_overdue = since.elapsed() >= group.config.election_timeout();
+        if is_overdue {
+            let reason = format!("{}. {cause}", disk.describe(self.space.shortage.needed));
+            *lock(&group.failures.wait) = Some((index, reason.clone()));
+            group.set_alarm(Kind::StoreDiskFull, Some(reason));
+            self.fail_deferred();
+        }
+        self.set_wait(StoreWait { has_reported, is_overdue });
+    }
+
+    /// Call it whenever the Store has made progress.
+    pub(super) fn end_wait(&mut self) {
+        if self.space.since.take().is_none() {
+            return;
+        }
+        self.set_wait(StoreWait::default());
+        if lock(&self.shared.group.failures.wait).take().is_some() {
+            self.shared.group.set_alarm(Kind::StoreDiskFull, None);
+        }
+    }
+
+    fn set_wait(&mut self, wait: StoreWait) {
+        if mem::replace(&mut self.space.reported, wait) != wait {
+            self.shared.group.inbox.complete(Event::StoreWaits(wait));
+        }
+    }
+}

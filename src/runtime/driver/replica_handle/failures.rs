@@ -1,0 +1,93 @@
+//! What the apply task shares with the rest of the node about the entries at which Stores fail
+//! (R35, R58).
+
+use std::collections::VecDeque;
+use std::sync::Mutex;
+
+use super::ReplicaHandle;
+use crate::base::lock::lock;
+use crate::consensus::node::envelope::Decision;
+use crate::consensus::node::event::Event;
+use crate::consensus::replica::skip::Skips;
+use crate::consensus::replica::skip::refusal::Decisions;
+use crate::types::{Index, Membership, NodeId, RaftId};
+
+/// After this many changes of the members behind an entry, it is no longer refused.
+const MAX_MEMBERSHIPS: usize = 16;
+
+#[derive(Default)]
+pub(crate) struct Failures {
+    /// What the apply task knows about skipped entries. None until it runs.
+    pub(crate) skips: Mutex<Option<Skips>>,
+    pub(crate) log: Mutex<LogFacts>,
+    /// The entry for which the Store has long lacked space, and a description.
+    pub(crate) wait: Mutex<Option<(Index, String)>>,
+    /// The entries that the operator wants to skip, while the Store is stuck at one of them.
+    #[cfg(feature = "groups")]
+    requested: (Mutex<Vec<Index>>, tokio::sync::Notify),
+}
+
+/// What the node has found in the committed log, ahead of the Store.
+#[derive(Default)]
+pub(crate) struct LogFacts {
+    pub(crate) decisions: Decisions,
+    pub(crate) compacted: Index,
+    /// The members, and an index from which on they are.
+    members: VecDeque<(Index, Vec<(RaftId, NodeId)>)>,
+}
+
+impl LogFacts {
+    pub(crate) fn on_membership(&mut self, membership: &Membership) {
+        let ids: Vec<_> = membership.members.iter().map(|m| (m.raft_id, m.node_id)).collect();
+        if self.members.back().is_none_or(|(_, last)| *last != ids) {
+            self.members.push_back((membership.index, ids));
+        }
+        if self.members.len() > MAX_MEMBERSHIPS {
+            self.members.pop_front();
+        }
+    }
+
+    pub(crate) fn on_compaction(&mut self, through: Index) {
+        self.compacted = through;
+        self.decisions.forget_through(through);
+    }
+
+    /// None if this run has begun with a later membership.
+    pub(crate) fn members_at(&self, index: Index) -> Option<Vec<(RaftId, NodeId)>> {
+        self.members.iter().rfind(|(since, _)| *since <= index).map(|(_, ids)| ids.clone())
+    }
+}
+
+impl ReplicaHandle {
+    /// If this replica leads, it appends the decision, unless that round is decided.
+    pub(crate) fn propose_decision(&self, decision: Decision) {
+        if lock(&self.failures.log).decisions.of(decision.index, decision.round).is_none() {
+            self.inbox.complete(Event::Decide(decision));
+        }
+    }
+
+    /// Carries out `raftctl retry` for a replica that runs. Returns whether that has an effect.
+    #[cfg(feature = "groups")]
+    pub(crate) fn retry(&self, skip: &[Index]) -> bool {
+        #[cfg(feature = "sqlite")]
+        if skip.is_empty() {
+            return self.database.schema().is_some_and(|schema| schema.allow_retry());
+        }
+        let stuck = lock(&self.failures.wait).as_ref().map(|(index, _)| *index);
+        #[cfg(feature = "sqlite")]
+        let stuck = stuck.or_else(|| Some(self.database.calls()?.running()?.command?.0));
+        let is_listed = stuck.is_some_and(|index| skip.contains(&index));
+        if is_listed {
+            *lock(&self.failures.requested.0) = skip.to_vec();
+            self.failures.requested.1.notify_one();
+        }
+        is_listed
+    }
+
+    /// Waits until the replica is to start again, and returns the entries that it may skip then.
+    #[cfg(feature = "groups")]
+    pub(crate) async fn skip_requested(&self) -> Vec<Index> {
+        self.failures.requested.1.notified().await;
+        lock(&self.failures.requested.0).clone()
+    }
+}
