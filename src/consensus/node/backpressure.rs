@@ -36,7 +36,7 @@ pub(super) fn append_decision(core: &mut Core, decision: Decision) {
     let can_append = core.is_leader()
         && core.protocol() >= REFUSALS
         && !core.disk.last_decision.is_some_and(is_pending)
-        && !core.disk.log.is_some_and(FreeSpace::is_exhausted);
+        && !exhausts_log(core, 0);
     if can_append && core.propose_data(decision.encode()).is_ok() {
         core.disk.last_decision = Some(Position { index: core.last_index(), term: core.term() });
     }
@@ -71,6 +71,13 @@ pub(super) fn may_use_reserve(core: &Core, proposal: &Proposal) -> bool {
     !core.disk.store_wait.is_overdue
         && !remaining_after(core, proposal.data.len() as u64).is_critical()
         && catch_unwind(|| frees_space(command)).unwrap_or(false)
+}
+
+/// Whether the log alone has no room for `more` bytes, whatever the Store would write for them.
+pub(super) fn exhausts_log(core: &Core, more: u64) -> bool {
+    let logged = core.unstable_bytes() + core.pipeline.taken() + more;
+    let left = |log: FreeSpace| FreeSpace { free: log.free.saturating_sub(logged), ..log };
+    core.disk.log.map(left).is_some_and(FreeSpace::is_exhausted)
 }
 
 /// The free space that remains once all entries accepted since the last measurement, and `more`

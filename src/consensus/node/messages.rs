@@ -378,6 +378,10 @@ fn exceeds_disk_space(core: &Core, append: &Message) -> bool {
         append.inner.entries.iter().filter(|e| e.get_entry_type() == EntryType::EntryNormal);
     let commands = commands.filter(|e| super::envelope::Decision::decode(&e.data).is_none());
     let bytes: u64 = commands.map(|e| e.data.len() as u64).sum();
+    // The decision that the Store waits for may be behind these entries (R58).
+    if core.disk.store_wait.has_reported {
+        return bytes > 0 && backpressure::exhausts_log(core, bytes);
+    }
     // The catalogue goes on for longer, because it drops the replicas that free the space.
     let limit =
         if core.hosting.is_catalogue { FreeSpace::is_exhausted } else { FreeSpace::is_critical };

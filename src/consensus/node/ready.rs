@@ -213,6 +213,8 @@ impl Node {
             } else {
                 if core.is_isolated(core.raft_id()) {
                     replies.drain(..).for_each(|reply| proposals.replyless.push(index, reply));
+                } else if may_miss_a_refusal(core) {
+                    replies.drain(..).for_each(|reply| reply.leave_undecided());
                 }
                 items.push(for_store(core, &entry, data, replies));
             }
@@ -354,6 +356,13 @@ fn record_membership(core: &mut Core, number: u64, batch: &mut LogBatch, logged:
         core.queue_for_store(Effect::SetPeers(membership));
     }
     core.status_changed = true;
+}
+
+/// The members do not ask a removed database before they refuse a command, so its result is no
+/// answer to a caller (R58).
+fn may_miss_a_refusal(core: &Core) -> bool {
+    core.disk.resources.store.is_some()
+        && core.membership.as_ref().is_some_and(|members| members.was_removed(core.raft_id()))
 }
 
 /// An entry as the Store gets it. `data` has its commands without the repeats.

@@ -151,7 +151,8 @@ impl Skips {
         if let Some((index, lack)) = new.refusals.last_lack().filter(|(_, lack)| lack.position > 0)
         {
             new.unsettled.extend(new.failure.map(|(first, last, _)| (first, last)));
-            new.failure = Some((index, index, lack.position));
+            // Unequal disks fill at different commands, so the members agree only on the entry.
+            new.failure = Some((index, index, if lack.done == 0 { ALL } else { lack.position }));
             new.has_hung = true;
         }
         new.unsettled.extend(new.failure.map(|(first, last, _)| (first, last)));

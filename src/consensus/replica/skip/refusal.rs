@@ -59,9 +59,11 @@ pub(crate) struct Situation {
 }
 
 impl Situation {
-    /// Whether a member has the entry in its state, so that all others need it too.
-    pub(crate) fn is_applied_elsewhere(&self) -> bool {
-        self.others.iter().any(|(_, answer)| answer.as_ref().is_some_and(Standing::is_past))
+    /// Whether the entry can never be refused, as if a member has applied it or may have.
+    pub(crate) fn is_obligatory(&self, own: Option<Lack>) -> bool {
+        let is_unsure = |lack: Option<Lack>| lack.is_some_and(|lack| !lack.is_unapplied);
+        let mut answers = self.others.iter().filter_map(|(_, answer)| answer.as_ref());
+        self.is_old || is_unsure(own) || answers.any(|s| s.is_past() || is_unsure(s.lack))
     }
 
     /// The lacks of all members, or why nothing can be refused now.

@@ -119,19 +119,22 @@ impl<S: Store> Task<S> {
         while !shared.queue.covers(index) {
             let asking = Box::pin(poll(&shared.group, index, proposed));
             let mut situation = self.reading_during(asking).await?;
-            if situation.is_applied_elsewhere() && self.space.obligatory < index {
-                self.space.obligatory = index;
-                self.space.shortage = Shortage::default();
-            }
             situation.is_old = is_old;
-            situation.has_room = shared.has_room(self.space.shortage);
+            let gains_reserve = self.space.obligatory < index
+                && situation.is_obligatory(self.skips.refusals.lack(index));
+            situation.has_room = gains_reserve || shared.has_room(self.space.shortage);
             let step = self.skips.refusals.step(
                 index,
                 &situation,
                 &lock(&shared.group.failures.log).decisions,
             );
             let why = match step {
-                Step::Resume(refused) => return Ok(refused),
+                Step::Resume(refused) => {
+                    if gains_reserve {
+                        self.space.obligatory = index;
+                    }
+                    return Ok(refused);
+                }
                 Step::Report(lack) => match self.note_lack(index, lack).await {
                     Ok(()) => {
                         self.skips.refusals.set_lack(index, lack);

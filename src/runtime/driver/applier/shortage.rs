@@ -48,7 +48,7 @@ pub(super) struct Space {
     pub(super) shortage: Shortage,
     /// The entries up to this index are applied one at a time, to find the one that does not fit.
     pub(super) tight_through: Index,
-    /// An entry that another member has applied, so that it may use the reserve.
+    /// An entry that cannot be refused, so that it may use the reserve.
     pub(super) obligatory: Index,
     /// Since when the Store has made no progress.
     since: Option<Instant>,
