@@ -135,6 +135,12 @@ impl Cluster {
         self
     }
 
+    /// Gives every node this flag.
+    pub(crate) fn with_flag(mut self, flag: &str) -> Self {
+        self.nodes.iter_mut().for_each(|node| node.recipe.args.push(flag.to_owned()));
+        self
+    }
+
     /// Makes only the first nodes the initial members. The others join them.
     pub(crate) fn with_founders(mut self, count: usize) -> Self {
         let later: Vec<_> =

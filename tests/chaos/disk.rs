@@ -4,6 +4,8 @@
 //! report why. It must not acknowledge anything that it could not write, the other nodes must stay
 //! available, and it must catch up once space is freed.
 
+use std::fs::File;
+use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
@@ -21,7 +23,7 @@ use crate::replicas;
 use crate::verdict::verify;
 
 /// Several times `Config::disk_reserve`, so that the empty disk does not count as low on space.
-const SIZE: &str = "size=32m";
+pub(crate) const SIZE_MIB: u64 = 32;
 const ROUNDS: usize = 2;
 /// Number of rounds of writes during which the disk stays full.
 const ROUNDS_FULL: usize = 5;
@@ -41,15 +43,25 @@ impl Small {
     ///
     /// # Errors
     /// If mounting fails, for example without root.
-    pub(crate) fn mount(dir: &Path) -> Result<Self, Failure> {
+    pub(crate) fn mount(dir: &Path, mib: u64) -> Result<Self, Failure> {
         std::fs::create_dir_all(dir)?;
-        let mut mount = Command::new("mount");
-        mount.args(["-t", "tmpfs", "-o", SIZE, "tmpfs"]).arg(dir).stdin(Stdio::null());
-        let output = mount.output().map_err(|e| format!("cannot run mount: {e}"))?;
-        if output.status.success() {
-            return Ok(Self(dir.to_owned()));
-        }
-        Err(String::from_utf8_lossy(&output.stderr).trim().to_owned().into())
+        mount(dir, &format!("size={mib}m"))?;
+        Ok(Self(dir.to_owned()))
+    }
+
+    pub(crate) fn resize(&self, mib: u64) -> Result<(), Failure> {
+        mount(&self.0, &format!("remount,size={mib}m"))
+    }
+
+    pub(crate) fn free_bytes(&self) -> Result<u64, Failure> {
+        let stat = rustix::fs::statvfs(&self.0)?;
+        Ok(stat.f_bavail * stat.f_frsize)
+    }
+
+    /// Lists the larger files, each with the KiB that it occupies.
+    pub(crate) fn usage(&self) -> Result<String, Failure> {
+        let args = ["-type", "f", "-size", "+64k", "-printf", "%P %k; "];
+        Ok(String::from_utf8(Command::new("find").arg(&self.0).args(args).output()?.stdout)?)
     }
 
     fn ballast(&self) -> PathBuf {
@@ -57,16 +69,17 @@ impl Small {
     }
 
     /// Fills all free space with a ballast file.
-    fn fill(&self) -> Result<(), Failure> {
-        use std::io::Write;
-        let mut file = std::fs::File::create(self.ballast())?;
-        for size in [64 << 10, 4 << 10] {
-            while file.write_all(&vec![0; size]).is_ok() {}
-        }
-        Ok(())
+    pub(crate) async fn fill(&self) -> Result<(), Failure> {
+        let mut file = File::options().create(true).append(true).open(self.ballast())?;
+        let fill = move || {
+            for size in [64 << 10, 4 << 10] {
+                while file.write_all(&vec![0; size]).is_ok() {}
+            }
+        };
+        Ok(tokio::task::spawn_blocking(fill).await?)
     }
 
-    fn free(&self) -> Result<(), Failure> {
+    pub(crate) fn free(&self) -> Result<(), Failure> {
         Ok(std::fs::remove_file(self.ballast())?)
     }
 }
@@ -75,6 +88,16 @@ impl Drop for Small {
     fn drop(&mut self) {
         let _ = Command::new("umount").arg("--lazy").arg(&self.0).status();
     }
+}
+
+fn mount(dir: &Path, options: &str) -> Result<(), Failure> {
+    let mut mount = Command::new("mount");
+    mount.args(["-t", "tmpfs", "-o", options, "tmpfs"]).arg(dir).stdin(Stdio::null());
+    let output = mount.output().map_err(|e| format!("cannot run mount: {e}"))?;
+    if output.status.success() {
+        return Ok(());
+    }
+    Err(String::from_utf8_lossy(&output.stderr).trim().to_owned().into())
 }
 
 /// Fills and frees the disk of one node [`ROUNDS`] times. Returns a summary.
@@ -92,7 +115,7 @@ pub(crate) async fn run(
     let (mut written, mut tried) = (0, 0);
     for round in 0..ROUNDS {
         write(cluster, &history, &mut written, &mut tried).await?;
-        disk.fill()?;
+        disk.fill().await?;
         let mut ended = None;
         for _ in 0..ROUNDS_FULL {
             // The other nodes form a quorum, so writes must still succeed.

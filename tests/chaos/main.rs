@@ -11,6 +11,8 @@
 //! cargo test --release --test chaos -- plain --times 200       # hash_store, started with gaps
 //! cargo test --release --test chaos -- namespaces              # as root: network namespaces
 //! cargo test --release --test chaos -- disk-full               # as root: a small tmpfs
+//! cargo test --release --test chaos -- full-disks              # as root: all disks, 40 clusters
+//! cargo test --test chaos -- full-disks --mib 28 --layout alone --state redb    # one of them
 //! cargo test --release --test chaos -- slow-link               # a snapshot over 2 Mbit/s
 //! cargo test --release --test chaos -- flaps                   # resets must cause no election
 //! cargo test --release --test chaos -- once --seconds 600      # exactly once despite leader kills
@@ -35,6 +37,7 @@ mod linux {
     pub(crate) mod disk;
     pub(crate) mod faults;
     pub(crate) mod flaps;
+    pub(crate) mod full_disks;
     pub(crate) mod group_node;
     pub(crate) mod groups;
     pub(crate) mod growth;

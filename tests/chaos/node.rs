@@ -22,6 +22,9 @@ use support::client::{INDEX, OUTCOME};
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::cluster::TIMEOUT;
+use crate::full_disks::calls;
+use crate::full_disks::load::BUSY_GROUPS;
+use crate::full_disks::rows::Rows;
 use crate::machine::{Change, Database, Kv, Written, get_redb, get_sqlite};
 use crate::{Failure, group_node};
 
@@ -47,6 +50,10 @@ pub(crate) struct Flags {
     shared_runtime: bool,
     #[arg(long)]
     groups: bool,
+    /// Serves the table of `full-disks` instead of the map. It ignores `--compare-every`, because
+    /// each comparison reads the whole table.
+    #[arg(long)]
+    rows: bool,
     #[arg(long, default_value = "default")]
     zone: String,
     #[arg(long, default_value_t = 300)]
@@ -100,6 +107,20 @@ pub(crate) async fn run(flags: &Flags, database: Option<Database>) -> Result<(),
     let checks: Checks = serde_json::from_value(json!({ "compare_every": flags.compare_every }))?;
     let listen = flags.raft_addr.as_str();
     match database {
+        Some(database) if flags.rows && flags.groups => {
+            let mut node = Groups::new(listen, logger, config)?.max_open_databases(BUSY_GROUPS);
+            let routes = match database {
+                Database::Sqlite => calls::in_groups(node.sqlite("rows", |_| Rows)),
+                Database::Redb => calls::in_groups(node.redb("rows", |_| Rows)),
+            };
+            serve(flags, routes, node.mailbox(), node.start(flags.id, flags.peer.clone())).await
+        }
+        Some(Database::Sqlite) if flags.rows => {
+            serve_rows(flags, Raft::sqlite(listen, Rows, logger, config)?).await
+        }
+        Some(Database::Redb) if flags.rows => {
+            serve_rows(flags, Raft::redb(listen, Rows, logger, config)?).await
+        }
         Some(Database::Sqlite) => {
             serve_map(flags, checks, Raft::sqlite(listen, Kv, logger, config)?).await
         }
@@ -127,6 +148,14 @@ async fn serve_map<M: Map>(
         .with_state(handle);
     serve(flags, routes, mailbox, raft.with_checks(checks).start(flags.id, flags.peer.clone()))
         .await
+}
+
+async fn serve_rows(
+    flags: &Flags,
+    (raft, handle): (Raft<impl Store>, Handle<impl calls::Table>),
+) -> Result<(), Failure> {
+    let mailbox = handle.mailbox().clone();
+    serve(flags, calls::alone(handle), mailbox, raft.start(flags.id, flags.peer.clone())).await
 }
 
 async fn serve(

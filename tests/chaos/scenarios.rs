@@ -14,8 +14,8 @@ use crate::places::Program;
 use crate::run::{Plan, describe};
 use crate::suite::{GATE, SHORT, Suite};
 use crate::{
-    Failure, bootstrap, disk, flaps, groups, growth, locks, namespaces, node, once, places, plain,
-    process, receipts, run, slow, storage, tenants, upgrade,
+    Failure, bootstrap, disk, flaps, full_disks, groups, growth, locks, namespaces, node, once,
+    places, plain, process, receipts, run, slow, storage, tenants, upgrade,
 };
 
 #[derive(Parser)]
@@ -34,9 +34,10 @@ struct Args {
     /// only on failure.
     #[arg(long, global = true)]
     dir: Option<PathBuf>,
-    /// How many scenarios of `gate` and `short` run at the same time.
-    #[arg(long, global = true, default_value_t = 2, value_parser = clap::value_parser!(u8).range(1..))]
-    jobs: u8,
+    /// How many scenarios of `gate` and `short` run at the same time (default: 2), or cells of
+    /// `full-disks` (default: 6).
+    #[arg(long, global = true, value_parser = clap::value_parser!(u8).range(1..))]
+    jobs: Option<u8>,
     #[command(subcommand)]
     what: Option<What>,
 }
@@ -86,6 +87,9 @@ enum What {
     },
     /// Fills the disk of one node. SKIPPED unless root.
     DiskFull,
+    /// Fills the disks of all nodes, by their own writes and by another program. Without `--state`,
+    /// it runs on both databases. SKIPPED unless root.
+    FullDisks(full_disks::Cells),
     /// Transfers a snapshot over a link of 2 Mbit/s.
     SlowLink,
     /// Resets connections, and checks that no election follows.
@@ -129,8 +133,9 @@ enum What {
         #[arg(long, default_value_t = 5)]
         rest: u64,
     },
-    /// Runs all scenarios except `found`, `plain`, `growth` and `upgrade`. Without `--state`, `storage` runs on both
-    /// databases, and the others on the kv example. With it, `groups` is left out.
+    /// Runs all scenarios except `found`, `plain`, `full-disks`, `growth` and `upgrade`. Without
+    /// `--state`, `storage` runs on both databases, and the others on the kv example. With it,
+    /// `groups` is left out.
     Gate,
     /// Kills, pauses and partitions a small kv cluster and one with groups. Takes under a minute,
     /// also in an unoptimised build.
@@ -173,10 +178,16 @@ async fn until_interrupted(args: &Args, what: &What) -> Result<(), Failure> {
     });
     println!("seed {seed}");
     let mut suite = Suite::default();
+    let jobs_or = |default| args.jobs.map_or(default, usize::from);
     let work = async {
         match what {
-            What::Gate => suite.run(parts(args, GATE, seed)?, args.jobs.into()).await,
-            What::Short => suite.run(parts(args, SHORT, seed)?, args.jobs.into()).await,
+            What::Gate => suite.run(parts(args, GATE, seed)?, jobs_or(2)).await,
+            What::Short => suite.run(parts(args, SHORT, seed)?, jobs_or(2)).await,
+            What::FullDisks(cells) if cells.lines(args.state).len() > 1 => {
+                let lines = cells.lines(args.state);
+                let all = lines.iter().map(|line| words(args, line, seed)).collect();
+                suite.run(all, jobs_or(full_disks::JOBS)).await
+            }
             _ => one(args, what, seed).await,
         }
     };
@@ -219,13 +230,19 @@ fn parts(args: &Args, lines: &[&str], seed: u64) -> Result<Vec<Vec<String>>, Fai
         None => true,
     };
     let part = |line: &&str| {
-        let mut words: Vec<String> = line.split(' ').map(str::to_owned).collect();
+        let mut words = words(args, line, seed);
         words.extend((!line.contains("--state")).then(|| nodes.clone()));
-        words.extend(args.dir.iter().map(|dir| format!("--dir={}", dir.display())));
-        words.push(format!("--seed={seed}"));
         words
     };
     Ok(lines.iter().filter(is_wanted).map(part).collect())
+}
+
+/// The arguments in this line, and those that all scenarios of a suite share.
+fn words(args: &Args, line: &str, seed: u64) -> Vec<String> {
+    let mut words: Vec<String> = line.split(' ').map(str::to_owned).collect();
+    words.extend(args.dir.iter().map(|dir| format!("--dir={}", dir.display())));
+    words.push(format!("--seed={seed}"));
+    words
 }
 
 fn existing(path: &Path) -> Result<PathBuf, Failure> {
@@ -243,7 +260,8 @@ fn example(args: &Args, name: &str) -> Result<PathBuf, Failure> {
 
 /// What the nodes of a scenario run.
 fn program(args: &Args, what: &What) -> Result<Program, Failure> {
-    let has_groups = matches!(what, What::Groups { .. } | What::Growth { .. });
+    let has_groups = matches!(what, What::Groups { .. } | What::Growth { .. })
+        || matches!(what, What::FullDisks(cell) if cell.layout == ["groups"]);
     if has_groups || args.state.is_some() {
         return Ok(Program { path: std::env::current_exe()?, database: args.state, has_groups });
     }
@@ -304,6 +322,7 @@ fn name(scenario: &What, database: Option<Database>) -> String {
         What::Found { .. } => "bootstrap".to_owned(),
         What::Plain { .. } => "plain program".to_owned(),
         What::DiskFull => "full disk".to_owned(),
+        What::FullDisks(cell) => format!("full disks of {} MiB {}", cell.mib[0], cell.layout[0]),
         What::SlowLink => "slow link".to_owned(),
         What::Flaps => "flapping links".to_owned(),
         What::Once { .. } => "exactly once".to_owned(),
@@ -348,7 +367,7 @@ async fn perform(
         What::Found { times } => bootstrap::run(times, program, dir, seed).await,
         What::Plain { times } => plain::run(times, &program.path, dir, seed).await,
         What::DiskFull => {
-            let small = match disk::Small::mount(&dir.join("small")) {
+            let small = match disk::Small::mount(&dir.join("small"), disk::SIZE_MIB) {
                 Ok(small) => small,
                 Err(e) => return Ok(format!("SKIPPED, a full disk was NOT tested: {e}")),
             };
@@ -356,6 +375,7 @@ async fn perform(
             let mut cluster = places::plain(3, program, dir, (victim, &dir.join("small")))?;
             disk::run(&mut cluster, victim, &small, dir).await
         }
+        What::FullDisks(ref cell) => full_disks::run(cell.mib[0], program, dir, seed).await,
         What::SlowLink => slow::run(program, dir, seed).await,
         What::Flaps => flaps::run(program, dir, seed).await,
         What::Once { clients, seconds } => once::run((clients, seconds), program, dir, seed).await,

@@ -73,7 +73,7 @@ impl Suite {
                 let (recipe, _) = self.0.remove(at);
                 print_output(&recipe.log)?;
                 if !status.success() {
-                    failed.push(format!("{} ({status})", recipe.args[0]));
+                    failed.push(format!("{} ({status})", recipe.args.join(" ")));
                 }
             }
             sleep(PAUSE).await;
