@@ -4,7 +4,7 @@
 # shellcheck disable=SC2034 # .ci/run reads it.
 declare -A lanes=(
   [quick]='format scripts main-job build tests clients short-simulations short-chaos lints released-programs'
-  [faults]='optimised clusters found operations statefulset gate growth released-builds upgrades simulations guard'
+  [faults]='optimised clusters found operations statefulset gate growth full-disks released-builds upgrades simulations guard'
   [matrix]='dependencies alerts workflows released-tests generated features docs lowest oldest-sqlite dependent platforms s3'
   [long]='shared-runtime all-sqlites fuzzers wine'
 )
@@ -32,6 +32,7 @@ schedule_full() {
   beside simulations
   run clusters found operations statefulset gate growth upgrades
   await
+  run full-disks
   # It needs idle cores.
   run guard
 }
@@ -163,6 +164,8 @@ step_statefulset() {
 step_gate() { chaos gate; }
 
 step_growth() { chaos growth --groups 200; }
+
+step_full_disks() { chaos full-disks; }
 
 step_released_builds() {
   # shellcheck source=tests/released/sources.sh
