@@ -91,10 +91,15 @@ fn compaction_point(core: &Core, snapshot: Index) -> Index {
     if zoo::has(Bug::CompactToApplied) {
         return core.store.emitted;
     }
-    if core.disk.is_low() {
-        return snapshot;
-    }
     let (cache, config) = (core.cache(), &core.config);
+    let trailing_bytes = match core.disk.is_low() {
+        false => config.snapshot_trailing_bytes,
+        // A follower that is a little behind would need a snapshot, for which there is no space.
+        true if core.uses_checkpoints() => {
+            config.snapshot_trailing_bytes.min(config.disk_reserve / 2)
+        }
+        true => return snapshot,
+    };
     // The trailing window is limited in entries and in bytes. A binary search finds its start.
     let by_count = snapshot.saturating_sub(config.snapshot_trailing_entries);
     let (mut low, mut high) = (by_count.max(core.compacted()), snapshot);
@@ -102,7 +107,7 @@ fn compaction_point(core: &Core, snapshot: Index) -> Index {
     let end = if core.uses_checkpoints() { core.store.emitted } else { snapshot };
     while low < high {
         let middle = low + (high - low) / 2;
-        if cache.bytes_between(middle, end) > config.snapshot_trailing_bytes {
+        if cache.bytes_between(middle, end) > trailing_bytes {
             low = middle + 1;
         } else {
             high = middle;
