@@ -126,6 +126,8 @@ enum What {
         #[arg(long, default_value_t = 2_000_000)]
         values: u64,
     },
+    #[command(hide = true)]
+    PausesNode(pauses::node::NodeArgs),
     /// Measures the instructions and the memory that comparisons take. Needs valgrind.
     Digests,
     #[command(hide = true)]
@@ -156,7 +158,10 @@ fn main() {
         std::process::exit(1);
     }
     let what = Args::parse().what;
-    let is_node = matches!(what, What::Node(_) | What::GroupsNode(_) | What::Echo { .. });
+    let is_node = matches!(
+        what,
+        What::Node(_) | What::GroupsNode(_) | What::PausesNode(_) | What::Echo { .. }
+    );
     if !is_node && !matches!(what, What::DigestLoad(_) | What::LoneCalls | What::TypedCalls) {
         support::enter_root();
     }
@@ -176,6 +181,7 @@ fn main() {
         What::Transfer(args) => transfer::run(&args),
         What::Snapshots(args) => snapshots::run(&args),
         What::Pauses { values } => pauses::run(values),
+        What::PausesNode(args) => pauses::node::run(args),
         What::Digests => digests::run(),
         What::DigestLoad(load) => digests::load(&load),
         What::Groups(args) => groups::run(&args),
