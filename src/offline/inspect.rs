@@ -117,8 +117,11 @@ fn inspect_log(vfs: &dyn Vfs, report: &mut Report, lost: Option<Identity>) -> Op
 pub(super) fn inspect_membership(report: &mut Report, record: Option<Bytes>) {
     let dir = report.dir.clone();
     let own = report.identity.and_then(|identity| identity.cluster).map_or(0, |(_, id)| id);
+    let extension = soundness::extension(record.as_deref().unwrap_or_default());
+    // The verdict may lack the replica's own report, or still hold one that has ended (R57).
+    report.changed_replay = extension.changed_replay.map(|replay| replay.given_by);
     report.differs =
-        record.as_deref().and_then(soundness::recorded).is_some_and(|v| v.outvotes(own));
+        report.changed_replay.is_some() || extension.verdict.is_some_and(|v| v.outvotes(own));
     // An empty record means that the node withdrew from a bootstrap.
     match record.filter(|r| !r.is_empty()).map(Membership::decode) {
         None => {}

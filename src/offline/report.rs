@@ -39,8 +39,8 @@ pub struct Report {
     /// The index up to which the Store holds the state in place of a snapshot. Its files are not
     /// checked here.
     pub in_store: Option<Index>,
-    /// Whether the state of this node was known to differ from that of a quorum. Recover from
-    /// another directory if there is one.
+    /// Whether the state of this node was known to differ from that of a quorum, or its replay had
+    /// changed replies. Recover from another directory if there is one.
     pub differs: bool,
     /// The addresses that were set with [`super::set_addresses`].
     pub moved: Vec<Moved>,
@@ -49,6 +49,8 @@ pub struct Report {
     /// All damage, each with its file and a remedy. If this is empty, every checksum is correct,
     /// and a node would start from this directory, given its Store.
     pub damage: Vec<StorageError>,
+    /// The program version whose replies a replay has changed.
+    pub(super) changed_replay: Option<u32>,
     /// Whether the identity and the log are intact.
     pub(super) has_log: bool,
     /// Whether a node would start from this directory, even if some snapshots are damaged: identity
@@ -169,6 +171,7 @@ impl Report {
             moved: Vec::new(),
             groups: Vec::new(),
             damage: Vec::new(),
+            changed_replay: None,
             has_log: false,
             starts: false,
         }
@@ -341,7 +344,13 @@ impl fmt::Display for Report {
                 "    The Store was still restoring a snapshot; the next start repeats that."
             )?;
         }
-        if self.differs {
+        if let Some(version) = self.changed_replay {
+            writeln!(
+                f,
+                "  ITS STATE DIFFERS from what callers were told: a replay has changed replies of \
+                 program version {version}. See replay-differs in docs/changing.md"
+            )?;
+        } else if self.differs {
             writeln!(
                 f,
                 "  ITS STATE DIFFERS from that of a quorum: prefer another directory for a recovery"

@@ -1,6 +1,7 @@
 //! What `inspect` reports, and that it changes nothing.
 
 use super::*;
+use crate::base::internal::{ChangedReplay, RecordExtension, Verdict};
 
 #[test]
 fn a_report_tells_who_whom_and_what() {
@@ -171,4 +172,22 @@ fn the_plan_names_an_uncommitted_entry_that_restores_a_backup() {
     open(&disk, 1).append(&[LogBatch { entries, ..LogBatch::default() }]).unwrap();
     let text = plan(&shared(&disk), &dir(1), None, &options(&[], false)).unwrap().to_string();
     assert!(text.contains("Entry 17 restores a backup") && !text.contains("Entry 16"), "{text}");
+}
+
+#[test]
+fn r57_a_directory_differs_while_it_reports_a_changed_replay() {
+    let disk = cluster();
+    let record = |extension: RecordExtension| {
+        let members = membership(&[1, 2, 3], 4).encode();
+        record_membership(&disk, 1, [&members[..], &extension.encode_to_vec()].concat().into());
+    };
+    let replay = ChangedReplay { id: 1, given_by: 6, replayed_by: 7, ..Default::default() };
+    record(RecordExtension { changed_replay: Some(replay.clone()), ..Default::default() });
+    has(report_of(&disk, 1), &["ITS STATE DIFFERS", "replies of program version 6"]);
+    assert_eq!(survey_of(&disk, &[1, 2]).best, Some(1));
+
+    // The old program is back, and the leader does not know that yet.
+    let verdict = Verdict { changed_replays: vec![replay], ..Default::default() };
+    record(RecordExtension { verdict: Some(verdict), ..Default::default() });
+    assert!(!report_of(&disk, 1).differs);
 }
