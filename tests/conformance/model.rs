@@ -39,7 +39,7 @@ pub(crate) enum Command {
     Hook(Option<u64>),
     /// Pushes 0, unless the hook of this rule is set.
     Ruled(u64),
-    /// Sets the length of the padding.
+    /// Sets the length of the padding. A database keeps it apart, so that other writes stay small.
     Resize(usize),
     /// Is refused if the state has this note already.
     Note(Option<Option<u32>>),
@@ -208,6 +208,10 @@ macro_rules! in_one_row {
         type Reply = Reply;
 
         fn apply(&self, tx: &$tx, command: Command, context: &Context) -> Result<Reply> {
+            if let Command::Resize(bytes) = command {
+                Self::pad(tx, &vec![0; bytes])?;
+                return Ok(Ok(Self::load(tx)?.items.len()));
+            }
             let count = Self::change(tx, |model| model.execute(command, context.time))?;
             Ok(Ok(count.map_err(Error::Rejected)?))
         }
@@ -234,15 +238,21 @@ pub(crate) struct InSqlite<const V: usize>;
 
 impl<const V: usize> InSqlite<V> {
     fn load(tx: &sqlite::Transaction<'_>) -> Result<Model> {
-        let row: Option<Vec<u8>> = tx.query_row("SELECT bytes FROM model", [], |row| row.get(0))?;
+        let row: Option<Vec<u8>> =
+            tx.query_row("SELECT bytes FROM model WHERE id = 1", [], |row| row.get(0))?;
         Ok(row.map(|bytes| decode(&bytes)).unwrap_or_default())
     }
 
     fn change<T>(tx: &sqlite::Transaction<'_>, edit: impl FnOnce(&mut Model) -> T) -> Result<T> {
         let mut model = Self::load(tx)?;
         let result = edit(&mut model);
-        tx.execute("UPDATE model SET bytes = ?", [encode(&model)])?;
+        tx.execute("UPDATE model SET bytes = ? WHERE id = 1", [encode(&model)])?;
         Ok(result)
+    }
+
+    fn pad(tx: &sqlite::Transaction<'_>, padding: &[u8]) -> Result<()> {
+        tx.execute("REPLACE INTO model VALUES(2, ?)", [padding])?;
+        Ok(())
     }
 }
 
@@ -263,6 +273,7 @@ impl<const V: usize> sqlite::Queries for InSqlite<V> {
 }
 
 const MODEL: TableDefinition<u8, &[u8]> = TableDefinition::new("model");
+const PADDING: TableDefinition<u8, &[u8]> = TableDefinition::new("padding");
 
 pub(crate) struct InRedb;
 
@@ -278,10 +289,15 @@ impl InRedb {
         tx.open_table(MODEL)?.insert(0, &*encode(&model))?;
         Ok(result)
     }
+
+    fn pad(tx: &redb::Transaction, padding: &[u8]) -> Result<()> {
+        tx.open_table(PADDING)?.insert(0, padding)?;
+        Ok(())
+    }
 }
 
 impl redb::StateMachine for InRedb {
-    const TABLES: &[&dyn AnyTable] = &[&MODEL];
+    const TABLES: &[&dyn AnyTable] = &[&MODEL, &PADDING];
 
     in_one_row!(redb::Transaction);
 }

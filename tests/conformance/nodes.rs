@@ -319,7 +319,9 @@ impl Plan {
                 State::Redb => Arc::new(node.redb(KIND, |_| InRedb)),
             };
             node.mailbox().keep_changes();
-            if way.has_client() {
+            // Without a port for clients, a routed query of a state in memory runs on the program's
+            // runtime, which has one thread here.
+            if way.has_client() || (way == Way::Routed && state == State::Machine) {
                 node.serve_clients(addrs.of(id), [KIND], ServeOptions::default()).unwrap();
             }
             let host = Host { kind, cluster: node.cluster(), stats: node.stats() };

@@ -19,6 +19,9 @@ pub(crate) const MAX_ENTRY: usize = 16 << 10;
 pub(crate) const MAX_PENDING: u32 = 24;
 /// The timeout of a call that cannot succeed.
 pub(crate) const BRIEF: Duration = Duration::from_millis(500);
+/// The lowest rates that a node allows, in bytes per second. A `StateMachine` has the default ones.
+pub(crate) const COMPARE_RATE: u64 = 64 << 10;
+pub(crate) const CAPTURE_RATE: u64 = 1 << 20;
 const HEARTBEAT: Duration = Duration::from_millis(40);
 
 pub(crate) struct Site {
@@ -39,7 +42,7 @@ pub(crate) struct Site {
 
 impl Site {
     pub(crate) async fn start(state: State, way: Way, scope: Scope) -> Self {
-        let config = Config {
+        let mut config = Config {
             heartbeat: HEARTBEAT,
             election_tick: 20,
             request_timeout: Duration::from_secs(30),
@@ -52,7 +55,12 @@ impl Site {
         };
         let (addrs, log) = (Addrs::default(), Log::default());
         let logger = Logger::root(log.clone(), slog::o!());
-        let (checks, _destination) = (scope.checks(), tempfile::tempdir().unwrap());
+        let mut checks = scope.checks();
+        if state != State::Machine && !matches!(scope, Scope::Files | Scope::Archive) {
+            checks = checks.compare_rate(COMPARE_RATE);
+            config.capture_rate = CAPTURE_RATE;
+        }
+        let _destination = tempfile::tempdir().unwrap();
         let archive = Archive::new(_destination.path().to_str().unwrap(), Duration::MAX).unwrap();
         let archive = (scope == Scope::Archive).then(|| archive.interval(3 * HEARTBEAT));
         let migrates = Arc::<AtomicBool>::default();

@@ -7,6 +7,7 @@ mod archive;
 mod changes;
 mod operations;
 mod outcomes;
+mod pauses;
 mod state;
 mod status;
 
@@ -28,8 +29,6 @@ pub(crate) struct Case {
 pub(crate) enum Scope {
     All,
     Typed,
-    /// Through a node with a replica, or a client.
-    Direct,
     Operation,
     /// An operation, on nodes that verify their files all the time.
     Files,
@@ -60,10 +59,11 @@ pub(crate) const CASES: &[Case] = cases![
     changes::reads_then_changes: Scope::All,
     changes::unreached_index: Scope::All,
     changes::timers: Scope::Typed,
-    state::slow_query: Scope::Direct,
+    state::slow_query: Scope::All,
     state::nested_option: Scope::Operation,
     state::changed_replay: Scope::Operation,
-    state::large_state: Scope::Operation,
+    pauses::slow_digests: Scope::Operation,
+    pauses::slow_snapshot: Scope::Operation,
     operations::backup: Scope::Operation,
     operations::compare: Scope::Operation,
     operations::resync: Scope::Operation,
@@ -93,7 +93,6 @@ impl Scope {
             (Self::Operation | Self::Files, _, Way::Routed | Way::Client | Way::ClientGroup) => {
                 Some("operations are calls of the Mailbox of a replica")
             }
-            (Self::Direct, _, Way::Routed) => Some("the query would block the runtime of the test"),
             _ => None,
         }
     }

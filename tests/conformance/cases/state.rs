@@ -4,15 +4,14 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use raftline::{Error, Level, NodeId};
+use raftline::{Error, Index, Level, NodeId, offline};
 
 use crate::State;
 use crate::hooks::{self, Point};
-use crate::model::Command::{Hook, Note, Push, Resize, Ruled};
+use crate::model::Command::{Hook, Note, Push, Ruled};
 use crate::site::{Site, unique, until};
 
-const LONG: Duration = Duration::from_secs(120);
-const HANDOVER: &str = "transferring leadership before a snapshot or a comparison";
+pub(super) const LONG: Duration = Duration::from_secs(120);
 
 /// A slow query beside a write blocks no runtime, and leaves every live state as the log made it.
 pub(super) async fn slow_query(site: &mut Site) {
@@ -25,14 +24,21 @@ pub(super) async fn slow_query(site: &mut Site) {
     let query = tokio::task::spawn_blocking(move || runtime.block_on(calls.query()));
     let stop = hook.recv().await;
     drop(hook);
-    // The applies share this thread, so it would hang here if one blocked.
-    let release = async {
-        let node = site.nodes.mailbox(site.home);
-        let began = node.status().await.unwrap().up_ms;
-        node.wait_for(|status| status.up_ms > began + 500).await.unwrap();
+    if matches!(site.state, State::Sqlite | State::Redb) {
+        // A database applies the write during the query.
+        site.write(Push(7)).await;
+        site.settle().await;
         drop(stop);
-    };
-    tokio::join!(site.write(Push(7)), release);
+    } else {
+        // The applies share this thread, so it would hang here if one blocked.
+        let release = async {
+            let node = site.nodes.mailbox(site.home);
+            let began = node.status().await.unwrap().up_ms;
+            node.wait_for(|status| status.up_ms > began + 500).await.unwrap();
+            drop(stop);
+        };
+        tokio::join!(site.write(Push(7)), release);
+    }
     assert!(query.await.unwrap().unwrap().starts_with(&before));
     for id in &site.replicas {
         assert_eq!(site.items_of(*id).await, [&before[..], &[7]].concat(), "node {id}");
@@ -84,6 +90,8 @@ pub(super) async fn changed_replay(site: &mut Site) {
     assert!(matches!(refused, Err(Error::NotReady { .. })), "{refused:?}");
 
     site.nodes.stop(id).await;
+    let report = offline::inspect(site.nodes.dir(id)).unwrap();
+    assert!(report.differs || report.groups.iter().any(|group| group.differs), "{report}");
     drop(rule);
     site.nodes.config_mut().program_version = 1;
     start(site, id).await;
@@ -98,42 +106,6 @@ pub(super) async fn changed_replay(site: &mut Site) {
     }
 }
 
-/// Writes go on while replicas hash a large state. Only a `StateMachine` needs a transfer for that.
-pub(super) async fn large_state(site: &mut Site) {
-    let number = unique();
-    // The others are read through a view, whatever their size.
-    site.write(Resize(if site.state == State::Machine { 9 << 20 } else { 1 << 19 })).await;
-    site.write(Hook(Some(number))).await;
-    site.settle().await;
-    let mut attempts = 0;
-    while !writes_during_digests(site, number).await {
-        // On a starved machine, a transfer can fail, or a follower seem to be down.
-        attempts += 1;
-        assert!(attempts < 3, "writes wait for the digests");
-    }
-    let has_transferred = site.replicas.iter().any(|id| site.log.count(*id, HANDOVER) > 0);
-    // A group logs that only at the level debug.
-    assert_eq!(has_transferred, site.state == State::Machine && !site.way.has_groups());
-    site.write(Resize(0)).await;
-    site.write(Hook(None)).await;
-}
-
-/// Compares the replicas, and stops each digest for a write. Returns whether all writes succeeded.
-async fn writes_during_digests(site: &Site, number: u64) -> bool {
-    let mut hook = hooks::set(Point::Digest, number);
-    let write = async {
-        while let Some(_stop) = hook.recv().await {
-            if site.calls.propose(Push(1)).await.is_err() {
-                return;
-            }
-        }
-    };
-    tokio::select! {
-        () = await_agreement(site) => true,
-        () = write => false,
-    }
-}
-
 fn other_replica(site: &Site) -> NodeId {
     site.replicas.iter().copied().find(|id| *id != site.home).unwrap()
 }
@@ -143,12 +115,14 @@ async fn start(site: &mut Site, id: NodeId) {
     site.settle().await;
 }
 
-async fn await_agreement(site: &Site) {
+/// Returns the index of a comparison in which all replicas have taken part.
+pub(super) async fn await_agreement(site: &Site) -> Index {
     let mailbox = site.replica(site.home).await.with_timeout(LONG);
     let complete =
         async || Some(mailbox.compare().await.unwrap()).filter(|c| c.left_out.is_empty());
     let comparison = until(complete).await;
     assert!(comparison.all_agree(), "{comparison:?}");
+    comparison.index
 }
 
 fn database_files(dir: &Path) -> Vec<PathBuf> {
