@@ -25,7 +25,7 @@ use futures::stream::{self, Stream};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::base::protocol::KEY_HORIZON;
+use crate::base::protocol::{KEY_HORIZON, NeedsProtocol, needed};
 use crate::call::reply::admission::Admission;
 use crate::call::reply::clock;
 use crate::call::reply::{Reply, Waiter};
@@ -35,8 +35,8 @@ use crate::consensus::node::event::{Again, Applied, Event, Freshness, Proposal};
 use crate::error::{Error, Result, legacy};
 use crate::runtime::driver::applier::reentry;
 use crate::runtime::driver::reachability::failure_period;
-use crate::runtime::driver::replica_handle::ReplicaHandle;
 use crate::runtime::driver::replica_handle::outcomes::Path;
+use crate::runtime::driver::replica_handle::{Check, ReplicaHandle};
 use crate::runtime::driver::spans;
 use crate::runtime::host::Phase;
 use crate::status::alarm::Kind;
@@ -341,7 +341,22 @@ impl Mailbox {
     }
 
     pub(crate) fn check(&self, data: &Bytes) -> Result<()> {
-        (self.group.check)(data).map_err(Error::into_invalid)
+        self.check_with(self.group.check, data)
+    }
+
+    /// Also refuses typed bytes from a newer cluster, which would stop a member that cannot read them.
+    #[inline]
+    pub(crate) fn check_with(&self, check: Check, data: &[u8]) -> Result<()> {
+        let needed = needed::by(|| check(data)).map_err(Error::into_invalid)?;
+        if needed > 0
+            && let used = self.group.status.borrow().protocol
+            && used < needed
+        {
+            let what = "the encoding of this command".to_owned();
+            let reason = NeedsProtocol { what, needed, used }.to_string();
+            return Err(Error::NotReady { reason });
+        }
+        Ok(())
     }
 
     /// Queues a command that the Store's `check` accepts.

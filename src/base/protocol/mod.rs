@@ -5,6 +5,8 @@
 //! falls. Until then, newer releases write what the oldest member can read. `docs/upgrading.md`
 //! says what each version has brought, and how to hold one back.
 
+pub(crate) mod needed;
+
 /// The newest version that this release reads and writes.
 pub(crate) const NEWEST: u32 = 5;
 

@@ -67,11 +67,6 @@ pub(super) struct Soundness {
     pub(super) backup: Backup,
 }
 
-/// The verdict in a membership record of the log.
-pub(crate) fn recorded(record: &[u8]) -> Option<Verdict> {
-    extension(record).verdict
-}
-
 /// What [`Soundness::extend`] has added to a membership record.
 pub(crate) fn extension(record: &[u8]) -> RecordExtension {
     let extension = RecordExtension::decode(record).ok();

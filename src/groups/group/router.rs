@@ -142,7 +142,7 @@ pub(super) async fn propose(
     command: Bytes,
     program: u32,
 ) -> Result<Applied> {
-    (target.check)(&command).map_err(Error::into_invalid)?;
+    target.shared.root.check_with(target.check, &command)?;
     let Some((key, since)) = key else {
         return propose_numbered(target, command, false, program).await;
     };
@@ -200,7 +200,7 @@ pub(super) async fn propose_many(target: &Target, commands: &[Bytes], program: u
             if bytes > target.shared.config.max_entry_size && !proposals.is_empty() {
                 break;
             }
-            let checked = (target.check)(data).map_err(Error::into_invalid);
+            let checked = target.shared.root.check_with(target.check, data);
             match checked.and_then(|()| route.admit(target, data)) {
                 Ok((reply, waiter)) => {
                     let data = data.clone();

@@ -142,7 +142,11 @@ impl Target {
                 return Ok(reply);
             }
         }
-        Box::pin(router::propose(self, key, data.clone(), versions.1)).await.map(Answer::from)
+        let routed = async {
+            let target = self.gated_for_routing(versions.0).await?;
+            router::propose(&target, key, data.clone(), versions.1).await
+        };
+        Box::pin(routed).await.map(Answer::from)
     }
 
     pub(super) async fn propose_many(&self, commands: Vec<Encoded>) -> Replies {
@@ -198,8 +202,24 @@ impl Target {
             }
         }
         let rest = commands.get(replies.len()..).unwrap_or_default();
-        replies.extend(Box::pin(router::propose_many(self, rest, versions.1)).await);
+        let needed = needed.get(replies.len()..).unwrap_or_default();
+        let routed = async {
+            match self.gated_for_routing(versions.0).await {
+                Ok(target) => router::propose_many(&target, rest, versions.1).await,
+                Err(error) => remote::none_sent(needed, error),
+            }
+        };
+        if !rest.is_empty() {
+            replies.extend(Box::pin(routed).await);
+        }
         replies
+    }
+
+    /// Waits until every node reads this protocol version, because a routed request names only the
+    /// version of the program. Returns the target with the rest of its timeout.
+    async fn gated_for_routing(&self, protocol: u32) -> Result<Self> {
+        let root = self.shared.root.with_timeout(self.timeout);
+        Ok(Self { timeout: root.await_versions(protocol, 0).await?, ..self.clone() })
     }
 
     /// Waits until every member can apply a command that needs these versions of the protocol and

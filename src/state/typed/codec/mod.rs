@@ -25,7 +25,7 @@ use super::narrow::{Narrow, Style};
 use super::nils;
 use super::shape::{Shape, is_too_deep, reply_digest};
 use crate::base::buffers;
-use crate::base::protocol::{NIL_IN_SOME, NeedsProtocol};
+use crate::base::protocol::{NIL_IN_SOME, NeedsProtocol, needed};
 pub(super) use explain::newest_part;
 pub(super) use packed::unpack;
 
@@ -246,7 +246,11 @@ fn locate(bytes: &[u8], subject: Subject) -> Result<Located<'_>, String> {
             counts: &[],
         });
     }
+    let length = bytes.len();
     let (counts, bytes) = nils::split(bytes);
+    if bytes.len() < length {
+        needed::note(NIL_IN_SOME);
+    }
     let limit = subject.max_depth();
     let (depth, rest) = match bytes {
         [LATER_FORMAT, format, ..] if *format != READABLE => {
