@@ -11,6 +11,7 @@ mod predecessor;
 mod shrinking;
 mod smooth;
 mod snapshot;
+mod space;
 mod tables;
 mod transaction;
 
@@ -34,6 +35,7 @@ use crate::state::typed::database::{self, Link};
 use crate::state::typed::{Codec, Database, Handle, MessagePack, Queryable, Replicated};
 use crate::store::Context;
 use crate::store::durable::Durable;
+use crate::store::space::OutOfSpace;
 use crate::types::Index;
 pub use convert::convert;
 pub use predecessor::Predecessor;
@@ -86,12 +88,12 @@ pub trait StateMachine: Send + Sync + 'static {
     const PREDECESSOR: Option<&dyn Predecessor> = None;
 
     /// Changes the tables. It must be deterministic, and have no effect outside of `tx`. It runs
-    /// at most twice for a command: a second time if a later refusal aborts their transaction.
+    /// again for a command if a later refusal aborts their transaction, or if the disk was full.
     ///
     /// # Errors
     /// A refusal ([`Error::Rejected`], [`Error::Invalid`], or `?` on a `String` or `&str`) goes to
     /// the proposer, and undoes the changes of this command. Any other error, such as `?` on an
-    /// error of redb, stops this node.
+    /// error of redb, stops this node. If the disk is full, the result is ignored.
     fn apply(
         &self,
         tx: &Transaction,
@@ -211,9 +213,11 @@ pub fn open_with_codec<M: StateMachine, C: Codec>(
     let directory = directory.as_ref();
     database::create_directory(directory)?;
     let path = directory.join(M::PREDECESSOR.map_or("state.redb", Predecessor::file_name));
-    let (shared, writer) = backend::open(&path, machine).map_err(|error| {
-        Error::fatal(format!("cannot open the database {}: {error}", path.display()))
-    })?;
+    let (shared, writer) =
+        backend::open(&path, machine).map_err(|error| match OutOfSpace::find(&*error) {
+            Some(_) => Error::fatal(error),
+            None => Error::fatal(format!("cannot open the database {}: {error}", path.display())),
+        })?;
     database::store(directory, shared, writer)
 }
 

@@ -9,6 +9,7 @@
 //! earlier and greater one, and redb repairs that.
 
 use std::fs::File;
+use std::io;
 use std::ops::Bound;
 use std::path::Path;
 use std::sync::atomic::AtomicU64;
@@ -19,11 +20,11 @@ use redb::backends::FileBackend;
 use redb::{BackendError, StorageBackend};
 
 use crate::base::lock::lock;
-use crate::storage::vfs::{OpenMode, RealVfs, SharedFile, Vfs};
+use crate::storage::vfs::{OpenMode, RealVfs, SharedFile, Vfs, is_full};
 use crate::store::demands::Growth;
 use crate::store::stream::BoxError;
 
-type Result<T, E = BackendError> = std::result::Result<T, E>;
+pub(super) type Result<T, E = BackendError> = std::result::Result<T, E>;
 
 /// The bytes that each sync frees. An idle database keeps the rest until its next syncs.
 const STEP: u64 = 4 << 20;
@@ -47,10 +48,13 @@ impl Usage {
         let path = path.with_extension("probe");
         let file = RealVfs.open(&path, OpenMode::Create);
         let file = file.or_else(|_| RealVfs.open(&path, OpenMode::Write));
-        let held = file.ok().and_then(|mut file| file.set_len(PROBE).ok().and(file.held()));
+        // A full disk may refuse even an empty file.
+        let is_sparse = file.map_or(cfg!(unix), |mut file| {
+            file.set_len(PROBE).is_ok() && file.held().is_some_and(|held| held < PROBE)
+        });
         // A file that stays is used again.
         drop(RealVfs.remove(&path));
-        let growth = held.is_none_or(|held| held >= PROBE).then(Arc::default);
+        let growth = (!is_sparse).then(Arc::default);
         Arc::new(Self { growth, ..Self::default() })
     }
 }
@@ -61,7 +65,7 @@ pub(super) struct Shrinking {
     file: SharedFile,
     cut: Mutex<Option<Cut>>,
     usage: Arc<Usage>,
-    /// The length before the last growth.
+    /// Writes from this offset on count as a use of unused space.
     grown_from: AtomicU64,
 }
 
@@ -81,6 +85,44 @@ impl Shrinking {
         let file = Self { backend, file, cut: Mutex::default(), usage, grown_from: len.into() };
         file.on_resized(len, len);
         Ok(file)
+    }
+
+    pub(super) fn growth(&self) -> Option<&Growth> {
+        self.usage.growth.as_deref()
+    }
+
+    /// The disk space of the file, in bytes.
+    pub(super) fn occupied(&self) -> u64 {
+        let Ok(file) = self.file.0.metadata() else { return 0 };
+        #[cfg(unix)]
+        if self.growth().is_none() {
+            return std::os::unix::fs::MetadataExt::blocks(&file) * 512;
+        }
+        file.len()
+    }
+
+    /// Returns unused bytes to the disk, if the file system can do that.
+    pub(super) fn release(&self, offset: u64, len: u64) {
+        if self.growth().is_none() {
+            free(&self.file.0, offset, len);
+        }
+    }
+
+    /// Takes the bytes that are free anywhere in the file, and completes a truncation.
+    pub(super) fn on_swept(&self, unused: u64) -> Result<()> {
+        if let Some(growth) = self.growth() {
+            self.grown_from.store(0, Relaxed);
+            growth.unused.store(unused, Relaxed);
+        }
+        self.complete_unless_full(&mut self.cut())
+    }
+
+    /// A close trims the file, so that the next write doubles it. If that would not fit, not even a
+    /// delete could be committed.
+    pub(super) fn keep_length_unless_regrown(&self, free: Option<u64>) {
+        if self.growth().is_some() {
+            self.cut().take_if(|cut| free.is_some_and(|free| free < 2 * cut.len.min(MAX_GROWTH)));
+        }
     }
 
     fn on_resized(&self, before: u64, len: u64) {
@@ -108,10 +150,23 @@ impl Shrinking {
     fn complete(&self, cut: &mut Option<Cut>) -> Result<()> {
         if let Some(Cut { len, .. }) = *cut {
             self.file.set_len(len).map_err(BackendError::Io)?;
-            self.file.sync_data().map_err(BackendError::Io)?;
+            self.sync()?;
             *cut = None;
         }
         Ok(())
+    }
+
+    /// Some file systems need space to truncate a file.
+    fn complete_unless_full(&self, cut: &mut Option<Cut>) -> Result<()> {
+        match self.complete(cut) {
+            Err(BackendError::Io(error)) if is_full(&error) => Ok(()),
+            result => result,
+        }
+    }
+
+    /// A failed sync may have lost writes, so its error never counts as a full disk.
+    fn sync(&self) -> Result<()> {
+        self.file.sync_data().map_err(|error| io::Error::other(error.to_string()).into())
     }
 }
 
@@ -135,32 +190,37 @@ impl StorageBackend for Shrinking {
     fn set_len(&self, len: u64) -> Result<()> {
         let (mut cut, whole) = (self.cut(), self.backend.len()?);
         let before = cut.unwrap_or(Cut { len: whole, empty_from: whole });
-        self.on_resized(before.len, len);
         if len < before.len {
             *cut = Some(Cut { len, ..before });
-            return Ok(());
+        } else {
+            // redb expects zeros where the file grows. So growth during a truncation still causes
+            // a pause.
+            self.complete(&mut cut)?;
+            if let Err(error) = self.file.set_len(len) {
+                // It may have grown in part.
+                self.file.set_len(before.len)?;
+                return Err(error.into());
+            }
         }
-        // redb expects zeros where the file grows. So growth during a truncation still causes a
-        // pause.
-        self.complete(&mut cut)?;
-        self.file.set_len(len).map_err(BackendError::Io)
+        self.on_resized(before.len, len);
+        Ok(())
     }
 
     fn sync_data(&self) -> Result<()> {
-        self.file.sync_data().map_err(BackendError::Io)?;
+        self.sync()?;
         let mut cut = self.cut();
         if let Some(Cut { len, empty_from }) = cut.as_mut()
             && *empty_from > *len + STEP
-            && free(&self.file.0, *empty_from - STEP)
+            && free(&self.file.0, *empty_from - STEP, STEP)
         {
             *empty_from -= STEP;
             return Ok(());
         }
-        self.complete(&mut cut)
+        self.complete_unless_full(&mut cut)
     }
 
     fn close(&self) -> Result<()> {
-        self.complete(&mut self.cut()).and(self.backend.close())
+        self.complete_unless_full(&mut self.cut().take()).and(self.backend.close())
     }
 
     // redb locks the file against other processes with these two.
@@ -174,14 +234,14 @@ impl StorageBackend for Shrinking {
     }
 }
 
-/// Frees one step at this offset, and keeps the length. False if the file system cannot do that.
+/// Frees these bytes, and keeps the length. False if the file system cannot do that.
 #[cfg(target_os = "linux")]
-fn free(file: &File, offset: u64) -> bool {
+fn free(file: &File, offset: u64, len: u64) -> bool {
     use rustix::fs::{FallocateFlags as Flags, fallocate};
-    fallocate(file, Flags::PUNCH_HOLE | Flags::KEEP_SIZE, offset, STEP).is_ok()
+    fallocate(file, Flags::PUNCH_HOLE | Flags::KEEP_SIZE, offset, len).is_ok()
 }
 
 #[cfg(not(target_os = "linux"))]
-fn free(_: &File, _: u64) -> bool {
+fn free(_: &File, _: u64, _: u64) -> bool {
     false
 }

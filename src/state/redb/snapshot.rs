@@ -16,7 +16,9 @@ use redb::{Key, ReadTransaction, TableDefinition, Value};
 
 use super::StateMachine;
 use super::smooth::{SYNC_BYTES, Smooth};
+use super::space::Estimate;
 use super::tables::{self, AnyTable, Tables, Untyped, staged};
+use crate::store::space::OutOfSpace;
 use crate::store::stream::{BoxError, Snapshot};
 
 /// The last byte is the version of the format.
@@ -59,13 +61,16 @@ pub(super) fn read<M: StateMachine>(
     snapshot: &mut Snapshot,
     db: Option<&mut Smooth>,
 ) -> Result<(), BoxError> {
-    let mut rows = Rows { tables: M::TABLES, db, pending: Vec::new(), bytes: 0 };
+    let mut rows = Rows { tables: M::TABLES, db, pending: Vec::new(), bytes: 0, needed: None };
     let mut head = Vec::new();
     snapshot.take(MAGIC.len() as u64).read_to_end(&mut head)?;
     let mut input = BufReader::new(snapshot);
     match M::PREDECESSOR {
         _ if head == MAGIC => read_items(&mut input, &mut rows)?,
-        Some(old) => old.read_snapshot(&mut head.as_slice().chain(input), &mut rows)?,
+        Some(old) => {
+            let read = old.read_snapshot(&mut head.as_slice().chain(input), &mut rows);
+            rows.check_space().and(read)?;
+        }
         None => {
             return Err(
                 "this is not a snapshot of a state machine in redb, or a later release of \
@@ -120,6 +125,8 @@ pub struct Rows<'a> {
     pending: Vec<Row>,
     /// The memory of the pending rows.
     bytes: usize,
+    /// Set after a lack of space, whose error a predecessor may replace or ignore.
+    needed: Option<u64>,
 }
 
 struct Row {
@@ -164,6 +171,7 @@ impl Rows<'_> {
         key: Vec<u8>,
         value: Vec<u8>,
     ) -> Result<(), BoxError> {
+        self.check_space()?;
         if !table.check(&key, &value) {
             let name = table.table_name();
             return Err(format!("a row of the table {name:?} does not decode as its types").into());
@@ -173,15 +181,27 @@ impl Rows<'_> {
         if self.bytes < SYNC_BYTES { Ok(()) } else { self.flush() }
     }
 
-    /// Writes the pending rows to the staged tables, and creates those that do not exist.
+    fn check_space(&self) -> Result<(), BoxError> {
+        self.needed.map_or(Ok(()), |needed| Err(OutOfSpace::needing(needed).into()))
+    }
+
     fn flush(&mut self) -> Result<(), BoxError> {
+        self.stage().inspect_err(|error| {
+            self.needed = OutOfSpace::find(&**error).map(|lack| lack.needed);
+        })
+    }
+
+    /// Writes the pending rows to the staged tables, and creates those that do not exist.
+    fn stage(&mut self) -> Result<(), BoxError> {
         if let Some(db) = &mut self.db {
+            db.space.file.check()?;
             let tx = db.begin_write()?;
             for table in tables::replicated(self.tables) {
                 let name = table.table_name();
                 let own = self.pending.iter().filter(|row| row.table.table_name() == name);
                 table.fill(&tx, &staged(name), &mut own.map(|row| (&*row.key, &*row.value)))?;
             }
+            db.space.check(&tx, Estimate::UNKNOWN)?;
             db.sync(tx)?;
         }
         self.pending.clear();

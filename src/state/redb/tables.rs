@@ -176,7 +176,7 @@ fn unlisted(name: &str) -> String {
 
 /// Creates the tables that are missing. Deletes those of an interrupted restore, and empty ones
 /// that are not listed, which another version of the program has created.
-pub(super) fn prepare<M: StateMachine>(db: &Smooth) -> Result<(), BoxError> {
+pub(super) fn prepare<M: StateMachine>(db: &mut Smooth) -> Result<(), BoxError> {
     let mark = mark_table::<M>();
     for (count, table) in M::TABLES.iter().enumerate() {
         let name = table.table_name();
@@ -210,7 +210,7 @@ pub(super) fn prepare<M: StateMachine>(db: &Smooth) -> Result<(), BoxError> {
     if [kept, count()?] == [before; 2] {
         return Ok(tx.abort()?);
     }
-    Ok(tx.commit()?)
+    db.sync(tx)
 }
 
 fn may_delete(name: &str, is_empty: bool) -> Result<(), String> {

@@ -6,22 +6,26 @@
 //!
 //! Invariants:
 //! - Every mutable access to a table is either noted or marks the command as untracked.
+//! - A command ends soon after the disk is full, because its further pages stay in memory.
 //! - Keys may be equal although their bytes differ. A row keeps the bytes of its key, whereas redb
 //!   keeps or replaces them depending on the state of the page.
 
 use std::any::TypeId;
 use std::borrow::Borrow;
-use std::cell::{OnceCell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::fmt;
 use std::ops::{Deref, DerefMut};
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
 use redb::{
-    AccessGuard, Key, MultimapTableDefinition, MultimapTableHandle, ReadableTable, StorageError,
-    TableDefinition, TableError, TableHandle, Value, WriteTransaction,
+    AccessGuard, Key, KeyRange, MultimapTableDefinition, MultimapTableHandle, ReadableTable,
+    StorageError, TableDefinition, TableError, TableHandle, Value, WriteTransaction,
 };
 
+use super::space::{Deferring, Estimate, Space};
 use super::tables::{self, AnyTable, Tables};
 use crate::error::{Error, Result};
+use crate::store::space::OutOfSpace;
 
 /// The memory for the old rows of one command, in bytes. A command that needs more is untracked.
 const MAX_UNDO_BYTES: usize = 4 << 20;
@@ -33,8 +37,39 @@ pub struct Transaction {
     pub(super) keeps_keys: bool,
     tables: Tables,
     undo: RefCell<Undo>,
+    pub(super) gate: Gate,
     /// Why a table could not be opened, even if the state machine has ignored that.
     fault: OnceCell<String>,
+}
+
+/// Refuses the changes of a transaction once the disk is full.
+pub(super) struct Gate {
+    file: Deferring,
+    pub(super) has_changed: Cell<bool>,
+    pub(super) estimate: Cell<Estimate>,
+}
+
+impl Gate {
+    /// Called before the change of a row of this size.
+    pub(super) fn pass(&self, bytes: impl FnOnce() -> usize) -> Result<(), OutOfSpace> {
+        self.has_changed.set(true);
+        self.estimate.set(self.estimate.get().with_row(bytes));
+        self.file.check()
+    }
+
+    /// Likewise, with an error for the state machine.
+    fn admit(&self, bytes: impl FnOnce() -> usize) -> Result<(), StorageError> {
+        self.pass(bytes).map_err(|lack| StorageError::Backend(lack.into()))
+    }
+
+    /// Called before any other change. It cannot return an error, so it unwinds to
+    /// [`Transaction::run`].
+    fn admit_any(&self) {
+        self.estimate.set(Estimate::UNKNOWN);
+        if self.pass(|| 0).is_err() && cfg!(panic = "unwind") && !std::thread::panicking() {
+            resume_unwind(Box::new(()));
+        }
+    }
 }
 
 /// The changes of the current command.
@@ -52,8 +87,19 @@ struct OldRow {
 }
 
 impl Transaction {
-    pub(super) fn new(tx: WriteTransaction, tables: Tables) -> Self {
-        Self { tx, keeps_keys: false, tables, undo: RefCell::default(), fault: OnceCell::new() }
+    pub(super) fn new(tx: WriteTransaction, tables: Tables, space: &Space) -> Self {
+        // Otherwise the cache holds earlier commits too, and no row needs to be measured.
+        let estimate = if space.is_tight { Estimate::default() } else { Estimate::UNKNOWN };
+        let gate =
+            Gate { file: space.file.clone(), has_changed: false.into(), estimate: estimate.into() };
+        Self {
+            tx,
+            keeps_keys: false,
+            tables,
+            undo: RefCell::default(),
+            gate,
+            fault: OnceCell::new(),
+        }
     }
 
     /// Opens a table.
@@ -68,7 +114,7 @@ impl Transaction {
         let listed = self.listed(definition.name())?;
         let table = self.tx.open_table(definition).map_err(|error| self.failed(&error))?;
         let looks_up_keys = self.keeps_keys && !has_one_encoding::<K>();
-        Ok(Table { table, listed, undo: &self.undo, looks_up_keys })
+        Ok(Table { table, listed, undo: &self.undo, gate: &self.gate, looks_up_keys })
     }
 
     /// Opens a multimap table.
@@ -82,7 +128,11 @@ impl Transaction {
     ) -> Result<MultimapTable<'_, K, V>> {
         self.listed(definition.name())?;
         let table: Result<_, TableError> = self.tx.open_multimap_table(definition);
-        Ok(MultimapTable { table: table.map_err(|error| self.failed(&error))?, undo: &self.undo })
+        Ok(MultimapTable {
+            table: table.map_err(|error| self.failed(&error))?,
+            undo: &self.undo,
+            gate: &self.gate,
+        })
     }
 
     fn listed(&self, name: &str) -> Result<&'static dyn AnyTable> {
@@ -94,10 +144,15 @@ impl Transaction {
     }
 
     /// Runs a method of the state machine, and tracks its changes. After an error of the disk, redb
-    /// refuses the commit, so that error cannot become a reply either.
+    /// refuses the commit, so that error cannot become a reply either. A lack of space replaces
+    /// whatever the method has made of it, also a panic.
     pub(super) fn run<R>(&self, method: impl FnOnce(&Self) -> Result<R>) -> Result<R> {
         self.undo.take();
-        let result = method(self);
+        let result = catch_unwind(AssertUnwindSafe(|| method(self)));
+        if self.gate.has_changed.get() {
+            self.gate.file.check()?;
+        }
+        let result = result.unwrap_or_else(|panic| resume_unwind(panic));
         self.fault.get().map_or(result, |fault| Err(Error::fatal(fault.as_str())))
     }
 
@@ -157,12 +212,13 @@ impl Undo {
 ///
 /// A refusal undoes every change. That is cheap after [`Table::insert`] and [`Table::remove`].
 /// After any other change the library aborts the transaction, and applies the commands before the
-/// refused one again. A command runs at most twice.
+/// refused one again. Refusals make a command run at most twice.
 pub struct Table<'a, K: Key + 'static, V: Value + 'static> {
     table: redb::Table<'a, K, V>,
     listed: &'static dyn AnyTable,
     looks_up_keys: bool,
     undo: &'a RefCell<Undo>,
+    gate: &'a Gate,
 }
 
 impl<K: Key + 'static, V: Value + 'static> Table<'_, K, V> {
@@ -187,6 +243,9 @@ impl<K: Key + 'static, V: Value + 'static> Table<'_, K, V> {
     ) -> Result<Option<AccessGuard<'_, V>>, StorageError> {
         let key: &K::SelfType<'k> = key.borrow();
         let stored = self.stored_key(key)?;
+        self.gate.admit(|| {
+            K::as_bytes(key).as_ref().len() + V::as_bytes(value.borrow()).as_ref().len()
+        })?;
         let old = match &stored {
             Some(stored) => self.table.insert(K::from_bytes(stored), value)?,
             None => self.table.insert(key, value)?,
@@ -205,9 +264,36 @@ impl<K: Key + 'static, V: Value + 'static> Table<'_, K, V> {
     ) -> Result<Option<AccessGuard<'_, V>>, StorageError> {
         let key: &K::SelfType<'k> = key.borrow();
         let stored = self.stored_key(key)?;
+        self.gate.admit(|| 0)?;
         let old = self.table.remove(key)?;
         self.undo.borrow_mut().note::<K, V>(self.listed, key, stored, old.as_ref());
         Ok(old)
+    }
+
+    /// Removes the rows for which `keep` returns false.
+    ///
+    /// # Errors
+    /// As [`redb::Table::retain`].
+    pub fn retain<F: for<'f> FnMut(K::SelfType<'f>, V::SelfType<'f>) -> bool>(
+        &mut self,
+        keep: F,
+    ) -> Result<(), StorageError> {
+        self.retain_in(.., keep)
+    }
+
+    /// Removes the rows in a range for which `keep` returns false.
+    ///
+    /// # Errors
+    /// As [`redb::Table::retain_in`].
+    pub fn retain_in<F: for<'f> FnMut(K::SelfType<'f>, V::SelfType<'f>) -> bool>(
+        &mut self,
+        range: impl KeyRange<K>,
+        mut keep: F,
+    ) -> Result<(), StorageError> {
+        let gate = self.gate;
+        gate.admit(|| 0)?;
+        (**self).retain_in(range, |key, value| gate.file.is_behind() || keep(key, value))?;
+        gate.admit(|| 0)
     }
 }
 
@@ -221,6 +307,7 @@ impl<'a, K: Key + 'static, V: Value + 'static> Deref for Table<'a, K, V> {
 
 impl<K: Key + 'static, V: Value + 'static> DerefMut for Table<'_, K, V> {
     fn deref_mut(&mut self) -> &mut Self::Target {
+        self.gate.admit_any();
         self.undo.borrow_mut().is_untracked = true;
         &mut self.table
     }
@@ -232,6 +319,7 @@ impl<K: Key + 'static, V: Value + 'static> DerefMut for Table<'_, K, V> {
 pub struct MultimapTable<'a, K: Key + 'static, V: Key + 'static> {
     table: redb::MultimapTable<'a, K, V>,
     undo: &'a RefCell<Undo>,
+    gate: &'a Gate,
 }
 
 impl<'a, K: Key + 'static, V: Key + 'static> Deref for MultimapTable<'a, K, V> {
@@ -244,6 +332,7 @@ impl<'a, K: Key + 'static, V: Key + 'static> Deref for MultimapTable<'a, K, V> {
 
 impl<K: Key + 'static, V: Key + 'static> DerefMut for MultimapTable<'_, K, V> {
     fn deref_mut(&mut self) -> &mut Self::Target {
+        self.gate.admit_any();
         self.undo.borrow_mut().is_untracked = true;
         &mut self.table
     }

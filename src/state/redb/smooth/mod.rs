@@ -13,10 +13,15 @@ use std::path::Path;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 
-use redb::{Database, Durability, ReadTransaction, ReadableDatabase, WriteTransaction};
+use redb::{
+    Database, DatabaseError, Durability, ReadTransaction, ReadableDatabase, StorageError,
+    WriteTransaction,
+};
 
 use super::shrinking::{Shrinking, Usage};
-use crate::storage::vfs::{OpenMode, RealVfs, Vfs};
+use super::space::{Deferring, Space};
+use crate::storage::vfs::{OpenMode, RealVfs, Vfs, is_full};
+use crate::store::space::OutOfSpace;
 use crate::store::stream::BoxError;
 
 /// The target size of a sync, and of each transaction of a restore, in bytes.
@@ -38,6 +43,7 @@ pub(super) struct Smooth {
     usage: Arc<Usage>,
     /// Lives as long as any view is open. Those of a snapshot and a comparison may overlap.
     view: Weak<()>,
+    pub(super) space: Space,
     db: Arc<Database>,
 }
 
@@ -45,12 +51,43 @@ impl Smooth {
     /// Opens a database, or creates it. `cache`: bytes of memory for its pages.
     pub(super) fn open(path: &Path, cache: usize, usage: Arc<Usage>) -> Result<Self, BoxError> {
         if !path.try_exists()? {
-            create(path)?;
+            create(path).map_err(name_lack)?;
         }
-        let file = Shrinking::open(path, usage.clone())?;
-        let db = Arc::new(Database::builder().set_cache_size(cache).create_with_backend(file)?);
+        let file = Deferring::new(Shrinking::open(path, usage.clone())?, path);
+        let db = Database::builder().set_cache_size(cache).create_with_backend(file.clone())?;
+        let db = Arc::new(db);
+        let space = Space::new(db.clone(), file, cache);
         let (steps, view) = Default::default();
-        Ok(Self { steps, syncs: 0, commits: 0, commits_per_sync: 1, usage, view, db })
+        Ok(Self { steps, syncs: 0, commits: 0, commits_per_sync: 1, usage, view, space, db })
+    }
+
+    /// Called before a batch or a restore.
+    pub(super) fn make_room(&mut self) -> Result<(), BoxError> {
+        self.space.measure()?;
+        if self.space.is_sweep_due() && !self.has_view() {
+            self.sweep()?;
+        }
+        if self.space.is_tight && self.has_unsynced_commits() && self.space.flush()? {
+            self.commits = 0;
+            self.space.measure()?;
+        }
+        Ok(())
+    }
+
+    /// Returns the free pages of the file to the disk.
+    pub(super) fn sweep(&mut self) -> Result<(), BoxError> {
+        self.steps.clear();
+        self.space.sweep()
+    }
+
+    /// Returns the pages of a dropped transaction to the disk.
+    pub(super) fn release_attempt(&mut self) -> Result<(), BoxError> {
+        self.steps.clear();
+        self.space.release_attempt(!self.has_unsynced_commits())
+    }
+
+    pub(super) fn has_view(&self) -> bool {
+        self.view.strong_count() > 0
     }
 
     pub(super) fn has_unsynced_commits(&self) -> bool {
@@ -63,6 +100,7 @@ impl Smooth {
 
     /// Begins a transaction for [`Smooth::commit`] or [`Smooth::sync`].
     pub(super) fn begin_write(&self) -> Result<WriteTransaction, BoxError> {
+        self.space.file.begin_attempt();
         Ok(self.db.begin_write()?)
     }
 
@@ -76,42 +114,65 @@ impl Smooth {
         let view = self.db.begin_read()?;
         // This empty commit syncs. While a read of an unsynced commit is open, redb reuses no page
         // at all.
-        self.db.begin_write()?.commit()?;
+        self.space.flush()?;
         let guard = self.view.upgrade().unwrap_or_else(|| Arc::new(()));
         self.view = Arc::downgrade(&guard);
         Ok((view, guard))
     }
 
     /// Commits a transaction. A crash may undo it, together with all later ones.
-    pub(super) fn commit(&mut self, mut tx: WriteTransaction) -> Result<(), BoxError> {
+    pub(super) fn commit(&mut self, tx: WriteTransaction) -> Result<(), BoxError> {
         // redb writes changed pages when they fill half of its cache. Then the commits have grown,
         // and the sync is due.
         let is_much = self.usage.written.load(Ordering::Relaxed) >= SYNC_BYTES as u64;
         if is_much || self.commits + 1 >= self.commits_per_sync.min(MAX_UNSYNCED) {
             return self.sync(tx);
         }
+        self.commit_part(tx)
+    }
+
+    /// Likewise, and syncs only on a tight disk.
+    pub(super) fn commit_part(&mut self, mut tx: WriteTransaction) -> Result<(), BoxError> {
+        if self.space.is_tight {
+            return self.sync(tx);
+        }
+        self.space.file.keep_attempt();
         tx.set_durability(Durability::None)?;
         tx.commit()?;
         self.commits += 1;
         Ok(())
     }
 
-    /// Commits a transaction, and makes it durable together with all earlier ones.
+    /// Commits a transaction, and makes it durable together with all earlier ones. If the disk fills
+    /// meanwhile, they all remain unsynced.
     pub(super) fn sync(&mut self, tx: WriteTransaction) -> Result<(), BoxError> {
         self.syncs += 1;
         if self.steps.front().is_some_and(|(view, _)| view.strong_count() == 0) {
             self.steps.pop_front();
         }
-        if self.view.strong_count() > 0 && self.syncs.is_multiple_of(STEP) {
+        if self.has_view() && self.syncs.is_multiple_of(STEP) {
             self.steps.push_back((self.view.clone(), self.db.begin_read()?));
         }
+        self.space.file.keep_attempt();
         tx.commit()?;
+        if self.space.file.is_behind() {
+            self.commits += 1;
+            return Ok(());
+        }
         let commits = std::mem::take(&mut self.commits) + 1;
         let written = self.usage.written.swap(0, Ordering::Relaxed).max(1);
         // It grows slowly, because a few commits predict little about the next ones.
         self.commits_per_sync = (commits * SYNC_BYTES as u64 / written).clamp(1, 2 * commits);
         Ok(())
     }
+}
+
+fn name_lack(error: BoxError) -> BoxError {
+    let source = match error.downcast_ref() {
+        Some(DatabaseError::Storage(StorageError::Io(source))) => Some(source),
+        _ => error.downcast_ref(),
+    };
+    if source.is_some_and(is_full) { OutOfSpace::default().into() } else { error }
 }
 
 /// redb cannot open a partly created file, so the file gets its name only when it is complete.
@@ -131,7 +192,8 @@ fn create(path: &Path) -> Result<(), BoxError> {
     }
     drop(lock);
     RealVfs.remove(&guard)?;
-    Ok(RealVfs.sync_dir(&new.with_file_name(""))?)
+    // A failed sync never counts as a full disk.
+    Ok(RealVfs.sync_dir(&new.with_file_name("")).map_err(|error| error.to_string())?)
 }
 
 #[cfg(test)]

@@ -4,28 +4,35 @@ use std::io::Write;
 use std::marker::PhantomData;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
-use redb::{ReadTransaction, ReadableDatabase, ReadableTable, ReadableTableMetadata, TableHandle};
+use redb::{
+    ReadTransaction, ReadableDatabase, ReadableTable, ReadableTableMetadata, StorageBackend,
+    TableHandle,
+};
 
 use super::shrinking::Usage;
-use super::smooth::{SYNC_BYTES, Smooth};
+use super::smooth::Smooth;
 use super::tables::{self, RECORDS, mark_table};
 use super::{Queries, Redb, StateMachine, Transaction, snapshot};
 use crate::base::lock::lock;
 use crate::base::protocol::DATABASE_RULES;
 use crate::error::{Error, Result};
 use crate::state::typed::database::{self, Answering, Backend, Link, Outcome, Readers, Records};
-use crate::storage::vfs::{RealVfs, Vfs};
 use crate::store::demands::Growth;
 use crate::store::digest::StateHasher;
 use crate::store::durable::Mark;
 use crate::store::stream::{BoxError, Snapshot};
 use crate::store::{Command, Context};
 
+/// How many milliseconds the running reads get to end, before a database is opened again.
+const READS_END_MS: u32 = 500;
+
+/// The database for reads. None while it is closed.
+type Slot = Arc<Mutex<Option<Arc<redb::Database>>>>;
+
 pub(crate) struct OpenDatabase<M> {
-    /// None while it is closed.
-    db: Mutex<Option<Arc<redb::Database>>>,
+    db: Slot,
     path: PathBuf,
     usage: Arc<Usage>,
     machine: Arc<M>,
@@ -43,7 +50,10 @@ pub(crate) struct View<M> {
 pub(crate) struct Writer<M> {
     db: Smooth,
     path: PathBuf,
-    growth: Option<Arc<Growth>>,
+    usage: Arc<Usage>,
+    readers: Slot,
+    /// Whether a restore may have left staged tables.
+    has_staged: bool,
     machine: Arc<M>,
 }
 
@@ -51,6 +61,7 @@ pub(crate) struct Batch<'a, M> {
     tx: Transaction,
     writer: &'a mut Writer<M>,
     is_aborted: bool,
+    frees_space: bool,
 }
 
 pub(super) fn open<M: StateMachine>(
@@ -58,10 +69,37 @@ pub(super) fn open<M: StateMachine>(
     machine: M,
 ) -> Result<(OpenDatabase<M>, Writer<M>), BoxError> {
     let (usage, machine) = (Usage::probe(path), Arc::new(machine));
-    let shared = OpenDatabase { db: Mutex::default(), path: path.to_owned(), usage, machine };
-    let writer = Redb::<M>::reopen(&shared)?;
-    tables::prepare::<M>(&writer.db)?;
+    let shared = OpenDatabase { db: Slot::default(), path: path.to_owned(), usage, machine };
+    let mut writer = Redb::<M>::reopen(&shared)?;
+    tables::prepare::<M>(&mut writer.db)?;
+    // A kill may have left the pages of a large command or of a restore.
+    if writer.db.space.is_tight {
+        writer.db.sweep()?;
+    }
     Ok((shared, writer))
+}
+
+fn open_file<M: StateMachine>(path: &Path, usage: &Arc<Usage>) -> Result<Smooth, BoxError> {
+    let mut db = Smooth::open(path, M::CACHE_BYTES, usage.clone())?;
+    db.space.measure()?;
+    // If the file cannot grow, the node must know how much of it is unused.
+    if db.space.is_tight && usage.growth.is_some() {
+        db.sweep()?;
+    }
+    Ok(db)
+}
+
+/// Returns the bytes of the old mark.
+fn replace_mark<M: StateMachine>(
+    tx: &redb::WriteTransaction,
+    mark: Option<&[u8]>,
+) -> Result<Option<Vec<u8>>> {
+    let mut table = tx.open_table(mark_table::<M>())?;
+    let old = match mark {
+        Some(mark) => table.insert((), mark)?,
+        None => table.remove(())?,
+    };
+    Ok(old.map(|old| old.value().to_vec()))
 }
 
 fn read_mark<M: StateMachine>(tx: &ReadTransaction) -> Result<Option<Mark>, BoxError> {
@@ -90,10 +128,16 @@ impl<M: StateMachine> Backend for Redb<M> {
     }
 
     fn reopen(shared: &OpenDatabase<M>) -> Result<Writer<M>, BoxError> {
-        let db = Smooth::open(&shared.path, M::CACHE_BYTES, shared.usage.clone())?;
+        let db = open_file::<M>(&shared.path, &shared.usage)?;
         *lock(&shared.db) = Some(db.shared());
-        let (path, growth) = (shared.path.clone(), shared.growth());
-        Ok(Writer { db, path, growth, machine: shared.machine.clone() })
+        Ok(Writer {
+            db,
+            path: shared.path.clone(),
+            usage: shared.usage.clone(),
+            readers: shared.db.clone(),
+            has_staged: false,
+            machine: shared.machine.clone(),
+        })
     }
 
     fn check_snapshot(snapshot: &mut Snapshot) -> Result<(), BoxError> {
@@ -111,7 +155,8 @@ impl<M: StateMachine> Readers for OpenDatabase<M> {
     type View = View<M>;
 
     fn view(&self) -> Result<View<M>> {
-        let db = lock(&self.db).clone().ok_or(Error::ShuttingDown)?;
+        let slot = lock(&self.db);
+        let db = slot.clone().ok_or(Error::ShuttingDown)?;
         let tx = db.begin_read().map_err(Error::fatal)?;
         Ok(View { tx, _guard: None, _db: Some(db), machine: PhantomData })
     }
@@ -165,10 +210,64 @@ impl<M: StateMachine> database::View for View<M> {
 impl<M: StateMachine> Writer<M> {
     /// Commits rows that come from no command.
     pub(super) fn fill(&mut self, fill: impl FnOnce(&Transaction) -> Result<()>) -> Result<()> {
-        let mut tx = Transaction::new(self.db.begin_write()?, M::TABLES);
+        let mut tx = self.transaction()?;
         tx.keeps_keys = true;
         tx.run(fill)?;
         Ok(self.db.commit(tx.tx)?)
+    }
+
+    fn transaction(&self) -> Result<Transaction> {
+        Ok(Transaction::new(self.db.begin_write()?, M::TABLES, &self.db.space))
+    }
+
+    /// redb never takes back a growth of its file. So if that of a failed transaction does not fit,
+    /// the database is opened again from the disk, provided that this holds all commits.
+    fn undo_growth(&mut self) -> Result<(), BoxError> {
+        let file = &self.db.space.file;
+        if !file.is_overgrown() || self.db.has_unsynced_commits() || self.db.has_view() {
+            return Ok(());
+        }
+        let mut slot = lock(&self.readers);
+        for _ in 0..READS_END_MS {
+            // The slot, `Smooth` and its `Space` hold it.
+            if slot.as_ref().is_some_and(|db| Arc::strong_count(db) == 3) {
+                file.close()?;
+                let mut db = open_file::<M>(&self.path, &self.usage)?;
+                db.space.keep_free = self.db.space.keep_free;
+                *slot = Some(db.shared());
+                self.db = db;
+                break;
+            }
+            std::thread::sleep(Duration::from_millis(1));
+        }
+        Ok(())
+    }
+
+    /// Replaces the tables by the staged ones, durably or not at all.
+    fn swap_in(&mut self, is_backup: bool, mark: Mark) -> Result<(), BoxError> {
+        let old = self.db.begin_read()?;
+        let tx = self.transaction()?;
+        tx.gate.pass(|| 0)?;
+        let before = tx.tx.ephemeral_savepoint()?;
+        for table in tables::replicated(M::TABLES) {
+            table.swap_in(&tx.tx)?;
+        }
+        // The hook needs the state from before the backup, not a later one.
+        let is_behind = read_mark::<M>(&old)?.is_some_and(|own| own.index() < mark.index());
+        if let Some(hooks) = M::PREDECESSOR.filter(|_| is_behind && is_backup) {
+            tx.run(|new| Ok(hooks.restored_backup(&old, new)?))?;
+        }
+        drop(old);
+        replace_mark::<M>(&tx.tx, Some(&mark.to_bytes()))?;
+        self.db.space.check(&tx.tx, tx.gate.estimate.get())?;
+        // No read may see a commit that is taken back.
+        let _readers = lock(&self.readers);
+        self.db.sync(tx.tx)?;
+        let Err(lack) = self.db.space.file.check() else { return Ok(()) };
+        let mut tx = self.db.begin_write()?;
+        tx.restore_savepoint(&before)?;
+        self.db.sync(tx)?;
+        Err(lack.into())
     }
 }
 
@@ -176,8 +275,25 @@ impl<M: StateMachine> database::Writer<Redb<M>> for Writer<M> {
     type Transaction<'a> = Batch<'a, M>;
 
     fn begin(&mut self) -> Result<Batch<'_, M>> {
-        let tx = Transaction::new(self.db.begin_write()?, M::TABLES);
-        Ok(Batch { tx, writer: self, is_aborted: false })
+        self.undo_growth()?;
+        self.db.make_room()?;
+        let tx = self.transaction()?;
+        Ok(Batch { tx, writer: self, is_aborted: false, frees_space: false })
+    }
+
+    fn keep_free(&mut self, bytes: u64) {
+        self.db.space.keep_free = bytes;
+    }
+
+    fn recover(&mut self) -> Result<()> {
+        self.undo_growth()?;
+        self.db.release_attempt()?;
+        if std::mem::take(&mut self.has_staged) {
+            self.db.space.open_reserve()?;
+            tables::prepare::<M>(&mut self.db)?;
+            self.db.sweep()?;
+        }
+        Ok(())
     }
 
     fn freeze(&mut self) -> Result<View<M>> {
@@ -187,30 +303,58 @@ impl<M: StateMachine> database::Writer<Redb<M>> for Writer<M> {
 
     /// A close writes the unsynced commits, and would lose them on a full disk.
     fn can_close(&self) -> bool {
-        let usable = |free| self.growth.as_ref().map_or(free, |growth| growth.usable(free));
-        let is_enough = |free| usable(free) > 2 * SYNC_BYTES as u64;
-        !self.db.has_unsynced_commits() || RealVfs.free_space(&self.path).is_none_or(is_enough)
+        !self.db.has_unsynced_commits() || self.db.space.flush().unwrap_or(false)
     }
 
-    /// No staged table exists before: the start has deleted them, and a failure stops the node.
+    /// No staged table exists before: the start and `recover` delete them.
     fn restore(&mut self, snapshot: &mut Snapshot, mark: Mark) -> Result<(), BoxError> {
+        self.undo_growth()?;
+        self.db.make_room()?;
+        self.db.space.file.check()?;
+        self.has_staged = true;
         snapshot::read::<M>(snapshot, Some(&mut self.db))?;
-        let old = self.db.begin_read()?;
-        let batch = self.begin()?;
-        for table in tables::replicated(M::TABLES) {
-            table.swap_in(&batch.tx.tx)?;
-        }
-        // The hook needs the state from before the backup, not a later one.
-        let is_behind = read_mark::<M>(&old)?.is_some_and(|own| own.index() < mark.index());
-        if let Some(hooks) = M::PREDECESSOR.filter(|_| is_behind && !snapshot.is_of_replica()) {
-            batch.tx.run(|new| Ok(hooks.restored_backup(&old, new)?))?;
-        }
-        drop(old);
-        Ok(database::Transaction::commit(batch, mark, true)?)
+        self.swap_in(!snapshot.is_of_replica(), mark)?;
+        self.has_staged = false;
+        self.db.space.measure()?;
+        // Either frees the pages of the old tables.
+        if self.db.space.is_tight { self.db.sweep() } else { self.db.space.flush().map(drop) }
     }
 }
 
 impl<M: StateMachine> Batch<'_, M> {
+    /// Writes the mark, and commits with `end` if the transaction fits.
+    fn finish(
+        self,
+        mark: Mark,
+        end: impl FnOnce(&mut Smooth, redb::WriteTransaction) -> Result<(), BoxError>,
+    ) -> Result<()> {
+        let db = &mut self.writer.db;
+        db.space.file.check()?;
+        replace_mark::<M>(&self.tx.tx, Some(&mark.to_bytes()))?;
+        db.space.check(&self.tx.tx, self.tx.gate.estimate.get())?;
+        end(db, self.tx.tx)?;
+        if self.frees_space {
+            db.space.measure()?;
+            if db.space.is_tight {
+                db.sweep()?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Commits a mark durably or not at all.
+    fn sync_mark(self, mark: Mark) -> Result<()> {
+        let db = &mut self.writer.db;
+        db.space.file.check()?;
+        let old = replace_mark::<M>(&self.tx.tx, Some(&mark.to_bytes()))?;
+        db.sync(self.tx.tx)?;
+        let Err(lack) = db.space.file.check() else { return Ok(()) };
+        let tx = db.begin_write()?;
+        replace_mark::<M>(&tx, old.as_deref())?;
+        db.sync(tx)?;
+        Err(lack.into())
+    }
+
     /// Undoes the last call of the state machine, if its result is a refusal.
     fn undo_refusal<T>(&mut self, result: Result<T>) -> Result<T> {
         self.tx.keeps_keys = false;
@@ -226,11 +370,13 @@ impl<M: StateMachine> Records for Batch<'_, M> {
     }
 
     fn set_record(&mut self, key: &[u8], value: &[u8]) -> Result<()> {
+        self.tx.gate.pass(|| key.len() + value.len())?;
         self.tx.tx.open_table(RECORDS)?.insert(key, value)?;
         Ok(())
     }
 
     fn remove_record(&mut self, key: &[u8]) -> Result<()> {
+        self.tx.gate.pass(|| 0)?;
         self.tx.tx.open_table(RECORDS)?.remove(key)?;
         Ok(())
     }
@@ -252,6 +398,7 @@ impl<M: StateMachine> Records for Batch<'_, M> {
 impl<M: StateMachine> database::Transaction<Redb<M>> for Batch<'_, M> {
     fn apply(&mut self, command: M::Command, context: &Context) -> Result<M::Reply> {
         self.tx.keeps_keys = context.protocol >= DATABASE_RULES;
+        self.frees_space |= M::frees_space(&command);
         let reply = self.tx.run(|tx| self.writer.machine.apply(tx, command, context));
         self.undo_refusal(reply)
     }
@@ -265,11 +412,12 @@ impl<M: StateMachine> database::Transaction<Redb<M>> for Batch<'_, M> {
         is_repeated
     }
 
+    fn check_space(&mut self) -> Result<()> {
+        Ok(self.writer.db.space.check(&self.tx.tx, self.tx.gate.estimate.get())?)
+    }
+
     fn commit_part(self, mark: Mark) -> Result<()> {
-        let mut tx = self.tx.tx;
-        tx.open_table(mark_table::<M>())?.insert((), mark.to_bytes().as_slice())?;
-        tx.set_durability(redb::Durability::None).map_err(Error::fatal)?;
-        tx.commit().map_err(Error::fatal)
+        self.finish(mark, Smooth::commit_part)
     }
 
     fn next_wake(&mut self) -> Result<Option<SystemTime>> {
@@ -287,8 +435,18 @@ impl<M: StateMachine> database::Transaction<Redb<M>> for Batch<'_, M> {
     }
 
     fn commit(self, mark: Mark, sync: bool) -> Result<()> {
-        let (tx, db) = (self.tx.tx, &mut self.writer.db);
-        tx.open_table(mark_table::<M>())?.insert((), mark.to_bytes().as_slice())?;
-        Ok(if sync { db.sync(tx) } else { db.commit(tx) }?)
+        match (sync, self.tx.gate.has_changed.get()) {
+            (false, _) => self.finish(mark, Smooth::commit),
+            (true, false) => self.sync_mark(mark),
+            // The layer syncs only a mark. Other changes could not be taken back.
+            (true, true) => self.finish(mark, |db, tx| {
+                db.sync(tx)?;
+                Ok(db.space.file.check().map_err(|lack| lack.to_string())?)
+            }),
+        }
     }
 }
+
+#[cfg(all(test, target_os = "linux"))]
+#[expect(clippy::unwrap_used, reason = "tests")]
+mod tests;

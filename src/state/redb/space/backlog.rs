@@ -1,0 +1,93 @@
+//! Changes of a file that are kept in memory, in their order.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use redb::StorageBackend;
+
+use super::pages::{PAGE, Pages};
+use crate::state::redb::shrinking::Result;
+
+#[derive(Debug)]
+pub(super) enum Change {
+    /// Whole pages, by their numbers. Between two syncs, their order does not matter.
+    Write(BTreeMap<u64, Vec<u8>>),
+    Resize(u64),
+    Sync,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Backlog(pub(super) VecDeque<Change>);
+
+impl Backlog {
+    /// The length of `file` after these changes.
+    pub(super) fn len(&self, file: &impl StorageBackend) -> Result<u64> {
+        self.lengths().next_back().map_or_else(|| file.len(), Ok)
+    }
+
+    pub(super) fn lengths(&self) -> impl DoubleEndedIterator<Item = u64> {
+        self.0.iter().filter_map(|change| match change {
+            Change::Resize(len) => Some(*len),
+            Change::Write(_) | Change::Sync => None,
+        })
+    }
+
+    pub(super) fn writes(&self) -> impl Iterator<Item = &BTreeMap<u64, Vec<u8>>> {
+        self.0.iter().filter_map(|change| match change {
+            Change::Write(pages) => Some(pages),
+            Change::Resize(_) | Change::Sync => None,
+        })
+    }
+
+    /// Reads `file` as it will be after these changes.
+    pub(super) fn read(&self, file: &impl StorageBackend, at: u64, out: &mut [u8]) -> Result<()> {
+        let size = out.len();
+        let below = |len: u64| len.saturating_sub(at).min(size as u64) as usize;
+        let stored = if self.lengths().next().is_some() { below(file.len()?) } else { size };
+        file.read(at, &mut out[..stored])?;
+        out[stored..].fill(0);
+        for change in &self.0 {
+            match change {
+                Change::Write(pages) => {
+                    for (number, page) in pages.range(Pages::covering(at, size)) {
+                        copy_overlap(page, number * PAGE, out, at);
+                    }
+                }
+                Change::Resize(len) => out[below(*len)..].fill(0),
+                Change::Sync => {}
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn write(&mut self, file: &impl StorageBackend, at: u64, data: &[u8]) -> Result<()> {
+        for number in Pages::covering(at, data.len()) {
+            let mut page = vec![0; PAGE as usize];
+            if number * PAGE < at || (number + 1) * PAGE > at + data.len() as u64 {
+                self.read(file, number * PAGE, &mut page)?;
+            }
+            copy_overlap(data, at, &mut page, number * PAGE);
+            if let Some(Change::Write(pages)) = self.0.back_mut() {
+                pages.insert(number, page);
+            } else {
+                self.0.push_back(Change::Write([(number, page)].into()));
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn discard(&mut self, unused: &Pages) {
+        for change in &mut self.0 {
+            if let Change::Write(pages) = change {
+                pages.retain(|number, _| !unused.contains(*number));
+            }
+        }
+    }
+}
+
+/// Copies the bytes that two overlapping parts of a file have in common.
+fn copy_overlap(from: &[u8], from_offset: u64, to: &mut [u8], to_offset: u64) {
+    let from = &from[to_offset.saturating_sub(from_offset) as usize..];
+    let to = &mut to[from_offset.saturating_sub(to_offset) as usize..];
+    let count = from.len().min(to.len());
+    to[..count].copy_from_slice(&from[..count]);
+}

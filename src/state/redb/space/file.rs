@@ -1,0 +1,299 @@
+//! The file as redb sees it, which is never full.
+//!
+//! A change that does not fit waits in memory, and so do all later ones, syncs included. The file is
+//! then *behind*.
+//!
+//! Invariant: changes reach the disk in their order, so it always holds what a kill could have left.
+
+use std::io;
+use std::ops::Bound;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::{Relaxed, SeqCst};
+use std::sync::{Arc, Mutex};
+
+use redb::{BackendError, StorageBackend};
+
+use super::backlog::{Backlog, Change};
+use super::pages::{PAGE, Pages};
+use crate::base::lock::lock;
+use crate::runtime::driver::resources::free_space;
+use crate::state::redb::shrinking::{Result, Shrinking};
+use crate::storage::vfs::is_full;
+use crate::store::demands::Growth;
+use crate::store::space::OutOfSpace;
+
+/// The disk is measured again after this many bytes, because others write to it too.
+const MEASURE_BYTES: u64 = 1 << 20;
+
+#[derive(Clone, Debug)]
+pub(in crate::state::redb) struct Deferring(Arc<Shared>);
+
+#[derive(Debug)]
+struct Shared {
+    disk: Shrinking,
+    directory: PathBuf,
+    /// Whether there is a backlog. Reads take no lock without one.
+    is_behind: AtomicBool,
+    state: Mutex<State>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    backlog: Backlog,
+    room: Room,
+    /// The pages written during the current transaction. Some may be those of earlier commits.
+    attempt: Option<Pages>,
+    /// The pages of failed transactions, unless they were written again since.
+    garbage: Pages,
+    /// An error that redb has not seen. A sync that has failed must not be repeated.
+    failure: Option<String>,
+}
+
+/// In bytes.
+#[derive(Debug, Default)]
+struct Room {
+    keep_free: u64,
+    /// The free space when the batch or the restore began.
+    free: Option<u64>,
+    /// What the file occupied then.
+    occupied: u64,
+    /// What may be written before the next measurement.
+    allowance: u64,
+}
+
+impl Shared {
+    fn taken(&self, room: &Room) -> u64 {
+        self.disk.occupied().saturating_sub(room.occupied)
+    }
+
+    /// What the file may still take.
+    fn spare(&self, room: &Room) -> u64 {
+        let expected = room.free.map(|free| free.saturating_sub(self.taken(room)));
+        let free = expected.into_iter().chain(free_space(&self.directory)).min();
+        free.unwrap_or(u64::MAX).saturating_sub(room.keep_free)
+    }
+
+    /// Makes a change that takes at most this many bytes. False if it does not fit.
+    fn take(&self, room: &mut Room, bytes: u64, change: impl Fn() -> Result<()>) -> Result<bool> {
+        if room.keep_free > 0 && room.allowance < bytes {
+            room.allowance = self.spare(room).min(bytes + MEASURE_BYTES);
+            if room.allowance < bytes {
+                return Ok(false);
+            }
+        }
+        room.allowance = room.allowance.saturating_sub(bytes);
+        match change() {
+            Err(BackendError::Io(error)) if is_full(&error) => Ok(false),
+            result => result.map(|()| true),
+        }
+    }
+
+    fn write(&self, room: &mut Room, offset: u64, data: &[u8]) -> Result<bool> {
+        let bytes = if self.disk.growth().is_some() { 0 } else { data.len() as u64 };
+        self.take(room, bytes, || self.disk.write(offset, data))
+    }
+
+    fn resize(&self, room: &mut Room, len: u64) -> Result<bool> {
+        self.take(room, self.cost_of_length(len), || self.disk.set_len(len))
+    }
+
+    fn cost_of_length(&self, len: u64) -> u64 {
+        self.disk.growth().map_or(0, |_| len.saturating_sub(self.disk.occupied()))
+    }
+
+    fn catch_up(&self, State { backlog, room, .. }: &mut State) -> Result<()> {
+        while let Some(change) = backlog.0.front_mut() {
+            match change {
+                Change::Write(pages) => {
+                    // The header goes last.
+                    while let Some(page) = pages.last_entry() {
+                        if !self.write(room, page.key() * PAGE, page.get())? {
+                            return Ok(());
+                        }
+                        page.remove();
+                    }
+                }
+                Change::Resize(len) => {
+                    if !self.resize(room, *len)? {
+                        return Ok(());
+                    }
+                }
+                Change::Sync => self.disk.sync_data()?,
+            }
+            backlog.0.pop_front();
+        }
+        self.is_behind.store(false, SeqCst);
+        Ok(())
+    }
+}
+
+impl Deferring {
+    pub(in crate::state::redb) fn new(disk: Shrinking, path: &Path) -> Self {
+        let directory = path.parent().unwrap_or(path).to_owned();
+        Self(Arc::new(Shared { disk, directory, is_behind: false.into(), state: Mutex::default() }))
+    }
+
+    /// Once it is, it stays so until [`Deferring::catch_up`].
+    pub(in crate::state::redb) fn is_behind(&self) -> bool {
+        self.0.is_behind.load(SeqCst)
+    }
+
+    /// Fails if the file is behind.
+    pub(in crate::state::redb) fn check(&self) -> Result<(), OutOfSpace> {
+        if self.is_behind() { Err(self.lack(0)) } else { Ok(()) }
+    }
+
+    /// The error for a transaction that has `more` bytes to write.
+    pub(super) fn lack(&self, more: u64) -> OutOfSpace {
+        let State { backlog, room, .. } = &*lock(&self.0.state);
+        let pages = backlog.writes().map(|pages| pages.len() as u64).max().unwrap_or(0);
+        let waiting = match self.growth() {
+            Some(_) => self.0.cost_of_length(backlog.lengths().max().unwrap_or(0)),
+            None => pages * PAGE,
+        };
+        OutOfSpace::needing(room.keep_free.saturating_add(self.0.taken(room) + waiting + more))
+    }
+
+    /// Sets the bytes to keep free, and writes as much of the backlog as fits. Returns the space
+    /// that is free beside the next growth of the file. No transaction may be open.
+    pub(super) fn catch_up(&self, keep_free: u64) -> Result<u64> {
+        let state = &mut *lock(&self.0.state);
+        let free = free_space(&self.0.directory);
+        state.room = Room { keep_free, free, occupied: self.occupied(), allowance: 0 };
+        if state.failure.is_none() {
+            state.failure = self.0.catch_up(state).err().map(|error| error.to_string());
+        }
+        if let Some(failure) = &state.failure {
+            return Err(io::Error::other(failure.clone()).into());
+        }
+        let next = self.growth().map_or(0, |growth| growth.next.load(Relaxed));
+        Ok(free.unwrap_or(u64::MAX).saturating_sub(next))
+    }
+
+    pub(super) fn spare(&self) -> u64 {
+        self.0.spare(&lock(&self.0.state).room)
+    }
+
+    pub(super) fn occupied(&self) -> u64 {
+        self.0.disk.occupied()
+    }
+
+    pub(super) fn growth(&self) -> Option<&Growth> {
+        self.0.disk.growth()
+    }
+
+    /// Whether the backlog waits for a growth of the file.
+    pub(in crate::state::redb) fn is_overgrown(&self) -> bool {
+        self.is_behind() && matches!(lock(&self.0.state).backlog.0.front(), Some(Change::Resize(_)))
+    }
+
+    /// While the file is behind, redb may reuse pages that the state on the disk still needs. So
+    /// those are not recorded.
+    pub(in crate::state::redb) fn begin_attempt(&self) {
+        lock(&self.0.state).attempt = (!self.is_behind()).then(Pages::default);
+    }
+
+    /// Called before a commit.
+    pub(in crate::state::redb) fn keep_attempt(&self) {
+        lock(&self.0.state).attempt = None;
+    }
+
+    /// Turns the pages of the attempt into garbage. False if there are none.
+    pub(super) fn fail_attempt(&self) -> bool {
+        let mut state = lock(&self.0.state);
+        let attempt = state.attempt.take().unwrap_or_default();
+        state.garbage.insert(attempt.iter().filter(|page| *page > 0));
+        attempt.count() > 0
+    }
+
+    pub(super) fn has_garbage(&self) -> bool {
+        lock(&self.0.state).garbage.count() > 0
+    }
+
+    pub(super) fn exclude_from_garbage(&self, used: &Pages) {
+        lock(&self.0.state).garbage.remove(used.iter());
+    }
+
+    pub(super) fn release_garbage(&self) {
+        let mut state = lock(&self.0.state);
+        let garbage = std::mem::take(&mut state.garbage);
+        state.backlog.discard(&garbage);
+        self.release(garbage.iter());
+    }
+
+    /// Releases the disk space of all other pages. The file must not be behind.
+    pub(super) fn keep_only(&self, used: &Pages) -> Result<()> {
+        let len = self.len()?;
+        self.release((1..len / PAGE).filter(|page| !used.contains(*page)));
+        self.0.disk.on_swept(len.saturating_sub((used.count() + 1) * PAGE))
+    }
+
+    fn release(&self, ascending: impl Iterator<Item = u64>) {
+        let mut pages = ascending.peekable();
+        while let Some(first) = pages.next() {
+            let mut end = first + 1;
+            while pages.next_if_eq(&end).is_some() {
+                end += 1;
+            }
+            self.0.disk.release(first * PAGE, (end - first) * PAGE);
+        }
+    }
+}
+
+impl StorageBackend for Deferring {
+    fn len(&self) -> Result<u64> {
+        lock(&self.0.state).backlog.len(&self.0.disk)
+    }
+
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<()> {
+        match self.is_behind() {
+            true => lock(&self.0.state).backlog.read(&self.0.disk, offset, out),
+            false => self.0.disk.read(offset, out),
+        }
+    }
+
+    fn write(&self, offset: u64, data: &[u8]) -> Result<()> {
+        let mut state = lock(&self.0.state);
+        state.garbage.remove(Pages::covering(offset, data.len()));
+        if let Some(attempt) = &mut state.attempt {
+            attempt.insert(Pages::covering(offset, data.len()));
+        }
+        if self.is_behind() || !self.0.write(&mut state.room, offset, data)? {
+            self.0.is_behind.store(true, SeqCst);
+            state.backlog.write(&self.0.disk, offset, data)?;
+        }
+        Ok(())
+    }
+
+    fn set_len(&self, len: u64) -> Result<()> {
+        let mut state = lock(&self.0.state);
+        if self.is_behind() || !self.0.resize(&mut state.room, len)? {
+            self.0.is_behind.store(true, SeqCst);
+            state.backlog.0.push_back(Change::Resize(len));
+        }
+        Ok(())
+    }
+
+    fn sync_data(&self) -> Result<()> {
+        if !self.is_behind() {
+            return self.0.disk.sync_data();
+        }
+        lock(&self.0.state).backlog.0.push_back(Change::Sync);
+        Ok(())
+    }
+
+    /// The backlog is lost, as in a kill.
+    fn close(&self) -> Result<()> {
+        self.0.disk.keep_length_unless_regrown(free_space(&self.0.directory));
+        self.0.disk.close()
+    }
+
+    fn try_lock_range(&self, start: Bound<u64>, end: Bound<u64>) -> Result<bool> {
+        self.0.disk.try_lock_range(start, end)
+    }
+
+    fn unlock_range(&self, start: Bound<u64>, end: Bound<u64>) -> Result<()> {
+        self.0.disk.unlock_range(start, end)
+    }
+}

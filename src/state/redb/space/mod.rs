@@ -1,0 +1,190 @@
+//! Keeps a redb database within the free space of its disk (R58).
+//!
+//! After an error of its file, redb fails all reads and loses its unsynced commits. So it never
+//! sees a lack of space: [`Deferring`] keeps in memory what does not fit, and the transaction is
+//! rolled back in the ordinary way. A *sweep* returns the free pages of the file to the disk.
+//!
+//! Invariants:
+//! - While the file is behind, no transaction of a batch or a restore changes a table or commits.
+//! - A page is released only if no read needs it, and no state that a crash could leave.
+
+mod backlog;
+mod file;
+mod pages;
+mod scan;
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use redb::{Database, WriteTransaction};
+
+use crate::store::stream::BoxError;
+pub(super) use file::Deferring;
+use pages::{PAGE, Pages};
+
+/// What a commit writes beside the pages of the tables, in bytes.
+const COMMIT_BYTES: u64 = 64 << 10;
+/// The pages that the change of one row copies, in bytes.
+const ROW_BYTES: u64 = 8 * PAGE;
+/// A disk is tight this many bytes before the pages in the cache could reach the reserve.
+const MARGIN: u64 = 8 << 20;
+/// How often a sweep pauses for reads of older commits to end.
+const PAUSES: u32 = 3;
+const PAUSE: Duration = Duration::from_millis(50);
+/// A sweep that could not finish is repeated after this many times its duration.
+const BACKOFF: u32 = 10;
+
+/// A generous estimate of the pages that a transaction has changed, in bytes.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Estimate {
+    total: u64,
+    /// Of the largest row, which may exceed the cache.
+    largest: u64,
+}
+
+impl Estimate {
+    pub(super) const UNKNOWN: Self = Self { total: u64::MAX, largest: 0 };
+
+    /// Adds a row of this size.
+    pub(super) fn with_row(self, bytes: impl FnOnce() -> usize) -> Self {
+        if self.total == u64::MAX {
+            return self;
+        }
+        // redb rounds the size of a page up to a power of two.
+        let row = ROW_BYTES + 2 * bytes() as u64;
+        Self { total: self.total + row, largest: self.largest.max(row) }
+    }
+}
+
+pub(super) struct Space {
+    pub(super) file: Deferring,
+    pub(super) keep_free: u64,
+    /// The changed pages that redb may hold back until a sync, in bytes.
+    buffer: u64,
+    /// On a tight disk every commit is synced, so that the free space accounts for it.
+    pub(super) is_tight: bool,
+    /// When to repeat a sweep that could not finish.
+    unfinished: Option<Instant>,
+    db: Arc<Database>,
+}
+
+impl Space {
+    pub(super) fn new(db: Arc<Database>, file: Deferring, cache: usize) -> Self {
+        Self { file, keep_free: 0, buffer: cache as u64 / 2, is_tight: false, unfinished: None, db }
+    }
+
+    /// Measures the disk, and writes what has waited for space. No transaction may be open.
+    pub(super) fn measure(&mut self) -> Result<(), BoxError> {
+        // A delete keeps only a quarter of the reserve free.
+        let roomy = self.keep_free.saturating_mul(4).saturating_add(self.buffer + MARGIN);
+        self.is_tight = self.file.catch_up(self.keep_free)? < roomy;
+        Ok(())
+    }
+
+    /// Makes all commits durable. False if they do not fit.
+    pub(super) fn flush(&self) -> Result<bool, BoxError> {
+        self.file.catch_up(self.keep_free)?;
+        if !self.file.is_behind() {
+            self.commit_nothing()?;
+        }
+        Ok(!self.file.is_behind())
+    }
+
+    /// Fails with `OutOfSpace` unless the pages that are still in the cache will fit.
+    pub(super) fn check(&self, tx: &WriteTransaction, changed: Estimate) -> Result<(), BoxError> {
+        self.file.check()?;
+        // A file that is not sparse has grown already.
+        if self.file.growth().is_some() {
+            return Ok(());
+        }
+        let Some(spare) = self.file.spare().checked_sub(COMMIT_BYTES) else {
+            return Err(self.file.lack(COMMIT_BYTES).into());
+        };
+        let most = changed.total.min(self.buffer + changed.largest);
+        if most <= spare {
+            return Ok(());
+        }
+        // This reads all tables.
+        let allocated = tx.stats()?.allocated_pages() * PAGE;
+        self.file.check()?;
+        let needed = allocated.saturating_sub(self.file.occupied()).min(most);
+        match needed + COMMIT_BYTES <= self.file.spare() {
+            true => Ok(()),
+            false => Err(self.file.lack(needed + COMMIT_BYTES).into()),
+        }
+    }
+
+    /// Releases the pages of a transaction that was dropped. `was_synced`: all commits before it
+    /// were, so it has written no page that only a read of an older commit needs.
+    pub(super) fn release_attempt(&mut self, was_synced: bool) -> Result<(), BoxError> {
+        if !self.file.fail_attempt() {
+            return Ok(());
+        }
+        self.file.exclude_from_garbage(&self.used_pages()?);
+        if !was_synced || self.unfinished.is_some() {
+            return self.sweep();
+        }
+        self.file.release_garbage();
+        self.measure()
+    }
+
+    pub(super) fn is_sweep_due(&self) -> bool {
+        self.unfinished.is_some_and(|due| due <= Instant::now())
+    }
+
+    /// Releases all free pages. It reads the whole database, while other reads go on.
+    pub(super) fn sweep(&mut self) -> Result<(), BoxError> {
+        // Its commits would only lengthen the backlog.
+        if self.file.is_behind() && !self.file.has_garbage() {
+            self.unfinished = Some(Instant::now());
+            return Ok(());
+        }
+        let began = Instant::now();
+        let mut used = self.allocated_pages()?;
+        for _ in 0..PAUSES {
+            if used.is_none() {
+                std::thread::sleep(PAUSE);
+                used = self.allocated_pages()?;
+            }
+        }
+        self.unfinished = Some(Instant::now() + began.elapsed() * BACKOFF);
+        if let Some(used) = used {
+            self.file.release_garbage();
+            self.file.catch_up(0)?;
+            if !self.file.is_behind() {
+                self.file.keep_only(&used)?;
+                self.unfinished = None;
+            }
+        }
+        self.measure()
+    }
+
+    /// Lets the next commits take the reserve, because they free space. It ends with `measure`.
+    pub(super) fn open_reserve(&self) -> Result<(), BoxError> {
+        self.file.catch_up(0)?;
+        Ok(())
+    }
+
+    /// None if redb keeps further pages for a read of an older commit.
+    fn allocated_pages(&self) -> Result<Option<Pages>, BoxError> {
+        // It frees the pages that the last commits have replaced.
+        self.commit_nothing()?;
+        let used = self.used_pages()?;
+        let allocated = self.db.begin_write()?.stats()?.allocated_pages();
+        Ok((used.count() == allocated).then_some(used))
+    }
+
+    fn used_pages(&self) -> Result<Pages, BoxError> {
+        self.file.keep_attempt();
+        let mut tx = self.db.begin_write()?;
+        // Otherwise the scan of a damaged commit would fall back to the one before it.
+        tx.set_two_phase_commit(true);
+        tx.commit()?;
+        scan::used_pages(&self.file)
+    }
+
+    fn commit_nothing(&self) -> Result<(), BoxError> {
+        self.file.keep_attempt();
+        Ok(self.db.begin_write()?.commit()?)
+    }
+}

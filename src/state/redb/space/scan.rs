@@ -1,0 +1,62 @@
+//! Finds the pages that the last durable commit uses.
+//!
+//! redb does not list them. But its integrity check reads them all, so a second instance checks the
+//! file, and its reads are recorded. It never changes the file.
+
+use std::sync::{Arc, Mutex};
+
+use redb::{Database, StorageBackend};
+
+use super::backlog::{Backlog, Change};
+use super::file::Deferring;
+use super::pages::Pages;
+use crate::base::lock::lock;
+use crate::state::redb::shrinking::Result;
+use crate::store::stream::BoxError;
+
+const CACHE_BYTES: usize = 4 << 20;
+
+#[derive(Debug)]
+struct Recording {
+    file: Deferring,
+    changes: Mutex<Backlog>,
+    read: Arc<Mutex<Pages>>,
+}
+
+/// The header is not among them. Nothing may be committed meanwhile.
+pub(super) fn used_pages(file: &Deferring) -> Result<Pages, BoxError> {
+    let read = Arc::<Mutex<Pages>>::default();
+    let file = Recording { file: file.clone(), changes: Mutex::default(), read: read.clone() };
+    let _db = Database::builder()
+        .set_cache_size(CACHE_BYTES)
+        .set_check_integrity_on_open(true)
+        .create_with_backend(file)?;
+    Ok(std::mem::take(&mut *lock(&read)))
+}
+
+impl StorageBackend for Recording {
+    fn len(&self) -> Result<u64> {
+        lock(&self.changes).len(&self.file)
+    }
+
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<()> {
+        let changes = lock(&self.changes);
+        let is_own = |page: &u64| changes.writes().any(|pages| pages.contains_key(page));
+        let pages = Pages::covering(offset, out.len());
+        lock(&self.read).insert(pages.filter(|page| *page > 0 && !is_own(page)));
+        changes.read(&self.file, offset, out)
+    }
+
+    fn write(&self, offset: u64, data: &[u8]) -> Result<()> {
+        lock(&self.changes).write(&self.file, offset, data)
+    }
+
+    fn set_len(&self, len: u64) -> Result<()> {
+        lock(&self.changes).0.push_back(Change::Resize(len));
+        Ok(())
+    }
+
+    fn sync_data(&self) -> Result<()> {
+        Ok(())
+    }
+}
