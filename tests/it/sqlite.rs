@@ -5,6 +5,7 @@ mod commands;
 mod costs;
 mod differential;
 mod errors;
+mod folders;
 mod hangs;
 mod imports;
 mod kit;

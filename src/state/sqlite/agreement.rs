@@ -3,10 +3,12 @@
 //! The members compare digests, because a number proves nothing: it may be below the version of the
 //! old program, and a migration that has failed may have been edited.
 
+use std::ops::Range;
+
 use bytes::Bytes;
 
 use super::schema::Migrations;
-use super::tokens;
+use super::{text, tokens};
 use crate::base::pb::{self, outcome, request, response};
 use crate::base::tasks::join_all;
 use crate::error::Leader;
@@ -15,9 +17,11 @@ use crate::runtime::driver::replica_handle::database::{Allowed, KNOWN_MIGRATIONS
 use crate::types::digest::mix_bytes;
 use crate::types::{Member, NodeId};
 
-/// Eight bytes for each migration, which its comments and its layout do not change.
+/// Eight bytes for each migration, which its comments and its layout do not change. They are
+/// those of the proposed text, so a member of 0.4 gets no confirmation for a "down" part.
 pub(super) fn digests(migrations: Migrations) -> Bytes {
     let digest = |(version, sql): &(u32, &str)| {
+        let sql = &text::proposed(sql);
         let mix = |digest, token: tokens::Token<'_>| mix_bytes(digest, token.meaning().as_bytes());
         tokens::of(sql).filter(|token| !token.is(";")).fold(u64::from(*version), mix).to_le_bytes()
     };
@@ -33,9 +37,10 @@ pub(super) enum Answer {
 }
 
 impl Answer {
-    /// Whether the member has other migrations, and not only fewer or more.
-    pub(super) fn contradicts(&self, own: &[u8]) -> bool {
-        matches!(self, Self::Digests(theirs) if theirs.iter().zip(own).any(|(a, b)| a != b))
+    /// Whether the member has other migrations at these positions, and not only fewer or more.
+    pub(super) fn contradicts(&self, own: &[u8], among: Range<usize>) -> bool {
+        let Self::Digests(theirs) = self else { return false };
+        theirs.chunks(8).zip(own.chunks(8)).take(among.end).skip(among.start).any(|(a, b)| a != b)
     }
 }
 
@@ -141,6 +146,18 @@ mod tests {
         {
             let agreement = after_the_first(own, agreed, Allowed::Confirmed);
             assert_eq!(agreement.count(&[Answer::Version(theirs)]) == 2, is_due, "{own} {theirs}");
+        }
+    }
+
+    #[test]
+    fn r54_a_member_that_would_run_a_down_part_holds_back_only_that_migration() {
+        let known: Migrations = &[(1, "a"), (2, "b;\n-- +goose Down\nc"), (3, "d")];
+        for (done, count) in [(1, 1), (2, 3)] {
+            let whole = Answer::Digests(digests(&[(1, "a"), (2, "b; c"), (3, "d")]));
+            let rest = after_the_first(3, 1, Allowed::Confirmed);
+            let agreement = Agreement { known, digests: digests(known), done, ..rest };
+            assert_eq!(whole.contradicts(&agreement.digests, done..3), count == done);
+            assert_eq!(agreement.count(&[whole]), count);
         }
     }
 

@@ -48,6 +48,7 @@ fn write_backup<M: StateMachine>(path: &Path, version: u32, backup: &Path) -> Re
     db.execute_batch("BEGIN")?;
     let is_own = schema::count_reserved(&db)? > 0;
     if is_own { check_own::<M>(&db, version) } else { check_schema::<M>(&db, migrations.len()) }?;
+    let migrations = if is_own { schema::migrations(&db)? } else { migrations };
     trial::check(&db, M::MIGRATIONS.get(migrations.len()..).unwrap_or_default(), M::extend)?;
     schema::verify(&db, &[], Rules::Current)?;
     modules::check_integrity(&db, None)
@@ -120,7 +121,7 @@ fn describe(db: &Connection, object: &Object) -> rusqlite::Result<String> {
     )?;
     let parts = select.query_map([&object.name], |row| row.get(0))?;
     let parts: Vec<String> = parts.collect::<Result<_, _>>()?;
-    Ok([parts, clauses(&object.sql)].concat().join(", "))
+    Ok([parts, clauses(&object.sql)].concat().join(", ").replace('\r', ""))
 }
 
 /// What no pragma reports of a table: its checks, generated columns, collations and options.
@@ -135,5 +136,5 @@ fn clauses(sql: &str) -> Vec<String> {
 }
 
 fn words(sql: &str) -> String {
-    tokens::of(sql).map(|token| token.unquoted()).collect::<Vec<_>>().join(" ")
+    tokens::of(sql).map(|token| token.unquoted()).collect::<Vec<_>>().join(" ").replace('\r', "")
 }

@@ -18,7 +18,7 @@ use bytes::Bytes;
 use super::agreement::{self, Agreement, Answer};
 use super::progress::Progress;
 use super::schema::{Applied, Migrations};
-use super::{Sqlite, StateMachine};
+use super::{Sqlite, StateMachine, text};
 use crate::base::lock::lock;
 use crate::call::reply::clock::{self, Time};
 use crate::config::LONGEST_TIMEOUT;
@@ -31,8 +31,7 @@ use crate::types::Index;
 /// The migrations that a cluster may run once every member has this program version.
 pub(super) fn up_to(known: Migrations, version: u32) -> Vec<Applied> {
     let due = known.iter().take_while(|(needs, _)| *needs <= version);
-    // Line ends depend on the checkout, and would become part of the schema.
-    due.map(|(needs, sql)| (*needs, super::tokens::with_line_feeds(sql))).collect()
+    due.map(|(needs, sql)| (*needs, text::proposed(sql))).collect()
 }
 
 pub(super) fn decode(payload: &[u8]) -> Result<Vec<Applied>, String> {
@@ -201,7 +200,11 @@ impl<'a> Migrator<'a> {
         let answers = clock::timeout(self.bounded().timeout(), poll).await;
         let (nodes, answers) = answers.ok_or_else(|| self.unconfirmed())?;
         let (count, own) = (self.common(&answers), self.progress.digests());
-        let conflict = nodes.iter().zip(&answers).find(|(_, answer)| answer.contradicts(&own));
+        let pending = self.progress.count()..usize::MAX;
+        let conflict = nodes
+            .iter()
+            .zip(&answers)
+            .find(|(_, answer)| answer.contradicts(&own, pending.clone()));
         self.progress.set_conflict(conflict.map(|(node, _)| *node));
         let is_more = count > self.progress.count();
         *lock(&self.progress.unconfirmed_at) = (!is_more).then_some(agreed);
@@ -212,9 +215,11 @@ impl<'a> Migrator<'a> {
         let (Self { progress, mailbox, .. }, (agreed, allowed)) = (self, self.agreed());
         let (known, digests, done) = (progress.enabled(), progress.digests(), progress.count());
         let own = mailbox.group.config.program_version;
+        let undone = done..progress.highest();
+        let is_disputed = answers.iter().any(|answer| answer.contradicts(&digests, undone.clone()));
         let count = Agreement { known, digests, done, own, agreed, allowed }.count(answers);
-        // What a restore has undone was confirmed before.
-        count.max(progress.highest()).min(known.len())
+        // What a restore has undone was confirmed before, but perhaps with its "down" part.
+        if is_disputed { count } else { count.max(undone.end).min(known.len()) }
     }
 
     fn agreed(&self) -> (u32, Allowed) {
@@ -224,7 +229,12 @@ impl<'a> Migrator<'a> {
     /// Proposes the first `count` migrations. This node has applied the log up to `index`.
     async fn propose(&self, count: usize, index: Index) -> Result<()> {
         let (before, protocol) = (self.progress.count(), self.mailbox.group.view().protocol());
-        let migrations = up_to(self.progress.enabled().get(..count).unwrap_or_default(), u32::MAX);
+        let mut migrations =
+            up_to(self.progress.enabled().get(..count).unwrap_or_default(), u32::MAX);
+        // A replica refuses a list that does not begin with what it has run.
+        for ran in lock(&self.progress.deviating).iter() {
+            migrations.iter_mut().filter(|own| own.0 == ran.0).for_each(|own| own.clone_from(ran));
+        }
         let payload = MessagePack::encode(&migrations).map_err(Error::Invalid)?;
         let proposed = match before == 0 && self.mailbox.program_version() == 0 {
             true => database::propose_first(&self.bounded(), &payload, index).await,

@@ -55,6 +55,7 @@ mod readers;
 mod rules;
 mod schema;
 mod script;
+mod text;
 mod tokens;
 mod transaction;
 mod trial;
@@ -81,6 +82,17 @@ use crate::store::durable::Durable;
 use crate::types::Index;
 pub use convert::convert;
 pub use import::import;
+/// Embeds a folder as [`StateMachine::MIGRATIONS`], numbered from 1 in the order of its tool.
+///
+/// ```text
+/// const MIGRATIONS: &[(u32, &str)] = raftline::sqlite::migrations!("migrations", sqlx);
+/// ```
+///
+/// The path begins at your `Cargo.toml`. So that Cargo notices a new file, your `build.rs` must
+/// print `cargo::rerun-if-changed=migrations`. A folder that does not fit the tool, or whose order
+/// is ambiguous, does not compile.
+///
+pub use raftline_macros::migrations;
 use readers::Readers;
 pub use transaction::Transaction;
 use writer::Writer;
@@ -102,6 +114,8 @@ pub trait StateMachine: Send + Sync + 'static {
     ///
     /// Every replica runs a migration at the same log index, once all members know it.
     /// Never edit or remove one that has run: append another. See [`Transaction::schema_version`].
+    ///
+    /// [`migrations!`] embeds a folder. A "down" part, as after `-- +goose Down`, does not run.
     const MIGRATIONS: &'static [(u32, &'static str)];
 
     /// Changes the database. Every node applies the same commands in the same order. The rules of

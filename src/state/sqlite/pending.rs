@@ -7,8 +7,8 @@ use rusqlite::Connection;
 
 use super::errors::{Misfit, Source};
 use super::schema::{Extend, Migrations};
-use super::tokens;
 use super::trial::Trial;
+use super::{text, tokens};
 use crate::store::stream::BoxError;
 
 /// How the errors begin that name a table or a column. Any other may quote the value of a caller.
@@ -35,7 +35,7 @@ pub(super) fn curable<'a>(
     for &(version, sql) in pending {
         trial.migrate((version, sql))?;
         for misfit in misfits {
-            if cures(&trial.db, sql, misfit)? {
+            if cures(&trial.db, &text::up(sql), misfit)? {
                 return Ok(Some(misfit));
             }
         }

@@ -1,6 +1,7 @@
 //! Reads the schema of a database, and compares its migrations with those of the program.
 //!
-//! Invariant: the migrations of a state are the first ones of the program, with the same tokens.
+//! Invariant: the migrations of a state are the first ones of the program, with the same tokens,
+//! apart from what `text` adds or cuts.
 
 use rusqlite::Connection;
 
@@ -8,7 +9,7 @@ use super::errors::{Cause, brief};
 use super::functions::DATES;
 use super::guard::{TEMPORARY, is_reserved, largest_rowid};
 use super::rules::Rules;
-use super::tokens;
+use super::{text, tokens};
 use crate::store::stream::BoxError;
 
 /// The migrations of a program: the version that introduced each, and its SQL.
@@ -291,26 +292,41 @@ pub(super) fn check_order(known: Migrations) -> Result<(), String> {
 /// Checks that the program knows every migration that a state has had.
 pub(super) fn check_known(applied: &[Applied], known: Migrations) -> Result<(), String> {
     for (n, (version, sql)) in applied.iter().enumerate() {
-        let Some((own, text)) = known.get(n) else {
+        let Some((own, written)) = known.get(n) else {
             return Err(format!(
                 "the state has migration {version}, which this program does not know: run version \
                  {version} of the program, or a later one"
             ));
         };
-        let place = match tokens::difference(text, sql) {
+        let place = match text::difference(written, sql) {
             None if own == version => continue,
             None => "in its number".to_owned(),
             Some((here, there)) => {
-                let ran = sql.lines().nth(tokens::line(sql, there) - 1).unwrap_or_default();
-                let (line, ran) = (tokens::line(text, here), brief(ran.trim()));
-                format!("in line {line}, where the cluster ran {ran:?}")
+                let ran = brief(sql.lines().nth(there - 1).unwrap_or_default().trim());
+                format!("in line {here}, where the cluster ran {ran:?}")
             }
         };
-        return Err(format!(
-            "migration {own} of this program differs from migration {version} of the cluster \
-             {place}. A migration that has run must never be edited or removed: put it back, and \
-             append a new one"
-        ));
+        let own = text::title(*own, written);
+        let moved = known.iter().skip(n + 1).find(|(_, own)| text::difference(own, sql).is_none());
+        return Err(match moved {
+            Some((later, written)) => format!(
+                "the cluster has run {} of this program as migration {version}, but {own} now \
+                 comes before it. Rename the files or reorder the list, so that the migrations \
+                 that have run come first, in the order of the table raftline_migrations",
+                text::title(*later, written)
+            ),
+            None => format!(
+                "{own} of this program differs from {} of the cluster {place}. A migration that \
+                 has run must never be edited or removed: put it back, and append a new one",
+                text::title(*version, sql)
+            ),
+        });
     }
     Ok(())
+}
+
+/// Those of `applied` that this program would propose with another text.
+pub(super) fn deviating(applied: &[Applied], known: Migrations) -> Vec<Applied> {
+    let pairs = applied.iter().zip(known).filter(|(ran, own)| ran.1 != text::proposed(own.1));
+    pairs.map(|(ran, _)| ran.clone()).collect()
 }

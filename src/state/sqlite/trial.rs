@@ -10,7 +10,7 @@ use super::rules::Rules;
 use super::schema::{self, Extend, Migrations};
 use super::script::{self, Rows};
 use super::writer::{SEQUENCE, Writer};
-use super::{StateMachine, dump, errors};
+use super::{StateMachine, dump, errors, text};
 use crate::error::{Error, Result};
 use crate::store::stream::BoxError;
 
@@ -48,6 +48,7 @@ impl Trial {
 
     pub(super) fn migrate(&self, (version, sql): (u32, &str)) -> Result<(), BoxError> {
         let Self { db, guard } = self;
+        let sql = &text::proposed(sql);
         db.set_db_config(DbConfig::SQLITE_DBCONFIG_DEFENSIVE, true)?;
         let before = schema::objects(db)?;
         let call = Call { mode: Mode::Migration, rules: Rules::Current, ..Call::default() };
@@ -58,7 +59,8 @@ impl Trial {
             Err(Error::Rejected(reason)) => Err(reason.into()),
             Err(failure) => Err(failure.into()),
         };
-        checked.map_err(|reason| format!("migration {version} would fail: {reason}").into())
+        checked
+            .map_err(|reason| format!("{} would fail: {reason}", text::title(version, sql)).into())
     }
 }
 

@@ -10,7 +10,7 @@ use crate::state::sqlite::guard::{Agreed, Call};
 use crate::state::sqlite::rules::Rules;
 use crate::state::sqlite::schema::{self, Applied, Schema};
 use crate::state::sqlite::script::{self, Rows, enforce_foreign_keys};
-use crate::state::sqlite::{StateMachine, Transaction, checks, functions, tokens};
+use crate::state::sqlite::{StateMachine, Transaction, checks, functions, text, tokens};
 use crate::store::Context;
 use crate::store::stream::BoxError;
 
@@ -73,7 +73,13 @@ impl<M: StateMachine> Batch<'_, M> {
             }
         };
         if schema::check_known(migrations, M::MIGRATIONS).is_ok() {
-            self.writer.shared.progress.set_failure(Some(reason.clone()));
+            // An attempt with a "down" part, or without cascades, must not block the next one.
+            let mut tried =
+                migrations.iter().zip(M::MIGRATIONS).skip(self.schema().migrations.len());
+            if tried.all(|(ran, own)| tokens::difference(&ran.1, &text::proposed(own.1)).is_none())
+            {
+                self.writer.shared.progress.set_failure(Some(reason.clone()));
+            }
         } else if may_have_run {
             return Error::fatal(format!(
                 "{reason}. This program does not know that migration: run version {newest} of the \

@@ -1,0 +1,98 @@
+//! The macro `raftline::sqlite::migrations!`. Use it through raftline, with its feature `sqlite`.
+//!
+//! It selects, orders and decodes the files. It never cuts a "down" part: raftline does that, and
+//! needs the whole text to recognise a migration that an earlier release has run.
+
+mod folder;
+#[cfg(test)]
+mod tests;
+mod text;
+mod tool;
+
+use std::path::{Path, PathBuf};
+use std::{env, fs, io};
+
+use proc_macro::{TokenStream, TokenTree};
+
+use folder::Files;
+use tool::Tool;
+
+/// The tool is `dbmate`, `diesel`, `drizzle`, `flyway`, `golang_migrate`, `goose`, `prisma`,
+/// `refinery`, `rusqlite_migration`, `sql_migrate` or `sqlx`, or `plain` for numbered files.
+#[proc_macro]
+pub fn migrations(input: TokenStream) -> TokenStream {
+    let code = expand(input).unwrap_or_else(|why| format!("::core::compile_error!({why:?})"));
+    code.parse().expect("invariant: Debug has escaped every text in the code")
+}
+
+fn expand(input: TokenStream) -> Result<String, String> {
+    let (folder, tool) = arguments(input).ok_or_else(|| {
+        let tools = tool::NAMES.map(|(name, _)| name).join(", ");
+        format!(
+            "name the folder and its tool, as in migrations!(\"db/migrations\", sqlx), because \
+             tools run the same files differently. The tools are {tools}"
+        )
+    })?;
+    let package = env::var_os("CARGO_MANIFEST_DIR").map(PathBuf::from);
+    let root = package.clone().or_else(|| env::current_dir().ok()).unwrap_or_default();
+    let root = root.join(&folder);
+    let mut files = Files::new();
+    read(&root, "", &mut files).map_err(|e| format!("cannot read {}: {e}", root.display()))?;
+    let migrations = folder::migrations(&files, tool).map_err(|why| format!("{folder}: {why}"))?;
+    if package.is_some_and(|package| !is_watched(&package, &folder)) {
+        return Err(format!(
+            "Cargo would not notice a new file in {folder}. Put this into build.rs, beside \
+             Cargo.toml: fn main() {{ println!(\"cargo::rerun-if-changed={folder}\"); }}"
+        ));
+    }
+    let mut inputs = String::new();
+    let mut list = String::new();
+    for (number, (name, sql)) in (1..).zip(migrations) {
+        // A compiler cache knows only the files that the compiler has read.
+        inputs += &format!("const _: &[u8] = ::core::include_bytes!({:?});", root.join(name));
+        list += &format!("({number}u32, {sql:?}),");
+    }
+    Ok(format!("{{ {inputs} &[{list}] }}"))
+}
+
+fn arguments(input: TokenStream) -> Option<(String, Tool)> {
+    let tokens: Vec<_> = input.into_iter().collect();
+    let words: Vec<_> = tokens.iter().map(TokenTree::to_string).filter(|w| w != ",").collect();
+    let [folder, tool] = words.as_slice() else { return None };
+    let folder = folder.trim_start_matches('r').trim_matches('#');
+    let folder = folder.strip_prefix('"')?.strip_suffix('"')?;
+    let (_, tool) = tool::NAMES.into_iter().find(|(name, _)| name == tool)?;
+    Some((folder.to_owned(), tool))
+}
+
+/// On stable Rust, only a build script can make Cargo watch a folder. One with another name than
+/// build.rs is trusted.
+fn is_watched(package: &Path, folder: &str) -> bool {
+    let names: Vec<_> =
+        folder.split('/').filter(|name| !matches!(*name, "" | "." | "..")).collect();
+    match fs::read_to_string(package.join("build.rs")) {
+        Ok(script) => names.is_empty() || names.iter().any(|name| script.contains(name)),
+        Err(_) => env::var_os("OUT_DIR").is_some(),
+    }
+}
+
+/// Leaves out hidden files, such as those of macOS and of editors.
+fn read(directory: &Path, prefix: &str, files: &mut Files) -> io::Result<()> {
+    for entry in fs::read_dir(directory)? {
+        let entry = entry?;
+        if entry.file_name().as_encoded_bytes().starts_with(b".") {
+            continue;
+        }
+        let path = entry.path();
+        let name = format!("{prefix}{}", entry.file_name().display());
+        if path.is_dir() {
+            read(&path, &format!("{name}/"), files)?;
+        } else if name.ends_with(".sql") || name == folder::JOURNAL {
+            let bytes = fs::read(path).map_err(|e| io::Error::other(format!("{name}: {e}")))?;
+            files.insert(name, bytes);
+        } else {
+            files.insert(name, Vec::new());
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,69 @@
+//! Turns the bytes of a file into the text of a migration, with the same line numbers.
+
+use crate::tool::Tool;
+
+/// The tools that keep both directions in one file, and their comment before the "up" part.
+const MARKERS: [(Tool, &str); 3] =
+    [(Tool::Dbmate, "migrate:up"), (Tool::Goose, "+goose Up"), (Tool::SqlMigrate, "+migrate Up")];
+
+/// The text begins with the header that `src/state/sqlite/text.rs` of raftline reads. An error
+/// continues a sentence that begins with the path.
+pub(crate) fn migration(path: &str, bytes: &[u8], tool: Tool) -> Result<String, String> {
+    let mut sql = decode(bytes)?;
+    for (owner, marker) in MARKERS {
+        match (owner == tool, line_of(&sql, marker).is_some()) {
+            (true, false) => return Err(format!("lacks `-- {marker}`: add it, or name its tool")),
+            (false, true) if tool != Tool::Plain => {
+                return Err(format!("has `-- {marker}`: name the tool that writes this"));
+            }
+            _ => {}
+        }
+    }
+    let substitutes = tool == Tool::Flyway && sql.contains("${");
+    if substitutes || line_of(&sql, "+goose ENVSUB ON").is_some() {
+        return Err("has variables, which could differ between nodes: write their values".into());
+    }
+    if tool == Tool::Drizzle {
+        sql = sql.replace("--> statement-breakpoint", ";");
+    }
+    if tool == Tool::SqlMigrate {
+        // It ignores what stands before the marker.
+        let first = line_of(&sql, "+migrate ").unwrap_or(0);
+        sql = "\n".repeat(first) + &sql.split_inclusive('\n').skip(first).collect::<String>();
+    }
+    let settings = match tool == Tool::Sqlx {
+        true if sql.starts_with("-- no-transaction") => "PRAGMA foreign_keys = ON; ",
+        // Within the transaction, SQLite ignores that pragma in the file.
+        true => "PRAGMA foreign_keys = ON; BEGIN; ",
+        false => "",
+    };
+    Ok(format!("{settings}/* raftline: {} */{sql}", path.replace(['*', '\n'], "?")))
+}
+
+/// The index of the first line that is a comment, and begins with these words.
+fn line_of(sql: &str, words: &str) -> Option<usize> {
+    sql.lines().position(|line| {
+        let mut own = line.trim_start().strip_prefix("--").unwrap_or_default().split_whitespace();
+        words
+            .split_whitespace()
+            .all(|word| own.next().is_some_and(|o| o.eq_ignore_ascii_case(word)))
+    })
+}
+
+/// Gives the same text for each encoding and each line end that a checkout may have.
+pub(crate) fn decode(bytes: &[u8]) -> Result<String, String> {
+    let wide = |unit: fn([u8; 2]) -> u16| {
+        let (pairs, []) = bytes.as_chunks() else { return None };
+        char::decode_utf16(pairs.iter().copied().map(unit)).map(Result::ok).collect()
+    };
+    let text: Option<String> = match bytes {
+        [0xff, 0xfe, ..] => wide(u16::from_le_bytes),
+        [0xfe, 0xff, ..] => wide(u16::from_be_bytes),
+        _ => String::from_utf8(bytes.to_vec()).ok(),
+    };
+    // SQLite would stop reading at a zero.
+    let text = text.filter(|text| !text.contains('\0'));
+    let text = text.ok_or("is not text in a known encoding: save it as UTF-8")?;
+    let line_end = if text.contains('\n') { "\r\n" } else { "\r" };
+    Ok(text.trim_start_matches('\u{feff}').replace(line_end, "\n"))
+}

@@ -1,0 +1,134 @@
+//! Turns a migration of the program into the text that is proposed, without its "down" part.
+//!
+//! Invariant: a text from the log or from a database is never cut. So an entry has the same effect
+//! on every release, and in every replay.
+
+use super::tokens;
+
+/// What `migrations!` may put before the name of a file, to run it as its tool does.
+const SETTINGS: &[&str] = &["", "PRAGMA foreign_keys = ON; ", "PRAGMA foreign_keys = ON; BEGIN; "];
+
+/// A line that is a comment to SQLite, and an instruction to a migration tool.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Marker {
+    Up,
+    Down,
+    StatementEnd,
+}
+
+impl Marker {
+    /// Those of goose, sql-migrate and dbmate. With `bare`, also "Up" and "Down" alone.
+    fn of(line: &str, bare: bool) -> Option<Self> {
+        let comment = line.trim_start_matches('\u{feff}').trim_start().strip_prefix("--")?;
+        match comment.to_ascii_lowercase().split_whitespace().collect::<Vec<_>>().as_slice() {
+            ["+goose" | "+migrate", "up", ..] | ["migrate:up", ..] => Some(Self::Up),
+            ["+goose" | "+migrate", "down", ..] | ["migrate:down", ..] => Some(Self::Down),
+            ["+goose" | "+migrate", "statementend"] => Some(Self::StatementEnd),
+            ["up"] | ["up", "migration"] if bare => Some(Self::Up),
+            ["down"] | ["down", "migration"] if bare => Some(Self::Down),
+            _ => None,
+        }
+    }
+}
+
+/// The name and the contents of the file, if `migrations!` has embedded this text.
+fn file(sql: &str) -> Option<(&str, &str)> {
+    let after = |settings| sql.strip_prefix(settings)?.strip_prefix("/* raftline: ");
+    SETTINGS.iter().find_map(after)?.split_once(" */")
+}
+
+fn contents(sql: &str) -> &str {
+    file(sql).map_or(sql, |(_, contents)| contents)
+}
+
+/// Names a migration in an error.
+pub(super) fn title(version: u32, sql: &str) -> String {
+    match file(sql) {
+        Some((name, _)) => format!("migration {version} ({name})"),
+        None => format!("migration {version}"),
+    }
+}
+
+/// The text that runs. Its lines keep their numbers.
+pub(super) fn proposed(sql: &str) -> String {
+    let header = sql.strip_suffix(contents(sql)).unwrap_or_default();
+    // Line ends depend on the checkout, and would become part of the schema.
+    tokens::with_line_feeds(&[header, &up(sql)].concat())
+}
+
+/// The contents without the "down" parts.
+pub(super) fn up(sql: &str) -> String {
+    // "Down" alone is an ordinary comment, unless it follows "Up" in a file without other markers.
+    let first = |bare| contents(sql).lines().find_map(|line| Marker::of(line, bare));
+    let bare = first(false).is_none() && first(true) == Some(Marker::Up);
+    let mut kept = String::new();
+    let mut part = String::new();
+    let mut is_down = false;
+    for line in contents(sql).split_inclusive('\n') {
+        // A part ends with a line feed, which only an open string includes.
+        let is_quoted = || tokens::of(&part).last().is_some_and(|last| last.end() == part.len());
+        match Marker::of(line, bare).filter(|_| !is_quoted()) {
+            Some(Marker::StatementEnd) => kept += &(std::mem::take(&mut part) + ";\n"),
+            Some(marker) => {
+                is_down = marker == Marker::Down;
+                part += if is_down { ";\n" } else { "\n" };
+            }
+            None if is_down => part.push('\n'),
+            None => part += line,
+        }
+    }
+    kept + &part
+}
+
+/// The first lines of `own` and `ran` that differ, unless `ran` is that migration of the program.
+/// Releases up to 0.4 ran the whole file, without the settings of its tool.
+pub(super) fn difference(own: &str, ran: &str) -> Option<(usize, usize)> {
+    let lines = |own: &str, ran: &str| {
+        let (here, there) = tokens::difference(own, ran)?;
+        Some((tokens::line(own, here), tokens::line(ran, there)))
+    };
+    let whole = lines(contents(own), contents(ran))?;
+    lines(&proposed(own), ran)?;
+    let cut = lines(&up(own), contents(ran))?;
+    Some(whole.max(cut))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_up_parts_run() {
+        for (sql, statements) in [
+            ("\u{feff}-- +goose Up\na;\n  --+goose down\n-- up\nb;", "a"),
+            ("a\n-- migrate:down transaction:false\nb;\n-- migrate:up\nc", "a|c"),
+            ("/* raftline: f */-- +migrate Down\nit's\n-- +migrate Up notransaction\na", "a"),
+            ("a\n-- +goose StatementEnd\nb\n-- +goose Down\n-- +goose StatementEnd\nc", "a|b"),
+            ("-- +goose Up\na;\n-- down\nb", "a|b"),
+            ("-- Up\na;\n-- Down\nb", "a"),
+            ("a;\n-- down\nb;\n-- no -- +goose Down\nc", "a|b|c"),
+            ("'\n-- +goose Down\n';\nb", "'\n-- +goose Down\n'|b"),
+        ] {
+            for end in ["\n", "\r\n"] {
+                let text = proposed(&sql.replace('\n', end));
+                let found: Vec<_> = tokens::statements(&text).map(|(_, sql)| sql.trim()).collect();
+                assert_eq!(found.join("|"), statements.replace('\n', end));
+                assert_eq!(text.lines().count(), sql.lines().count());
+            }
+        }
+    }
+
+    #[test]
+    fn a_migration_is_recognised_whether_it_ran_whole_or_cut() {
+        let whole = "a;\n-- +goose Down\nb;";
+        for settings in SETTINGS {
+            let own = format!("{settings}/* raftline: f */{whole}");
+            assert_eq!(difference(&own, whole), None);
+            assert_eq!(difference(&own, &proposed(&own)), None);
+            assert_eq!(difference("a", &proposed(&own)), None);
+            assert_eq!(difference(&own, "\nc"), Some((1, 2)));
+        }
+        assert_eq!(difference("a; b", whole), None);
+        assert!(difference("a; b", &proposed(whole)).is_some());
+    }
+}

@@ -1,0 +1,5 @@
+//! Has Cargo watch the folders of migrations that the tests embed.
+
+fn main() {
+    println!("cargo::rerun-if-changed=it/sqlite/folders");
+}

@@ -1,0 +1,5 @@
+-- +goose Up
+CREATE TABLE users(id);
+
+-- +goose Down
+DROP TABLE users;

@@ -1,0 +1,5 @@
+-- +goose Up
+CREATE TABLE posts(id);
+
+-- +goose Down
+DROP TABLE posts;

@@ -1,0 +1,102 @@
+//! Folders of migrations, and clusters that have run their files whole.
+
+use std::path::Path;
+
+use raftline::sqlite::{self, StateMachine, Transaction, migrations};
+use raftline::typed::{Codec, MessagePack};
+use raftline::{Context, Raft, Result};
+
+use super::{outside, run};
+use crate::support::{ANY_PORT, Spawn, assert_fails, logger, on_disk};
+
+const USERS: &str = include_str!("goose/1_users.sql");
+const POSTS: &str = include_str!("goose/2_posts.sql");
+const TABLES: &str = "SELECT name FROM sqlite_master WHERE name IN ('users', 'posts')";
+
+macro_rules! program {
+    ($name:ident, $migrations:expr) => {
+        struct $name;
+
+        impl StateMachine for $name {
+            type Command = String;
+            type Reply = String;
+            const MIGRATIONS: &[(u32, &str)] = $migrations;
+
+            fn apply(&self, tx: &Transaction, script: String, _: &Context) -> Result<String> {
+                run(tx, &script)
+            }
+
+            fn needs(_: &String) -> u32 {
+                Self::MIGRATIONS.len() as u32
+            }
+        }
+    };
+}
+
+program!(Sqlx, migrations!("it/sqlite/folders/sqlx", sqlx));
+program!(Goose, migrations!("it/sqlite/folders/goose", goose));
+
+/// Runs a command after all migrations. The log first gets `old`, as release 0.4 proposed it.
+async fn after<M>(old: &[(u32, &str)], machine: M, dir: &Path, script: &str) -> String
+where
+    M: StateMachine<Command = String, Reply = String>,
+{
+    let (raft, handle) = Raft::sqlite(ANY_PORT, machine, logger(), on_disk(dir)).unwrap();
+    let node = raft.spawn_start(1, &[]);
+    if !old.is_empty() {
+        let list = MessagePack::encode(&old).unwrap();
+        let entry = [b"\xc1\x00raftline.database:".as_slice(), &list].concat();
+        if let Err(error) = handle.mailbox().propose(entry).await {
+            assert!(error.to_string().contains("FOREIGN KEY"), "{error}");
+        }
+    }
+    let reply = handle.propose(script.to_owned()).await.unwrap();
+    node.stop().await;
+    reply
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_files_of_sqlx_cascade_also_after_an_attempt_without_foreign_keys() {
+    let old = [(1, include_str!("sqlx/9_users.sql")), (2, include_str!("sqlx/10_prune.up.sql"))];
+    for count in 0..=2 {
+        let dir = tempfile::tempdir().unwrap();
+        assert_eq!(after(&old[..count], Sqlx, dir.path(), "SELECT * FROM posts").await, "1");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_down_part_runs_neither_from_a_list_nor_from_a_folder() {
+    program!(List, &[(1, USERS)]);
+    let dir = tempfile::tempdir().unwrap();
+    assert_eq!(after(&[], List, dir.path(), TABLES).await, "users");
+    assert_eq!(after(&[], Goose, dir.path(), TABLES).await, "users posts");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn r53_a_down_part_in_the_log_keeps_its_effect_and_later_migrations_run() {
+    let dir = tempfile::tempdir().unwrap();
+    assert_eq!(after(&[(1, USERS)], Goose, dir.path(), TABLES).await, "posts");
+    assert_eq!(after(&[], Goose, dir.path(), TABLES).await, "posts");
+}
+
+#[test]
+fn a_file_before_one_that_has_run_is_refused_with_the_remedy() {
+    program!(Earlier, &[(1, POSTS)]);
+    let dir = tempfile::tempdir().unwrap();
+    drop(sqlite::open_migrated(dir.path(), Earlier).unwrap());
+    for part in ["migration 2 (2_posts.sql)", "migration 1 (1_users.sql)", "Rename"] {
+        assert_fails(sqlite::open(dir.path(), Goose), part);
+    }
+}
+
+#[test]
+fn an_import_minds_neither_line_ends_nor_down_parts() {
+    const SQL: &str = "CREATE TABLE t(a DEFAULT (1 +\r\n2), b DEFAULT '\r\n' CHECK (b != 'x\r\n'))";
+    program!(Windows, &[(1, SQL), (2, USERS)]);
+    for sql in [SQL, &SQL.replace('\r', "")] {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path();
+        outside(path).execute_batch(&format!("{sql}; CREATE TABLE users(id)")).unwrap();
+        sqlite::import::<Windows>(path.join("state.db"), 2, path.join("backup")).unwrap();
+    }
+}

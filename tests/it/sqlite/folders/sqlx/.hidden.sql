@@ -1,0 +1,1 @@
+Not SQL: macOS leaves such files.
