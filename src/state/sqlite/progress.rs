@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 use bytes::Bytes;
 use rusqlite::Connection;
 
-use super::schema::Migrations;
+use super::schema::{Applied, Migrations};
 use crate::base::lock::lock;
 use crate::base::protocol::DATABASE_RULES;
 use crate::call::reply::clock::Time;
@@ -30,6 +30,8 @@ pub(super) struct Progress {
     /// The migrations of the program.
     pub(super) known: OnceLock<Migrations>,
     pub(super) digests: OnceLock<Bytes>,
+    /// Those that the database has had with another text, such as with their "down" part.
+    pub(super) deviating: Mutex<Vec<Applied>>,
     /// The number of migrations in the last commit.
     count: AtomicUsize,
     /// The highest count of this run, which a restore does not lower.

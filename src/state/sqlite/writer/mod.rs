@@ -20,6 +20,7 @@ use super::rules::Rules;
 use super::schema::{self, Extend, Schema};
 use super::wal::BUSY_TIMEOUT;
 use super::{StateMachine, checks, functions, modules, native, script};
+use crate::base::lock::lock;
 use crate::store::durable::Mark;
 use crate::store::stream::{BoxError, Snapshot};
 
@@ -143,6 +144,8 @@ impl<M: StateMachine> Writer<M> {
 
     /// Takes over the schema of a commit.
     pub(super) fn publish(&mut self, schema: Schema) {
+        let deviating = schema::deviating(&schema.migrations, M::MIGRATIONS);
+        *lock(&self.shared.progress.deviating) = deviating;
         self.shared.progress.set_count(schema.migrations.len());
         self.schema = schema;
     }
