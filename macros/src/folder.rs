@@ -57,15 +57,37 @@ fn sorted(files: &Files, tool: Tool) -> Result<Vec<String>, String> {
             return Err(format!("{other} and {path} have the same version: rename or remove one"));
         }
     }
-    let is_date = |v: &Version| matches!(v, Version::Numbers(n) if n.first() >= Some(&FIRST_DATE));
-    for ((version, path), next) in sorted.iter().zip(sorted.values().skip(1)) {
-        if tool == Tool::Plain && is_date(version) && path > next {
-            return Err(format!(
-                "the order of {path} and {next} is ambiguous: give their dates the same length"
-            ));
-        }
+    if tool == Tool::Plain {
+        check_dates(&sorted)?;
     }
     Ok(sorted.into_values().collect())
+}
+
+/// Refuses dates whose order as numbers may not be their order in time.
+fn check_dates(sorted: &BTreeMap<Version, String>) -> Result<(), String> {
+    let digits = |path: &str, count| -> String {
+        let numbers = path.split(|c: char| !c.is_ascii_digit()).filter(|part| !part.is_empty());
+        numbers.take(count).map(|number| format!("{number:0>2}")).collect()
+    };
+    let mut previous = (String::new(), "");
+    for (version, path) in sorted {
+        let Version::Numbers(numbers) = version else { continue };
+        let date = match numbers.as_slice() {
+            [FIRST_DATE..=u64::MAX, ..] | [1970..3000, 1..=12, ..] => digits(path, numbers.len()),
+            [1..=31, 1..=31, 1970..3000, ..] => {
+                return Err(format!("the date of {path} is ambiguous: begin it with the year"));
+            }
+            _ => continue,
+        };
+        if previous.0 >= date {
+            return Err(format!(
+                "the order of {} and {path} is ambiguous: give their dates the same form",
+                previous.1
+            ));
+        }
+        previous = (date, path);
+    }
+    Ok(())
 }
 
 /// None for a file such as a README.

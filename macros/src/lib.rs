@@ -70,8 +70,13 @@ fn arguments(input: TokenStream) -> Option<(String, Tool)> {
 fn is_watched(package: &Path, folder: &str) -> bool {
     let names: Vec<_> =
         folder.split('/').filter(|name| !matches!(*name, "" | "." | "..")).collect();
+    // A parent counts only at the end of a path: `src/proto` does not cover `src/migrations`.
+    let mut parents = names.iter().flat_map(|name| [format!("{name}\""), format!("{name}/\"")]);
     match fs::read_to_string(package.join("build.rs")) {
-        Ok(script) => names.is_empty() || names.iter().any(|name| script.contains(name)),
+        Ok(script) => {
+            names.last().is_none_or(|name| script.contains(name))
+                || parents.any(|end| script.contains(&end))
+        }
         Err(_) => env::var_os("OUT_DIR").is_some(),
     }
 }

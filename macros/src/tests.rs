@@ -49,6 +49,9 @@ fn a_folder_is_refused_rather_than_guessed() {
         (Flyway, "V1__a.sql V1.0__b.sql", "same version"),
         (Plain, "1_a_up.sql 1_a_down.sql", "same version"),
         (Plain, "20240301120000_a.sql 20240402_b.sql", "ambiguous"),
+        (Plain, "20240301_a.sql 2024-04-02_b.sql", "ambiguous"),
+        (Plain, "2024-03-01-120000_a.sql 2024-03-01-1300_b.sql", "ambiguous"),
+        (Plain, "31-12-2023_a.sql 01-01-2024_b.sql", "ambiguous"),
         (Plain, "1_a.sql schema.sql", "schema.sql is not named"),
         (Sqlx, "1_a.sql 2_a.SQL", "2_a.SQL is not named"),
         (Flyway, "V1__a.sql R__views.sql", "R__views.sql is not named"),
@@ -86,6 +89,8 @@ fn a_file_is_read_as_its_tool_reads_it() {
     ] {
         assert!(read(tool, sql).is_ok_and(|text| text.ends_with(end)), "{sql}");
     }
+    assert!(read(Sqlx, "-- Up\na;\n-- Down\n-- b").is_ok());
+    assert_fails(read(Sqlx, "-- Up\na;\n-- Down\nb"), "would run");
     assert_fails(read(Goose, "a"), "lacks");
     assert_fails(read(Sqlx, "-- migrate:up"), "name the tool");
     assert_fails(read(Goose, "-- +goose Up\n-- +goose ENVSUB ON"), "variables");

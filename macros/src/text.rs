@@ -19,6 +19,12 @@ pub(crate) fn migration(path: &str, bytes: &[u8], tool: Tool) -> Result<String, 
             _ => {}
         }
     }
+    let cuts = tool == Tool::Plain || MARKERS.iter().any(|(owner, _)| *owner == tool);
+    if !cuts && has_bare_down(&sql) {
+        return Err("has SQL after `-- Down`, which its tool would run: reword that comment, or \
+            remove the SQL"
+            .into());
+    }
     let substitutes = tool == Tool::Flyway && sql.contains("${");
     if substitutes || line_of(&sql, "+goose ENVSUB ON").is_some() {
         return Err("has variables, which could differ between nodes: write their values".into());
@@ -38,6 +44,15 @@ pub(crate) fn migration(path: &str, bytes: &[u8], tool: Tool) -> Result<String, 
         false => "",
     };
     Ok(format!("{settings}/* raftline: {} */{sql}", path.replace(['*', '\n'], "?")))
+}
+
+/// Whether SQL follows the lines `-- Up` and `-- Down`, so that raftline may cut it.
+fn has_bare_down(sql: &str) -> bool {
+    let mut lines = sql.lines().map(|line| line.replace([' ', '\t'], "").to_ascii_lowercase());
+    let mut finds = |marker: &str| lines.any(|line| line.trim_end_matches("migration") == marker);
+    finds("--up")
+        && finds("--down")
+        && lines.any(|line| !line.is_empty() && !line.starts_with("--"))
 }
 
 /// The index of the first line that is a comment, and begins with these words.

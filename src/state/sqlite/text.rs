@@ -17,13 +17,15 @@ enum Marker {
 }
 
 impl Marker {
-    /// Those of goose, sql-migrate and dbmate. With `bare`, also "Up" and "Down" alone.
+    /// Those of goose, sql-migrate, dbmate, MyBatis and Play. With `bare`, also "Up" and "Down" alone.
     fn of(line: &str, bare: bool) -> Option<Self> {
         let comment = line.trim_start_matches('\u{feff}').trim_start().strip_prefix("--")?;
         match comment.to_ascii_lowercase().split_whitespace().collect::<Vec<_>>().as_slice() {
             ["+goose" | "+migrate", "up", ..] | ["migrate:up", ..] => Some(Self::Up),
             ["+goose" | "+migrate", "down", ..] | ["migrate:down", ..] => Some(Self::Down),
             ["+goose" | "+migrate", "statementend"] => Some(Self::StatementEnd),
+            ["!ups"] => Some(Self::Up),
+            ["!downs" | "//@undo"] | ["//", "@undo"] => Some(Self::Down),
             ["up"] | ["up", "migration"] if bare => Some(Self::Up),
             ["down"] | ["down", "migration"] if bare => Some(Self::Down),
             _ => None,
@@ -56,28 +58,39 @@ pub(super) fn proposed(sql: &str) -> String {
     tokens::with_line_feeds(&[header, &up(sql)].concat())
 }
 
-/// The contents without the "down" parts.
+/// The contents without the "down" parts. The rest stays, because 0.3 compares comments, too.
 pub(super) fn up(sql: &str) -> String {
     // "Down" alone is an ordinary comment, unless it follows "Up" in a file without other markers.
-    let first = |bare| contents(sql).lines().find_map(|line| Marker::of(line, bare));
-    let bare = first(false).is_none() && first(true) == Some(Marker::Up);
+    let bare = contents(sql).lines().all(|line| Marker::of(line, false).is_none());
     let mut kept = String::new();
     let mut part = String::new();
-    let mut is_down = false;
+    let mut direction = (!bare).then_some(Marker::Up);
     for line in contents(sql).split_inclusive('\n') {
-        // A part ends with a line feed, which only an open string includes.
-        let is_quoted = || tokens::of(&part).last().is_some_and(|last| last.end() == part.len());
-        match Marker::of(line, bare).filter(|_| !is_quoted()) {
-            Some(Marker::StatementEnd) => kept += &(std::mem::take(&mut part) + ";\n"),
-            Some(marker) => {
-                is_down = marker == Marker::Down;
-                part += if is_down { ";\n" } else { "\n" };
+        match Marker::of(line, bare).filter(|_| !ends_in_text(&part)) {
+            Some(Marker::StatementEnd) => {
+                part += if is_complete(&part) { "" } else { ";" };
+                kept += &std::mem::take(&mut part);
             }
-            None if is_down => part.push('\n'),
-            None => part += line,
+            Some(Marker::Up) if is_complete(&part) => direction = Some(Marker::Up),
+            Some(Marker::Down) if direction.is_some() => {
+                part += if is_complete(&part) { "" } else { ";" };
+                direction = Some(Marker::Down);
+            }
+            _ => {}
         }
+        let is_cut = direction == Some(Marker::Down) && !line.trim_ascii_start().starts_with("--");
+        part += if is_cut { "\n" } else { line };
     }
     kept + &part
+}
+
+/// Whether a string or a comment is open at the end.
+fn ends_in_text(sql: &str) -> bool {
+    tokens::of(&format!("{sql};")).last().is_none_or(|last| last.start < sql.len())
+}
+
+fn is_complete(sql: &str) -> bool {
+    tokens::of(sql).last().is_none_or(|last| last.is(";"))
 }
 
 /// The first lines of `own` and `ran` that differ, unless `ran` is that migration of the program.
@@ -105,6 +118,8 @@ mod tests {
             ("/* raftline: f */-- +migrate Down\nit's\n-- +migrate Up notransaction\na", "a"),
             ("a\n-- +goose StatementEnd\nb\n-- +goose Down\n-- +goose StatementEnd\nc", "a|b"),
             ("-- +goose Up\na;\n-- down\nb", "a|b"),
+            ("a;\n-- //@UNDO\nb", "a"),
+            ("-- !Ups\na;\n-- !Downs\nb", "a"),
             ("-- Up\na;\n-- Down\nb", "a"),
             ("a;\n-- down\nb;\n-- no -- +goose Down\nc", "a|b|c"),
             ("'\n-- +goose Down\n';\nb", "'\n-- +goose Down\n'|b"),
@@ -115,6 +130,17 @@ mod tests {
                 assert_eq!(found.join("|"), statements.replace('\n', end));
                 assert_eq!(text.lines().count(), sql.lines().count());
             }
+        }
+    }
+
+    #[test]
+    fn a_text_without_sql_in_a_down_part_is_unchanged() {
+        for sql in [
+            "CREATE TABLE votes(\n-- up\nyes,\n-- down\nno)",
+            "/* A template:\n-- migrate:up\n-- migrate:down\n*/\na",
+            "-- +goose Up\na;\n-- +goose StatementEnd\n-- +goose Down\n\n-- None.",
+        ] {
+            assert_eq!(proposed(sql), sql);
         }
     }
 
