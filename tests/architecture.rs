@@ -271,7 +271,7 @@ fn no_forbidden_word_is_said() {
 
 #[test]
 fn files_and_functions_are_short() {
-    let all = ["tests", "examples", "benches"].map(sources_in);
+    let all = ["tests", "examples", "benches", "macros"].map(sources_in);
     assert_clean(all.iter().flatten().chain(library()).flat_map(length_faults).collect());
 }
 
