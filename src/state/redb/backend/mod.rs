@@ -4,12 +4,9 @@ use std::io::Write;
 use std::marker::PhantomData;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
-use redb::{
-    ReadTransaction, ReadableDatabase, ReadableTable, ReadableTableMetadata, StorageBackend,
-    TableHandle,
-};
+use redb::{ReadTransaction, ReadableDatabase, ReadableTable, ReadableTableMetadata, TableHandle};
 
 use super::shrinking::Usage;
 use super::smooth::Smooth;
@@ -24,9 +21,6 @@ use crate::store::digest::StateHasher;
 use crate::store::durable::Mark;
 use crate::store::stream::{BoxError, Snapshot};
 use crate::store::{Command, Context};
-
-/// How many milliseconds the running reads get to end, before a database is opened again.
-const READS_END_MS: u32 = 500;
 
 /// The database for reads. None while it is closed.
 type Slot = Arc<Mutex<Option<Arc<redb::Database>>>>;
@@ -49,8 +43,6 @@ pub(crate) struct View<M> {
 
 pub(crate) struct Writer<M> {
     db: Smooth,
-    path: PathBuf,
-    usage: Arc<Usage>,
     readers: Slot,
     /// Whether a restore may have left staged tables.
     has_staged: bool,
@@ -132,8 +124,6 @@ impl<M: StateMachine> Backend for Redb<M> {
         *lock(&shared.db) = Some(db.shared());
         Ok(Writer {
             db,
-            path: shared.path.clone(),
-            usage: shared.usage.clone(),
             readers: shared.db.clone(),
             has_staged: false,
             machine: shared.machine.clone(),
@@ -220,29 +210,6 @@ impl<M: StateMachine> Writer<M> {
         Ok(Transaction::new(self.db.begin_write()?, M::TABLES, &self.db.space))
     }
 
-    /// redb never takes back a growth of its file. So if that of a failed transaction does not fit,
-    /// the database is opened again from the disk, provided that this holds all commits.
-    fn undo_growth(&mut self) -> Result<(), BoxError> {
-        let file = &self.db.space.file;
-        if !file.is_overgrown() || self.db.has_unsynced_commits() || self.db.has_view() {
-            return Ok(());
-        }
-        let mut slot = lock(&self.readers);
-        for _ in 0..READS_END_MS {
-            // The slot, `Smooth` and its `Space` hold it.
-            if slot.as_ref().is_some_and(|db| Arc::strong_count(db) == 3) {
-                file.close()?;
-                let mut db = open_file::<M>(&self.path, &self.usage)?;
-                db.space.keep_free = self.db.space.keep_free;
-                *slot = Some(db.shared());
-                self.db = db;
-                break;
-            }
-            std::thread::sleep(Duration::from_millis(1));
-        }
-        Ok(())
-    }
-
     /// Replaces the tables by the staged ones, durably or not at all.
     fn swap_in(&mut self, is_backup: bool, mark: Mark) -> Result<(), BoxError> {
         let old = self.db.begin_read()?;
@@ -275,7 +242,6 @@ impl<M: StateMachine> database::Writer<Redb<M>> for Writer<M> {
     type Transaction<'a> = Batch<'a, M>;
 
     fn begin(&mut self) -> Result<Batch<'_, M>> {
-        self.undo_growth()?;
         self.db.make_room()?;
         let tx = self.transaction()?;
         Ok(Batch { tx, writer: self, is_aborted: false, frees_space: false })
@@ -286,7 +252,6 @@ impl<M: StateMachine> database::Writer<Redb<M>> for Writer<M> {
     }
 
     fn recover(&mut self) -> Result<()> {
-        self.undo_growth()?;
         self.db.release_attempt()?;
         if std::mem::take(&mut self.has_staged) {
             self.db.space.open_reserve()?;
@@ -308,7 +273,6 @@ impl<M: StateMachine> database::Writer<Redb<M>> for Writer<M> {
 
     /// No staged table exists before: the start and `recover` delete them.
     fn restore(&mut self, snapshot: &mut Snapshot, mark: Mark) -> Result<(), BoxError> {
-        self.undo_growth()?;
         self.db.make_room()?;
         self.db.space.file.check()?;
         self.has_staged = true;

@@ -232,8 +232,12 @@ fn a_file_that_is_not_sparse_and_cannot_double_is_reused_after_a_delete() {
     db.writer.keep_free(KEPT);
     db.apply(Change::Insert(40..60)).unwrap();
     db.set_free(4 * KEPT);
+    let view = db.writer.freeze().unwrap();
     needed(db.apply(Change::Refuse));
     db.writer.recover().unwrap();
+    assert!(!db.writer.db.space.file.is_behind());
+    assert_eq!(count(&view), 60);
+    drop(view);
     let growth = db.shared.growth().unwrap();
     let unused = || growth.unused.load(std::sync::atomic::Ordering::Relaxed);
     let before = unused();

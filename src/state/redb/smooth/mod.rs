@@ -86,7 +86,7 @@ impl Smooth {
         self.space.release_attempt(!self.has_unsynced_commits())
     }
 
-    pub(super) fn has_view(&self) -> bool {
+    fn has_view(&self) -> bool {
         self.view.strong_count() > 0
     }
 

@@ -75,6 +75,25 @@ impl Backlog {
         Ok(())
     }
 
+    /// A rollback takes back the growth of its transaction. That must not wait for space any longer,
+    /// unless a header was written since.
+    pub(super) fn resize(&mut self, file: &impl StorageBackend, len: u64) -> Result<()> {
+        let has_header = |change: &Change| matches!(change, Change::Write(p) if p.contains_key(&0));
+        let committed = self.0.iter().rposition(has_header).map_or(0, |last| last + 1);
+        for mut change in self.0.split_off(committed) {
+            match &mut change {
+                Change::Resize(grown) if *grown > len && self.len(file)? >= len => continue,
+                Change::Write(pages) => pages.retain(|number, _| number * PAGE < len),
+                Change::Resize(_) | Change::Sync => {}
+            }
+            self.0.push_back(change);
+        }
+        if self.len(file)? != len {
+            self.0.push_back(Change::Resize(len));
+        }
+        Ok(())
+    }
+
     pub(super) fn discard(&mut self, unused: &Pages) {
         for change in &mut self.0 {
             if let Change::Write(pages) = change {

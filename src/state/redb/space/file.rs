@@ -183,11 +183,6 @@ impl Deferring {
         self.0.disk.growth()
     }
 
-    /// Whether the backlog waits for a growth of the file.
-    pub(in crate::state::redb) fn is_overgrown(&self) -> bool {
-        self.is_behind() && matches!(lock(&self.0.state).backlog.0.front(), Some(Change::Resize(_)))
-    }
-
     /// While the file is behind, redb may reuse pages that the state on the disk still needs. So
     /// those are not recorded.
     pub(in crate::state::redb) fn begin_attempt(&self) {
@@ -270,7 +265,7 @@ impl StorageBackend for Deferring {
         let mut state = lock(&self.0.state);
         if self.is_behind() || !self.0.resize(&mut state.room, len)? {
             self.0.is_behind.store(true, SeqCst);
-            state.backlog.0.push_back(Change::Resize(len));
+            state.backlog.resize(&self.0.disk, len)?;
         }
         Ok(())
     }

@@ -117,6 +117,11 @@ impl Space {
     /// Releases the pages of a transaction that was dropped. `was_synced`: all commits before it
     /// were, so it has written no page that only a read of an older commit needs.
     pub(super) fn release_attempt(&mut self, was_synced: bool) -> Result<(), BoxError> {
+        // A file that is not sparse gets no holes, but its unused space must be counted again.
+        if self.file.growth().is_some() {
+            self.measure()?;
+            return self.sweep();
+        }
         if !self.file.fail_attempt() {
             return Ok(());
         }
@@ -125,11 +130,14 @@ impl Space {
             return self.sweep();
         }
         self.file.release_garbage();
+        // Without holes only a truncation frees space, and that waits for the commit of the scan.
+        self.open_reserve()?;
         self.measure()
     }
 
     pub(super) fn is_sweep_due(&self) -> bool {
-        self.unfinished.is_some_and(|due| due <= Instant::now())
+        let is_short = self.is_tight || self.file.is_behind();
+        is_short && self.unfinished.is_some_and(|due| due <= Instant::now())
     }
 
     /// Releases all free pages. It reads the whole database, while other reads go on.
