@@ -23,7 +23,7 @@ use crate::consensus::replica::forward::{self, commands};
 use crate::consensus::replica::outcomes;
 use crate::error::{Error, Leader, Result, legacy};
 use crate::groups::route::{Route, State};
-use crate::runtime::driver::multi_raft_io::calls::{Call, Gate};
+use crate::runtime::driver::multi_raft_io::calls::{Attempts, Call, Gate};
 use crate::runtime::host::Phase;
 use crate::state::typed::remote::Replies;
 use crate::transport::wire::Frame;
@@ -63,9 +63,15 @@ impl Drop for Unanswered<'_> {
 }
 
 impl Route {
-    async fn ask(&self, target: &Target, node: RaftId, call: Call) -> Result<Answer> {
+    async fn ask(
+        &self,
+        target: &Target,
+        attempts: &mut Attempts<'_>,
+        node: RaftId,
+        call: Call,
+    ) -> Result<Answer> {
         let mut unanswered = Unanswered(self, Some(node));
-        let response = ask(target, node, call).await;
+        let response = ask(target, attempts, node, call).await;
         unanswered.1.take();
         response
     }
@@ -247,6 +253,7 @@ async fn send(
     let Some((identity, (cluster, own))) = view.identity.zip(view.cluster()) else { return };
     let session = SessionId { origin: OF_NODE | own, start: identity.boot, token: shared.token };
     let (began, mut followed_hint) = (clock::Time::now(), false);
+    let mut attempts = Attempts::new(&shared.hub);
     while !proposals.is_empty() {
         let Ok(node) = route.choose(target) else {
             return fail(proposals, || route.choose(target).err().unwrap_or(Error::Dropped));
@@ -266,7 +273,9 @@ async fn send(
             // The reason for a closed gate must arrive before the deadline.
             let patience = Some(target.timeout.saturating_sub(began.elapsed()) * 3 / 4);
             let call = Call::Request(request, Some(Gate { program, patience }));
-            let response = route.ask(target, node, call).await;
+            let response = route.ask(target, &mut attempts, node, call).await;
+            // Only the attempt that was applied gets the reply. A retry would end in `ReplyLost`.
+            let response = attempts.late_responses().find_map(with_replies).map_or(response, Ok);
             if let Err(Error::NotReady { reason }) = &response {
                 proposals.iter().for_each(|proposal| proposal.reply.retract());
                 return fail(proposals, || Error::NotReady { reason: reason.clone() });
@@ -286,6 +295,17 @@ async fn send(
         }
         pause(target).await;
     }
+}
+
+/// The response, if it has the Store's reply to each command. A late refusal must not count,
+/// because a later attempt may have been applied.
+fn with_replies(frame: Frame) -> Option<Answer> {
+    use pb::outcome::Kind::{Rejected, Reply};
+    let Frame::Response(response) = frame else { return None };
+    let is_reply = |outcome: &pb::Outcome| matches!(outcome.kind, Some(Reply(_) | Rejected(_)));
+    response
+        .kind
+        .filter(|kind| matches!(kind, Answer::Proposed(p) if p.outcomes.iter().all(is_reply)))
 }
 
 /// Ends proposals whose last attempt had no effect.
@@ -332,7 +352,8 @@ pub(super) async fn query(
         loop {
             if let Some(node) = route.choose(target)? {
                 let call = query.clone().map_or(Call::ReadIndex, |q| Call::Query(q, freshness));
-                let response = route.ask(target, node, call).await;
+                let response =
+                    route.ask(target, &mut Attempts::new(&target.shared.hub), node, call).await;
                 cause.record(target, node, &response);
                 let has_run = query.is_some() && matches!(response, Ok(Answer::Proposed(_)));
                 match response.and_then(answer_of) {
@@ -360,7 +381,9 @@ pub(super) async fn query(
 
 /// Whether the replica on this node answers a read before the deadline.
 pub(super) async fn probe(target: &Target, node: RaftId) -> bool {
-    let response = clock::timeout(target.timeout, ask(target, node, Call::ReadIndex)).await;
+    let mut attempts = Attempts::new(&target.shared.hub);
+    let read = ask(target, &mut attempts, node, Call::ReadIndex);
+    let response = clock::timeout(target.timeout, read).await;
     response.is_some_and(|response| response.and_then(answer_of).is_ok())
 }
 
@@ -378,9 +401,14 @@ fn answer_of(response: Answer) -> Result<Applied> {
     outcomes::applied(outcome, 0, 0)
 }
 
-async fn ask(target: &Target, node: RaftId, call: Call) -> Result<Answer> {
+async fn ask(
+    target: &Target,
+    attempts: &mut Attempts<'_>,
+    node: RaftId,
+    call: Call,
+) -> Result<Answer> {
     let leader = Leader { id: 0, addr: String::new() };
-    let response = match target.shared.hub.call_any_way(node, target.id, call).await {
+    let response = match attempts.call_any_way(node, target.id, call).await {
         Ok(Frame::Response(response)) => Ok(response),
         Ok(Frame::Chunk(closed)) => {
             return Err(Error::NotReady { reason: String::from_utf8_lossy(&closed).into_owned() });
@@ -411,6 +439,17 @@ mod tests {
         let is_dropped = |w: &mut Waiter<_>| matches!(w.answer(), Some(Err(Error::Dropped)));
         let dropped = (0..).zip(&mut waiters).filter_map(|(at, w)| is_dropped(w).then_some(at));
         (again.iter().map(|proposal| proposal.data[0]).collect(), dropped.collect())
+    }
+
+    #[test]
+    fn a_late_response_counts_only_with_the_reply_of_the_store() {
+        let counts = |result| {
+            let proposed = pb::Proposed { outcomes: vec![outcomes::outcome(result, None)] };
+            with_replies(Frame::Response(outcomes::respond(Answer::Proposed(proposed)))).is_some()
+        };
+        assert!(counts(Ok(Applied { index: 1, data: Vec::new() })));
+        assert!(counts(Err(Error::Rejected("no".to_owned()))));
+        assert!(!counts(Err(Error::NoLeader)) && !counts(Err(Error::ReplyLost)));
     }
 
     #[test]

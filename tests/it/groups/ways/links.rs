@@ -1,7 +1,8 @@
-//! One link among three nodes is broken.
+//! One link among three nodes is broken, or the one between two is slow.
 
 use raftline::Config;
 use raftline::testing::cluster::{Cluster, addr};
+use raftline::transport::memory::Faults;
 
 use super::super::append;
 use super::super::nodes::copies;
@@ -76,4 +77,21 @@ async fn a_node_without_a_replica_calls_through_a_third_one() {
     call_all(&nodes, &NAMES, 0).await;
     nodes.partition(&[&[1], &[2]]);
     call_all(&nodes, &NAMES, 3).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_routed_write_gets_the_reply_that_arrives_after_a_silence() {
+    let mut nodes = Cluster::groups(1, config(), |_, mut node| {
+        let kind = node.stores("k", copies(Journal::default()));
+        (node.replicas(1), kind)
+    });
+    nodes.start(2).await.unwrap();
+    let open = async |id| nodes.handle(id).unwrap().open("a").await.unwrap();
+    let mut both = [open(1).await, open(2).await];
+    both.sort_by_key(|group| group.mailbox().is_ok());
+    both[0].query("").await.unwrap();
+    // The pulses pause for five election timeouts, and no message is lost.
+    let delay = config().heartbeat * 50;
+    nodes.network().set_faults(Faults { min_delay: delay, max_delay: delay, ..Faults::default() });
+    assert_eq!(number(&both[0].propose("x").await.unwrap()), 1);
 }

@@ -8,7 +8,7 @@ use std::sync::PoisonError;
 use bytes::Bytes;
 
 use super::call::unknown_kind;
-use super::{Call, Hub};
+use super::{Attempts, Call, Hub};
 use crate::base::lock::lock;
 use crate::call::reply::clock::{self, Time};
 use crate::consensus::replica::outcomes;
@@ -31,13 +31,34 @@ impl Hub {
         group: GroupId,
         call: Call,
     ) -> Result<Frame, TransportError> {
-        let lasts = self.host.config.election_timeout() * DETOUR_TIMEOUTS;
-        let failed = lock(&self.calls).failed_ways.get(&node).copied();
+        Attempts::new(self).call_any_way(node, group, call).await
+    }
+
+    /// The third node that is heard, and has the lowest raft id above `after`.
+    fn relay(&self, to: RaftId, after: RaftId) -> Option<RaftId> {
+        let (_, own) = self.host.view().cluster()?;
+        let heard = self.heard.read().unwrap_or_else(PoisonError::into_inner);
+        let nodes = heard.iter().map(|(node, _)| *node);
+        nodes.filter(|node| *node > after && ![own, to].contains(node)).min()
+    }
+}
+
+impl Attempts<'_> {
+    /// As [`Hub::call_any_way`].
+    pub(crate) async fn call_any_way(
+        &mut self,
+        node: RaftId,
+        group: GroupId,
+        call: Call,
+    ) -> Result<Frame, TransportError> {
+        let hub = self.hub;
+        let lasts = hub.host.config.election_timeout() * DETOUR_TIMEOUTS;
+        let failed = lock(&hub.calls).failed_ways.get(&node).copied();
         let relay = match failed {
-            _ if !self.hears(node) => {
-                failed.and_then(|(way, _)| self.relay(node, way)).or_else(|| self.relay(node, 0))
+            _ if !hub.hears(node) => {
+                failed.and_then(|(way, _)| hub.relay(node, way)).or_else(|| hub.relay(node, 0))
             }
-            Some((way, at)) if at.elapsed() < lasts => self.relay(node, way),
+            Some((way, at)) if at.elapsed() < lasts => hub.relay(node, way),
             Some(_) | None => None,
         };
         let response = match relay {
@@ -47,17 +68,9 @@ impl Hub {
         if let Err(error) = &response
             && (relay.is_some() || matches!(error, TransportError::Lost { .. }))
         {
-            lock(&self.calls).failed_ways.insert(node, (relay.unwrap_or(0), Time::now()));
+            lock(&hub.calls).failed_ways.insert(node, (relay.unwrap_or(0), Time::now()));
         }
         response
-    }
-
-    /// The third node that is heard, and has the lowest raft id above `after`.
-    fn relay(&self, to: RaftId, after: RaftId) -> Option<RaftId> {
-        let (_, own) = self.host.view().cluster()?;
-        let heard = self.heard.read().unwrap_or_else(PoisonError::into_inner);
-        let nodes = heard.iter().map(|(node, _)| *node);
-        nodes.filter(|node| *node > after && ![own, to].contains(node)).min()
     }
 }
 

@@ -2,7 +2,8 @@
 //! request of the transport for each group and turn would cost more than the write.
 //!
 //! Invariant: a request fails with `Unreachable` only if it was not sent. If its node goes silent,
-//! restarts or loses its connection, it fails with `Lost`.
+//! restarts or loses its connection, it fails with `Lost`. Its response may still arrive, because
+//! one slow sync silences a node (R12). [`Attempts`] keeps such a response.
 
 mod call;
 mod detours;
@@ -45,6 +46,8 @@ pub(super) struct Pending {
     /// It begins at a random number, so that a response to an earlier run matches nothing.
     last_id: u64,
     waiting: BTreeMap<u64, (RaftId, oneshot::Sender<Bytes>)>,
+    /// The requests that have failed with `Lost`, and their responses, until their callers have gone.
+    lost: BTreeMap<u64, (RaftId, Option<Bytes>)>,
     /// By receiver: the relay of the last request that has failed (0: none), and when.
     failed_ways: BTreeMap<RaftId, (RaftId, Time)>,
     /// The queries that this node is answering, by sender and id. Removing one cancels it.
@@ -57,6 +60,7 @@ impl Pending {
         Self {
             last_id: token,
             waiting: BTreeMap::new(),
+            lost: BTreeMap::new(),
             failed_ways: BTreeMap::new(),
             queries: BTreeMap::new(),
             is_closed: false,
@@ -65,6 +69,8 @@ impl Pending {
 
     /// Fails the requests to this node.
     pub(super) fn fail(&mut self, node: RaftId) {
+        let failed = self.waiting.iter().filter(|(_, (to, _))| *to == node);
+        self.lost.extend(failed.map(|(id, _)| (*id, (node, None))));
         self.waiting.retain(|_, (to, _)| *to != node);
     }
 
@@ -81,6 +87,7 @@ struct Forget<'a>(&'a Hub, u64, Option<GroupId>);
 impl Drop for Forget<'_> {
     fn drop(&mut self) {
         let mut calls = lock(&self.0.calls);
+        calls.lost.remove(&self.1);
         if let Some(((node, _), group)) = calls.waiting.remove(&self.1).zip(self.2) {
             calls.last_id = calls.last_id.wrapping_add(1);
             let cancel = Rpc::Call { id: calls.last_id, body: Call::Cancel(self.1).encode() };
@@ -105,13 +112,44 @@ impl Hub {
         group: GroupId,
         call: Call,
     ) -> Result<Frame, TransportError> {
+        Attempts::new(self).call(node, group, call).await
+    }
+}
+
+/// The requests of one caller. It holds those that were lost, one for each failed attempt.
+pub(crate) struct Attempts<'a> {
+    hub: &'a Hub,
+    lost: Vec<Forget<'a>>,
+}
+
+impl<'a> Attempts<'a> {
+    pub(crate) fn new(hub: &'a Hub) -> Self {
+        Self { hub, lost: Vec::new() }
+    }
+
+    /// Takes the responses that have arrived after their requests failed with `Lost`.
+    pub(crate) fn late_responses(&self) -> impl Iterator<Item = Frame> {
+        self.lost.iter().filter_map(|Forget(hub, id, _)| {
+            let body = lock(&hub.calls).lost.get_mut(id)?.1.take()?;
+            Frame::decode(body).ok()
+        })
+    }
+
+    /// As [`Hub::call`].
+    async fn call(
+        &mut self,
+        node: RaftId,
+        group: GroupId,
+        call: Call,
+    ) -> Result<Frame, TransportError> {
+        let hub = self.hub;
         let addr = || format!("the node with raft id {node}");
         let queried = call.can_be_cancelled(group).then_some(group);
         let ((give, response), body) = (oneshot::channel(), call.encode());
         let id = {
-            let mut calls = lock(&self.calls);
+            let mut calls = lock(&hub.calls);
             // Under the lock, so that the news of a silent node finds this request.
-            if calls.is_closed || !self.hears(node) {
+            if calls.is_closed || !hub.hears(node) {
                 let reason = "it is silent".to_owned();
                 return Err(TransportError::Unreachable { addr: addr(), reason });
             }
@@ -119,13 +157,15 @@ impl Hub {
             let id = calls.last_id;
             calls.waiting.insert(id, (node, give));
             // Under the lock too, because the receiver drops a request whose id is not the highest.
-            self.order(Order::Send(node, group, Rpc::Call { id, body }));
+            hub.order(Order::Send(node, group, Rpc::Call { id, body }));
             id
         };
-        let _forget = Forget(self, id, queried);
+        let forget = Forget(hub, id, queried);
         let lost = |reason: String| TransportError::Lost { addr: addr(), reason };
-        let body =
-            response.await.map_err(|_| lost("it went silent, or has restarted".to_owned()))?;
+        let Ok(body) = response.await else {
+            self.lost.push(forget);
+            return Err(lost("it went silent, or has restarted".to_owned()));
+        };
         match Frame::decode(body).map_err(|error| lost(error.to_string()))? {
             Frame::Refused(refusal) => Err(refusal.into()),
             frame => Ok(frame),
@@ -144,6 +184,8 @@ pub(super) fn receive(hub: &Arc<Hub>, node: RaftId, group: GroupId, rpc: Rpc) {
                     .remove(&id)
                     .into_iter()
                     .for_each(|(_, give)| drop(give.send(body.clone())));
+            } else if let Some((_, late)) = calls.lost.get_mut(&id).filter(|(to, _)| *to == node) {
+                *late = Some(body);
             }
         }
         Rpc::Call { id, body } => {
