@@ -3,9 +3,9 @@
 
 # shellcheck disable=SC2034 # .ci/run reads it.
 declare -A lanes=(
-  [quick]='format scripts main-job build tests clients short-simulations short-chaos lints released-programs'
+  [quick]='format scripts main-job build tests clients short-simulations short-chaos lints'
   [faults]='optimised clusters found operations statefulset gate growth full-disks released-builds upgrades simulations guard'
-  [matrix]='dependencies alerts workflows released-tests generated features docs lowest oldest-sqlite dependent platforms s3'
+  [matrix]='dependencies alerts workflows released-programs generated features docs lowest oldest-sqlite dependent platforms s3 more-seeds'
   [long]='shared-runtime all-sqlites fuzzers wine'
 )
 
@@ -18,7 +18,7 @@ schedule_quick() {
   run clients short-chaos
   await
   # The lints come last, because they can use both cores up to their end.
-  beside released-programs lints
+  beside lints
   run tests
   await
 }
@@ -26,7 +26,7 @@ schedule_quick() {
 schedule_full() {
   beside optimised platforms
   run format scripts dependencies alerts workflows main-job build clients short-chaos tests
-  run short-simulations lints released-programs released-tests generated features docs lowest oldest-sqlite
+  run short-simulations lints more-seeds released-programs generated features docs lowest oldest-sqlite
   run dependent s3 released-builds
   await
   beside simulations
@@ -119,8 +119,6 @@ step_lints() {
   cargo clippy --locked --all-targets -- -D warnings
   cargo clippy --locked --test={prove,chaos} -- -D warnings
 }
-
-step_released_programs() { tests/released/programs --examples --test 'surface-*' --test 'getting_started-*'; }
 
 # The lane `faults`: one optimised build serves all steps.
 
@@ -225,7 +223,14 @@ step_alerts() { .ci/alerts; }
 
 step_workflows() { .ci/workflows; }
 
-step_released_tests() { tests/released/programs --test 'it-*'; }
+step_released_programs() { tests/released/programs; }
+
+# The step `tests` runs a sample of each. Unlike `simulations`, these have debug assertions.
+step_more_seeds() {
+  RAFTLINE_SEEDS=300 cargo test --locked --lib -- random_walk regressions_hold
+  RAFTLINE_SEEDS=12 cargo test --locked --lib seeds_hold
+  RAFTLINE_SEEDS=100 cargo test --locked --test conformance past_states
+}
 
 step_generated() {
   local file

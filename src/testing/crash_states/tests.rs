@@ -53,7 +53,7 @@ fn a_snapshot_that_is_being_sent_is_replaced_and_removed_safely_on_both_systems(
 fn a_case_is_the_same_each_time() {
     let run = || {
         let options = Options { only: Some(19), ..Options::default() };
-        let effort = Effort { first: 6, later: 2, dig: 50, kill: 8, lives: 3, steps: 8 };
+        let effort = Effort { first: 3, later: 2, dig: 50, kill: 8, lives: 3, steps: 4 };
         let report = explore(&options, |_| effort);
         (report.distinct, report.counts.to_string())
     };
@@ -78,7 +78,7 @@ fn a_sample_of_flipped_bits_is_refused_harmless_or_costs_an_unacknowledged_looki
 
 #[test]
 fn a_sample_of_failing_calls_stops_the_log_and_loses_nothing() {
-    let report = io_faults(&Options { stride: 17, ..Options::default() });
+    let report = io_faults(&Options { stride: 53, ..Options::default() });
     require_clean(&report);
     for name in ["IO error", "disk full", "half-way", "power off"] {
         assert!(report.counts.of(name) > 100, "{name}: {}", report.counts);

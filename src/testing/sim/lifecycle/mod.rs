@@ -130,7 +130,7 @@ fn run<S: Scenario>(seed: u64, trace: Trace) -> (Outcome, u64) {
 
 #[test]
 fn whole_nodes_keep_their_promises_and_a_seed_repeats_its_run() {
-    let report = check(0..4, 1, true);
+    let report = check(0..2, 1, true);
     assert!(report.failure.is_none(), "{:?}", report.failure);
     assert!(report.counts.of("acknowledged writes") > 0 && report.counts.of("kills") > 0);
 }

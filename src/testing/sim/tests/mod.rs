@@ -16,17 +16,18 @@ use crate::base::rng::Rng;
 use crate::error::{Error, Result as StoreResult};
 use crate::store::{Committed, Store};
 
-/// Plans that failed once, or that reach rare situations. All of them run with every test run.
+/// Plans that failed once, or that reach rare situations.
 const REGRESSIONS: &str = include_str!("../regressions.txt");
 
-/// How many seeds a test run has. The command line can run more.
-const SEEDS: u64 = 12;
+/// How many plans a test runs. `.ci/run more-seeds` asks for more, and for all regressions.
+fn plan_count() -> u64 {
+    std::env::var("RAFTLINE_SEEDS").ok().and_then(|count| count.parse().ok()).unwrap_or(3)
+}
 
 #[test]
 fn seeds_hold() {
-    let count = std::env::var("RAFTLINE_SEEDS").ok().and_then(|count| count.parse().ok());
     let mut summary = Summary::default();
-    for seed in seeds(count.unwrap_or(SEEDS)) {
+    for seed in seeds(plan_count()) {
         match run(&Plan::draw(seed)) {
             Ok(report) => summary.add(&report),
             Err(failure) => panic!("RAFTLINE_SEED={seed}: {failure}"),
@@ -38,7 +39,8 @@ fn seeds_hold() {
 #[test]
 fn regressions_hold() {
     let lines = REGRESSIONS.lines().filter(|l| !l.starts_with('#') && !l.trim().is_empty());
-    for line in lines {
+    // The newest plans are at the end.
+    for line in lines.rev().take(plan_count() as usize) {
         let plan: Plan = line.parse().unwrap_or_else(|e| panic!("{line}: {e}"));
         run(&plan).unwrap_or_else(|failure| panic!("{failure}"));
     }
@@ -60,7 +62,7 @@ fn keys_and_mixed_releases_are_reached() {
                 format!("seed={seed} {knobs}").parse().unwrap_or_else(|e| panic!("{e}"));
             run(&plan).unwrap_or_else(|failure| panic!("{failure}")).marks.count(mark) > 0
         };
-        assert!((0..SEEDS).any(reaches), "never: {}", mark.text());
+        assert!((0..12).any(reaches), "never: {}", mark.text());
     }
 }
 

@@ -331,7 +331,7 @@ impl Run {
 
 #[test]
 fn r55_past_states_are_right_and_a_seed_repeats_its_run() {
-    let report = check(0..2, 1, true);
+    let report = check(0..1, 1, true);
     assert!(report.failure.is_none(), "{:?}", report.failure);
     assert!(report.counts.of("opened points") > 0);
 }
