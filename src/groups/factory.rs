@@ -74,6 +74,7 @@ pub trait StoreFactory: Send + Sync + 'static {
     ///
     /// # Errors
     /// An error or a panic stops this replica until the next start. Its group goes on with the others.
+    /// After [`OutOfSpace`](crate::OutOfSpace), or the `io::Error` of a full disk, it is called again.
     async fn open(&self, replica: &Replica) -> Result<Self::Store>;
 
     /// Deletes what the Store keeps outside of [`Replica::dir`]. It is called again after a crash,

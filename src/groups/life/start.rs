@@ -1,13 +1,15 @@
 //! Starts a replica that the log holds: reads its state, opens its Store, checks that the two belong
 //! together, and hands them to the driver.
 
+use std::error::Error as StdError;
+use std::iter;
 use std::panic::AssertUnwindSafe;
 use std::pin::pin;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::FutureExt;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use super::{Life, founder, recovery};
 use crate::admin::remote::Remote;
@@ -26,22 +28,48 @@ use crate::runtime::driver::data_dir::{Opened, Storage, blocking};
 use crate::runtime::driver::multi_raft_io::files::Files;
 use crate::runtime::driver::multi_raft_io::hosted::{Placed, Running};
 use crate::runtime::driver::replica_handle::ReplicaHandle;
-use crate::runtime::host::Scope;
+use crate::runtime::host::{Phase, Scope};
+use crate::status::Level;
 use crate::storage::log::memory::MemoryLog;
 use crate::storage::log::shared::Loaded;
 use crate::storage::snapshot::dir::SnapshotDir;
+use crate::storage::vfs::is_full;
 use crate::store::Store;
 use crate::store::idempotency::IdempotentStore;
+use crate::store::space::OutOfSpace;
 use crate::types::{Identity, Incarnation, Index, RaftId};
 
 /// The bits of a replica's boot counter that count its starts within one start of the node. Each
 /// start needs a higher one, because it names the session of its commands (R23).
 const START_BITS: u32 = 16;
 
-/// Starts the replica, once it is its turn. `recovery` is that of `Wanted::Run`.
+/// Starts the replica, once it is its turn. `recovery` is that of `Wanted::Run`. It waits for
+/// disk space (R58), unless a caller waits for its backup to be read.
 pub(super) async fn start(life: &Life, recovery: RaftId) -> Result<Running> {
+    let shared = life.shared();
+    loop {
+        let mut took_backup = false;
+        let error = match start_in_turn(life, recovery, &mut took_backup).await {
+            Err(error) if lacks_space(&error) && !took_backup => error,
+            started => return started,
+        };
+        let cause = format!("it starts once its disk has space ({error})");
+        shared.hub.census.report(life.id.group, Level::Unavailable, cause);
+        sleep(shared.config.election_timeout()).await;
+        if shared.hub.host.phase() >= Phase::Stopping {
+            return Err(error);
+        }
+    }
+}
+
+fn lacks_space(error: &(dyn StdError + 'static)) -> bool {
+    iter::successors(Some(error), |&error| error.source())
+        .any(|cause| cause.is::<OutOfSpace>() || cause.downcast_ref().is_some_and(is_full))
+}
+
+async fn start_in_turn(life: &Life, recovery: RaftId, took_backup: &mut bool) -> Result<Running> {
     let turn = life.place.starts.acquire().await;
-    let starting = AssertUnwindSafe(start_now(life, recovery)).catch_unwind();
+    let starting = AssertUnwindSafe(start_now(life, recovery, took_backup)).catch_unwind();
     let contain = |panic: Box<_>| Err(Error::fatal(panicked("start", &*panic)));
     let mut starting = pin!(starting.map(|started| started.unwrap_or_else(contain)));
     // A Store that is slow to open must not keep the others from starting.
@@ -52,11 +80,13 @@ pub(super) async fn start(life: &Life, recovery: RaftId) -> Result<Running> {
     starting.await
 }
 
-async fn start_now(life: &Life, recovery: RaftId) -> Result<Running> {
+async fn start_now(life: &Life, recovery: RaftId, took_backup: &mut bool) -> Result<Running> {
     let (shared, id, opener) = (life.shared(), life.id, life.opener()?);
     let (files, loaded) = load(life).await?;
     let OpenedStore { store, check_snapshot, serve } = open_store(life, &files).await?;
-    let loaded = founder::fill(life, &files, check_snapshot).await?.unwrap_or(loaded);
+    let filled = founder::fill(life, &files, check_snapshot).await;
+    *took_backup = !matches!(filled, Ok(None));
+    let loaded = filled?.unwrap_or(loaded);
     let loaded = recovery::apply(life, loaded, recovery).await?;
 
     let (mut config, tally) = (shared.config.clone(), shared.tally(&life.about.kind));

@@ -94,8 +94,29 @@ impl<M: StateMachine> database::Writer<Sqlite<M>> for Writer<M> {
     type Transaction<'a> = Batch<'a, M>;
 
     fn begin(&mut self) -> Result<Batch<'_, M>> {
-        self.reconnect_if_stale()?;
+        self.shared.space.begin();
+        let connected = self.reconnect_if_stale();
+        self.shared.space.check()?;
+        connected?;
         Ok(Batch::new(self))
+    }
+
+    fn keep_free(&mut self, bytes: u64) {
+        self.shared.space.keep_free(bytes);
+    }
+
+    fn recover(&mut self) -> Result<()> {
+        self.is_stale = true;
+        self.shared.space.discard()?;
+        Ok(self.release_space()?)
+    }
+
+    fn can_trim(&self) -> bool {
+        self.has_spare_space()
+    }
+
+    fn trim(&mut self) -> Result<()> {
+        Ok(self.release_space()?)
     }
 
     fn freeze(&mut self) -> Result<View> {
@@ -114,15 +135,21 @@ impl<M: StateMachine> database::Writer<Sqlite<M>> for Writer<M> {
 impl<M: StateMachine> database::Transaction<Sqlite<M>> for Batch<'_, M> {
     fn apply(&mut self, command: M::Command, context: &Context) -> Result<M::Reply> {
         let work = Work::Command { needs: M::needs(&command) };
-        self.change(work, context, |machine, tx| machine.apply(tx, command, context))
+        self.metered(|batch| {
+            batch.change(work, context, |machine, tx| machine.apply(tx, command, context))
+        })
     }
 
     fn begin_entry(&mut self, context: &Context) -> Result<()> {
-        self.enter(context)
+        self.metered(|batch| batch.enter(context))
     }
 
     fn should_commit(&self, _: bool) -> bool {
         self.writer.is_stale
+    }
+
+    fn check_space(&mut self) -> Result<()> {
+        self.metered(Self::flush)
     }
 
     fn commit_part(self, mark: Mark) -> Result<()> {
@@ -139,15 +166,17 @@ impl<M: StateMachine> database::Transaction<Sqlite<M>> for Batch<'_, M> {
 
     fn apply_reserved(&mut self, payload: &[u8], context: &Context) -> Result<Vec<u8>> {
         let migrations = migrate::decode(payload).map_err(Error::fatal)?;
-        self.migrate(&migrations, context).map(|()| Vec::new())
+        self.metered(|batch| batch.migrate(&migrations, context)).map(|()| Vec::new())
     }
 
     fn next_wake(&mut self) -> Result<Option<SystemTime>> {
-        self.deadline()
+        self.metered(Self::deadline)
     }
 
     fn wake(&mut self, context: &Context) -> Result<Option<M::Reply>> {
-        self.change(Work::Wake, context, |machine, tx| machine.wake(tx, context))
+        self.metered(|batch| {
+            batch.change(Work::Wake, context, |machine, tx| machine.wake(tx, context))
+        })
     }
 
     fn commit(self, mark: Mark, sync: bool) -> Result<()> {

@@ -5,18 +5,23 @@
 //! Invariants:
 //! - Each connection has a VFS of its own, which is never the default, and outlives its files.
 //! - No callback panics.
+//! - A lack of space has the code `SQLITE_FULL`, unless a sync reports it.
 #![expect(unsafe_code, reason = "rusqlite has no safe call for a VFS or for sqlite3_db_status")]
 
 use std::cell::Cell;
 use std::collections::VecDeque;
 use std::ffi::{CStr, CString, c_char, c_int, c_uint, c_void};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::ptr::null_mut;
 use std::sync::Arc;
+use std::{fs, io};
 
 use rusqlite::ffi::{self, sqlite3_file, sqlite3_io_methods, sqlite3_vfs};
 use rusqlite::functions::FunctionFlags;
 use rusqlite::{Connection, Error, OpenFlags, Result};
+
+use super::space::{Role, Space};
+use crate::storage::vfs::is_full;
 
 /// The room for the path of a temporary file, in bytes. SQLite opens no database with a longer one.
 const MAX_PATH: usize = 1100;
@@ -38,6 +43,21 @@ struct Vfs {
     name: CString,
     /// The path of a temporary file, without its random end.
     prefix: Vec<u8>,
+    site: Site,
+}
+
+/// The part of a [`Vfs`] that its files use. SQLite changes the rest from other threads.
+struct Site {
+    directory: PathBuf,
+    space: Option<Arc<Space>>,
+}
+
+/// Where the index of the WAL is. The first connection of the process decides that for all.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum WalIndex {
+    File,
+    /// It takes no disk space, but locks other programs out. Windows uses the file anyway.
+    Memory,
 }
 
 /// Follows the platform's part of an open file.
@@ -45,6 +65,8 @@ struct Vfs {
 struct Tail {
     methods: sqlite3_io_methods,
     platform: *const sqlite3_io_methods,
+    site: *const Site,
+    role: Role,
     path: [u8; MAX_PATH],
 }
 
@@ -69,8 +91,19 @@ impl Drop for Registered {
 /// Opens a database whose journals, sorts and temporary tables are in `directory`. With an empty
 /// `path`, the database itself is such a file.
 pub(super) fn open(path: &Path, flags: OpenFlags, directory: &Path) -> Result<Connection> {
+    open_with(path, flags, directory, None, WalIndex::File)
+}
+
+/// Likewise, and `space` decides on each write.
+pub(super) fn open_with(
+    path: &Path,
+    flags: OpenFlags,
+    directory: &Path,
+    space: Option<Arc<Space>>,
+    index: WalIndex,
+) -> Result<Connection> {
     let name = format!("raftline_{}", random().ok_or_else(|| failure(ffi::SQLITE_CANTOPEN))?);
-    let vfs = Arc::new(register(&name, directory)?);
+    let vfs = Arc::new(register(&name, directory, space, index)?);
     let db = Connection::open_with_flags_and_vfs(path, flags, name.as_str())?;
     // SQLite drops the functions of a connection after its files, so this one keeps the VFS alive.
     let kept = vfs.clone();
@@ -81,15 +114,25 @@ pub(super) fn open(path: &Path, flags: OpenFlags, directory: &Path) -> Result<Co
     Ok(db)
 }
 
-fn register(name: &str, directory: &Path) -> Result<Registered> {
+fn register(
+    name: &str,
+    directory: &Path,
+    space: Option<Arc<Space>>,
+    index: WalIndex,
+) -> Result<Registered> {
     let prefix = std::path::absolute(directory.join("temporary-"))
         .map_err(|_| Error::InvalidPath(directory.to_owned()))?;
     let (prefix, name) = (prefix.into_os_string().into_encoded_bytes(), CString::new(name)?);
+    let site = Site { directory: directory.to_owned(), space };
+    let platform = match index {
+        _ if cfg!(windows) => c"win32",
+        WalIndex::File => c"unix",
+        WalIndex::Memory => c"unix-excl",
+    };
     // SAFETY: the VFS of the platform is static. Ours stays at its address until it is
     // unregistered, as does its name. The mutex guards the link in the VFS that is copied.
     unsafe {
-        let platform =
-            ffi::sqlite3_vfs_find(if cfg!(windows) { c"win32" } else { c"unix" }.as_ptr());
+        let platform = ffi::sqlite3_vfs_find(platform.as_ptr());
         if platform.is_null() {
             return Err(failure(ffi::SQLITE_CANTOPEN));
         }
@@ -99,7 +142,8 @@ fn register(name: &str, directory: &Path) -> Result<Registered> {
         ffi::sqlite3_mutex_leave(mutex);
         methods.szOsFile = (tail_offset(methods.szOsFile) + size_of::<Tail>()) as c_int;
         methods.xOpen = Some(open_file);
-        let vfs = Registered(Box::into_raw(Box::new(Vfs { methods, platform, name, prefix })));
+        let vfs = Vfs { methods, platform, name, prefix, site };
+        let vfs = Registered(Box::into_raw(Box::new(vfs)));
         (*vfs.0).methods.zName = (*vfs.0).name.as_ptr();
         check(ffi::sqlite3_vfs_register(vfs.0.cast(), 0)).map(|()| vfs)
     }
@@ -126,9 +170,10 @@ macro_rules! watch {
         unsafe extern "C" fn watched(file: *mut sqlite3_file, $($argument: $type),*) -> c_int {
             // SAFETY: SQLite has found this function in `pMethods`, which is the start of a `Tail`.
             unsafe {
-                let platform = (*(*file).pMethods.cast::<Tail>()).platform;
-                let method = (*platform).$method;
-                noted(method.map_or(ffi::SQLITE_IOERR, |method| method(file, $($argument),*)))
+                let tail = (*file).pMethods.cast::<Tail>();
+                let method = (*(*tail).platform).$method;
+                let code = method.map_or(ffi::SQLITE_IOERR, |method| method(file, $($argument),*));
+                (*(*tail).site).noted((*tail).role, code)
             }
         }
         if $methods.$method.is_some() {
@@ -139,12 +184,67 @@ macro_rules! watch {
 
 fn watching(mut methods: sqlite3_io_methods) -> sqlite3_io_methods {
     watch!(methods.xRead(bytes: *mut c_void, length: c_int, offset: i64));
-    watch!(methods.xWrite(bytes: *const c_void, length: c_int, offset: i64));
-    watch!(methods.xTruncate(size: i64));
     watch!(methods.xSync(flags: c_int));
     watch!(methods.xFileSize(size: *mut i64));
     watch!(methods.xShmMap(page: c_int, size: c_int, extend: c_int, mapped: *mut *mut c_void));
+    methods.xWrite = Some(write_file);
+    methods.xTruncate = Some(truncate_file);
+    methods.xClose = Some(close_file);
     methods
+}
+
+/// # Safety
+/// `file` must be from `open_file`, and the result must not outlive SQLite's call of its method.
+unsafe fn parts<'a>(file: *mut sqlite3_file) -> (&'a Site, &'a sqlite3_io_methods, &'a mut Role) {
+    // SAFETY: `pMethods` is the start of a `Tail`, and one thread uses a file at a time.
+    unsafe {
+        let tail = (*file).pMethods.cast::<Tail>().cast_mut();
+        (&*(*tail).site, &*(*tail).platform, &mut (*tail).role)
+    }
+}
+
+unsafe extern "C" fn write_file(
+    file: *mut sqlite3_file,
+    bytes: *const c_void,
+    length: c_int,
+    offset: i64,
+) -> c_int {
+    // SAFETY: SQLite has found this function in the methods of `file`, and passes `length` bytes.
+    unsafe {
+        let (site, platform, role) = parts(file);
+        let data = std::slice::from_raw_parts(bytes.cast(), length as usize);
+        let code = match &site.space {
+            Some(space) if !space.on_write(role, offset.unsigned_abs(), data) => ffi::SQLITE_FULL,
+            _ => platform
+                .xWrite
+                .map_or(ffi::SQLITE_IOERR, |write| write(file, bytes, length, offset)),
+        };
+        site.noted(*role, code)
+    }
+}
+
+unsafe extern "C" fn truncate_file(file: *mut sqlite3_file, size: i64) -> c_int {
+    // SAFETY: SQLite has found this function in the methods of `file`.
+    unsafe {
+        let (site, platform, role) = parts(file);
+        let code = platform.xTruncate.map_or(ffi::SQLITE_IOERR, |truncate| truncate(file, size));
+        let code = site.noted(*role, code);
+        if let Some(space) = &site.space {
+            space.on_release(role, size.unsigned_abs());
+        }
+        code
+    }
+}
+
+unsafe extern "C" fn close_file(file: *mut sqlite3_file) -> c_int {
+    // SAFETY: SQLite has found this function in the methods of `file`.
+    unsafe {
+        let (site, platform, role) = parts(file);
+        if let Some(space) = &site.space {
+            space.on_release(role, 0);
+        }
+        platform.xClose.map_or(ffi::SQLITE_OK, |close| close(file))
+    }
 }
 
 unsafe extern "C" fn open_file(
@@ -160,6 +260,15 @@ unsafe extern "C" fn open_file(
         let (platform, prefix) = ((*vfs.cast::<Vfs>()).platform, &(*vfs.cast::<Vfs>()).prefix);
         let tail = file.byte_add(tail_offset((*platform).szOsFile)).cast::<Tail>();
         (*file).pMethods = std::ptr::null();
+        let role = match flags & ffi::SQLITE_OPEN_WAL {
+            _ if path.is_null() => Role::Temporary { length: 0 },
+            0 => Role::Database,
+            _ => Role::Wal,
+        };
+        let site = &(*vfs.cast::<Vfs>()).site;
+        (*tail).site = site;
+        (*tail).role = role;
+        let noted = |code| site.noted(role, code);
         if path.is_null() {
             let Some(own) = temporary_path(prefix) else { return noted(ffi::SQLITE_CANTOPEN) };
             (*tail).path = own;
@@ -175,11 +284,30 @@ unsafe extern "C" fn open_file(
     }
 }
 
-fn noted(code: c_int) -> c_int {
-    if code != ffi::SQLITE_OK && code != ffi::SQLITE_IOERR_SHORT_READ {
+impl Site {
+    /// Call it right after the platform's method, while `errno` is still from that.
+    fn noted(&self, role: Role, code: c_int) -> c_int {
+        let lacks_space = match code {
+            ffi::SQLITE_OK | ffi::SQLITE_IOERR_SHORT_READ => return code,
+            ffi::SQLITE_IOERR_WRITE
+            | ffi::SQLITE_IOERR_TRUNCATE
+            | ffi::SQLITE_IOERR_SHMOPEN
+            | ffi::SQLITE_IOERR_SHMSIZE => is_full(&io::Error::last_os_error()),
+            // SQLite has then tried to open the file for reading, which hides the cause.
+            ffi::SQLITE_CANTOPEN => {
+                let probe = self.directory.join("temporary-probe");
+                let probed = fs::write(&probe, []).and_then(|()| fs::remove_file(&probe));
+                probed.is_err_and(|error| is_full(&error))
+            }
+            _ => false,
+        };
+        let code = if lacks_space { ffi::SQLITE_FULL } else { code };
         IO_FAILURE.set(Some(code));
+        if let Some(space) = &self.space {
+            space.on_failure(role, code);
+        }
+        code
     }
-    code
 }
 
 /// The last failure of a file on this thread, since the previous call.

@@ -8,14 +8,18 @@ use std::sync::{Arc, Mutex, Weak};
 
 use rusqlite::{Connection, OpenFlags};
 
+use super::errors::Cause;
 use super::guard::{Call, Guard, IntoResult, Mode};
+use super::native::{self, WalIndex};
 use super::progress::Progress;
+use super::space::Space;
 use super::wal::{self, Place, Wal};
 use super::{StateMachine, Transaction, dump, schema};
 use crate::base::lock::lock;
 use crate::error::{Error, Result};
 use crate::mailbox::Mailbox;
 use crate::state::typed::database::{self, Interrupt};
+use crate::store::demands::Growth;
 use crate::store::digest::StateHasher;
 use crate::store::durable::Mark;
 use crate::store::stream::BoxError;
@@ -31,6 +35,7 @@ pub(crate) struct OpenDatabase<M> {
     pub(super) path: PathBuf,
     pub(super) progress: Arc<Progress>,
     pub(super) wal: Wal,
+    pub(super) space: Arc<Space>,
     /// The connections without a view. The layer limits the number of views.
     idle: Arc<Mutex<Vec<Reader>>>,
 }
@@ -39,17 +44,20 @@ pub(super) type Readers<M> = Arc<OpenDatabase<M>>;
 
 pub(super) fn new<M>(machine: M, path: PathBuf) -> Readers<M> {
     let (progress, wal, idle) = Default::default();
-    Arc::new(OpenDatabase { machine, path, progress, wal, idle })
+    let space = Space::new(path.clone());
+    Arc::new(OpenDatabase { machine, path, progress, wal, space, idle })
 }
 
 impl<M: StateMachine> OpenDatabase<M> {
     /// Opens a connection with the settings that must not depend on how SQLite was built.
-    pub(super) fn connect(&self, flags: OpenFlags) -> rusqlite::Result<Connection> {
-        let db = super::native::open(
-            &self.path,
-            flags | OpenFlags::SQLITE_OPEN_NO_MUTEX,
-            self.directory(),
-        )?;
+    pub(super) fn connect(
+        &self,
+        flags: OpenFlags,
+        index: WalIndex,
+    ) -> rusqlite::Result<Connection> {
+        let space = flags.contains(OpenFlags::SQLITE_OPEN_READ_WRITE).then(|| self.space.clone());
+        let flags = flags | OpenFlags::SQLITE_OPEN_NO_MUTEX;
+        let db = native::open_with(&self.path, flags, self.space.directory(), space, index)?;
         db.set_prepared_statement_cache_capacity(CACHED_STATEMENTS);
         M::extend(&db)?;
         db.execute_batch(
@@ -60,16 +68,12 @@ impl<M: StateMachine> OpenDatabase<M> {
         Ok(db)
     }
 
-    pub(super) fn directory(&self) -> &std::path::Path {
-        self.path.parent().unwrap_or(&self.path)
-    }
-
     fn open_view(&self, place: Place, interrupt: Option<Interrupt>) -> Result<View, BoxError> {
         let idle = lock(&self.idle).pop();
         let mut reader = match idle {
             Some(reader) => reader,
             None => {
-                let mut db = self.connect(OpenFlags::SQLITE_OPEN_READ_ONLY)?;
+                let mut db = self.connect(OpenFlags::SQLITE_OPEN_READ_ONLY, WalIndex::File)?;
                 let guard = Guard::install(&mut db)?;
                 let own = guard.clone();
                 let is_interrupted = move || own.call().is_interrupted();
@@ -107,6 +111,10 @@ impl<M: StateMachine> database::Readers for Readers<M> {
 
     fn close(&self) {
         lock(&self.idle).clear();
+    }
+
+    fn growth(&self) -> Option<Arc<Growth>> {
+        Some(self.space.growth.clone())
     }
 
     fn attach(&self, mailbox: &Mailbox) {
@@ -149,10 +157,15 @@ impl View {
         let Reader { db, guard, schema_version } = self.reader()?;
         let tx = Transaction { db, schema_version: *schema_version };
         let call = Call { mode: Mode::Read, interrupt: self.interrupt.clone(), ..Call::default() };
+        native::take_io_failure();
         let (result, call) = guard.restrict(call, || read(&tx));
         // The program may have taken the error for the end of its rows.
         if call.is_interrupted() {
             return Err(wal::interrupted());
+        }
+        if native::take_io_failure().is_some_and(|error| Cause::of(&error) == Cause::Full) {
+            let reason = "the disk has no space for a temporary file of this read".to_owned();
+            return Err(Error::NotReady { reason });
         }
         call.violation.map_or(result, |violation| Err(Error::Rejected(violation)))
     }

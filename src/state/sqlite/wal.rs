@@ -25,6 +25,8 @@ const HOLD: Duration = Duration::from_secs(1);
 /// After this many steps the running reads are interrupted, and get [`LAST_HOLD`] to return.
 const MAX_STEPS: u32 = 4;
 const LAST_HOLD: Duration = Duration::from_secs(10);
+/// On a tight disk, new reads are held back for this long, at most once in each [`HOLD`].
+const SHORT_HOLD: Duration = Duration::from_millis(100);
 
 /// The views of a database, and the growth that they have caused.
 #[derive(Clone, Default)]
@@ -64,6 +66,14 @@ impl Wal {
     /// Registers a view of the library.
     pub(super) fn enter(&self) -> Place {
         Place(self.clone(), lock(&self.0).views.insert(None))
+    }
+
+    /// Has the WAL emptied once the running reads have ended, whatever its size.
+    pub(super) fn hold_reads(&self) {
+        let mut state = lock(&self.0);
+        if !state.views.is_empty() && state.hold.is_none_or(|end| end.elapsed() > HOLD) {
+            state.hold = Some(Instant::now() + SHORT_HOLD);
+        }
     }
 
     /// Registers a read. None while reads are held back.

@@ -9,6 +9,7 @@
 mod call;
 mod migration;
 
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::time::SystemTime;
 
 use rusqlite::{Connection, OptionalExtension, Params};
@@ -74,6 +75,23 @@ impl<'a, M: StateMachine> Batch<'a, M> {
             is_repaired: false,
             has_begun: false,
         }
+    }
+
+    /// Runs `work`. A lack of space replaces its result, or the panic of a program that unwraps.
+    pub(super) fn metered<T>(&mut self, work: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
+        let result = catch_unwind(AssertUnwindSafe(|| work(self)));
+        self.writer.shared.space.check()?;
+        result.unwrap_or_else(|panic| resume_unwind(panic))
+    }
+
+    /// Writes the changed pages to the WAL, and fails unless the rest of a commit fits too.
+    pub(super) fn flush(&mut self) -> Result<()> {
+        let Writer { db, shared, .. } = &*self.writer;
+        if db.is_autocommit() {
+            return Ok(());
+        }
+        db.cache_flush().map_err(Error::fatal)?;
+        shared.space.check_commit(vacuum::pages(db).map_err(Error::fatal)?)
     }
 
     /// Changes to the rules of this entry.
@@ -158,7 +176,7 @@ impl<'a, M: StateMachine> Batch<'a, M> {
         self.stop_merges()?;
         run(self.db()?, "SAVEPOINT raftline_command -- library", [])?;
         self.reset_counters()?;
-        let result = work(self);
+        let result = self.metered(work);
         let db = &self.writer.db;
         match &result {
             Ok(_) => run(db, "RELEASE raftline_command -- library", [])?,
@@ -204,21 +222,21 @@ impl<'a, M: StateMachine> Batch<'a, M> {
 
     pub(super) fn finish(mut self, mark: Option<Mark>, sync: bool) -> Result<()> {
         self.writer.shared.progress.calls.check()?;
-        if sync && self.has_begun {
-            // The sync of the next commit covers this one, which holds the same mark.
-            self.commit_with(mark)?;
-        }
+        let syncs_itself = sync && !self.has_begun;
         let synchronous = |db: &Connection, level: &str| {
             db.execute_batch(&format!("PRAGMA synchronous = {level}")).map_err(Error::fatal)
         };
-        if sync {
+        if syncs_itself {
             synchronous(&self.writer.db, "FULL")?;
         }
-        let free = vacuum::free_pages(self.db()?).map_err(Error::fatal)?;
-        let wal_pages = self.commit_with(mark)?;
+        let free = self.metered(|batch| vacuum::free_pages(batch.db()?).map_err(Error::fatal))?;
+        let wal_pages = self.metered(|batch| batch.commit_with(mark))?;
         self.writer.format = self.format;
-        if sync {
+        if syncs_itself {
             synchronous(&self.writer.db, "NORMAL")?;
+        } else if sync {
+            // A second commit, with a sync, could lack space after this one has taken effect.
+            self.writer.shared.space.open_wal()?.sync_all()?;
         }
         if let Some(schema) = self.migrated.take() {
             let progress = &self.writer.shared.progress;
@@ -241,7 +259,7 @@ impl<'a, M: StateMachine> Batch<'a, M> {
         let db = self.db()?;
         mark.map_or(Ok(()), |mark| write_mark(db, mark)).map_err(Error::fatal)?;
         native::take_wal_pages();
-        run(db, "COMMIT -- library", [])?;
+        self.writer.shared.space.commit(&self.writer.db)?;
         self.has_begun = false;
         Ok(native::take_wal_pages())
     }
@@ -249,17 +267,22 @@ impl<'a, M: StateMachine> Batch<'a, M> {
 
 impl<M: StateMachine> Records for Batch<'_, M> {
     fn record(&mut self, key: &[u8]) -> Result<Option<Vec<u8>>> {
-        let select = self.db()?.prepare_cached("SELECT value FROM raftline_records WHERE key = ?");
-        let value = select.and_then(|mut select| select.query_row([key], |row| row.get(0)));
-        value.optional().map_err(Error::fatal)
+        self.metered(|batch| {
+            let select =
+                batch.db()?.prepare_cached("SELECT value FROM raftline_records WHERE key = ?");
+            let value = select.and_then(|mut select| select.query_row([key], |row| row.get(0)));
+            value.optional().map_err(Error::fatal)
+        })
     }
 
     fn set_record(&mut self, key: &[u8], value: &[u8]) -> Result<()> {
-        run(self.db()?, "REPLACE INTO raftline_records VALUES(?, ?)", [key, value])
+        self.metered(|batch| {
+            run(batch.db()?, "REPLACE INTO raftline_records VALUES(?, ?)", [key, value])
+        })
     }
 
     fn remove_record(&mut self, key: &[u8]) -> Result<()> {
-        run(self.db()?, "DELETE FROM raftline_records WHERE key = ?", [key])
+        self.metered(|batch| run(batch.db()?, "DELETE FROM raftline_records WHERE key = ?", [key]))
     }
 }
 

@@ -15,6 +15,7 @@ use rusqlite::config::DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE;
 use rusqlite::{Connection, OpenFlags, ffi};
 
 use crate::base::tasks;
+use crate::state::sqlite::errors::Cause;
 use crate::state::sqlite::{native, wal};
 use crate::store::stream::BoxError;
 
@@ -89,17 +90,26 @@ impl Checkpoints {
         self.judge(db, &copy(db))
     }
 
-    /// As [`wal::empty`], after the running thread.
+    /// As [`wal::empty`], after the running thread. A lack of space leaves the WAL as it is.
     pub(super) fn empty(&mut self, db: &Connection) -> Result<(), BoxError> {
         self.wait(db)?;
         let emptied = wal::empty(db);
         self.judge(db, &emptied)?;
-        Ok(emptied?)
+        self.handled = 0;
+        self.passes = 0;
+        match emptied {
+            Err(error) if Cause::of(&error) != Cause::Full => Err(error.into()),
+            _ => Ok(()),
+        }
     }
 
     /// A checkpoint that fails, as on a full disk, loses nothing, and a later one repeats its work.
     /// But after a failed sync, pages that count as copied may be only in the WAL, which must stay.
-    fn judge(&mut self, db: &Connection, result: &rusqlite::Result<()>) -> Result<(), BoxError> {
+    pub(super) fn judge(
+        &mut self,
+        db: &Connection,
+        result: &rusqlite::Result<()>,
+    ) -> Result<(), BoxError> {
         if let Err(error @ rusqlite::Error::SqliteFailure(failure, _)) = result
             && i32::from(failure.extended_code) == ffi::SQLITE_IOERR_FSYNC
         {

@@ -5,23 +5,29 @@
 //! - A restore is one transaction, so a crash and every reader see the old state or the new one.
 
 mod checkpoints;
+#[cfg(test)]
+mod tests;
 pub(super) mod vacuum;
 
 use std::io::BufReader;
 use std::path::Path;
+use std::sync::Arc;
 
 use rusqlite::config::DbConfig;
 use rusqlite::{Connection, OpenFlags};
 
 use super::dump::{self, Loader};
 use super::guard::Guard;
+use super::native::WalIndex;
 use super::readers::Readers;
 use super::rules::Rules;
 use super::schema::{self, Extend, Schema};
+use super::space::Space;
 use super::wal::BUSY_TIMEOUT;
 use super::{StateMachine, checks, functions, modules, native, script};
 use crate::base::lock::lock;
 use crate::store::durable::Mark;
+use crate::store::space::OutOfSpace;
 use crate::store::stream::{BoxError, Snapshot};
 
 /// The size of a page decides the layout of FTS and R*Tree tables.
@@ -45,6 +51,9 @@ const SETTINGS: &str = "
     PRAGMA synchronous = NORMAL; PRAGMA cache_size = -16384;
     PRAGMA wal_autocheckpoint = 4096; PRAGMA journal_size_limit = 67108864";
 
+/// The trial of a backup leaves this many bytes free for the log.
+const TRIAL_KEEPS: u64 = 2 << 20;
+
 pub(crate) struct Writer<M> {
     /// It comes before `db`, because only a writable connection removes the WAL when it closes.
     pub(super) shared: Readers<M>,
@@ -60,6 +69,9 @@ pub(crate) struct Writer<M> {
     pub(super) is_stale: bool,
     /// A vacuum that has failed is not tried again for this many commits.
     vacuum_delay: u32,
+    /// Whether it has free pages that a tight disk should get back.
+    may_shrink: bool,
+    index: WalIndex,
     checkpoints: checkpoints::Checkpoints,
 }
 
@@ -82,7 +94,20 @@ impl<M: StateMachine> Writer<M> {
             )
             .into());
         }
-        let (db, guard) = Self::connect(&shared)?;
+        let open = |index| -> Result<Self, BoxError> {
+            shared.space.begin();
+            let opened = Self::open_with(shared.clone(), index);
+            shared.space.check()?;
+            opened
+        };
+        match open(WalIndex::File) {
+            Err(error) if OutOfSpace::find(&*error).is_some() => open(WalIndex::Memory),
+            opened => opened,
+        }
+    }
+
+    fn open_with(shared: Readers<M>, index: WalIndex) -> Result<Self, BoxError> {
+        let (db, guard) = Self::connect(&shared, index)?;
         let (format, schema) = (schema::format(&db)?, Schema::read(&db)?);
         schema::check_known(&schema.migrations, M::MIGRATIONS)?;
         let mut writer = Self {
@@ -94,16 +119,19 @@ impl<M: StateMachine> Writer<M> {
             rules: format,
             is_stale: false,
             vacuum_delay: 0,
+            may_shrink: false,
+            index,
             checkpoints: Default::default(),
         };
         writer.publish(schema);
         writer.prepare()?;
+        writer.may_shrink = writer.measure()? >= vacuum::MIN_FREE_IF_TIGHT;
         Ok(writer)
     }
 
-    fn connect(shared: &Readers<M>) -> Result<(Connection, Guard), BoxError> {
+    fn connect(shared: &Readers<M>, index: WalIndex) -> Result<(Connection, Guard), BoxError> {
         let flags = OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_CREATE;
-        let mut db = shared.connect(flags)?;
+        let mut db = shared.connect(flags, index)?;
         db.busy_timeout(BUSY_TIMEOUT)?;
         initialize(&db)?;
         tune(&db)?;
@@ -124,7 +152,7 @@ impl<M: StateMachine> Writer<M> {
     /// Makes the connection equal to that of a replica that has just started.
     pub(super) fn reconnect_if_stale(&mut self) -> Result<(), BoxError> {
         if self.is_stale {
-            (self.db, self.guard) = Self::connect(&self.shared)?;
+            (self.db, self.guard) = Self::connect(&self.shared, self.index)?;
             self.prepare()?;
             self.is_stale = false;
         }
@@ -152,22 +180,70 @@ impl<M: StateMachine> Writer<M> {
 
     /// Keeps the files small, after a commit that has left this many pages in the WAL, and free.
     pub(super) fn tidy(&mut self, wal_pages: u32, free_pages: u32) -> Result<(), BoxError> {
-        self.checkpoints.after_commit(&self.db, &self.shared.path, wal_pages)?;
+        if self.shared.space.is_wal_in_the_way() {
+            self.empty_wal()?;
+        } else {
+            self.checkpoints.after_commit(&self.db, &self.shared.path, wal_pages)?;
+        }
         self.vacuum(free_pages)?;
         self.limit_wal()
+    }
+
+    /// Gives back the WAL, and the free pages if the disk is tight.
+    pub(super) fn release_space(&mut self) -> Result<(), BoxError> {
+        self.empty_wal()?;
+        let free = self.measure()?;
+        self.vacuum_if_tight(free)
+    }
+
+    pub(super) fn has_spare_space(&self) -> bool {
+        self.may_shrink || self.shared.space.has_large_wal()
+    }
+
+    fn empty_wal(&mut self) -> Result<(), BoxError> {
+        let space = &self.shared.space;
+        space.begin_housekeeping();
+        self.checkpoints.empty(&self.db)?;
+        if space.has_large_wal() && space.is_wal_in_the_way() {
+            self.shared.wal.hold_reads();
+        }
+        Ok(())
+    }
+
+    /// Updates the account of the disk, and returns the number of free pages.
+    fn measure(&self) -> rusqlite::Result<u32> {
+        self.shared.space.refresh(vacuum::pages(&self.db)?);
+        vacuum::free_pages(&self.db)
     }
 
     pub(super) fn limit_wal(&mut self) -> Result<(), BoxError> {
         self.shared.wal.limit(&self.db, &self.shared.path, || self.checkpoints.empty(&self.db))
     }
 
-    /// Uses a connection of its own, which has no guard.
     pub(super) fn replace(&mut self, snapshot: &mut Snapshot, mark: Mark) -> Result<(), BoxError> {
+        self.shared.space.begin();
+        let loaded = self.load(snapshot, mark);
+        self.shared.space.check()?;
+        let db = loaded?;
+        (self.format, self.is_stale) = (schema::format(&db)?, true);
+        self.publish(Schema::read(&db)?);
+        self.shared.progress.set_failure(None);
+        drop(db);
+        self.reconnect_if_stale()?;
+        self.checkpoints.copy_now(&self.db)?;
+        if self.shared.space.is_wal_in_the_way() {
+            self.empty_wal()?;
+        }
+        self.vacuum(vacuum::free_pages(&self.db)?)
+    }
+
+    /// Commits a snapshot through a connection of its own, which has no guard.
+    fn load(&mut self, snapshot: &mut Snapshot, mark: Mark) -> Result<Connection, BoxError> {
         let mut input = BufReader::new(snapshot);
         let loader = Loader::open(&mut input)?;
         schema::check_known(&loader.migrations, M::MIGRATIONS)?;
         self.checkpoints.wait(&self.db)?;
-        let db = self.shared.connect(OpenFlags::SQLITE_OPEN_READ_WRITE)?;
+        let db = self.shared.connect(OpenFlags::SQLITE_OPEN_READ_WRITE, self.index)?;
         tune(&db)?;
         dump::configure(&db)?;
         script::exhaust(&db, "PRAGMA secure_delete = OFF")?;
@@ -180,14 +256,8 @@ impl<M: StateMachine> Writer<M> {
         dump::clear(&db)?;
         loader.load(&db, true)?;
         write_mark(&db, mark)?;
-        db.execute_batch("COMMIT")?;
-        (self.format, self.is_stale) = (schema::format(&db)?, true);
-        self.publish(Schema::read(&db)?);
-        self.shared.progress.set_failure(None);
-        drop(db);
-        self.reconnect_if_stale()?;
-        self.checkpoints.copy_now(&self.db)?;
-        self.vacuum(vacuum::free_pages(&self.db)?)
+        self.shared.space.commit(&db)?;
+        Ok(db)
     }
 }
 
@@ -199,25 +269,43 @@ fn tune(db: &Connection) -> rusqlite::Result<()> {
 /// Restores a backup into a temporary database. Of any other snapshot it creates only the schema,
 /// because the rows are from a working replica.
 pub(super) fn check_snapshot<M: StateMachine>(snapshot: &mut Snapshot) -> Result<(), BoxError> {
-    let directory = snapshot.scratch.clone();
+    let Some(directory) = &snapshot.scratch else { return try_snapshot::<M>(snapshot, None) };
+    let space = Space::new(directory.join("temporary"));
+    space.keep_free(TRIAL_KEEPS);
+    space.begin();
+    let tried = try_snapshot::<M>(snapshot, Some(&space));
+    space.check()?;
+    tried
+}
+
+fn try_snapshot<M: StateMachine>(
+    snapshot: &mut Snapshot,
+    space: Option<&Arc<Space>>,
+) -> Result<(), BoxError> {
     let mut input = BufReader::new(snapshot);
     let loader = Loader::open(&mut input)?;
     schema::check_known(&loader.migrations, M::MIGRATIONS)?;
-    let db = scratch(directory.as_deref(), M::extend)?;
-    loader.load(&db, directory.is_some())?;
+    let db = scratch(space, M::extend)?;
+    loader.load(&db, space.is_some())?;
     let schema = Schema::read(&db)?;
-    if directory.is_some() {
+    if space.is_some() {
         modules::connect(&db, &schema)?;
         modules::stop_merges(&db, &schema)?;
     }
     Ok(())
 }
 
-/// An empty database for a [`Loader`], inside a transaction. It is a temporary file in `directory`,
+/// An empty database for a [`Loader`], inside a transaction. It is a temporary file in `space`,
 /// or else in memory.
-fn scratch(directory: Option<&Path>, extend: Extend) -> rusqlite::Result<Connection> {
-    let db = match directory {
-        Some(directory) => native::open(Path::new(""), OpenFlags::default(), directory)?,
+fn scratch(space: Option<&Arc<Space>>, extend: Extend) -> rusqlite::Result<Connection> {
+    let db = match space {
+        Some(space) => native::open_with(
+            Path::new(""),
+            OpenFlags::default(),
+            space.directory(),
+            Some(space.clone()),
+            WalIndex::File,
+        )?,
         None => Connection::open_in_memory()?,
     };
     extend(&db)?;

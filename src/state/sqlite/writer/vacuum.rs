@@ -9,6 +9,7 @@ use super::{Writer, scratch};
 use crate::state::sqlite::dump::{self, Loader};
 use crate::state::sqlite::rules::Rules;
 use crate::state::sqlite::script::exhaust;
+use crate::state::sqlite::space::PAGE;
 use crate::state::sqlite::{StateMachine, schema};
 use crate::store::stream::BoxError;
 
@@ -20,6 +21,13 @@ const SMALL: u32 = 8192;
 const STEP: u32 = 256;
 /// The number of commits between a failed vacuum and the next attempt.
 const RETRY_AFTER: u32 = 1000;
+/// On a tight disk it shrinks from this many free pages on, in up to this many steps at a time.
+pub(super) const MIN_FREE_IF_TIGHT: u32 = 8;
+const MAX_STEPS: u32 = 32;
+
+pub(in crate::state::sqlite) fn pages(db: &Connection) -> rusqlite::Result<u32> {
+    number(db, "PRAGMA page_count -- library")
+}
 
 pub(in crate::state::sqlite) fn free_pages(db: &Connection) -> rusqlite::Result<u32> {
     number(db, "PRAGMA freelist_count -- library")
@@ -34,30 +42,72 @@ impl<M: StateMachine> Writer<M> {
     /// Call it after a commit that has left `free` pages. A failure changes nothing, and is likely
     /// on a full disk, so it does not stop the node.
     pub(super) fn vacuum(&mut self, free: u32) -> Result<(), BoxError> {
+        self.vacuum_if_sparse(free)?;
+        self.vacuum_if_tight(free)?;
+        // The last measurement may be old.
+        self.may_shrink = free >= MIN_FREE_IF_TIGHT;
+        Ok(())
+    }
+
+    /// The pages that move pass through the WAL, so that is emptied around each step.
+    pub(super) fn vacuum_if_tight(&mut self, free: u32) -> Result<(), BoxError> {
+        self.may_shrink = free >= MIN_FREE_IF_TIGHT
+            && self.shared.space.tight_room().is_some()
+            && number(&self.db, "PRAGMA auto_vacuum -- library")? > 0;
+        if !self.may_shrink {
+            return Ok(());
+        }
+        self.empty_wal()?;
+        for _ in 0..MAX_STEPS {
+            let free = self.measure()?;
+            let space = &self.shared.space;
+            // A view that keeps the WAL also keeps the file from shrinking.
+            let room = space.tight_room().filter(|_| free > 0 && !space.has_large_wal());
+            let Some(room) = room else { break };
+            let step = (room / PAGE / 8).clamp(1, STEP.into());
+            space.begin_housekeeping();
+            let moved = exhaust(&self.db, &format!("PRAGMA incremental_vacuum({step})"));
+            self.checkpoints.judge(&self.db, &moved)?;
+            self.measure()?;
+            self.empty_wal()?;
+            if moved.is_err() {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    fn vacuum_if_sparse(&mut self, free: u32) -> Result<(), BoxError> {
         self.vacuum_delay = self.vacuum_delay.saturating_sub(1);
         if free < MIN_FREE || self.vacuum_delay > 0 {
             return Ok(());
         }
-        let used = number(&self.db, "PRAGMA page_count -- library")?.saturating_sub(free);
+        let used = pages(&self.db)?.saturating_sub(free);
         if free <= used {
             return Ok(());
         }
         if used <= SMALL {
             self.checkpoints.wait(&self.db)?;
         }
-        if let Err(error) = self.shrink(used) {
-            // A failed sync is the exception.
-            self.checkpoints.wait(&self.db)?;
-            self.vacuum_delay = RETRY_AFTER;
-            self.shared.progress.log_failed_vacuum(&error.to_string());
+        self.shared.space.begin_housekeeping();
+        let shrunk = self.shrink(used);
+        self.measure()?;
+        let Err(error) = shrunk else {
+            return if used <= SMALL { self.empty_wal() } else { Ok(()) };
+        };
+        self.vacuum_delay = RETRY_AFTER;
+        self.shared.progress.log_failed_vacuum(&error.to_string());
+        // A failed sync is the exception.
+        if let Ok(error) = error.downcast() {
+            self.checkpoints.judge(&self.db, &Err(*error))?;
         }
-        Ok(())
+        self.empty_wal()
     }
 
     fn shrink(&mut self, used: u32) -> Result<(), BoxError> {
         match (number(&self.db, "PRAGMA auto_vacuum -- library")? > 0, used <= SMALL) {
             (true, false) => {
-                return Ok(exhaust(&self.db, &format!("PRAGMA incremental_vacuum({STEP})"))?);
+                exhaust(&self.db, &format!("PRAGMA incremental_vacuum({STEP})"))?;
             }
             // Unlike the steps, this does not search the free list for each page.
             (true, true) => {
@@ -65,9 +115,9 @@ impl<M: StateMachine> Writer<M> {
                 self.db.execute_batch("PRAGMA auto_vacuum = INCREMENTAL").and(shrunk)?;
             }
             (false, true) => self.rewrite()?,
-            (false, false) => return Ok(()),
+            (false, false) => {}
         }
-        self.checkpoints.empty(&self.db)
+        Ok(())
     }
 
     /// SQLite cannot move the pages of a file of 0.3.0. This replaces them in one transaction, by
@@ -77,7 +127,7 @@ impl<M: StateMachine> Writer<M> {
         let mut bytes = Vec::new();
         dump::write(&self.db, &self.schema.migrations, Rules::Current, &mut bytes)?;
         dump::write_records(&self.db, &mut bytes)?;
-        let copy = scratch(Some(self.shared.directory()), M::extend)?;
+        let copy = scratch(Some(&self.shared.space), M::extend)?;
         Loader::open(&mut bytes.as_slice())?.load(&copy, true)?;
         let mark: Option<Vec<u8>> =
             self.db.query_row("SELECT mark FROM raftline_mark", [], |row| row.get(0))?;

@@ -22,6 +22,7 @@ use crate::base::lock::lock;
 use crate::base::tasks;
 use crate::error::{Error, Result};
 use crate::storage::vfs;
+use crate::store::space::OutOfSpace;
 
 /// The default of `Groups::max_open_databases`.
 const MAX_OPEN: usize = 256;
@@ -59,6 +60,10 @@ pub(super) trait Closable: Send + Sync {
     /// Returns false if the database must stay open for now.
     fn close(&self) -> bool;
 
+    /// Calls `Writer::trim`, unless the writer was used since the last call. Returns whether to call
+    /// it again.
+    fn trim(&self) -> bool;
+
     /// Calls `Writer::admit_reads`, unless the writer is busy.
     fn admit_reads(&self) -> Result<()>;
 }
@@ -77,6 +82,8 @@ pub(crate) struct Budget {
     /// The turns for the first open of a database, which takes a blocking thread.
     #[cfg(feature = "groups")]
     pub(crate) opens: Arc<Semaphore>,
+    /// The disk space that the databases need for their past commits.
+    pub(super) owed: Arc<AtomicU64>,
     last_id: AtomicU64,
     ledger: Mutex<Ledger>,
     released: Condvar,
@@ -145,6 +152,7 @@ impl Budget {
             views: Arc::new(Semaphore::new(turns)),
             #[cfg(feature = "groups")]
             opens: Arc::new(Semaphore::new(turns)),
+            owed: Arc::default(),
             last_id: AtomicU64::new(0),
             ledger: Mutex::default(),
             released: Condvar::new(),
@@ -219,7 +227,7 @@ impl Budget {
         let mut tries = 0;
         loop {
             let error = match open() {
-                Err(error) if !error.is_retryable() => error,
+                Err(error) if !error.is_retryable() && OutOfSpace::find(&error).is_none() => error,
                 result => return result,
             };
             tries = if self.await_descriptors(read)? { 0 } else { tries + 1 };

@@ -4,14 +4,17 @@
 //! - A database that is opened again has the mark with which it was closed, or it is not used.
 //! - Once its Store is dropped, a database is never opened again.
 
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex};
 
 use super::budget::Closable;
 use super::reads::Pool;
-use super::{Backend, Readers, Records, View, Writer};
+use super::{Backend, Readers, Records, View, Writer, quiet};
 use crate::base::lock::lock;
 use crate::error::{Error, Result};
 use crate::store::durable::Mark;
+use crate::store::space::OutOfSpace;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum State {
@@ -27,16 +30,33 @@ pub(super) struct Files<T: Backend> {
     /// Locked before `writer`. Reads need only this lock, so they do not wait for an apply.
     state: Mutex<State>,
     writer: Mutex<Option<T::Writer>>,
+    /// Whether [`quiet`] has it, and whether the writer was used since its last round.
+    is_watched: AtomicBool,
+    was_used: AtomicBool,
 }
 
 impl<T: Backend> Files<T> {
     pub(super) fn new(readers: T::Readers, writer: T::Writer, mark: Option<Mark>) -> Arc<Self> {
-        Arc::new_cyclic(|files: &std::sync::Weak<Self>| Self {
+        let files = Arc::new_cyclic(|files: &std::sync::Weak<Self>| Self {
             pool: Arc::new(Pool::new(readers, files.clone())),
             mark: Mutex::new(mark),
             state: Mutex::new(State::Open),
             writer: Mutex::new(Some(writer)),
-        })
+            is_watched: false.into(),
+            was_used: true.into(),
+        });
+        // A crash leaves the WAL behind.
+        if let Some(writer) = &*lock(&files.writer) {
+            files.on_used(writer);
+        }
+        files
+    }
+
+    fn on_used(&self, writer: &T::Writer) {
+        self.was_used.store(true, Relaxed);
+        if !self.is_watched.load(Relaxed) && writer.can_trim() {
+            self.is_watched.store(quiet::watch(self.pool.files.clone()), Relaxed);
+        }
     }
 
     /// Uses the writer. The caller holds a lease.
@@ -44,7 +64,11 @@ impl<T: Backend> Files<T> {
         &self,
         work: impl FnOnce(&mut T::Writer) -> Result<R, E>,
     ) -> Result<R, E> {
-        work(lock(&self.writer).as_mut().ok_or(Error::ShuttingDown)?)
+        let mut writer = lock(&self.writer);
+        let writer = writer.as_mut().ok_or(Error::ShuttingDown)?;
+        let result = work(writer);
+        self.on_used(writer);
+        result
     }
 
     /// Closes the database for good. Running reads keep their part of it.
@@ -83,8 +107,11 @@ impl<T: Backend> Closable for Files<T> {
             State::Dropped => return Err(Error::ShuttingDown),
             State::Closed => {}
         }
-        let mut writer = T::reopen(&self.pool.readers)
-            .map_err(|why| Error::fatal(format!("cannot open the database again: {why}")))?;
+        let mut writer =
+            T::reopen(&self.pool.readers).map_err(|why| match OutOfSpace::find(&*why) {
+                Some(lack) => OutOfSpace::needing(lack.needed).into(),
+                None => Error::fatal(format!("cannot open the database again: {why}")),
+            })?;
         if let Err(error) = self.verify(&mut writer) {
             self.release(Some(writer));
             return Err(error);
@@ -100,6 +127,18 @@ impl<T: Backend> Closable for Files<T> {
             self.release(Some(writer));
         }
         writer.is_none()
+    }
+
+    fn trim(&self) -> bool {
+        if self.was_used.swap(false, Relaxed) {
+            return true;
+        }
+        let Ok(mut writer) = self.writer.try_lock() else { return true };
+        let has_more = writer
+            .as_mut()
+            .is_some_and(|writer| writer.can_trim() && writer.trim().is_ok() && writer.can_trim());
+        self.is_watched.store(has_more, Relaxed);
+        has_more
     }
 
     fn admit_reads(&self) -> Result<()> {

@@ -23,6 +23,7 @@ use crate::state::typed::codec::{Subject, decode_as, encode_reply};
 use crate::state::typed::{Codec, Handle, Machine, MessagePack, Queryable};
 use crate::status::alarm::Kind;
 use crate::store::durable::{Durable, Mark, partly_applied};
+use crate::store::space::OutOfSpace;
 use crate::types::Index;
 
 /// A longer refusal of a wake is truncated in the health, in characters.
@@ -31,7 +32,7 @@ const MAX_REASON: usize = 500;
 /// The readers of a database, and what their reads wait for.
 pub(crate) struct Pool<R> {
     pub(crate) readers: R,
-    files: Weak<dyn Closable>,
+    pub(super) files: Weak<dyn Closable>,
     /// Set if the database belongs to a group. Any other stays open.
     account: OnceLock<Arc<Account>>,
     queue: OnceLock<Arc<Queue<Self>>>,
@@ -75,6 +76,9 @@ impl<R: Readers> Pool<R> {
     pub(super) fn join(self: &Arc<Self>, account: Arc<Account>) {
         account.files.get_or_init(|| self.files.clone());
         self.queue(|| Turns::new(account.budget.reads, Some(&account.budget.threads)));
+        if let Some(growth) = self.readers.growth() {
+            growth.owed.join(&account.budget.owed);
+        }
         self.account.get_or_init(|| account);
     }
 
@@ -95,6 +99,10 @@ impl<R: Readers> Pool<R> {
         let Some(account) = self.account.get() else { return Ok(None) };
         let lease = account.lease(read)?;
         let opened = self.retry(read, || self.files()?.open());
+        if read.is_some() && opened.as_ref().is_err_and(|error| OutOfSpace::find(error).is_some()) {
+            let reason = "the disk has no space to open the database: free some".to_owned();
+            return Err(Error::NotReady { reason });
+        }
         // Otherwise a group that is only read would stay healthy.
         if let (Err(Error::Fatal(why)), Some(mailbox)) = (&opened, read.and(self.mailbox.get())) {
             mailbox.group.fatal.report(Error::fatal(why.to_string()));

@@ -1,0 +1,357 @@
+//! Counts what the writer of a database takes from its disk, and refuses the write that takes too
+//! much (R58). The VFS of its connections reports each write here.
+//!
+//! Invariants:
+//! - A commit leaves room for the checkpoints of all databases of its node.
+//! - After a lack of space the attempt fails, whatever SQLite or the program do with the error.
+//! - `OutOfSpace` is reported only for a transaction that no recovery of the WAL can find.
+
+use std::fs::File;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex};
+
+use rusqlite::{Connection, ffi};
+
+use crate::base::lock::lock;
+use crate::error::{Error, Result};
+use crate::runtime::driver::resources::free_space;
+use crate::store::demands::Growth;
+use crate::store::space::OutOfSpace;
+
+pub(super) const PAGE: u64 = 4096;
+/// SQLite writes this many bytes of the WAL by themselves, before each page.
+const FRAME_HEADER: usize = 24;
+/// Others write to the disk too, so it is measured again after this many bytes.
+const MEASURE_EVERY: u64 = 128 << 10;
+/// What a commit adds to the WAL besides the pages of its commands, with a margin.
+const COMMIT: u64 = 8 * PAGE;
+/// A WAL of up to this size is not worth the syncs of emptying it.
+const SMALL_WAL: u64 = 256 << 10;
+/// Free pages are given back while less than this is free, beyond a multiple of the reserve.
+const TIGHT: u64 = 16 << 20;
+
+/// What SQLite uses a file for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Role {
+    /// Also the index of the WAL, and the journal of a new database.
+    Database,
+    Wal,
+    Temporary {
+        length: u64,
+    },
+}
+
+/// The account of one database. It outlives the connections.
+pub(super) struct Space {
+    path: PathBuf,
+    pub(super) growth: Arc<Growth>,
+    state: Mutex<State>,
+}
+
+/// All sizes are in bytes.
+#[derive(Default)]
+struct State {
+    /// What transactions must leave free, and the most that was ever asked for. 0: no limit.
+    keep: u64,
+    most_kept: u64,
+    /// The size of the database at its last commit, and the lengths of its files.
+    size: u64,
+    file: u64,
+    wal: u64,
+    /// The last measurement, less what was written since.
+    free: Option<u64>,
+    attempt: Attempt,
+}
+
+/// A transaction, or a step of housekeeping.
+#[derive(Default)]
+struct Attempt {
+    keep: u64,
+    /// What it has added to the WAL, to temporary files, and to the size of the database.
+    wal: u64,
+    temporary: u64,
+    grown: u64,
+    /// The free space before its first write, and what it may write until the next measurement.
+    first_free: Option<u64>,
+    credit: u64,
+    checkpoint_fits: bool,
+    /// The offset in the WAL of the frames that no commit frame follows.
+    uncommitted: Option<u64>,
+    /// The offset of the frames that one follows, and the size of the database in that frame.
+    sealed: Option<(u64, u64)>,
+    /// The free bytes that it needs, once it has lacked space.
+    needed: Option<u64>,
+    /// The code of a failure that more space would not cure.
+    failure: Option<i32>,
+}
+
+impl Attempt {
+    /// Earlier debts are left out, because emptying the WAL pays for them.
+    fn note_lack(&mut self) {
+        let taken = self.wal + self.temporary.max(self.grown);
+        self.needed.get_or_insert(self.keep.saturating_add(taken.max(PAGE)));
+    }
+}
+
+impl Space {
+    pub(super) fn new(path: PathBuf) -> Arc<Self> {
+        Arc::new(Self { path, growth: Arc::default(), state: Mutex::default() })
+    }
+
+    pub(super) fn directory(&self) -> &Path {
+        self.path.parent().unwrap_or(&self.path)
+    }
+
+    /// SQLite follows a link to the database.
+    fn wal_path(&self) -> PathBuf {
+        let real = self.path.is_symlink().then(|| self.path.canonicalize().ok()).flatten();
+        let mut path = real.unwrap_or_else(|| self.path.clone()).into_os_string();
+        path.push("-wal");
+        path.into()
+    }
+
+    /// SQLite holds no locks on this file, so a descriptor of our own does no harm.
+    pub(super) fn open_wal(&self) -> io::Result<File> {
+        File::options().write(true).open(self.wal_path())
+    }
+
+    pub(super) fn keep_free(&self, bytes: u64) {
+        let mut state = lock(&self.state);
+        state.most_kept = state.most_kept.max(bytes);
+        // A delete may extend no file, and must still find out that the disk is tight.
+        if std::mem::replace(&mut state.keep, bytes) != bytes {
+            self.measure(&mut state);
+        }
+    }
+
+    pub(super) fn begin(&self) {
+        let mut state = lock(&self.state);
+        state.attempt = Attempt { keep: state.keep, ..Attempt::default() };
+    }
+
+    /// Begins work that gives space back, and so may go further into the reserve than a delete.
+    pub(super) fn begin_housekeeping(&self) {
+        let mut state = lock(&self.state);
+        state.attempt = Attempt { keep: state.most_kept / 6, ..Attempt::default() };
+    }
+
+    /// Fails if the attempt has lacked space.
+    pub(super) fn check(&self) -> Result<()> {
+        let Attempt { needed, failure, .. } = lock(&self.state).attempt;
+        match (needed, failure) {
+            (None, _) => Ok(()),
+            (Some(needed), None) => Err(OutOfSpace::needing(needed).into()),
+            (Some(_), Some(code)) => Err(Error::fatal(ffi::Error::new(code))),
+        }
+    }
+
+    /// Fails unless a transaction that has flushed its cache could commit with this many pages.
+    pub(super) fn check_commit(&self, pages: u32) -> Result<()> {
+        let mut state = lock(&self.state);
+        state.attempt.grown = state.growth_to(u64::from(pages) * PAGE);
+        state.attempt.wal += COMMIT;
+        state.attempt.credit = 0;
+        self.admit(&mut state, COMMIT);
+        state.attempt.wal -= COMMIT;
+        drop(state);
+        self.check()
+    }
+
+    /// Commits the transaction of `db`, which ends the attempt.
+    pub(super) fn commit(&self, db: &Connection) -> Result<()> {
+        self.check()?;
+        lock(&self.state).attempt.sealed = None;
+        let result = db.prepare_cached("COMMIT -- library").and_then(|mut end| end.execute([]));
+        let mut state = lock(&self.state);
+        let Attempt { sealed, needed, failure, .. } = state.attempt;
+        let Err(error) = result else {
+            state.size = sealed.map_or(state.size, |(_, size)| size);
+            state.attempt = Attempt::default();
+            self.publish(&state);
+            return Ok(());
+        };
+        // SQLite extends the index of the WAL after it has written the commit frame.
+        if let (Some((start, _)), Some(_), None) = (sealed, needed, failure)
+            && self.cut_wal(&mut state, start).is_err()
+        {
+            state.attempt.failure = Some(ffi::SQLITE_IOERR_TRUNCATE);
+        }
+        drop(state);
+        self.check().and(Err(Error::fatal(error)))
+    }
+
+    /// Removes the frames of a transaction that was rolled back. Unlike a checkpoint, that needs no
+    /// space, and no view prevents it.
+    pub(super) fn discard(&self) -> io::Result<()> {
+        let mut state = lock(&self.state);
+        state.attempt.uncommitted.take().map_or(Ok(()), |start| self.cut_wal(&mut state, start))
+    }
+
+    fn cut_wal(&self, state: &mut State, length: u64) -> io::Result<()> {
+        let wal = self.open_wal()?;
+        state.wal = wal.metadata()?.len().min(length);
+        wal.set_len(state.wal)?;
+        wal.sync_all()
+    }
+
+    /// Measures the disk and the files of a database that has this many pages.
+    pub(super) fn refresh(&self, pages: u32) {
+        let mut state = lock(&self.state);
+        state.size = u64::from(pages) * PAGE;
+        self.measure_all(&mut state);
+    }
+
+    fn measure_all(&self, state: &mut State) {
+        state.wal = self.wal_path().metadata().map_or(0, |wal| wal.len());
+        state.file = 0;
+        self.measure(state);
+    }
+
+    fn measure(&self, state: &mut State) {
+        // The file first, so that a running checkpoint is counted twice rather than not at all.
+        if state.file < state.size {
+            state.file = self.path.metadata().map_or(0, |file| file.len());
+        }
+        self.publish(state);
+        state.free = (state.most_kept > 0).then(|| free_space(self.directory())).flatten();
+    }
+
+    fn publish(&self, state: &State) {
+        self.growth.owed.set(state.size.saturating_sub(state.file));
+    }
+
+    fn room(&self, state: &State) -> u64 {
+        state.free.map_or(u64::MAX, |free| free.saturating_sub(self.growth.owed.total()))
+    }
+
+    /// The room that is left, if the disk is so tight that free pages should go back to it.
+    pub(super) fn tight_room(&self) -> Option<u64> {
+        let state = lock(&self.state);
+        // A database that has only seen deletes knows just a quarter of the reserve.
+        Some(self.room(&state)).filter(|room| room.saturating_sub(TIGHT) / 4 < state.most_kept)
+    }
+
+    pub(super) fn has_large_wal(&self) -> bool {
+        lock(&self.state).wal > SMALL_WAL
+    }
+
+    /// Whether the WAL is large compared to the room above the reserve.
+    pub(super) fn is_wal_in_the_way(&self) -> bool {
+        let state = lock(&self.state);
+        let reserve = (state.most_kept / 3).saturating_mul(4);
+        state.wal > self.room(&state).saturating_sub(reserve) / 4
+    }
+
+    /// Decides on `bytes` more, which the attempt has already counted.
+    fn admit(&self, state: &mut State, bytes: u64) -> bool {
+        if state.attempt.keep == 0 {
+            return true;
+        }
+        if state.attempt.credit <= bytes {
+            self.measure(state);
+            state.attempt.credit = MEASURE_EVERY;
+        }
+        let attempt = &mut state.attempt;
+        attempt.credit = attempt.credit.saturating_sub(bytes);
+        let Some(free) = state.free else { return true };
+        // Some file systems report a write only later.
+        let first = *attempt.first_free.get_or_insert(free);
+        let counted = first.saturating_sub(attempt.wal + attempt.temporary);
+        let left = free.saturating_sub(bytes).min(counted);
+        state.free = Some(left);
+        // The temporary files are gone before the checkpoint.
+        let owed = self.growth.owed.total() + attempt.grown.saturating_sub(attempt.temporary);
+        let fits = left.saturating_sub(owed) >= attempt.keep;
+        if !fits {
+            attempt.note_lack();
+        }
+        fits
+    }
+
+    /// Returns whether the VFS may carry out this write.
+    pub(super) fn on_write(&self, role: &mut Role, offset: u64, bytes: &[u8]) -> bool {
+        let state = &mut *lock(&self.state);
+        let end = offset + bytes.len() as u64;
+        match role {
+            Role::Wal => self.on_wal_write(state, offset, bytes),
+            Role::Temporary { length } if end > *length => {
+                let added = end - std::mem::replace(length, end);
+                state.attempt.temporary += added;
+                state.attempt.sealed.is_some() || self.admit(state, added)
+            }
+            // If another program has taken its room, a checkpoint would only take the rest.
+            Role::Database if end > state.file && !state.attempt.checkpoint_fits => {
+                self.measure(state);
+                let owed = state.size.saturating_sub(state.file);
+                state.attempt.checkpoint_fits = state.free.is_none_or(|free| free >= owed);
+                state.attempt.checkpoint_fits
+            }
+            Role::Temporary { .. } | Role::Database => true,
+        }
+    }
+
+    fn on_wal_write(&self, state: &mut State, offset: u64, bytes: &[u8]) -> bool {
+        if offset == 0 {
+            // The WAL starts over, so a checkpoint has ended, perhaps on another connection.
+            state.attempt.uncommitted = None;
+            self.measure_all(state);
+        }
+        // The header of a commit frame has the size of the database, and any other a 0.
+        let size = match *bytes {
+            [_, _, _, _, a, b, c, d, ..] if bytes.len() == FRAME_HEADER => {
+                let start = state.attempt.uncommitted.get_or_insert(offset);
+                *start = offset.min(*start);
+                u64::from(u32::from_be_bytes([a, b, c, d])) * PAGE
+            }
+            _ => 0,
+        };
+        let seals = size > 0 && state.attempt.sealed.is_none();
+        if seals {
+            state.attempt.grown = state.growth_to(size);
+        }
+        let added = (offset + bytes.len() as u64).saturating_sub(state.wal);
+        state.attempt.wal += added;
+        if (added > 0 || (seals && state.attempt.grown > 0)) && !self.admit(state, added) {
+            return false;
+        }
+        state.wal += added;
+        if let Some(start) = state.attempt.uncommitted.take_if(|_| size > 0) {
+            state.attempt.sealed.get_or_insert((start, size));
+        }
+        true
+    }
+
+    /// A file was truncated to `rest` bytes, or closed.
+    pub(super) fn on_release(&self, role: &mut Role, rest: u64) {
+        let state = &mut *lock(&self.state);
+        match role {
+            Role::Temporary { length } => {
+                let freed = length.saturating_sub(rest);
+                *length -= freed;
+                state.attempt.temporary = state.attempt.temporary.saturating_sub(freed);
+                state.attempt.credit = 0;
+            }
+            Role::Wal | Role::Database => self.measure_all(state),
+        }
+    }
+
+    pub(super) fn on_failure(&self, role: Role, code: i32) {
+        let attempt = &mut lock(&self.state).attempt;
+        // SQLite commits temporary tables after the database, which then cannot be undone.
+        let is_late = attempt.sealed.is_some() && matches!(role, Role::Temporary { .. });
+        if code == ffi::SQLITE_FULL {
+            attempt.note_lack();
+        }
+        if code != ffi::SQLITE_FULL || is_late {
+            attempt.failure = Some(code);
+        }
+    }
+}
+
+impl State {
+    /// What a commit with this size would add to the debt of the database.
+    fn growth_to(&self, size: u64) -> u64 {
+        size.saturating_sub(self.size.max(self.file))
+    }
+}

@@ -1,0 +1,217 @@
+//! The writer on a disk with little space.
+#![expect(clippy::unwrap_used, reason = "tests")]
+
+use std::io::Cursor;
+use std::path::Path;
+use std::time::UNIX_EPOCH;
+
+use rusqlite::ffi;
+
+use super::{WalIndex, Writer, check_snapshot};
+use crate::base::lock::lock;
+use crate::error::{Error, Result};
+use crate::runtime::driver::resources::FREE_SPACE;
+use crate::state::sqlite::space::Role;
+use crate::state::sqlite::{StateMachine, Transaction, migrate, open_writer};
+use crate::state::typed::database::{Readers as _, Transaction as _, View as _, Writer as _};
+use crate::store::Context;
+use crate::store::durable::Mark;
+use crate::store::space::OutOfSpace;
+use crate::store::stream::Snapshot;
+
+const MIB: u64 = 1 << 20;
+const KEEP: u64 = 6 * MIB;
+
+/// Runs SQL. A comment at its end selects what happens to an error.
+struct Sql;
+
+impl StateMachine for Sql {
+    type Command = String;
+    type Reply = ();
+    const MIGRATIONS: &[(u32, &str)] = &[(1, "CREATE TABLE t(a)")];
+
+    fn apply(&self, tx: &Transaction<'_>, sql: String, _: &Context) -> Result<()> {
+        let result = tx.db.execute_batch(&sql);
+        match sql.rsplit("-- ").next() {
+            Some("swallow") => {}
+            Some("rewrap") => result.map_err(|_| Error::rejected("no"))?,
+            Some("unwrap") => result.unwrap(),
+            _ => result?,
+        }
+        Ok(())
+    }
+}
+
+fn context() -> Context {
+    Context::new(1, UNIX_EPOCH)
+}
+
+fn mark() -> Mark {
+    Mark::from_bytes(&[1; Mark::SIZE]).unwrap()
+}
+
+/// Ten rows take a little less than a MiB.
+fn insert(rows: u32) -> String {
+    format!(
+        "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < {rows})
+         INSERT INTO t SELECT zeroblob(100000) FROM n"
+    )
+}
+
+fn open(directory: &Path) -> Writer<Sql> {
+    let mut writer = open_writer(directory, Sql).unwrap();
+    let mut batch = writer.begin().unwrap();
+    batch.migrate(&migrate::up_to(Sql::MIGRATIONS, 1), &context()).unwrap();
+    batch.commit(mark(), true).unwrap();
+    writer.keep_free(KEEP);
+    writer
+}
+
+fn apply(writer: &mut Writer<Sql>, sql: &str) -> Result<()> {
+    let mut batch = writer.begin()?;
+    batch.begin_entry(&context())?;
+    batch.apply(sql.to_owned(), &context())?;
+    batch.commit(mark(), false)
+}
+
+fn rows(writer: &Writer<Sql>) -> u32 {
+    let view = writer.shared.view().unwrap();
+    view.read(|tx| Ok(tx.db.query_row("SELECT count(*) FROM t", [], |row| row.get(0))?)).unwrap()
+}
+
+fn set_free(directory: &Path, bytes: u64) {
+    lock(&FREE_SPACE).insert(directory.to_owned(), bytes);
+}
+
+fn length(directory: &Path, file: &str) -> u64 {
+    directory.join(file).metadata().unwrap().len()
+}
+
+#[track_caller]
+fn needed(result: Result<(), impl Into<Error>>) -> u64 {
+    let error: Error = result.unwrap_err().into();
+    assert!(OutOfSpace::find(&error).is_some(), "{error}");
+    OutOfSpace::find(&error).unwrap().needed
+}
+
+#[test]
+fn a_commit_needs_room_for_its_checkpoint_and_a_failed_one_leaves_nothing() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut writer = open(dir.path());
+    set_free(dir.path(), KEEP + 3 * MIB);
+    let view = writer.freeze().unwrap();
+    let bytes = needed(apply(&mut writer, &insert(20)));
+    assert!((KEEP + 3 * MIB..KEEP + 4 * MIB).contains(&bytes), "{bytes}");
+    writer.recover().unwrap();
+    assert!(length(dir.path(), "state.db-wal") < MIB / 8);
+    assert_eq!(rows(&writer), 0);
+    drop(view);
+    set_free(dir.path(), KEEP + 4 * MIB);
+    apply(&mut writer, &insert(20)).unwrap();
+    assert_eq!((rows(&writer), length(dir.path(), "state.db-wal")), (20, 0));
+}
+
+#[test]
+fn a_program_cannot_hide_a_lack_of_space() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut writer = open(dir.path());
+    apply(&mut writer, &insert(10)).unwrap();
+    set_free(dir.path(), KEEP + MIB / 4);
+    for protocol in [3, context().protocol] {
+        for way in ["return", "swallow", "rewrap", "unwrap"] {
+            let context = Context { protocol, ..context() };
+            let mut batch = writer.begin().unwrap();
+            batch.begin_entry(&context).unwrap();
+            // The journal of the savepoint does not fit.
+            needed(batch.apply(format!("UPDATE t SET a = hex(a) -- {way}"), &context));
+            drop(batch);
+            writer.recover().unwrap();
+        }
+    }
+    apply(&mut writer, "INSERT INTO t VALUES(1)").unwrap();
+    assert_eq!(rows(&writer), 11);
+}
+
+#[test]
+fn check_space_names_the_command_that_does_not_fit() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut writer = open(dir.path());
+    set_free(dir.path(), KEEP + 3 * MIB);
+    let mut batch = writer.begin().unwrap();
+    batch.apply(insert(10), &context()).unwrap();
+    batch.check_space().unwrap();
+    batch.apply(insert(10), &context()).unwrap();
+    needed(batch.check_space());
+}
+
+#[test]
+fn a_failed_sync_is_never_a_lack_of_space() {
+    let dir = tempfile::tempdir().unwrap();
+    let space = open(dir.path()).shared.space.clone();
+    space.on_failure(Role::Wal, ffi::SQLITE_IOERR_FSYNC);
+    space.on_failure(Role::Wal, ffi::SQLITE_FULL);
+    assert!(OutOfSpace::find(&space.check().unwrap_err()).is_none());
+}
+
+#[test]
+fn the_growth_in_the_wal_is_owed_until_the_database_is_trimmed() {
+    let dir = tempfile::tempdir().unwrap();
+    set_free(dir.path(), 1000 * MIB);
+    let mut writer = open(dir.path());
+    let growth = writer.shared.growth().unwrap();
+    apply(&mut writer, &insert(11)).unwrap();
+    assert!(growth.owed.total() > MIB && writer.can_trim());
+    // A checkpoint that cannot end does not begin.
+    set_free(dir.path(), MIB / 2);
+    writer.trim().unwrap();
+    assert!(length(dir.path(), "state.db") < MIB / 8);
+    set_free(dir.path(), 2 * MIB);
+    writer.trim().unwrap();
+    assert_eq!((growth.owed.total(), writer.can_trim(), rows(&writer)), (0, false, 11));
+}
+
+#[test]
+fn a_small_delete_on_a_tight_disk_shrinks_the_file() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut writer = open(dir.path());
+    apply(&mut writer, &insert(20)).unwrap();
+    writer.trim().unwrap();
+    let before = length(dir.path(), "state.db");
+    set_free(dir.path(), 4 * MIB);
+    writer.keep_free(KEEP / 3);
+    apply(&mut writer, "DELETE FROM t WHERE rowid <= 3").unwrap();
+    assert!(length(dir.path(), "state.db") + length(dir.path(), "state.db-wal") < before - MIB / 4);
+}
+
+#[test]
+fn a_restore_and_its_trial_report_a_lack_of_space() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut writer = open(&dir.path().join("source"));
+    // Only a trial that exceeds its cache writes a file.
+    apply(&mut writer, &insert(180)).unwrap();
+    let mut bytes = Vec::new();
+    writer.freeze().unwrap().write_snapshot(&mut bytes).unwrap();
+    let snapshot = || Snapshot::new(1, bytes.len() as u64, Cursor::new(bytes.clone()));
+    let mut writer = open(dir.path());
+    set_free(dir.path(), MIB);
+    needed(check_snapshot::<Sql>(&mut snapshot().beside(&dir.path().join("backup"))));
+    needed(writer.restore(&mut snapshot(), mark()));
+    writer.recover().unwrap();
+    assert_eq!(rows(&writer), 0);
+    set_free(dir.path(), 50 * MIB);
+    writer.restore(&mut snapshot(), mark()).unwrap();
+    assert_eq!(rows(&writer), 180);
+}
+
+#[test]
+fn a_database_works_with_the_index_of_its_wal_in_memory() {
+    let dir = tempfile::tempdir().unwrap();
+    let shared = open(dir.path()).shared.clone();
+    let mut writer = Writer::open_with(shared, WalIndex::Memory).unwrap();
+    for count in 1..=2 {
+        apply(&mut writer, &insert(1)).unwrap();
+        assert_eq!(rows(&writer), count);
+        writer.recover().unwrap();
+    }
+    assert_eq!(dir.path().join("state.db-shm").exists(), cfg!(windows));
+}

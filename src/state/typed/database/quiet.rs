@@ -1,0 +1,44 @@
+//! Lets a database that is no longer written give back the disk space that only writes need.
+//!
+//! A leader that refuses writes for lack of space causes no commit, so this cannot wait for one.
+//! One thread serves the process, and exists only while a database has something to give back.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::{Mutex, Weak};
+use std::time::Duration;
+
+use super::budget::Closable;
+use crate::base::lock::lock;
+use crate::base::tasks;
+
+/// A database is quiet if it was not written during a whole round.
+const ROUND: Duration = Duration::from_secs(1);
+
+/// None while there is no thread.
+static WATCHED: Mutex<Option<Vec<Weak<dyn Closable>>>> = Mutex::new(None);
+
+/// Calls [`Closable::trim`] in each round, until it is done. False if no thread can be started.
+pub(super) fn watch(files: Weak<dyn Closable>) -> bool {
+    let mut watched = lock(&WATCHED);
+    if watched.is_none() && tasks::service_thread("raftline-trim", run).is_err() {
+        return false;
+    }
+    watched.get_or_insert_default().push(files);
+    true
+}
+
+fn run() {
+    loop {
+        std::thread::park_timeout(ROUND);
+        let mut round = lock(&WATCHED).replace(Vec::new()).unwrap_or_default();
+        round.retain(|files| {
+            let has_more = || files.upgrade().is_some_and(|files| files.trim());
+            catch_unwind(AssertUnwindSafe(has_more)).unwrap_or(false)
+        });
+        let mut watched = lock(&WATCHED);
+        watched.get_or_insert_default().append(&mut round);
+        if watched.take_if(|all| all.is_empty()).is_some() {
+            return;
+        }
+    }
+}
