@@ -20,6 +20,7 @@ use crate::storage::log::shared::{Loaded, Record, ReplicaId};
 use crate::storage::log::{LogBatch, SnapshotRecord};
 use crate::storage::snapshot::dir::{SnapshotDir, SnapshotWriter};
 use crate::store::SnapshotCheck;
+use crate::store::space::OutOfSpace;
 use crate::store::stream::Snapshot;
 use crate::types::{ConfState, HardState, Membership, Position};
 
@@ -99,7 +100,10 @@ fn copy(
         writer.write(&chunk)?;
     }
     let snapshot = Snapshot::new(position.index, size, writer.read_back()?.into_body());
-    check(snapshot).map_err(|error| foreign(&reason_of(error)))?;
+    check(snapshot).map_err(|error| match OutOfSpace::find(&error) {
+        Some(_) => Error::NotReady { reason: "the disk has no space to check the backup".into() },
+        None => foreign(&reason_of(error)),
+    })?;
     is_wanted()?;
     Ok(writer.finish().map(drop)?)
 }

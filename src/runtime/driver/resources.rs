@@ -125,7 +125,8 @@ impl StoreDisk {
     /// How much the restore of a snapshot of this size is expected to write.
     pub(super) fn cost_of_restore(&self, size: u64) -> u64 {
         // A file that doubles may take twice what it holds.
-        let size = if self.growth().is_some() { size.saturating_mul(2) } else { size };
+        let doubles = self.growth().is_some_and(|growth| growth.next.load(Ordering::Relaxed) > 0);
+        let size = if doubles { size.saturating_mul(2) } else { size };
         // A Store that names no path may be on a larger disk than the one that is measured.
         if self.path().is_some() { size } else { 0 }
     }

@@ -55,6 +55,7 @@ mod readers;
 mod rules;
 mod schema;
 mod script;
+mod space;
 mod text;
 mod tokens;
 mod transaction;
@@ -79,6 +80,7 @@ use crate::state::typed::database::{self, Database, Link};
 use crate::state::typed::{Codec, Handle, MessagePack};
 use crate::store::Context;
 use crate::store::durable::Durable;
+use crate::store::space::OutOfSpace;
 use crate::types::Index;
 pub use convert::convert;
 pub use import::import;
@@ -279,9 +281,12 @@ fn open_writer<M: StateMachine>(directory: &Path, machine: M) -> Result<Writer<M
     database::create_directory(directory)?;
     let shared = readers::new(machine, directory.join(FILE));
     shared.progress.known.get_or_init(|| M::MIGRATIONS);
-    Writer::open(shared).map_err(|reason| Error::DataDir {
-        dir: directory.to_owned(),
-        reason: format!("cannot open {FILE}: {reason}"),
+    Writer::open(shared).map_err(|reason| match OutOfSpace::find(&*reason) {
+        Some(lack) => OutOfSpace::needing(lack.needed).into(),
+        None => Error::DataDir {
+            dir: directory.to_owned(),
+            reason: format!("cannot open {FILE}: {reason}"),
+        },
     })
 }
 

@@ -13,12 +13,19 @@ use crate::base::tasks;
 use crate::consensus::replica::batch::reason_of;
 use crate::error::{Error, Result};
 use crate::storage::snapshot::dir::SnapshotDir;
+use crate::store::space::OutOfSpace;
 use crate::store::stream::Snapshot;
 use crate::types::BackupId;
 
 /// The check that the Store can read a backup. It runs on its own thread; this holds its result.
 #[derive(Clone, Debug)]
-pub(crate) struct Trial(watch::Receiver<Option<Result<(), String>>>);
+pub(crate) struct Trial(watch::Receiver<Option<Result<(), Failure>>>);
+
+#[derive(Clone, Debug)]
+enum Failure {
+    Unreadable(String),
+    NoSpace,
+}
 
 impl Trial {
     /// Starts checking the backup on a new thread.
@@ -37,7 +44,10 @@ impl Trial {
                 let snapshot = Snapshot::new(position.index, size, reader.into_body());
                 check(&mut snapshot.beside(&dir.path(position)))
             });
-            done.send_replace(Some(checked.map_err(reason_of)));
+            done.send_replace(Some(checked.map_err(|error| match OutOfSpace::find(&error) {
+                Some(_) => Failure::NoSpace,
+                None => Failure::Unreadable(reason_of(error)),
+            })));
         })?;
         Ok(Self(result))
     }
@@ -46,12 +56,19 @@ impl Trial {
     ///
     /// # Errors
     /// `Invalid` if the Store cannot read the backup; `Overloaded` if the check is still running
-    /// after `patience`.
+    /// after `patience`; `Membership` if the disk has no space for the check.
     pub(crate) async fn passed(mut self, patience: Duration) -> Result<()> {
         let Ok(ended) = timeout(patience, self.0.wait_for(Option::is_some)).await else {
             return Err(Error::Overloaded { what: "the check of a backup", bound: 1 });
         };
         let result = ended.ok().and_then(|result| result.clone());
-        result.unwrap_or_else(|| Err("the check panicked".to_owned())).map_err(Error::Invalid)
+        match result {
+            Some(Ok(())) => Ok(()),
+            Some(Err(Failure::Unreadable(reason))) => Err(Error::Invalid(reason)),
+            Some(Err(Failure::NoSpace)) => {
+                Err(Error::membership("its disk has no space to check the backup: free some"))
+            }
+            None => Err(Error::Invalid("the check panicked".to_owned())),
+        }
     }
 }

@@ -60,7 +60,7 @@ pub(crate) trait Readers: Send + Sync + 'static {
     /// Releases all files and caches that neither the writer nor a view holds.
     fn close(&self);
 
-    /// Set if the file takes disk space in large steps.
+    /// Set if the file takes disk space in large steps, or after its commits.
     fn growth(&self) -> Option<Arc<Growth>> {
         None
     }
@@ -117,6 +117,17 @@ pub(crate) trait Writer<T: Backend>: Send + 'static {
     /// Replaces the user's tables, the records and the mark, atomically, durably and in bounded
     /// memory. Reads may run meanwhile.
     fn restore(&mut self, snapshot: &mut Snapshot, mark: Mark) -> Result<(), BoxError>;
+
+    /// Whether [`Writer::trim`] may have something to give back.
+    fn can_trim(&self) -> bool {
+        false
+    }
+
+    /// Gives back disk space, after a second without a write. The error is discarded, so a failed
+    /// sync must also fail the next commit.
+    fn trim(&mut self) -> Result<()> {
+        Ok(())
+    }
 
     /// Whether dropping it now would keep all commits.
     fn can_close(&self) -> bool {

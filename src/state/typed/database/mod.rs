@@ -13,6 +13,7 @@ mod convert;
 mod files;
 mod keys;
 mod queue;
+mod quiet;
 mod reads;
 #[cfg(feature = "sqlite")]
 mod reserved;
