@@ -31,6 +31,10 @@ pub(crate) const COMMAND_DIGESTS: u32 = 5;
 /// can be skipped (R35).
 pub(crate) const REFUSALS: u32 = 5;
 
+/// The first protocol version in which `DROP TABLE` cascades in a migration from a folder.
+#[cfg(feature = "sqlite")]
+pub(crate) const CASCADING_DROPS: u32 = 5;
+
 /// The first protocol version in which state machines are woken at their deadlines.
 pub(crate) const WAKES: u32 = 3;
 

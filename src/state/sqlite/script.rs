@@ -23,6 +23,8 @@ const SHADOWS: &str = "config content data docsize idx node parent rowid segdir 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Rows {
     Change,
+    /// The same, and with foreign keys on, `DROP TABLE` cascades as it does on plain SQLite.
+    ChangeAlsoByDrop,
     /// They are only compiled, because on empty tables their results would mean nothing.
     Skip,
 }
@@ -99,10 +101,11 @@ impl Script<'_> {
             "create" if table == "sqlite_sequence" || self.is_shadow(rest, &table)? => Ok(()),
             "create" => self.create(sql, rest, table),
             // With foreign keys on, the usual way to rebuild a table would delete the rows that
-            // refer to it.
+            // refer to it. The files of a tool may rely on that.
             "alter" | "drop" | "savepoint" | "release" | "rollback" => {
                 self.unguarded(FLUSH)?;
-                self.execute(sql, false)
+                let may_cascade = self.rows == Rows::ChangeAlsoByDrop && verb.is("drop");
+                self.execute(sql, may_cascade && self.cascades)
             }
             "insert" if table == "sqlite_master" || table == "sqlite_schema" => {
                 self.declare(sql, rest)

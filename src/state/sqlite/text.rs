@@ -39,6 +39,10 @@ fn file(sql: &str) -> Option<(&str, &str)> {
     SETTINGS.iter().find_map(after)?.split_once(" */")
 }
 
+pub(super) fn is_embedded(sql: &str) -> bool {
+    file(sql).is_some()
+}
+
 fn contents(sql: &str) -> &str {
     file(sql).map_or(sql, |(_, contents)| contents)
 }

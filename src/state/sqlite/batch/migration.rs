@@ -4,6 +4,7 @@
 //! whether its replica has run the migration, or has restored its result.
 
 use super::{Batch, Work};
+use crate::base::protocol::CASCADING_DROPS;
 use crate::error::{Error, Result};
 use crate::state::sqlite::errors::Cause;
 use crate::state::sqlite::guard::{Agreed, Call};
@@ -92,13 +93,16 @@ impl<M: StateMachine> Batch<'_, M> {
     fn run_migrations(&mut self, missing: &[Applied], context: &Context) -> Result<Schema> {
         let (mut schema, mut agreed) = (Schema::default(), Some(Agreed::new(context)));
         for migration in missing {
-            schema = self.run_migration(migration, &mut agreed).map_err(|error| match error {
-                Error::Rejected(reason) => Error::Rejected(format!(
-                    "migration {} failed, and changed nothing: {reason}",
-                    migration.0
-                )),
-                failure => failure,
-            })?;
+            schema =
+                self.run_migration(migration, context.protocol, &mut agreed).map_err(|error| {
+                    match error {
+                        Error::Rejected(reason) => Error::Rejected(format!(
+                            "migration {} failed, and changed nothing: {reason}",
+                            migration.0
+                        )),
+                        failure => failure,
+                    }
+                })?;
         }
         Ok(schema)
     }
@@ -106,14 +110,17 @@ impl<M: StateMachine> Batch<'_, M> {
     fn run_migration(
         &mut self,
         migration @ (_, sql): &Applied,
+        protocol: u32,
         agreed: &mut Option<Agreed>,
     ) -> Result<Schema> {
         let (rules, guard) = (self.writer.rules, self.writer.guard.clone());
         let reserved = schema::count_reserved(&self.writer.db).map_err(Error::fatal)?;
         let before = schema::objects(&self.writer.db).map_err(Error::fatal)?;
+        let as_its_tool = protocol >= CASCADING_DROPS && text::is_embedded(sql);
+        let rows = if as_its_tool { Rows::ChangeAlsoByDrop } else { Rows::Change };
         let work = |_: &M, tx: &Transaction<'_>| match rules {
             Rules::Original => Ok(tx.execute_batch(sql)?),
-            Rules::Current => script::run(tx.db, &guard, sql, Rows::Change),
+            Rules::Current => script::run(tx.db, &guard, sql, rows),
         };
         let ((), mut call) = self.call(Work::Migration, agreed.take(), work)?;
         *agreed = call.agreed.take();

@@ -100,3 +100,10 @@ fn an_import_minds_neither_line_ends_nor_down_parts() {
         sqlite::import::<Windows>(path.join("state.db"), 2, path.join("backup")).unwrap();
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_rebuild_that_saves_the_rows_from_the_cascade_of_sqlx_does_not_double_them() {
+    program!(Rebuild, migrations!("it/sqlite/folders/rebuild", sqlx));
+    let dir = tempfile::tempdir().unwrap();
+    assert_eq!(after(&[], Rebuild, dir.path(), "SELECT * FROM posts").await, "1 2");
+}
