@@ -104,6 +104,16 @@ impl Mailbox {
     /// A verified snapshot that holds every acknowledged write. If the newest one is damaged or
     /// gone, the node takes another one.
     pub(crate) fn open_backup(&self) -> Call<'_, SnapshotReader> {
+        self.open_current(Purpose::Backup)
+    }
+
+    /// As [`Mailbox::open_backup`], for a base of the archive.
+    #[cfg(feature = "archive")]
+    pub(crate) fn open_base(&self) -> Call<'_, SnapshotReader> {
+        self.open_current(Purpose::Base)
+    }
+
+    fn open_current(&self, purpose: Purpose) -> Call<'_, SnapshotReader> {
         Box::pin(async move {
             if self.group.is_catalogue() {
                 return Err(Error::Invalid(MANY_GROUPS.to_owned()));
@@ -111,7 +121,7 @@ impl Mailbox {
             self.read_index().await?;
             self.await_cleared().await?;
             // This future must be Sync, and an open file is not.
-            let reader = Mutex::new(self.open_newest_snapshot(Purpose::Backup).await?);
+            let reader = Mutex::new(self.open_newest_snapshot(purpose).await?);
             let index = lock(&reader).meta().position.index;
             let label = self.dated_label(index).await;
             let reader = reader.into_inner().unwrap_or_else(PoisonError::into_inner);

@@ -183,8 +183,8 @@ pub(crate) fn sources(
         Some(difference) => difference.majority.clone(),
     };
     sources.retain(|source| *source != node && *source != 0);
-    // The leader is known to be up.
-    sources.order_by_key(|source| *source != leader);
+    // The leader comes last, because writes may wait for its snapshot (R41).
+    sources.order_by_key(|source| *source == leader);
     Ok(sources)
 }
 

@@ -4,6 +4,7 @@
 
 use std::cell::Cell;
 use std::io;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 
 use super::StateMachine;
@@ -11,9 +12,7 @@ use super::shape::state_digest;
 
 /// A state of more bytes than this is large.
 const LARGE: u64 = 8 << 20;
-/// A state that was smaller at its last snapshot is measured again, because that is cheap unless it
-/// has grown. The measurement counts a byte of a `Vec<u8>` several times, so it is not repeated for
-/// a larger one.
+/// A snapshot of fewer bytes says too little about what a large state would consist of.
 const SMALL: u64 = LARGE / 8;
 
 /// What the last snapshot has shown about a state.
@@ -22,6 +21,8 @@ pub(super) struct Extent {
     has_view: AtomicBool,
     /// The bytes of the encoded state.
     size: AtomicU64,
+    /// What [`measure`] gives for such a state of [`LARGE`] bytes; 0: unknown.
+    limit: AtomicU64,
 }
 
 impl Extent {
@@ -33,8 +34,15 @@ impl Extent {
     }
 
     /// Records the size of the encoded state.
-    pub(super) fn set_size(&self, bytes: u64) {
-        self.size.store(bytes, Relaxed);
+    pub(super) fn set_size<M: StateMachine>(&self, state: &M, bytes: u64) {
+        let before = self.size.swap(bytes, Relaxed);
+        if !(SMALL..LARGE).contains(&bytes) {
+            self.limit.store(0, Relaxed);
+        } else if before.checked_ilog2() != bytes.checked_ilog2() {
+            // A panic of `Serialize` must not fail a restore.
+            let measured = catch_unwind(AssertUnwindSafe(|| measure(state, u64::MAX))).unwrap_or(0);
+            self.limit.store(measured.saturating_mul(LARGE) / bytes, Relaxed);
+        }
     }
 
     /// Whether a state is large and has no view. Reads at most about [`LARGE`] bytes of it.
@@ -42,17 +50,18 @@ impl Extent {
         if self.has_view.load(Relaxed) || self.view(state).is_some() {
             return false;
         }
-        let last = self.size.load(Relaxed);
-        (if last < SMALL { size_up_to_large(state) } else { last }) > LARGE
+        let limit = self.limit.load(Relaxed).max(LARGE);
+        self.size.load(Relaxed) > LARGE || measure(state, limit) > limit
     }
 }
 
-fn size_up_to_large<M: StateMachine>(state: &M) -> u64 {
+/// Estimates the size of a state, and stops above `limit`. A byte of a `Vec<u8>` counts several times.
+fn measure<M: StateMachine>(state: &M, limit: u64) -> u64 {
     let size = Cell::new(0);
     // If the state fails to serialize, the snapshot reports that.
     let _ = state_digest(state, &|bytes| {
         size.set(size.get() + bytes as u64);
-        if size.get() > LARGE { Err(io::Error::other("the state is large")) } else { Ok(()) }
+        if size.get() > limit { Err(io::Error::other("the state is large")) } else { Ok(()) }
     });
     size.get()
 }
@@ -62,7 +71,7 @@ mod tests {
     use super::*;
 
     #[derive(serde::Serialize, serde::Deserialize)]
-    struct Blob(Vec<u8>);
+    struct Blob(Vec<u8>, String);
 
     impl StateMachine for Blob {
         type Command = ();
@@ -72,11 +81,20 @@ mod tests {
     }
 
     #[test]
-    fn r41_the_size_of_the_last_snapshot_decides_unless_it_was_small() {
-        let (extent, state) = (Extent::default(), Blob(vec![0; 3 << 20]));
-        assert!(!extent.is_slow(&Blob(vec![0; 1000])));
+    fn r41_a_state_is_large_as_soon_as_it_has_grown() {
+        let extent = Extent::default();
+        let text = |bytes| Blob(Vec::new(), "a".repeat(bytes));
+        extent.set_size(&text(2 << 20), 2 << 20);
+        assert!(!extent.is_slow(&text(7 << 20)));
+        assert!(extent.is_slow(&text(9 << 20)));
+    }
+
+    #[test]
+    fn r41_a_snapshot_corrects_the_estimate() {
+        let extent = Extent::default();
+        let state = Blob(vec![0; 3 << 20], String::new());
         for (last, is_slow) in [(0, true), (3 << 20, false), (LARGE + 1, true)] {
-            extent.set_size(last);
+            extent.set_size(&state, last);
             assert_eq!(extent.is_slow(&state), is_slow, "{last}");
         }
     }

@@ -8,6 +8,7 @@
 //! - `transfer`: sending a snapshot to a peer.
 //! - `pins`: keeping a snapshot and the log above it for a peer.
 //! - `retention`: log compaction, and deleting old snapshots.
+//! - `unrecorded`: a file for a caller, while the old snapshot must stay.
 //!
 //! Invariant: if the file of a snapshot is unreadable, it is not sent again, and another snapshot
 //! is taken, at the same index if necessary. Until that one is durable and recorded, the old file,
@@ -19,6 +20,7 @@ mod policy;
 mod retention;
 pub(crate) mod slow;
 mod transfer;
+mod unrecorded;
 
 use super::core::Core;
 use super::effect::{Effect, Obsolete};
@@ -60,6 +62,7 @@ pub(super) struct Snapshots {
     slow: slow::Slow,
     postponed: slow::Postponed,
     checkpoint: checkpoint::Checkpoint,
+    unrecorded: Option<unrecorded::Unrecorded>,
     /// Whether the next poll tries to compact the log.
     compaction_due: bool,
     /// The last request to delete snapshot files.
@@ -91,7 +94,11 @@ impl Snapshots {
         let is_due = self.compaction_due || !self.requests.is_empty() || !self.failure.is_empty();
         let serves = core.peers.iter().any(|(_, p)| p.transfer.is_some() || p.pin.is_some());
         let is_busy = self.capturing || self.receiving.is_some() || core.store.slow_snapshot;
-        !(is_due || serves || is_busy || core.cache().snapshot_is_lost())
+        !(is_due
+            || serves
+            || is_busy
+            || self.unrecorded.is_some()
+            || core.cache().snapshot_is_lost())
     }
 
     /// Whether a snapshot or a checkpoint has begun, and its record is not durable yet.
@@ -174,6 +181,9 @@ impl Snapshots {
         if self.is_superseded(core, &meta) {
             self.capturing = false;
             return;
+        }
+        if core.soundness.replies.keeps_history() {
+            return self.serve_unrecorded(core, &meta);
         }
         if zoo::has(Bug::CompactUnrecorded) {
             self.on_recorded(core, meta.clone());

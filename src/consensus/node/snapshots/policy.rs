@@ -19,9 +19,6 @@ const PRESSURE_TIMEOUTS: u64 = 60;
 /// members rarely take snapshots at the same time.
 const STAGGER: u64 = 5;
 
-const KEEPS_HISTORY: &str = "this replica has replayed its log to other replies, and keeps its old \
-    snapshot and log for the old program: see its health";
-
 /// The earliest tick for each reason to take a snapshot.
 #[derive(Debug, Default)]
 pub(super) struct Schedule {
@@ -49,13 +46,14 @@ impl Snapshots {
     /// Asks the Store for a snapshot or a checkpoint if one is due.
     pub(in crate::consensus::node) fn maybe_capture(&mut self, core: &mut Core) {
         self.answer_requests(core);
+        self.delete_unrecorded(core);
         let (tick, emitted) = (core.tick, core.store.emitted);
         let has_turn = std::mem::take(&mut self.schedule.has_turn);
         let requested = !self.requests.is_empty();
         let paused = tick < self.schedule.retry_after && !requested;
         // If every snapshot fails, a checkpoint between two attempts still compacts the log.
         let checkpoints_between = core.uses_checkpoints() && !self.checkpoint.was_last;
-        if self.capturing || (paused && !checkpoints_between) {
+        if self.capturing || self.unrecorded.is_some() || (paused && !checkpoints_between) {
             return;
         }
         // Ask nothing of a Store whose disk is full: a database may write even to begin a snapshot.
@@ -66,8 +64,11 @@ impl Snapshots {
         if core.soundness.replies.is_checking() {
             return;
         }
-        if core.soundness.replies.keeps_history() && !self.is_requested_for(Purpose::Resync) {
-            return self.refuse_requests(KEEPS_HISTORY);
+        if core.soundness.replies.keeps_history() {
+            self.refuse_lasting();
+            if self.requests.is_empty() {
+                return self.on_not_due(core);
+            }
         }
         let newest = self.newest.max(core.compacted());
         let pressed = self.is_under_pressure(core);

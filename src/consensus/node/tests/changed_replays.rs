@@ -5,7 +5,7 @@ use crate::call::reply::reply;
 use crate::config::Checks;
 use crate::consensus::node::event::{Event, Purpose};
 use crate::error::Result;
-use crate::types::{Index, NodeId};
+use crate::types::{Index, NodeId, SnapshotMeta};
 
 /// A cluster of version 0 that has applied "delete" at the returned index.
 fn with_history(nodes: u64, is_durable: bool) -> (Cluster, Index) {
@@ -41,9 +41,13 @@ fn reports(c: &mut Cluster, id: NodeId) -> bool {
 }
 
 fn snapshot(c: &mut Cluster, id: NodeId) -> Result<()> {
+    file_for(c, id, Purpose::Rewrite).map(drop)
+}
+
+fn file_for(c: &mut Cluster, id: NodeId, purpose: Purpose) -> Result<SnapshotMeta> {
     let (reply, mut waiter) = reply(None);
-    c.event(id, Event::Snapshot { purpose: Purpose::Rewrite, reply });
-    waiter.answer().expect("an answer").map(drop)
+    c.event(id, Event::Snapshot { purpose, reply });
+    waiter.answer().expect("an answer")
 }
 
 #[test]
@@ -98,17 +102,39 @@ fn r57_upgraded_members_outvote_no_other_and_keep_serving_until_they_consent() {
 
 #[test]
 fn r57_an_upgraded_member_that_has_missed_the_entry_is_no_witness() {
-    let (mut c, _) = with_history(3, false);
-    (1..=3).for_each(|id| snapshot(&mut c, id).expect("a snapshot"));
-    c.crash(2);
-    delete(&mut c);
-    run(&mut c, 2, 1, "delete");
-    c.tick_all(30);
-    c.restart(2);
-    run(&mut c, 3, 1, "delete");
-    c.tick_all(100);
-    assert_eq!(c.machines[&2].store.state, c.machines[&3].store.state);
-    assert!(reports(&mut c, 3));
+    for (version, is_slow) in [(1, false), (0, false), (0, true)] {
+        let (mut c, _) = with_history(3, false);
+        (1..=3).for_each(|id| snapshot(&mut c, id).expect("a snapshot"));
+        c.machines.values_mut().for_each(|machine| machine.store.is_slow = is_slow);
+        c.crash(2);
+        delete(&mut c);
+        run(&mut c, 2, version, "delete");
+        c.tick_all(30);
+        c.restart(2);
+        run(&mut c, 3, version, "delete");
+        c.tick_all(100);
+        assert_eq!(c.machines[&2].store.state, c.machines[&3].store.state);
+        assert!(reports(&mut c, 3), "{version} {is_slow}");
+    }
+}
+
+#[test]
+fn r57_a_backup_or_a_failed_resync_leaves_the_way_back_open() {
+    let (mut c, _) = with_history(1, false);
+    let old = file_for(&mut c, 1, Purpose::Rewrite).expect("a snapshot").position;
+    let index = delete(&mut c);
+    let state = c.at(1).store.state.clone();
+    for (purpose, ticks) in [(Purpose::Backup, 11), (Purpose::Resync, 11), (Purpose::Resync, 0)] {
+        run(&mut c, 1, 1, "delete");
+        assert!(reports(&mut c, 1));
+        let new = file_for(&mut c, 1, purpose).expect("a file").position;
+        assert!(new.index >= index);
+        c.tick_all(ticks);
+        assert_eq!([old, new].map(|at| c.at(1).disk.file(at).is_some()), [true, ticks == 0]);
+        run(&mut c, 1, 0, "");
+        assert!(!reports(&mut c, 1));
+        assert_eq!(c.at(1).store.state, state);
+    }
 }
 
 #[test]

@@ -90,7 +90,12 @@ impl Leader {
         let reports = verdict.changed_replays.iter_mut();
         for report in reports.filter(|report| round.replays.contains(&report.run)) {
             let mut equal = groups.iter().filter(|group| group.contains(&report.id)).flatten();
-            report.is_cleared |= equal.any(|id| self.witness(*id, report.run).is_some());
+            let witness = |id: &_| self.witness(*id, report.run);
+            // If the version was not raised, a member that has lagged may know only the new rule.
+            let is_disputed = report.given_by == report.replayed_by
+                && self.members.keys().filter_map(witness).any(|w| !w.has_same_replies);
+            let confirms = |id| witness(id).is_some_and(|w| !(is_disputed && w.has_same_replies));
+            report.is_cleared |= equal.any(confirms);
         }
     }
 
