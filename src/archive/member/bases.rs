@@ -76,7 +76,7 @@ impl Member {
         let replica = lock(&self.tails).all.get(&id.number).and_then(|tail| tail.replica.upgrade());
         let replica = Mailbox::new(replica.ok_or(Error::ShuttingDown)?);
         let differed = lock(&self.differed).get(&id.number).copied().unwrap_or(0);
-        let reader = replica.open_backup().await?;
+        let reader = replica.open_base().await?;
         let (Position { index, term }, size) = (reader.meta().position, reader.file_len());
         // The agreed time may be ahead of this clock.
         let agreed = lock(&self.tails).all.get(&id.number).map_or(0, |tail| tail.time);

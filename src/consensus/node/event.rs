@@ -151,10 +151,12 @@ impl Event {
 pub(crate) enum Purpose {
     /// To read the file.
     Backup,
+    /// For the archive, which must not get the results of a changed replay (R57).
+    #[cfg(feature = "archive")]
+    Base,
     /// To store the state as this program writes it, so no file of an earlier run or a peer will do.
     Rewrite,
-    /// For a resync, which the operator has chosen over the old snapshot (R57). It moves no
-    /// leadership, because its target must not lead (R34).
+    /// For a resync. It moves no leadership, because its target must not lead (R34).
     Resync,
 }
 

@@ -49,7 +49,7 @@ impl<M: StateMachine, C: Codec> Store for Machine<M, C> {
             }));
         }
         let encoded = encode_state::<M, C>(&state.machine).map_err(Error::fatal)?;
-        self.extent.set_size(encoded.size());
+        self.extent.set_size(&state.machine, encoded.size());
         Ok(Capture::checked(Some(encoded.size()), move |out, protocol| {
             write_state::<M, C>(encoded, out, protocol)
         }))

@@ -307,6 +307,7 @@ impl<M: StateMachine, C: Codec> Machine<M, C> {
     /// Replaces the state, and its index if that is known.
     async fn replace(&mut self, snapshot: &[u8], index: Option<Index>) -> Result<()> {
         let (state, mut dropped) = decode_noting::<M, C>(snapshot).map_err(undecodable)?;
+        self.extent.set_size(&state, snapshot.len() as u64);
         {
             let mut writer = self.state.readers.writer();
             let mut applied = writer.lock(&self.state.lock).await;
@@ -316,7 +317,6 @@ impl<M: StateMachine, C: Codec> Machine<M, C> {
             applied.index = index.unwrap_or(applied.index);
         }
         self.journal = Journal::default();
-        self.extent.set_size(snapshot.len() as u64);
         self.state.lock.clear_poison();
         if !dropped.is_empty() {
             // A field that this program writes too is not lost. If the state cannot be encoded,

@@ -185,7 +185,7 @@ fn r34_a_leader_in_the_minority_is_no_source() {
     let known = |majority: &[NodeId]| Difference { majority: majority.to_vec(), ..<_>::default() };
     assert_eq!(sources(None, 3, 1).expect("the leader"), [1]);
     assert_eq!(sources(Some(&known(&[2, 4, 5])), 3, 1).expect("a majority"), [2, 4, 5]);
-    assert_eq!(sources(Some(&known(&[2, 4, 5])), 2, 5).expect("a majority"), [5, 4]);
+    assert_eq!(sources(Some(&known(&[2, 4, 5])), 2, 4).expect("a majority"), [5, 4]);
     let refusal = sources(Some(&known(&[])), 3, 1).expect_err("no majority");
     assert!(refusal.to_string().contains("resync_from"), "{refusal}");
 }
