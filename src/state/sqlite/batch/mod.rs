@@ -36,7 +36,7 @@ pub(crate) struct Batch<'a, M> {
     format: Rules,
     /// The errors of the last call that may be faults of this replica.
     doubts: Vec<(Cause, String)>,
-    /// Whether a conflict with `ROLLBACK` has ended the transaction.
+    /// Whether the transaction must not commit, as after a conflict with `ROLLBACK`.
     pub(super) is_aborted: bool,
     /// Whether the cause of the last refusal is repaired.
     pub(super) is_repaired: bool,
@@ -176,6 +176,7 @@ impl<'a, M: StateMachine> Batch<'a, M> {
         self.stop_merges()?;
         run(self.db()?, "SAVEPOINT raftline_command -- library", [])?;
         self.reset_counters()?;
+        let had_overwritten = self.writer.shared.space.has_overwritten();
         let result = self.metered(work);
         let db = &self.writer.db;
         match &result {
@@ -187,7 +188,13 @@ impl<'a, M: StateMachine> Batch<'a, M> {
             }
             Err(_) => return result,
         }
-        self.verify_doubts().and(result)
+        self.verify_doubts()?;
+        // If a savepoint undoes the first overwritten frame, older versions of SQLite, such as 3.46,
+        // omit the checksums of the next ones. A crash would lose all later commits, synced or not.
+        if result.is_err() && !had_overwritten && !self.is_repaired {
+            self.is_aborted |= self.writer.shared.space.has_overwritten();
+        }
+        result
     }
 
     fn reset_counters(&mut self) -> Result<()> {
