@@ -189,10 +189,12 @@ impl<M: StateMachine> Writer<M> {
         self.limit_wal()
     }
 
-    /// Gives back the WAL, and the free pages if the disk is tight.
+    /// Gives back a large WAL. If the disk is tight, also a small one and the free pages.
     pub(super) fn release_space(&mut self) -> Result<(), BoxError> {
-        self.empty_wal()?;
         let free = self.measure()?;
+        if self.shared.space.has_large_wal() || self.shared.space.is_wal_in_the_way() {
+            self.empty_wal()?;
+        }
         self.vacuum_if_tight(free)
     }
 

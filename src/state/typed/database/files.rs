@@ -116,7 +116,9 @@ impl<T: Backend> Closable for Files<T> {
             self.release(Some(writer));
             return Err(error);
         }
-        (*state, *lock(&self.writer)) = (State::Open, Some(writer));
+        *state = State::Open;
+        // A close on a full disk leaves the WAL behind.
+        self.on_used(lock(&self.writer).insert(writer));
         Ok(())
     }
 

@@ -35,7 +35,7 @@ use crate::config::{Config, Durability};
 use crate::error::{Error, Result};
 use crate::raft::Raft;
 use crate::state::typed::Handle;
-use crate::storage::vfs::{RealVfs, Vfs};
+use crate::storage::vfs::{RealVfs, Vfs, is_full};
 use crate::store::Command;
 use crate::store::demands::Demands;
 use crate::store::digest::{DigestView, Internals, ReplyDigests};
@@ -82,6 +82,9 @@ pub struct Database<T: Backend, C = MessagePack> {
 /// Creates the directory of a database and its parents, for their owner only.
 pub(crate) fn create_directory(directory: &Path) -> Result<()> {
     RealVfs.create_dir_all(directory).map_err(|error| {
+        if is_full(&error) {
+            return OutOfSpace::default().into();
+        }
         Error::fatal(format!("cannot create the directory {}: {error}", directory.display()))
     })
 }
