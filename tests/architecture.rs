@@ -281,13 +281,14 @@ fn no_test_waits_by_the_clock_or_is_skipped() {
     for source in sources_in("tests").iter().chain(library()) {
         for word in ["thread::sleep", "#[ignore]"] {
             // A restore waits for the clock that numbers terms, Windows for a virus scanner, a
-            // digest for its rate limit, and a database for descriptors or its WAL.
+            // digest for its rate limit, and a database for descriptors, its WAL or its readers.
             let waits = [
                 "offline/numbering.rs",
                 "vfs/real/busy.rs",
                 "applier/digest.rs",
                 "database/budget.rs",
                 "database/reads.rs",
+                "redb/space/mod.rs",
             ];
             let is_exempt =
                 word == "thread::sleep" && waits.iter().any(|w| source.name.ends_with(w));

@@ -59,7 +59,7 @@ pub(crate) struct Situation {
 }
 
 impl Situation {
-    /// Whether the entry can never be refused, as if a member has applied it or may have.
+    /// Whether the entry can never be refused, as when a member has applied it or may have.
     pub(crate) fn is_obligatory(&self, own: Option<Lack>) -> bool {
         let is_unsure = |lack: Option<Lack>| lack.is_some_and(|lack| !lack.is_unapplied);
         let mut answers = self.others.iter().filter_map(|(_, answer)| answer.as_ref());

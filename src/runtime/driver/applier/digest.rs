@@ -90,9 +90,10 @@ impl<S: Store> Task<S> {
         if Arc::strong_count(&self.digests.0) > MAX_RUNNING {
             return Err(Digested::Failed("the views of earlier comparisons hang".to_owned()));
         }
-        // A database may need disk space even to create a view.
-        if let Some(reason) = self.shared.disk.lack() {
-            return Err(Digested::Failed(reason));
+        // A database may need disk space even to create a view. A full disk has an alarm of its own,
+        // which clears as soon as there is room.
+        if self.shared.disk.lack().is_some() {
+            return Err(Digested::Superseded);
         }
         let shared = self.shared.clone();
         let is_outdated = move || {
@@ -105,7 +106,9 @@ impl<S: Store> Task<S> {
         });
         match self.shared.slow_calls.watch("digest", round.index, 0, call).await {
             Ok(Ok(view)) => view.ok_or(Digested::Unsupported),
-            Ok(Err(_)) if is_outdated() => Err(Digested::Superseded),
+            Ok(Err(error)) if is_outdated() || self.lack_in(&error).is_some() => {
+                Err(Digested::Superseded)
+            }
             Ok(Err(error)) => Err(Digested::Failed(reason_of(error))),
             Err(panic) => Err(Digested::Failed(panicked("digest", &*panic))),
         }
