@@ -144,6 +144,9 @@ pub struct Report {
     /// The version of SQLite, such as 3037002, if the member keeps a state in it.
     #[prost(uint32, tag = "7")]
     pub sqlite: u32,
+    /// The free bytes on the disk of the member's database, if they are less than its reserve.
+    #[prost(uint64, optional, tag = "8")]
+    pub store_free: ::core::option::Option<u64>,
 }
 /// The problems that a leader has found. Heartbeats carry them, so every member reports them.
 #[derive(Clone, PartialEq, ::prost::Message)]

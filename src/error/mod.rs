@@ -112,7 +112,7 @@ pub enum Error {
     /// back. That is not retryable: split the command, or enlarge the disks.
     #[error("{}", disk_full(*.node, *.free, *.reserve))]
     DiskFull {
-        /// The leader, or 0 for all members.
+        /// The leader, a voter that it needs for a quorum, or 0 for all members.
         node: NodeId,
         /// Bytes that its log can still write.
         free: u64,

@@ -8,7 +8,7 @@ use super::envelope::{self, Decision};
 use super::event::Proposal;
 use crate::base::protocol::REFUSALS;
 use crate::storage::log::FreeSpace;
-use crate::types::{Index, Position};
+use crate::types::{Index, NodeId, Position};
 
 /// For how many election timeouts a node remembers a command that did not fit on its disk.
 const REFUSAL_TIMEOUTS: u64 = 60;
@@ -60,7 +60,21 @@ pub(super) fn record_refusal(core: &mut Core, size: u64) {
 pub(super) fn refuses(core: &Core, size: u64) -> bool {
     let space = remaining_after(core, size);
     let is_short = if core.hosting.is_catalogue { space.is_exhausted() } else { space.is_low() };
-    is_short || core.disk.store_wait.is_overdue
+    is_short || core.disk.store_wait.is_overdue || short_voter(core).is_some()
+}
+
+/// A voter and its free bytes, if there is no quorum without the databases that are short of space.
+/// A leader with more space would fill their reserves, and then could not commit a delete.
+pub(super) fn short_voter(core: &Core) -> Option<(NodeId, u64)> {
+    core.disk.resources.store?;
+    let free = |id| {
+        let received = core.peers[id].report.as_ref()?;
+        // A sleeping group does not tick.
+        let age = core.clock.abs_diff(received.clock);
+        received.report.store_free.filter(|_| age < core.limits.millis(core.limits.election_tick))
+    };
+    let short = core.incoming_voters().iter().find_map(|id| Some((free(*id)?, core.node_of(*id))));
+    short.filter(|_| !core.is_quorum(|id| free(id).is_none())).map(|(free, node)| (node, free))
 }
 
 /// Whether this command frees space, and fits into the part of the reserve that followers use too.

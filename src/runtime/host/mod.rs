@@ -52,6 +52,8 @@ pub(crate) struct Host {
     pub(crate) bootstrap: BootstrapInbox,
     /// Whether this node is one of `Groups`, which shares no cluster and no directory with a `Raft`.
     pub(crate) has_groups: AtomicBool,
+    /// Whether one of those groups has had its state in a database on this node.
+    pub(crate) has_databases: AtomicBool,
     /// Whether it is still loading the replicas of its further groups.
     pub(crate) is_loading: AtomicBool,
     pub(crate) rates: pace::Rates,
@@ -79,6 +81,7 @@ impl Host {
             scope: Scope::new(Arc::new(config), logger),
             bootstrap: BootstrapInbox::default(),
             has_groups: AtomicBool::new(false),
+            has_databases: AtomicBool::new(false),
             is_loading: AtomicBool::new(false),
             refusal: Mutex::default(),
             refuses_calls: AtomicBool::new(false),

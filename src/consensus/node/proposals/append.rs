@@ -155,7 +155,9 @@ impl Proposals {
     /// Handles low disk space: refuses the first queued proposal, because its `size` does not fit
     /// on the disk.
     fn refuse_for_space(&mut self, core: &mut Core, size: u64) {
-        let (node, FreeSpace { free, reserve }) = (core.identity.node_id, core.disk.space);
+        let FreeSpace { free, reserve } = core.disk.space;
+        let other = backpressure::short_voter(core).filter(|_| !core.disk.is_low());
+        let (node, free) = other.unwrap_or((core.identity.node_id, free));
         let error = || Error::DiskFull { node, free, reserve };
         if backpressure::refuses(core, 0) {
             return self.refuse_first(1, error);

@@ -136,7 +136,12 @@ impl Snapshots {
             true => core.disk.space.free > self.newest_size || core.uses_checkpoints(),
             false => !self.failure.is_empty() && !core.uses_checkpoints(),
         };
-        helps && core.tick >= self.schedule.pressure_after
+        // A checkpoint is cheap, so it does not pause while the log takes the reserve.
+        let has_grown = || {
+            let bytes = core.bytes_emitted_after(self.newest.max(core.compacted()));
+            core.uses_checkpoints() && bytes > core.config.disk_reserve / 8
+        };
+        helps && (core.tick >= self.schedule.pressure_after || has_grown())
     }
 
     /// Whether a periodic snapshot or checkpoint is due above the one at `newest`.

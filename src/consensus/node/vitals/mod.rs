@@ -121,6 +121,12 @@ impl Vitals {
             slow_snapshot: core.store.slow_snapshot || core.store.slow_digest,
             snapshot: core.cache().snapshot_meta().map_or(0, |meta| meta.position.index),
             sqlite: core.database.sqlite,
+            store_free: core
+                .disk
+                .resources
+                .store
+                .filter(|space| space.is_low())
+                .map(|space| space.free),
         })
     }
 

@@ -4,16 +4,27 @@
 //! Queued bytes count as written, so that a fast leader never accepts more than fits while a write
 //! is in progress. Writes of other programs are noticed at the next poll.
 
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use crate::base::system;
-use crate::storage::log::{FreeSpace, MAX_WRITE_BYTES};
+use crate::error::StorageError;
+use crate::runtime::host::Host;
+use crate::storage::log::{FreeSpace, LogStorage, MAX_WRITE_BYTES};
 
 /// How often the free disk space is polled while the log is being written.
 pub(super) const BUSY_INTERVAL: Duration = Duration::from_secs(1);
 /// The polling interval of an idle log. Other programs can fill the disk, and the node's health
 /// must show that.
 const IDLE_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Polls the log. From the first group in a database on, its files leave the reserve to those.
+pub(super) fn room(log: &mut dyn LogStorage, host: &Host) -> Result<Option<u64>, StorageError> {
+    if host.has_databases.load(Ordering::Relaxed) {
+        log.leave_free(host.config.disk_reserve);
+    }
+    log.room()
+}
 
 #[derive(Debug, Default)]
 pub(super) struct Gauge {

@@ -28,7 +28,7 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::oneshot;
 
-use self::gauge::Gauge;
+use self::gauge::{Gauge, room};
 use self::writer::Writer;
 use super::replica_handle::ReplicaHandle;
 use super::resources::Monitor;
@@ -301,7 +301,7 @@ impl LogQueue {
             contained(|| {
                 let timing = &self.group.metrics().log_write;
                 let took = writer.write(&mut jobs)?.inspect(|took| timing.record(*took));
-                let found = if is_due { Some(writer.log.room()?) } else { None };
+                let found = is_due.then(|| room(&mut *writer.log, &self.group.host)).transpose()?;
                 Ok((took, found, writer.spare.take()))
             })
         };
@@ -346,8 +346,9 @@ impl LogQueue {
             state.writing = true;
             state.gauge.taken();
         }
+        let host = &self.group.host;
         let found =
-            contained(|| self.writer().as_mut().map_or(Ok(None), |writer| writer.log.room()));
+            contained(|| self.writer().as_mut().map_or(Ok(None), |w| room(&mut *w.log, host)));
         let mut state = self.lock();
         state.writing = false;
         let room = state.gauge.record_poll(found?);

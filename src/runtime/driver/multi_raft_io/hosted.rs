@@ -2,7 +2,7 @@
 
 use std::any::Any;
 use std::fmt;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
@@ -164,6 +164,7 @@ impl Hub {
         *lock(&group.lane) = Some(lane.clone());
         let disk = StoreDisk::of(&store, &snapshots, group.config.disk_reserve);
         let volume = self.disks.add(id.group, &disk);
+        self.host.has_databases.fetch_or(disk.is_watched(), Ordering::Relaxed);
         let mut parts = Parts::new(&group, (snapshots, disk), lane, self.turns.clone());
         parts.files = Some(files.clone());
         let applying = parts.apply.start_in(&self.stores, store, origin, attached.holds.clone());
