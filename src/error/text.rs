@@ -17,7 +17,7 @@ pub(super) fn disk_full(node: NodeId, free: u64, reserve: u64) -> String {
         );
     }
     format!(
-        "the disk of node {node} is nearly full and has no space for this command: its \
+        "the disk of node {node} is nearly full and has no space for this command or an earlier one: its \
          log can write {free} more bytes, and keeps {reserve} bytes in reserve \
          (Config::disk_reserve). Free some space there, or transfer leadership to a node that has more"
     )

@@ -85,7 +85,7 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
         code: "store-disk-full",
         level: Level::Unavailable,
         summary: "the disk of the Store is full",
-        remedy: "free some space on that disk, or enlarge it",
+        remedy: "free some space on that disk, or enlarge it; a restart does not help: docs/operations.md",
         command: None,
     },
     Wording {

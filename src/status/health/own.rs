@@ -99,7 +99,7 @@ fn store(s: &Status, health: &mut HealthReport) {
                  {commit} entries"
             ),
             "find out what Store::apply waits for, such as a lock, a lost mount or a slow call; \
-             if it stays blocked, restart the process",
+             unless it waits for disk space, restart the process if it stays blocked",
         ),
     };
     health.problems.insert(0, Finding::new(Cause::StoreBehind, s.id, what, remedy));

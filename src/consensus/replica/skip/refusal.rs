@@ -81,7 +81,7 @@ impl Situation {
         for (node, answer) in &self.others {
             let lack = match answer {
                 None if zoo::has(Bug::RefusedWithoutAll) => continue,
-                None => Err("does not answer, and may have applied it"),
+                None => Err("does not answer or was removed, and may have applied it"),
                 Some(standing) if standing.is_past() => Err("has applied it"),
                 Some(standing) => standing.lack.ok_or("may still apply it").and_then(check),
             };
