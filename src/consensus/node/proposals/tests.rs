@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use super::*;
-use crate::call::reply::{Waiter, reply};
+use crate::call::reply::{Reply, Waiter, reply};
 use crate::consensus::node::envelope::{Envelope, commands, open};
+use crate::consensus::node::event::Applied;
 
 fn proposals() -> Proposals {
     Proposals::new(SessionId { origin: 1, start: 1, token: 1 })

@@ -1,5 +1,7 @@
 //! How the task ends, how it warns, and all of it on many threads.
 
+use std::time::Instant;
+
 use super::*;
 
 #[tokio::test(start_paused = true)]

@@ -9,6 +9,7 @@ mod reads;
 mod replaced;
 mod views;
 
+use std::panic::AssertUnwindSafe;
 use std::sync::{Mutex, OnceLock};
 use std::time::Duration;
 
