@@ -74,7 +74,9 @@ pub(super) fn short_voter(core: &Core) -> Option<(NodeId, u64)> {
         received.report.store_free.filter(|_| age < core.limits.millis(core.limits.election_tick))
     };
     let short = core.incoming_voters().iter().find_map(|id| Some((free(*id)?, core.node_of(*id))));
-    short.filter(|_| !core.is_quorum(|id| free(id).is_none())).map(|(free, node)| (node, free))
+    short
+        .filter(|_| !core.is_quorum(|id| core.is_active(id) && free(id).is_none()))
+        .map(|(free, node)| (node, free))
 }
 
 /// Whether this command frees space, and fits into the part of the reserve that followers use too.

@@ -113,7 +113,7 @@ impl Timers {
         if core.protocol() < WAKES {
             return Delay::OldProtocol;
         }
-        if backpressure::remaining_after(core, 0).is_low() || core.disk.out_of_files() {
+        if backpressure::refuses(core, 0) || core.disk.out_of_files() {
             return Delay::NoSpace;
         }
         let barrier = core.last_index();

@@ -139,7 +139,9 @@ impl Snapshots {
         // A checkpoint is cheap, so it does not pause while the log takes the reserve.
         let has_grown = || {
             let bytes = core.bytes_emitted_after(self.newest.max(core.compacted()));
-            core.uses_checkpoints() && bytes > core.config.disk_reserve / 8
+            core.uses_checkpoints()
+                && bytes > core.config.disk_reserve / 8
+                && !self.checkpoint.is_file_in_use(core)
         };
         helps && (core.tick >= self.schedule.pressure_after || has_grown())
     }

@@ -119,6 +119,18 @@ fn r57_an_upgraded_member_that_has_missed_the_entry_is_no_witness() {
 }
 
 #[test]
+fn r57_a_member_that_has_lagged_does_not_clear_the_reports_of_all_others() {
+    let (mut c, _) = with_history(3, false);
+    (1..=3).for_each(|id| snapshot(&mut c, id).expect("a snapshot"));
+    c.crash(2);
+    delete(&mut c);
+    (1..=3).for_each(|id| run(&mut c, id, 0, "delete"));
+    c.tick_all(100);
+    assert_eq!(c.machines[&2].store.state, c.machines[&3].store.state);
+    assert!(reports(&mut c, 1) && reports(&mut c, 3));
+}
+
+#[test]
 fn r57_a_backup_or_a_failed_resync_leaves_the_way_back_open() {
     let (mut c, _) = with_history(1, false);
     let old = file_for(&mut c, 1, Purpose::Rewrite).expect("a snapshot").position;

@@ -15,7 +15,7 @@ use super::comparison::Comparer;
 use super::core::Core;
 use super::event::Links;
 use super::peers::{MAX_LISTED, Received, Versions};
-use super::{clocks, database};
+use super::{backpressure, clocks, database};
 use crate::base::internal::{Attachment, Findings, Range, Report};
 use crate::base::protocol::{VITALS, or_oldest};
 use crate::status::Level;
@@ -176,6 +176,8 @@ impl Vitals {
         }
         if let Some(report) = report {
             core.status_changed |= peer.calls_fail() != report.calls_fail;
+            core.status_changed |=
+                peer.report.as_ref().and_then(|r| r.report.store_free) != report.store_free;
             peer.report = Some(Received { report, tick: core.tick, clock: core.clock });
         }
     }
@@ -218,6 +220,16 @@ impl Vitals {
             kind: Kind::MemberCallsFail,
             node: m.node_id,
             detail: format!("node {} at {} cannot forward calls to the leader", m.node_id, m.addr),
+        }));
+        let short =
+            backpressure::short_voter(core).filter(|_| core.is_leader() && !core.disk.is_low());
+        alarms.extend(short.map(|(node, free)| Alarm {
+            kind: Kind::StoreDiskFull,
+            node,
+            detail: format!(
+                "writes are refused, because the quorum needs node {node}, which has {} KiB free",
+                free >> 10
+            ),
         }));
         alarms
     }

@@ -15,6 +15,7 @@ use crate::consensus::replica::job_queue::skip_covered;
 use crate::consensus::replica::skip::{self, BY_COMMAND};
 use crate::consensus::replica::suspects::Failure;
 use crate::error::Result;
+use crate::storage::log::FreeSpace;
 use crate::store::digest::of_last_batch;
 use crate::store::skipping::resumes;
 use crate::store::space::{OutOfSpace, Room};
@@ -125,13 +126,21 @@ impl<S: Store> Task<S> {
         Ok(count)
     }
 
+    fn frees_space(&self, command: &Command<'_>) -> bool {
+        let is_marked = AssertUnwindSafe(|| self.store.frees_space()(command.data));
+        !command.is_no_op && catch_unwind(is_marked).unwrap_or(false)
+    }
+
     fn set_room(&self, index: Index, batch: &mut [Command<'_>]) {
-        let frees_space = || {
-            let mut due = batch.iter().filter(|command| !command.handling.is_withheld());
-            let all = || due.all(|c| !c.is_no_op && self.store.frees_space()(c.data));
-            catch_unwind(AssertUnwindSafe(all)).unwrap_or(false)
-        };
-        let room = self.space.room(index, frees_space);
+        // The view of a comparison would keep a delete from freeing space.
+        if self.digests.is_running()
+            && self.shared.disk.room().is_some_and(FreeSpace::is_low)
+            && batch.iter().any(|command| self.frees_space(command))
+        {
+            self.digests.cancel();
+        }
+        let is_harmless = |c: &Command<'_>| c.handling.is_withheld() || self.frees_space(c);
+        let room = self.space.room(index, || batch.iter().all(is_harmless));
         if room != Room::Ample {
             batch.iter_mut().for_each(|command| command.room = room);
         }

@@ -6,7 +6,6 @@
 //! - a state without a view is hashed in place. That ends with the term of its round, so that no
 //!   write waits for it on a new leader (R41).
 
-use std::cell::Cell;
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -23,7 +22,6 @@ use crate::consensus::node::event::{Digested, Event};
 use crate::consensus::replica::batch::{panicked, reason_of};
 use crate::error::Error;
 use crate::runtime::host::pace::Pace;
-use crate::storage::log::FreeSpace;
 use crate::store::Store;
 use crate::store::digest::{CANCELS_IN_PLACE, DigestView};
 use crate::types::digest::RoundId;
@@ -37,6 +35,10 @@ const MAX_WAIT: std::time::Duration = std::time::Duration::from_millis(500);
 pub(super) struct Latest(Arc<AtomicU64>);
 
 impl Latest {
+    pub(super) fn is_running(&self) -> bool {
+        Arc::strong_count(&self.0) > 1
+    }
+
     /// Cancels the running digests, and returns the number of the next one.
     pub(super) fn cancel(&self) -> u64 {
         self.0.fetch_add(1, Ordering::Relaxed) + 1
@@ -71,22 +73,15 @@ impl<S: Store> Task<S> {
         };
         let (number, latest) = (self.digests.cancel(), self.digests.0.clone());
         let pace = Pace::new(lock(&self.shared.group.checks).compare_bytes_per_second());
-        let disk = self.shared.disk.clone();
         self.in_background(move |_, group| {
-            let is_cancelled = Cell::new(false);
+            let is_cancelled = || latest.load(Ordering::Relaxed) != number;
             let rest = |bytes| {
                 std::thread::sleep(pace.rest(bytes));
-                // The view of a database keeps deletes from freeing space.
-                if latest.load(Ordering::Relaxed) != number
-                    || disk.room().is_some_and(FreeSpace::is_low)
-                {
-                    is_cancelled.set(true);
-                }
-                if is_cancelled.get() { Err(io::Error::other("cancelled")) } else { Ok(()) }
+                if is_cancelled() { Err(io::Error::other("cancelled")) } else { Ok(()) }
             };
             let digested = match catch_unwind(AssertUnwindSafe(|| view.compute_paced(&rest))) {
                 Ok(Ok(digest)) => Digested::Digest(digest),
-                _ if is_cancelled.get() => Digested::Superseded,
+                _ if is_cancelled() => Digested::Superseded,
                 Ok(Err(error)) => Digested::Failed(reason_of(Error::Fatal(error))),
                 Err(panic) => Digested::Failed(panicked("the Store's view", &*panic)),
             };

@@ -1,6 +1,8 @@
 //! Asks the members about an entry for which the Store has no space, and carries out the steps that
 //! [`Refusals`](crate::consensus::replica::skip::refusal::Refusals) decides on (R58).
 
+use std::time::UNIX_EPOCH;
+
 use slog::warn;
 
 use super::Task;
@@ -18,7 +20,7 @@ use crate::consensus::replica::skip::ALL;
 use crate::consensus::replica::skip::refusal::{Lack, Situation, Step};
 use crate::error::{Error, Result};
 use crate::runtime::driver::replica_handle::ReplicaHandle;
-use crate::store::skipping::Handling;
+use crate::store::skipping::{Handling, WAKE};
 use crate::store::space::Room;
 use crate::store::{Command, Store};
 use crate::types::{Index, NodeId, RaftId};
@@ -64,7 +66,18 @@ impl<S: Store> Task<S> {
         let index = first.context.index;
         let done = self.store.applied_commands().unwrap_or(0);
         let due = rest.iter().find(|c| c.context.offset > done && !c.handling.is_withheld());
+        let is_due = |millis| {
+            first
+                .context
+                .time
+                .duration_since(UNIX_EPOCH)
+                .is_ok_and(|now| now.as_millis() >= u128::from(millis))
+        };
+        let has_woken =
+            done == 0 && !first.waking.is_withheld() && self.deadline.is_some_and(is_due);
         let position = match due {
+            // The wake may have taken the reserve from a delete.
+            Some(_) if has_woken && first.room == Room::Reserve => WAKE,
             Some(due) => named.unwrap_or(if done > 0 { due.context.offset } else { ALL }),
             None => 0,
         };

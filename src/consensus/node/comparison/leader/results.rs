@@ -22,7 +22,7 @@ impl Leader {
         let combined = self.combine(core, verdict, &mut round);
         let is_complete = combined.is_some() || !round.is_declined;
         let (groups, comparison) = combined.unwrap_or(finished);
-        self.clear_replays(verdict, &round, &groups);
+        self.clear_replays(core, verdict, &round, &groups);
         let partial = Partial {
             groups: &groups,
             has_callers: !round.callers.is_empty(),
@@ -86,14 +86,15 @@ impl Leader {
     }
 
     /// Clears the changed replay of each member whose state equals that of a witness (R57).
-    fn clear_replays(&self, verdict: &mut Verdict, round: &Round, groups: &Groups) {
+    fn clear_replays(&self, core: &Core, verdict: &mut Verdict, round: &Round, groups: &Groups) {
         let reports = verdict.changed_replays.iter_mut();
         for report in reports.filter(|report| round.replays.contains(&report.run)) {
             let mut equal = groups.iter().filter(|group| group.contains(&report.id)).flatten();
             let witness = |id: &_| self.witness(*id, report.run);
             // If the version was not raised, a member that has lagged may know only the new rule.
+            let agrees = |id| id == report.id || witness(&id).is_some_and(|w| w.has_same_replies);
             let is_disputed = report.given_by == report.replayed_by
-                && self.members.keys().filter_map(witness).any(|w| !w.has_same_replies);
+                && !core.members().iter().all(|member| agrees(member.raft_id));
             let confirms = |id| witness(id).is_some_and(|w| !(is_disputed && w.has_same_replies));
             report.is_cleared |= equal.any(confirms);
         }
@@ -110,7 +111,11 @@ impl Leader {
     ) {
         let is_refuted = groups.len() == 1 && verdict.is_joined_by(groups);
         let lacks = |why| found.left_out.iter().any(|(_, reason)| *reason == why);
-        let is_missed = lacks(LeftOut::Missed) || (groups.len() < 2 && lacks(LeftOut::TooSlow));
+        // A member with a full disk misses every round, and must not delay what a quorum has shown.
+        let is_proven =
+            groups.len() > 1 && groups.iter().any(|group| core.is_quorum(|id| group.contains(&id)));
+        let is_missed =
+            (lacks(LeftOut::Missed) && !is_proven) || (groups.len() < 2 && lacks(LeftOut::TooSlow));
         if verdict.is_unconfirmed && (is_refuted || is_missed) {
             let longest = LONGEST_PAUSE_TIMEOUTS * core.limits.election_tick;
             self.recheck_after = core.tick + longest.min(PAUSE_FACTOR * took.max(1));
