@@ -186,7 +186,7 @@ impl Life {
         while !self.is_dropping && !self.about.is_void {
             self.starts += 1;
             let recovery = recovery::wanted(&wanted.borrow());
-            let (running, stop) = match self.start(recovery).boxed().await {
+            let (running, stop) = match self.start(recovery, &wanted).boxed().await {
                 Ok(mut running) => {
                     self.shared().pass_versions(self.id.group);
                     self.shared().settle(self.id.group);
@@ -207,8 +207,10 @@ impl Life {
     }
 
     /// Starts the replica, and reports it if that takes long, as when its Store does not open.
-    async fn start(&self, recovery: RaftId) -> Result<Running> {
-        let (shared, mut start) = (self.shared(), std::pin::pin!(start::start(self, recovery)));
+    async fn start(&self, recovery: RaftId, wanted: &watch::Receiver<Wanted>) -> Result<Running> {
+        let shared = self.shared();
+        let is_dropped = || matches!(*wanted.borrow(), Wanted::Drop { .. });
+        let mut start = std::pin::pin!(start::start(self, recovery, is_dropped));
         let patience = shared.config.election_timeout() * START_TIMEOUTS;
         if let Ok(started) = tokio::time::timeout(patience, &mut start).await {
             return started;

@@ -45,7 +45,11 @@ const START_BITS: u32 = 16;
 
 /// Starts the replica, once it is its turn. `recovery` is that of `Wanted::Run`. It waits for
 /// disk space (R58), unless a caller waits for its backup to be read.
-pub(super) async fn start(life: &Life, recovery: RaftId) -> Result<Running> {
+pub(super) async fn start(
+    life: &Life,
+    recovery: RaftId,
+    is_dropped: impl Fn() -> bool,
+) -> Result<Running> {
     let shared = life.shared();
     loop {
         let mut took_backup = false;
@@ -56,7 +60,7 @@ pub(super) async fn start(life: &Life, recovery: RaftId) -> Result<Running> {
         let cause = format!("it starts once its disk has space ({error})");
         shared.hub.census.report(life.id.group, Level::Unavailable, cause);
         sleep(shared.config.election_timeout()).await;
-        if shared.hub.host.phase() >= Phase::Stopping {
+        if shared.hub.host.phase() >= Phase::Stopping || is_dropped() {
             return Err(error);
         }
     }
