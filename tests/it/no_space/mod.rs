@@ -1,7 +1,10 @@
 //! Databases whose writes do not fit on their disks (R58).
 
+mod archive;
+mod groups;
 mod own_store;
 mod rows;
+mod wakes;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -22,6 +25,12 @@ const RESERVE: u64 = 4 << 20;
 /// With this much free space, small rows fit, and a huge one does not.
 const TIGHT: u64 = 10 << 20;
 const HUGE: u32 = 12_000_000;
+/// With this much free space, small rows fit, and a large one does not.
+const ABOVE_RESERVE: u64 = RESERVE + (256 << 10);
+/// With this much, only deletes are accepted. Their entry has room for one large row.
+const BELOW_RESERVE: u64 = RESERVE - (256 << 10);
+/// SQLite needs this twice: in the WAL, and in the database.
+const LARGE: u32 = 1_000_000;
 const AMPLE: u64 = 1 << 40;
 
 fn put(name: &str, size: u32) -> Put {
@@ -175,6 +184,29 @@ async fn r58_a_replica_waits_for_room_if_another_has_applied_the_command() {
     site.node(2).mailbox().reports("node 1 has applied it").await;
     site.set_free(AMPLE);
     site.assert_rows(&["a", "huge"]).await;
+    site.stop_all().await;
+}
+
+#[tokio::test]
+async fn r19_a_leader_with_room_takes_only_deletes_while_its_followers_are_short() {
+    let mut site = Site::<Sqlite<Rows>>::new(3).await;
+    (2..=3).for_each(|id| set_free_space(&site.database(id), BELOW_RESERVE));
+    // Any other leader hands over to this node.
+    let leader = site.node(1);
+    // On a busy machine, the reports of the followers can expire before the write arrives.
+    for attempt in 1.. {
+        let status = leader.mailbox().reports("the quorum needs node").await;
+        assert_contains(status.health, &["store-disk-full", "writes are refused", "KiB free"]);
+        match leader.propose(put("a", 2)).await {
+            Err(Error::DiskFull { node: 2 | 3, free: 1..=BELOW_RESERVE, .. }) => break,
+            other => assert!(attempt < 3, "{other:?}"),
+        }
+    }
+    leader.propose_once("delete", put("a", 0)).await.unwrap();
+    site.assert_rows(&[]).await;
+    set_free_space(&site.database(2), TIGHT);
+    leader.mailbox().until(|status| !status.health.contains("the quorum needs node")).await;
+    site.write(put("b", 1)).await.unwrap();
     site.stop_all().await;
 }
 

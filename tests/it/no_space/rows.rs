@@ -1,7 +1,7 @@
 //! The same table as a state machine in SQLite and in redb.
 
 use std::path::Path;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use raftline::redb::{AnyTable, ReadTransaction, ReadableTable, Redb, TableDefinition};
 use raftline::sqlite::Sqlite;
@@ -10,13 +10,24 @@ use raftline::typed::{Handle, Queryable};
 use raftline::{Config, Context, Raft, Result, redb, sqlite};
 use tokio::task::JoinHandle;
 
-use super::HUGE;
+use super::{HUGE, LARGE};
 use crate::support::{addrs, logger};
 
 const ROWS: TableDefinition<&str, &[u8]> = TableDefinition::new("rows");
 const FIRST: (u32, &str) = (1, "CREATE TABLE rows(name TEXT PRIMARY KEY, data BLOB)");
 /// While a row has this name, a wake is due, which replaces it by a huge row `woken`.
 pub(super) const TIMER: &str = "timer";
+/// Like [`TIMER`], with a large row.
+pub(super) const LARGE_TIMER: &str = "large-timer";
+/// Like [`TIMER`], with a small row.
+pub(super) const SMALL_TIMER: &str = "small-timer";
+/// A timer whose wake panics.
+pub(super) const POISON: &str = "poison";
+/// The timers in the order of their deadlines, and the size that each one writes.
+const TIMERS: [(&str, u32); 4] =
+    [(TIMER, HUGE), (LARGE_TIMER, LARGE), (POISON, 0), (SMALL_TIMER, 1)];
+/// In SQLite, the delete of this row writes a large row `tombstone`.
+pub(super) const COSTLY: &str = "costly";
 
 /// A name and the size of its row. 0 deletes the row.
 pub(super) type Put = (String, u32);
@@ -61,6 +72,14 @@ impl Table for Redb<Rows> {
     start!(redb::open);
 }
 
+impl<const RELEASE: u32> Rows<RELEASE> {
+    /// The position in [`TIMERS`] of the first one that is set.
+    fn next_timer(&self, tx: &sqlite::Transaction) -> Result<Option<usize>> {
+        let names = sqlite::Queries::query(self, tx, ())?;
+        Ok(TIMERS.iter().position(|(timer, _)| names.iter().any(|name| name == timer)))
+    }
+}
+
 impl<const RELEASE: u32> sqlite::StateMachine for Rows<RELEASE> {
     type Command = Put;
     type Reply = String;
@@ -70,6 +89,9 @@ impl<const RELEASE: u32> sqlite::StateMachine for Rows<RELEASE> {
     };
 
     fn apply(&self, tx: &sqlite::Transaction, (name, size): Put, _: &Context) -> Result<String> {
+        if name == COSTLY && size == 0 {
+            tx.execute("REPLACE INTO rows VALUES('tombstone', zeroblob(?))", [LARGE])?;
+        }
         match size {
             0 => tx.execute("DELETE FROM rows WHERE name = ?", [&name])?,
             _ => tx.execute("REPLACE INTO rows VALUES(?, zeroblob(?))", (&name, size))?,
@@ -82,13 +104,14 @@ impl<const RELEASE: u32> sqlite::StateMachine for Rows<RELEASE> {
     }
 
     fn next_wake(&self, tx: &sqlite::Transaction) -> Result<Option<SystemTime>> {
-        let is_due = sqlite::Queries::query(self, tx, ())?.iter().any(|name| name == TIMER);
-        Ok(is_due.then_some(SystemTime::UNIX_EPOCH))
+        Ok(self.next_timer(tx)?.map(|at| SystemTime::UNIX_EPOCH + Duration::from_secs(at as u64)))
     }
 
     fn wake(&self, tx: &sqlite::Transaction, context: &Context) -> Result<Option<String>> {
-        sqlite::StateMachine::apply(self, tx, (TIMER.to_owned(), 0), context)?;
-        sqlite::StateMachine::apply(self, tx, ("woken".to_owned(), HUGE), context).map(Some)
+        let (timer, size) = TIMERS[self.next_timer(tx)?.unwrap()];
+        assert_ne!(timer, POISON);
+        sqlite::StateMachine::apply(self, tx, (timer.to_owned(), 0), context)?;
+        sqlite::StateMachine::apply(self, tx, ("woken".to_owned(), size), context).map(Some)
     }
 }
 

@@ -1,0 +1,125 @@
+//! A group whose databases lack space.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use futures::future::join_all;
+use raftline::groups::{Cluster, Group};
+use raftline::sqlite::Sqlite;
+use raftline::testing::cluster::addr;
+use raftline::testing::set_free_space;
+use raftline::transport::memory::MemoryNetwork;
+use raftline::{Client, Config, Error, Groups, Index, ServeOptions};
+
+use super::rows::Rows;
+use super::{ABOVE_RESERVE, LARGE, RESERVE, put, retrying};
+use crate::support::{
+    ANY_PORT, Calls, DEADLINE, Running, addrs, assert_contains, assert_err, logger, on_disk,
+    steady, stop_all,
+};
+
+struct Host {
+    running: Running,
+    cluster: Cluster,
+    group: Group<Sqlite<Rows>>,
+    client_addr: String,
+}
+
+impl Host {
+    async fn write(&self, name: &str) {
+        retrying(async || self.group.propose_once(name, put(name, 1)).await).await.unwrap();
+    }
+
+    async fn rows(&self) -> Vec<String> {
+        retrying(async || self.group.query(()).await).await.unwrap()
+    }
+
+    /// The entry for which the replica has no space, once its health names it.
+    async fn waiting_entry(&self) -> Index {
+        let health = self.group.mailbox().unwrap().reports("is not refused").await.health;
+        let (_, rest) = health.split_once("Entry ").unwrap();
+        rest.split(' ').next().unwrap().parse().unwrap()
+    }
+}
+
+/// Starts nodes with the group `k/g`, which holds the row `a` and has no room for a large one.
+async fn start(dir: &Path, count: u64, replicas: usize, protocol: u32) -> Vec<Host> {
+    let network = MemoryNetwork::new(1);
+    let start_host = async |id: u64| {
+        let config = steady(on_disk(dir.join(id.to_string())));
+        let config = Config { disk_reserve: RESERVE, max_protocol: Some(protocol), ..config };
+        let transport = Arc::new(network.endpoint(addr(id)));
+        let node = Groups::with_transport(transport, addr(id), logger(), config).unwrap();
+        let mut node = node.replicas(replicas);
+        let kind = node.sqlite("k", |_| Rows);
+        let served = node.serve_clients(ANY_PORT, ["k"], ServeOptions::default()).unwrap();
+        let cluster = node.cluster();
+        let mailbox = node.mailbox();
+        let task = tokio::spawn(node.start(id, addrs(count)));
+        let running = Running { id, addr: addr(id), mailbox, task };
+        running.voters(count as usize).await;
+        let group = kind.open("g").await.unwrap();
+        Host { running, cluster, group, client_addr: served.to_string() }
+    };
+    let hosts = join_all((1..=count).map(start_host)).await;
+    hosts[0].write("a").await;
+    for host in &hosts {
+        assert_eq!(host.rows().await, ["a"]);
+        if let Ok(replica) = host.group.mailbox() {
+            replica.until(|status| status.protocol == protocol).await;
+            // The directory of the database exists once the replica itself answers.
+            retrying(async || host.group.local()?.query(()).await).await.unwrap();
+        }
+    }
+    assert_eq!(tighten_databases(dir), replicas);
+    hosts
+}
+
+/// Returns how many databases are below this path.
+fn tighten_databases(path: &Path) -> usize {
+    if path.ends_with("store") {
+        set_free_space(path, ABOVE_RESERVE);
+        return 1;
+    }
+    path.read_dir().into_iter().flatten().flatten().map(|e| tighten_databases(&e.path())).sum()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn r58_a_routed_call_and_a_client_get_the_refusal_and_the_group_goes_on() {
+    let dir = tempfile::tempdir().unwrap();
+    let hosts = start(dir.path(), 2, 1, 5).await;
+    let router = hosts.iter().find(|host| host.group.mailbox().is_err()).unwrap();
+    let routed = retrying(async || router.group.propose(put("large", LARGE)).await).await;
+    assert_err!(routed, Error::DiskFull { node: 0, reserve: RESERVE, .. });
+    router.write("b").await;
+
+    let client = Client::<Groups>::new([router.client_addr.as_str()], None).unwrap();
+    let group = client.with_timeout(DEADLINE).kind::<Sqlite<Rows>>("k").open("g").await.unwrap();
+    let refusal = Error::DiskFull { node: 0, free: ABOVE_RESERVE, reserve: RESERVE }.to_string();
+    // A client that has sent the command again cannot know the outcome of its first attempt.
+    let reply = group.propose(put("large", LARGE)).await;
+    let error = assert_err!(reply, Error::DiskFull { node: 0, .. } | Error::Unknown { .. });
+    assert_contains(error, &[&refusal]);
+    group.propose(put("c", 1)).await.unwrap();
+    assert_eq!(router.rows().await, ["a", "b", "c"]);
+    stop_all(hosts.into_iter().map(|host| host.running)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn r35_a_group_skips_an_entry_that_waits_for_space_while_its_nodes_run() {
+    let dir = tempfile::tempdir().unwrap();
+    let hosts = start(dir.path(), 3, 3, 4).await;
+    // An entry that cannot be refused may use the reserve, which would hold a large row.
+    let command = put("larger", 2 * LARGE);
+    let index = tokio::select! {
+        reply = hosts[0].group.propose_once("key", command) => panic!("{reply:?}"),
+        entries = join_all(hosts.iter().map(Host::waiting_entry)) => entries[0],
+    };
+    assert!(hosts[0].cluster.retry("k/g", &[index + 1]).await.unwrap().is_empty());
+    assert_eq!(hosts[0].cluster.retry("k/g", &[index]).await.unwrap().len(), 3);
+    hosts[0].write("b").await;
+    for host in &hosts {
+        assert_eq!(host.rows().await, ["a", "b"]);
+    }
+    stop_all(hosts.into_iter().map(|host| host.running)).await;
+}
