@@ -74,7 +74,8 @@ impl Proposals {
         if may_be_outdated(core) {
             return false;
         }
-        let (node, bound) = (core.identity.node_id, core.config.max_apply_lag);
+        let node = core.identity.node_id;
+        let bound = core.config.max_apply_lag;
         if core.disk.out_of_files() {
             self.refuse_first(usize::MAX, || Error::NotReady {
                 reason: format!(
