@@ -278,6 +278,9 @@ pub struct ChangedReplay {
     /// The leader has found the state of the member to be right.
     #[prost(bool, tag = "8")]
     pub is_cleared: bool,
+    /// An entry above `last` with another reply, if the range has several entries; 0: none is known.
+    #[prost(uint64, tag = "70")]
+    pub later: u64,
 }
 /// The state of a member does not result from the changed replay that has this `run`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

@@ -67,8 +67,8 @@ impl<'de> Deserialize<'de> for End {
     }
 }
 
-/// Lets node 1 lead three nodes until its snapshot is due. It is the only one that takes any.
-async fn make_due(state: Text, bytes: usize, handover: bool) -> Handle<Text> {
+/// Lets node 1 lead three nodes. It is the only one that takes periodic snapshots.
+async fn lead(state: Text, handover: bool) -> Handle<Text> {
     let network = MemoryNetwork::new(1);
     let [first, ..] = [1, 2, 3].map(|id| {
         let later_end = if id == 1 { state.later_end.clone() } else { End(None) };
@@ -82,7 +82,13 @@ async fn make_due(state: Text, bytes: usize, handover: bool) -> Handle<Text> {
     });
     first.mailbox().wait_for(|status| status.health().level == Level::Healthy).await.unwrap();
     first.mailbox().transfer_leadership(1).await.unwrap();
-    first.mailbox().wait_for(|status| status.protocol >= 3).await.unwrap();
+    first.mailbox().wait_for(|status| status.protocol >= 5).await.unwrap();
+    first
+}
+
+/// Lets node 1 lead until its snapshot is due.
+async fn make_due(state: Text, bytes: usize, handover: bool) -> Handle<Text> {
+    let first = lead(state, handover).await;
     first.propose(bytes).await.unwrap();
     while first.read_indexed(|_| ()).await.unwrap().1 <= ENTRIES {
         first.propose(0).await.unwrap();
@@ -117,4 +123,13 @@ async fn r41_the_leader_stays_if_the_state_is_small_or_the_handover_is_off() {
         let node = make_due(Text::default(), bytes, handover).await;
         assert_eq!(leader_after_snapshot(&node).await, 1);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn r41_the_source_of_a_resync_takes_its_snapshot_as_a_follower() {
+    let node = lead(Text::default(), true).await;
+    node.propose(LARGE).await.unwrap();
+    let mailbox = node.mailbox();
+    assert_eq!(mailbox.resync(2).await.unwrap().source, 1);
+    assert_eq!(mailbox.status().await.unwrap().leader_id, 3);
 }

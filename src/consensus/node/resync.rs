@@ -183,7 +183,7 @@ pub(crate) fn sources(
         Some(difference) => difference.majority.clone(),
     };
     sources.retain(|source| *source != node && *source != 0);
-    // The leader comes last, because writes may wait for its snapshot (R41).
+    // The leader comes last, because its snapshot may need a transfer (R41).
     sources.order_by_key(|source| *source == leader);
     Ok(sources)
 }

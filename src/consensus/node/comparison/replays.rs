@@ -169,9 +169,10 @@ impl Core {
 }
 
 fn describe(report: &ChangedReplay) -> String {
-    let ChangedReplay { first, last, given_by, replayed_by, .. } = report;
+    let ChangedReplay { first, last, later, given_by, replayed_by, .. } = report;
     let entries = match first == last {
         true => format!("entry {first}"),
+        false if *later > 0 => format!("some of the entries {first} to {last}, and entry {later},"),
         false => format!("some of the entries {first} to {last}"),
     };
     format!(

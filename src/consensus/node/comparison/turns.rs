@@ -4,8 +4,9 @@
 //! is compared with the others in the second round. The new leader counts as equal to a member that
 //! it has equalled in the first one.
 //!
-//! Invariant: two rounds only confirm equal states, or a known difference. A new difference is
-//! judged by one round of all members, because no replica that may be the wrong one must take over.
+//! Invariant: a new difference is judged at one index: by a quorum of equal followers, or else by a
+//! round of all members. Two of three voters can only be found equal while the third leads, and the
+//! replica that differs must not take over.
 
 use super::verdict::Groups;
 use super::wire;
@@ -25,6 +26,8 @@ pub(super) enum Next {
     /// The result counts as it is.
     Conclude,
     HandOver,
+    /// A quorum has shown a new difference, and the side of the leader is still unknown.
+    ConcludeAndHandOver,
     /// A round in which the leader takes part.
     Repeat,
 }
@@ -45,13 +48,22 @@ impl Partial<'_> {
         let concerns_leader =
             verdict.is_unconfirmed && groups.len() == 1 && !verdict.is_joined_by(groups);
         let is_for_move = matches!(core.soundness.check, Check::Running(_));
-        let is_routine = !verdict.has_findings() && !is_for_move && !is_second;
+        let is_unplaced =
+            verdict.has_difference() && verdict.class_of(core.raft_id()).is_none() && !is_urgent;
+        let is_routine = (!verdict.has_findings() || is_unplaced) && !is_for_move && !is_second;
         let equal = groups.first().filter(|group| group.len() > 1);
         let may_lead = |id: &RaftId| core.incoming_voters().contains(id) && !core.is_avoided(*id);
         let has_successor = equal.is_some_and(|group| group.iter().any(may_lead))
             && !slow::times_a_silent_voter(core);
         let is_unsettled = is_urgent && verdict.has_difference() && groups.concat().len() < 2;
-        if !verdict.explains(groups) {
+        let is_new = !verdict.explains(groups);
+        if is_new
+            && has_successor
+            && !is_second
+            && equal.is_some_and(|g| is_follower_quorum(core, g))
+        {
+            Next::ConcludeAndHandOver
+        } else if is_new {
             Next::Repeat
         } else if has_successor && (has_callers || concerns_leader || is_routine) {
             Next::HandOver
@@ -61,6 +73,11 @@ impl Partial<'_> {
             Next::Conclude
         }
     }
+}
+
+/// Whether these equal members are a quorum without the leader, which has computed no digest.
+pub(super) fn is_follower_quorum(core: &Core, group: &[RaftId]) -> bool {
+    core.is_quorum(|id| id != core.raft_id() && group.contains(&id))
 }
 
 /// The turn of this node, from the end of its first round until the result of the second.

@@ -235,9 +235,13 @@ impl Replies {
                 let entry = given.locate(replayed);
                 report.first = entry.unwrap_or(given.first);
                 report.last = entry.unwrap_or(given.last);
+                report.later = 0;
                 report.given_by = given.version;
                 self.is_unrecorded = true;
                 report.replayed = Some(Range { after: given.first - 1, ..Range::default() });
+            } else if report.first < report.last && report.later == 0 && !given.matches(replayed) {
+                // Later spans are shorter, so one of them often has a single changed entry.
+                report.later = given.locate(replayed).unwrap_or(0);
             }
             if let Some(range) = &mut report.replayed {
                 range.through = given.last;

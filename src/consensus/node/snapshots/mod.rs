@@ -165,10 +165,6 @@ impl Snapshots {
         }
     }
 
-    fn is_requested_for(&self, wanted: Purpose) -> bool {
-        self.requests.iter().any(|(_, purpose, _)| *purpose == wanted)
-    }
-
     pub(super) fn refuse_requests(&mut self, reason: &str) {
         for (.., reply) in self.requests.drain(..) {
             let reason = format!("no snapshot could be taken: {reason}");

@@ -8,7 +8,6 @@ use super::{RETRY_TIMEOUTS, Snapshots, pins, retention};
 use crate::base::zoo::{self, Bug};
 use crate::consensus::node::core::Core;
 use crate::consensus::node::effect::{Effect, Job};
-use crate::consensus::node::event::Purpose;
 use crate::types::{Index, Position};
 
 /// The minimum time between two snapshots that are taken because the disk is nearly full or the
@@ -81,11 +80,11 @@ impl Snapshots {
         let wanted =
             !paused && core.cache().take_wanted() && core.is_leader() && !lost && !current();
         let resumes = has_turn && emitted >= newest && (lost || !current());
-        let need = if replaces || resumes || (requested && self.is_requested_for(Purpose::Resync)) {
+        let need = if replaces || resumes {
             Some(Need::FileNow)
         } else {
             // The need for a declined snapshot outlasts the leadership, and the caller.
-            let need = if requested { Some(Need::Caller) } else { wanted.then_some(Need::Peer) };
+            let need = self.need_of_callers().or(wanted.then_some(Need::Peer));
             need.or(self.postponed.need)
         };
         // Index 1 is the bootstrap entry. It holds no commands, so it never needs a snapshot.

@@ -16,11 +16,14 @@ use super::{Snapshots, pins};
 use crate::base::protocol::{TURNS_AND_REPLAYS, VITALS};
 use crate::base::zoo::{self, Bug};
 use crate::consensus::node::core::Core;
+use crate::consensus::node::event::Purpose;
 use crate::consensus::node::successor::is_good_choice;
 use crate::types::{Index, Member, MemberRole, RaftId};
 
 /// After this many election timeouts, a declined snapshot is taken even on a leader.
 pub(crate) const WAIT_TIMEOUTS: u64 = 30;
+/// The same for a resync, whose target applies nothing meanwhile.
+const RESYNC_TIMEOUTS: u64 = 3;
 /// The time between two slow snapshots of a node, in election timeouts. Followers that took one
 /// after the other would never be free to take over.
 const REST_TIMEOUTS: u64 = 2;
@@ -45,6 +48,8 @@ pub(super) enum Need {
     /// It cannot wait for a transfer.
     FileNow,
     Caller,
+    /// The Store of the target is paused below this index.
+    Resync(Index),
     /// This leader must send one.
     Peer,
 }
@@ -77,6 +82,13 @@ impl Snapshots {
         self.set_slow(core, Slow::Due { since: core.tick, has_transferred: false });
     }
 
+    /// The need of the callers that wait for a snapshot, if there are any.
+    pub(super) fn need_of_callers(&self) -> Option<Need> {
+        let resync = self.requests.iter().rfind(|(_, purpose, _)| *purpose == Purpose::Resync);
+        let any = self.requests.first().map(|_| Need::Caller);
+        resync.map(|(index, ..)| Need::Resync(*index)).or(any)
+    }
+
     /// Decides about a periodic snapshot that is due above the one at `newest`.
     pub(super) fn turn(&self, core: &Core, newest: Index) -> Turn {
         let can_avoid_leading = core.protocol() >= VITALS
@@ -88,7 +100,11 @@ impl Snapshots {
         if !can_avoid_leading || is_log_full || !self.failure.is_empty() {
             return Turn::Take;
         }
+        let is_for_resync = matches!(self.postponed.need, Some(Need::Resync(_)));
+        let timeouts = if is_for_resync { RESYNC_TIMEOUTS } else { WAIT_TIMEOUTS };
+        let longest = timeouts * core.limits.election_tick;
         match self.slow {
+            Slow::Due { since, .. } if core.tick >= since + longest => Turn::Take,
             Slow::Due { since, has_transferred } if may_take(core, since, has_transferred) => {
                 Turn::Take
             }
@@ -151,7 +167,14 @@ impl Snapshots {
         if is_for_peer && core.incoming_voters().iter().any(|id| will_serve_peer(core, *id)) {
             least = least_for_peer(core);
         }
-        let best = successor(core, |id| snapshot_of(core, id) >= least)?;
+        let accepts = |id| match self.postponed.need {
+            // Neither the target may take over, nor a side that the operator has decided against.
+            Some(Need::Resync(at)) => core.applied_by(id) >= Some(at) && !core.differs_from(id),
+            Some(Need::FileNow | Need::Caller | Need::Peer) | None => {
+                snapshot_of(core, id) >= least
+            }
+        };
+        let best = successor(core, accepts)?;
         *tried = true;
         if is_for_peer {
             self.postponed.for_peer = least_for_peer(core);
@@ -221,9 +244,6 @@ pub(in crate::consensus::node) fn times_a_silent_voter(core: &Core) -> bool {
 
 /// Whether to take a snapshot that the Store has declined at the tick `since`.
 fn may_take(core: &Core, since: u64, has_transferred: bool) -> bool {
-    if core.tick >= since + WAIT_TIMEOUTS * core.limits.election_tick {
-        return true;
-    }
     if core.is_leader() {
         let has_failed = has_transferred && core.raw.raft.lead_transferee.is_none();
         return has_failed || zoo::has(Bug::SlowSnapshotOnLeader);

@@ -80,6 +80,18 @@ fn r57_a_changed_replay_differs_until_the_old_program_is_back() {
 }
 
 #[test]
+fn r57_a_report_of_a_range_also_names_a_later_entry() {
+    let (mut c, _) = with_history(1, false);
+    delete(&mut c);
+    c.write(200);
+    let index = delete(&mut c);
+    run(&mut c, 1, 1, "delete");
+    c.tick_all(10);
+    let health = c.node(1).status().health;
+    assert!(health.contains(&format!(", and entry {index}, to other replies")), "{health}");
+}
+
+#[test]
 fn r57_upgraded_members_outvote_no_other_and_keep_serving_until_they_consent() {
     let (mut c, _) = with_history(3, false);
     for id in [3, 2, 1] {

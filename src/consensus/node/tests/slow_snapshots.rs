@@ -4,7 +4,7 @@ use super::calls::{Answer, join};
 use super::cluster::Cluster;
 use crate::call::reply::reply;
 use crate::consensus::node::effect::Job;
-use crate::consensus::node::event::{Event, Purpose};
+use crate::consensus::node::event::{Event, Purpose, ResyncStep};
 use crate::storage::log::FreeSpace;
 use crate::types::{Index, NodeId};
 
@@ -171,14 +171,23 @@ fn r41_a_transfer_that_fails_is_not_repeated() {
 }
 
 #[test]
-fn r41_a_snapshot_for_a_resync_is_not_postponed() {
-    let mut c = led(3, &[1]);
-    write(&mut c, ENTRIES);
-    let (reply, _waiter) = reply(None);
-    c.event(1, Event::Snapshot { purpose: Purpose::Resync, reply });
-    assert!(newest(&mut c, 1) > 0);
-    c.tick_all(20);
-    assert_eq!(c.leader(), Some(1));
+fn r41_the_source_of_a_resync_hands_over_but_never_to_the_target() {
+    for (is_third_down, expected) in [(false, 3), (true, 1)] {
+        let mut c = led(3, &[1]);
+        if is_third_down {
+            c.crash(3);
+        }
+        let (outcome, mut decided) = reply(None);
+        let (paused, _index) = reply(None);
+        c.event(2, Event::Resync(ResyncStep::Pause { ticket: 7, outcome, reply: paused }));
+        write(&mut c, 1);
+        let (taken, _waiter) = reply(None);
+        c.event(1, Event::Snapshot { purpose: Purpose::Resync, reply: taken });
+        let (ticks, leader) = await_snapshot(&mut c, 1);
+        assert!(ticks < 40, "{ticks}");
+        assert_eq!(leader, Some(expected));
+        assert!(decided.answer().is_none(), "the target still waits for the snapshot");
+    }
 }
 
 #[test]

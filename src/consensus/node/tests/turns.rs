@@ -67,8 +67,18 @@ fn r41_a_replica_that_differs_is_found_in_any_role_and_never_takes_over() {
         c.restart(wrong);
         c.tick_all(100);
         assert!(!c.core(1).soundness.has_difference());
-        assert_eq!(pauses(&c), 1, "only a new difference takes a round of all members");
+        assert_eq!(pauses(&c), u32::from(nodes == 3), "a quorum of followers needs no leader");
     }
+}
+
+#[test]
+fn r41_a_leader_that_differs_is_found_beside_a_follower_that_does() {
+    let mut c = led(5);
+    for wrong in [1, 2] {
+        c.at(wrong).store.state.push("wrong".to_owned());
+    }
+    assert_eq!(compare(&mut c, write_and_tick).groups, [vec![3, 4, 5], vec![1, 2]]);
+    assert!(c.leader() > Some(2));
 }
 
 #[test]

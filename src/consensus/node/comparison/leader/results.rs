@@ -3,7 +3,7 @@
 use super::{Ended, Leader, Second};
 use crate::base::internal::{Turn, TurnEnd, Verdict};
 use crate::consensus::node::comparison::rounds::Round;
-use crate::consensus::node::comparison::turns::{Next, OwnTurn, Partial};
+use crate::consensus::node::comparison::turns::{Next, OwnTurn, Partial, is_follower_quorum};
 use crate::consensus::node::comparison::verdict::Groups;
 use crate::consensus::node::comparison::wire;
 use crate::consensus::node::core::Core;
@@ -33,13 +33,15 @@ impl Leader {
         if !is_complete && next != Next::Repeat {
             self.end_second(None);
         }
+        if matches!(next, Next::Conclude | Next::ConcludeAndHandOver) {
+            self.conclude(core, verdict, &groups, &comparison, core.tick - round.started);
+        }
         match next {
             Next::Conclude => {
-                self.conclude(core, verdict, &groups, &comparison, core.tick - round.started);
                 self.recheck |= round.is_declined && verdict.is_unconfirmed;
                 Some(Ended::Compared(round.callers, comparison))
             }
-            Next::HandOver => {
+            Next::HandOver | Next::ConcludeAndHandOver => {
                 let ids = groups.into_iter().next().unwrap_or_default();
                 let equal = ids.iter().filter_map(|id| self.origin(*id)).collect();
                 let turn = Turn { index: round.id.index, equal };
@@ -61,7 +63,8 @@ impl Leader {
         }
     }
 
-    /// The result of a second round together with the first, unless it shows a new difference.
+    /// The result of a second round together with the first, unless it shows a new difference
+    /// that the followers alone do not decide.
     fn combine(
         &self,
         core: &Core,
@@ -82,7 +85,9 @@ impl Leader {
             // Nothing is known about this state above the first round.
             comparison.index = comparison.index.min(turn.index);
         }
-        verdict.explains(&groups).then_some((groups, comparison))
+        let is_decided =
+            groups.iter().any(|group| group.contains(&own) && is_follower_quorum(core, group));
+        (is_decided || verdict.explains(&groups)).then_some((groups, comparison))
     }
 
     /// Clears the changed replay of each member whose state equals that of a witness (R57).
