@@ -25,6 +25,7 @@ use crate::store::Store;
 use destination::{Destination, Objects};
 pub use history::History;
 pub use history::past::{Past, PastStore};
+pub use history::rehearse::Rehearsed;
 pub use history::reports::{ArchivedCommand, Range, RangeEnd, Restored, RestoredState, Verified};
 pub use point::Point;
 

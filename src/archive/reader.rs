@@ -1,17 +1,28 @@
 //! Reads the objects of one cluster, and checks each before it is used.
+//!
+//! `Invalid` means damage: an object is missing, fails its checksum, or stays unreadable while
+//! others can be read. `NotReady` means that the destination fails.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use bytes::Bytes;
-use futures::{StreamExt, stream};
+use futures::{FutureExt, StreamExt, stream};
 use prost::Message;
 
 use super::destination::{CONCURRENCY, Objects};
 use super::format::{self, Base, Contents, Entries, Entry, Id, LEDGERS, Ledger, Place, Segment};
 use crate::error::{Error, Result};
 
-/// The first request for a record reads this many bytes. A longer one takes a second request.
+/// The first request for the head of a segment reads this many bytes. A longer one takes a second request.
 const FIRST_READ: u64 = 16 << 10;
+/// [`Objects::load_with_data`] keeps at most this many bytes, in equal shares for the segments.
+const MAX_DATA: u64 = 64 << 20;
+/// After a failure, an object is read in slices of this size, so that a timeout on a slow link does
+/// not count as damage.
+const SLICE: u64 = 256 << 10;
+/// How many objects of each folder are tried before the whole destination counts as failing.
+const WITNESSES: usize = 2;
 
 /// The history of one cluster, up to its last segment.
 #[derive(Default)]
@@ -24,6 +35,21 @@ pub(super) struct Current {
     pub(super) damage: Option<String>,
     /// The highest number of a chapter, also of one whose ledger is lost.
     pub(super) number: u64,
+    /// The first bytes of its segments, by name, if they were asked for. They are not checked yet.
+    pub(super) data: BTreeMap<String, Bytes>,
+}
+
+impl Place {
+    pub(super) fn end(&self) -> u64 {
+        self.offset.saturating_add(self.piece.size)
+    }
+
+    /// The checked data of the piece, out of the bytes of its segment from `start` on.
+    pub(super) fn data(&self, path: &str, bytes: &Bytes, start: u64) -> Result<Bytes> {
+        let at = |offset: u64| offset.saturating_sub(start).min(bytes.len() as u64) as usize;
+        let data = bytes.slice(at(self.offset)..at(self.end()));
+        format::check(path, &data, self.piece.crc32).map(|()| data)
+    }
 }
 
 impl Objects {
@@ -33,15 +59,34 @@ impl Objects {
 
     /// The history is empty if the cluster has written nothing.
     pub(super) async fn load(&self) -> Result<Current> {
+        self.reload(Current::default()).await
+    }
+
+    /// As [`Objects::load`], but it does not read again what an earlier result has.
+    pub(super) async fn reload(&self, known: Current) -> Result<Current> {
+        self.load_after(known, 0).await
+    }
+
+    /// As [`Objects::load`], for a caller that will need the commands of the last chapter too.
+    pub(super) async fn load_with_data(&self) -> Result<Current> {
+        self.load_after(Current::default(), MAX_DATA).await
+    }
+
+    async fn load_after(&self, known: Current, max_data: u64) -> Result<Current> {
         let mut current = Current::default();
         // Listed first, because a ledger is written before its segments.
         let chapters = self.list(format::SEGMENTS).await?;
         let mut ledgers = self.ledgers().await?;
         ledgers.extend(chapters.iter().filter_map(|name| Id::parse(name)).max());
         current.number = ledgers.iter().map(|id| id.number).max().unwrap_or(0);
+        if known.damage.is_none() && ledgers.last() == Some(&known.ledger.id) {
+            return self.add_segments(Current { number: current.number, ..known }, max_data).await;
+        }
         for id in ledgers.into_iter().rev() {
             match self.record(&id.ledger()).await {
-                Ok((ledger, _)) => return self.add_segments(Current { ledger, ..current }).await,
+                Ok((ledger, _)) => {
+                    return self.add_segments(Current { ledger, ..current }, max_data).await;
+                }
                 Err(Error::Invalid(damage)) => _ = current.damage.get_or_insert(damage),
                 Err(error) => return Err(error),
             }
@@ -49,16 +94,17 @@ impl Objects {
         Ok(current)
     }
 
-    async fn add_segments(&self, mut current: Current) -> Result<Current> {
+    async fn add_segments(&self, mut current: Current, max_data: u64) -> Result<Current> {
         let id = current.ledger.id;
         let (names, prefix) = (self.list(&id.segments()).await?, format!("{id}_"));
         let numbers =
             names.iter().filter_map(|name| name.strip_prefix(&prefix)?.parse::<u64>().ok());
         let count = numbers.max().map_or(0, |last| last.saturating_add(1));
-        let read = |number| async move { self.record::<Segment>(&id.segment(number)).await };
-        let mut segments = stream::iter(0..count).map(read).buffered(CONCURRENCY);
+        let share = max_data / count.max(1);
+        let read = |number| async move { self.head(&id.segment(number), share).await };
+        let mut segments = stream::iter(current.segments..count).map(read).buffered(CONCURRENCY);
         while let Some(read) = segments.next().await {
-            let (segment, length) = match read {
+            let (segment, length, bytes) = match read {
                 Err(Error::Invalid(damage)) => {
                     return Ok(Current { damage: Some(damage), ..current });
                 }
@@ -66,31 +112,106 @@ impl Objects {
             };
             current.ledger.add(&segment);
             current.contents.add(current.segments, &segment.pieces, length);
+            if bytes.len() as u64 <= share {
+                current.data.insert(id.segment(current.segments), bytes);
+            }
             current.segments += 1;
         }
         Ok(current)
     }
 
-    /// The record at the start of an object, and the length of its frame.
-    pub(super) async fn record<T: Message + Default>(&self, name: &str) -> Result<(T, u64)> {
-        let mut bytes = self.get(name, 0..FIRST_READ).await?;
+    /// The head of a segment, the length of its frame, and at least `ahead` of its first bytes.
+    async fn head(&self, name: &str, ahead: u64) -> Result<(Segment, u64, Bytes)> {
+        let first = ahead.max(FIRST_READ);
+        let mut bytes = self.read(name, 0..first).await?;
         let length = format::frame_len(&bytes).unwrap_or(0);
-        if length > FIRST_READ {
-            bytes = self.get(name, 0..length).await?;
+        if length > first {
+            bytes = self.read(name, 0..length).await?;
         }
-        Ok((format::unframe(&self.path(name), &bytes)?, length))
+        Ok((format::unframe(&self.path(name), &bytes)?, length, bytes))
+    }
+
+    /// The record that an object consists of, and its size.
+    pub(super) async fn record<T: Message + Default>(&self, name: &str) -> Result<(T, u64)> {
+        let bytes = self.read(name, 0..u64::MAX).await?;
+        Ok((format::unframe(&self.path(name), &bytes)?, bytes.len() as u64))
     }
 
     pub(super) async fn part(&self, base: &Base, number: usize) -> Result<Bytes> {
         let name = base.id.part(number, base.parts[number]);
-        let bytes = self.get(&name, 0..u64::MAX).await?;
+        let bytes = self.read(&name, 0..u64::MAX).await?;
         format::check(&self.path(&name), &bytes, base.parts[number]).map(|()| bytes)
     }
 
     pub(super) async fn entries(&self, chapter: Id, place: Place) -> Result<Vec<Entry>> {
-        let (Place { piece, offset, .. }, name) = (place, chapter.segment(place.segment));
-        let bytes = self.get(&name, offset..offset.saturating_add(piece.size)).await?;
-        format::check(&self.path(&name), &bytes, piece.crc32)?;
-        Ok(Entries::decode(bytes).map_err(|e| format::damaged(&self.path(&name), e))?.entries)
+        let name = chapter.segment(place.segment);
+        let path = self.path(&name);
+        let bytes = self.read(&name, place.offset..place.end()).await?;
+        let entries = Entries::decode(place.data(&path, &bytes, place.offset)?);
+        Ok(entries.map_err(|error| format::damaged(&path, error))?.entries)
+    }
+
+    /// Checks a segment, and those of these places that are in it. Returns its size.
+    pub(super) async fn segment(&self, chapter: Id, number: u64, places: &[Place]) -> Result<u64> {
+        let name = chapter.segment(number);
+        let path = self.path(&name);
+        let bytes = self.read(&name, 0..u64::MAX).await?;
+        format::unframe::<Segment>(&path, &bytes)?;
+        for place in places.iter().filter(|place| place.segment == number) {
+            place.data(&path, &bytes, 0)?;
+        }
+        Ok(bytes.len() as u64)
+    }
+
+    /// As [`Objects::get`], but an object that stays unreadable is damaged. Another one must be
+    /// readable before and after its last failure, so an outage that begins or ends is no damage.
+    pub(super) async fn read(&self, name: &str, range: Range<u64>) -> Result<Bytes> {
+        let first = self.get(name, range.clone()).await;
+        if !matches!(first, Err(Error::NotReady { .. })) {
+            return first;
+        }
+        let Ok(Some(witness)) = self.readable_beside(name).boxed().await else { return first };
+        let second = self.get_in_slices(name, range).boxed().await;
+        let Err(Error::NotReady { reason }) = second else { return second };
+        match self.get(&witness, 0..1).await {
+            Ok(_) => {
+                let reason = format!("it stays unreadable, while others can be read ({reason})");
+                Err(format::damaged(&self.path(name), reason))
+            }
+            Err(_) => Err(Error::NotReady { reason }),
+        }
+    }
+
+    async fn get_in_slices(&self, name: &str, mut range: Range<u64>) -> Result<Bytes> {
+        let mut all = Vec::new();
+        while !range.is_empty() {
+            let end = range.end.min(range.start.saturating_add(SLICE));
+            let slice = self.get(name, range.start..end).await?;
+            all.extend_from_slice(&slice);
+            if (slice.len() as u64) < SLICE {
+                break;
+            }
+            range.start = end;
+        }
+        Ok(all.into())
+    }
+
+    /// Another object that can be read now. The newest are tried, which are the last to expire or
+    /// to move to cold storage.
+    async fn readable_beside(&self, name: &str) -> Result<Option<String>> {
+        for folder in [LEDGERS, format::BASES] {
+            let mut others = BTreeSet::new();
+            for other in self.list(folder).await? {
+                let id = Id::parse(&other).or_else(|| Id::of_numbered(&other));
+                others.extend(id.map(|id| (id.time, format!("{folder}/{other}"))));
+            }
+            others.retain(|(_, other)| other != name);
+            for (_, other) in others.into_iter().rev().take(WITNESSES) {
+                if self.get(&other, 0..1).await.is_ok() {
+                    return Ok(Some(other));
+                }
+            }
+        }
+        Ok(None)
     }
 }

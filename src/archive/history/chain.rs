@@ -4,19 +4,40 @@
 //! is refused, with the reason.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
+use bytes::Bytes;
 use futures::stream::{self, BoxStream, StreamExt};
+use prost::Message;
 
 use super::Reading;
+use super::spool::{Extent, Spool};
 use crate::archive::destination::CONCURRENCY;
 use crate::archive::format::{
-    Base, Contents, Damage, Entry, Group, Id, Ledger, Piece, Place, Span,
+    Base, Contents, Damage, Entries, Entry, Group, Id, Ledger, Piece, Place, Span,
 };
 use crate::archive::point::{Point, millis_of};
 use crate::archive::reader::Current;
 use crate::base::lock::lock;
 use crate::error::{Error, Result};
 use crate::types::Index;
+
+/// What a spool has of a chain.
+#[derive(Clone, Default)]
+pub(super) struct Copies {
+    pub(super) spool: Option<Arc<Spool>>,
+    /// One for each part of the base.
+    pub(super) parts: Vec<Extent>,
+    pub(super) last_run: Extent,
+    /// One for each place, after [`Chain::with_places`].
+    pieces: Vec<Extent>,
+}
+
+impl Copies {
+    async fn read(&self, extent: Option<&Extent>, crc32: u32) -> Option<Bytes> {
+        self.spool.as_ref()?.copy(*extent?, crc32).await
+    }
+}
 
 #[derive(Clone)]
 pub(super) struct Chain<'a> {
@@ -27,6 +48,9 @@ pub(super) struct Chain<'a> {
     pub(super) point: Point,
     /// With the chapter of each.
     pub(super) places: Vec<(Id, Place)>,
+    pub(super) copies: Copies,
+    /// The newest version of the program that has written its base or a piece.
+    pub(super) program_version: u32,
     /// How many pieces beyond the point are still wanted.
     pub(super) further: usize,
     /// The last command in the base or in `places`.
@@ -52,11 +76,31 @@ impl<'a> Chain<'a> {
             base,
             point,
             places: Vec::new(),
+            copies: Copies::default(),
+            program_version: base.program_version,
             further: 0,
             reached,
             is_past_point,
             damage: None,
         }
+    }
+
+    /// The chain to the same point from a base that is not known to be damaged.
+    pub(super) fn with_other_base(&self, reading: &Reading) -> Option<Self> {
+        let damaged = lock(&reading.damaged);
+        let other = find(&reading.current.ledger, &damaged, &[(self.id, self.group)], self.point);
+        other.ok().filter(|other| !damaged.contains(&other.base.id))
+    }
+
+    /// This chain with the places that were moved to its spool.
+    pub(super) async fn with_places(&self) -> Result<Self> {
+        let mut chain = self.clone();
+        let Some(spool) = &self.copies.spool else { return Ok(chain) };
+        for run in spool.runs(self.copies.last_run).await? {
+            chain.places.extend(run.places.iter().map(|place| (run.chapter, *place)));
+            chain.copies.pieces.extend(run.copies);
+        }
+        Ok(chain)
     }
 
     pub(super) fn is_after(&self, index: Index, time: u64) -> bool {
@@ -113,6 +157,13 @@ impl<'a> Chain<'a> {
         }
     }
 
+    pub(super) async fn part(&self, reading: &Reading, number: usize) -> Result<Bytes> {
+        match self.copies.read(self.copies.parts.get(number), self.base.parts[number]).await {
+            Some(part) => Ok(part),
+            None => reading.part(self.base, number).await,
+        }
+    }
+
     /// The entries after the base, piece by piece. The last ones may be after the point.
     pub(super) fn entries(
         &'a self,
@@ -120,7 +171,11 @@ impl<'a> Chain<'a> {
     ) -> BoxStream<'a, Result<(Piece, Vec<Entry>)>> {
         let read = move |number: usize| async move {
             let (chapter, place) = self.places[number];
-            let mut entries = reading.entries(chapter, place).await?;
+            let copy = self.copies.read(self.copies.pieces.get(number), place.piece.crc32).await;
+            let mut entries = match copy.and_then(|bytes| Entries::decode(bytes).ok()) {
+                Some(copy) => copy.entries,
+                None => reading.entries(chapter, place).await?,
+            };
             entries.retain(|entry| entry.mark.index > self.base.mark.index);
             Ok((place.piece, entries))
         };
@@ -131,38 +186,52 @@ impl<'a> Chain<'a> {
 /// Adds their pieces to the chains of different groups, in one pass over the chapters. After
 /// that, [`Chain::check_whole`] tells whether a chain has all of them.
 pub(super) async fn link(reading: &Reading, chains: &mut [Chain<'_>]) -> Result<()> {
+    for number in 0..=reading.current.ledger.chapters.len() {
+        link_chapter(reading, chains, number).await?;
+    }
+    Ok(())
+}
+
+/// One step of [`link`]. The open chapter follows those of the ledger. Returns the chapter's id.
+pub(super) async fn link_chapter(
+    reading: &Reading,
+    chains: &mut [Chain<'_>],
+    number: usize,
+) -> Result<Id> {
     let Reading { objects, current, .. } = reading;
-    let numbers: BTreeMap<u64, usize> = chains.iter().map(|chain| chain.id).zip(0..).collect();
-    let add = |chains: &mut [Chain<'_>], chapter: Id, contents: &Contents| {
-        for place @ Place { piece, .. } in &contents.places {
-            let Some(chain) = numbers.get(&piece.group).map(|number| &mut chains[*number]) else {
-                continue;
-            };
-            let is_needed = chain.further > 0
-                || !chain.is_after(piece.start.index.saturating_add(1), piece.first_time);
-            if chain.advance(piece) && is_needed {
-                chain.places.push((chapter, *place));
-            }
-        }
+    let Some(chapter) = current.ledger.chapters.get(number) else {
+        add_places(chains, current.ledger.id, &current.contents);
+        return Ok(current.ledger.id);
     };
-    for chapter in &current.ledger.chapters {
-        let is_open =
-            |chain: &Chain<'_>| !chain.is_whole() && chain.base.chapter <= chapter.id.number;
-        if !chains.iter().any(is_open) {
-            continue;
-        }
-        let read = objects.record(&chapter.next.contents()).await;
-        match reading.checked(read, None, chapter.id.number) {
-            Err(Error::Invalid(damage)) => {
-                for chain in chains.iter_mut().filter(|chain| is_open(chain)) {
-                    chain.damage.get_or_insert_with(|| damage.clone());
-                }
+    let is_open = |chain: &Chain<'_>| !chain.is_whole() && chain.base.chapter <= chapter.id.number;
+    if !chains.iter().any(is_open) {
+        return Ok(chapter.id);
+    }
+    let read = objects.record(&chapter.next.contents()).await;
+    match reading.checked(read, None, chapter.id.number) {
+        Err(Error::Invalid(damage)) => {
+            for chain in chains.iter_mut().filter(|chain| is_open(chain)) {
+                chain.damage.get_or_insert_with(|| damage.clone());
             }
-            read => add(chains, chapter.id, &read?.0),
+        }
+        read => add_places(chains, chapter.id, &read?.0),
+    }
+    Ok(chapter.id)
+}
+
+fn add_places(chains: &mut [Chain<'_>], chapter: Id, contents: &Contents) {
+    let numbers: BTreeMap<u64, usize> = chains.iter().map(|chain| chain.id).zip(0..).collect();
+    for place @ Place { piece, .. } in &contents.places {
+        let Some(chain) = numbers.get(&piece.group).map(|number| &mut chains[*number]) else {
+            continue;
+        };
+        let is_needed = chain.further > 0
+            || !chain.is_after(piece.start.index.saturating_add(1), piece.first_time);
+        if chain.advance(piece) && is_needed {
+            chain.places.push((chapter, *place));
+            chain.program_version = chain.program_version.max(piece.program_version);
         }
     }
-    add(chains, current.ledger.id, &current.contents);
-    Ok(())
 }
 
 fn is_undone(span: &Span, point: Point) -> bool {

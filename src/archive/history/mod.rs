@@ -4,12 +4,15 @@
 
 mod chain;
 pub(super) mod commands;
+mod fetch;
 mod listing;
 pub(super) mod past;
+pub(super) mod rehearse;
 mod replay;
 pub(super) mod reports;
 mod restore;
 pub(super) mod scratch;
+mod spool;
 mod undo;
 mod verify;
 

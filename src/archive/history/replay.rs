@@ -32,7 +32,7 @@ use crate::store::{Store, digest};
 use crate::types::{Index, Membership, Position};
 
 /// A replay needs this many times the size of its base on disk: for a file, the Store and its WAL.
-const SPACE_FACTOR: u64 = 3;
+pub(super) const SPACE_FACTOR: u64 = 3;
 
 type Wrapped = IdempotentStore<dyn Store>;
 
@@ -71,8 +71,7 @@ impl Reading {
         }
         let configured = self.member.root()?.group.config.program_version;
         let own = self.member.program.version(&chain.group.name)?.max(configured);
-        let versions = chain.places.iter().map(|(_, place)| place.piece.program_version);
-        let needed = versions.fold(chain.base.program_version, u32::max);
+        let needed = chain.program_version;
         if own < needed {
             return Err(Error::Invalid(format!(
                 "this history needs version {needed} of the program, and this node runs version {own}: upgrade it"
@@ -94,6 +93,7 @@ impl Reading {
 
     async fn rebuild(&self, chain: &Chain<'_>) -> Result<Replayed> {
         let version = self.check_fit(chain)?;
+        let chain = &chain.with_places().await?;
         let mut state = self.restore_base(chain).await?;
         let program = digest::program(version, &state.store).id;
         let (mut pieces, mut done) = (chain.entries(self), 0);
@@ -130,7 +130,17 @@ impl Reading {
             Scratch::new(member, &group.name, base.size.saturating_mul(SPACE_FACTOR)).await?;
         let reader = self.download(chain, &scratch).await?;
         self.report(format_args!("loading the base of {}: {} MiB", group.title(), base.size >> 20));
-        let store = member.program.open(&scratch.site).await?;
+        self.load_backup(scratch, reader, base.time).await
+    }
+
+    /// Opens a Store, and restores it from this file of the scratch directory.
+    pub(super) async fn load_backup(
+        &self,
+        scratch: Arc<Scratch>,
+        reader: SnapshotReader,
+        time: u64,
+    ) -> Result<Replayed> {
+        let store = self.member.program.open(&scratch.site).await?;
         if store.applied().is_some_and(|applied| applied > 0) {
             let reason =
                 "its Store is not empty: open a new one in the directory that the factory gets";
@@ -139,7 +149,7 @@ impl Reading {
         let (meta, store) = (reader.meta().clone(), IdempotentStore::new(store, Arc::default()));
         let (index, membership) = (meta.position.index, meta.membership);
         let mut snapshot = Snapshot::new(index, meta.size, reader.into_body()).of_replica();
-        let state = Replayed { store, scratch, membership, index, time: base.time };
+        let state = Replayed { store, scratch, membership, index, time };
         let restored = state.call(|store| {
             Box::pin(async move {
                 store.belongs_to(DIRECTORY).await?;
@@ -155,7 +165,7 @@ impl Reading {
 
     async fn download(
         &self,
-        Chain { group, base, .. }: &Chain<'_>,
+        chain @ Chain { group, base, .. }: &Chain<'_>,
         scratch: &Arc<Scratch>,
     ) -> Result<SnapshotReader> {
         let (position, mut end) = (Position { index: base.mark.index, term: base.mark.term }, 0);
@@ -166,7 +176,7 @@ impl Reading {
                 end >> 20,
                 base.size >> 20
             ));
-            let (part, scratch, offset) = (self.part(base, number).await?, scratch.clone(), end);
+            let (part, scratch, offset) = (chain.part(self, number).await?, scratch.clone(), end);
             end += part.len() as u64;
             let write = move || {
                 let path = scratch.files.path(position);

@@ -8,7 +8,7 @@ use super::chain::Chain;
 use super::reports::Verified;
 use crate::archive::Archive;
 use crate::archive::destination::{CONCURRENCY, Objects};
-use crate::archive::format::{self, Contents, Damage, Id, Ledger, Place, Segment};
+use crate::archive::format::{Contents, Damage, Id, Ledger, Place};
 use crate::archive::point::{Point, time_at};
 use crate::archive::reader::Current;
 use crate::error::{Error, Result};
@@ -78,7 +78,7 @@ pub(super) async fn run(
             None => (ledger.id, current.segments, Some(current.contents.clone())),
         };
         let (mut is_intact, contents) = (contents.is_some(), contents.unwrap_or_default());
-        let check = |number| check_segment(objects, id, number, &contents.places);
+        let check = |number| objects.segment(id, number, &contents.places);
         let mut segments = stream::iter(0..count).map(check).buffered(CONCURRENCY / 2);
         while let Some(checked) = segments.next().await {
             is_intact &= checked.is_ok();
@@ -158,21 +158,4 @@ async fn check_bases(
         }
     }
     Ok(damaged)
-}
-
-/// Returns the size of the segment.
-async fn check_segment(
-    objects: &Objects,
-    chapter: Id,
-    number: u64,
-    places: &[Place],
-) -> Result<u64> {
-    let name = chapter.segment(number);
-    let (bytes, path) = (objects.get(&name, 0..u64::MAX).await?, objects.path(&name));
-    format::unframe::<Segment>(&path, &bytes)?;
-    for Place { piece, offset, .. } in places.iter().filter(|place| place.segment == number) {
-        let data = bytes.get(*offset as usize..).and_then(|rest| rest.get(..piece.size as usize));
-        format::check(&path, data.unwrap_or_default(), piece.crc32)?;
-    }
-    Ok(bytes.len() as u64)
 }

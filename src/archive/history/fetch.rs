@@ -1,0 +1,183 @@
+//! Reads and checks all that the chains of a restore need, and keeps it in a spool for the replays.
+//!
+//! Invariants:
+//! - It makes one request for each object, however many groups have a piece in it.
+//! - It holds the list of one chapter in memory, and a few objects.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures::{StreamExt, stream};
+
+use super::Reading;
+use super::chain::{self, Chain};
+use super::replay::SPACE_FACTOR;
+use super::scratch::Scratch;
+use super::spool::{Extent, Run, Spool};
+use crate::archive::destination::CONCURRENCY;
+use crate::archive::format::{self, Base, Id, Place};
+use crate::error::{Error, Result};
+
+/// Why groups cannot be restored, by their names.
+pub(super) type Failed<'a> = BTreeMap<&'a str, String>;
+
+/// The pieces of one segment, each with the number of its chain.
+type Wanted = Vec<(usize, Place)>;
+
+impl Reading {
+    /// Returns those of the chains that can be replayed, and the others. An older base takes the
+    /// place of a damaged one.
+    pub(super) async fn fetch<'a>(
+        &self,
+        mut chains: Vec<Chain<'a>>,
+    ) -> Result<(Vec<Chain<'a>>, Failed<'a>)> {
+        let mut failed = Failed::new();
+        for chain in &chains {
+            note(&mut failed, chain, self.member.program.version(&chain.group.name))?;
+        }
+        chains.retain(|chain| !failed.contains_key(&*chain.group.name));
+        let Some(largest) = chains.iter().max_by_key(|chain| chain.base.size) else {
+            return Ok((chains, failed));
+        };
+        let space = largest.base.size.saturating_mul(SPACE_FACTOR);
+        let scratch = Scratch::new(&self.member, &largest.group.name, space).await?;
+        let reserve = self.member.root()?.group.config.disk_reserve;
+        let spool = Spool::create(scratch, space.saturating_add(reserve)).await?;
+        let mut chains = self.fetch_bases(&spool, &chains, &mut failed).await?;
+        for number in 0..=self.current.ledger.chapters.len() {
+            let chapter = chain::link_chapter(self, &mut chains, number).await?;
+            self.fetch_chapter(&spool, chapter, &mut chains, &mut failed).await?;
+            chains.retain(|chain| !failed.contains_key(&*chain.group.name));
+        }
+        for chain in &chains {
+            note(&mut failed, chain, self.check_fit(chain))?;
+        }
+        chains.retain(|chain| !failed.contains_key(&*chain.group.name));
+        Ok((chains, failed))
+    }
+
+    async fn fetch_bases<'a>(
+        &self,
+        spool: &Arc<Spool>,
+        chains: &[Chain<'a>],
+        failed: &mut Failed<'a>,
+    ) -> Result<Vec<Chain<'a>>> {
+        let fetch = |number: usize| self.fetch_base(spool, chains[number].clone());
+        let mut results =
+            stream::iter(0..chains.len()).map(fetch).buffered(CONCURRENCY).enumerate();
+        let mut intact = Vec::new();
+        while let Some((number, result)) = results.next().await {
+            self.report(format_args!("checking base {} of {}", number + 1, chains.len()));
+            intact.extend(note(failed, &chains[number], result)?);
+        }
+        Ok(intact)
+    }
+
+    async fn fetch_base<'a>(&self, spool: &Arc<Spool>, mut chain: Chain<'a>) -> Result<Chain<'a>> {
+        loop {
+            match self.fetch_parts(spool, chain.base).await {
+                Err(damage @ Error::Invalid(_)) => {
+                    chain = chain.with_other_base(self).ok_or(damage)?
+                }
+                parts => {
+                    chain.copies.parts = parts?;
+                    chain.copies.spool = Some(spool.clone());
+                    return Ok(chain);
+                }
+            }
+        }
+    }
+
+    async fn fetch_parts(&self, spool: &Arc<Spool>, base: &Base) -> Result<Vec<Extent>> {
+        let mut copies = Vec::new();
+        for number in 0..base.parts.len() {
+            if number > 0 {
+                self.report(format_args!("checking a base: part {number} of {}", base.parts.len()));
+            }
+            // Pieces get the other half, because each byte of them saves far more requests.
+            let part = self.part(base, number).await?;
+            copies.extend(spool.append(vec![part], spool.room / 2).await?);
+        }
+        Ok(copies)
+    }
+
+    /// Moves the places of the chains, which are all in this chapter, to the spool.
+    async fn fetch_chapter<'a>(
+        &self,
+        spool: &Arc<Spool>,
+        chapter: Id,
+        chains: &mut [Chain<'a>],
+        failed: &mut Failed<'a>,
+    ) -> Result<()> {
+        let mut segments = BTreeMap::<u64, Wanted>::new();
+        for (number, chain) in chains.iter_mut().enumerate() {
+            for (_, place) in std::mem::take(&mut chain.places) {
+                segments.entry(place.segment).or_default().push((number, place));
+            }
+        }
+        let fetch = |(segment, wanted): (u64, Wanted)| async move {
+            (self.fetch_segment(chapter, segment, &wanted).await, segment, wanted)
+        };
+        let mut results = stream::iter(segments).map(fetch).buffered(CONCURRENCY);
+        let mut runs = BTreeMap::<usize, Run>::new();
+        while let Some((pieces, segment, wanted)) = results.next().await {
+            self.report(format_args!(
+                "checking commands: chapter {} of {}, segment {segment}",
+                chapter.number, self.current.ledger.id.number
+            ));
+            let mut data = Vec::new();
+            for ((number, _), piece) in wanted.iter().zip(pieces?) {
+                let piece = self.checked(piece, None, chapter.number);
+                data.push(note(failed, &chains[*number], piece)?.unwrap_or_default());
+            }
+            let copies = spool.append(data, spool.room).await?;
+            for ((number, place), copy) in wanted.into_iter().zip(copies) {
+                let previous = chains[number].copies.last_run;
+                let run = runs.entry(number).or_insert(Run { previous, chapter, ..Run::default() });
+                run.places.push(place);
+                run.copies.push(copy);
+            }
+        }
+        let frames = runs.values().map(format::frame).collect();
+        let extents = spool.append(frames, u64::MAX).await?;
+        for (number, extent) in runs.into_keys().zip(extents) {
+            chains[number].copies.last_run = extent;
+        }
+        Ok(())
+    }
+
+    /// Returns the data of each piece, or its damage.
+    async fn fetch_segment(
+        &self,
+        chapter: Id,
+        segment: u64,
+        wanted: &[(usize, Place)],
+    ) -> Result<Vec<Result<Bytes>>> {
+        let name = chapter.segment(segment);
+        let start = wanted.iter().map(|(_, place)| place.offset).min().unwrap_or(0);
+        let end = wanted.iter().map(|(_, place)| place.end()).max().unwrap_or(0);
+        let known = self.current.data.get(&name).filter(|bytes| bytes.len() as u64 >= end);
+        let read = match known {
+            Some(bytes) => Ok(bytes.slice(start as usize..)),
+            None => self.objects.read(&name, start..end).await,
+        };
+        if let Err(Error::Invalid(damage)) = &read {
+            return Ok(wanted.iter().map(|_| Err(Error::Invalid(damage.clone()))).collect());
+        }
+        let bytes = read?;
+        let path = self.objects.path(&name);
+        Ok(wanted.iter().map(|(_, place)| place.data(&path, &bytes, start)).collect())
+    }
+}
+
+/// Notes what rules out this group, and returns any other error.
+pub(super) fn note<'a, T>(
+    failed: &mut Failed<'a>,
+    chain: &Chain<'a>,
+    result: Result<T>,
+) -> Result<Option<T>> {
+    let Err(Error::Invalid(why)) = result else { return result.map(Some) };
+    failed.entry(&chain.group.name).or_insert(why);
+    Ok(None)
+}
