@@ -144,7 +144,7 @@ pub struct Report {
     /// The version of SQLite, such as 3037002, if the member keeps a state in it.
     #[prost(uint32, tag = "7")]
     pub sqlite: u32,
-    /// The free bytes on the disk of the member's database, if they are less than its reserve.
+    /// Of a member with a database: its free bytes or those of the log, if below the reserve.
     #[prost(uint64, optional, tag = "8")]
     pub store_free: ::core::option::Option<u64>,
 }

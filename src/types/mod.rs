@@ -285,7 +285,8 @@ pub(crate) struct Resume {
 /// releases do not send these fields, and ignore them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct HeartbeatExtra {
-    /// The applied index of the sender's Store plus one, so that 0 can mean unknown.
+    /// An index plus one, so that 0 can mean unknown. In a response, the applied index of the
+    /// sender's Store. In a heartbeat of a group in a database, the index above which to keep the log.
     pub(crate) applied: Index,
     /// In a heartbeat, the health level of the cluster: 1 healthy, 2 degraded, 3 at risk, 4
     /// unavailable. In a response, 4 means that the sender is low on disk space or file

@@ -36,6 +36,8 @@ pub(super) struct Common {
     max_lag: u64,
     /// While all logs together are too large: the size from which a busy one is trimmed.
     pub(super) share_of_log: Option<u64>,
+    /// How much log each replica that is awake may keep for members that take no entries, in bytes.
+    pub(super) straggler_bytes: u64,
     pub(super) trim_queue: VecDeque<GroupId>,
     pub(super) trimming: usize,
     /// The groups whose leadership this node must still hand over before it stops.
@@ -65,6 +67,7 @@ impl Common {
             lag: 0,
             max_lag: config.max_apply_lag,
             share_of_log: None,
+            straggler_bytes: config.disk_reserve,
             trim_queue: VecDeque::new(),
             trimming: 0,
             handing: BTreeSet::new(),

@@ -428,6 +428,7 @@ impl MultiRaft {
         let share = common.log_bytes / (2 * self.awake.len().max(1) as u64);
         common.share_of_log =
             (common.log_bytes > self.max_log_bytes).then(|| share.max(TRIM_BYTES));
+        common.straggler_bytes = self.max_log_bytes / self.awake.len().max(1) as u64;
         self.wake_due(now);
         match self.common.pulses.tick_targets(self.ticked, self.leaderless.len()) {
             TickTargets::All if self.ticking.is_empty() => {

@@ -75,6 +75,8 @@ pub(super) enum News {
     Back,
     /// It is heard, and is no longer ready. Or one of its links was broken.
     Declines,
+    /// Its disk has become nearly full.
+    Filled,
     Steady,
 }
 
@@ -166,6 +168,9 @@ impl Pulses {
             peer.ready_ticks = 0;
             let is_back = before.is_none() || beat.readiness == Readiness::Ready;
             self.news.push((node, if is_back { News::Back } else { News::Declines }));
+            if beat.readiness == Readiness::Full {
+                self.news.push((node, News::Filled));
+            }
         }
         if self.hears(beat.silent) {
             [node, beat.silent].into_iter().for_each(|end| self.suspect_link_of(end));

@@ -214,6 +214,7 @@ impl Slot {
         let (node, ticks) = (self.replica.node_mut(), due.any());
         node.set_clock(common.pulses.clock);
         node.set_lag_of_all(common.lag);
+        node.set_straggler_bytes(common.straggler_bytes);
         node.set_saves_heartbeats(common.is_overloaded && ticks);
         node.set_disk_stalled(common.is_disk_stalled());
         if let Some(since) = &mut self.sleep.since {

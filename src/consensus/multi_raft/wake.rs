@@ -119,6 +119,12 @@ impl MultiRaft {
                 News::Back if zoo::has(Bug::ReturnUnnoticed) => {}
                 News::Back => self.on_back(node),
                 News::Declines => self.renew_returns(node),
+                News::Filled => {
+                    // Asleep, they would accept a command that takes the reserve of a quorum (R19).
+                    let leaders = self.slots.values().filter(|s| s.replica.node().is_leader());
+                    let due = leaders.filter(|s| s.volume.is_some() && s.member_on(node).is_some());
+                    self.wakes.leaders.extend(due.map(|slot| slot.id.group));
+                }
                 News::Steady => {
                     let due = self.slots.values().filter(|s| s.back.awaits(s.replica.node(), node));
                     self.wakes.leaders.extend(due.map(|slot| slot.id.group));

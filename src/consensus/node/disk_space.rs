@@ -4,7 +4,7 @@
 //! a Store the free space on its own disk counts too.
 
 use crate::storage::log::FreeSpace;
-use crate::types::{Index, Position};
+use crate::types::{Index, Position, Term};
 
 /// A database is assumed to grow by up to this multiple of the size of a command, because it copies
 /// pages, rounds sizes up, and may store the response.
@@ -50,6 +50,8 @@ pub(super) struct DiskSpace {
     pub(super) refused_until: u64,
     /// The log must be compacted through this index to free a damaged segment; 0: none (R36).
     pub(super) damaged_through: Index,
+    /// The last term in which this follower has dropped an append for lack of space; 0: none.
+    pub(super) dropped_in: Term,
     pub(super) store_wait: StoreWait,
     /// The entry of the last decision that this node has appended.
     pub(super) last_decision: Option<Position>,
@@ -65,6 +67,11 @@ impl DiskSpace {
     /// Whether free space is below the reserve, or a command recently did not fit.
     pub(super) fn is_low(&self) -> bool {
         self.space.is_low() || self.refused_size > 0 || self.store_wait.is_overdue
+    }
+
+    /// The free bytes of a member with a database, if its log or its Store has less than the reserve.
+    pub(super) fn shortage_of_database(&self) -> Option<u64> {
+        (self.resources.store.is_some() && self.space.is_low()).then_some(self.space.free)
     }
 
     pub(super) fn out_of_files(&self) -> bool {

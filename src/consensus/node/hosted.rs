@@ -153,6 +153,11 @@ impl Node {
         self.core.hosting.lag_of_all = bytes;
     }
 
+    /// Sets how many bytes of log may be kept for members that take no entries.
+    pub(crate) fn set_straggler_bytes(&mut self, bytes: u64) {
+        self.core.hosting.straggler_bytes = bytes;
+    }
+
     /// While this is set, appends take the place of most heartbeats (R43).
     pub(crate) fn set_saves_heartbeats(&mut self, saves: bool) {
         self.core.hosting.saves_heartbeats = saves;

@@ -19,6 +19,10 @@ pub(super) struct Hosting {
     pub(super) saves_heartbeats: bool,
     /// The log must be compacted through this index soon; 0: none.
     pub(super) trim_through: Index,
+    /// The index above which the last leader has kept its log for members that are behind.
+    pub(super) keep_above: Option<Index>,
+    /// The most bytes of log that are kept for those members.
+    pub(super) straggler_bytes: u64,
     /// What the catalogue wants, as far as this node has applied it. Empty for the founders.
     pub(super) placement: Placement,
     /// The versions that all nodes have reached (R51). They are 0 until this node knows them.

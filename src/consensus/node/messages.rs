@@ -3,7 +3,7 @@
 
 use super::core::Core;
 use super::effect::Effect;
-use super::snapshots::pins;
+use super::snapshots::{pins, stragglers};
 use super::validate::{self, GateView, Reject, Severity};
 use super::{Node, backpressure, bridge, probe_throttle, vitals};
 use crate::base::protocol::{self, Release};
@@ -219,6 +219,7 @@ impl Node {
                     let size = m.entries.iter().map(|e| e.data.len() as u64).sum();
                     backpressure::record_refusal(core, size);
                 }
+                core.disk.dropped_in = m.term;
                 return reads.refuse_beyond_log(core);
             }
             MessageType::MsgHeartbeat => inbound.limit_commit(core, &mut message),
@@ -295,6 +296,8 @@ impl Node {
                     false => self.cluster_health(),
                 };
                 message.aside.health = vitals::encode_level(level);
+                self.core.hosting.keep_above = stragglers::keep_above(&self.core);
+                message.aside.applied = self.core.hosting.keep_above.map_or(0, |index| index + 1);
             }
             self.vitals.attach(&self.core, &mut self.comparer, message);
             match message.inner.get_msg_type() {

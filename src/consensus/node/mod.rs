@@ -323,6 +323,7 @@ impl Node {
         // A leader drops a ReadIndex request that arrives before its first commit, so rounds that
         // time out are retried.
         let reads_late = self.reads.retry_late(self.core.tick);
+        self.reads.refuse_for_full_disks(&self.core);
         let changes_late = self.changes.sweep(self.core.tick, &self.reads.timeout);
         if reads_late || changes_late {
             self.reads.timeout.grow();

@@ -17,7 +17,7 @@ use super::effect::{Effect, Job};
 use super::event::{Freshness, Read};
 use crate::base::zoo::{self, Bug};
 use crate::error::Error;
-use crate::types::{Index, RaftId};
+use crate::types::{Index, NodeId, RaftId};
 
 /// The maximum number of ReadIndex rounds in flight. Each one broadcasts a heartbeat. Further reads
 /// wait for the next round.
@@ -169,13 +169,21 @@ impl Reads {
 
     /// Refuses the reads that wait for entries which this follower has no disk space for (R19).
     pub(super) fn refuse_beyond_log(&mut self, core: &Core) {
-        let node = core.identity.node_id;
-        for read in self.ready.split_off(&(core.last_index() + 1)).into_values().flatten() {
-            let reason = format!(
-                "the disk of node {node} is full, so it misses new commands and cannot answer this \
-                 read; free some space there, or ask another node"
-            );
-            read.reply.send(Err(Error::NotReady { reason }));
+        let beyond = self.ready.split_off(&(core.last_index() + 1));
+        refuse(beyond.into_values().flatten(), core.identity.node_id);
+    }
+
+    /// Refuses the reads that a full disk keeps waiting, so that they name the cause (R19). Call it
+    /// on each tick, after [`Reads::retry_late`].
+    pub(super) fn refuse_for_full_disks(&mut self, core: &Core) {
+        // A follower that needs a snapshot gets no appends to drop.
+        if core.disk.space.is_critical() && core.disk.dropped_in > 0 && !core.is_leader() {
+            self.refuse_beyond_log(core);
+        }
+        if !self.queue.is_empty()
+            && let Some(node) = blocks_first_commit(core)
+        {
+            refuse(self.queue.drain(..), node);
         }
     }
 
@@ -217,6 +225,33 @@ impl Reads {
         self.queue.clear();
         self.rounds.clear();
         self.ready.clear();
+    }
+}
+
+/// A node that lacks the first entry of its leader, and is short of disk space. The leader confirms
+/// no read before that entry is committed, and it may follow commands that the followers drop (H4).
+fn blocks_first_commit(core: &Core) -> Option<NodeId> {
+    if !core.is_leader() {
+        let lacks_it =
+            core.raw.raft.leader_id != 0 && core.raw.raft.raft_log.last_term() < core.term();
+        return (lacks_it && core.disk.dropped_in == core.term()).then_some(core.identity.node_id);
+    }
+    if core.is_established_leader()
+        || core.tick - core.election.led_since <= core.limits.election_tick
+    {
+        return None;
+    }
+    let is_full = |id: &&RaftId| core.peers[**id].disk_low && !core.keeps_up(**id);
+    core.incoming_voters().iter().find(is_full).map(|id| core.node_of(*id))
+}
+
+fn refuse(reads: impl Iterator<Item = Read>, full: NodeId) {
+    for read in reads {
+        let reason = format!(
+            "the disk of node {full} is full, so it misses new commands and cannot answer this \
+             read; free some space there, or ask another node"
+        );
+        read.reply.send(Err(Error::NotReady { reason }));
     }
 }
 

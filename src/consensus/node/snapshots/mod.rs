@@ -19,6 +19,7 @@ pub(super) mod pins;
 mod policy;
 mod retention;
 pub(crate) mod slow;
+pub(super) mod stragglers;
 mod transfer;
 mod unrecorded;
 
@@ -137,9 +138,7 @@ impl Snapshots {
         if transfer::indices(core).next().is_some() {
             self.checkpoint.keep_file(core);
         } else if !core.cache().snapshot_is_lost() && core.store.installing.is_none() {
-            // Compact again if the log still holds an entry that must go soon. A crash or a
-            // transfer may have delayed that.
-            self.compaction_due |= retention::last_to_drop(core, self.newest) > 0;
+            self.compaction_due |= retention::must_repeat(core, self.newest);
         }
         transfer::fail_abandoned(core);
     }

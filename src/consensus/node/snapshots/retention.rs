@@ -10,7 +10,7 @@
 //!   the disk has plenty of free space. So a node needs space for two files, and a caller finds no
 //!   third one when its call returns.
 
-use super::{Snapshots, pins, readable, transfer};
+use super::{Snapshots, pins, readable, stragglers, transfer};
 use crate::base::zoo::{self, Bug};
 use crate::consensus::node::backpressure;
 use crate::consensus::node::core::Core;
@@ -86,13 +86,24 @@ impl Snapshots {
     }
 }
 
+/// Whether the log below this snapshot still holds entries that must go soon. A crash, a transfer or
+/// a member that was behind may have delayed that.
+pub(super) fn must_repeat(core: &Core, snapshot: Index) -> bool {
+    let is_urgent = last_to_drop(core, snapshot) > 0;
+    if (is_urgent || core.disk.is_low()) && stragglers::keep_above(core).is_some() {
+        return core.sessions.last_saved(compaction_point(core, snapshot)) > core.compacted();
+    }
+    is_urgent
+}
+
 /// The last entry that may be dropped, given a durable snapshot at this index.
 fn compaction_point(core: &Core, snapshot: Index) -> Index {
     if zoo::has(Bug::CompactToApplied) {
         return core.store.emitted;
     }
     let (cache, config) = (core.cache(), &core.config);
-    let trailing_bytes = match core.disk.is_low() {
+    let keep_above = stragglers::keep_above(core);
+    let trailing_bytes = match core.disk.is_low() && keep_above.is_none() {
         false => config.snapshot_trailing_bytes,
         // A follower that is a little behind would need a snapshot, for which there is no space.
         true if core.uses_checkpoints() => {
@@ -119,11 +130,13 @@ fn compaction_point(core: &Core, snapshot: Index) -> Index {
     if last_skipped(core, snapshot) > 0 || last_damaged(core, snapshot) > 0 {
         through = snapshot;
     }
-    if last_trimmed(core, snapshot) > 0 {
+    // The trailing windows of many groups together would take the whole reserve.
+    if last_trimmed(core, snapshot) > 0 || (core.disk.is_low() && keep_above.is_some()) {
         let peers = core.members().iter().map(|m| m.raft_id).filter(|id| *id != core.raft_id());
-        // A member that answers and takes no entries, as with a full disk, must not keep them.
+        // Only a member that takes entries may keep any amount of them.
         let heard = peers.filter(|id| core.is_leader() && core.keeps_up(*id));
-        through = through.max(heard.map(|id| core.matched(id)).fold(snapshot, Index::min));
+        let needed = heard.map(|id| core.matched(id)).chain(keep_above);
+        through = through.max(needed.fold(snapshot, Index::min));
     }
     // Entries above a snapshot that is being sent are kept, up to a limit.
     let sending = transfer::indices(core).min().unwrap_or(through);

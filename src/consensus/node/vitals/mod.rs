@@ -121,12 +121,7 @@ impl Vitals {
             slow_snapshot: core.store.slow_snapshot || core.store.slow_digest,
             snapshot: core.cache().snapshot_meta().map_or(0, |meta| meta.position.index),
             sqlite: core.database.sqlite,
-            store_free: core
-                .disk
-                .resources
-                .store
-                .filter(|space| space.is_low())
-                .map(|space| space.free),
+            store_free: core.disk.shortage_of_database(),
         })
     }
 
@@ -157,6 +152,7 @@ impl Vitals {
         }
         if kind == MessageType::MsgHeartbeat {
             if from == core.raw.raft.leader_id {
+                core.hosting.keep_above = extra.applied.checked_sub(1);
                 let level = LEVELS.iter().find(|(code, _)| *code == extra.health);
                 let health = level.map(|(_, level)| (core.term(), *level));
                 let has_changed = std::mem::replace(&mut self.leader_health, health) != health;

@@ -311,3 +311,18 @@ fn the_index_takes_under_twenty_bytes_for_each_entry() {
     assert!(replica.entries.capacity() * size_of::<Slot>() < 100 * 20);
     assert!(size_of_val(&**replica) <= 256, "{} bytes", size_of_val(&**replica));
 }
+
+#[test]
+fn beside_databases_near_their_reserve_little_of_the_log_is_dead() {
+    const RESERVE: u64 = 32 << 10;
+    let mut run = Run::start(&FaultyVfs::new(), 2 * RESERVE).unwrap();
+    write(&mut run, [create(1, vote(1, 1)), create(2, entries(1, 1, 1, 100))]);
+    run.wal.leave_free(RESERVE);
+    for _ in 0..150 {
+        run.vfs.leave_room(Some(RESERVE));
+        run.wal.room().unwrap();
+        busy(&mut run);
+    }
+    let usage = run.wal.usage();
+    assert!(usage.total < RESERVE / 2, "{usage:?}");
+}

@@ -217,12 +217,22 @@ impl Groups {
         }
     }
 
+    /// The dead bytes that a short disk tolerates. Beside databases that are near the reserve, a
+    /// whole segment could be more than that reserve, and differ from node to node.
+    fn slack(&self, writer: &Writer, free: u64) -> u64 {
+        if free < writer.pool.leave.saturating_mul(3) {
+            writer.pool.least_unused().min(self.segment_size)
+        } else {
+            self.segment_size
+        }
+    }
+
     /// How much may be carried beside `new` bytes. None if carrying is not due, or impossible.
     fn budget(&self, writer: &Writer, new: u64) -> Option<Budget> {
         let oldest = self.index.spans.oldest().filter(|span| span.generation < newest(writer))?;
         let (total, live) = (size(writer, writer.dead()), self.index.spans.live);
         let is_due = match self.short {
-            Some(_) => total > (live + live / 4).saturating_add(self.segment_size),
+            Some(free) => total > (live + live / 4).saturating_add(self.slack(writer, free)),
             None => total > self.segment_size.saturating_mul(MIN_SEGMENTS) && total / 2 > live,
         };
         let is_due = is_due && (new > 0 || oldest.generation <= self.horizon);

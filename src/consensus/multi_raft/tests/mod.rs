@@ -2,6 +2,8 @@
 
 #![expect(clippy::unwrap_used, reason = "tests")]
 
+mod full_disks;
+
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use bytes::Bytes;
@@ -53,6 +55,9 @@ impl Port for TestPort {
         let seen = &mut *lock(&self.0);
         assert!(!matches!(effect, Effect::Fatal(_)), "{effect:?}");
         seen.snapshots += usize::from(matches!(effect, Effect::Store(Job::Capture { .. })));
+        if let Effect::Store(Job::Sync { position }) = effect {
+            seen.inbox.completions.push(Event::Synced { position });
+        }
         if let Effect::Publish(status) = &effect {
             let silent = status.facts.members.iter().filter(|m| m.reachable == Some(false));
             seen.silent = silent.map(|m| m.id).collect();
@@ -92,6 +97,11 @@ impl Cluster {
     /// No node has run yet. A turn takes the calls of one group, so a node is overloaded if two
     /// have calls.
     fn of(config: &Config, ids: &[RaftId]) -> Self {
+        Self::of_stores(config, ids, None)
+    }
+
+    /// `applied` is that of [`Store::applied`](crate::Store::applied).
+    fn of_stores(config: &Config, ids: &[RaftId], applied: Option<Index>) -> Self {
         let (nodes, ports, unsynced, network, uptime) = Default::default();
         let mut cluster = Self { nodes, ports, unsynced, network, uptime };
         let next_raft_id = ids.iter().max().unwrap() + 1;
@@ -101,7 +111,7 @@ impl Cluster {
             let mut multi = MultiRaft::new(config, raft_id, 1, 1);
             multi.set_nodes(ids.iter().copied().filter(|other| *other != raft_id).collect());
             for group in GROUPS {
-                let boot = Disk::bootstrapped(raft_id, &members).boot(raft_id, None);
+                let boot = Disk::bootstrapped(raft_id, &members).boot(raft_id, applied);
                 let mut node = Node::new(config, boot, raft_id, &logger).unwrap();
                 node.set_hosted(1, group);
                 let port = Box::new(cluster.ports.entry((raft_id, group)).or_default().clone());
