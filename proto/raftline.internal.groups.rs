@@ -92,7 +92,8 @@ pub struct Programs {
     #[prost(uint64, optional, tag = "2")]
     pub whole_at: ::core::option::Option<u64>,
 }
-/// A recovery or a restore has raised the term of a group by more than elections do (R50).
+/// A recovery or a restore raises the term of a group by more than elections do. From protocol version
+/// 5 on, group 0 stands for `State.term` (R61).
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Leap {
     #[prost(uint64, tag = "1")]
@@ -154,6 +155,9 @@ pub struct Create {
     /// The term that the proposer's clock stands for: see `State.is_term_unsure`.
     #[prost(uint64, tag = "10")]
     pub clock_term: u64,
+    /// The group begins at least at `clock_term` (R61). From protocol version 5 on.
+    #[prost(bool, tag = "55")]
+    pub begins_at_clock: bool,
 }
 /// A group that is being filled from a backup. It holds its name, and no caller can reach it.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -189,7 +193,8 @@ pub struct Stopped {
     /// It has applied a membership whose voters are one of `Entry::configurations`.
     #[prost(bool, tag = "3")]
     pub is_placed: bool,
-    /// Its last term. Absent if it has not run since its node started.
+    /// A group that begins at this term has higher tokens. Absent if the replica has not run since its
+    /// node started.
     #[prost(uint64, optional, tag = "4")]
     pub term: ::core::option::Option<u64>,
 }
@@ -290,7 +295,7 @@ pub struct State {
     pub epoch: u64,
     #[prost(uint64, tag = "9")]
     pub era: u64,
-    /// No deleted group has had a higher term (R50). It is 0 until the first command `programs`, with
+    /// The floor: the least term of a new group (R61). It is 0 until the first command `programs`, with
     /// which the rules of protocol version 4 begin.
     #[prost(uint64, tag = "10")]
     pub term: u64,

@@ -268,6 +268,8 @@ bugs! {
     RecoveryDropsTail "recovery-drops-tail" "R46" Groups(1000), "a recovery takes a survivor with a shorter log";
     TokenWithoutGroup "token-without-group" "R50" Tenants(50), "all groups hand out the same tokens";
     LastTermForgotten "last-term-forgotten" "R50" Tenants(200), "a new group begins below the last term of a deleted one";
+    FloorNotRaised "floor-not-raised" "R61" Tenants(200), "a restore into a new cluster raises only the term of its own group";
+    GroupIgnoresClock "group-ignores-clock" "R61" Tenants(200), "until a restore, a new cluster hands out the tokens of the old one";
     StaleLookupFinal "stale-lookup-final" "R50" Tenants(500), "a handle from a stale catalogue does not look its name up again";
     GoneWhileDeleting "gone-while-deleting" "R50" Tenants(2000), "a group counts as gone while its replicas still take calls";
     GroupRunsAhead "group-runs-ahead" "R51" Tenants(200), "a group raises its program version as soon as its own replicas have it";

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use super::catalogue::propose;
 use super::shared::GroupsState;
-use crate::base::system::wall_clock;
 use crate::base::zoo::{self, Bug};
 use crate::call::reply::clock;
 use crate::call::retry::Retry;
@@ -16,7 +15,6 @@ use crate::consensus::multi_raft::catalogue::records::{
 };
 use crate::consensus::multi_raft::pulses::Readiness;
 use crate::error::{Error, Result};
-use crate::offline::numbering;
 use crate::storage::log::shared::GroupId;
 use crate::types::RaftId;
 
@@ -146,6 +144,7 @@ impl Directory<'_> {
             let (free, reserve) = (own.disk_free.unwrap_or(0), self.shared.config.disk_reserve);
             return Err(Error::DiskFull { node: own.id, free, reserve });
         }
+        let (clock_term, begins_at_clock) = self.shared.clock_term();
         Ok(Create {
             kind: self.kind.to_owned(),
             name: name.to_owned(),
@@ -155,7 +154,8 @@ impl Directory<'_> {
             silent,
             protocol: view.protocol(),
             draft: None,
-            clock_term: numbering::term_of(wall_clock()),
+            clock_term,
+            begins_at_clock,
             unknown_from: view.membership.as_ref().map(|members| members.next_raft_id),
         })
     }

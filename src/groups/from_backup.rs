@@ -19,7 +19,6 @@ use super::kind::{Kind, Untyped, not_ready};
 use super::names;
 use crate::admin::chunks::on_thread;
 use crate::base::protocol::GROUP_IDENTITY;
-use crate::base::system::wall_clock;
 use crate::base::tasks::join_all;
 use crate::call::reply::clock::{self, Time};
 use crate::config::LONGEST_TIMEOUT;
@@ -28,11 +27,10 @@ use crate::consensus::multi_raft::node_of;
 use crate::consensus::node::event::Freshness;
 use crate::error::{Error, Result, StorageError};
 use crate::mailbox::Mailbox;
-use crate::offline::numbering;
 use crate::runtime::host::Phase;
 use crate::storage::log::shared::GroupId;
 use crate::storage::snapshot::sequential::BackupReader;
-use crate::types::{Index, RaftId, SnapshotMeta, Term};
+use crate::types::{Index, RaftId, SnapshotMeta};
 
 /// The call gives up if the state reaches the other nodes more slowly than this, in bytes a second,
 /// or than half of `Config::snapshot_rate`. A replica that has failed looks no different.
@@ -96,7 +94,8 @@ impl Untyped {
         self.root().await_versions(meta.membership.protocol, 0).await?;
         // This node has its raft id once it has caught up.
         self.root().read_index().await?;
-        let (source, term) = (source_of(&backup), self.first_term(&meta));
+        let source = source_of(&backup);
+        let term = shared.first_term(&meta).await?;
         let mut founding = Founding::begin(&shared.drafts, backup, term)?;
         let draft =
             Draft { founder: shared.node(), call: founding.call, source: source.clone(), term };
@@ -125,17 +124,6 @@ impl Untyped {
         }
         self.publish(id).await?;
         Ok(Some(self.target(id, name).await))
-    }
-
-    /// A term above those that the source of a backup may have reached since.
-    fn first_term(&self, backup: &SnapshotMeta) -> Term {
-        let (cluster, known) = (self.shared.hub.host.view().cluster(), backup.position.term);
-        let is_own = cluster.is_some_and(|(own, _)| own == backup.membership.cluster_id);
-        // The catalogue knows the last term of a deleted source. Leaps would add up in it.
-        match is_own && self.shared.catalogue.read().is_upgraded() {
-            true => known.max(numbering::term_of(wall_clock())),
-            false => numbering::term_above(known, wall_clock()),
-        }
     }
 
     /// Waits until the draft has failed or is gone, or the node stops.

@@ -56,6 +56,7 @@ mod directory;
 mod drafts;
 mod erasure;
 mod factory;
+pub(crate) mod floor;
 mod from_backup;
 mod from_value;
 mod group;

@@ -19,7 +19,6 @@ use crate::admin::chunks::on_thread;
 use crate::admin::restore::Restore;
 use crate::admin::wire::quoted;
 use crate::base::protocol::GROUP_IDENTITY;
-use crate::base::system::wall_clock;
 use crate::base::zoo::{self, Bug};
 use crate::call::reply::clock::Time;
 use crate::consensus::multi_raft::catalogue::Catalogue;
@@ -27,7 +26,7 @@ use crate::consensus::multi_raft::catalogue::records::{Command, Entry, Refill};
 use crate::consensus::multi_raft::node_of;
 use crate::error::{Error, Result, StorageError};
 use crate::mailbox::Consistency;
-use crate::offline::{STREAM, numbering};
+use crate::offline::STREAM;
 use crate::storage::log::shared::ReplicaId;
 use crate::storage::snapshot::sequential::BackupReader;
 use crate::types::Membership;
@@ -82,6 +81,20 @@ impl<T> Kind<T> {
         let open = move || BackupReader::new(backup, Path::new(STREAM)).map(Backup::of);
         Box::pin(self.kind.restore(name, Box::new(open), Consent::default())).await.map(Group::new)
     }
+
+    /// As [`Kind::restore_foreign`], for a backup that comes from a reader.
+    ///
+    /// # Errors
+    /// As [`Kind::restore`].
+    pub async fn restore_foreign_from(
+        &self,
+        name: &str,
+        backup: impl Read + Send + 'static,
+    ) -> Result<Group<T>> {
+        let open = move || BackupReader::new(backup, Path::new(STREAM)).map(Backup::of);
+        let consent = Consent { foreign: true, ..Consent::default() };
+        Box::pin(self.kind.restore(name, Box::new(open), consent)).await.map(Group::new)
+    }
 }
 
 impl Untyped {
@@ -129,7 +142,13 @@ impl Untyped {
         Ok(target)
     }
 
-    async fn replace(&self, target: &Target, members: Membership, backup: Backup) -> Result<()> {
+    async fn replace(
+        &self,
+        target: &Target,
+        members: Membership,
+        mut backup: Backup,
+    ) -> Result<()> {
+        self.shared.adopt_backup(target.id, backup.label.group, &mut backup.meta).await?;
         let (hub, root, began) = (&self.shared.hub, self.root(), Time::now());
         let attached = hub.attached().now_or_never().ok_or(Error::ShuttingDown)?;
         let link = hub.lane(&attached, ReplicaId { group: target.id, raft_id: 0 });
@@ -155,7 +174,7 @@ impl Untyped {
 
     async fn refill(&self, entry: &Entry, backup: Backup) -> Result<()> {
         let (shared, root, group) = (&*self.shared, self.root(), entry.id);
-        let term = numbering::term_above(backup.meta.position.term.max(entry.term), wall_clock());
+        let term = shared.term_after_loss(group, shared.first_term(&backup.meta).await?);
         let mut founding = Founding::begin(&shared.drafts, backup, term)?;
         let (call, first, founder) = (founding.call, founding.position.index, shared.node());
         let refill = Refill { group, next_raft_id: entry.next_raft_id(), founder, call, term };

@@ -22,7 +22,7 @@ const INDEX_STEP: Index = 1 << 40;
 
 /// How long a restore or a recovery waits before it returns. The new cluster's first term is the
 /// clock in seconds, so the wait puts a later restore above this cluster's first few terms.
-const PAUSE: Duration = Duration::from_secs(2);
+pub(crate) const PAUSE: Duration = Duration::from_secs(2);
 
 /// Waits for [`PAUSE`].
 pub(super) fn pause() {

@@ -3,7 +3,7 @@
 use std::time::{Duration, SystemTime};
 
 use super::token::{self, Token};
-use crate::base::protocol::{GROUP_IDENTITY, NEWEST, PROBES};
+use crate::base::protocol::{GROUP_IDENTITY, NEWEST, PROBES, TOKEN_FLOOR, may_follow_a_group};
 use crate::base::zoo::{self, Bug};
 use crate::types::{Index, Term};
 
@@ -37,6 +37,7 @@ pub struct Context {
     pub(crate) protocol: u32,
     /// As [`Token::offset`].
     pub(crate) offset: u32,
+    /// As in the token: 0, the id of a group, or [`token::SINGLE`].
     pub(crate) group: u64,
 }
 
@@ -70,7 +71,7 @@ impl Context {
     /// With many groups, the id of the one that applies the command, as `Group::id` returns it. In a
     /// single `Raft` it is 0.
     pub fn group(&self) -> u64 {
-        self.group
+        if self.group == token::SINGLE { 0 } else { self.group }
     }
 
     /// Identifies this command or wake. It is greater than every earlier token, also after a backup
@@ -121,6 +122,12 @@ impl Context {
         Self { term, ..Self::new(index, time.unwrap_or(SystemTime::UNIX_EPOCH)) }
     }
 
+    /// The same context for an entry of this protocol version in the log of this group.
+    pub(crate) fn in_log(self, protocol: u32, group: u64) -> Self {
+        let is_qualified = group == 0 && protocol >= TOKEN_FLOOR && may_follow_a_group(self.term);
+        Self { protocol, group: if is_qualified { token::SINGLE } else { group }, ..self }
+    }
+
     /// The context that has this token.
     #[cfg(any(feature = "client", feature = "groups"))]
     pub(crate) fn of(Token { term, index, offset }: Token, millis: u64) -> Self {
@@ -143,5 +150,18 @@ mod tests {
         }
         assert_eq!(of(4, 7).token().to_string(), "0000000200000007-0000000000000009-00000001");
         assert_ne!(of(4, 7).seed(), of(4, 8).seed());
+    }
+
+    #[test]
+    fn r61_only_a_restored_raft_of_version_5_has_the_tokens_of_a_group() {
+        for (protocol, term, first) in [
+            (4, 1 << 30, "0000000040000000"),
+            (5, 2, "0000000000000002"),
+            (5, 1 << 30, "40000000ffffffff"),
+        ] {
+            let context = Context::at(9, term, 1000).in_log(protocol, 0);
+            assert_eq!(context.token().to_string(), format!("{first}-0000000000000009-00000001"));
+            assert_eq!(context.group(), 0);
+        }
     }
 }

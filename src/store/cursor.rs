@@ -80,7 +80,8 @@ impl Cursor {
     /// Whether it is known to be a position in another group than this one.
     #[cfg(feature = "groups")]
     pub(crate) fn is_foreign_to(self, group: u64) -> bool {
-        ![0, u64::from(group as u32)].contains(&token::split(self.term).1)
+        let own = if group == 0 { token::SINGLE } else { u64::from(group as u32) };
+        ![0, own].contains(&token::split(self.term).1)
     }
 
     /// Whether no log can hold both positions, because terms never decrease along a log. One is

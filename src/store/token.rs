@@ -11,6 +11,10 @@ use serde::{Deserialize, Serialize};
 use crate::error::{Error, Result};
 use crate::types::{Index, Term};
 
+/// In place of the id of a group, in the tokens of a single `Raft` that have the form of a group's
+/// (R61). It is not 0, because a client of release 0.4 would then compute the plain form.
+pub(super) const SINGLE: u64 = u32::MAX as u64;
+
 /// Identifies one command or one wake: see [`Context::token`](crate::Context::token). Use it as a
 /// fencing token, or as an id.
 ///
@@ -20,8 +24,8 @@ use crate::types::{Index, Term};
 #[serde(into = "String", try_from = "String")]
 #[doc(alias = "fencing")]
 pub struct Token {
-    /// It comes first, because a recovery may use an index again, but never a term. In one of
-    /// many groups it also holds the id of that group: see [`qualify`].
+    /// It comes first, because a recovery may use an index again, but never a term. It may
+    /// also hold the id of a group: see [`qualify`].
     pub(crate) term: Term,
     pub(crate) index: Index,
     /// The position of a command in its entry, from 1. The wake before them has 0.

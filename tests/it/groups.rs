@@ -10,6 +10,7 @@ mod readiness;
 mod restore;
 mod rollouts;
 mod soundness;
+mod tokens;
 mod ways;
 
 use std::fs;

@@ -5,19 +5,21 @@ pub(super) mod member;
 
 use std::io::Read;
 use std::path::Path;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use bytes::Bytes;
 
 use super::chunks::{Chunks, on_thread};
 use crate::base::internal::BackupLabel;
+use crate::base::lock::make_sync;
 use crate::base::protocol::GROUP_IDENTITY;
+use crate::call::reply::clock;
 use crate::config::LONGEST_TIMEOUT;
 use crate::consensus::node::envelope::V2;
 use crate::consensus::node::event::Freshness;
 use crate::error::{Error, Result, StorageError};
 use crate::mailbox::{Call, Mailbox};
-use crate::offline::STREAM;
+use crate::offline::{STREAM, numbering};
 use crate::storage::snapshot::sequential::BackupReader;
 use crate::types::{Index, SnapshotMeta};
 pub(crate) use coordinator::Restore;
@@ -167,7 +169,7 @@ impl Mailbox {
         ended.await.map_err(|_| Error::unknown("this node has stopped"))?
     }
 
-    pub(crate) fn replace_state(&self, backup: Incoming, foreign: bool) -> Call<'_, Index> {
+    pub(crate) fn replace_state(&self, mut backup: Incoming, foreign: bool) -> Call<'_, Index> {
         Box::pin(async move {
             // Wait until every member supports the backup's protocol version. A member on an older
             // release would accept the file, and then stop when it has to restore it.
@@ -176,11 +178,20 @@ impl Mailbox {
             if !foreign {
                 self.check_origin(&backup, &self.group.name)?;
             }
+            if let Some(catalogue) = self.group.catalogue.as_ref().and_then(Weak::upgrade) {
+                let group = self.group.group_id;
+                make_sync(catalogue.adopt(group, backup.label.group, &mut backup.meta)).await?;
+            }
             // Read linearizably first, so that this node knows the current members.
             self.read_index().await?;
             let membership = self.group.view().membership.clone().ok_or(Error::NoLeader)?;
+            let raises_term = membership.cluster_id != backup.meta.membership.cluster_id;
             let restore = Restore::new(self.group.clone(), membership, None)?;
             let index = self.coordinate(restore, self.group.group_id, backup).await?;
+            if raises_term {
+                // So that a later restore begins above this one (R61).
+                clock::sleep(numbering::PAUSE).await;
+            }
             let restored = async {
                 self.wait_for(|status| status.commit >= index).await?;
                 self.with_timeout(LONGEST_TIMEOUT).read(None, Freshness::AtLeast(index)).await

@@ -58,6 +58,16 @@ pub(crate) const PACKED_BYTES: u32 = 4;
 #[cfg(feature = "typed")]
 pub(crate) const NIL_IN_SOME: u32 = 5;
 
+/// The first protocol version in which new groups take their terms from the clock, and a restored
+/// `Raft` has the tokens of a group (R61).
+pub(crate) const TOKEN_FLOOR: u32 = 5;
+
+/// Whether a single `Raft` in this term may have taken over the state of a group. Only a restore or a
+/// recovery reaches such a term. Tokens depend on this range, so it must never change.
+pub(crate) fn may_follow_a_group(term: u64) -> bool {
+    (1 << 20..1 << 32).contains(&term)
+}
+
 /// The first protocol version in which `Context::next_probe` returns a time.
 pub(crate) const PROBES: u32 = 4;
 

@@ -408,7 +408,7 @@ impl Node {
     }
 
     fn append_proposals(&mut self) {
-        if self.proposals.admit(&self.core) {
+        if !versions::may_be_outdated(&self.core) && self.proposals.admit(&self.core) {
             while self.proposals.has_queued() && self.proposals.append_next(&mut self.core) {
                 self.drain_if_batch_full();
             }

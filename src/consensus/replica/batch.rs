@@ -67,11 +67,8 @@ impl<'a> Batch<'a> {
             }
             let before = batch.proposals.len();
             if !skip.contains(&index) {
-                let context = Context {
-                    protocol: entry.protocol,
-                    group,
-                    ..Context::at(index, entry.term, entry.time)
-                };
+                let context =
+                    Context::at(index, entry.term, entry.time).in_log(entry.protocol, group);
                 let is_no_op = entry.data == envelope::NO_OP;
                 // Offsets are assigned before any command is skipped or found to repeat a key.
                 let command = |((key, since, data), offset)| store::Command {

@@ -350,6 +350,9 @@ impl Life {
             };
             let all_vote = |entry: &Entry| entry.configurations().iter().any(are_voters);
             let is_placed = local.read().group(group).is_some_and(all_vote);
+            // A successor has a higher id, so its first election may reach the same term. Otherwise
+            // frequent deletes would put the floor ahead of the clock (R61).
+            let term = term.map(|term| term.saturating_sub(1));
             let stopped = Stopped { group, replica: raft_id, is_placed, term };
             self.insist(Command::Stopped(stopped), is_due).await;
         };

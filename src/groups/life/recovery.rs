@@ -8,11 +8,10 @@ use slog::warn;
 
 use super::{Life, Wanted};
 use crate::base::protocol::GROUP_IDENTITY;
-use crate::base::system::wall_clock;
 use crate::consensus::node::soundness;
 use crate::error::{Error, Result};
-use crate::offline::numbering;
 use crate::runtime::driver::replica_handle::ReplicaHandle;
+use crate::runtime::host::Phase;
 use crate::storage::log::LogBatch;
 use crate::storage::log::shared::{Loaded, Record};
 use crate::types::{ConfState, HardState, Membership, RaftId, sessions};
@@ -49,7 +48,15 @@ pub(super) async fn apply(life: &Life, loaded: Loaded, next_raft_id: RaftId) -> 
         protocol: old.protocol.max(least),
         ..old
     };
-    let term = numbering::term_above(log.hard_state.term.max(last.term), wall_clock());
+    let term = shared.term_after_loss(replica.group, log.hard_state.term.max(last.term));
+    while let Err(error) = shared.record_term(replica.group, term).await {
+        if shared.hub.host.phase() >= Phase::Stopping {
+            return Err(Error::ShuttingDown);
+        }
+        warn!(shared.hub.host.logger, "the recovery of a group waits for the catalogue";
+            "group" => life.name(), "reason" => %error);
+        tokio::time::sleep(shared.config.election_timeout()).await;
+    }
     let new = sessions::record(&membership, [(begin, &sessions)]);
     let batch = LogBatch {
         hard_state: Some(HardState { term, vote: 0, commit: last.index }),

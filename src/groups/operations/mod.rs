@@ -20,7 +20,7 @@ use crate::consensus::node::event::Change;
 use crate::error::Result;
 use crate::runtime::driver::replica_handle::further::{Objection, Operations};
 use crate::storage::log::shared::GroupId;
-use crate::types::{Index, Member, Membership, NodeId};
+use crate::types::{Index, Member, Membership, NodeId, SnapshotMeta};
 
 #[async_trait]
 impl Operations for GroupsState {
@@ -33,6 +33,10 @@ impl Operations for GroupsState {
             return Ok(());
         }
         Cluster::new(self).with_timeout(timeout).drain(node).await
+    }
+
+    async fn adopt(&self, group: u64, of_group: u64, backup: &mut SnapshotMeta) -> Result<()> {
+        self.adopt_backup(group, of_group, backup).await
     }
 
     async fn execute(

@@ -4,7 +4,6 @@
 //! Invariant: nothing is created or dropped before this node has applied the catalogue as far as
 //! any record of its log has seen it. So a replay brings no replica back without its vote.
 
-mod leaps;
 mod report;
 mod sweep;
 
@@ -88,7 +87,6 @@ async fn watch_node(shared: &Arc<GroupsState>) -> Infallible {
         biased;
         never = steering::run(shared, settings) => never,
         never = report::run(shared, settings) => never,
-        never = leaps::run(shared) => never,
         never = erasure::run(shared, settings, &dir) => never,
         never = sweep::run(shared) => never,
         never = shared.hub.watch_disks(&shared.root.group) => never,

@@ -19,12 +19,12 @@ use super::agreement::{self, Agreement, Answer};
 use super::progress::Progress;
 use super::schema::{Applied, Migrations};
 use super::{Sqlite, StateMachine, text};
-use crate::base::lock::lock;
+use crate::base::lock::{lock, make_sync};
 use crate::call::reply::clock::{self, Time};
 use crate::config::LONGEST_TIMEOUT;
 use crate::error::{Error, Outcome, Result};
 use crate::mailbox::Mailbox;
-use crate::runtime::driver::replica_handle::database::{Allowed, HasRoom, Schema, make_sync};
+use crate::runtime::driver::replica_handle::database::{Allowed, HasRoom, Schema};
 use crate::state::typed::{Codec, Handle, MessagePack, database};
 use crate::types::Index;
 

@@ -295,7 +295,11 @@ impl Catalogue {
         let (replicas, leader) = (founders.clone(), founders[0]);
         let named = Entry { id, kind, name, protocol, ..Entry::default() };
         let mut entry = Entry { founders, replicas, leader, wanted, ..named };
-        self.found(&mut entry, draft.as_ref().map_or(0, |draft| draft.term), create.clock_term);
+        let mut least = draft.as_ref().map_or(0, |draft| draft.term);
+        if create.begins_at_clock && !zoo::has(Bug::GroupIgnoresClock) {
+            least = least.max(create.clock_term);
+        }
+        self.found(&mut entry, least, create.clock_term);
         draft.into_iter().for_each(|draft| entry.begin_as(draft));
         self.insert(entry);
         Ok(Some(id))

@@ -38,6 +38,7 @@ fn commands_have_the_released_bytes() {
         draft: Some(Draft { founder: 1, call: BIG, source: b"s".into(), term: 0 }),
         unknown_from: Some(0),
         clock_term: 0,
+        begins_at_clock: false,
     };
     let choice = |replica| Choice { group: BIG, replica };
     let plan = Plan {

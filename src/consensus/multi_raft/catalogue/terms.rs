@@ -1,5 +1,5 @@
-//! The term at which a new group begins: above those of all deleted groups, so that the tokens of a
-//! name never fall (R50).
+//! The floor, below which no new group begins. Deletes raise it, so that the tokens of a name never
+//! fall (R50), and so do the backups of other clusters (R61).
 //!
 //! A majority of a deleted group reports its terms, and one of those replicas has each committed
 //! entry. If that majority is lost, the clock takes its place, as after a recovery.
@@ -20,6 +20,11 @@ impl Catalogue {
         self.term > 0
     }
 
+    /// The least term of a new group.
+    pub(crate) fn floor(&self) -> Term {
+        self.term
+    }
+
     /// Sets the first term and the protocol version of a new group.
     pub(super) fn found(&mut self, entry: &mut Entry, least: Term, clock: Term) {
         if std::mem::take(&mut self.is_term_unsure) {
@@ -31,12 +36,10 @@ impl Catalogue {
         }
     }
 
-    /// Whether the margin would not cover this term of a group, if its replicas were lost.
-    pub(crate) fn is_leap(&self, entry: &Entry, term: Term, clock: Term) -> bool {
-        self.is_upgraded() && term > entry.term.max(clock).saturating_add(MARGIN / 2)
-    }
-
     pub(super) fn note_leap(&mut self, Leap { group, term }: Leap) {
+        if group == 0 {
+            self.term = self.term.max(term);
+        }
         self.groups.entry(group).and_modify(|entry| entry.term = entry.term.max(term));
     }
 

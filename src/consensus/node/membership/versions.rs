@@ -13,7 +13,7 @@
 //! - One of many groups takes both versions from the catalogue, whatever its members report (R51).
 
 use crate::base::pb;
-use crate::base::protocol::{GROUP_IDENTITY, OLDEST};
+use crate::base::protocol::{GROUP_IDENTITY, OLDEST, TOKEN_FLOOR, may_follow_a_group};
 use crate::base::zoo::{self, Bug};
 use crate::consensus::node::core::Core;
 use crate::consensus::node::database;
@@ -52,6 +52,30 @@ pub(super) fn forget_silent(core: &mut Core) {
 #[cfg(feature = "groups")]
 pub(in crate::consensus::node) fn is_behind(core: &Core) -> bool {
     next_protocol(core).is_some() || next_program(core).is_some()
+}
+
+/// Whether a leader may lack a raise that changes the form of its tokens, which would then be lower
+/// than earlier ones: those of its predecessor (R50), or of a cluster that it replaces (R61).
+///
+/// Other versions need no such wait, because their rules allow an older entry after a newer one.
+pub(in crate::consensus::node) fn may_be_outdated(core: &Core) -> bool {
+    let lags = || core.raw.raft.raft_log.applied < core.commit().min(core.election.inherited);
+    if core.hosting.is_hosted() {
+        return core.protocol() < GROUP_IDENTITY && lags();
+    }
+    core.protocol() < TOKEN_FLOOR
+        && core.limits.protocol >= TOKEN_FLOOR
+        && may_follow_a_group(core.term())
+        && (lags() || is_raise_near(core))
+}
+
+/// Whether this leader can raise the protocol version now, or has just started alone and only waits
+/// for the reports of the nodes that are joining.
+fn is_raise_near(core: &Core) -> bool {
+    /// After this many election timeouts, a silent learner no longer delays commands.
+    const REPORT_TIMEOUTS: u64 = 4;
+    let is_new = core.is_sole_voter() && core.tick < REPORT_TIMEOUTS * core.limits.election_tick;
+    next_protocol(core).is_some() || (is_new && lowest(core, |v| v.protocol).is_none())
 }
 
 fn next_protocol(core: &Core) -> Option<u32> {

@@ -7,22 +7,11 @@ use super::super::envelope::{self, V2};
 use super::super::event::{Again, Applied, Proposal};
 use super::super::{backpressure, clocks};
 use super::Proposals;
-use crate::base::protocol::GROUP_IDENTITY;
 use crate::base::zoo::{self, Bug};
 use crate::call::reply::Reply;
 use crate::error::Error;
 use crate::storage::log::FreeSpace;
 use crate::types::eraftpb;
-
-/// Whether this leader of one of many groups may not have applied a raise that its predecessor has
-/// used. Its commands would then get lower tokens than earlier ones (R50).
-///
-/// Other versions need no such wait, because their rules allow an older entry after a newer one.
-fn may_be_outdated(core: &Core) -> bool {
-    core.hosting.is_hosted()
-        && core.protocol() < GROUP_IDENTITY
-        && core.raw.raft.raft_log.applied < core.commit().min(core.election.inherited)
-}
 
 impl Proposals {
     /// Queues a command of a local caller, or one that another member has forwarded.
@@ -69,9 +58,6 @@ impl Proposals {
     /// them if it could not open the next log segment, or if its Store lags too far (R19).
     pub(in crate::consensus::node) fn admit(&mut self, core: &Core) -> bool {
         if !core.is_leader() || core.raw.raft.lead_transferee.is_some() || !self.has_queued() {
-            return false;
-        }
-        if may_be_outdated(core) {
             return false;
         }
         let node = core.identity.node_id;

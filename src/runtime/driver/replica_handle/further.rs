@@ -9,7 +9,7 @@ use bytes::Bytes;
 
 use super::ReplicaHandle;
 use crate::error::Result;
-use crate::types::{Index, NodeId};
+use crate::types::{Index, NodeId, SnapshotMeta};
 #[cfg(feature = "groups")]
 use crate::{
     consensus::node::event::Change,
@@ -50,6 +50,9 @@ pub(crate) trait Operations: Send + Sync {
     /// # Errors
     /// If some are left at the deadline, or cannot be moved.
     async fn vacate(self: Arc<Self>, node: NodeId, timeout: Duration) -> Result<()>;
+
+    /// Gives the backup `of_group` the term that `group` must reach to restore it (R61).
+    async fn adopt(&self, group: u64, of_group: u64, backup: &mut SnapshotMeta) -> Result<()>;
 
     /// Executes a `raftctl` command about groups. It is an `admin::wire::OnGroups`, which the
     /// driver cannot import either.

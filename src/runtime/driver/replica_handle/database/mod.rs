@@ -3,17 +3,16 @@
 pub(crate) mod calls;
 
 use std::convert::Infallible;
-use std::future::{pending, poll_fn};
+use std::future::pending;
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use futures::future::BoxFuture;
 use tokio::sync::Notify;
 
 use super::ReplicaHandle;
-use crate::base::lock::lock;
+use crate::base::lock::{lock, make_sync};
 use crate::base::pb::{self, outcome, response};
 use crate::error::Result;
 use calls::Calls;
@@ -66,12 +65,6 @@ pub(crate) struct Database {
     parts: OnceLock<(Weak<dyn Schema>, Arc<Calls>)>,
     attached: Notify,
     allowed: Mutex<Option<Allowed>>,
-}
-
-/// The futures of public calls are `Sync`, and those of requests to members are not.
-pub(crate) fn make_sync<T>(future: BoxFuture<'_, T>) -> impl Future<Output = T> + Send + Sync {
-    let future = Mutex::new(future);
-    poll_fn(move |context| lock(&future).as_mut().poll(context))
 }
 
 impl Database {

@@ -9,7 +9,7 @@
 //! | T1 | a name has one group at a time, which ends only by a delete, and answers no more once it was missed |
 //! | T2 | the calls of a group are linearizable; a write counts once, also across deletes, and no refused one |
 //! | T3 | a restore replaces the state by its backup, keeps the id, and works after all replicas are lost |
-//! | T4 | tokens and seeds are unique in the cluster, and the tokens of a name never fall |
+//! | T4 | tokens and seeds are unique in the cluster, and the tokens of a name never fall, also in a new cluster |
 //! | T5 | a timer fires once, without a call, and neither early nor after a later command |
 //! | T6 | no group is ahead of the cluster's versions, and each reaches them, also with a node down |
 //! | T7 | a kind has no group until all nodes have it; a node that lacks it gets no replica, and serves the others |
@@ -24,6 +24,7 @@ mod calls;
 mod checks;
 mod episodes;
 mod history;
+mod successors;
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -115,6 +116,7 @@ impl Scenario for Tenants {
                 self.insist_on_write("G4", id, name).await;
             }
             lock(&self.history).check();
+            self.lose_the_cluster().await;
             for machine in self.world.machines.values_mut() {
                 machine.kill(None).await;
             }

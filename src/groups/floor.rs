@@ -1,0 +1,134 @@
+//! Chooses the term with which a group begins or continues, so that no token repeats or falls (R61).
+//!
+//! A backup does not show the groups that were deleted or created since, so the terms come from the
+//! clock (`offline::numbering`). The catalogue holds one *floor*, below which no new group begins.
+//!
+//! Invariants:
+//! - The catalogue records each jump of a term before the group makes it.
+//! - The clock has passed a new floor before the restore that raised it continues.
+
+use std::time::Duration;
+
+use super::catalogue::propose;
+use super::shared::GroupsState;
+use crate::base::protocol::TOKEN_FLOOR;
+use crate::base::system::wall_clock;
+use crate::base::zoo::{self, Bug};
+use crate::call::reply::clock;
+use crate::consensus::multi_raft::catalogue::records::{Command, Leap};
+use crate::error::{Error, Outcome, Result};
+use crate::offline::numbering::{self, PAUSE};
+use crate::storage::log::shared::GroupId;
+use crate::types::{ClusterId, SnapshotMeta, Term};
+
+/// A new group begins this far behind the clock. So it needs no pause: a restore in the same second
+/// still begins above it.
+pub(crate) const LAG: Term = 64;
+/// Restores share a floor for this many seconds, so that many groups need few pauses.
+const SHARED_FOR: Term = LAG / 2;
+/// The elections that lost replicas may have held, if the clock allows for fewer.
+const UNSEEN_ELECTIONS: Term = 16;
+/// Margins can put a term this far ahead of a correct clock.
+pub(crate) const MAX_AHEAD: Term = 256;
+
+impl GroupsState {
+    fn has_floor(&self) -> bool {
+        self.hub.host.view().protocol() >= TOKEN_FLOOR
+    }
+
+    fn cluster_id(&self) -> Option<ClusterId> {
+        self.hub.host.view().cluster().map(|(id, _)| id)
+    }
+
+    /// The term of the clock for a new group, and whether the group begins at least there.
+    pub(super) fn clock_term(&self) -> (Term, bool) {
+        let clock = numbering::term_of(wall_clock());
+        if self.has_floor() { (clock.saturating_sub(LAG), true) } else { (clock, false) }
+    }
+
+    /// The least term of a group that begins with this backup. One of another cluster also raises
+    /// the floor, because its state can hold the tokens of any group there.
+    pub(super) async fn first_term(&self, backup: &SnapshotMeta) -> Result<Term> {
+        let (source, known) = (backup.membership.cluster_id, backup.position.term);
+        let is_own = self.cluster_id() == Some(source);
+        if !self.has_floor() || zoo::has(Bug::FloorNotRaised) {
+            return Ok(match is_own && self.catalogue.read().is_upgraded() {
+                true => known.max(numbering::term_of(wall_clock())),
+                false => numbering::term_above(known, wall_clock()),
+            });
+        }
+        // A value without an origin has the cluster id 0.
+        if is_own || source == ClusterId::from_u128(0) {
+            return Ok(known);
+        }
+        self.raise_floor(known).await
+    }
+
+    /// Returns a floor above all terms of a cluster that is known to have reached `known`.
+    async fn raise_floor(&self, known: Term) -> Result<Term> {
+        // Otherwise the backup of a group that was just recovered would suggest a wrong clock.
+        await_clock(known.saturating_add(1)).await;
+        let needed = numbering::term_above(known, wall_clock());
+        let mut floor = self.catalogue.read().floor();
+        if floor <= known || floor.saturating_add(SHARED_FOR) <= needed {
+            floor = needed;
+            self.record_term(0, floor).await?;
+        }
+        await_clock(floor.saturating_add(PAUSE.as_secs())).await;
+        Ok(floor)
+    }
+
+    /// Gives the backup `of_group` the term that the running `group` must reach to restore it.
+    pub(super) async fn adopt_backup(
+        &self,
+        group: GroupId,
+        of_group: GroupId,
+        backup: &mut SnapshotMeta,
+    ) -> Result<()> {
+        let source = backup.membership.cluster_id;
+        let own = self.cluster_id().unwrap_or(source);
+        if source != own {
+            backup.position.term = self.first_term(backup).await?;
+            // So that the replicas do not read the clock again.
+            backup.membership.cluster_id = own;
+        } else if of_group == group {
+            return Ok(());
+        }
+        self.record_term(group, backup.position.term).await
+    }
+
+    /// A term above those of the lost replicas of a group that is known to have reached `known`.
+    pub(super) fn term_after_loss(&self, group: GroupId, known: Term) -> Term {
+        let known = known.max(self.catalogue.read().group(group).map_or(0, |entry| entry.term));
+        let clock = numbering::term_of(wall_clock());
+        match clock > 0 && known < clock + MAX_AHEAD {
+            true => clock.max(known + UNSEEN_ELECTIONS),
+            false => numbering::term_above(known, wall_clock()),
+        }
+    }
+
+    /// Records the term that a group is about to jump to. That of group 0 is the floor.
+    pub(super) async fn record_term(&self, group: GroupId, term: Term) -> Result<()> {
+        // Release 0.3 does not know the command.
+        if group == 0 || self.catalogue.read().is_upgraded() {
+            propose(&self.root, Command::Leap(Leap { group, term })).await.map_err(unrecorded)?;
+        }
+        Ok(())
+    }
+}
+
+/// Whatever has become of the command, no state was replaced.
+fn unrecorded(error: Error) -> Error {
+    if error.outcome() == Outcome::NotApplied {
+        return error;
+    }
+    Error::NotReady { reason: format!("the new term is unconfirmed ({error}): try again") }
+}
+
+/// Waits until the clock stands for this term, unless that takes longer than [`PAUSE`].
+async fn await_clock(term: Term) {
+    let left = Duration::from_secs(term).checked_sub(wall_clock());
+    if let Some(left) = left.filter(|left| *left <= PAUSE) {
+        clock::sleep(left).await;
+    }
+}
