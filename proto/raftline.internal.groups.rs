@@ -508,6 +508,9 @@ pub struct Report {
     /// The nodes that this one does not hear.
     #[prost(uint64, repeated, tag = "8")]
     pub silent: ::prost::alloc::vec::Vec<u64>,
+    /// With `lists_flaws`: whether the replicas of the catalogue have caught up.
+    #[prost(message, optional, tag = "60")]
+    pub catalogue: ::core::option::Option<Row>,
     #[prost(message, optional, tag = "9")]
     pub program: ::core::option::Option<Program>,
 }
@@ -565,6 +568,21 @@ pub struct Row {
     /// A `raftline.v1.Membership`.
     #[prost(bytes = "vec", tag = "18")]
     pub membership: ::prost::alloc::vec::Vec<u8>,
+    /// It is not known to have caught up with a leader.
+    #[prost(bool, tag = "60")]
+    pub is_behind: bool,
+    /// Its Store hangs, or has not opened although the node has finished loading.
+    #[prost(bool, tag = "61")]
+    pub is_stuck: bool,
+    /// If it leads: the node ids of the members that it hears, and that have not caught up.
+    #[prost(uint64, repeated, tag = "62")]
+    pub lagging: ::prost::alloc::vec::Vec<u64>,
+    /// If it leads and differs: the node id of a member that needs its snapshot.
+    #[prost(uint64, tag = "63")]
+    pub withheld_from: u64,
+    /// A comparison has found that its Store gives no digest.
+    #[prost(bool, tag = "64")]
+    pub lacks_digest: bool,
 }
 /// Why a command was refused. The reply to a command is this number in one byte, or is empty.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]

@@ -100,6 +100,9 @@ pub struct Attachment {
     /// In the last heartbeat of a leader: the entries at which its Store has failed. It has no `sums`.
     #[prost(message, optional, tag = "5")]
     pub failed: ::core::option::Option<Range>,
+    /// In a heartbeat: the receiver lacks entries that were committed an election timeout ago.
+    #[prost(bool, tag = "60")]
+    pub is_behind: bool,
     /// Makes the message a probe of the links, and no Raft message. From protocol version 4 on.
     #[prost(oneof = "attachment::Probe", tags = "6, 7, 8, 9")]
     pub probe: ::core::option::Option<attachment::Probe>,
@@ -147,6 +150,9 @@ pub struct Report {
     /// Of a member with a database: its free bytes or those of the log, if below the reserve.
     #[prost(uint64, optional, tag = "8")]
     pub store_free: ::core::option::Option<u64>,
+    /// Some of the many groups of the member are not healthy.
+    #[prost(bool, tag = "60")]
+    pub has_unwell_groups: bool,
 }
 /// The problems that a leader has found. Heartbeats carry them, so every member reports them.
 #[derive(Clone, PartialEq, ::prost::Message)]

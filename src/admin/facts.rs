@@ -73,6 +73,8 @@ pub struct GroupStatus {
     pub compared_at: Index,
     /// Whether that comparison has left out a replica, or a part of the state.
     pub is_partly_compared: bool,
+    /// Whether a comparison has found that its Store gives no digest.
+    pub is_never_compared: bool,
     /// Whether its replicas differ, and no quorum agrees.
     pub is_disputed: bool,
     /// Whether its deletion has begun, and is not complete.

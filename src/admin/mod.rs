@@ -8,6 +8,7 @@ mod backup;
 pub(crate) mod chunks;
 mod compare;
 pub(crate) mod facts;
+mod may_stop;
 pub(crate) mod overview;
 pub(crate) mod remote;
 pub(crate) mod restore;

@@ -9,7 +9,6 @@ use serde::{Serialize, Serializer};
 
 use super::wire::{Command, OnGroups, Overview, Replicas, View};
 use crate::base::lock::lock;
-use crate::base::pb::{self, outcome, response};
 use crate::base::tasks::join_all;
 use crate::call::reply::clock;
 use crate::error::Leader;
@@ -91,10 +90,7 @@ impl Mailbox {
     }
 
     async fn view_of(&self, peer: Leader, command: Command) -> Option<Verbatim> {
-        let request = pb::Request { order: command.encode(), ..pb::Request::default() };
-        let answer = self.group.send(&peer, request, PEER_TIMEOUT).await.ok()?;
-        let response::Kind::Proposed(mut answer) = answer else { return None };
-        let outcome::Kind::Reply(view) = answer.outcomes.pop()?.kind? else { return None };
+        let view = self.inquire(&peer, command, PEER_TIMEOUT).await.ok()??;
         str::from_utf8(&view).is_ok_and(|view| view != "null").then_some(Verbatim(view))
     }
 }

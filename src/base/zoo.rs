@@ -91,6 +91,8 @@ bugs! {
     EndsAtRemoval "ends-at-removal" "R17" Lifecycle(3000), "a removed node ends before the others know of its removal";
     ResyncCoversLater "resync-covers-later" "R34" Lean(200, "nodes=3 resync=2000"), "the snapshot of a resync also replaces the entries above it";
     ResyncDropsJobs "resync-drops-jobs" "R34" Lean(200, "nodes=3 resync=2000"), "an abandoned resync never gives the Store the entries that it has held back";
+    BrokenLinkCounts "broken-link-counts" "R62" Lifecycle(500), "voters that do not reach each other count as a quorum";
+    LaggardCounts "laggard-counts" "R62" Groups(500), "a replica that has not caught up counts towards a quorum";
     MoveUnannounced "move-unannounced" "L3" Lifecycle(100), "a node does not announce its new address";
     CopyDisplaces "copy-displaces" "R56" Plain(200), "a copy of a directory takes the place of a member that still answers";
     JoinsAnyCaller "joins-any-caller" "R56" Plain(200), "an empty node joins a cluster that calls it, although its own peers are outside that one";

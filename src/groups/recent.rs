@@ -12,6 +12,7 @@ use crate::base::lock::lock;
 use crate::consensus::multi_raft::catalogue::Catalogue;
 use crate::consensus::multi_raft::node_of;
 use crate::consensus::multi_raft::planner::Flaws;
+use crate::status::quorum::Link;
 use crate::storage::log::shared::GroupId;
 use crate::types::RaftId;
 
@@ -21,9 +22,26 @@ pub(super) struct Surveyed {
     /// The nodes that have answered, and know their replicas.
     pub(super) nodes: BTreeSet<RaftId>,
     pub(super) flaws: Flaws,
+    pub(super) lapses: Lapses,
+}
+
+/// What else keeps replicas from forming a quorum (R62). A replica is named by group and node.
+#[derive(Debug, Default)]
+pub(super) struct Lapses {
+    /// The replicas that have not caught up.
+    pub(super) behind: BTreeSet<(GroupId, RaftId)>,
+    /// The replicas that have failed, hang or do not open.
+    pub(super) stuck: BTreeSet<(GroupId, RaftId)>,
+    /// The nodes that any node hears.
+    pub(super) running: BTreeSet<RaftId>,
+    pub(super) broken: Vec<Link>,
 }
 
 impl Surveyed {
+    pub(super) fn is_flawless(&self) -> bool {
+        self.flaws.is_empty() && self.lapses.behind.is_empty() && self.lapses.broken.is_empty()
+    }
+
     pub(super) fn is_sound(&self, group: GroupId, replica: RaftId) -> bool {
         self.nodes.contains(&node_of(replica)) && self.flaws.is_sound(group, replica)
     }
@@ -54,11 +72,6 @@ impl Recent {
             self.wanted.notify_one();
         }
         last.map(|(_, surveyed)| surveyed)
-    }
-
-    /// As [`Recent::get`], but returns an older survey until the new one is there.
-    pub(super) fn latest(&self, age: Duration) -> Option<Arc<Surveyed>> {
-        self.get(age).or_else(|| Some(lock(&self.last).clone()?.1))
     }
 
     /// Returns when [`Recent::get`] has asked for a survey.

@@ -43,7 +43,7 @@ impl GroupsState {
 
     /// The whole input of the planner. A node that has not reported its replicas counts as silent.
     pub(super) async fn survey_situation(&self) -> Situation {
-        let Surveyed { nodes, flaws } = survey::ask_flaws(self).await;
+        let Surveyed { nodes, flaws, .. } = survey::ask_flaws(self).await;
         for entry in self.catalogue.read().moving() {
             let new = entry.moving.as_ref().map(|moving| moving.to);
             if let Some(new) = new.filter(|new| flaws.is_broken(entry.id, *new)) {

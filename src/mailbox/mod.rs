@@ -236,8 +236,8 @@ impl Mailbox {
     /// quorum would make every node unready.
     ///
     /// # Errors
-    /// `NotReady` with the reason, while the node starts, reaches no leader, or its Store does not
-    /// answer; `ShuttingDown`.
+    /// `NotReady` with the reason, while the node starts and catches up, reaches no leader, or its
+    /// Store does not answer; `ShuttingDown`.
     #[doc(alias = "readiness", alias = "readyz")]
     pub fn ready(&self) -> Result<()> {
         self.group.ready()

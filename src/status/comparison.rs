@@ -4,7 +4,8 @@ use std::fmt;
 
 use serde::Serialize;
 
-use super::MemberStatus;
+use super::quorum::{Fitness, Link};
+use super::{MemberStatus, Status, Uncompared, is_fit, quorum_of};
 use crate::base::protocol::Release;
 use crate::types::{Index, NodeId, RaftId};
 
@@ -146,6 +147,13 @@ pub(crate) struct Replicas {
     pub(crate) compared_millis: u64,
     /// Whether that comparison has left out a member, or a part of the state.
     pub(crate) is_partial: bool,
+    pub(crate) uncompared: Option<Uncompared>,
+    /// On a leader: the links between the other voters that are not known to work, by node ids.
+    pub(crate) unproven_links: Vec<Link>,
+    /// Whether this follower has been behind the log of its leader ever since its start.
+    pub(crate) is_catching_up: bool,
+    /// On the leader of a catalogue: whether any node has groups that are not healthy.
+    pub(crate) has_unwell_groups: bool,
     /// The members that differ from the majority.
     pub(crate) minority: Vec<RaftId>,
     /// Whether calls that can go to another replica must not use this one (R49).
@@ -160,6 +168,16 @@ pub(crate) struct Replicas {
 }
 
 impl Replicas {
+    /// How many voters of this leader may fail, if only links count that are known to work (R62).
+    pub(crate) fn spare(&self, status: &Status) -> usize {
+        let differs = |id| self.difference.iter().any(|known| known.is_in_minority(id));
+        let fitness = |m: &MemberStatus| match is_fit(status, m) && !differs(m.id) {
+            true => Fitness::Fit,
+            false => Fitness::Doubtful,
+        };
+        quorum_of(status, &self.unproven_links, fitness).spare()
+    }
+
     /// The error for a call that this replica refuses, because it differs.
     pub(crate) fn refusal(&self) -> String {
         let difference = self.difference.as_ref().map(ToString::to_string).unwrap_or_default();

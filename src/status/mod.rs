@@ -1,8 +1,10 @@
 //! What a node knows about itself and its cluster, for people and programs.
 
 pub(crate) mod alarm;
+mod caveats;
 pub(crate) mod comparison;
 mod health;
+pub(crate) mod quorum;
 mod remedy;
 mod report;
 
@@ -13,8 +15,11 @@ use serde::Serialize;
 use crate::types::{Index, NodeId, Term};
 use alarm::Alarm;
 pub use alarm::Kind as AlarmKind;
+pub(crate) use caveats::{Caveats, Uncompared};
+#[cfg(feature = "groups")]
+pub(crate) use health::has_caught_up;
 pub use health::{Health, Level, Problem};
-pub(crate) use health::{NO_FIRST_SNAPSHOT, lacks_quorum, time as span};
+pub(crate) use health::{NO_FIRST_SNAPSHOT, is_fit, lacks_quorum, quorum_of, time as span};
 pub(crate) use remedy::Audience;
 pub(crate) use report::Condition;
 pub use report::{Cause, Finding, HealthReport};
@@ -289,7 +294,8 @@ impl Status {
     /// [`Mailbox::health`](crate::Mailbox::health) also gives the cause of each problem as a value.
     pub fn health(&self) -> Health {
         // A program may have built or changed this value, so the text is the only source.
-        self.health_for(Audience::Program, &alarm::parse(&self.health)).into()
+        let health = self.health_for(Audience::Program, &alarm::parse(&self.health));
+        Caveats::parse(&self.health).apply(health).into()
     }
 
     /// Computes the health from the fields and `alarms`. `audience` selects whether remedies name
@@ -298,12 +304,19 @@ impl Status {
         let mut health = health::evaluate(self, audience, alarms);
         let alarms = if self.role == Role::Stopped { &[] } else { alarms };
         alarm::add(alarms, audience, &mut health);
+        health::defer_resync(&mut health);
         health
     }
 
     /// Writes the health text. Must follow every change of another field.
     pub(crate) fn describe(&mut self, alarms: &[Alarm]) {
-        self.health = Health::from(self.health_for(Audience::Program, alarms)).to_string();
+        self.describe_with(alarms, Caveats::default());
+    }
+
+    /// As [`Status::describe`], with what only the driver knows.
+    pub(crate) fn describe_with(&mut self, alarms: &[Alarm], caveats: Caveats) {
+        let health = caveats.apply(self.health_for(Audience::Program, alarms));
+        self.health = Health::from(health).to_string();
     }
 }
 

@@ -22,6 +22,20 @@ pub(super) enum Action {
 }
 
 impl Audience {
+    /// What to do if `leader` differs, and so sends `node` no snapshot: the safest first. `flags`
+    /// follow a command.
+    pub(crate) fn instead_of_snapshot(self, node: NodeId, leader: NodeId, flags: &str) -> String {
+        let resync = match self {
+            Self::Program => format!("Mailbox::resync_from({node}, {leader})"),
+            Self::Operator => format!("`raftctl resync {node} --from {leader}{flags}`"),
+        };
+        format!(
+            "start a voter that agrees with the quorum, or fix the network to it: it takes over, and \
+             sends the snapshot. Only if none comes back, {resync} makes the state of node {leader} \
+             that of both, although it may be wrong; node {node} keeps its own as a backup"
+        )
+    }
+
     /// The call or the command that performs this action.
     pub(super) fn name(self, action: Action) -> String {
         match (action, self) {

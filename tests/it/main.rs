@@ -26,6 +26,7 @@ mod jobs;
 mod large_state;
 mod limits;
 mod load;
+mod may_stop;
 mod membership;
 mod monitoring;
 mod moving_in;

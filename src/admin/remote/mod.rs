@@ -83,6 +83,8 @@ impl Remote {
             Command::View => Ok(json(&node.view_as_leader().await).into()),
             Command::Trouble => Ok(json(&node.trouble()).into()),
             Command::Overview => Ok(node.overview(&[]).await.into()),
+            Command::MayStop(id, restart, led) => node.objection(id, restart, led).await,
+            Command::Fitness(term) => Ok(node.own_fitness(term)),
             Command::Piece(id) => self.download.next_piece(id).await,
             Command::Upload(id, chunk) => self.upload.exchange(id, chunk).await,
             Command::Within(seconds, action) => Ok(self.act(action, limit(seconds)).await?.into()),

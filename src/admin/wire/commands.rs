@@ -62,6 +62,11 @@ commands! {
         Trouble = "trouble",
         /// Answers with an [`Overview`](super::Overview).
         Overview = "overview",
+        /// Answers with the reason why the node must not stop, as plain text; empty if it may. With
+        /// `led`, the receiver must be the leader, and does not pass the question on.
+        MayStop(node: NodeId, restart: bool, led: bool) = "may-stop",
+        /// Answers with a word for what the node contributes to a quorum in this term.
+        Fitness(term: u64) = "fitness",
         /// Answers with the next chunk of a download. The last one is empty.
         Piece(download: u64) = "piece",
         /// Answers with 0, or with the index of the restore once that is done.
@@ -199,6 +204,7 @@ impl Command {
         matches!(self, Self::View | Self::Trouble | Self::Overview)
             || matches!(self, Self::Groups(_, Summary | List(..) | Group(_) | Plan | Newer))
             || matches!(self, Self::Groups(_, LongestLog(_) | CatchUp | IsDeleted(_) | Left(_)))
+            || matches!(self, Self::MayStop(..) | Self::Fitness(_))
             || matches!(self, Self::Groups(_, OnGroups::MayStop(_)))
     }
 

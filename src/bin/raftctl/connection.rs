@@ -306,6 +306,9 @@ impl Connection {
         let limit = match *command {
             _ if command.moves_chunk() => CHUNK_TIMEOUT,
             Command::Within(seconds, _) => Duration::from_secs(seconds.into()) + QUICK,
+            Command::MayStop(..) => {
+                Duration::from_secs(self.timeout.unwrap_or(TIMEOUT).into()) + QUICK
+            }
             // Some of these make several calls.
             Command::Groups(seconds, _) => Duration::from_secs(seconds.into()) * 2 + QUICK,
             _ => QUICK,

@@ -36,6 +36,7 @@ const UNKNOWN: u8 = 4;
 const GUIDE: &str = "\
 Begin with `raftctl --at HOST:PORT status`. It reports problems and how to fix them.
 
+  restart a node       `may-stop ID --restart` exits with 0 if writes go on without it; for a wipe, omit the flag
   a disk is lost       start the node with an empty data directory; if it is gone for good, `remove` it
   a majority is lost   with many groups, see below. Otherwise stop all nodes,
                        `survey` the directories that have data, `recover` the best one,
@@ -53,7 +54,6 @@ Begin with `raftctl --at HOST:PORT status`. It reports problems and how to fix t
 With many groups, `groups --unhealthy` lists those with a problem, and `plan` what would move and why.
 
   add a node           start it with an empty directory; the groups spread by themselves
-  restart a node       `may-stop` exits with 0 if every group keeps its quorum without it
   a node is full       `drain` it, or `move` its largest groups; start another node if none has room
   a node or a zone     wait, and its replicas are replaced; or `remove` each node now. If the other nodes are
   is lost              too few, or a group has no quorum: `remove --force`, then `recover-groups`

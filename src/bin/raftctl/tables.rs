@@ -95,7 +95,9 @@ pub(crate) fn status(overview: &Overview) -> String {
 /// The known difference, or else the last comparison. None for a release that does not compare.
 fn comparison(overview: &Overview) -> Option<String> {
     if let Some(known) = views(overview).find_map(|v| v.replicas.as_ref()?.difference.as_ref()) {
-        return Some(format!("\n{}", differences::known(known)));
+        // The usual resync has no source then, and the problems have the remedy.
+        let is_starved = view(overview).health.problems.iter().any(Problem::is_withheld_snapshot);
+        return (!is_starved).then(|| format!("\n{}", differences::known(known)));
     }
     let replicas = view(overview).replicas.as_ref()?;
     Some(differences::last(replicas.compared_at, replicas.is_partial))

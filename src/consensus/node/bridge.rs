@@ -17,6 +17,7 @@ use prost::Message as _;
 
 use super::core::Core;
 use super::effect::Effect;
+use super::mesh::{self, Mesh};
 use super::snapshots::pins;
 use super::successor::is_good_choice;
 use crate::base::internal::Attachment;
@@ -45,6 +46,8 @@ pub(super) struct Bridge {
     next_probe: u64,
     /// The number of recent transfers, and the tick of the last one.
     attempts: (u32, u64),
+    /// None if this node does not watch the links between its followers.
+    pub(super) mesh: Option<Box<Mesh>>,
 }
 
 /// The probe in a message, if it is one. A real heartbeat response with an attachment always has an
@@ -86,6 +89,7 @@ impl Bridge {
             Probe::Reached(member) if core.is_leader() && is_member(from) && is_member(member) => {
                 self.reached.retain(|known| (known.0, known.1) != (from, member));
                 self.reached.push((from, member, core.tick));
+                self.mesh.iter_mut().for_each(|mesh| mesh.on_reached(core, from, member));
                 self.search(core);
             }
             Probe::Ask(_) | Probe::Ping(_) | Probe::Pong(_) | Probe::Reached(_) => {}
@@ -101,6 +105,9 @@ impl Bridge {
             self.next_probe = tick + timeout / 3;
             send(core, Probe::Ask(true), |core, id| asks && is_good_choice(core, id));
             send(core, Probe::Ping(true), |core, id| core.peers[id].is_cut_off);
+        }
+        if self.mesh.as_mut().is_some_and(|mesh| mesh.tick(core)) {
+            send(core, Probe::Ask(true), mesh::takes_part);
         }
         let (best, found) = (self.search(core)?, self.found?);
         let (count, last) = self.attempts;

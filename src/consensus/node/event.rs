@@ -213,6 +213,8 @@ pub(crate) struct Links {
     pub(crate) calls_fail: bool,
     /// The members to which this node cannot connect.
     pub(crate) unreached: Vec<RaftId>,
+    /// Some of the many groups of this node are not healthy.
+    pub(crate) has_unwell_groups: bool,
 }
 
 /// How the transfer of a snapshot to a peer ended.

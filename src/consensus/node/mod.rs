@@ -42,6 +42,7 @@ mod leadership;
 mod limits;
 mod log_eviction;
 mod membership;
+mod mesh;
 mod messages;
 mod peers;
 mod pipeline;

@@ -6,9 +6,10 @@ use super::core::Core;
 use super::effect::Effect;
 use super::{Node, versions};
 use crate::base::zoo::{self, Bug};
+use crate::status::alarm::Alarm;
 use crate::status::comparison::Replicas;
 use crate::status::{
-    Audience, Condition, Level, MemberStatus, Replication, Role, Status, VotingRole,
+    Audience, Condition, Level, MemberStatus, Replication, Role, Status, Uncompared, VotingRole,
 };
 use crate::types::{Index, Member, MemberRole, Membership, RaftId};
 
@@ -46,12 +47,20 @@ impl Published {
 }
 
 impl Node {
+    /// Has this node watch the links between its followers while it leads (R62).
+    pub(crate) fn with_link_probes(mut self) -> Self {
+        self.leadership.bridge.mesh = Some(Box::default());
+        self
+    }
+
     /// Publishes the status if it differs from the last one. One of many replicas does not keep the
     /// last one, and always publishes.
     pub(super) fn publish(&mut self) {
         self.core.status_changed = false;
-        let replicas = self.comparer.replicas(&self.core);
-        if replicas != self.published.replicas {
+        let replicas = self.replicas();
+        // The health text depends on them, too.
+        let has_news = replicas != self.published.replicas;
+        if has_news {
             self.published.replicas.clone_from(&replicas);
             self.core.out.push(Effect::PublishReplicas(Box::new(replicas)));
         }
@@ -65,7 +74,7 @@ impl Node {
         }
         if self.core.hosting.is_hosted() {
             self.core.out.push(Effect::Publish(Box::new(now)));
-        } else if now != self.published.condition {
+        } else if has_news || now != self.published.condition {
             self.published.condition.clone_from(&now);
             self.core.out.push(Effect::Publish(Box::new(now)));
         }
@@ -76,9 +85,37 @@ impl Node {
         self.core.commit()
     }
 
+    fn replicas(&self) -> Replicas {
+        let core = &self.core;
+        let compared = self.comparer.replicas(core);
+        let uncompared = match () {
+            () if core.members().len() < 2 || core.hosting.is_catalogue => None,
+            () if core.soundness.has_digest == Some(false) => Some(Uncompared::NoDigest),
+            () if core.checks.compare_every.is_none() => Some(Uncompared::TurnedOff),
+            () if core.soundness.has_digest.is_some() || compared.compared_at > 0 => None,
+            () => (!self.comparer.compares_replies()).then_some(Uncompared::SoFar),
+        };
+        let mut reports = core.peers.iter().filter_map(|(_, peer)| peer.report.as_ref());
+        let mesh = self.leadership.bridge.mesh.as_ref();
+        Replicas {
+            uncompared,
+            unproven_links: mesh.map(|mesh| mesh.unproven(core)).unwrap_or_default(),
+            is_catching_up: self.vitals.has_caught_up == Some(false) && !core.is_leader(),
+            has_unwell_groups: self.vitals.links.has_unwell_groups
+                || reports.any(|received| received.report.has_unwell_groups),
+            ..compared
+        }
+    }
+
+    fn link_alarms(&self) -> Vec<Alarm> {
+        self.leadership.bridge.mesh.as_ref().map(|mesh| mesh.alarms(&self.core)).unwrap_or_default()
+    }
+
     pub(super) fn condition(&self) -> Condition {
         let alarms = [self.vitals.alarms(&self.core), self.comparer.alarms(&self.core)];
         let mut alarms = alarms.concat();
+        alarms.extend(self.core.snapshot_alarms());
+        alarms.extend(self.link_alarms());
         alarms.extend(self.scrub.alarm(&self.core));
         alarms.extend(self.timers.alarm());
         Condition { facts: self.facts(), alarms }
@@ -93,8 +130,10 @@ impl Node {
     pub(super) fn cluster_health(&mut self) -> Level {
         let tick = self.core.tick;
         let cached = self.published.health.filter(|(at, _)| *at == tick).map(|(_, level)| level);
-        let alarms =
-            || [self.vitals.alarms(&self.core), Vec::from_iter(self.timers.alarm())].concat();
+        let alarms = || {
+            let timer = Vec::from_iter(self.timers.alarm());
+            [self.vitals.alarms(&self.core), self.link_alarms(), timer].concat()
+        };
         let compute = || self.facts().health_for(Audience::Program, &alarms()).level;
         let level = cached.unwrap_or_else(compute);
         self.published.health = Some((tick, level));
@@ -180,7 +219,8 @@ impl Node {
             lag: progress.map(|_| core.last_index().saturating_sub(held)),
             applied: core.applied_by(id),
             store_lags: leads && lags,
-            disk_short: leads && peer.disk_low,
+            // Group 0 reports the disks. A leader that sleeps would not notice a recovery.
+            disk_short: leads && peer.disk_low && !(core.hosting.is_hosted() && acknowledges),
             replication,
             snapshot_percent: sent.filter(|_| replication == Some(Replication::Snapshot)),
             last_contact_ms: core.last_contact(id).map(|ticks| core.limits.millis(ticks)),

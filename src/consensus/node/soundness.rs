@@ -62,6 +62,8 @@ pub(super) struct Soundness {
     pub(super) released: RaftId,
     /// The members that this leader has sent a snapshot since it last changed the verdict.
     pub(super) copied: Vec<RaftId>,
+    /// Whether the Store gives a digest of its state. None until it was asked for one.
+    pub(super) has_digest: Option<bool>,
     pub(super) check: Check,
     pub(super) misses: Misses,
     pub(super) backup: Backup,

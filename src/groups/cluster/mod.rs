@@ -4,6 +4,7 @@
 //! it cannot decide. `raftctl` has a command for each, and `docs/groups-operations.md` says when to
 //! use which. A group is named with its kind here, as in `account/shop-17`.
 
+mod may_stop;
 mod plan;
 mod rebuild;
 mod repair;
@@ -17,9 +18,7 @@ use super::catalogue::propose;
 use super::kind::not_ready;
 use super::names;
 use super::shared::GroupsState;
-use super::survey;
 pub use crate::admin::facts::{GroupStatus, NodeStatus, ReplicaState, ReplicaStatus, Selection};
-use crate::base::lock::lock;
 use crate::call::retry::Retry;
 use crate::config::LONGEST_TIMEOUT;
 use crate::consensus::multi_raft::catalogue::Catalogue;
@@ -112,55 +111,6 @@ impl Cluster {
             }
             node => Ok(node.map_or(0, |node| catalogue.held_by(node.raft_id))),
         }
-    }
-
-    /// Succeeds if this node may be stopped or wiped now: without it, the catalogue and every group
-    /// with a replica on it keep a quorum of sound voters that hear each other and have free disk
-    /// space. Ask again before each further node. It reserves nothing, and wakes no group.
-    ///
-    /// # Errors
-    /// `NotReady`, which names what would lose its quorum; `Membership` if it is no member; those of
-    /// [`Mailbox::read_index`]. `NotReady` also if a replica on the node differs, and may be right.
-    #[doc(alias = "ok_to_stop", alias = "safe_to_restart")]
-    pub async fn may_stop(&self, node: NodeId) -> Result<()> {
-        let (raft_id, _) = self.member(node).await?;
-        let surveyed = survey::ask_flaws_without(&self.shared, raft_id).await;
-        let view = self.shared.hub.host.view();
-        let is_disputed = self.shared.root.difference().is_some_and(|d| d.majority.is_empty());
-        let (catalogue, differing) =
-            (self.shared.catalogue.read(), lock(&self.shared.root.group.replicas).minority.clone());
-        let stays = |id: &&RaftId| surveyed.nodes.contains(id) && !differing.contains(id);
-        let fails = |all: &[RaftId]| {
-            all.contains(&raft_id) && 2 * all.iter().filter(stays).count() <= all.len()
-        };
-        let mut voters = view.membership.iter().map(|members| &members.conf_state);
-        let stranded = catalogue.stranded_by(raft_id, |group, id| surveyed.is_sound(group, id));
-        let name = |entry: &Entry| names::full(&entry.kind, &entry.name);
-        let what = match stranded[..] {
-            _ if voters.any(|conf| fails(&conf.voters) || fails(&conf.voters_outgoing)) => {
-                "the catalogue".to_owned()
-            }
-            [] => {
-                let own =
-                    (is_disputed || differing.contains(&raft_id)).then(|| "the catalogue".into());
-                let Some(group) = surveyed.irreplaceable_on(&catalogue, raft_id).or(own) else {
-                    return Ok(());
-                };
-                return Err(not_ready(format!(
-                    "the replicas of {group} differ, and node {node} may have the only right \
-                     state: see `raftctl compare`, and resync first. Every group would keep its \
-                     quorum during a restart, but do not wipe the node"
-                )));
-            }
-            [only] => format!("the group {}", name(only)),
-            [first, ..] => format!("{} groups, such as {},", stranded.len(), name(first)),
-        };
-        Err(not_ready(format!(
-            "without node {node}, {what} would have no quorum of sound replicas that hear each \
-             other and have disk space: `raftctl groups --unhealthy` names the replicas to repair. \
-             If it names none, wait for the other nodes, or see `raftctl status` at each. \
-             A group with fewer than three replicas needs `raftctl drain {node}` first"
-        )))
     }
 
     /// Ends a drain. The node gets its share of the replicas again.

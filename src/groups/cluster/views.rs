@@ -16,9 +16,11 @@ use crate::error::Result;
 use crate::groups::names;
 use crate::groups::steering::unreported;
 use crate::groups::survey::{self, PATIENCE, Question, Reports, Row};
-use crate::status::Level;
+use crate::status::{Audience, Level};
 use crate::storage::log::shared::GroupId;
 use crate::types::RaftId;
+
+const GROUP: &str = " --group KIND/NAME";
 
 impl Cluster {
     /// The nodes, by their ids.
@@ -176,7 +178,8 @@ fn status(
     let leader = rows().filter(|(_, row)| row.led_term > 0).max_by_key(|(_, row)| row.led_term);
     let serves = leader.is_some_and(|(_, leader)| takes_calls(entry, reports, leader));
     let reported = rows().map(|(id, row)| {
-        ((row.level(), row.has_failed), format!("node {}: {}", catalogue.node_id_of(id), row.cause))
+        let is_root_cause = row.has_failed || row.withheld_from != 0;
+        ((row.level(), is_root_cause), format!("node {}: {}", catalogue.node_id_of(id), row.cause))
     });
     let silent = replicas.iter().find(|replica| replica.state == ReplicaState::Silent);
     let silent = silent.map(|r| ((Level::Degraded, false), format!("node {} is silent", r.node)));
@@ -190,6 +193,10 @@ fn status(
     let level = if serves { level.min(Level::AtRisk) } else { level };
     let name = names::full(&entry.kind, &entry.name);
     let remedy = if level == Level::Healthy { "" } else { remedy(&replicas, level, is_disputed) };
+    let starved = leader.filter(|(_, row)| row.withheld_from != 0).map(|(id, row)| {
+        Audience::Operator.instead_of_snapshot(row.withheld_from, catalogue.node_id_of(id), GROUP)
+    });
+    let remedy = starved.as_deref().unwrap_or(remedy);
     let [cause, remedy] = [&cause, remedy].map(|text| text.replace("KIND/NAME", &quoted(&name)));
     GroupStatus {
         name,
@@ -203,6 +210,7 @@ fn status(
         rate: reports.values().filter_map(|r| r.busiest.get(&entry.id)).max().copied().unwrap_or(0),
         compared_at: compared.map_or(0, |(index, _)| index),
         is_partly_compared: compared.is_some_and(|(_, is_partial)| is_partial),
+        is_never_compared: rows().any(|(_, row)| row.lacks_digest),
         is_disputed,
         is_deleting: entry.is_deleting,
         replicas,

@@ -14,11 +14,12 @@ use super::shared::GroupsState;
 use super::{names, survey};
 use crate::admin::remote::unknown;
 use crate::admin::wire::OnGroups;
-use crate::consensus::multi_raft::catalogue::records::{Duty, Entry, NodeRecord};
+use crate::consensus::multi_raft::catalogue::records::{Duty, NodeRecord};
 use crate::consensus::multi_raft::node_of;
 use crate::consensus::node::event::Change;
 use crate::error::Result;
 use crate::runtime::driver::replica_handle::further::{Objection, Operations};
+use crate::status::quorum::Stop;
 use crate::storage::log::shared::GroupId;
 use crate::types::{Index, Member, Membership, NodeId, SnapshotMeta};
 
@@ -57,18 +58,19 @@ impl Operations for GroupsState {
         Cluster::new(self).with_timeout(timeout).rebuild(group, node).await
     }
 
-    fn spare(&self) -> Option<usize> {
-        let surveyed = self.surveyed.latest(self.config.election_timeout());
-        let spare = |entry: &Entry| {
-            let is_broken = |id: &_| surveyed.iter().any(|s| s.flaws.is_broken(entry.id, *id));
-            let tolerated = entry.staying().count().saturating_sub(1) / 2;
-            tolerated.saturating_sub(entry.staying().filter(is_broken).count())
-        };
-        self.catalogue.read().entries().filter(|entry| entry.is_visible()).map(spare).min()
+    async fn check_stop(
+        self: Arc<Self>,
+        node: NodeId,
+        stop: Stop,
+        timeout: Duration,
+    ) -> Result<()> {
+        Cluster::new(self).with_timeout(timeout).check_stop(node, stop).await
     }
 
     async fn survey(&self) {
-        self.surveyed.set(survey::ask_flaws(self).await);
+        let surveyed = survey::ask_flaws(self).await;
+        survey::limit_spare(self, &surveyed);
+        self.surveyed.set(surveyed);
     }
 
     async fn answer(&self, question: Bytes) -> Result<Bytes> {

@@ -4,6 +4,7 @@
 //! Invariant: nothing is created or dropped before this node has applied the catalogue as far as
 //! any record of its log has seen it. So a replay brings no replica back without its vote.
 
+mod promises;
 mod report;
 mod sweep;
 

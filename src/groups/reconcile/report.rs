@@ -7,6 +7,7 @@ use std::sync::atomic::Ordering::{Relaxed, Release};
 
 use tokio::time::{Instant, sleep};
 
+use super::promises::{CatchUp, Spare};
 use crate::consensus::multi_raft::catalogue::Catalogue;
 use crate::groups::life;
 use crate::groups::shared::{GroupsState, Settings};
@@ -45,9 +46,13 @@ pub(super) async fn run(shared: &GroupsState, settings: &Settings) -> Infallible
         kinds.iter().map(|(.., t)| (LedgerGauges::new(&t.metrics), &t.counts.ledger)).collect();
     let (mut version, mut sums, mut has_many) = (None, BTreeMap::new(), false);
     let (mut loading, mut summed) = ((0, Instant::now()), Instant::now());
+    let mut catch_up = CatchUp::begin(shared);
+    let mut spare = Spare::default();
     loop {
         sleep(if has_many { grace } else { config.heartbeat * 2 }).await;
         watch_loading(shared, &mut loading);
+        catch_up.watch(shared);
+        spare.watch(shared);
         let failed: BTreeMap<&str, String> = shared.failed_kinds().collect();
         for cause in failed.values() {
             hub.census.report(census::ALL, Level::Unavailable, cause.clone());

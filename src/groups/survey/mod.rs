@@ -3,6 +3,7 @@
 
 mod damage;
 mod flaws;
+mod quorums;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering::Relaxed;
@@ -22,15 +23,15 @@ use crate::base::zoo::{self, Bug};
 use crate::call::reply::clock;
 use crate::consensus::multi_raft::catalogue::Catalogue;
 use crate::consensus::multi_raft::catalogue::records::Entry;
-use crate::consensus::multi_raft::pulses::Readiness;
 use crate::consensus::node::event::{Event, Freshness, ResyncStep};
 use crate::error::{Error, Result};
 use crate::runtime::driver::multi_raft_io::calls::Call;
 use crate::runtime::driver::multi_raft_io::census::ALL;
-use crate::status::{Level, StoreState};
+use crate::status::{AlarmKind, Level, Status, StoreState, Uncompared, has_caught_up};
 use crate::storage::log::shared::{GroupId, ReplicaId};
 use crate::transport::wire::Frame;
 use crate::types::RaftId;
+pub(super) use quorums::{Quorums, limit_spare};
 
 const LEVELS: [Level; 4] = [Level::Healthy, Level::Degraded, Level::AtRisk, Level::Unavailable];
 
@@ -49,6 +50,10 @@ impl Row {
 
     fn has_flaw(&self) -> bool {
         self.has_failed || self.is_unready || self.is_disputed || !self.differing.is_empty()
+    }
+
+    fn has_lapse(&self) -> bool {
+        self.is_behind || self.is_stuck || !self.lagging.is_empty()
     }
 }
 
@@ -75,25 +80,9 @@ pub(super) async fn ask_flaws(shared: &GroupsState) -> Surveyed {
     flaws_in(&shared.catalogue.read(), &reports)
 }
 
-/// As [`ask_flaws`], but only those nodes count that can commit together once this one has stopped:
-/// they hear each other, and have free disk space.
-pub(super) async fn ask_flaws_without(shared: &GroupsState, stopped: RaftId) -> Surveyed {
-    let question = Question { lists_flaws: true, ..Question::default() };
-    let reports = ask(shared, &question, shared.config.election_timeout() * PATIENCE).await;
-    let mut surveyed = flaws_in(&shared.catalogue.read(), &reports);
-    let is_ready = |node| shared.hub.readiness(node) == Some(Readiness::Ready);
-    surveyed.nodes.retain(|node| *node != stopped && is_ready(*node));
-    for (node, report) in &reports {
-        if report.silent.iter().any(|other| surveyed.nodes.contains(other)) {
-            surveyed.nodes.remove(node);
-        }
-    }
-    surveyed
-}
-
 /// The flaws that the rows of these reports show.
 pub(super) fn flaws_in(catalogue: &Catalogue, reports: &Reports) -> Surveyed {
-    let Surveyed { mut nodes, mut flaws } = Surveyed::default();
+    let Surveyed { mut nodes, mut flaws, .. } = Surveyed::default();
     for (node, report) in reports {
         nodes.extend((!report.rows.contains_key(&ALL)).then_some(*node));
         for (group, row) in report.rows.iter().filter(|_| !zoo::has(Bug::FlawsUnasked)) {
@@ -106,7 +95,7 @@ pub(super) fn flaws_in(catalogue: &Catalogue, reports: &Reports) -> Surveyed {
             flaws.disputed.extend(row.is_disputed.then_some(*group));
         }
     }
-    Surveyed { nodes, flaws }
+    Surveyed { nodes, flaws, lapses: quorums::lapses_in(catalogue, reports) }
 }
 
 pub(super) async fn answer(shared: &GroupsState, question: Bytes) -> Result<Bytes> {
@@ -135,6 +124,9 @@ pub(super) async fn answer(shared: &GroupsState, question: Bytes) -> Result<Byte
     if question.lists_flaws {
         report.lists_flaws = true;
         report.rows = flawed_rows(shared, &failed, &report.unhealthy);
+        let root = &shared.root.group;
+        let is_behind = lock(&root.replicas).is_catching_up;
+        report.catalogue = Some(progress(&root.status.borrow(), is_behind));
     }
     if let Some(last) = question.last_group {
         let listing = hub.read(|log| Ok(log.listing())).await?.replicas.into_iter();
@@ -189,11 +181,20 @@ fn flawed_rows(
         shared.catalogue.read().group(group).is_some_and(kind)
     };
     let flawed = |group: GroupId| {
-        let Row { replica, failed, is_unready, differing, is_disputed, .. } =
-            row(shared, group, Duration::ZERO)?;
-        let has_failed = failed != 0 || has_failed_kind(group);
-        let row = Row { replica, failed, has_failed, differing, is_disputed, ..Row::default() };
-        Some((group, Row { is_unready, ..row })).filter(|(_, row)| row.has_flaw())
+        let whole = row(shared, group, Duration::ZERO)?;
+        let row = Row {
+            replica: whole.replica,
+            failed: whole.failed,
+            has_failed: whole.failed != 0 || has_failed_kind(group),
+            is_unready: whole.is_unready,
+            differing: whole.differing,
+            is_disputed: whole.is_disputed,
+            is_behind: whole.is_behind,
+            is_stuck: whole.is_stuck,
+            lagging: whole.lagging,
+            ..Row::default()
+        };
+        (row.has_flaw() || row.has_lapse()).then_some((group, row))
     };
     let mut groups = [&shared.hub.census.troubled(), unhealthy].concat();
     groups.retain(|group| *group != ALL || failed_kinds.is_empty());
@@ -209,13 +210,25 @@ fn row(shared: &GroupsState, group: GroupId, grace: Duration) -> Option<Row> {
     }
     let (level, cause) = problem.unwrap_or((Level::Healthy, String::new()));
     let row = Row { has_failed, failed, level: level as u32, cause, ..Row::default() };
-    let Some(hosted) = hosted else { return Some(Row { is_unready: !has_failed, ..row }) };
+    let Some(hosted) = hosted else {
+        let is_stuck = !shared.hub.host.is_loading.load(Relaxed);
+        return Some(Row { is_unready: !has_failed, is_stuck, ..row });
+    };
+    let is_behind = shared.hub.census.is_behind(group);
     let cause = row.cause + &hosted.group.database_details();
     let known = lock(&hosted.group.replicas).clone();
     let conf = hosted.group.view().membership.as_ref().map(|m| m.conf_state.clone());
     let (conf, status) = (conf.unwrap_or_default(), hosted.group.status.borrow());
+    let Row { is_behind, is_stuck, lagging, .. } = progress(&status, is_behind);
+    let alarms = hosted.group.alarms(&status);
+    let withheld = alarms.iter().find(|alarm| alarm.kind == AlarmKind::SnapshotWithheld);
     Some(Row {
         cause,
+        is_behind,
+        is_stuck,
+        lagging,
+        withheld_from: withheld.map_or(0, |alarm| alarm.node),
+        lacks_digest: known.uncompared == Some(Uncompared::NoDigest),
         replica: hosted.raft_id,
         led_term: if status.is_leader() { status.term } else { 0 },
         applied: status.applied,
@@ -231,6 +244,18 @@ fn row(shared: &GroupsState, group: GroupId, grace: Duration) -> Option<Row> {
         outgoing: conf.voters_outgoing,
         ..row
     })
+}
+
+/// The fields of a row that say which replicas have not caught up. A leader leaves out the members
+/// that it does not hear, or one silent node would cause a row for each of its groups.
+fn progress(status: &Status, is_behind: bool) -> Row {
+    let heard = status.members.iter().filter(|m| status.is_leader() && m.reachable == Some(true));
+    Row {
+        is_behind: is_behind || !status.has_leader() || status.store != StoreState::Current,
+        is_stuck: status.store == StoreState::Hanging,
+        lagging: heard.filter(|m| !has_caught_up(m)).map(|m| m.id).collect(),
+        ..Row::default()
+    }
 }
 
 #[cfg(test)]

@@ -57,7 +57,7 @@ pub(super) fn node(
         node.set_catalogue();
     }
     let program = digest::program(config.program_version, store);
-    Ok(node.with_window(window).with_checks(*lock(&group.checks), program))
+    Ok(node.with_window(window).with_link_probes().with_checks(*lock(&group.checks), program))
 }
 
 /// What carries out the effects of a replica. Dropping it ends the apply task after the jobs that

@@ -44,7 +44,10 @@ pub(super) async fn watch(group: &ReplicaHandle, mut pace: Interval) -> Infallib
         let (now, period) = (Instant::now(), failure_period(&group.host));
         group.set_alarm(Kind::CallsFail, group.calls.failure(now, period));
         let calls_fail = group.calls.probe_fails(Path::Forward, period);
-        let found = Links { calls_fail, unreached: group.host.reports().unreached() };
+        let of_groups = [Kind::GroupsDegraded, Kind::GroupsAtRisk, Kind::GroupsUnavailable];
+        let has_unwell_groups = of_groups.into_iter().any(|kind| group.alarm(kind).is_some());
+        let found =
+            Links { calls_fail, has_unwell_groups, unreached: group.host.reports().unreached() };
         if found != links {
             links = found;
             group.inbox.complete(Event::Links(links.clone()));

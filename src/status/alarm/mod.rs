@@ -87,6 +87,12 @@ pub enum Kind {
     ContentsKept,
     /// The same, and they were larger than the initial contents of the cluster.
     ContentsReplaced,
+    /// Two voters reach the leader, but not each other.
+    LinkBroken,
+    /// A member needs a snapshot, and the leader sends none because its own state differs.
+    SnapshotWithheld,
+    /// A member that differs needs a snapshot, and has not written the backup of its state yet.
+    SnapshotRefused,
     /// This node has bootstrapped a cluster alone, and has then found one that has it as a member.
     MemberElsewhere,
     /// This node is the only voter, and a copy of its data directory runs at a listed address.

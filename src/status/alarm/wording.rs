@@ -297,6 +297,34 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
         ),
     },
     Wording {
+        kind: Kind::LinkBroken,
+        code: "link-broken",
+        level: Level::Degraded,
+        summary: "two voters do not reach each other",
+        remedy: "fix the network between them, and ask Mailbox::may_stop before you stop a node",
+        command: Some(
+            "fix the network between them, and ask raftctl may-stop before you stop a node",
+        ),
+    },
+    Wording {
+        kind: Kind::SnapshotWithheld,
+        code: "snapshot-withheld",
+        level: Level::AtRisk,
+        summary: "the leader differs, and sends no snapshot",
+        remedy: "start a voter that agrees with the quorum; the problem of that node has the last \
+            resort",
+        command: None,
+    },
+    Wording {
+        kind: Kind::SnapshotRefused,
+        code: "snapshot-refused",
+        level: Level::AtRisk,
+        summary: "a member takes no snapshot before it has a backup",
+        remedy: "wait for the backup; if the log of that node says that it fails, free disk space \
+            there or fix its Store; if writes fail meanwhile, start the missing voters",
+        command: None,
+    },
+    Wording {
         kind: Kind::MemberElsewhere,
         code: "member-elsewhere",
         level: Level::Unavailable,

@@ -1,6 +1,7 @@
 //! The problems of single members, and their remedies.
 
 use super::{Cause, Finding, time};
+use crate::status::alarm::{Alarm, Kind};
 use crate::status::remedy::Action;
 use crate::status::{Audience, MemberStatus, Replication, Role, Status, VotingRole};
 use crate::types::node_name;
@@ -43,6 +44,8 @@ pub(super) fn member_problem(
         let remedy =
             "ask that node for its status, and do not restart another node until it has caught up";
         (Cause::StoreBehind, (what, remedy))
+    } else if m.voter && m.disk_short {
+        (Cause::MemberBehind, short_disk(m))
     } else {
         return None;
     };
@@ -73,16 +76,38 @@ fn unacknowledged(m: &MemberStatus) -> (String, &'static str) {
         let what = format!("the connection to {node} broke: {unreachable}");
         (what, "wait a moment: it either reconnects or is reported as unreachable")
     } else if m.disk_short {
-        let what = format!(
-            "the disk of {node} is nearly full, or its process has no free file \
-             descriptors"
-        );
-        (what, "see the health of that node, and free some space or descriptors there")
+        short_disk(m)
     } else {
         let lag = m.lag.map_or(String::new(), |lag| format!(", and is {lag} entries behind"));
         let what = format!("{node} is reachable, but does not acknowledge new entries{lag}");
         (what, "check its disk and its Store: one of them hangs or is too slow")
     }
+}
+
+fn short_disk(m: &MemberStatus) -> (String, &'static str) {
+    let node = node_name(m.id, &m.addr);
+    let what =
+        format!("the disk of {node} is nearly full, or its process has no free file descriptors");
+    (what, "see the health of that node, and free some space or descriptors there")
+}
+
+/// The problem of a member that the library leaves without the snapshot that it needs (R49).
+pub(super) fn starved_member(
+    s: &Status,
+    to: Audience,
+    m: &MemberStatus,
+    alarms: &[Alarm],
+) -> Option<Finding> {
+    let has = |kind| alarms.iter().any(|alarm| alarm.kind == kind && alarm.node == m.id);
+    let (why, remedy) = if has(Kind::SnapshotWithheld) {
+        ("the leader withholds it", to.instead_of_snapshot(m.id, s.id, ""))
+    } else if has(Kind::SnapshotRefused) {
+        ("takes none without a backup of its own state", String::new())
+    } else {
+        return None;
+    };
+    let what = format!("{} needs a snapshot, and {why}", node_name(m.id, &m.addr));
+    Some(Finding::new(Cause::MemberBehind, m.id, what, remedy))
 }
 
 /// Whether a newer data directory has joined under the node id of this member.

@@ -12,12 +12,13 @@ use std::fmt;
 use serde::Serialize;
 
 use super::alarm::{Alarm, Kind};
+use super::quorum::{Fitness, Link, Quorum, Voter};
 use super::remedy::Action;
 use super::{
     Audience, Cause, Finding, HealthReport, MemberStatus, Replication, Role, Status, VotingRole,
 };
 use crate::types::{NodeId, node_name};
-use members::{member_problem, refusals, refuses, silent_member};
+use members::{member_problem, refusals, refuses, silent_member, starved_member};
 
 /// What to do if a node has joined and no snapshot arrives.
 pub(crate) const NO_FIRST_SNAPSHOT: &str = "check that the leader can connect to the address of \
@@ -79,9 +80,9 @@ pub struct Health {
     /// The overall level.
     pub level: Level,
     /// How many more voters, any of them, may fail without losing the quorum. During joint
-    /// consensus, it is the lower number of the two configurations. A voter that is silent,
-    /// acknowledges nothing or waits for a snapshot counts as failed. None unless this node is the
-    /// leader.
+    /// consensus, it is the lower number of the two configurations. A voter that is silent, has not
+    /// caught up, differs, lacks disk space or does not reach the others counts as failed. With many
+    /// groups, it is at most what the weakest one tolerates. None unless this node is the leader.
     #[doc(alias = "quorum", alias = "fault_tolerance")]
     pub spare: Option<usize>,
     /// A summary in one sentence.
@@ -170,9 +171,9 @@ fn is_joint(s: &Status) -> bool {
     s.members.iter().any(|m| matches!(m.role, VotingRole::Incoming | VotingRole::Outgoing))
 }
 
-/// How many more voters may fail without losing a quorum, if those for which `counts` is true are
-/// alive. If negative, that many are missing. During joint consensus, the lower of both numbers.
-fn spare(s: &Status, counts: impl Fn(&MemberStatus) -> bool) -> i64 {
+/// By how many the voters for which `counts` is true exceed a quorum right now. If negative, that
+/// many are missing. During joint consensus, the lower of both numbers.
+fn surplus(s: &Status, counts: impl Fn(&MemberStatus) -> bool) -> i64 {
     let spare = halves(s).into_iter().map(|half| {
         let alive = half.iter().filter(|m| counts(m)).count();
         alive as i64 - (half.len() / 2 + 1) as i64
@@ -185,8 +186,8 @@ pub(crate) fn lacks_quorum(s: &Status) -> bool {
     let is_member = !matches!(s.role, Role::Starting | Role::Stopped) && !s.removed;
     is_member
         && match s.is_leader() {
-            true => spare(s, may_acknowledge) < 0,
-            false => !s.has_leader() && spare(s, |m| m.reachable != Some(false)) < 0,
+            true => surplus(s, may_acknowledge) < 0,
+            false => !s.has_leader() && surplus(s, |m| m.reachable != Some(false)) < 0,
         }
 }
 
@@ -199,33 +200,67 @@ fn may_acknowledge(m: &MemberStatus) -> bool {
     takes_entries(m) && m.acknowledges != Some(false)
 }
 
-/// Whether a member counts as sound (R49). An alarm that names no single node leaves none that does.
-fn is_sound(m: &MemberStatus, alarms: &[Alarm]) -> bool {
+/// Whether the log and the Store of a member keep up, as its leader sees it.
+pub(crate) fn has_caught_up(m: &MemberStatus) -> bool {
+    takes_entries(m) && m.acknowledges == Some(true) && !m.store_lags
+}
+
+/// Whether a member has caught up and has a working disk, as this leader sees it.
+pub(crate) fn is_fit(s: &Status, m: &MemberStatus) -> bool {
+    has_caught_up(m) && !m.disk_short && !(m.id == s.id && (s.disk_short || s.disk_stalled))
+}
+
+/// The voters in the status of a leader, by node ids.
+pub(crate) fn quorum_of<'a>(
+    s: &Status,
+    broken: &'a [Link],
+    fitness: impl Fn(&MemberStatus) -> Fitness,
+) -> Quorum<'a> {
+    let voter = |m: &MemberStatus| Voter { node: m.id, fitness: fitness(m) };
+    let halves = halves(s).into_iter().map(|half| half.into_iter().map(voter).collect());
+    Quorum { halves: halves.collect(), broken }
+}
+
+/// Whether an alarm keeps a member from counting (R49, R62). One that names no single node leaves
+/// none that counts.
+fn is_ruled_out(m: &MemberStatus, alarms: &[Alarm]) -> bool {
+    let of_members = [Kind::ReplicaDiffers, Kind::NoQuorumAgrees, Kind::LinkBroken];
     let of_groups = [Kind::GroupsAtRisk, Kind::GroupsUnavailable];
-    !alarms.iter().any(|alarm| {
-        let differs = matches!(alarm.kind, Kind::ReplicaDiffers | Kind::NoQuorumAgrees);
-        (differs && [0, m.id].contains(&alarm.node)) || of_groups.contains(&alarm.kind)
+    alarms.iter().any(|Alarm { kind, node, .. }| {
+        (of_members.contains(kind) && [0, m.id].contains(node)) || of_groups.contains(kind)
     })
 }
 
+/// While a snapshot is withheld, the usual remedy of a difference fails for lack of a source.
+pub(super) fn defer_resync(health: &mut HealthReport) {
+    if health.problems.iter().any(|p| p.cause == Cause::Alarm(Kind::SnapshotWithheld)) {
+        let differs = |p: &&mut Finding| p.cause == Cause::Alarm(Kind::ReplicaDiffers);
+        for problem in health.problems.iter_mut().filter(differs) {
+            "solve snapshot-withheld first: docs/comparing.md".clone_into(&mut problem.remedy);
+        }
+    }
+}
+
 fn leading(s: &Status, to: Audience, instead: Option<Kind>, alarms: &[Alarm]) -> HealthReport {
-    let sure = spare(s, |m| takes_entries(m) && m.acknowledges == Some(true));
-    let hoped = spare(s, may_acknowledge);
-    // A voter that differs helps to commit, but is no reason to let another one fail.
-    let sound = spare(s, |m| may_acknowledge(m) && is_sound(m, alarms)).max(0);
+    let fitness = |m: &MemberStatus| match m.reachable {
+        Some(false) => Fitness::Down,
+        _ if is_fit(s, m) && !is_ruled_out(m, alarms) => Fitness::Fit,
+        _ => Fitness::Doubtful,
+    };
     // A voter that has not yet answered a new leader does not count as a lost quorum.
-    let spare = sure.max(hoped.min(0));
-    // A voter whose Store lags helps to commit, but cannot answer callers in time. So at least one
-    // voter whose Store keeps up must remain after the failures.
-    let keep_up = s.members.iter().filter(|m| m.voter && takes_entries(m) && !m.store_lags).count();
-    let spare = spare.min((keep_up as i64 - 1).max(0)).min(sound);
-    let mut problems: Vec<Finding> =
-        s.members.iter().filter_map(|m| member_problem(s, to, m, spare)).collect();
+    let spare = match surplus(s, may_acknowledge) {
+        missing @ ..0 => missing,
+        _ => quorum_of(s, &[], fitness).spare() as i64,
+    };
+    let starved = |m: &MemberStatus| starved_member(s, to, m, alarms);
+    let problem = |m| starved(m).or_else(|| member_problem(s, to, m, spare));
+    let mut problems: Vec<Finding> = s.members.iter().filter_map(problem).collect();
     problems.extend(shrunk_cluster(s, to));
+    let is_well = problems.is_empty() && alarms.iter().all(|a| a.kind != Kind::LinkBroken);
     let level = match spare {
         ..0 => Level::Unavailable,
-        0 if !problems.is_empty() => Level::AtRisk,
-        _ if problems.is_empty() => Level::Healthy,
+        _ if is_well => Level::Healthy,
+        0 => Level::AtRisk,
         _ => Level::Degraded,
     };
     let voters = s.members.iter().filter(|m| m.voter).count();
@@ -242,7 +277,9 @@ fn leading(s: &Status, to: Audience, instead: Option<Kind>, alarms: &[Alarm]) ->
     if is_joint(s) {
         summary += ", during a membership change: the old and the new voters each need a quorum";
     }
-    if spare < 0 {
+    if spare < 0 && surplus(s, |m| may_acknowledge(m) || starved(m).is_some()) >= 0 {
+        summary += ": the replicas differ, so a voter that is behind gets no snapshot";
+    } else if spare < 0 {
         let what = format!("no quorum of the voters is reachable: {} more needed", -spare);
         problems.insert(0, Finding::new(Cause::NoQuorum, 0, what, restore_quorum(to, instead)));
     }
@@ -339,7 +376,7 @@ fn leaderless(s: &Status, to: Audience, instead: Option<Kind>) -> HealthReport {
             "lower it, or bootstrap again with more nodes, all with empty data directories";
         return health.with([Finding::new(Cause::NoLeader, 0, what, remedy)]);
     }
-    let lacking = -spare(s, |m| m.reachable != Some(false));
+    let lacking = -surplus(s, |m| m.reachable != Some(false));
     health.problems.push(if lacking > 0 {
         unanswered(lacking, to, instead)
     } else if s.role == Role::Learner {

@@ -65,6 +65,7 @@ fn shared_addr(s: &Status, health: &mut HealthReport) {
 
 fn store(s: &Status, health: &mut HealthReport) {
     let (since, applied, commit) = (time(s.store_ms), s.applied, s.commit);
+    let was_last_spare = health.spare == Some(0) && s.members.len() > 2;
     let (level, summary, what, remedy) = match s.store {
         StoreState::Current => return,
         StoreState::Restoring => (
@@ -80,7 +81,7 @@ fn store(s: &Status, health: &mut HealthReport) {
             "wait until it is done, and do not restart another node until then",
         ),
         StoreState::Behind => (
-            Level::Degraded,
+            if was_last_spare { Level::AtRisk } else { Level::Degraded },
             "the Store of this node does not keep up",
             format!(
                 "the Store has applied {applied} of {commit} entries, and has lagged for {since}"

@@ -192,7 +192,7 @@ fn a_node_without_a_leader_names_the_missing_voters() {
 fn a_stalled_disk_is_the_first_problem() {
     let stalled = Status { disk_stalled: true, ..leads(voters(3)) };
     assert_eq!(stalled.health().problems[0].node, 1);
-    check(stalled, AtRisk, Some(1), "the disk has not finished a write");
+    check(stalled, AtRisk, Some(0), "the disk has not finished a write");
 }
 
 #[test]
@@ -279,10 +279,10 @@ fn a_cluster_that_has_shrunk_below_three_voters_is_at_risk() {
 }
 
 #[test]
-fn a_voter_whose_store_does_not_keep_up_is_named_and_does_not_count_alone() {
+fn a_voter_whose_store_does_not_keep_up_is_named_and_does_not_count() {
     let late = |id| MemberStatus { store_lags: true, applied: Some(7), ..member(id) };
     let one = Status { commit: 900, ..leads_with(late(3)) };
-    let text = check(one, Degraded, Some(1), "the Store of node 3 at n3:1 does not keep up");
+    let text = check(one, AtRisk, Some(0), "the Store of node 3 at n3:1 does not keep up");
     assert!(text.contains("7 of 900 are applied"), "{text}");
     check(leads([member(1), late(2), late(3)]), AtRisk, Some(0), "");
 }
@@ -328,4 +328,19 @@ fn an_alarm_replaces_the_advice_to_recover_wherever_that_is_given() {
     for status in [leads([member(1), member(2), silent(3, 2000)]), knows_none(voters(3))] {
         assert!(!lacks_quorum(&status));
     }
+}
+
+#[test]
+fn r62_a_voter_with_a_full_disk_is_named_and_does_not_count() {
+    let full = MemberStatus { disk_short: true, ..member(3) };
+    check(leads_with(full), AtRisk, Some(0), "the disk of node 3 at n3:1 is nearly full");
+}
+
+#[test]
+fn r62_a_voter_that_awaits_its_backup_is_the_cause_and_no_recovery_is_advised() {
+    let waits = MemberStatus { acknowledges: Some(false), ..member(2) };
+    let mut status = leads([member(1), waits, silent(3, 2000)]);
+    status.describe(&[Alarm { kind: Kind::SnapshotRefused, node: 2, detail: "a detail".into() }]);
+    let text = check(status, Unavailable, Some(0), "takes none without a backup");
+    assert!(!text.contains("offline::recover") && !text.contains("check its disk"), "{text}");
 }

@@ -34,6 +34,10 @@ async fn a_node_is_ready_with_a_failed_group_but_not_alone_or_stopped() {
     for node in &nodes {
         within_limit(until_ready(node, true)).await;
     }
+    // R62: the fix can be rolled out, but no disk may be wiped.
+    within_limit(async { while nodes[0].cluster.may_restart(2).await.is_err() {} }).await;
+    let refusal = assert_err!(nodes[0].cluster.may_stop(2).await, Error::NotReady { .. });
+    assert_contains(refusal, &["poisoned is already down", "--restart"]);
 
     let stopped = nodes[2].running.mailbox.clone();
     stop(nodes.split_off(1)).await;

@@ -46,8 +46,13 @@ pub(crate) enum Command {
     },
     /// Show what is moving, what would move next and why, and what the planner waits for.
     Plan,
-    /// With many groups, exit with 0 if a node may be stopped or wiped now: each keeps its quorum.
-    MayStop { id: NodeId },
+    /// Exit with 0 if a node may be stopped or wiped now: writes go on, in every group.
+    MayStop {
+        id: NodeId,
+        /// It returns with its data. A group that is already down does not object then.
+        #[arg(long)]
+        restart: bool,
+    },
     /// Move all replicas off a node, and wait for that. It gets no new ones until `undrain`.
     Drain { id: NodeId },
     /// End the drain of a node. It gets its share of the replicas again.
@@ -113,6 +118,9 @@ pub(crate) async fn run(
             node.act::<u64>(wire::Action::RetryMigration).await?;
             Ok(Output { code: 0, text: "The schema is current.".to_owned(), facts: json!({}) })
         }
+        (Command::MayStop { id, restart }, None) if !node.has_groups() => {
+            placement::may_stop(node, id, restart).await
+        }
         _ if !node.has_groups() => Err(NO_GROUPS.into()),
         _ if needs_quorum && lacks_quorum(node).await => Err(tables::NO_QUORUM.into()),
         (Command::Groups { unhealthy, busiest, moving, after, limit }, None) => {
@@ -128,7 +136,7 @@ pub(crate) async fn run(
             Ok(Output { code, text, facts: json!({ "groups": facts, "further": further }) })
         }
         (Command::Plan, None) => placement::plan(node).await,
-        (Command::MayStop { id }, None) => placement::may_stop(node, id).await,
+        (Command::MayStop { id, restart }, None) => placement::may_stop(node, id, restart).await,
         (Command::Drain { id }, None) => placement::drain(node, id).await,
         (Command::Undrain { id }, None) => {
             let text = "The node gets replicas again, unless `status` shows it as full.";

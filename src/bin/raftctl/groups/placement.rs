@@ -3,7 +3,7 @@
 use std::io::{self, IsTerminal, Write};
 use std::time::{Duration, Instant};
 
-use raftline::admin_wire::{GroupStatus, OnGroups, ReplicaStatus, Selection};
+use raftline::admin_wire::{Command, GroupStatus, OnGroups, ReplicaStatus, Selection};
 use raftline::{BoxError, NodeId};
 use serde_json::{Value, json};
 
@@ -31,9 +31,20 @@ pub(super) async fn plan(node: &Connection) -> Result<Output, BoxError> {
     Ok(Output { code: 0, text: tables::plan(&plan) + doubt, facts })
 }
 
-pub(super) async fn may_stop(node: &Connection, id: NodeId) -> Result<Output, BoxError> {
-    let objection: Option<String> = node.on_groups(OnGroups::MayStop(id)).await?;
+pub(super) async fn may_stop(
+    node: &Connection,
+    id: NodeId,
+    restart: bool,
+) -> Result<Output, BoxError> {
+    // Release 0.4 knows only the first form.
+    let objection: Option<String> = if node.has_groups() && !restart {
+        node.on_groups(OnGroups::MayStop(id)).await?
+    } else {
+        let reason = node.send(&Command::MayStop(id, restart, false)).await?;
+        (!reason.is_empty()).then(|| String::from_utf8_lossy(&reason).into_owned())
+    };
     let (code, text) = match &objection {
+        None if restart => (0, format!("Node {id} may be restarted now, with its data.")),
         None => (0, format!("Node {id} may be stopped or wiped now.")),
         Some(reason) => (NEEDS_ATTENTION, format!("NO: {}.", plain(reason))),
     };

@@ -73,7 +73,10 @@ pub(crate) fn group(group: &GroupStatus) -> String {
     for (line, label) in [(&group.cause, "  - "), (&group.remedy, "    what to do: ")] {
         lines.extend((!line.is_empty()).then(|| format!("{label}{}", text(line))));
     }
-    lines.push(differences::last(group.compared_at, group.is_partly_compared));
+    lines.push(match group.is_never_compared {
+        true => "the states are never compared, because Store::digest gives none".to_owned(),
+        false => differences::last(group.compared_at, group.is_partly_compared),
+    });
     let row = |r: &ReplicaStatus| {
         let role = if group.leader == Some(r.node) { json!("leader") } else { json!(r.state) };
         let role = if r.differs { json!(format!("{}, DIFFERS", text(role))) } else { role };

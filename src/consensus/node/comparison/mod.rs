@@ -165,6 +165,7 @@ impl Comparer {
         let Some((task, _)) = self.task.as_mut().filter(|(task, _)| task.round == round) else {
             return;
         };
+        core.soundness.has_digest = Some(!matches!(digested, Digested::Unsupported));
         let (result, failure) = match digested {
             Digested::Digest(digest) => (Ok(digest), None),
             Digested::Unsupported => (Err(LeftOut::NoDigest), None),
@@ -375,6 +376,7 @@ impl Comparer {
             is_isolated: core.is_isolated(core.raft_id()),
             discarded_at: core.sessions.discarded_at,
             releases: releases.collect(),
+            ..Replicas::default()
         }
     }
 

@@ -13,8 +13,9 @@ use crate::config::Durability;
 use crate::consensus::node::core::Core;
 use crate::consensus::node::effect::{Effect, Job};
 use crate::consensus::node::soundness::{Backup, Check, Misses, Move};
+use crate::status::alarm::{Alarm, Kind};
 use crate::status::comparison::{Comparison, LeftOut};
-use crate::types::{NodeId, Position, RaftId};
+use crate::types::{Member, NodeId, Position, RaftId};
 
 /// A move waits this many election timeouts for an old replica that is silent, because its node may
 /// be restarting. Then that replica counts as lost or failed, and leaves without a comparison.
@@ -57,6 +58,33 @@ impl Core {
     pub(in crate::consensus::node) fn is_source(&self, from: RaftId, to: RaftId) -> bool {
         let is_named = self.soundness.named == Some((from, to));
         !self.is_in_minority(from) || is_named || zoo::has(Bug::MinorityIsSource)
+    }
+
+    /// On a leader, an alarm for each running member that needs a snapshot, and gets none because
+    /// of these rules (R62).
+    pub(in crate::consensus::node) fn snapshot_alarms(&self) -> Vec<Alarm> {
+        if !self.is_leader() || !self.soundness.has_difference() {
+            return Vec::new();
+        }
+        let alarm = |member: &Member| {
+            let id = member.raft_id;
+            let node = member.node_id;
+            let peer = &self.peers[id];
+            // After a snapshot that was refused, the engine first probes above it.
+            let is_refused = peer.backoff.failures > 1 && self.matched(id) < self.compacted();
+            let is_behind = is_refused || self.progress(id)?.next_idx <= self.compacted();
+            let (kind, why) = if !is_behind || !self.is_active(id) {
+                return None;
+            } else if !self.is_source(self.raft_id(), id) {
+                (Kind::SnapshotWithheld, "the state of the leader differs from that of a quorum")
+            } else if is_refused && self.sides().class_of(id).is_some() && self.differs_from(id) {
+                (Kind::SnapshotRefused, "its state differs, and it must first write a backup of it")
+            } else {
+                return None;
+            };
+            Some(Alarm { kind, node, detail: format!("node {node} gets no snapshot: {why}") })
+        };
+        self.members().iter().filter_map(alarm).collect()
     }
 
     /// Whether the library may remove a member of its own accord: no difference is known, or the
@@ -162,5 +190,12 @@ impl Core {
         if std::mem::take(&mut self.soundness.is_changed) {
             self.persist_record();
         }
+    }
+}
+
+impl super::Comparer {
+    /// Whether the replies of this Store can show that it differs.
+    pub(in crate::consensus::node) fn compares_replies(&self) -> bool {
+        self.history.is_some()
     }
 }

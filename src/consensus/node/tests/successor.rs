@@ -18,7 +18,10 @@ fn fill_disk(c: &mut Cluster, id: NodeId) {
 }
 
 fn report(c: &mut Cluster, id: NodeId, calls_fail: bool, unreached: &[RaftId]) {
-    c.event(id, Event::Links(Links { calls_fail, unreached: unreached.to_vec() }));
+    c.event(
+        id,
+        Event::Links(Links { calls_fail, unreached: unreached.to_vec(), ..Links::default() }),
+    );
     c.tick_all(5);
 }
 

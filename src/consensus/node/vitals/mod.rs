@@ -40,6 +40,8 @@ const LEVELS: [(u32, Level); 4] =
 pub(super) struct Vitals {
     /// The failing links of this node.
     pub(super) links: Links,
+    /// Whether this follower has caught up since its start. None before the first heartbeat.
+    pub(super) has_caught_up: Option<bool>,
     /// The tick and the receiver of this node's last report.
     sent: (u64, RaftId),
     /// The clock problems that the leader, possibly this node, has found.
@@ -89,9 +91,14 @@ impl Vitals {
             .filter(|s| s.end > core.store.applied + 1 && kind == T::MsgHeartbeat);
         let failed =
             suspects.map(|s| Range { after: s.start - 1, through: s.end - 1, sums: vec![] });
-        let has_any = report.is_some() || findings.is_some() || failed.is_some();
+        let is_behind = kind == T::MsgHeartbeat
+            && !core.hosting.is_hosted()
+            && core.protocol() >= VITALS
+            && core.matched(message.to()) < core.store.expected;
+        let has_any = is_behind || report.is_some() || findings.is_some() || failed.is_some();
         if has_any || question.is_some() || answer.is_some() {
-            let attachment = Attachment { report, findings, question, answer, failed, probe: None };
+            let attachment =
+                Attachment { report, findings, question, answer, failed, probe: None, is_behind };
             message.vitals = Some(Box::new(attachment.encode_to_vec().into()));
         }
     }
@@ -113,6 +120,7 @@ impl Vitals {
         Some(Report {
             clock: core.clock,
             calls_fail: self.links.calls_fail,
+            has_unwell_groups: self.links.has_unwell_groups,
             unreached: cut_off
                 .chain(self.links.unreached.iter().copied())
                 .take(MAX_LISTED)
@@ -136,8 +144,10 @@ impl Vitals {
         bytes: Option<&[u8]>,
     ) {
         let (mut report, mut findings) = (None, None);
+        let mut is_behind = false;
         if let Some(attachment) = bytes.and_then(|bytes| Attachment::decode(bytes).ok()) {
             (report, findings) = (attachment.report, attachment.findings);
+            is_behind = attachment.is_behind;
             if let Some(question) = attachment.question.filter(|_| from == core.raw.raft.leader_id)
             {
                 comparer.on_question(core, question, kind);
@@ -156,6 +166,9 @@ impl Vitals {
                 let level = LEVELS.iter().find(|(code, _)| *code == extra.health);
                 let health = level.map(|(_, level)| (core.term(), *level));
                 let has_changed = std::mem::replace(&mut self.leader_health, health) != health;
+                let before = self.has_caught_up;
+                self.has_caught_up = before.max(Some(!is_behind));
+                let has_changed = has_changed || before != self.has_caught_up;
                 core.status_changed |= has_changed && !core.hosting.is_hosted();
                 self.set_findings(core, findings.unwrap_or_default());
             }

@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use crate::base::lock::lock;
 use crate::base::sort::Sort;
 use crate::status::alarm::{Alarm, Kind};
-use crate::status::{Audience, Cause, Finding, HealthReport, Level, Status};
+use crate::status::{Audience, Cause, Finding, HealthReport, Level, Status, StoreState};
 use crate::storage::log::shared::GroupId;
 
 /// Stands for all groups of the node.
@@ -38,6 +38,8 @@ struct Problem {
     cause: String,
     /// When it began. None if it counts at once.
     since: Option<Instant>,
+    /// The replica runs, and its log or its Store has not caught up.
+    is_behind: bool,
 }
 
 /// The problem of each group that has one.
@@ -79,13 +81,15 @@ impl Census {
             return self.note(problems.remove(&group).is_some());
         }
         let since = problems.get(&group).map_or_else(|| Some(Instant::now()), |known| known.since);
-        let problem = Problem { level: health.level, cause: cause_of(&health), since };
+        let is_behind = is_catching_up || status.store != StoreState::Current;
+        let problem = Problem { level: health.level, cause: cause_of(&health), since, is_behind };
         self.note(replace(&mut problems, group, problem));
     }
 
     /// Records a problem of a replica that does not run. It counts at once.
     pub(crate) fn report(&self, group: GroupId, level: Level, cause: String) {
-        self.note(replace(&mut lock(&self.problems), group, Problem { level, cause, since: None }));
+        let problem = Problem { level, cause, since: None, is_behind: false };
+        self.note(replace(&mut lock(&self.problems), group, problem));
     }
 
     pub(crate) fn forget(&self, group: GroupId) {
@@ -139,6 +143,11 @@ impl Census {
     /// The groups whose replica here has a problem, however young. [`ALL`] may be among them.
     pub(crate) fn troubled(&self) -> Vec<GroupId> {
         lock(&self.problems).keys().copied().collect()
+    }
+
+    /// Whether the replica of this group runs here, and has not caught up.
+    pub(crate) fn is_behind(&self, group: GroupId) -> bool {
+        lock(&self.problems).get(&group).is_some_and(|problem| problem.is_behind)
     }
 
     /// How many problems have this cause.

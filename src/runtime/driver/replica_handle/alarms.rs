@@ -1,7 +1,7 @@
 //! The alarms of a replica: those of its node, and those that the driver raises.
 
 use std::sync::Mutex;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use litemap::LiteMap;
 use slog::{info, warn};
@@ -12,7 +12,7 @@ use crate::config::Durability;
 use crate::error::{Error, Result};
 use crate::runtime::host::Phase;
 use crate::status::alarm::{Alarm, Kind};
-use crate::status::{Audience, HealthReport, Level, Status, lacks_quorum};
+use crate::status::{Audience, Caveats, HealthReport, Level, Role, Status, lacks_quorum};
 use crate::storage::log::FreeSpace;
 
 #[derive(Debug, Default)]
@@ -21,6 +21,10 @@ pub(super) struct Alarms {
     pub(super) of_node: Mutex<Vec<Alarm>>,
     /// The detail of each alarm that the driver has raised.
     raised: Mutex<LiteMap<Kind, String>>,
+    /// With many groups: how many failures the weakest one tolerates.
+    groups_spare: Mutex<Option<usize>>,
+    /// With many groups: replicas with which the node has started have not caught up yet.
+    groups_behind: AtomicBool,
 }
 
 impl ReplicaHandle {
@@ -30,21 +34,34 @@ impl ReplicaHandle {
         self.health_in(&status, audience)
     }
 
-    /// With many groups, no more voters may fail than the smallest group tolerates.
     pub(crate) fn health_in(&self, status: &Status, audience: Audience) -> HealthReport {
         let mut health = status.health_for(audience, &self.alarms(status));
         health.restorable_until_ms =
             Some(self.restorable_until.load(Ordering::Relaxed)).filter(|time| *time > 0);
-        if let Some(voters) = health.spare.filter(|spare| *spare > 0)
-            && let Some(replicas) = self.operations().and_then(|groups| groups.spare())
-        {
-            let failed = status.members.iter().filter(|m| m.reachable == Some(false)).count();
-            let spare = voters.min(replicas.saturating_sub(failed));
-            let count = |spare: usize| format!("may fail: {spare}");
-            health.summary = health.summary.replace(&count(voters), &count(spare));
-            health.spare = Some(spare);
+        self.caveats(status).apply(health)
+    }
+
+    pub(super) fn caveats(&self, status: &Status) -> Caveats {
+        let of_groups = *lock(&self.alarms.groups_spare);
+        let known = lock(&self.replicas);
+        let of_links = (!known.unproven_links.is_empty()).then(|| known.spare(status));
+        Caveats {
+            spare: of_groups.into_iter().chain(of_links).min(),
+            uncompared: known.uncompared.filter(|_| status.role != Role::Stopped),
         }
-        health
+    }
+
+    #[cfg(feature = "groups")]
+    pub(crate) fn set_groups_spare(&self, spare: Option<usize>) {
+        let before = std::mem::replace(&mut *lock(&self.alarms.groups_spare), spare);
+        if before != spare {
+            self.set_status(|_| ());
+        }
+    }
+
+    #[cfg(feature = "groups")]
+    pub(crate) fn set_groups_behind(&self, are_behind: bool) {
+        self.alarms.groups_behind.store(are_behind, Ordering::Relaxed);
     }
 
     /// As `Mailbox::ready`.
@@ -66,10 +83,13 @@ impl ReplicaHandle {
         let mut alarms = self.alarms(&status);
         alarms.retain(|alarm| alarm.kind != Kind::GroupsUnavailable);
         let health = status.health_for(Audience::Program, &alarms);
+        let is_behind = lock(&self.replicas).is_catching_up
+            || self.alarms.groups_behind.load(Ordering::Relaxed);
         let reason = match health.level {
             _ if drops_entries => "the disk of this node is full: free some space".to_owned(),
             Level::Unavailable => health.summary,
             _ if is_loading => "the replicas of this node are starting".to_owned(),
+            _ if is_behind => "this node has not caught up since its start".to_owned(),
             Level::Healthy | Level::Degraded | Level::AtRisk => return Ok(()),
         };
         Err(Error::NotReady { reason })
@@ -95,7 +115,8 @@ impl ReplicaHandle {
         let raised = lock(&self.alarms.raised);
         all.retain(|alarm| !raised.contains_key(&alarm.kind));
         all.extend(raised.iter().map(|(kind, detail)| alarm(*kind, detail)));
-        let no_quorum = self.instead_of_recovery().filter(|_| lacks_quorum(status));
+        let is_starved = all.iter().any(|alarm| alarm.kind == Kind::SnapshotWithheld);
+        let no_quorum = self.instead_of_recovery().filter(|_| !is_starved && lacks_quorum(status));
         all.extend(no_quorum.map(|(kind, detail)| alarm(kind, detail)));
         all
     }

@@ -9,6 +9,7 @@ use bytes::Bytes;
 
 use super::ReplicaHandle;
 use crate::error::Result;
+use crate::status::quorum::Stop;
 use crate::types::{Index, NodeId, SnapshotMeta};
 #[cfg(feature = "groups")]
 use crate::{
@@ -74,8 +75,9 @@ pub(crate) trait Operations: Send + Sync {
         timeout: Duration,
     ) -> Result<Option<(Index, NodeId)>>;
 
-    /// How many failures the weakest group tolerates, as of the last survey. None without groups.
-    fn spare(&self) -> Option<usize>;
+    /// Succeeds if this node may stop.
+    async fn check_stop(self: Arc<Self>, node: NodeId, stop: Stop, timeout: Duration)
+    -> Result<()>;
 
     /// Asks the nodes which replicas are not sound.
     async fn survey(&self);

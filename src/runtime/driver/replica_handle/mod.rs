@@ -272,7 +272,7 @@ impl ReplicaHandle {
     pub(crate) fn set_status(&self, change: impl FnOnce(&mut Status)) {
         self.status.send_modify(|status| {
             change(status);
-            status.describe(&self.alarms(status));
+            status.describe_with(&self.alarms(status), self.caveats(status));
         });
     }
 
@@ -282,14 +282,14 @@ impl ReplicaHandle {
         self.status.send_modify(|status| {
             (*status, *lock(&self.alarms.of_node)) = (facts, alarms);
             self.complete(status);
-            status.describe(&self.alarms(status));
+            status.describe_with(&self.alarms(status), self.caveats(status));
         });
     }
 
     /// The public view of what the node has reported.
     pub(crate) fn status_of(&self, Condition { mut facts, alarms }: Condition) -> Status {
         self.complete(&mut facts);
-        facts.describe(&self.with_raised(&facts, alarms));
+        facts.describe_with(&self.with_raised(&facts, alarms), self.caveats(&facts));
         facts
     }
 

@@ -22,6 +22,7 @@
 //! | L10 | no other deployment and no copy gets into a cluster, and a member that has forked stops serving |
 //! | R17 | a node whose Store has not restored gets no vote, and the cluster takes writes without it |
 //! | R36 | a node replaces a damaged file while it runs, and reports no intact one |
+//! | R62 | if health says that a node may fail, or `may_stop` agrees, writes go on without that node |
 
 mod contents;
 mod forks;
@@ -32,6 +33,7 @@ mod mistakes;
 mod network;
 mod operations;
 pub mod plain;
+mod promises;
 mod resync;
 mod rot;
 mod world;

@@ -36,6 +36,8 @@ pub(super) struct Network {
     pub(super) records: Arc<Mutex<Vec<String>>>,
     /// The address of a machine, and its hindrance.
     pub(super) hindered: Arc<Mutex<Option<(String, Hindrance)>>>,
+    /// While set, every transfer of a snapshot fails, so that a replica stays behind.
+    pub(super) drops_snapshots: Arc<Mutex<bool>>,
     digest: Arc<Mutex<u64>>,
     /// The bytes that groups other than group 0 have sent.
     #[cfg_attr(not(feature = "groups"), expect(dead_code))]
@@ -44,8 +46,14 @@ pub(super) struct Network {
 
 impl Network {
     pub(super) fn new(seed: u64) -> Self {
-        let (records, hindered, digest, bundled) = Default::default();
-        Self { links: MemoryNetwork::new(seed), records, hindered, digest, bundled }
+        Self {
+            links: MemoryNetwork::new(seed),
+            records: Arc::default(),
+            hindered: Arc::default(),
+            drops_snapshots: Arc::default(),
+            digest: Arc::default(),
+            bundled: Arc::default(),
+        }
     }
 
     pub(super) fn endpoint(&self, addr: &str) -> Arc<dyn Transport> {
@@ -111,6 +119,12 @@ impl Transport for Endpoint {
     }
 
     async fn send_snapshot(&self, m: Message, body: SnapshotStream) -> Result<(), TransportError> {
+        if *lock(&self.network.drops_snapshots) {
+            return Err(TransportError::Unreachable {
+                addr: String::new(),
+                reason: "closed".into(),
+            });
+        }
         self.inner.send_snapshot(m, body).await
     }
 

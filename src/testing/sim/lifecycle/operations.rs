@@ -51,6 +51,9 @@ impl World {
             self.rot(id).await;
             self.converge().await;
         }
+        if self.machines.len() > 2 {
+            self.act_on_promises().await;
+        }
     }
 
     pub(super) fn new_addr(&mut self) -> String {

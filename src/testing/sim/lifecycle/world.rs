@@ -352,7 +352,7 @@ impl World {
         self.history = state;
     }
 
-    fn describe(&self) -> String {
+    pub(super) fn describe(&self) -> String {
         let machines = self.machines.values().map(|machine| {
             let Status { role, members, health, .. } = machine.status();
             let members: Vec<_> = members.iter().map(|m| (m.id, &m.addr, m.role)).collect();

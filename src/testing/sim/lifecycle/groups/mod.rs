@@ -19,6 +19,7 @@
 //! | G10 | at rest, nothing is left to move, the zones are used, and the preferred leaders lead |
 //! | G11 | a lost node is replaced without a call; one that shuts down hands its groups over first |
 //! | G12 | a replica that has slept restarts with all its writes; a recovery loses none that a survivor has |
+//! | R62 | if health says that a node may fail, or `may_stop` agrees, every group takes writes without it |
 
 mod clients;
 mod disasters;
@@ -27,6 +28,7 @@ mod journal;
 mod ledger;
 mod machine;
 mod moves;
+mod promises;
 mod rest;
 mod strikes;
 pub mod tenants;

@@ -99,6 +99,9 @@ impl Scenario for World {
                 self.rest().await;
             }
             self.read_back().await;
+            if self.machines.len() > 2 && self.rng.one_in(2) {
+                self.act_on_promises().await;
+            }
             // A running node and the network refer to each other, which would keep every disk in memory.
             for machine in self.machines.values_mut() {
                 machine.kill(None).await;

@@ -1,0 +1,209 @@
+//! Answers whether a node may stop (R62). In a single Raft, the leader decides.
+//!
+//! It asks each voter first, because its own view is up to an election timeout old, and an operator
+//! asks right after stopping another node.
+
+use std::sync::Weak;
+use std::time::Duration;
+
+use bytes::Bytes;
+
+use super::wire::{Command, NOT_UNDERSTOOD};
+use crate::base::lock::lock;
+use crate::base::pb::{self, outcome, response};
+use crate::base::tasks::join_all;
+use crate::config::Durability;
+use crate::error::{Error, Leader, Result};
+use crate::mailbox::Mailbox;
+use crate::status::comparison::Replicas;
+use crate::status::quorum::{Fitness, Stop};
+use crate::status::{MemberStatus, Status, StoreState, is_fit, quorum_of};
+use crate::types::{NodeId, Term};
+
+/// The answers to [`Command::Fitness`].
+const FIT: &[u8] = b"fit";
+const DOUBTFUL: &[u8] = b"doubtful";
+const DOWN: &[u8] = b"down";
+
+/// For how many election timeouts a node waits for the leader, which waits one for the voters.
+const LEADER_TIMEOUTS: u32 = 3;
+
+impl Mailbox {
+    /// Succeeds if this node may be stopped or wiped now: without it, a quorum of sound voters is
+    /// left that have caught up, reach each other and have free disk space. With many groups, that
+    /// holds for each of them. Call it on any member, before each node: it reserves nothing.
+    ///
+    /// # Errors
+    /// `NotReady` with the reason, also if the node differs and may have the only right state, or if
+    /// no leader answers; `Membership` if it is no member.
+    #[doc(alias = "ok_to_stop")]
+    pub async fn may_stop(&self, node: NodeId) -> Result<()> {
+        self.check_stop(node, Stop::Wipe).await
+    }
+
+    /// As [`Mailbox::may_stop`], for a node that returns with its data. It also agrees if that data
+    /// may be the only right state, or if most Stores have already failed or hang, so that the fix
+    /// can be rolled out. With `Durability::Volatile`, a restart is a wipe.
+    ///
+    /// # Errors
+    /// As [`Mailbox::may_stop`].
+    #[doc(alias = "safe_to_restart")]
+    pub async fn may_restart(&self, node: NodeId) -> Result<()> {
+        self.check_stop(node, Stop::Restart).await
+    }
+
+    /// Answers [`Command::MayStop`].
+    pub(super) async fn objection(&self, node: NodeId, restart: bool, led: bool) -> Result<Bytes> {
+        let stop = if restart { Stop::Restart } else { Stop::Wipe };
+        let answer = match led {
+            true => self.check_as_leader(node, stop).await,
+            false => self.check_stop(node, stop).await,
+        };
+        match answer {
+            Err(Error::NotReady { reason }) => Ok(reason.into()),
+            answer => answer.map(|()| Bytes::new()),
+        }
+    }
+
+    /// Answers [`Command::Fitness`].
+    pub(super) fn own_fitness(&self, term: Term) -> Bytes {
+        let status = self.group.status.borrow().clone();
+        Bytes::from_static(match status.store {
+            StoreState::Hanging => DOWN,
+            StoreState::Current if status.term == term && self.ready().is_ok() => FIT,
+            StoreState::Current
+            | StoreState::Restoring
+            | StoreState::Replaying
+            | StoreState::Behind => DOUBTFUL,
+        })
+    }
+
+    async fn check_stop(&self, node: NodeId, stop: Stop) -> Result<()> {
+        let group = &self.group;
+        let stop = if group.config.durability == Durability::Volatile { Stop::Wipe } else { stop };
+        let of_further = || group.catalogue.as_ref().and_then(Weak::upgrade);
+        if let Some(groups) = group.operations().or_else(of_further) {
+            return groups.check_stop(node, stop, self.timeout()).await;
+        }
+        let is_single = !group.is_catalogue() && !group.is_further();
+        let Some(leader) = group.leader().filter(|_| is_single) else {
+            return refuse("this node is starting or reaches no leader: see `raftctl status`");
+        };
+        if !group.status.borrow().members.iter().any(|member| member.id == node) {
+            return Err(Error::Membership(format!("node {node} is not a member")));
+        }
+        if group.leads() {
+            return self.check_as_leader(node, stop).await;
+        }
+        let command = Command::MayStop(node, stop == Stop::Restart, true);
+        let limit = group.config.election_timeout() * LEADER_TIMEOUTS;
+        match self.inquire(&leader, command, limit).await {
+            Ok(Some(reason)) if reason.is_empty() => Ok(()),
+            Ok(Some(reason)) => refuse(String::from_utf8_lossy(&reason)),
+            Ok(None) => refuse(
+                "the leader runs a release before 0.5, which cannot answer that: `raftctl \
+                 transfer` to an upgraded node, or go by `raftctl status`",
+            ),
+            Err(error) => refuse(format!("the leader does not answer ({error}): ask again")),
+        }
+    }
+
+    async fn check_as_leader(&self, node: NodeId, stop: Stop) -> Result<()> {
+        let before = self.group.status.borrow().clone();
+        let voters = before.members.iter().filter(|m| m.voter && m.reachable != Some(false));
+        let asked: Vec<_> = voters.map(|voter| self.ask_fitness(&before, voter)).collect();
+        let answers = join_all(asked).await;
+        let status = self.status().await?;
+        if !status.is_leader() || status.term != before.term {
+            return refuse("the leader is changing: ask again");
+        }
+        let known = lock(&self.group.replicas).clone();
+        judge(&status, &known, &answers, node, stop)
+    }
+
+    async fn ask_fitness(&self, own: &Status, voter: &MemberStatus) -> (NodeId, Fitness) {
+        let peer = self.group.view().reach(Leader { id: voter.id, addr: voter.addr.clone() });
+        let limit = self.group.config.election_timeout();
+        let answer = match voter.id == own.id {
+            true => Ok(Some(self.own_fitness(own.term))),
+            false => self.inquire(&peer, Command::Fitness(own.term), limit).await,
+        };
+        let fitness = match answer.as_ref().map(Option::as_deref) {
+            // A node of an earlier release runs, and the view of the leader decides the rest.
+            Ok(Some(FIT) | None) => Fitness::Fit,
+            Ok(Some(DOWN)) => Fitness::Down,
+            Ok(Some(_)) | Err(_) => Fitness::Doubtful,
+        };
+        (voter.id, fitness)
+    }
+
+    /// The answer of another member. None if its release lacks the command.
+    pub(super) async fn inquire(
+        &self,
+        peer: &Leader,
+        command: Command,
+        limit: Duration,
+    ) -> Result<Option<Bytes>> {
+        let request = pb::Request { order: command.encode(), ..pb::Request::default() };
+        let outcome = match self.group.send(peer, request, limit).await? {
+            response::Kind::Proposed(mut answer) => answer.outcomes.pop().and_then(|o| o.kind),
+            response::Kind::Refused(no) if no.message.ends_with(NOT_UNDERSTOOD) => return Ok(None),
+            response::Kind::Refused(no) => return refuse(no.message),
+            _ => None,
+        };
+        let Some(outcome::Kind::Reply(reply)) = outcome else {
+            return refuse("it has sent an unexpected response");
+        };
+        Ok(Some(reply))
+    }
+}
+
+fn judge(
+    status: &Status,
+    known: &Replicas,
+    answers: &[(NodeId, Fitness)],
+    node: NodeId,
+    stop: Stop,
+) -> Result<()> {
+    let differs = |id| known.difference.iter().any(|d| d.is_in_minority(id));
+    let is_disputed = known.difference.iter().any(|d| d.majority.is_empty());
+    if stop == Stop::Wipe && (is_disputed || differs(node)) {
+        return refuse(format!(
+            "the replicas differ, and node {node} may have the only right state: see `raftctl \
+             compare`, and resync before a wipe. If the node keeps its data, ask with --restart"
+        ));
+    }
+    let fitness = |m: &MemberStatus| {
+        let answer = answers.iter().find(|(id, _)| *id == m.id);
+        let answer = answer.map_or(Fitness::Doubtful, |(_, fitness)| *fitness);
+        match m.reachable {
+            Some(false) => Fitness::Down,
+            _ if is_fit(status, m) && !differs(m.id) => answer,
+            _ => answer.max(Fitness::Doubtful),
+        }
+    };
+    let quorum = quorum_of(status, &known.unproven_links, fitness);
+    if quorum.allows(node, stop) {
+        return Ok(());
+    }
+    let others = status.members.iter().filter(|m| m.voter && m.id != node);
+    let unfit = others.filter(|m| fitness(m) != Fitness::Fit);
+    let mut causes: Vec<String> = unfit.map(|m| format!("node {} does not count", m.id)).collect();
+    let links = known.unproven_links.iter();
+    causes.extend(links.map(|(a, b)| format!("nodes {a} and {b} have not reached each other")));
+    let advice = match () {
+        () if causes.is_empty() => "It takes three voters: `raftctl add ID ADDR`".to_owned(),
+        () if quorum.allows(node, Stop::Restart) => {
+            "Most are already down or hang: if the node keeps its data, ask with --restart".into()
+        }
+        () => format!("Now {}: wait, or see `raftctl status`", causes.join(", and ")),
+    };
+    refuse(format!(
+        "without node {node}, there would be no quorum of sound voters that have caught up, reach \
+         each other and have disk space. {advice}"
+    ))
+}
+
+fn refuse<T>(reason: impl Into<String>) -> Result<T> {
+    Err(Error::NotReady { reason: reason.into() })
+}

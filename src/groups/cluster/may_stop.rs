@@ -1,0 +1,87 @@
+//! Answers whether a node of a cluster with many groups may stop (R62).
+
+use super::Cluster;
+use crate::base::lock::lock;
+use crate::consensus::multi_raft::catalogue::records::Entry;
+use crate::error::Result;
+use crate::groups::kind::not_ready;
+use crate::groups::names;
+use crate::groups::survey::{self, Quorums};
+use crate::status::quorum::Stop;
+use crate::types::NodeId;
+
+const FOR_RESTART: &str = "If the node keeps its data, ask with --restart";
+
+impl Cluster {
+    /// Succeeds if this node may be stopped or wiped now: without it, the catalogue and every group
+    /// with a replica on it keep a quorum of sound voters that have caught up, hear each other and
+    /// have free disk space. Ask again before each further node. It reserves nothing, and wakes no
+    /// group.
+    ///
+    /// # Errors
+    /// `NotReady`, which names what would lose its quorum; `Membership` if it is no member; those of
+    /// [`Mailbox::read_index`](crate::Mailbox::read_index). `NotReady` also if a replica on the node
+    /// differs, and may be right.
+    #[doc(alias = "ok_to_stop")]
+    pub async fn may_stop(&self, node: NodeId) -> Result<()> {
+        self.check_stop(node, Stop::Wipe).await
+    }
+
+    /// As [`Cluster::may_stop`], for a node that returns with its data. A group that is already
+    /// down does not object, so that its fix can be rolled out.
+    ///
+    /// # Errors
+    /// As [`Cluster::may_stop`], but none for a replica on the node that differs.
+    #[doc(alias = "safe_to_restart")]
+    pub async fn may_restart(&self, node: NodeId) -> Result<()> {
+        self.root().may_restart(node).await
+    }
+
+    pub(in crate::groups) async fn check_stop(&self, node: NodeId, stop: Stop) -> Result<()> {
+        let (raft_id, _) = self.member(node).await?;
+        let surveyed = survey::ask_flaws(&self.shared).await;
+        let quorums = Quorums::new(&self.shared, &surveyed);
+        let conf = self.shared.hub.host.view().membership.as_ref().map(|m| m.conf_state.clone());
+        let conf = conf.unwrap_or_default();
+        let known = lock(&self.shared.root.group.replicas).clone();
+        let catalogue = self.shared.catalogue.read();
+
+        let is_disputed = known.difference.is_some_and(|d| d.majority.is_empty());
+        let own =
+            (is_disputed || known.minority.contains(&raft_id)).then(|| "the catalogue".into());
+        let irreplaceable = surveyed.irreplaceable_on(&catalogue, raft_id).or(own);
+        if let Some(group) = irreplaceable.filter(|_| stop == Stop::Wipe) {
+            return Err(not_ready(format!(
+                "the replicas of {group} differ, and node {node} may have the only right state: \
+                 see `raftctl compare`, and resync before a wipe. {FOR_RESTART}"
+            )));
+        }
+
+        let root = quorums.of_catalogue(&[conf.voters, conf.voters_outgoing], &known.minority);
+        let allows = |entry: &Entry, stop| quorums.of_group(entry).allows(raft_id, stop);
+        let stranded: Vec<&Entry> = catalogue
+            .entries()
+            .filter(|entry| entry.is_visible() && !allows(entry, stop))
+            .collect();
+        let name = |entry: &Entry| names::full(&entry.kind, &entry.name);
+        let what = match stranded[..] {
+            // The catalogue has just answered, so it is not down.
+            _ if !root.allows(raft_id, Stop::Wipe) => "the catalogue".to_owned(),
+            [] => return Ok(()),
+            [only] => format!("the group {}", name(only)),
+            [first, ..] => format!("{} groups, such as {},", stranded.len(), name(first)),
+        };
+        let advice = match stranded.iter().find(|entry| allows(entry, Stop::Restart)) {
+            Some(down) => format!("The group {} is already down. {FOR_RESTART}", name(down)),
+            None => {
+                format!("A group with fewer than three replicas needs `raftctl drain {node}` first")
+            }
+        };
+        Err(not_ready(format!(
+            "without node {node}, {what} would have no quorum of sound replicas that have caught \
+             up, hear each other and have disk space: `raftctl groups --unhealthy` names the \
+             replicas to repair. If it names none, wait for the other nodes, or see `raftctl \
+             status` at each. {advice}"
+        )))
+    }
+}

@@ -1,0 +1,97 @@
+//! The quorums of the catalogue and of the groups, according to a survey (R62).
+
+use std::collections::BTreeSet;
+
+use super::Reports;
+use crate::consensus::multi_raft::catalogue::Catalogue;
+use crate::consensus::multi_raft::catalogue::records::Entry;
+use crate::consensus::multi_raft::node_of;
+use crate::consensus::multi_raft::pulses::Readiness;
+use crate::groups::recent::{Lapses, Surveyed};
+use crate::groups::shared::GroupsState;
+use crate::status::quorum::{Fitness, Quorum, Voter};
+use crate::storage::log::shared::GroupId;
+use crate::types::RaftId;
+
+const CATALOGUE: GroupId = 0;
+
+pub(super) fn lapses_in(catalogue: &Catalogue, reports: &Reports) -> Lapses {
+    let mut lapses = Lapses::default();
+    for (node, report) in reports {
+        let unheard = report.silent.iter().filter(|other| reports.contains_key(*other));
+        lapses.broken.extend(unheard.map(|other| (*node, *other)));
+        let rows = report.rows.iter().filter(|(group, row)| {
+            let own = catalogue.group(**group).and_then(|entry| entry.replica_on(*node));
+            own.is_some_and(|own| row.is_of(own))
+        });
+        for (group, row) in rows.chain(report.catalogue.iter().map(|row| (&CATALOGUE, row))) {
+            let lagging = row.lagging.iter().filter_map(|id| Some(catalogue.node(*id)?.raft_id));
+            let behind = lagging.chain(row.is_behind.then_some(*node));
+            lapses.behind.extend(behind.map(|node| (*group, node)));
+            lapses.stuck.extend((row.is_stuck || row.has_failed).then_some((*group, *node)));
+        }
+    }
+    let is_heard = |node: &RaftId| {
+        reports.is_empty() || reports.values().any(|report| !report.silent.contains(node))
+    };
+    lapses.running = catalogue.nodes().map(|node| node.raft_id).filter(is_heard).collect();
+    lapses
+}
+
+/// Limits the spare voters in the health of this node to what the weakest group tolerates.
+pub(in crate::groups) fn limit_spare(shared: &GroupsState, surveyed: &Surveyed) {
+    let quorums = Quorums::new(shared, surveyed);
+    let spare = |entry: &Entry| entry.is_visible().then(|| quorums.of_group(entry).spare());
+    let least = shared.catalogue.read().entries().filter_map(spare).min();
+    shared.root.group.set_groups_spare(least);
+}
+
+/// A survey, and what the pulses have shown since.
+pub(in crate::groups) struct Quorums<'a> {
+    surveyed: &'a Surveyed,
+    /// The nodes that have answered, and are neither silent, stopping nor full by now.
+    ready: BTreeSet<RaftId>,
+}
+
+impl<'a> Quorums<'a> {
+    pub(in crate::groups) fn new(shared: &GroupsState, surveyed: &'a Surveyed) -> Self {
+        let is_ready = |node: &RaftId| shared.hub.readiness(*node) == Some(Readiness::Ready);
+        Self { surveyed, ready: surveyed.nodes.iter().copied().filter(is_ready).collect() }
+    }
+
+    pub(in crate::groups) fn of_group(&self, entry: &Entry) -> Quorum<'a> {
+        // A configuration with the new replica of a move is in force only once that votes.
+        let votes = |id| !entry.awaits(id) || entry.moving.as_ref().is_some_and(|m| m.to == id);
+        let is_sound = |id| votes(id) && self.surveyed.is_sound(entry.id, id);
+        self.quorum(entry.id, &entry.configurations(), is_sound)
+    }
+
+    pub(in crate::groups) fn of_catalogue(
+        &self,
+        halves: &[Vec<RaftId>],
+        differing: &[RaftId],
+    ) -> Quorum<'a> {
+        self.quorum(CATALOGUE, halves, |id| !differing.contains(&id))
+    }
+
+    fn quorum(
+        &self,
+        group: GroupId,
+        halves: &[Vec<RaftId>],
+        is_sound: impl Fn(RaftId) -> bool,
+    ) -> Quorum<'a> {
+        let Lapses { behind, stuck, running, broken } = &self.surveyed.lapses;
+        let voter = |id: &RaftId| {
+            let node = node_of(*id);
+            let fitness = match () {
+                () if !running.contains(&node) || stuck.contains(&(group, node)) => Fitness::Down,
+                () if behind.contains(&(group, node)) => Fitness::Doubtful,
+                () if self.ready.contains(&node) && is_sound(*id) => Fitness::Fit,
+                () => Fitness::Doubtful,
+            };
+            Voter { node, fitness }
+        };
+        let halves = halves.iter().filter(|half| !half.is_empty());
+        Quorum { halves: halves.map(|half| half.iter().map(voter).collect()).collect(), broken }
+    }
+}

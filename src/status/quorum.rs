@@ -1,0 +1,137 @@
+//! How many voters may fail, and whether one of them may stop (R62).
+//!
+//! Health and `may_stop` ask here, for a single Raft, for the catalogue and for each group. A quorum
+//! counts only voters that have caught up and all reach each other. One voter that reaches the
+//! others is not enough: they refuse their votes if its log is shorter.
+
+use crate::base::zoo::{self, Bug};
+
+/// Two nodes that do not reach each other, in at least one direction.
+pub(crate) type Link = (u64, u64);
+
+/// What a voter contributes to a quorum, from best to worst.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Fitness {
+    /// It is sound, has caught up, and has disk space.
+    Fit,
+    /// It may help to commit now, but no promise can rest on it.
+    Doubtful,
+    /// It does not run, or its Store has failed or hangs.
+    Down,
+}
+
+/// What happens to a node that stops.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Stop {
+    /// It returns with its data.
+    Restart,
+    Wipe,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Voter {
+    pub(crate) node: u64,
+    pub(crate) fitness: Fitness,
+}
+
+/// The voters of one Raft group.
+#[derive(Debug)]
+pub(crate) struct Quorum<'a> {
+    /// The sets of voters that each need a majority: two while the members change.
+    pub(crate) halves: Vec<Vec<Voter>>,
+    pub(crate) broken: &'a [Link],
+}
+
+impl Quorum<'_> {
+    /// How many voters, any of them, may fail.
+    pub(crate) fn spare(&self) -> usize {
+        let spare = self.halves.iter().map(|half| self.surplus(half, None).unwrap_or(0));
+        spare.min().unwrap_or(0)
+    }
+
+    /// Whether writes go on without this node. A restart takes nothing from a group that is already
+    /// down, and may bring its fix.
+    pub(crate) fn allows(&self, node: u64, stop: Stop) -> bool {
+        let mut affected = self.halves.iter().filter(|half| half.iter().any(|v| v.node == node));
+        affected.all(|half| self.surplus(half, Some(node)).is_some())
+            || (stop == Stop::Restart && self.is_down())
+    }
+
+    fn is_down(&self) -> bool {
+        self.halves.iter().all(|half| {
+            half.iter().filter(|voter| voter.fitness != Fitness::Down).count() < majority(half)
+        })
+    }
+
+    /// By how many the voters that count exceed a majority. None if they are no majority.
+    fn surplus(&self, half: &[Voter], without: Option<u64>) -> Option<usize> {
+        let worst = if zoo::has(Bug::LaggardCounts) { Fitness::Doubtful } else { Fitness::Fit };
+        let fit = half.iter().filter(|voter| voter.fitness <= worst && Some(voter.node) != without);
+        let is_fit = |node: u64| fit.clone().any(|voter| voter.node == node);
+        let broken: Vec<Link> =
+            self.broken.iter().copied().filter(|link| is_fit(link.0) && is_fit(link.1)).collect();
+        fit.count().checked_sub(majority(half) + cut_off(&broken).len())
+    }
+}
+
+fn majority(half: &[Voter]) -> usize {
+    half.len() / 2 + 1
+}
+
+/// Nodes without which all others reach each other. Those with the most broken links go first. With
+/// many such links a smaller set may exist, which errs on the safe side.
+pub(crate) fn cut_off(broken: &[Link]) -> Vec<u64> {
+    let mut left = if zoo::has(Bug::BrokenLinkCounts) { Vec::new() } else { broken.to_vec() };
+    let mut nodes = Vec::new();
+    loop {
+        let ends = left.iter().flat_map(|link| [link.0, link.1]);
+        let links_of = |node: &u64| ends.clone().filter(|end| end == node).count();
+        let Some(worst) = ends.clone().max_by_key(links_of) else { return nodes };
+        left.retain(|link| link.0 != worst && link.1 != worst);
+        nodes.push(worst);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Fitness::{Doubtful, Down, Fit};
+    use super::*;
+
+    fn quorum<'a>(voters: &[Fitness], broken: &'a [Link]) -> Quorum<'a> {
+        let voters = (0..).zip(voters).map(|(node, &fitness)| Voter { node, fitness });
+        Quorum { halves: vec![voters.collect()], broken }
+    }
+
+    #[test]
+    fn r62_every_promise_leaves_three_of_five_that_reach_each_other() {
+        let links: Vec<Link> = (0..5).flat_map(|a| (0..a).map(move |b| (a, b))).collect();
+        let has = |set: u64, member: u64| set & (1 << member) != 0;
+        for cuts in 0..1 << links.len() {
+            let cut = (0..).zip(&links).filter(|(at, _)| has(cuts, *at));
+            let broken: Vec<Link> = cut.map(|(_, link)| *link).collect();
+            let is_linked = |set| !broken.iter().any(|link| has(set, link.0) && has(set, link.1));
+            let survives = |failed: u64| {
+                (0..32_u64).any(|set| set.count_ones() == 3 && set & failed == 0 && is_linked(set))
+            };
+            let quorum = quorum(&[Fit; 5], &broken);
+            let spare = quorum.spare();
+            assert!((1..32_u64).all(|set| set.count_ones() as usize > spare || survives(set)));
+            assert!((0..5).all(|node| !quorum.allows(node, Stop::Wipe) || survives(1 << node)));
+        }
+        assert_eq!(quorum(&[Fit; 5], &[(0, 1), (0, 2)]).spare(), 1);
+    }
+
+    #[test]
+    fn r62_only_a_group_that_is_down_allows_more_restarts_than_wipes() {
+        for (voters, restart, wipe) in [
+            ([Down, Fit, Fit], true, true),
+            ([Fit, Fit, Down], false, false),
+            ([Fit, Doubtful, Doubtful], false, false),
+            ([Down, Down, Fit], true, false),
+        ] {
+            let quorum = quorum(&voters, &[]);
+            assert_eq!(quorum.allows(0, Stop::Restart), restart, "{voters:?}");
+            assert_eq!(quorum.allows(0, Stop::Wipe), wipe, "{voters:?}");
+        }
+    }
+}
