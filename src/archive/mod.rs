@@ -40,6 +40,8 @@ pub struct Archive {
     keep: Duration,
     interval: Duration,
     max_backlog: usize,
+    /// Why the destination may not be the intended one.
+    doubt: Option<String>,
 }
 
 impl Archive {
@@ -49,18 +51,32 @@ impl Archive {
     /// `s3` it may be `s3://bucket/prefix`; the variables `AWS_*` then give keys and endpoint.
     ///
     /// # Errors
-    /// `Config` for any other URL, or if `keep` is less than a second.
+    /// `Config` for any other URL, for a path like `~/backups` or `nas:/export`, which only other
+    /// programs understand, or if `keep` is less than a second.
     pub fn new(url: impl AsRef<str>, keep: Duration) -> Result<Self> {
         let invalid = |reason| Error::Config { field: "archive", reason };
         if keep < Duration::from_secs(1) {
             return Err(invalid("it must keep at least a second of history".to_owned()));
         }
-        Ok(Self::at(destination::open(url.as_ref()).map_err(invalid)?, keep))
+        let (destination, doubt) = destination::open(url.as_ref()).map_err(invalid)?;
+        Ok(Self { doubt, ..Self::at(destination, keep) })
     }
 
     pub(crate) fn at(destination: Arc<dyn Destination>, keep: Duration) -> Self {
-        let (objects, interval) = (Objects::new(destination), Duration::from_secs(1));
-        Self { objects, keep, interval, max_backlog: 64 << 20 }
+        let objects = Objects::new(destination);
+        Self { objects, keep, interval: Duration::from_secs(1), max_backlog: 64 << 20, doubt: None }
+    }
+
+    /// Why the archive might not be found after a disaster, although its requests succeed.
+    async fn flaw(&self, data_dir: Option<&Path>) -> Option<String> {
+        if let Some(data_dir) = data_dir
+            && self.objects.is_inside(data_dir).await
+        {
+            let flaw = "the archive is inside the data directory, and would be lost with it: move \
+                it to another disk";
+            return Some(flaw.to_owned());
+        }
+        self.doubt.clone()
     }
 
     /// Sets how often new commands are written, clamped to between 10 ms and an hour. A longer

@@ -2,19 +2,24 @@
 
 use std::io::{self, ErrorKind};
 use std::ops::Range;
-use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::path::{Component, Path, PathBuf};
+use std::sync::{Arc, mpsc};
+use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, oneshot};
 
 use super::Destination;
+#[cfg(unix)]
+use super::sharing;
 use crate::base::{system, tasks};
-use crate::storage::vfs::{OpenMode, Vfs, read_full};
+use crate::storage::vfs::{OpenMode, RealVfs, Vfs, VfsFile, read_full};
 
 /// A mount that hangs blocks at most this many threads. Further requests wait, and time out.
 const MAX_THREADS: usize = 32;
+/// How long a request delays the end of the runtime. After that its thread is left behind.
+const MAX_HOLD: Duration = Duration::from_secs(2);
 /// An unfinished file has the name of its object, this, and a random number.
 const PARTIAL: &str = ".partial-";
 
@@ -29,11 +34,17 @@ pub(crate) struct Directory {
     vfs: Arc<dyn Vfs>,
     root: PathBuf,
     threads: Arc<Semaphore>,
+    /// Whether `vfs` is the file system of the machine, which has links and permissions.
+    is_real: bool,
 }
 
 impl Directory {
     pub(crate) fn new(vfs: Arc<dyn Vfs>, root: PathBuf) -> Self {
-        Self { vfs, root, threads: Semaphore::new(MAX_THREADS).into() }
+        Self { vfs, root, threads: Semaphore::new(MAX_THREADS).into(), is_real: false }
+    }
+
+    pub(super) fn real(root: PathBuf) -> Self {
+        Self { is_real: true, ..Self::new(Arc::new(RealVfs), root) }
     }
 
     async fn run<T: Send + 'static>(
@@ -48,18 +59,48 @@ impl Directory {
             let _thread = thread;
             work(&*vfs, &path)
         };
-        tasks::blocking(work).await.map_err(io::Error::other)?
+        match system::is_simulated() {
+            true => tasks::blocking(work).await.map_err(io::Error::other)?,
+            false => detached(work).await?,
+        }
     }
+}
+
+/// Runs work on a thread of its own. A runtime waits for its blocking threads when it ends, so one
+/// that hangs in a mount would keep the process alive.
+async fn detached<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> io::Result<T> {
+    let (done, result) = oneshot::channel();
+    let (running, ended) = mpsc::channel::<()>();
+    tasks::thread("raftline-archive", move || {
+        let _running = running;
+        drop(done.send(work()));
+    })?;
+    // So a healthy write ends before the process does, and a paused clock does not time it out.
+    drop(tasks::blocking(move || ended.recv_timeout(MAX_HOLD)));
+    result.await.map_err(io::Error::other)
 }
 
 #[async_trait]
 impl Destination for Directory {
     async fn put(&self, name: &str, chunks: Vec<Bytes>) -> io::Result<()> {
+        #[cfg(unix)]
+        let shared = self.is_real.then(|| self.root.clone());
         let put = move |vfs: &dyn Vfs, path: &Path| {
             let (folder, mut partial) = (path.parent().unwrap_or(path), path.to_owned());
             partial.as_mut_os_string().push(format!("{PARTIAL}{}", system::random()?));
+            #[cfg(unix)]
+            if let Some(root) = &shared {
+                sharing::create_folder(root, folder)?;
+            }
             vfs.create_dir_all(folder)?;
-            let written = write(vfs, &partial, &chunks).and_then(|()| vfs.rename(&partial, path));
+            let written = vfs.open(&partial, OpenMode::Create).and_then(|file| {
+                #[cfg(unix)]
+                if let Some(root) = &shared {
+                    sharing::share(root, &partial)?;
+                }
+                write(file, &chunks)?;
+                vfs.rename(&partial, path)
+            });
             // If this fails too, retention removes the file.
             written.inspect_err(|_| drop(vfs.remove(&partial)))?;
             vfs.sync_dir(folder)
@@ -90,10 +131,29 @@ impl Destination for Directory {
             |vfs: &dyn Vfs, path: &Path| vfs.remove_dir(path).or_else(|_| vfs.remove(path));
         or_absent(self.run(name, remove).await)
     }
+
+    async fn is_inside(&self, dir: &Path) -> io::Result<bool> {
+        let dir = dir.to_owned();
+        let is_inside = move |_: &dyn Vfs, root: &Path| Ok(resolved(root)?.starts_with(resolved(&dir)?));
+        Ok(self.is_real && self.run("", is_inside).await?)
+    }
 }
 
-fn write(vfs: &dyn Vfs, path: &Path, chunks: &[Bytes]) -> io::Result<()> {
-    let (mut file, mut offset) = (vfs.open(path, OpenMode::Create)?, 0);
+/// The path without links, as it will be once its missing folders are created.
+fn resolved(path: &Path) -> io::Result<PathBuf> {
+    let mut resolved = PathBuf::new();
+    for part in std::path::absolute(path)?.components() {
+        match part {
+            Component::ParentDir => _ = resolved.pop(),
+            _ => resolved.push(part),
+        }
+        resolved = resolved.canonicalize().unwrap_or(resolved);
+    }
+    Ok(resolved)
+}
+
+fn write(mut file: Box<dyn VfsFile>, chunks: &[Bytes]) -> io::Result<()> {
+    let mut offset = 0;
     for chunk in chunks.iter().filter(|chunk| !chunk.is_empty()) {
         file.write_all_at(chunk, offset)?;
         offset += chunk.len() as u64;
@@ -109,4 +169,20 @@ pub(in crate::archive) fn or_absent<T: Default>(result: io::Result<T>) -> io::Re
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(T::default()),
         result => result,
     }
+}
+
+#[test]
+fn a_request_that_hangs_does_not_keep_the_runtime_alive() {
+    let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
+    let directory = Directory::real(PathBuf::new());
+    let (began, has_begun) = oneshot::channel();
+    let (release, mount) = mpsc::channel();
+    let hang = move |_: &dyn Vfs, _: &Path| {
+        began.send(()).unwrap();
+        mount.recv_timeout(MAX_HOLD * 30).map_err(io::Error::other)
+    };
+    runtime.spawn(async move { directory.run("", hang).await });
+    runtime.block_on(has_begun).unwrap();
+    drop(runtime);
+    assert!(release.send(()).is_ok(), "the runtime has waited for the request");
 }

@@ -5,31 +5,37 @@
 //! - An object is written again only with the same bytes, so no conditional write is needed.
 
 pub(crate) mod directory;
+mod place;
+mod retry;
 #[cfg(feature = "s3")]
 mod s3;
+#[cfg(unix)]
+mod sharing;
 
 use std::ops::Range;
-use std::panic::AssertUnwindSafe;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 use std::{fmt, io};
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use futures::FutureExt;
-use futures::future::BoxFuture;
-use tokio::time::timeout;
 
 use super::format::damaged;
 use crate::error::{Error, Result};
-use crate::storage::vfs::RealVfs;
+use place::Place;
+use retry::retried;
 
-/// A request that takes longer has failed.
-const TIMEOUT: Duration = Duration::from_secs(60);
+/// No retry of a request begins later than this. It then fails with its last error.
+const PATIENCE: Duration = Duration::from_secs(180);
+/// The same for [`Objects::brief`].
+const BRIEF: Duration = Duration::from_secs(1);
 /// How many small requests one operation makes at a time.
 pub(super) const CONCURRENCY: usize = 8;
 
 /// Names have parts that `/` separates. Neither `Debug` nor an error may show credentials.
+///
+/// A call is one attempt. The kind of its error decides whether [`Objects`] retries it.
 #[async_trait]
 pub(crate) trait Destination: fmt::Debug + Send + Sync {
     async fn put(&self, name: &str, chunks: Vec<Bytes>) -> io::Result<()>;
@@ -42,38 +48,56 @@ pub(crate) trait Destination: fmt::Debug + Send + Sync {
 
     /// Removes an object or an empty folder, if it exists.
     async fn remove(&self, name: &str) -> io::Result<()>;
+
+    /// Whether the objects are below this directory of the node.
+    async fn is_inside(&self, _dir: &Path) -> io::Result<bool> {
+        Ok(false)
+    }
 }
 
-/// An error never repeats the URL, which may hold a password.
-pub(super) fn open(url: &str) -> Result<Arc<dyn Destination>, String> {
-    let path = match url.split_once("://") {
-        None if !url.is_empty() && !url.starts_with("s3:") && !url.starts_with("file:") => url,
-        Some(("file", path)) if cfg!(windows) => path.trim_start_matches('/'),
-        Some(("file", path)) if path.starts_with('/') => path,
+/// The destination, and why it may not be the intended one. An error never repeats the URL.
+pub(super) fn open(url: &str) -> Result<(Arc<dyn Destination>, Option<String>), String> {
+    let (place, doubt) = place::parse(url)?;
+    let destination: Arc<dyn Destination> = match place {
+        Place::Directory(path) => {
+            let root = std::path::absolute(path).map_err(|error| error.to_string())?;
+            Arc::new(directory::Directory::real(root))
+        }
         #[cfg(feature = "s3")]
-        Some(("s3", place)) => return Ok(Arc::new(s3::Bucket::new(place)?)),
+        Place::Bucket(place) => Arc::new(s3::Bucket::new(place)?),
         #[cfg(not(feature = "s3"))]
-        Some(("s3", _)) => return Err("build raftline with the feature `s3`".to_owned()),
-        _ => return Err("give a directory, file:///absolute/path or s3://bucket/prefix".to_owned()),
+        Place::Bucket(_place) => return Err("build raftline with the feature `s3`".to_owned()),
     };
-    let root = std::path::absolute(path).map_err(|error| error.to_string())?;
-    Ok(Arc::new(directory::Directory::new(Arc::new(RealVfs), root)))
+    Ok((destination, doubt))
 }
 
-/// A destination, or the folder of one cluster in it, with time limits and the library's errors.
+/// A destination, or the folder of one cluster in it, with timeouts, retries and the library's
+/// errors.
 #[derive(Clone, Debug)]
 pub(super) struct Objects {
     destination: Arc<dyn Destination>,
     prefix: String,
+    patience: Duration,
 }
 
 impl Objects {
     pub(super) fn new(destination: Arc<dyn Destination>) -> Self {
-        Self { destination, prefix: String::new() }
+        Self { destination, prefix: String::new(), patience: PATIENCE }
     }
 
     pub(super) fn of(&self, cluster: &str) -> Self {
-        Self { destination: self.destination.clone(), prefix: format!("cluster-{cluster}/") }
+        Self { prefix: format!("cluster-{cluster}/"), ..self.clone() }
+    }
+
+    /// Retries only for a moment. It is for a caller that repeats its work anyway, and reports the
+    /// cause meanwhile.
+    pub(super) fn brief(&self) -> Self {
+        Self { patience: BRIEF, ..self.clone() }
+    }
+
+    /// False if that is unknown.
+    pub(super) async fn is_inside(&self, dir: &Path) -> bool {
+        retried(BRIEF, || self.destination.is_inside(dir)).await.unwrap_or(false)
     }
 
     /// The ids of the clusters that have a folder.
@@ -90,12 +114,14 @@ impl Objects {
 
     pub(super) async fn put(&self, name: &str, chunks: Vec<Bytes>) -> Result<()> {
         let path = self.path(name);
-        limited(self.destination.put(&path, chunks)).await.map_err(failed("write", &path))
+        let put = || self.destination.put(&path, chunks.clone());
+        retried(self.patience, put).await.map_err(failed("write", &path))
     }
 
     pub(super) async fn get(&self, name: &str, range: Range<u64>) -> Result<Bytes> {
         let path = self.path(name);
-        limited(self.destination.get(&path, range)).await.map_err(|error| match error.kind() {
+        let get = || self.destination.get(&path, range.clone());
+        retried(self.patience, get).await.map_err(|error| match error.kind() {
             io::ErrorKind::NotFound => damaged(&path, "it is missing"),
             _ => failed("read", &path)(error),
         })
@@ -104,21 +130,17 @@ impl Objects {
     /// In alphabetical order.
     pub(super) async fn list(&self, folder: &str) -> Result<Vec<String>> {
         let path = self.path(folder);
-        let mut names =
-            limited(self.destination.list(&path)).await.map_err(failed("list", &path))?;
+        let list = || self.destination.list(&path);
+        let mut names = retried(self.patience, list).await.map_err(failed("list", &path))?;
         names.sort_unstable();
         Ok(names)
     }
 
     pub(super) async fn remove(&self, name: &str) -> Result<()> {
         let path = self.path(name);
-        limited(self.destination.remove(&path)).await.map_err(failed("remove", &path))
+        let remove = || self.destination.remove(&path);
+        retried(self.patience, remove).await.map_err(failed("remove", &path))
     }
-}
-
-async fn limited<T>(request: BoxFuture<'_, io::Result<T>>) -> io::Result<T> {
-    let ended = timeout(TIMEOUT, AssertUnwindSafe(request).catch_unwind()).await?;
-    ended.map_err(|_| io::Error::other("its client has panicked: check the settings"))?
 }
 
 fn failed(verb: &str, path: &str) -> impl FnOnce(io::Error) -> Error {

@@ -1,31 +1,33 @@
 //! A bucket of S3, or of a compatible service, as the destination.
 
+mod answers;
+mod http;
+
 use std::error::Error;
 use std::ops::Range;
-use std::sync::Arc;
-use std::time::Duration;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::{fmt, io, iter};
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey as Key};
-use object_store::client::{HttpClient, HttpConnector};
+use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey as Key, Checksum};
+use object_store::client::HttpError;
 use object_store::path::Path;
-use object_store::{ClientConfigKey, ClientOptions, ObjectStore, ObjectStoreExt, RetryConfig};
-use rustls_platform_verifier::BuilderVerifierExt;
-use tokio_rustls::rustls::{ClientConfig, crypto::ring};
+use object_store::{ClientConfigKey, ObjectStore, ObjectStoreExt, PutPayload, RetryConfig};
+use reqwest::StatusCode;
 
+use self::answers::Refusal;
+use self::http::{Connector, is_true};
 use super::Destination;
-use crate::store::stream::BoxError;
 
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-/// Few, so that health soon shows the cause of a failure. The archiver retries by itself.
-const MAX_RETRIES: usize = 3;
 /// The end of a range that a server still parses.
 const MAX_OFFSET: u64 = 1 << 40;
 
 pub(super) struct Bucket {
     client: AmazonS3,
+    /// Adds a checksum header to a put. Object Lock requires that, and some services refuse it.
+    checksumming: AmazonS3,
+    needs_checksum: AtomicBool,
     prefix: Path,
 }
 
@@ -54,10 +56,19 @@ impl Bucket {
                 ));
             }
         }
-        let retry = RetryConfig { max_retries: MAX_RETRIES, ..RetryConfig::default() };
-        let builder = builder.with_bucket_name(bucket).with_retry(retry);
-        let client = builder.with_http_connector(Connector).build();
-        Ok(Self { client: client.map_err(|error| describe(&error))?, prefix: prefix.into() })
+        let endpoint = [Key::S3Endpoint, Key::Endpoint].iter().find_map(|key| builder.get_config_value(key));
+        let needs_tls = !endpoint.is_some_and(|url| url.to_lowercase().starts_with("http:"));
+        let builder = builder
+            .with_bucket_name(bucket)
+            .with_retry(RetryConfig { max_retries: 0, ..RetryConfig::default() })
+            .with_disable_bulk_delete(true)
+            .with_http_connector(Connector::new(needs_tls)?);
+        let client = builder.clone().build().map_err(|error| describe(&error))?;
+        let checksumming = builder
+            .with_checksum_algorithm(Checksum::SHA256)
+            .build()
+            .map_err(|error| describe(&error))?;
+        Ok(Self { client, checksumming, needs_checksum: false.into(), prefix: prefix.into() })
     }
 
     fn path(&self, name: &str) -> Path {
@@ -84,26 +95,40 @@ fn check_endpoint(builder: &AmazonS3Builder) -> Result<(), String> {
     Ok(())
 }
 
-fn is_true(value: Option<String>) -> bool {
-    value.is_some_and(|value| ["true", "1", "yes", "y", "on"].contains(&&*value.to_lowercase()))
-}
-
 #[async_trait]
 impl Destination for Bucket {
     async fn put(&self, name: &str, chunks: Vec<Bytes>) -> io::Result<()> {
-        let payload = chunks.into_iter().filter(|chunk| !chunk.is_empty()).collect();
-        self.client.put(&self.path(name), payload).await.map(drop).map_err(failure)
+        let path = self.path(name);
+        let payload: PutPayload = chunks.into_iter().filter(|chunk| !chunk.is_empty()).collect();
+        if self.needs_checksum.load(Relaxed) {
+            return self.checksumming.put(&path, payload).await.map(drop).map_err(failure);
+        }
+        let Err(error) = self.client.put(&path, payload.clone()).await else { return Ok(()) };
+        let is_invalid = |refusal: &Refusal| {
+            refusal.status == StatusCode::BAD_REQUEST && refusal.kind == io::ErrorKind::InvalidInput
+        };
+        if !cause(&error).is_some_and(is_invalid) {
+            return Err(failure(error));
+        }
+        self.checksumming.put(&path, payload).await.map_err(failure)?;
+        self.needs_checksum.store(true, Relaxed);
+        Ok(())
     }
 
     async fn get(&self, name: &str, Range { start, end }: Range<u64>) -> io::Result<Bytes> {
         let path = self.path(name);
-        match self.client.get_range(&path, start..end.min(MAX_OFFSET)).await {
-            // S3 refuses a range that begins after the end of a truncated object.
-            Err(_) if self.client.head(&path).await.is_ok_and(|o| o.size <= start) => {
-                Ok(Bytes::new())
-            }
-            read => read.map_err(failure),
-        }
+        let error = match self.client.get_range(&path, start..end.min(MAX_OFFSET)).await {
+            Ok(bytes) => return Ok(bytes),
+            Err(error) => error,
+        };
+        // S3 refuses a range that begins after the end of a truncated object. Other services send
+        // an answer that object_store rejects.
+        let is_past_end = match cause::<Refusal>(&error) {
+            Some(refusal) => refusal.status == StatusCode::RANGE_NOT_SATISFIABLE,
+            None if cause::<HttpError>(&error).is_some() => false,
+            None => self.client.head(&path).await.is_ok_and(|object| object.size <= start),
+        };
+        if is_past_end { Ok(Bytes::new()) } else { Err(failure(error)) }
     }
 
     async fn list(&self, folder: &str) -> io::Result<Vec<String>> {
@@ -118,7 +143,15 @@ impl Destination for Bucket {
     }
 }
 
+fn cause<T: Error + 'static>(error: &object_store::Error) -> Option<&T> {
+    let error: &(dyn Error + 'static) = error;
+    iter::successors(Some(error), |&error| error.source()).find_map(|error| error.downcast_ref())
+}
+
 fn failure(error: object_store::Error) -> io::Error {
+    if let Some(refusal) = cause::<Refusal>(&error) {
+        return io::Error::new(refusal.kind, refusal.to_string());
+    }
     let is_missing = matches!(error, object_store::Error::NotFound { .. });
     let kind = if is_missing { io::ErrorKind::NotFound } else { io::ErrorKind::Other };
     io::Error::new(kind, describe(&error))
@@ -137,24 +170,4 @@ fn describe(error: &(dyn Error + 'static)) -> String {
     let head = text.split(['<', '{']).next().unwrap_or_default();
     let words = head.split_whitespace().filter_map(|word| word.split('?').next());
     words.chain(code).collect::<Vec<_>>().join(" ")
-}
-
-/// object_store's own connector needs a process-wide provider of rustls.
-#[derive(Debug)]
-struct Connector;
-
-impl HttpConnector for Connector {
-    #[expect(deprecated, reason = "the other providers need more than a C compiler to build")]
-    fn connect(&self, options: &ClientOptions) -> object_store::Result<HttpClient> {
-        let build = || -> Result<_, BoxError> {
-            let tls = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()));
-            let tls = tls.with_safe_default_protocol_versions()?.with_platform_verifier()?;
-            let client = reqwest::Client::builder()
-                .tls_backend_preconfigured(tls.with_no_client_auth())
-                .https_only(!is_true(options.get_config_value(&ClientConfigKey::AllowHttp)))
-                .connect_timeout(CONNECT_TIMEOUT);
-            Ok(HttpClient::new(client.build()?))
-        };
-        build().map_err(|source| object_store::Error::Generic { store: "S3", source })
-    }
 }

@@ -1,0 +1,106 @@
+//! Reads the text that names a destination.
+//!
+//! Invariants:
+//! - A text that probably means something other than a folder of that name never creates one.
+//! - An archive that release 0.4 has put into such a folder continues there, with a doubt.
+//! - No message repeats the text, which may hold a password.
+
+use std::path::Path;
+
+const FORMS: &str = "give a directory, file:///absolute/path or s3://bucket/prefix";
+const REMOTE: &str = "it names another machine or a drive: mount that and give the path of the \
+    mount, or give s3://bucket/prefix";
+const STRAY: &str = "it has quotes or spaces around it, or a line break: remove them";
+const VARIABLE: &str = "it has a ~ or a variable, which only a shell expands: give the full path";
+const ESCAPES: &str = "in a file URL, write % as %25, ? as %3F and # as %23, or give a plain path";
+
+pub(super) enum Place<'a> {
+    Directory(String),
+    /// `bucket/prefix`.
+    Bucket(&'a str),
+}
+
+/// The place, and why it may not be the intended one.
+pub(super) fn parse(text: &str) -> Result<(Place<'_>, Option<String>), &'static str> {
+    if let Some(bucket) = strip_start(text, "s3://") {
+        // Only a request could show whether an archive is there, so it is not refused.
+        let doubt = check_expanded(bucket).err();
+        let doubt = doubt.map(|why| format!("the prefix of the archive is taken literally, but {why}"));
+        return Ok((Place::Bucket(bucket), doubt));
+    }
+    let meant = check_expanded(text).and_then(|()| match strip_start(text, "file:") {
+        Some(url) => path_of(url),
+        None => check_local(text).map(|()| text.to_owned()),
+    });
+    let literal = text.strip_prefix("file://").map_or(text, without_slash_before_drive);
+    if meant.as_deref() == Ok(literal) || !holds_archive(literal) {
+        return Ok((Place::Directory(meant?), None));
+    }
+    let folder = std::path::absolute(literal).unwrap_or_else(|_| literal.into());
+    let doubt = format!(
+        "the archive is in the folder {folder:?}, which may not be the intended one: move it, or \
+         name it by a file URL that has %XX for each special character"
+    );
+    Ok((Place::Directory(literal.to_owned()), Some(doubt)))
+}
+
+fn strip_start<'a>(text: &'a str, start: &str) -> Option<&'a str> {
+    let (found, rest) = text.split_at_checked(start.len())?;
+    found.eq_ignore_ascii_case(start).then_some(rest)
+}
+
+/// Refuses what a shell would have replaced or removed, and a unit file or a manifest does not.
+fn check_expanded(text: &str) -> Result<(), &'static str> {
+    let is_stray = |c: char| c.is_whitespace() || "\"'`“”‘’<>\u{feff}".contains(c);
+    if text.trim_matches(is_stray) != text || text.contains(char::is_control) {
+        return Err(STRAY);
+    }
+    let has_variable = ["/$", "${", "$(", "{{"].iter().any(|start| text.contains(start));
+    if has_variable || text.starts_with(['~', '$', '%']) {
+        return Err(VARIABLE);
+    }
+    Ok(())
+}
+
+fn check_local(path: &str) -> Result<(), &'static str> {
+    let is_url = ["s3:", "s3//", "file//"].iter().any(|start| strip_start(path, start).is_some());
+    if path.is_empty() || path.contains("://") || is_url {
+        return Err(FORMS);
+    }
+    let first = path.split(std::path::is_separator).next().unwrap_or_default();
+    let is_remote = first.contains(':') || path.starts_with("//") || path.starts_with(r"\\");
+    // Windows itself understands drives and shares.
+    let is_understood = cfg!(windows) && Path::new(path).is_absolute();
+    if is_remote && !is_understood { Err(REMOTE) } else { Ok(()) }
+}
+
+/// The path in what follows `file:` (RFC 8089).
+fn path_of(url: &str) -> Result<String, &'static str> {
+    let path = strip_start(url, "//localhost").or(url.strip_prefix("//")).unwrap_or(url);
+    let path = without_slash_before_drive(path);
+    if path.starts_with("/~") {
+        return Err(VARIABLE);
+    }
+    let path = percent_decoded(path).filter(|_| !path.contains(['?', '#'])).ok_or(ESCAPES)?;
+    if Path::new(&path).is_absolute() { Ok(path) } else { Err(FORMS) }
+}
+
+fn without_slash_before_drive(path: &str) -> &str {
+    if cfg!(windows) { path.trim_start_matches('/') } else { path }
+}
+
+fn percent_decoded(text: &str) -> Option<String> {
+    let mut parts = text.split('%');
+    let mut bytes = parts.next()?.as_bytes().to_vec();
+    for part in parts {
+        let (digits, rest) = part.split_at_checked(2).filter(|_| !part.starts_with('+'))?;
+        bytes.push(u8::from_str_radix(digits, 16).ok()?);
+        bytes.extend(rest.bytes());
+    }
+    String::from_utf8(bytes).ok()
+}
+
+fn holds_archive(path: &str) -> bool {
+    let mut entries = std::fs::read_dir(path).into_iter().flatten().flatten();
+    entries.any(|entry| entry.file_name().to_string_lossy().starts_with("cluster-"))
+}

@@ -1,0 +1,101 @@
+//! The HTTP client under object_store: which certificates it trusts, and which answers it passes on.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use object_store::client::{
+    HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService,
+};
+use object_store::{ClientConfigKey, ClientOptions};
+use rustls_platform_verifier::BuilderVerifierExt;
+use tokio_rustls::rustls::pki_types::{CertificateDer, pem::PemObject};
+use tokio_rustls::rustls::{ClientConfig, RootCertStore, crypto::ring};
+
+use super::answers::{Refusal, without_foreign_keys};
+use crate::store::stream::BoxError;
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+
+pub(super) fn is_true(value: Option<String>) -> bool {
+    value.is_some_and(|value| ["true", "1", "yes", "y", "on"].contains(&&*value.to_lowercase()))
+}
+
+/// object_store's own connector needs a process-wide provider of rustls.
+#[derive(Debug)]
+pub(super) struct Connector(ClientConfig);
+
+impl Connector {
+    /// Trusts the certificates in `AWS_CA_BUNDLE`, or else those of the system.
+    #[expect(deprecated, reason = "the other providers need more than a C compiler to build")]
+    pub(super) fn new(needs_tls: bool) -> Result<Self, String> {
+        let tls = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()));
+        let tls = tls.with_safe_default_protocol_versions().map_err(|error| error.to_string())?;
+        let trusting = match std::env::var("AWS_CA_BUNDLE").ok().filter(|path| !path.is_empty()) {
+            Some(path) => read_bundle(&path)
+                .map(|roots| tls.clone().with_root_certificates(roots))
+                .map_err(|error| format!("AWS_CA_BUNDLE must be a PEM file: {path}: {error}")),
+            None => tls.clone().with_platform_verifier().map_err(|error| {
+                format!("{error}: install CA certificates, or set AWS_CA_BUNDLE to a PEM file")
+            }),
+        };
+        let tls = match trusting {
+            Err(_) if !needs_tls => tls.with_root_certificates(RootCertStore::empty()),
+            trusting => trusting?,
+        };
+        Ok(Self(tls.with_no_client_auth()))
+    }
+}
+
+fn read_bundle(path: &str) -> Result<RootCertStore, BoxError> {
+    let certificates: Vec<_> = CertificateDer::pem_file_iter(path)?.collect::<Result<_, _>>()?;
+    let mut roots = RootCertStore::empty();
+    roots.add_parsable_certificates(certificates);
+    if roots.is_empty() { Err("it has no certificate".into()) } else { Ok(roots) }
+}
+
+impl HttpConnector for Connector {
+    fn connect(&self, options: &ClientOptions) -> object_store::Result<HttpClient> {
+        let client = reqwest::Client::builder()
+            .tls_backend_preconfigured(self.0.clone())
+            .https_only(!is_true(options.get_config_value(&ClientConfigKey::AllowHttp)))
+            .connect_timeout(CONNECT_TIMEOUT)
+            .build()
+            .map_err(|error| object_store::Error::Generic { store: "S3", source: error.into() })?;
+        Ok(HttpClient::new(Filter(HttpClient::new(client))))
+    }
+}
+
+/// Reads the answers of the bucket before object_store, whose errors keep the status private.
+#[derive(Debug)]
+struct Filter(HttpClient);
+
+#[async_trait]
+impl HttpService for Filter {
+    async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
+        let is_list = request.uri().query().is_some_and(|query| query.contains("list-type="));
+        let credentials = credentials_in(&request);
+        let response = self.0.execute(request).await?;
+        let status = response.status();
+        // A request for credentials is not signed, and its provider handles a refusal.
+        let is_read = if status.is_success() { is_list } else { !credentials.is_empty() };
+        if !is_read {
+            return Ok(response);
+        }
+        let (head, body) = response.into_parts();
+        let body = body.bytes().await?;
+        let xml = String::from_utf8_lossy(&body);
+        if status.is_success() {
+            return Ok(HttpResponse::from_parts(head, without_foreign_keys(&xml).into()));
+        }
+        Err(HttpError::new(HttpErrorKind::Unknown, Refusal::new(status, &xml, &credentials)))
+    }
+}
+
+/// The session token and the id of the key, if the request is signed.
+fn credentials_in(request: &HttpRequest) -> Vec<String> {
+    let header = |name: &str| request.headers().get(name)?.to_str().ok();
+    let scope = header("authorization").and_then(|value| value.split_once("Credential="));
+    let key = scope.and_then(|(_, scope)| scope.split('/').next());
+    header("x-amz-security-token").into_iter().chain(key).map(str::to_owned).collect()
+}
