@@ -1,6 +1,7 @@
 //! The archive in a directory: raftctl, lost disks, retention, and changed programs.
 
 mod damage;
+mod places;
 mod replicas;
 mod undo;
 

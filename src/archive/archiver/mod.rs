@@ -118,7 +118,7 @@ struct Archiver {
 
 impl Archiver {
     async fn begin(member: &Arc<Member>, term: Term, begun: &AtomicU64) -> Result<Self> {
-        let (root, objects) = (member.root()?, member.objects()?);
+        let (root, objects) = (member.root()?, member.objects()?.brief());
         let Current { mut ledger, contents, segments, damage, number, .. } = objects.load().await?;
         if ledger.id.term >= term && ledger.id.term != begun.load(SeqCst) {
             let reason = "the archive is ahead of this cluster. If its data directories are older \

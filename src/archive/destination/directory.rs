@@ -134,7 +134,8 @@ impl Destination for Directory {
 
     async fn is_inside(&self, dir: &Path) -> io::Result<bool> {
         let dir = dir.to_owned();
-        let is_inside = move |_: &dyn Vfs, root: &Path| Ok(resolved(root)?.starts_with(resolved(&dir)?));
+        let is_inside =
+            move |_: &dyn Vfs, root: &Path| Ok(resolved(root)?.starts_with(resolved(&dir)?));
         Ok(self.is_real && self.run("", is_inside).await?)
     }
 }

@@ -25,7 +25,8 @@ pub(super) fn parse(text: &str) -> Result<(Place<'_>, Option<String>), &'static 
     if let Some(bucket) = strip_start(text, "s3://") {
         // Only a request could show whether an archive is there, so it is not refused.
         let doubt = check_expanded(bucket).err();
-        let doubt = doubt.map(|why| format!("the prefix of the archive is taken literally, but {why}"));
+        let doubt =
+            doubt.map(|why| format!("the prefix of the archive is taken literally, but {why}"));
         return Ok((Place::Bucket(bucket), doubt));
     }
     let meant = check_expanded(text).and_then(|()| match strip_start(text, "file:") {

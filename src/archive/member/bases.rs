@@ -57,7 +57,7 @@ impl Member {
     pub(super) async fn check_shared(&self) -> Result<()> {
         let chapter = self.notice.borrow().chapter;
         if *lock(&self.shared_in) != chapter {
-            self.objects()?.get(&chapter.ledger(), 0..1).await.map_err(|error| match error {
+            self.objects()?.brief().get(&chapter.ledger(), 0..1).await.map_err(|error| match error {
                 Error::Invalid(_) => {
                     let reason = "the destination of this node lacks what the leader has written: \
                         all nodes need the same bucket, or a directory that they share";

@@ -29,9 +29,10 @@ impl Member {
     pub(in crate::archive) async fn monitor(&self, root: &ReplicaHandle) -> Infallible {
         let (pause, own) = (self.archive.interval.min(Duration::from_secs(1)), Mutex::new(None));
         let check = async {
+            let flaw = self.archive.flaw(root.config.data_dir.as_deref()).await;
             loop {
                 let failure = self.check_shared().await.err().map(reason);
-                *lock(&own) = failure;
+                *lock(&own) = failure.or_else(|| flaw.clone());
                 sleep(pause).await;
             }
         };

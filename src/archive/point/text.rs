@@ -131,11 +131,14 @@ fn days(mut words: Vec<&str>) -> Result<u64, Unclear> {
     let named = |word: &str| position(MONTHS, word).map(|month| month + 1);
     let (year, month, day) = match words[..] {
         [month, day, year] if named(month).is_some() => (year, named(month), day),
-        [year, month, day] if number(year) > Some(31) => (year, named(month).or(number(month)), day),
+        [year, month, day] if number(year) > Some(31) => {
+            (year, named(month).or(number(month)), day)
+        }
         [day, month, year] => (year, named(month), day),
         _ => return Err(Unclear::Date),
     };
-    let day = ["st", "nd", "rd", "th"].into_iter().find_map(|end| day.strip_suffix(end)).unwrap_or(day);
+    let day =
+        ["st", "nd", "rd", "th"].into_iter().find_map(|end| day.strip_suffix(end)).unwrap_or(day);
     let days = month.and_then(|month| days_until(number(year)?, month, number(day)?));
     match days {
         Some(days) if weekday.is_some_and(|weekday| weekday != days % 7) => Err(Unclear::Weekday),
@@ -162,7 +165,8 @@ fn offset(zone: &[&str]) -> Result<i64, Unclear> {
 fn numeric_offset(text: &str) -> Option<i64> {
     let digits = text.strip_prefix(['+', '-'])?;
     let (hours, minutes) = digits.split_at_checked(2)?;
-    let minutes = if minutes.is_empty() { "00" } else { minutes.strip_prefix(':').unwrap_or(minutes) };
+    let minutes =
+        if minutes.is_empty() { "00" } else { minutes.strip_prefix(':').unwrap_or(minutes) };
     let hours = number(hours).filter(|hours| *hours < 24)?;
     let minutes = number(minutes).filter(|count| *count < 60 && minutes.len() == 2)?;
     let offset = (hours * 60 + minutes) as i64 * 60_000;

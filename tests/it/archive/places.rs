@@ -32,7 +32,9 @@ fn a_time_with_one_meaning_is_understood() {
         "[29/Feb/2024:12:34:00 +0000]",
         "@1709210040",
     ];
-    for (texts, millis) in [(&exact[..], 1_709_210_096_780), (&to_the_minute[..], 1_709_210_040_000)] {
+    for (texts, millis) in
+        [(&exact[..], 1_709_210_096_780), (&to_the_minute[..], 1_709_210_040_000)]
+    {
         let point = Point::Time(UNIX_EPOCH + Duration::from_millis(millis));
         for text in texts {
             assert_eq!(text.parse::<Point>().unwrap(), point, "{text}");
@@ -117,7 +119,9 @@ async fn an_archive_inside_the_data_directory_is_reported() {
 async fn objects_take_the_group_permissions_of_the_prepared_folder() {
     use std::os::unix::fs::PermissionsExt;
     let mode = |path: &Path| path.metadata().unwrap().permissions().mode() & 0o777;
-    for (prepared, of_folder, of_file) in [(0o775, 0o770, 0o660), (0o750, 0o750, 0o640), (0o1777, 0o700, 0o600)] {
+    for (prepared, of_folder, of_file) in
+        [(0o775, 0o770, 0o660), (0o750, 0o750, 0o640), (0o1777, 0o700, 0o600)]
+    {
         let site = Site::new();
         fs::set_permissions(site.path(""), fs::Permissions::from_mode(prepared)).unwrap();
         site.words("1").await.0.stop().await;

@@ -54,7 +54,8 @@ fn element<'a>(xml: &'a str, name: &str) -> Option<&'a str> {
 pub(super) fn without_foreign_keys(xml: &str) -> String {
     let xml = retain(xml, "Contents", |entry| element(entry, "Key").is_none_or(has_plain_name));
     retain(&xml, "CommonPrefixes", |entry| {
-        element(entry, "Prefix").is_none_or(|key| has_plain_name(key.strip_suffix('/').unwrap_or(key)))
+        element(entry, "Prefix")
+            .is_none_or(|key| has_plain_name(key.strip_suffix('/').unwrap_or(key)))
     })
 }
 

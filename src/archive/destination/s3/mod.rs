@@ -56,7 +56,8 @@ impl Bucket {
                 ));
             }
         }
-        let endpoint = [Key::S3Endpoint, Key::Endpoint].iter().find_map(|key| builder.get_config_value(key));
+        let endpoint =
+            [Key::S3Endpoint, Key::Endpoint].iter().find_map(|key| builder.get_config_value(key));
         let needs_tls = !endpoint.is_some_and(|url| url.to_lowercase().starts_with("http:"));
         let builder = builder
             .with_bucket_name(bucket)
