@@ -263,6 +263,8 @@ step_oldest_sqlite() { .ci/sqlite-versions; }
 step_dependent() { .ci/dependent; }
 
 step_s3() {
+  install openssl openssl
+  install python3 python3
   install curl curl
   cargo build --locked -p raftline --features cli,s3 --example tenants --bin raftctl
   .ci/s3 "$unoptimised/tenants" "$target/debug/raftctl"

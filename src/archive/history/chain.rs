@@ -271,6 +271,7 @@ fn find<'a>(
             let ranges =
                 spans().rev().filter_map(|(id, group, span)| ledger.range(id, group, span));
             let newest: Vec<String> = ranges.take(3).map(|range| range.to_string()).collect();
+            let point = point.explained();
             Err(Error::Invalid(match newest.is_empty() {
                 true => format!("{title} has no base backup yet: see `raftctl status`"),
                 false => format!(

@@ -53,6 +53,15 @@ impl Point {
     pub(super) fn at(millis: u64) -> Self {
         Self::Time(time_at(millis))
     }
+
+    /// Its text for a refusal. That explains an index which looks like a Unix time.
+    pub(super) fn explained(self) -> String {
+        let plain = self.to_string();
+        match matches!(self, Self::Index(_)) && text::time(&plain).is_ok() {
+            true => format!("the log index {plain} (for a Unix time, write @{plain})"),
+            false => plain,
+        }
+    }
 }
 
 impl fmt::Display for Point {

@@ -98,6 +98,13 @@ async fn start_at(site: &Site, place: &str) -> Running {
 }
 
 #[tokio::test]
+async fn a_unix_time_that_was_read_as_an_index_is_explained() {
+    let site = Site::new();
+    let (node, _) = site.words("1").await;
+    assert_fails(node.history().restore(Point::Index(1_709_210_040)).await, "write @1709210040");
+}
+
+#[tokio::test]
 async fn a_file_url_is_decoded_unless_an_archive_has_its_literal_name() {
     let site = Site::new();
     let url = format!("file://{}", site.path("a%20b").display());
