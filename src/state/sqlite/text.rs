@@ -58,8 +58,8 @@ pub(super) fn title(version: u32, sql: &str) -> String {
 /// The text that runs. Its lines keep their numbers.
 pub(super) fn proposed(sql: &str) -> String {
     let header = sql.strip_suffix(contents(sql)).unwrap_or_default();
-    // Line ends depend on the checkout, and would become part of the schema.
-    tokens::with_line_feeds(&[header, &up(sql)].concat())
+    // Line ends depend on the checkout, and would become part of the schema and the rows.
+    [header, &up(sql)].concat().replace("\r\n", "\n")
 }
 
 /// The contents without the "down" parts. The rest stays, because 0.3 compares comments, too.
@@ -131,7 +131,7 @@ mod tests {
             for end in ["\n", "\r\n"] {
                 let text = proposed(&sql.replace('\n', end));
                 let found: Vec<_> = tokens::statements(&text).map(|(_, sql)| sql.trim()).collect();
-                assert_eq!(found.join("|"), statements.replace('\n', end));
+                assert_eq!(found.join("|"), statements);
                 assert_eq!(text.lines().count(), sql.lines().count());
             }
         }
@@ -158,6 +158,7 @@ mod tests {
             assert_eq!(difference("a", &proposed(&own)), None);
             assert_eq!(difference(&own, "\nc"), Some((1, 2)));
         }
+        assert_eq!(difference("'\r\n'", "'\r\n'").or(difference("'\n'", "'\r\n'")), None);
         assert_eq!(difference("a; b", whole), None);
         assert!(difference("a; b", &proposed(whole)).is_some());
     }

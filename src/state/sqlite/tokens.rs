@@ -128,18 +128,6 @@ pub(super) fn difference(a: &str, b: &str) -> Option<(usize, usize)> {
     }
 }
 
-/// Turns CRLF into LF, except inside of strings and names.
-pub(super) fn with_line_feeds(sql: &str) -> String {
-    let (mut changed, mut done) = (String::with_capacity(sql.len()), 0);
-    let end = Token { text: "", start: sql.len() };
-    for token in of(sql).filter(|token| token.text.contains('\r')).chain([end]) {
-        changed += &sql.get(done..token.start).unwrap_or_default().replace("\r\n", "\n");
-        changed += token.text;
-        done = token.end();
-    }
-    changed
-}
-
 /// Each place where `word` stands before an opening parenthesis, up to the closing one.
 pub(super) fn calls(sql: &str, is_word: impl Fn(&Token<'_>) -> bool) -> Vec<Range<usize>> {
     let (mut found, mut open, mut previous) = (Vec::new(), Vec::new(), None::<Token<'_>>);

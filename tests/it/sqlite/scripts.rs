@@ -74,7 +74,7 @@ async fn migrate<const V: u8>(
 
 const CONTENTS: &str = "SELECT * FROM posts; SELECT term FROM terms; SELECT * FROM sqlite_sequence; \
     SELECT * FROM old WHERE old MATCH 'hi'; SAVEPOINT s; SELECT name FROM users => ROLLBACK TO s";
-const EXPECTED: &str = r"1 x;\r\n\'-- w1 w2 users 2 hi a";
+const EXPECTED: &str = r"1 x;\n\'-- w1 w2 users 2 hi a";
 
 #[tokio::test]
 async fn the_files_of_tools_run_unedited() {
