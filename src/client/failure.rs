@@ -11,6 +11,7 @@ use super::wire::{self, failure::Kind};
 use crate::error::Error;
 use crate::store::feed::Missed;
 use crate::store::idempotency::horizon::KEY_FORGOTTEN;
+use crate::store::skipping::FITS_NOWHERE;
 use crate::types::{Index, NodeId};
 
 const TRAILER: &str = "raftline-failure-bin";
@@ -21,7 +22,7 @@ const MAX_TEXT: usize = 500;
 #[derive(Debug)]
 pub(super) enum Failure {
     Error(Error),
-    /// The command was applied despite the error, at or before this index.
+    /// The log has given the command this error as its outcome, at or before this index.
     Applied(Error, Index),
     /// Not applied, because the key may be forgotten. Holds a current index.
     KeyExpired(Index),
@@ -116,6 +117,10 @@ impl Failure {
         let wire::Failure { index, size, limit, node, .. } = sent;
         let reason = status.message().to_owned();
         Some(Self::Error(match sent.kind() {
+            Kind::Rejected if reason == FITS_NOWHERE => {
+                let error = Error::DiskFull { node: 0, free: 0, reserve: 0 };
+                return Some(Self::Applied(error, index));
+            }
             Kind::Rejected => return Some(Self::Applied(Error::Rejected(reason), index)),
             Kind::ReplyLost => return Some(Self::Applied(Error::ReplyLost, index)),
             Kind::KeyExpired => return Some(Self::KeyExpired(index)),

@@ -2,7 +2,7 @@
 //!
 //! Invariants:
 //! - Once an attempt of a proposal has ended with an unknown outcome, the call ends with a reply,
-//!   with an error that means "applied", or with `Unknown`.
+//!   with the error that is recorded for its key, or with `Unknown`.
 //! - From then on `since` is fixed, so that the replicas refuse an attempt whose key they may have
 //!   forgotten.
 //! - A query is not sent again while its node responds and follows the cluster.

@@ -109,7 +109,8 @@ pub enum Error {
     /// then accepts proposals again automatically.
     ///
     /// If `node` is 0, the command has run, has fitted into the database of no replica, and was rolled
-    /// back. That is not retryable: split the command, or enlarge the disks.
+    /// back. That is not retryable: split the command, or enlarge the disks. A `Client` may then
+    /// report 0 for both sizes.
     #[error("{}", disk_full(*.node, *.free, *.reserve))]
     DiskFull {
         /// The leader, a voter that it needs for a quorum, or 0 for all members.

@@ -10,10 +10,16 @@ pub(super) fn hint(leader: &Option<Leader>) -> String {
 
 pub(super) fn disk_full(node: NodeId, free: u64, reserve: u64) -> String {
     if node == 0 {
+        let sizes = match (free, reserve) {
+            (0, 0) => String::new(),
+            _ => format!(
+                ": {free} bytes are free, and {reserve} bytes are kept in reserve \
+                 (Config::disk_reserve)"
+            ),
+        };
         return format!(
             "the disk of every replica is nearly full or too small for this command, so it was not \
-             applied: {free} bytes are free, and {reserve} bytes are kept in reserve \
-             (Config::disk_reserve). Split the command, or free some space on every node"
+             applied{sizes}. Split the command, or free some space on every node"
         );
     }
     format!(

@@ -70,6 +70,8 @@ pub struct Command<'a> {
     /// It has no data, and only brings the agreed time to a typed layer whose deadline is due.
     pub(crate) is_no_op: bool,
     pub(crate) room: Room,
+    /// It is refused `skipping::UNDER_KEY`, so a typed database only records that.
+    pub(crate) is_refused: bool,
     /// How the wake before its entry is handled.
     pub(crate) waking: Handling,
     /// The `wake::fingerprint` of the last wake that an operator has skipped. 0: none.
@@ -90,6 +92,7 @@ impl<'a> Command<'a> {
             position: 0,
             is_no_op: false,
             room: Room::Ample,
+            is_refused: false,
             waking: Handling::Batched,
             skipped_wake: 0,
             program: 0,

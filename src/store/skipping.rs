@@ -36,6 +36,19 @@ const KEY_PREFIX: &[u8] = b"\x9d\x3a\xe1\x7cskipped:";
 const OF_A_WAKE: u64 = 0;
 /// In place of a position: the wake before the commands of the entry.
 pub(crate) const WAKE: u32 = u32::MAX - 1;
+/// Added to the position of a refused command: the refusal becomes the outcome for its key, which a
+/// `Client` has generated. That settles all attempts of the call, also one that is still on its way.
+/// If not even that record fits, the plain position is refused next (R58).
+pub(crate) const UNDER_KEY: u32 = 1 << 30;
+/// That outcome. It travels as a rejection, and the `Client` returns `DiskFull`.
+#[cfg(any(feature = "client", feature = "redb", feature = "sqlite"))]
+pub(crate) const FITS_NOWHERE: &str =
+    "the command fits on the disk of no replica, and no attempt of it was applied";
+
+/// A position without [`UNDER_KEY`].
+pub(crate) fn command_at(position: u32) -> u32 {
+    if position < WAKE { position & !UNDER_KEY } else { position }
+}
 
 /// How a command reaches the Store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

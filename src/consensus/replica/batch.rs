@@ -18,7 +18,7 @@ use crate::consensus::node::effect::Committed;
 use crate::consensus::node::envelope;
 use crate::consensus::node::event::Applied;
 use crate::error::{Error, Result};
-use crate::store::skipping::{Handling, Isolated, WAKE};
+use crate::store::skipping::{Handling, Isolated, UNDER_KEY, WAKE};
 use crate::store::wake::WakePanicked;
 use crate::store::{self, Context, Panicked, SKIP_REMEDY, panic_text};
 use crate::types::Index;
@@ -111,7 +111,10 @@ impl<'a> Batch<'a> {
     fn withhold(&mut self, positions: &Positions, handling: Handling) {
         for (position, command) in (1..).zip(&mut self.proposals) {
             command.position = position;
-            if positions.contains(&position) || positions.contains(&ALL) {
+            command.is_refused = positions.contains(&(position | UNDER_KEY));
+            let is_listed = positions.contains(&position) || positions.contains(&ALL);
+            // A skip comes first, because it also holds for the retries of its key.
+            if is_listed && !command.handling.is_withheld() {
                 command.handling = handling;
             }
             if positions.contains(&WAKE) {

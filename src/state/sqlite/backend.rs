@@ -111,6 +111,10 @@ impl<M: StateMachine> database::Writer<Sqlite<M>> for Writer<M> {
         Ok(self.release_space()?)
     }
 
+    fn wants_repeat(&self) -> bool {
+        self.needs_anchor
+    }
+
     fn can_trim(&self) -> bool {
         self.has_spare_space()
     }

@@ -25,11 +25,11 @@ pub fn convert<M: StateMachine>(
 ) -> Result<()> {
     database::convert::<Sqlite<M>>(from.as_ref(), to.as_ref(), |directory, old, context| {
         let mut writer = open_writer(directory, machine)?;
-        let mut batch = writer.begin()?;
+        let mut batch = writer.begin()?.anchored();
         batch.enter(context)?;
         batch.migrate(&migrate::up_to(M::MIGRATIONS, u32::MAX), context)?;
         batch.finish(None, false)?;
-        let mut batch = writer.begin()?;
+        let mut batch = writer.begin()?.anchored();
         batch.enter(context)?;
         batch.change(Work::Command { needs: 0 }, context, |_, tx| fill(old, tx))?;
         batch.finish(None, false)?;

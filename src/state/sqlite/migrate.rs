@@ -16,7 +16,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 
 use super::agreement::{self, Agreement, Answer};
-use super::progress::Progress;
+use super::progress::{Failure, Progress};
 use super::schema::{Applied, Migrations};
 use super::{Sqlite, StateMachine, text};
 use crate::base::lock::{lock, make_sync};
@@ -26,6 +26,7 @@ use crate::error::{Error, Outcome, Result};
 use crate::mailbox::Mailbox;
 use crate::runtime::driver::replica_handle::database::{Allowed, HasRoom, Schema};
 use crate::state::typed::{Codec, Handle, MessagePack, database};
+use crate::store::Command;
 use crate::types::Index;
 
 /// The migrations that a cluster may run once every member has this program version.
@@ -104,10 +105,19 @@ impl Schema for Progress {
         }
     }
 
-    fn on_refused(&self, command: &[u8], has_room: HasRoom) {
-        if command.starts_with(database::RESERVED) {
-            self.set_too_large(has_room);
-        }
+    fn on_withheld(&self, command: &Command<'_>, has_room: Option<HasRoom>) {
+        let Some(Ok(tried)) = command.data.strip_prefix(database::RESERVED).map(decode) else {
+            return;
+        };
+        let Some((version, _)) = tried.get(self.count()) else { return };
+        let reason = match has_room {
+            Some(_) => format!(
+                "migration {version} fits on the disk of no replica, and changed nothing: free \
+                 some space on every node, and it runs again"
+            ),
+            None => format!("migration {version} was skipped, and changed nothing"),
+        };
+        self.on_failed(&tried, Failure { reason, protocol: command.context.protocol, has_room });
     }
 
     fn allow_retry(&self) -> bool {

@@ -40,6 +40,7 @@ mod agreement;
 mod backend;
 mod batch;
 mod checks;
+mod checksums;
 mod convert;
 mod dump;
 mod errors;
@@ -263,7 +264,7 @@ pub(crate) fn opener<M: StateMachine>() -> impl Fn(&Path, M) -> Result<Store<M>>
 #[cfg(feature = "testing")]
 pub fn open_migrated<M: StateMachine>(directory: impl AsRef<Path>, machine: M) -> Result<Store<M>> {
     let mut writer = open_writer(directory.as_ref(), machine)?;
-    let mut batch = batch::Batch::new(&mut writer);
+    let mut batch = batch::Batch::new(&mut writer).anchored();
     let context = Context::new(0, SystemTime::UNIX_EPOCH);
     batch.enter(&context)?;
     batch.migrate(&migrate::up_to(M::MIGRATIONS, u32::MAX), &context)?;

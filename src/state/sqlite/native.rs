@@ -20,6 +20,7 @@ use rusqlite::ffi::{self, sqlite3_file, sqlite3_io_methods, sqlite3_vfs};
 use rusqlite::functions::FunctionFlags;
 use rusqlite::{Connection, Error, OpenFlags, Result};
 
+use super::checksums::Frames;
 use super::space::{Role, Space};
 use crate::storage::vfs::is_full;
 
@@ -32,6 +33,7 @@ const MAX_TRACED: usize = 8;
 
 thread_local! {
     static IO_FAILURE: Cell<Option<c_int>> = const { Cell::new(None) };
+    static LACKS_CHECKSUMS: Cell<bool> = const { Cell::new(false) };
     static WAL_PAGES: Cell<u32> = const { Cell::new(0) };
 }
 
@@ -67,6 +69,7 @@ struct Tail {
     platform: *const sqlite3_io_methods,
     site: *const Site,
     role: Role,
+    frames: Frames,
     path: [u8; MAX_PATH],
 }
 
@@ -213,6 +216,11 @@ unsafe extern "C" fn write_file(
     unsafe {
         let (site, platform, role) = parts(file);
         let data = std::slice::from_raw_parts(bytes.cast(), length as usize);
+        let frames = &mut (*(*file).pMethods.cast::<Tail>().cast_mut()).frames;
+        if *role == Role::Wal && !frames.admit(offset.unsigned_abs(), data) {
+            LACKS_CHECKSUMS.set(true);
+            return ffi::SQLITE_IOERR_WRITE;
+        }
         let code = match &site.space {
             Some(space) if !space.on_write(role, offset.unsigned_abs(), data) => ffi::SQLITE_FULL,
             _ => platform
@@ -268,6 +276,7 @@ unsafe extern "C" fn open_file(
         let site = &(*vfs.cast::<Vfs>()).site;
         (*tail).site = site;
         (*tail).role = role;
+        (*tail).frames = Frames::default();
         let noted = |code| site.noted(role, code);
         if path.is_null() {
             let Some(own) = temporary_path(prefix) else { return noted(ffi::SQLITE_CANTOPEN) };
@@ -313,6 +322,11 @@ impl Site {
 /// The last failure of a file on this thread, since the previous call.
 pub(super) fn take_io_failure() -> Option<Error> {
     IO_FAILURE.take().map(failure)
+}
+
+/// Whether [`Frames`] has refused a commit on this thread, since the previous call.
+pub(super) fn take_lacks_checksums() -> bool {
+    LACKS_CHECKSUMS.take()
 }
 
 /// Whether SQLite's count of violated deferred foreign keys is above zero.

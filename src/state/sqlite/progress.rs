@@ -1,25 +1,26 @@
 //! How far this node has migrated, as its callers, its log and its health see it.
 //!
-//! Invariant: the writer records each result. So it is known on every node, and also if the caller
-//! that has proposed the migration has gone.
+//! Invariant: each replica records a migration of the log that had no effect, whether its SQL has
+//! failed, an operator has skipped it, or it has fitted nowhere. So that is known on every node, and
+//! also if the caller that has proposed it has gone.
 
-use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 
 use bytes::Bytes;
 use rusqlite::Connection;
 
-use super::schema::{Applied, Migrations};
+use super::schema::{self, Applied, Migrations};
+use super::{text, tokens};
 use crate::base::lock::lock;
 use crate::base::protocol::DATABASE_RULES;
 use crate::call::reply::clock::Time;
 use crate::consensus::node::event::{Database, Event};
 use crate::error::{Error, Result};
 use crate::mailbox::Mailbox;
-use crate::runtime::driver::replica_handle::database::calls::{Calls, Running};
+use crate::runtime::driver::replica_handle::database::calls::Calls;
 use crate::runtime::driver::replica_handle::database::{Allowed, HasRoom};
 use crate::status::alarm::Kind;
-use crate::store::Context;
 use crate::types::NodeId;
 
 /// After this many of its instructions, SQLite asks whether to interrupt a statement.
@@ -40,8 +41,6 @@ pub(super) struct Progress {
     failure: Mutex<Option<Failure>>,
     /// A member whose program has another text for it.
     conflict: Mutex<Option<NodeId>>,
-    /// The protocol version of the last entry with migrations.
-    attempted_with: AtomicU32,
     /// The node, once the database has a handle.
     mailbox: OnceLock<Mailbox>,
     /// Held by the call that proposes a migration.
@@ -54,12 +53,13 @@ pub(super) struct Progress {
     pub(super) calls: Arc<Calls>,
 }
 
-struct Failure {
-    reason: String,
+/// Why the next migration has had no effect.
+pub(super) struct Failure {
+    pub(super) reason: String,
     /// The protocol version of the attempt. 0 if it was only a trial, or is to be repeated.
-    protocol: u32,
+    pub(super) protocol: u32,
     /// Set if it has fitted on no replica. It is repeated when there is more room.
-    has_room: Option<HasRoom>,
+    pub(super) has_room: Option<HasRoom>,
 }
 
 impl Progress {
@@ -112,23 +112,23 @@ impl Progress {
         }
     }
 
-    /// Call it before the migrations of a log entry run.
-    pub(super) fn begin_attempt(&self, context: &Context) -> Running {
-        self.attempted_with.store(context.protocol, Ordering::Relaxed);
-        self.calls.begin(Some(context))
+    /// Records that a command with these migrations had no effect, unless this program would propose
+    /// others. An attempt with an old text, or with a "down" part, must not block the next one.
+    pub(super) fn on_failed(&self, tried: &[Applied], new: Failure) {
+        let known = self.known.get().copied().unwrap_or_default();
+        let is_own = |(ran, own): (&Applied, &(u32, &str))| {
+            tokens::difference(&ran.1, &text::proposed(own.1)).is_none()
+        };
+        if tried.len() > self.count()
+            && schema::check_known(tried, known).is_ok()
+            && tried.iter().zip(known).skip(self.count()).all(is_own)
+        {
+            self.change(|failure| *failure = Some(new));
+        }
     }
 
-    /// Records why the next migration has failed, or with None that the state was replaced. Before
-    /// the first [`Progress::begin_attempt`], a failure only raises the alarm.
-    pub(super) fn set_failure(&self, reason: Option<String>) {
-        let protocol = self.attempted_with.load(Ordering::Relaxed);
-        self.change(|failure| {
-            *failure = reason.map(|reason| Failure { reason, protocol, has_room: None })
-        });
-    }
-
-    /// Records that the migrations after the first `count` were refused, perhaps before the writer
-    /// saw them.
+    /// Records that the migrations after the first `count` have failed, perhaps before they reached
+    /// the log.
     pub(super) fn set_refused(&self, count: usize, reason: String, protocol: u32) {
         self.change(|failure| {
             if count == self.count() && failure.as_ref().is_none_or(|f| f.protocol < protocol) {
@@ -137,15 +137,9 @@ impl Progress {
         });
     }
 
-    /// Records that the log has refused the next migration for lack of space (R58).
-    pub(super) fn set_too_large(&self, has_room: HasRoom) {
-        let Some((version, _)) = self.pending().first() else { return };
-        let reason = format!(
-            "migration {version} fits on the disk of no replica, and changed nothing: free some space \
-             on every node, and it runs again"
-        );
-        let new = Failure { reason, protocol: DATABASE_RULES, has_room: Some(has_room) };
-        self.change(|failure| *failure = Some(new));
+    /// Call it when the state was replaced.
+    pub(super) fn forget_failure(&self) {
+        self.change(|failure| *failure = None);
     }
 
     pub(super) fn set_conflict(&self, node: Option<NodeId>) {

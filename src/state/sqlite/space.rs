@@ -80,9 +80,6 @@ struct Attempt {
     uncommitted: Option<u64>,
     /// The offset of the frames that one follows, and the size of the database in that frame.
     sealed: Option<(u64, u64)>,
-    /// The offset of the page whose header was just written, and whether any page came without one.
-    next_page: Option<u64>,
-    has_overwritten: bool,
     /// The free bytes that it needs, once it has lacked space.
     needed: Option<u64>,
     /// The code of a failure that more space would not cure.
@@ -235,11 +232,6 @@ impl Space {
         Some(self.room(&state)).filter(|room| room.saturating_sub(TIGHT) / 4 < state.most_kept)
     }
 
-    /// Whether the transaction has replaced a page that it had already written to the WAL.
-    pub(super) fn has_overwritten(&self) -> bool {
-        lock(&self.state).attempt.has_overwritten
-    }
-
     pub(super) fn has_large_wal(&self) -> bool {
         lock(&self.state).wal > SMALL_WAL
     }
@@ -305,12 +297,9 @@ impl Space {
             state.attempt.uncommitted = None;
             self.measure_all(state);
         }
-        let follows_header = state.attempt.next_page.take() == Some(offset);
-        state.attempt.has_overwritten |= bytes.len() as u64 == PAGE && !follows_header;
         // The header of a commit frame has the size of the database, and any other a 0.
         let size = match *bytes {
             [_, _, _, _, a, b, c, d, ..] if bytes.len() == FRAME_HEADER => {
-                state.attempt.next_page = Some(offset + FRAME_HEADER as u64);
                 let start = state.attempt.uncommitted.get_or_insert(offset);
                 *start = offset.min(*start);
                 u64::from(u32::from_be_bytes([a, b, c, d])) * PAGE

@@ -80,7 +80,7 @@ impl<M: StateMachine> Writer<M> {
         match check(&self.db, M::MIGRATIONS.get(done..).unwrap_or_default(), M::extend) {
             Ok(()) => {}
             // It may be about to get an imported state, for which that migration never runs.
-            Err(reason) if done == 0 => self.shared.progress.set_failure(Some(reason.to_string())),
+            Err(reason) if done == 0 => self.shared.progress.set_refused(0, reason.to_string(), 0),
             Err(reason) => {
                 let reason = format!("{reason}. Fix it; the database is unchanged");
                 return Err(Error::Config { field: "MIGRATIONS", reason });

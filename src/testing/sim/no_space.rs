@@ -39,6 +39,8 @@ struct Member {
     /// Whether its log has the entry, and its database.
     has_logged: bool,
     has_applied: bool,
+    /// How many commands of the entry its database has committed.
+    done: u32,
     run: Option<Run>,
 }
 
@@ -60,6 +62,8 @@ struct World {
     members: Vec<Member>,
     /// What each command of the entry writes.
     sizes: [u64; 3],
+    /// The command that ends its transaction, if there is one at this position.
+    split: u32,
     /// The decisions on their way to the leader, and the committed ones.
     proposed: Vec<Decision>,
     log: Vec<Decision>,
@@ -77,6 +81,7 @@ impl World {
         let sizes = [(); 3].map(|()| rng.pick(&[1, 1, 10, 30]));
         let loses_answers = rng.one_in(2);
         Self {
+            split: rng.pick(&[0, 1, 2]),
             rng,
             members,
             sizes,
@@ -100,6 +105,7 @@ impl World {
                 0 => {
                     member.run = None;
                     member.has_applied &= self.rng.one_in(2);
+                    member.done = self.rng.pick(&[0, member.done]);
                 }
                 1 => member.free = self.rng.pick(&[0, 5, 12, 100]),
                 _ => self.step(at)?,
@@ -198,15 +204,22 @@ impl World {
         let outdated = refusals.take_outdated(ENTRY);
         member.notes.retain(|note| !outdated.contains(note));
         let refused = refusals.refused(ENTRY);
+        if refused.contains(&member.done) {
+            return Err(format!("R58: node {at} has committed a command of {refused:?}"));
+        }
         let mut written = 0;
-        for (position, size) in (1..).zip(self.sizes).filter(|(at, _)| !refused.contains(at)) {
+        let due = (1..).zip(self.sizes).skip(member.done as usize);
+        for (position, size) in due.filter(|(at, _)| !refused.contains(at)) {
             written += size;
             if written > member.free {
-                let lack = refusals.failed(ENTRY, position, 0);
+                let lack = refusals.failed(ENTRY, position, member.done);
                 member.notes.push(refusals.note(ENTRY, lack));
                 refusals.set_lack(ENTRY, lack);
                 run.failed_with = Some(member.free);
                 return Ok(());
+            }
+            if position == self.split {
+                member.done = position;
             }
         }
         member.has_applied = true;

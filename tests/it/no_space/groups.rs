@@ -95,11 +95,9 @@ async fn r58_a_routed_call_and_a_client_get_the_refusal_and_the_group_goes_on() 
 
     let client = Client::<Groups>::new([router.client_addr.as_str()], None).unwrap();
     let group = client.with_timeout(DEADLINE).kind::<Sqlite<Rows>>("k").open("g").await.unwrap();
-    let refusal = Error::DiskFull { node: 0, free: ABOVE_RESERVE, reserve: RESERVE }.to_string();
-    // A client that has sent the command again cannot know the outcome of its first attempt.
-    let reply = group.propose(put("large", LARGE)).await;
-    let error = assert_err!(reply, Error::DiskFull { node: 0, .. } | Error::Unknown { .. });
-    assert_contains(error, &[&refusal]);
+    let error =
+        assert_err!(group.propose(put("large", LARGE)).await, Error::DiskFull { node: 0, .. });
+    assert_contains(error, &["was not applied. Split"]);
     group.propose(put("c", 1)).await.unwrap();
     assert_eq!(router.rows().await, ["a", "b", "c"]);
     stop_all(hosts.into_iter().map(|host| host.running)).await;

@@ -146,6 +146,35 @@ async fn a_delete_may_use_the_reserve<T: Table>() {
     site.stop_all().await;
 }
 
+async fn a_refusal_settles_all_attempts_of_a_client<T: Table>() {
+    let mut site = Site::<T>::new(1).await;
+    // The keys that a `Client` generates begin like this.
+    let key = b"\xff\xc1\0call";
+    for (free, replays) in [(TIGHT, false), (AMPLE, false), (AMPLE, true)] {
+        site.set_free(free);
+        if replays {
+            site.stop(1).await;
+            std::fs::remove_dir_all(site.database(1)).unwrap();
+            site.start(1);
+        }
+        let reply =
+            retrying(async || site.node(1).propose_once(key, put("huge", HUGE)).await).await;
+        assert_contains(reply.unwrap_err(), &["no attempt of it was applied"]);
+    }
+    site.assert_rows(&["a"]).await;
+    site.stop_all().await;
+}
+
+#[tokio::test]
+async fn r58_sqlite_records_the_refusal_for_a_generated_key() {
+    a_refusal_settles_all_attempts_of_a_client::<Sqlite<Rows>>().await;
+}
+
+#[tokio::test]
+async fn r58_redb_records_the_refusal_for_a_generated_key() {
+    a_refusal_settles_all_attempts_of_a_client::<Redb<Rows>>().await;
+}
+
 #[tokio::test]
 async fn r58_sqlite_refuses_a_command_and_takes_a_delete() {
     only_the_command_that_fits_nowhere_is_refused_also_in_a_replay::<Sqlite<Rows>>().await;
@@ -235,6 +264,31 @@ async fn r58_a_migration_that_fits_nowhere_fails_and_runs_when_there_is_room() {
     site.set_free(AMPLE);
     site.node(1).mailbox().until(|status| status.program_version == 2).await;
     site.assert_rows(&["a", "b", "migrated"]).await;
+    site.stop_all().await;
+}
+
+#[tokio::test]
+async fn r35_a_skipped_migration_has_failed_and_runs_again_when_the_operator_asks() {
+    let mut old = Site::<Sqlite<Rows>>::stopped(tempfile::tempdir().unwrap(), 1, 1);
+    // With this version, the migration waits for space and is not refused.
+    old.config.max_protocol = Some(4);
+    old.start(1);
+    old.write(put("a", 1)).await.unwrap();
+    old.stop_all().await;
+    let mut site = Site::<Sqlite<Rows<2>>>::stopped(old.dir, 1, 2);
+    site.config.max_protocol = Some(4);
+    site.set_free(ABOVE_RESERVE);
+    site.start(1);
+    let health = site.node(1).mailbox().reports("is not refused").await.health;
+    let (_, entry) = health.split_once("Entry ").unwrap();
+    site.config.skip_apply = vec![entry.split(' ').next().unwrap().parse().unwrap()];
+    site.stop(1).await;
+    site.set_free(AMPLE);
+    site.start(1);
+    site.node(1).mailbox().reports("migration 2 was skipped").await;
+    site.assert_rows(&["a"]).await;
+    site.node(1).retry_migration().await.unwrap();
+    site.assert_rows(&["a", "migrated"]).await;
     site.stop_all().await;
 }
 

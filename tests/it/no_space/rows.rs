@@ -28,6 +28,8 @@ const TIMERS: [(&str, u32); 4] =
     [(TIMER, HUGE), (LARGE_TIMER, LARGE), (POISON, 0), (SMALL_TIMER, 1)];
 /// In SQLite, the delete of this row writes a large row `tombstone`.
 pub(super) const COSTLY: &str = "costly";
+/// In SQLite, this command is rejected in a way that ends the transaction of its entry.
+pub(super) const SPLIT: &str = "split";
 
 /// A name and the size of its row. 0 deletes the row.
 pub(super) type Put = (String, u32);
@@ -89,6 +91,10 @@ impl<const RELEASE: u32> sqlite::StateMachine for Rows<RELEASE> {
     };
 
     fn apply(&self, tx: &sqlite::Transaction, (name, size): Put, _: &Context) -> Result<String> {
+        if name == SPLIT {
+            let exhausted = rusqlite::ffi::Error::new(rusqlite::ffi::SQLITE_FULL);
+            return Err(rusqlite::Error::SqliteFailure(exhausted, None).into());
+        }
         if name == COSTLY && size == 0 {
             tx.execute("REPLACE INTO rows VALUES('tombstone', zeroblob(?))", [LARGE])?;
         }

@@ -1,11 +1,11 @@
-//! Wakes that compete with a delete for the reserve, or that panic.
+//! Wakes beside refused commands, that compete with a delete for the reserve, or that panic.
 
 use futures::future::{join_all, select_all};
 use raftline::sqlite::Sqlite;
 use raftline::{Error, Index};
 
-use super::rows::{COSTLY, LARGE_TIMER, POISON, Rows, SMALL_TIMER, TIMER};
-use super::{ABOVE_RESERVE, BELOW_RESERVE, Site, put};
+use super::rows::{COSTLY, LARGE_TIMER, POISON, Rows, SMALL_TIMER, SPLIT, TIMER};
+use super::{ABOVE_RESERVE, AMPLE, BELOW_RESERVE, LARGE, Site, put};
 use crate::support::{Calls, assert_contains, within_limit};
 
 /// Two for each of three nodes.
@@ -26,6 +26,42 @@ async fn r58_a_due_wake_leaves_the_reserve_to_a_delete() {
         site.stop_all().await;
     }))
     .await;
+}
+
+#[tokio::test]
+async fn r58_commands_do_not_repeat_a_refused_wake_also_after_a_restart() {
+    let mut site = Site::<Sqlite<Rows>>::new(1).await;
+    site.set_free(ABOVE_RESERVE);
+    site.write(put(LARGE_TIMER, 1)).await.unwrap();
+    site.node(1).mailbox().reports("wake-refused").await;
+    // The leader appends no no-op now. The wake would fit into the reserve, together with a delete.
+    site.set_free(BELOW_RESERVE);
+    site.node(1).mailbox().until(|status| status.disk_short).await;
+    site.write(put("absent", 0)).await.unwrap();
+    site.stop(1).await;
+    site.start(1);
+    site.write(put("a", 0)).await.unwrap();
+    site.assert_rows(&[LARGE_TIMER]).await;
+    site.set_free(AMPLE);
+    site.node(1).mailbox().until(|status| !status.health.contains("wake-refused")).await;
+    site.assert_rows(&["woken"]).await;
+    site.stop_all().await;
+}
+
+#[tokio::test]
+async fn r58_the_committed_part_of_an_entry_sets_the_deadline_if_the_rest_is_refused() {
+    let mut site = Site::<Sqlite<Rows>>::new(1).await;
+    site.set_free(ABOVE_RESERVE);
+    let entry = [put(SMALL_TIMER, 1), put(SPLIT, 1), put("large", LARGE)];
+    let replies = site.node(1).propose_many(entry).await;
+    assert!(
+        matches!(replies[..], [Ok(_), Err(Error::Rejected(_)), Err(Error::DiskFull { .. })]),
+        "{replies:?}"
+    );
+    // The wake comes before this command.
+    site.write(put(SMALL_TIMER, 0)).await.unwrap();
+    site.assert_rows(&["a", "woken"]).await;
+    site.stop_all().await;
 }
 
 /// Waits until a wake stops a node. Returns that node, and the entry if the error advises a skip.

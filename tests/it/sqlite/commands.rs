@@ -2,7 +2,7 @@
 
 use raftline::{Error, sqlite};
 
-use super::{RELEASED, Replica, assert_refused};
+use super::{BARE, RELEASED, Replica, assert_refused};
 
 #[tokio::test]
 async fn a_refused_command_rolls_back_alone_however_entries_are_batched() {
@@ -204,4 +204,26 @@ async fn r53_the_merges_of_fts4_do_not_depend_on_the_batch() {
         digests.push(replica.digest().await);
     }
     assert_eq!(digests[0], digests[1]);
+}
+
+/// Only older versions of SQLite can fail this, as in `.ci/sqlite-versions`.
+#[tokio::test]
+async fn a_command_that_succeeds_after_a_large_rollback_survives_a_crash() {
+    let [dir, crashed] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let schema = "CREATE TABLE first(a); CREATE TABLE t(a); CREATE TABLE big(a)";
+    let mut replica = Replica::with(dir.path(), schema).await;
+    // The view prevents a checkpoint.
+    let _view = raftline::Store::capture(&replica.store).await.unwrap();
+    // Each blob exceeds the cache, so the page of `t` is written to the WAL twice.
+    let spill = "INSERT INTO t VALUES(1); INSERT INTO big VALUES(zeroblob(17000000))";
+    let script = format!(
+        "SAVEPOINT s; INSERT INTO first VALUES(1); {spill}; {spill}; ROLLBACK TO s; \
+         INSERT INTO t VALUES(2)"
+    );
+    replica.apply(&script).await.unwrap();
+    for file in ["state.db", "state.db-wal"] {
+        std::fs::copy(dir.path().join(file), crashed.path().join(file)).unwrap();
+    }
+    let recovered = Replica::<BARE>::open(crashed.path()).await;
+    assert_eq!(recovered.read("SELECT * FROM t").await, "2");
 }

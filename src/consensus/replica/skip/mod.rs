@@ -25,6 +25,7 @@ pub(crate) use crate::base::internal::Standing;
 use crate::base::zoo::{self, Bug};
 use crate::consensus::node::effect::Committed;
 use crate::error::{Error, Result};
+use crate::store::skipping::command_at;
 use crate::types::{Index, NodeId};
 use refusal::Refusals;
 
@@ -152,7 +153,8 @@ impl Skips {
         {
             new.unsettled.extend(new.failure.map(|(first, last, _)| (first, last)));
             // Unequal disks fill at different commands, so the members agree only on the entry.
-            new.failure = Some((index, index, if lack.done == 0 { ALL } else { lack.position }));
+            let position = if lack.done == 0 { ALL } else { command_at(lack.position) };
+            new.failure = Some((index, index, position));
             new.has_hung = true;
         }
         new.unsettled.extend(new.failure.map(|(first, last, _)| (first, last)));

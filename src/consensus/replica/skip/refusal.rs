@@ -19,7 +19,7 @@ use super::{ALL, Positions, Standing};
 pub(crate) use crate::base::internal::Lack;
 use crate::base::zoo::{self, Bug};
 use crate::consensus::node::envelope::Decision;
-use crate::store::skipping::WAKE;
+use crate::store::skipping::{WAKE, command_at};
 use crate::types::{Index, NodeId};
 
 /// The decisions in the committed log, by entry and round.
@@ -74,7 +74,6 @@ impl Situation {
         let check = |lack: Lack| match lack {
             Lack { is_unapplied: false, .. } => Err("may have applied it before a restart"),
             Lack { position: 0, .. } => Err("only has to write its mark"),
-            Lack { done, .. } if done != own.done => Err("has applied another part of it"),
             _ => Ok(lack),
         };
         let mut all = vec![check(own).map_err(|why| format!("this node {why}"))?];
@@ -231,10 +230,11 @@ impl Refusals {
 }
 
 /// How far an attempt has come. Only the command that has stopped the furthest one fits nowhere.
+/// It comes after any part of the entry that a member has committed.
 fn progress(position: u32) -> Option<u32> {
     match position {
         ALL => None,
         WAKE => Some(0),
-        command => Some(command),
+        command => Some(command_at(command)),
     }
 }

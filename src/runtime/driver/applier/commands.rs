@@ -38,10 +38,14 @@ impl<S: Store> Task<S> {
             let index = first.index;
             let has_lacked = self.skips.refusals.lack(index).is_some();
             if has_lacked {
-                Box::pin(self.await_decision(first)).await?;
+                Box::pin(self.await_decision(index, first.protocol)).await?;
             }
             // A snapshot that arrived meanwhile covers the remaining entries.
             if self.shared.queue.covers(index) {
+                if has_lacked {
+                    // It does not show which commands were refused.
+                    first.replies.drain(..).for_each(|reply| reply.leave_undecided());
+                }
                 skip_covered(entries.drain(done..));
                 break;
             }
@@ -78,14 +82,15 @@ impl<S: Store> Task<S> {
         let split =
             resumes(&*self.store) || self.suspects.splits(first) || self.skips.is_on_trial(first);
         let refused = self.skips.refusals.refused(first);
-        batch.mark(&self.skips.recorded(first), split);
+        let skipped = self.skips.recorded(first);
+        batch.mark(&skipped, split);
         batch.refuse(&refused);
         let Batch { mut proposals, counts, last, bytes } = { batch };
         self.set_room(first, &mut proposals);
         self.note_call(first, last).await;
         let (mut answers, ended) = self.call_store(&proposals, bytes).await?;
-        if !refused.is_empty() {
-            self.explain_refusals(&proposals, &mut answers);
+        if !refused.is_empty() || !skipped.is_empty() {
+            self.explain_withheld(&proposals, &mut answers);
         }
         self.work += proposals.len();
         drop(proposals);

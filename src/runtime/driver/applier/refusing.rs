@@ -13,14 +13,13 @@ use super::skipping::{ask, name_of};
 use crate::base::lock::lock;
 use crate::base::protocol::REFUSALS;
 use crate::base::tasks::join_all;
-use crate::consensus::node::effect::Committed;
 use crate::consensus::node::envelope::Decision;
 use crate::consensus::replica::batch::Answers;
 use crate::consensus::replica::skip::ALL;
 use crate::consensus::replica::skip::refusal::{Lack, Situation, Step};
 use crate::error::{Error, Result};
 use crate::runtime::driver::replica_handle::ReplicaHandle;
-use crate::store::skipping::{Handling, WAKE};
+use crate::store::skipping::{Handling, WAKE, command_at};
 use crate::store::space::Room;
 use crate::store::{Command, Store};
 use crate::types::{Index, NodeId, RaftId};
@@ -103,22 +102,17 @@ impl<S: Store> Task<S> {
     ///
     /// # Errors
     /// `ShuttingDown`; `Storage` if a refusal cannot be recorded.
-    pub(super) async fn await_decision(&mut self, entry: &mut Committed) -> Result<()> {
-        let index = entry.index;
+    pub(super) async fn await_decision(&mut self, index: Index, protocol: u32) -> Result<()> {
         self.space.tight_through = self.space.tight_through.max(index);
         self.shared.queue.begin_overtaking();
-        let refused = self.negotiate(index, entry.protocol < REFUSALS).await?;
+        let refused = self.negotiate(index, protocol < REFUSALS).await?;
         self.end_overtaking().await;
         if let Some(position) = refused {
             let compacted = lock(&self.shared.group.failures.log).compacted.min(self.applied);
             let obsolete = self.skips.refusals.take_compacted(compacted);
             self.write_notes(vec![Note::Refused { index, position }], obsolete).await?;
             warn!(self.shared.group.logger, "a command fits on the disk of no replica, and is refused";
-                "index" => index, "command" => name_of(position));
-        }
-        if self.shared.queue.covers(index) {
-            // A snapshot does not show which commands were refused.
-            entry.replies.drain(..).for_each(|reply| reply.leave_undecided());
+                "index" => index, "command" => name_of(command_at(position)));
         }
         self.skips.refusals.resume(index, refused);
         self.publish_skips();
@@ -172,13 +166,15 @@ impl<S: Store> Task<S> {
         Ok(None)
     }
 
-    /// Gives the callers of refused commands their error, and reports a refused migration.
-    pub(super) fn explain_refusals(&self, batch: &[Command<'_>], answers: &mut Answers) {
+    /// Gives the callers of refused commands their error, and reports a withheld migration.
+    pub(super) fn explain_withheld(&self, batch: &[Command<'_>], answers: &mut Answers) {
         let reserve = self.shared.group.config.disk_reserve;
         for (command, answer) in batch.iter().zip(answers) {
             if command.handling == Handling::Refused {
                 *answer = Err(Error::DiskFull { node: 0, free: self.shared.free_space(), reserve });
-                #[cfg(feature = "sqlite")]
+            }
+            #[cfg(feature = "sqlite")]
+            if command.handling.is_withheld() {
                 self.report_to_schema(command);
             }
         }
@@ -188,10 +184,13 @@ impl<S: Store> Task<S> {
     #[cfg(feature = "sqlite")]
     fn report_to_schema(&self, command: &Command<'_>) {
         let Some(schema) = self.shared.group.database.schema() else { return };
+        if command.handling == Handling::Skipped {
+            return schema.on_withheld(command, None);
+        }
         let Shortage { needed, free, .. } = self.space.shortage;
         let wanted = needed.max(free.saturating_add(free / 4));
         let disk = self.shared.disk.clone();
         let has_room = move || disk.measure().is_some_and(|space| space.free >= wanted);
-        schema.on_refused(command.data, Box::new(has_room));
+        schema.on_withheld(command, Some(Box::new(has_room)));
     }
 }

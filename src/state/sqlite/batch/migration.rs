@@ -8,6 +8,7 @@ use crate::base::protocol::CASCADING_DROPS;
 use crate::error::{Error, Result};
 use crate::state::sqlite::errors::Cause;
 use crate::state::sqlite::guard::{Agreed, Call};
+use crate::state::sqlite::progress::Failure;
 use crate::state::sqlite::rules::Rules;
 use crate::state::sqlite::schema::{self, Applied, Schema};
 use crate::state::sqlite::script::{self, Rows, enforce_foreign_keys};
@@ -26,7 +27,7 @@ impl<M: StateMachine> Batch<'_, M> {
         migrations: &[Applied],
         context: &Context,
     ) -> Result<()> {
-        let _call = self.writer.shared.progress.begin_attempt(context);
+        let _call = self.writer.shared.progress.calls.begin(Some(context));
         let done = &self.schema().migrations;
         let differs = |((own, ran), (version, sql)): &(&Applied, &Applied)| match self.writer.rules
         {
@@ -53,7 +54,7 @@ impl<M: StateMachine> Batch<'_, M> {
         enforce_foreign_keys(&self.writer.db, true).map_err(Error::fatal)?;
         // A cached statement would fail only when it runs, and not when it is prepared.
         self.writer.db.flush_prepared_statement_cache();
-        let schema = migrated.map_err(|error| self.failed(migrations, error))?;
+        let schema = migrated.map_err(|error| self.failed(migrations, context.protocol, error))?;
         // Checked only now, so that a program with a fix can replay the failed attempt.
         schema::check_known(&schema.migrations, M::MIGRATIONS).map_err(Error::fatal)?;
         self.migrated = Some(schema);
@@ -61,7 +62,7 @@ impl<M: StateMachine> Batch<'_, M> {
     }
 
     /// Records the failure of a migration of this program, and returns the error of its command.
-    fn failed(&self, migrations: &[Applied], error: Error) -> Error {
+    fn failed(&self, migrations: &[Applied], protocol: u32, error: Error) -> Error {
         let Error::Rejected(reason) = &error else { return error };
         let newest = migrations.last().map_or(0, |(version, _)| *version);
         // It may have succeeded elsewhere, with a function that only a newer program registers. That
@@ -73,20 +74,14 @@ impl<M: StateMachine> Batch<'_, M> {
                     && UNREGISTERED.iter().any(|error| reason.contains(error))
             }
         };
-        if schema::check_known(migrations, M::MIGRATIONS).is_ok() {
-            // An attempt with a "down" part, or without cascades, must not block the next one.
-            let mut tried =
-                migrations.iter().zip(M::MIGRATIONS).skip(self.schema().migrations.len());
-            if tried.all(|(ran, own)| tokens::difference(&ran.1, &text::proposed(own.1)).is_none())
-            {
-                self.writer.shared.progress.set_failure(Some(reason.clone()));
-            }
-        } else if may_have_run {
+        if may_have_run && schema::check_known(migrations, M::MIGRATIONS).is_err() {
             return Error::fatal(format!(
                 "{reason}. This program does not know that migration: run version {newest} of the \
                  program, or a later one"
             ));
         }
+        let failure = Failure { reason: reason.clone(), protocol, has_room: None };
+        self.writer.shared.progress.on_failed(migrations, failure);
         error
     }
 

@@ -19,7 +19,7 @@ use super::guard::Agreed;
 use super::rules::Rules;
 use super::schema::{self, Schema};
 use super::writer::{Writer, vacuum, write_mark};
-use super::{StateMachine, Transaction, checks, modules, native};
+use super::{StateMachine, Transaction, checks, checksums, modules, native};
 use crate::error::{Error, Result};
 use crate::state::typed::database::Records;
 use crate::store::Context;
@@ -36,13 +36,15 @@ pub(crate) struct Batch<'a, M> {
     format: Rules,
     /// The errors of the last call that may be faults of this replica.
     doubts: Vec<(Cause, String)>,
-    /// Whether the transaction must not commit, as after a conflict with `ROLLBACK`.
+    /// Whether a conflict with `ROLLBACK` has ended the transaction.
     pub(super) is_aborted: bool,
     /// Whether the cause of the last refusal is repaired.
     pub(super) is_repaired: bool,
     /// Whether `BEGIN` has run. It is delayed, because a commit with a sync needs a setting that
     /// cannot change inside a transaction.
     has_begun: bool,
+    /// Whether it begins with [`checksums::anchor`].
+    is_anchored: bool,
 }
 
 /// What a call into the program does.
@@ -67,6 +69,7 @@ impl<'a, M: StateMachine> Batch<'a, M> {
     pub(super) fn new(writer: &'a mut Writer<M>) -> Self {
         let (format, doubts) = (writer.format, Vec::new());
         Self {
+            is_anchored: std::mem::take(&mut writer.needs_anchor),
             writer,
             migrated: None,
             format,
@@ -75,6 +78,12 @@ impl<'a, M: StateMachine> Batch<'a, M> {
             is_repaired: false,
             has_begun: false,
         }
+    }
+
+    /// For a caller that cannot repeat the transaction.
+    pub(super) fn anchored(mut self) -> Self {
+        self.is_anchored = true;
+        self
     }
 
     /// Runs `work`. A lack of space replaces its result, or the panic of a program that unwraps.
@@ -111,6 +120,9 @@ impl<'a, M: StateMachine> Batch<'a, M> {
     fn db(&mut self) -> Result<&Connection> {
         if !std::mem::replace(&mut self.has_begun, true) {
             run(&self.writer.db, "BEGIN IMMEDIATE -- library", [])?;
+            if self.is_anchored {
+                checksums::anchor(&self.writer.db).map_err(Error::fatal)?;
+            }
         }
         Ok(&self.writer.db)
     }
@@ -176,7 +188,6 @@ impl<'a, M: StateMachine> Batch<'a, M> {
         self.stop_merges()?;
         run(self.db()?, "SAVEPOINT raftline_command -- library", [])?;
         self.reset_counters()?;
-        let had_overwritten = self.writer.shared.space.has_overwritten();
         let result = self.metered(work);
         let db = &self.writer.db;
         match &result {
@@ -188,13 +199,7 @@ impl<'a, M: StateMachine> Batch<'a, M> {
             }
             Err(_) => return result,
         }
-        self.verify_doubts()?;
-        // If a savepoint undoes the first overwritten frame, older versions of SQLite, such as 3.46,
-        // omit the checksums of the next ones. A crash would lose all later commits, synced or not.
-        if result.is_err() && !had_overwritten && !self.is_repaired {
-            self.is_aborted |= self.writer.shared.space.has_overwritten();
-        }
-        result
+        self.verify_doubts().and(result)
     }
 
     fn reset_counters(&mut self) -> Result<()> {
@@ -265,8 +270,15 @@ impl<'a, M: StateMachine> Batch<'a, M> {
         self.stop_merges()?;
         let db = self.db()?;
         mark.map_or(Ok(()), |mark| write_mark(db, mark)).map_err(Error::fatal)?;
+        if self.writer.is_stale {
+            // A migration may have used temporary tables. SQLite would write their pages after the
+            // commit frame, when a lack of space can no longer be rolled back.
+            self.writer.db.cache_flush().map_err(Error::fatal)?;
+        }
         native::take_wal_pages();
-        self.writer.shared.space.commit(&self.writer.db)?;
+        let committed = self.writer.shared.space.commit(&self.writer.db);
+        self.writer.needs_anchor = native::take_lacks_checksums() && !self.is_anchored;
+        committed?;
         self.has_begun = false;
         Ok(native::take_wal_pages())
     }

@@ -67,6 +67,8 @@ pub(crate) struct Writer<M> {
     pub(super) rules: Rules,
     /// Whether a migration, a restore or a check may have left state in the connection.
     pub(super) is_stale: bool,
+    /// Whether the last commit was refused for blank checksums, so that its transaction is repeated.
+    pub(super) needs_anchor: bool,
     /// A vacuum that has failed is not tried again for this many commits.
     vacuum_delay: u32,
     /// Whether it has free pages that a tight disk should get back.
@@ -118,6 +120,7 @@ impl<M: StateMachine> Writer<M> {
             format,
             rules: format,
             is_stale: false,
+            needs_anchor: false,
             vacuum_delay: 0,
             may_shrink: false,
             index,
@@ -229,7 +232,7 @@ impl<M: StateMachine> Writer<M> {
         let db = loaded?;
         (self.format, self.is_stale) = (schema::format(&db)?, true);
         self.publish(Schema::read(&db)?);
-        self.shared.progress.set_failure(None);
+        self.shared.progress.forget_failure();
         drop(db);
         self.reconnect_if_stale()?;
         self.checkpoints.copy_now(&self.db)?;

@@ -145,19 +145,18 @@ fn check_space_names_the_command_that_does_not_fit() {
 }
 
 #[test]
-fn a_refusal_aborts_its_transaction_only_if_it_has_overwritten_a_frame() {
+fn a_temporary_table_lacks_space_before_the_commit_frame() {
     let dir = tempfile::tempdir().unwrap();
     let mut writer = open(dir.path());
-    apply(&mut writer, "INSERT INTO t VALUES(1)").unwrap();
-    writer.db.execute_batch("PRAGMA cache_size = 10").unwrap();
-    for count in [0, 2] {
-        let inserts = "INSERT INTO t VALUES(zeroblob(100000));".repeat(count);
-        let sql = format!("{inserts} UPDATE t SET a = hex(a); SELECT abs(1 << 63) -- rewrap");
-        let mut batch = writer.begin().unwrap();
-        batch.begin_entry(&context()).unwrap();
-        assert!(matches!(batch.apply(sql, &context()), Err(Error::Rejected(_))));
-        assert_eq!(batch.is_aborted, count > 0);
-    }
+    set_free(dir.path(), KEEP + MIB);
+    // As in a migration. Most of the table stays in the cache until the commit.
+    let mut batch = writer.begin().unwrap();
+    batch.apply("INSERT INTO t VALUES(1)".to_owned(), &context()).unwrap();
+    batch.writer.is_stale = true;
+    batch.writer.db.execute_batch("CREATE TEMP TABLE x AS SELECT zeroblob(2400000)").unwrap();
+    needed(batch.commit(mark(), false));
+    writer.recover().unwrap();
+    assert_eq!(rows(&writer), 0);
 }
 
 #[test]

@@ -111,6 +111,12 @@ pub(crate) trait Writer<T: Backend>: Send + 'static {
         Ok(())
     }
 
+    /// Asked after a commit has failed. True if it had no effect, and succeeds when the transaction
+    /// runs again after [`Writer::recover`].
+    fn wants_repeat(&self) -> bool {
+        false
+    }
+
     /// Begins a read transaction for a snapshot or a comparison, which may stay open for minutes.
     fn freeze(&mut self) -> Result<ViewOf<T>>;
 

@@ -9,14 +9,15 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::SystemTime;
 
 use super::keys::Keys;
-use super::{Backend, Outcome, RESERVED, Transaction, Writer};
+use super::{Backend, Outcome, RESERVED, Transaction, Writer, postponed};
 use crate::base::protocol::DATABASE_RULES;
 use crate::error::{Error, Result};
 use crate::state::typed::codec::encode_reply;
 use crate::state::typed::{Codec, decode_command, lost_reply, wake};
 use crate::store::digest::ReplyDigests;
 use crate::store::durable::Mark;
-use crate::store::skipping::WAKE;
+use crate::store::idempotency::GENERATED_KEY;
+use crate::store::skipping::{FITS_NOWHERE, UNDER_KEY, WAKE};
 use crate::store::space::{OutOfSpace, Room};
 use crate::store::wake::Journal;
 use crate::store::{Command, Context, panic_text};
@@ -103,16 +104,21 @@ impl Progress {
             if !attempt.apply_batch::<T, C>(rest)? {
                 continue;
             }
-            let Attempt { mut tx, progress, keys, outcomes, .. } = attempt;
+            let Attempt { mut tx, progress, keys, outcomes, .. } = { attempt };
             let (done, left) = rest.split_at(outcomes.len());
             reached.position = None;
             keys.save(&mut tx)?;
             let split = done.last().zip(left.first());
             let part = split.map(|(last, next)| mark.between(&last.context, &next.context));
-            match part {
-                Some(part) => tx.commit_part(part)?,
-                None => tx.commit(mark, false)?,
+            let committed = match part {
+                Some(part) => tx.commit_part(part),
+                None => tx.commit(mark, false),
+            };
+            if committed.is_err() && writer.wants_repeat() {
+                writer.recover()?;
+                continue;
             }
+            committed?;
             reached.mark = part.or(Some(mark));
             (*self, rest) = (progress, left);
             reached.outcomes.extend(outcomes);
@@ -152,21 +158,27 @@ impl<X> Attempt<'_, X> {
     where
         X: Transaction<T>,
     {
+        if batch.is_empty() {
+            // The rest of an entry is refused, and its committed part may have moved the deadline.
+            self.progress.set_deadline(self.tx.next_wake(), DATABASE_RULES)?;
+        }
         for entry in batch.chunk_by(|a, b| a.context.index == b.context.index) {
             let Some(first) = entry.first() else { continue };
             let Context { protocol, time, .. } = first.context;
             self.tx.begin_entry(&first.context)?;
             if let Some(context) = self.progress.journal.wake_before(first, self.progress.deadline)
             {
+                *self.position = None;
+                let waits = postponed::reason(&mut self.tx, first, self.progress.deadline)?;
                 *self.position = Some(WAKE);
-                match wake::withheld(first, self.progress.deadline) {
+                match waits.or_else(|| wake::withheld(first, self.progress.deadline)) {
                     Some(reason) => self.progress.refused_wake = Some(reason.to_owned()),
                     None if self.wake::<T, C>(context)? => self.check_space::<T>(first)?,
                     None => return Ok(false),
                 }
             }
             for (count, command) in (1..).zip(entry) {
-                *self.position = Some(command.context.offset);
+                *self.position = Some(position_to_refuse(command));
                 let Some(outcome) = self.apply_once::<T, C>(command)? else { return Ok(false) };
                 self.check_space::<T>(command)?;
                 self.outcomes.push(outcome);
@@ -251,12 +263,13 @@ impl<X> Attempt<'_, X> {
         }
         let (step, context) = (Step::Command(self.outcomes.len()), &command.context);
         let reserved = command.data.strip_prefix(RESERVED);
-        if reserved.is_some() {
+        if reserved.is_some() || command.is_refused {
             // Like a repeat, it is left out of the change feed.
             self.progress.journal.repeated(command);
         }
         self.is_repeated |= self.refused.contains_key(&step);
         let applied = match (self.refused.get(&step), reserved) {
+            _ if command.is_refused => Err(Error::rejected(FITS_NOWHERE)),
             (Some(reason), _) => Err(Error::rejected(reason)),
             (None, Some(payload)) => {
                 call::<T, _, _>(&mut self.tx, |tx| tx.apply_reserved(payload, context)).map(
@@ -299,6 +312,12 @@ impl Progress {
             other => other.to_string(),
         })
     }
+}
+
+/// What the members refuse if this command fits nowhere. A caller's own key stays unused.
+fn position_to_refuse(command: &Command<'_>) -> u32 {
+    let is_generated = command.key.is_some_and(|key| key.starts_with(&GENERATED_KEY));
+    command.context.offset | if is_generated && !command.is_refused { UNDER_KEY } else { 0 }
 }
 
 /// Makes a call that changes the database, and repeats it after a repair.

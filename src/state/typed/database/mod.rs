@@ -12,6 +12,7 @@ mod budget;
 mod convert;
 mod files;
 mod keys;
+mod postponed;
 mod queue;
 mod quiet;
 mod reads;

@@ -15,6 +15,7 @@ use super::ReplicaHandle;
 use crate::base::lock::{lock, make_sync};
 use crate::base::pb::{self, outcome, response};
 use crate::error::Result;
+use crate::store::Command;
 use calls::Calls;
 
 /// Asks a member for the migrations of its program. The raft id of the receiver follows, as u64 LE.
@@ -42,8 +43,9 @@ pub(crate) trait Schema: Send + Sync {
     /// Proposes each migration once it is due, while it holds the `turn` of its node.
     async fn maintain(&self, turn: &tokio::sync::Mutex<()>) -> Infallible;
 
-    /// The log has refused this command for lack of space. If it is a migration, that has failed.
-    fn on_refused(&self, command: &[u8], has_room: HasRoom);
+    /// This command is skipped, or with `has_room` refused for lack of space. If it is a migration,
+    /// that has failed.
+    fn on_withheld(&self, command: &Command<'_>, has_room: Option<HasRoom>);
 
     /// Allows one more attempt at a migration that has failed. Returns false if none has.
     fn allow_retry(&self) -> bool;

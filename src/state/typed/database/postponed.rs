@@ -1,0 +1,39 @@
+//! Keeps a wake that has fitted on no replica from delaying each command (R58).
+//!
+//! A refusal costs a failed write on every member, and a round of the log. So that wake runs again
+//! only at the no-ops of the leader, which become rarer while the deadline stays due (R38).
+//!
+//! Invariant: the wait is a record of the database, so a restart and a snapshot keep it.
+
+use std::time::SystemTime;
+
+use super::Records;
+use crate::base::protocol::REFUSALS;
+use crate::error::Result;
+use crate::store::Command;
+use crate::store::skipping::Handling;
+use crate::store::wake::fingerprint;
+
+/// The record with the fingerprint of the wake. No record of the idempotency keys has this name.
+const RECORD: &[u8] = b"w";
+const REASON: &str = "it fits on the disk of no replica: free some space";
+
+/// Call it if a wake is due before this command. Returns why it must wait, if it must.
+pub(super) fn reason(
+    records: &mut impl Records,
+    first: &Command<'_>,
+    deadline: Option<SystemTime>,
+) -> Result<Option<&'static str>> {
+    let Some(deadline) = deadline.filter(|_| first.context.protocol >= REFUSALS) else {
+        return Ok(None);
+    };
+    let wake = fingerprint(deadline, first.program).to_be_bytes();
+    if first.waking == Handling::Refused {
+        return records.set_record(RECORD, &wake).map(|()| Some(REASON));
+    }
+    match records.record(RECORD)? {
+        Some(refused) if refused == wake && !first.is_no_op => Ok(Some(REASON)),
+        Some(_) => records.remove_record(RECORD).map(|()| None),
+        None => Ok(None),
+    }
+}
