@@ -147,6 +147,11 @@ pub struct Segment {
     /// Bases of replicas that have turned out to differ.
     #[prost(message, repeated, tag = "8")]
     pub revoked: ::prost::alloc::vec::Vec<Id>,
+    /// When groups were created and deleted, if that is known better than by `previous` and `time`.
+    #[prost(btree_map = "uint64, uint64", tag = "9")]
+    pub created_at: ::prost::alloc::collections::BTreeMap<u64, u64>,
+    #[prost(btree_map = "uint64, uint64", tag = "10")]
+    pub deleted_at: ::prost::alloc::collections::BTreeMap<u64, u64>,
 }
 /// The pieces of all segments of a chapter.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -223,6 +228,9 @@ pub struct Chapter {
     pub next: Id,
     #[prost(uint64, tag = "3")]
     pub segments: u64,
+    /// The time of its last round. In a full destination, `next` begins much later.
+    #[prost(uint64, optional, tag = "4")]
+    pub until: ::core::option::Option<u64>,
 }
 /// What the archive of a cluster holds when a chapter begins.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -244,6 +252,15 @@ pub struct Ledger {
     /// When an archiver has last begun with a damaged chapter. Earlier bases may be intact, and not listed.
     #[prost(uint64, tag = "7")]
     pub damaged_at: u64,
+    /// Earlier times have expired.
+    #[prost(uint64, optional, tag = "8")]
+    pub cutoff: ::core::option::Option<u64>,
+    /// When the objects of the newest state were last reread.
+    #[prost(uint64, tag = "9")]
+    pub reread_at: u64,
+    /// The address of the archiver, if it is the only member.
+    #[prost(string, tag = "10")]
+    pub sole_addr: ::prost::alloc::string::String,
 }
 /// The state of the archive, for the health of each member.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -268,6 +285,9 @@ pub struct Notice {
     /// From this time on, a restore has every archived command. Other clocks may put it in the future.
     #[prost(uint64, tag = "7")]
     pub latest: u64,
+    /// As in an answer, of any member.
+    #[prost(string, optional, tag = "8")]
+    pub unfit_store: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Poll {
@@ -378,6 +398,12 @@ pub struct Answer {
     /// By group: a number that changes whenever its replica turns out to differ.
     #[prost(btree_map = "uint64, uint64", tag = "10")]
     pub differed: ::prost::alloc::collections::BTreeMap<u64, u64>,
+    /// Names a Store of this member that would refuse a restore.
+    #[prost(string, optional, tag = "11")]
+    pub unfit_store: ::core::option::Option<::prost::alloc::string::String>,
+    /// The term of the last archiver that has polled it in this run.
+    #[prost(uint64, tag = "12")]
+    pub polled_in: u64,
 }
 /// Nested message and enum types in `Answer`.
 pub mod answer {

@@ -28,6 +28,7 @@ pub(super) const LEDGERS: &str = "ledgers";
 pub(super) const CONTENTS: &str = "contents";
 pub(super) const SEGMENTS: &str = "segments";
 pub(super) const BASES: &str = "bases";
+pub(super) const RESERVE: &str = "reserve";
 
 pub(super) fn frame(record: &impl Message) -> Bytes {
     let body = record.encode_to_vec();

@@ -4,8 +4,11 @@
 //! - The archiver and every reader get the same ledger from the same segments.
 //! - A span has every entry from its start to its last one. A gap or a restore begins a new span.
 //! - A group that exists keeps its newest usable base, however old.
+//! - Each kept time at which a group may have existed is in a span with a base, or in a gap (R59).
 
-use super::format::{Base, Group, Id, Ledger, Mark, Piece, Segment, Span};
+use std::ops::RangeInclusive;
+
+use super::format::{Base, Chapter, Group, Id, Ledger, Mark, Piece, Segment, Span};
 
 /// In a replay, the request for a piece costs as much as this many bytes.
 const PIECE_COST: u64 = 16 << 10;
@@ -18,22 +21,28 @@ const MAX_SKEW: u64 = 60_000;
 
 impl Ledger {
     pub(super) fn add(&mut self, segment: &Segment) {
-        self.begin(segment);
+        self.create(segment);
+        self.delete(segment);
         segment.pieces.iter().for_each(|piece| self.add_piece(piece, segment.time));
         segment.bases.iter().for_each(|base| self.add_base(base.clone()));
         self.revoke(&segment.revoked);
         self.finish(segment);
     }
 
-    /// Adds the groups that a segment creates and deletes.
-    pub(super) fn begin(&mut self, Segment { created, deleted, time, previous, .. }: &Segment) {
-        for (id, name) in created {
-            self.groups
-                .insert(*id, Group { name: name.clone(), created: *previous, ..Group::default() });
+    /// Adds the groups that a segment creates.
+    pub(super) fn create(&mut self, segment: &Segment) {
+        for (id, name) in &segment.created {
+            let created = *segment.created_at.get(id).unwrap_or(&segment.previous);
+            self.groups.insert(*id, Group { name: name.clone(), created, ..Group::default() });
         }
-        for (id, alive) in deleted {
+    }
+
+    /// Marks the groups that a segment deletes.
+    pub(super) fn delete(&mut self, segment: &Segment) {
+        for (id, alive) in &segment.deleted {
             let Some(group) = self.groups.get_mut(id) else { continue };
-            (group.deleted, group.alive_until) = (Some(*time), Some(*alive));
+            group.deleted = Some(*segment.deleted_at.get(id).unwrap_or(&segment.time));
+            group.alive_until = Some(*alive);
         }
     }
 
@@ -103,6 +112,35 @@ impl Ledger {
             .unwrap_or_else(|| self.complete(id).min(alive.unwrap_or(u64::MAX).max(span.last_time)))
     }
 
+    /// The kept times at which a group may have existed, and that no span restores. Times that may
+    /// still be archived are no gap.
+    pub(super) fn gaps(&self, id: u64, group: &Group) -> Vec<RangeInclusive<u64>> {
+        let covered = group.spans.iter().filter_map(|span| {
+            let from = span.usable().map(|base| base.time).min()?;
+            Some((from, self.until(id, span).saturating_add(1).max(from)))
+        });
+        let mut covered = Vec::from_iter(covered);
+        let end = group.deleted.or((!group.has_base()).then_some(self.time));
+        covered.extend(end.map(|end| (end.saturating_add(1), u64::MAX)));
+        covered.sort_unstable();
+        // The history of a group that is older than the archive begins with its first base.
+        let mut next = self.cutoff.and(Some(group.created)).filter(|created| *created > 0);
+        let mut gaps = Vec::new();
+        for (from, after) in covered {
+            let first = next.unwrap_or(from).max(self.cutoff.unwrap_or(0));
+            if first < from {
+                gaps.push(first..=from - 1);
+            }
+            next = Some(first.max(after));
+        }
+        gaps
+    }
+
+    /// Whether even the newest time that can be restored in all groups has expired.
+    pub(super) fn is_outdated(&self, cutoff: u64) -> bool {
+        (1..cutoff).contains(&self.newest())
+    }
+
     /// The newest time that can be restored in all groups.
     pub(super) fn newest(&self) -> u64 {
         self.lagging.values().copied().fold(self.time, u64::min)
@@ -126,6 +164,7 @@ impl Ledger {
 
     /// Forgets what no time from `cutoff` on needs.
     pub(super) fn expire(&mut self, cutoff: u64) {
+        self.cutoff = Some(cutoff.max(self.cutoff.unwrap_or(0).min(self.time)));
         self.groups.retain(|_, group| group.deleted.is_none_or(|time| time >= cutoff));
         self.lagging.retain(|id, _| self.groups.contains_key(id));
         for Group { spans, .. } in self.groups.values_mut() {
@@ -141,9 +180,8 @@ impl Ledger {
         }
         let needed = self.bases().map(|base| base.chapter).filter(|number| *number > 0).min();
         // A base that is being taken may need any recent chapter.
-        let is_recent = |ended: u64| ended >= cutoff;
-        self.chapters
-            .retain(|c| is_recent(c.next.time) || needed.is_some_and(|n| c.id.number >= n));
+        let is_recent = |c: &Chapter| c.until.unwrap_or(c.next.time) >= cutoff;
+        self.chapters.retain(|c| is_recent(c) || needed.is_some_and(|n| c.id.number >= n));
     }
 }
 
@@ -192,7 +230,7 @@ impl Group {
         span.bases.push(base);
     }
 
-    fn begin_span(&mut self, start: Mark, until: u64) {
+    pub(super) fn begin_span(&mut self, start: Mark, until: u64) {
         let mut ahead = Vec::new();
         if let Some(span) = self.spans.last_mut() {
             span.until = Some(until);
@@ -209,9 +247,13 @@ impl Group {
         self.spans.last()?.bases.last()
     }
 
-    /// Whether the newest usable base of its last span is sound.
+    /// The newest usable base of its last span, if that is sound.
+    pub(super) fn sound_base(&self) -> Option<&Base> {
+        self.spans.last()?.usable().next_back().filter(|base| base.is_sound())
+    }
+
     pub(super) fn has_base(&self) -> bool {
-        self.spans.last().and_then(|span| span.usable().next_back()).is_some_and(Base::is_sound)
+        self.sound_base().is_some()
     }
 
     /// Whether a base is due, if the history is kept for `keep` milliseconds.

@@ -24,6 +24,7 @@ use crate::raft::Raft;
 use crate::store::Store;
 use destination::{Destination, Objects};
 pub use history::History;
+pub use history::gaps::Gap;
 pub use history::past::{Past, PastStore};
 pub use history::rehearse::Rehearsed;
 pub use history::reports::{ArchivedCommand, Range, RangeEnd, Restored, RestoredState, Verified};

@@ -33,6 +33,9 @@ pub(crate) trait Program: Send + Sync {
     /// Changes whenever the groups do.
     fn revision(&self) -> Result<u64>;
 
+    /// Waits until the revision is another one.
+    async fn changed(&self, revision: u64) -> Result<()>;
+
     /// The name of each group, by its id.
     fn groups(&self) -> Result<BTreeMap<u64, String>>;
 
@@ -71,6 +74,10 @@ impl OneGroup {
 impl Program for OneGroup {
     fn revision(&self) -> Result<u64> {
         Ok(0)
+    }
+
+    async fn changed(&self, _: u64) -> Result<()> {
+        std::future::pending().await
     }
 
     fn groups(&self) -> Result<BTreeMap<u64, String>> {

@@ -11,7 +11,7 @@ macro_rules! bugs {
     ($($bug:ident $name:literal $rule:literal $layer:expr, $what:literal;)*) => {
         /// A deliberate defect.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-        #[cfg_attr(not(feature = "groups"), allow(dead_code, reason = "some are in that feature"))]
+        #[cfg_attr(not(all(feature = "groups", feature = "archive")), allow(dead_code, reason = "some need these"))]
         pub(crate) enum Bug {
             $(#[doc = $what] $bug,)*
         }
@@ -277,6 +277,7 @@ bugs! {
     GroupRunsAhead "group-runs-ahead" "R51" Tenants(200), "a group raises its program version as soon as its own replicas have it";
     KindUnagreed "kind-unagreed" "R51" Tenants(200), "the first group of a kind is created before all nodes have that kind";
     LackIgnored "lack-ignored" "R51" Tenants(500), "a node gets replicas of a kind that it lacks";
+    NeverRereads "never-rereads" "R59" Tenants(100), "the archiver never rereads what a restore needs";
     OriginUnchecked "origin-unchecked" "R52" Tenants(200), "a group is restored from the backup of another name";
     FullNodeChosen "full-node-chosen" "R45" Tenants(1000), "a new group gets a replica on a full disk";
 }

@@ -92,7 +92,7 @@ impl Checks {
     }
 
     /// The time between two verifications of this node's log and snapshot files, including those of
-    /// all its groups. `None`: never. Default: one day.
+    /// all its groups, and of the newest state in the archive. `None`: never. Default: one day.
     pub fn scrub_every(self, period: impl Into<Option<Duration>>) -> Self {
         Self { scrub_every: period.into(), ..self }
     }

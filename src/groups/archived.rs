@@ -56,6 +56,14 @@ impl Program for ManyGroups {
         Ok(self.shared()?.catalogue.read().version())
     }
 
+    async fn changed(&self, revision: u64) -> Result<()> {
+        let mut versions = self.shared()?.catalogue.watch();
+        while self.revision()? == revision {
+            versions.changed().await.map_err(|_| Error::ShuttingDown)?;
+        }
+        Ok(())
+    }
+
     fn groups(&self) -> Result<BTreeMap<u64, String>> {
         let shared = self.shared()?;
         let catalogue = shared.catalogue.read();

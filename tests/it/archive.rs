@@ -1,5 +1,6 @@
 //! The archive in a directory: raftctl, lost disks, retention, and changed programs.
 
+mod checked;
 mod damage;
 mod places;
 mod replicas;

@@ -28,7 +28,7 @@ pub(in crate::archive) const ORDER: &[u8] = b"archiver\n";
 /// A segment ends with the answer that brings it to this many bytes.
 pub(super) const MAX_SEGMENT: usize = 8 << 20;
 /// A member that takes longer is left out of this round.
-const POLL_TIMEOUT: Duration = Duration::from_secs(1);
+pub(super) const POLL_TIMEOUT: Duration = Duration::from_secs(1);
 /// The most groups in one fetch.
 const MAX_WANTS: usize = 4096;
 /// The rounds before a gap is accepted: if all members answer, and if one does not.
@@ -50,21 +50,34 @@ struct Harvest {
 }
 
 impl Archiver {
-    fn own_id(&self) -> NodeId {
+    pub(super) fn own_id(&self) -> NodeId {
         self.root.group.view().identity.map_or(0, |identity| identity.node_id)
     }
 
+    pub(super) fn members(&self) -> BTreeSet<NodeId> {
+        let view = self.root.group.view();
+        let members = view.membership.iter().flat_map(|m| &m.members).filter(|m| m.has_joined());
+        members.map(|member| member.node_id).collect()
+    }
+
+    fn request(&self, to: NodeId, kind: Kind) -> Result<Request> {
+        Ok(Request { cluster: self.member.cluster()?, to, kind: Some(kind) })
+    }
+
     async fn ask(&self, to: NodeId, kind: Kind, limit: Duration) -> Result<Answer> {
-        let request = Request { cluster: self.member.cluster()?, to, kind: Some(kind) };
         if to == self.own_id() {
-            return self.member.answer(request);
+            return self.member.answer(self.request(to, kind)?);
         }
         let peer = Leader { id: to, addr: self.root.group.view().addr_of(to) };
-        let order = [ORDER, &request.encode_to_vec()].concat().into();
+        self.send(&peer, kind, limit).await
+    }
+
+    pub(super) async fn send(&self, peer: &Leader, kind: Kind, limit: Duration) -> Result<Answer> {
+        let order = [ORDER, &self.request(peer.id, kind)?.encode_to_vec()].concat().into();
         let reply = match self
             .root
             .group
-            .send(&peer, pb::Request { order, ..Default::default() }, limit)
+            .send(peer, pb::Request { order, ..Default::default() }, limit)
             .await?
         {
             response::Kind::Proposed(mut answer) => answer.outcomes.pop().and_then(|o| o.kind),
@@ -79,10 +92,19 @@ impl Archiver {
         answer.ok_or_else(|| Error::Invalid("its answer is malformed".to_owned()))
     }
 
+    /// Gets the clocks and the readers of the members. Unlike a poll, it needs no ledger of this term.
+    pub(super) async fn survey(&mut self) {
+        for node in self.members() {
+            match self.ask(node, Kind::Fetch(Fetch::default()), POLL_TIMEOUT).await {
+                Ok(answer) => _ = self.answers.insert(node, answer),
+                Err(error) => _ = self.silent.insert(node, reason(error)),
+            }
+        }
+    }
+
     pub(super) async fn poll(&mut self) {
         let (view, notice, groups) = (self.root.group.view(), self.notice(), &self.ledger.groups);
-        let members = view.membership.iter().flat_map(|m| &m.members).filter(|m| m.has_joined());
-        let nodes: BTreeSet<NodeId> = members.map(|member| member.node_id).collect();
+        let nodes = self.members();
         let is_open = |id| !self.leaders.contains_key(id) || self.orders.due.contains(id);
         let asked = groups.iter().filter(|(id, group)| group.deleted.is_none() && is_open(*id));
         let asked: Vec<u64> = asked.map(|(id, _)| *id).collect();
@@ -104,7 +126,8 @@ impl Archiver {
         }
         let (sent, mut offsets) = (now(), BTreeMap::new());
         let answers = join_all(polls).await;
-        (self.answers, self.silent) = Default::default();
+        let was_silent = std::mem::take(&mut self.silent);
+        self.answers.clear();
         for (node, (answer, received)) in nodes.into_iter().zip(answers) {
             offsets.extend(answer.iter().map(|a| (node, clocks::offset(a.clock, sent, received))));
             match answer {
@@ -120,10 +143,11 @@ impl Archiver {
         self.member.skew.store(quorum, Relaxed);
         self.skews =
             offsets.iter().map(|(node, own)| (*node, quorum.saturating_sub(*own))).collect();
-        self.track_leaders();
+        self.track_leaders(self.silent.keys().eq(was_silent.keys()));
     }
 
-    fn track_leaders(&mut self) {
+    /// `is_steady`: the same nodes were silent in the poll before.
+    fn track_leaders(&mut self, is_steady: bool) {
         self.leaders.retain(|_, (node, run)| self.answers.get(node).is_some_and(|a| a.run == *run));
         for (node, answer) in &self.answers {
             for (id, offer) in answer.offers.iter().filter(|(_, offer)| offer.leads) {
@@ -141,7 +165,10 @@ impl Archiver {
         // The silent nodes may have elected another leader.
         if !self.silent.is_empty() {
             let answers = |node| self.answers.contains_key(&node);
-            self.leaders.retain(|id, _| self.member.program.has_majority(*id, &answers));
+            // The replicas of a deleted group are no longer known.
+            let had_majority = |id: &u64| is_steady && self.changes.deleted.contains_key(id);
+            let program = &self.member.program;
+            self.leaders.retain(|id, _| had_majority(id) || program.has_majority(*id, &answers));
         }
     }
 
@@ -152,7 +179,7 @@ impl Archiver {
     }
 
     /// What this node has offered of a group, and the archive lacks.
-    fn want(&self, node: NodeId, group: u64) -> Option<Want> {
+    pub(super) fn want(&self, node: NodeId, group: u64) -> Option<Want> {
         let (offer, after) =
             (self.answers.get(&node)?.offers.get(&group)?, self.ledger.groups.get(&group)?.last());
         (!offer.differs && offer.last > after).then_some(Want { group, after })

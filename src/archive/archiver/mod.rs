@@ -8,13 +8,18 @@
 
 mod clocks;
 mod collect;
+mod copies;
 mod orders;
+mod reread;
+mod reserve;
 mod retention;
+mod room;
+mod roster;
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -22,10 +27,11 @@ use slog::warn;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::destination::Objects;
-use super::format::{self, Answer, Chapter, Contents, Id, Ledger, Notice, Segment, reason};
+use super::format::{self, Answer, Chapter, Contents, Damage, Id, Ledger, Notice, Segment, reason};
 use super::member::Member;
 use super::point::{Point, millis};
 use super::reader::Current;
+use crate::base::lock::lock;
 use crate::error::{Error, Result};
 use crate::mailbox::Mailbox;
 use crate::types::{NodeId, Term};
@@ -40,6 +46,8 @@ const SHORT_PAUSE: Duration = Duration::from_millis(200);
 const BUSY_SHARE: usize = 64;
 /// The longest pause between two polls, and before a failed request is repeated.
 const MAX_PAUSE: Duration = Duration::from_secs(1);
+/// The pause of an archiver that may not continue the history.
+const REFUSED_PAUSE: Duration = Duration::from_secs(60);
 /// A leader that shuts down takes at most this long to archive its last entries.
 const LAST_ROUND: Duration = Duration::from_secs(3);
 
@@ -49,17 +57,20 @@ pub(super) async fn run(member: &Arc<Member>, root: &Mailbox, begun: &AtomicU64)
     loop {
         // The sender lives in `root`, so neither wait can fail.
         let term = status.wait_for(|s| s.is_leader()).await.map_or(0, |s| s.term);
+        let tenure = Arc::new(Tenure::default());
         let lead = async {
             loop {
-                let archive = async { Archiver::begin(member, term, begun).await?.run().await };
+                let archive =
+                    async { Archiver::begin(member, term, begun, &tenure).await?.run().await };
                 let Err(error) = archive.await;
                 pause_after(member, error).await;
             }
         };
+        let watch = roster::watch(&tenure.roster, member, root);
         tokio::select! {
             biased;
             _ = status.wait_for(|s| !s.is_leader() || s.term != term) => {}
-            () = lead => {}
+            _ = async { tokio::join!(biased; watch, lead) } => {}
         }
     }
 }
@@ -71,7 +82,8 @@ pub(super) async fn finish(member: &Arc<Member>, root: &Mailbox, begun: &AtomicU
         return;
     }
     let round = async {
-        let mut archiver = Archiver::begin(member, term, begun).await?;
+        let mut archiver = Archiver::begin(member, term, begun, &Arc::default()).await?;
+        archiver.list_groups()?;
         archiver.poll().await;
         archiver.round(member.clock()).await
     };
@@ -85,7 +97,17 @@ async fn pause_after(member: &Member, error: Error) {
     sleep(member.archive.interval.min(MAX_PAUSE)).await;
 }
 
+/// What the archivers of one term share. After an error, the next one begins from what is written.
+#[derive(Default)]
+struct Tenure {
+    roster: Mutex<roster::Roster>,
+    room: Mutex<room::Room>,
+    /// The address of the node of which this one is a copy.
+    original: OnceLock<String>,
+}
+
 struct Archiver {
+    tenure: Arc<Tenure>,
     member: Arc<Member>,
     root: Mailbox,
     objects: Objects,
@@ -99,8 +121,9 @@ struct Archiver {
     number: u64,
     /// The time of the last segment.
     written: u64,
-    /// `Program::revision` when the groups were last read.
-    revision: Option<u64>,
+    changes: roster::Changes,
+    /// If it has begun by making room: the cutoff of that, until the first poll.
+    made_room: Option<u64>,
     /// The last answer of each member that responds, and the error of each other one.
     answers: BTreeMap<NodeId, Answer>,
     silent: BTreeMap<NodeId, String>,
@@ -112,46 +135,57 @@ struct Archiver {
     stuck: BTreeMap<u64, u32>,
     orders: orders::Orders,
     retention: retention::Retention,
+    reread: reread::Reread,
     /// The last gap or damage, and when it was found.
     loss: Option<(String, Instant)>,
 }
 
 impl Archiver {
-    async fn begin(member: &Arc<Member>, term: Term, begun: &AtomicU64) -> Result<Self> {
-        let (root, objects) = (member.root()?, member.objects()?.brief());
-        let Current { mut ledger, contents, segments, damage, number, .. } = objects.load().await?;
-        if ledger.id.term >= term && ledger.id.term != begun.load(SeqCst) {
-            let reason = "the archive is ahead of this cluster. If its data directories are older \
-                copies, give it another destination";
-            return Err(Error::NotReady { reason: reason.to_owned() });
-        }
-        begun.store(term, SeqCst);
-        if damage.is_some() {
-            ledger.damaged_at = member.clock();
-        }
-        let (revision, answers, silent, skews, leaders, stuck, orders, retention, loss) =
-            Default::default();
-        let (member, written) = (member.clone(), ledger.time);
+    async fn begin(
+        member: &Arc<Member>,
+        term: Term,
+        begun: &AtomicU64,
+        tenure: &Arc<Tenure>,
+    ) -> Result<Self> {
+        let objects = member.objects()?;
+        // This shows the cause of an outage at once. Only a read with all retries may find damage.
+        objects.brief().ledgers().await?;
+        let Current { ledger, contents, segments, damage, number, .. } = objects.load().await?;
         let mut archiver = Self {
-            member,
-            root,
+            tenure: tenure.clone(),
+            member: member.clone(),
+            root: member.root()?,
             objects,
             term,
+            written: ledger.time,
             ledger,
             contents,
             segments,
             number,
-            written,
-            revision,
-            answers,
-            silent,
-            skews,
-            leaders,
-            stuck,
-            orders,
-            retention,
-            loss,
+            changes: roster::Changes::default(),
+            made_room: None,
+            answers: BTreeMap::new(),
+            silent: BTreeMap::new(),
+            skews: BTreeMap::new(),
+            leaders: BTreeMap::new(),
+            stuck: BTreeMap::new(),
+            orders: orders::Orders::default(),
+            retention: retention::Retention::default(),
+            reread: reread::Reread::default(),
+            loss: None,
         };
+        if let Err(error) = archiver.check_succession(begun.load(SeqCst)).await {
+            // Only an operator ends this, and each attempt reads a chapter.
+            let reason = reason(error);
+            member.notice.send_modify(|notice| notice.cause.clone_from(&reason));
+            sleep(REFUSED_PAUSE).await;
+            return Err(Error::NotReady { reason });
+        }
+        begun.store(term, SeqCst);
+        if damage.is_some() {
+            archiver.ledger.damaged_at = member.clock();
+        }
+        archiver.made_room = archiver.make_room().await?;
         let is_emptied =
             archiver.ledger.id.term == 0 && archiver.member.notice.borrow().written > 0;
         archiver.turn_chapter(None).await?;
@@ -171,12 +205,14 @@ impl Archiver {
                 pause_after(&self.member, error).await;
                 continue;
             }
-            let status = self.root.status().await?;
-            if !status.is_leader() || status.term != self.term {
-                return Err(Error::NoLeader);
-            }
+            self.check_leading().await?;
             self.sweep().await?;
+            self.list_groups()?;
             self.poll().await;
+            if let Some(cutoff) = self.made_room.take() {
+                self.skip_outdated(cutoff).await?;
+            }
+            self.reread().await?;
             for damage in Vec::from_iter(self.answers.values().filter_map(|a| a.damage.clone())) {
                 self.repair(damage).await?;
             }
@@ -187,7 +223,8 @@ impl Archiver {
             let time = time.min(self.member.clock());
             let much = (self.member.archive.max_backlog / BUSY_SHARE) as u64;
             let is_urgent = |a: &Answer| a.is_awaited || a.backlog > much || !a.bases.is_empty();
-            if began >= due || !self.stuck.is_empty() || self.answers.values().any(is_urgent) {
+            let is_due = began >= due || !self.stuck.is_empty() || self.changes.are_urgent();
+            if is_due || self.answers.values().any(is_urgent) {
                 due = began + self.round(time).await?;
             }
             let cutoff = self.cutoff();
@@ -201,12 +238,17 @@ impl Archiver {
         }
     }
 
+    async fn check_leading(&self) -> Result<()> {
+        let status = self.root.status().await?;
+        if status.is_leader() && status.term == self.term { Ok(()) } else { Err(Error::NoLeader) }
+    }
+
     /// Archives what a poll after `time` has found. Returns the time until the next round.
     async fn round(&mut self, time: u64) -> Result<Duration> {
         let mut segment = Segment { previous: self.ledger.time, time, ..Segment::default() };
-        self.list_groups(&mut segment)?;
-
+        self.accept_created(&mut segment);
         let data = self.collect(&mut segment).await;
+        self.accept_deleted(&mut segment);
         self.accept_bases(&mut segment);
         let lagging =
             self.ledger.groups.iter().filter(|(id, group)| self.lag(**id, group).is_some());
@@ -224,6 +266,9 @@ impl Archiver {
             (self.segments, self.written) = (self.segments + 1, time);
         }
         self.ledger.finish(&segment);
+        if !deleted.is_empty() {
+            lock(&self.tenure.roster).forget(&self.ledger);
+        }
         self.order_bases(time);
         let archive = &self.member.archive;
         Ok(if size >= collect::MAX_SEGMENT {
@@ -239,38 +284,48 @@ impl Archiver {
         })
     }
 
-    fn list_groups(&mut self, segment: &mut Segment) -> Result<()> {
-        let revision = self.member.program.revision()?;
-        if self.revision.replace(revision) != Some(revision) {
-            segment.created = self.member.program.groups()?;
-            for (id, group) in &self.ledger.groups {
-                if segment.created.remove(id).is_none() && group.deleted.is_none() {
-                    segment.deleted.insert(*id, self.ledger.complete(*id));
-                    self.leaders.remove(id);
-                }
-            }
-            self.ledger.begin(segment);
-        }
-        Ok(())
-    }
-
-    /// Repeats a write until it succeeds. Nothing that follows it is written before.
-    ///
-    /// It fails if the destination lacks the current ledger, as after a mount. That destination may
-    /// hold the real history, which this one must not replace.
+    /// Repeats a write until it succeeds, or until room must be made. Nothing that follows it is
+    /// written before.
     async fn put(&self, name: String, chunks: Vec<Bytes>) -> Result<()> {
         if self.ledger.id == Id::default() {
-            return self.objects.put(&name, chunks).await;
+            return self.objects.brief().put(&name, chunks).await;
         }
+        let mut refusals = 0;
         loop {
-            let written = match self.objects.get(&self.ledger.id.ledger(), 0..1).await {
-                Ok(_) => self.objects.put(&name, chunks.clone()).await,
+            let written = match self.check_ledger().await {
+                Ok(()) => {
+                    refusals += 1;
+                    self.objects.brief().put(&name, chunks.clone()).await
+                }
                 Err(missing @ Error::Invalid(_)) => return Err(missing),
-                Err(error) => Err(error),
+                Err(error) => {
+                    refusals = 0;
+                    Err(error)
+                }
             };
             let Err(error) = written else { return Ok(()) };
+            if lock(&self.tenure.room).is_due(refusals, self.sweep_period()) {
+                return Err(error);
+            }
             pause_after(&self.member, error).await;
         }
+    }
+
+    /// `Invalid` if the destination lacks the current ledger, as after a mount. That destination may
+    /// hold the real history, which this one must not replace.
+    async fn check_ledger(&self) -> Result<()> {
+        let name = self.ledger.id.ledger();
+        let mut read = self.objects.brief().read(&name, 0..1).await;
+        if let Err(Error::Invalid(_)) = read {
+            read = self.objects.read(&name, 0..1).await;
+        }
+        let Err(Error::Invalid(reason)) = read else { return read.map(drop) };
+        if !self.objects.ledgers().await?.contains(&self.ledger.id) {
+            return Err(Error::Invalid(reason));
+        }
+        // It is only unreadable, and the repair writes a new one.
+        lock(&self.member.damage).get_or_insert(Damage { reason, ..Damage::default() });
+        Ok(())
     }
 
     /// Ends the current chapter, and forgets what has expired at `cutoff`.
@@ -281,10 +336,11 @@ impl Archiver {
         let contents = std::mem::take(&mut self.contents);
         if !contents.places.is_empty() {
             self.put(next.contents(), vec![format::frame(&contents)]).await?;
-            self.ledger.chapters.push(Chapter { id, next, segments });
+            let until = Some(self.ledger.time);
+            self.ledger.chapters.push(Chapter { id, next, segments, until });
         }
         cutoff.into_iter().for_each(|cutoff| self.ledger.expire(cutoff));
-        let ledger = Ledger { id: next, ..self.ledger.clone() };
+        let ledger = Ledger { id: next, sole_addr: self.sole_addr(), ..self.ledger.clone() };
         self.put(next.ledger(), vec![format::frame(&ledger)]).await?;
         self.ledger = ledger;
         Ok(())
@@ -307,11 +363,13 @@ impl Archiver {
             let advice = "can be restored only by index: fix the clocks, run `raftctl reset-time`, and write to it";
             format!("{} has the future time {}, and {advice}", group.title(), Point::at(time))
         });
-        let alarm = alarm.or_else(|| self.retention.failure.clone()).or(ahead).unwrap_or_default();
+        let failure = self.retention.failure.clone().or_else(|| self.reread.failure());
+        let unfit_store = self.answers.values().find_map(|answer| answer.unfit_store.clone());
+        let alarm = alarm.or(failure).or(ahead).unwrap_or_default();
         let latest = latest.map_or(0, |(time, _)| time);
         let (chapter, newest, written) = (self.ledger.id, self.ledger.newest(), self.written);
         let clock = if self.answers.is_empty() { 0 } else { clock };
-        Notice { chapter, newest, written, cause, alarm, clock, latest }
+        Notice { chapter, newest, written, cause, alarm, clock, latest, unfit_store }
     }
 }
 

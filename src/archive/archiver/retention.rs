@@ -2,7 +2,7 @@
 //!
 //! Invariants (R55):
 //! - An object is deleted only if its name is one of ours, in the folder of this cluster, and the
-//!   written ledger does not need it.
+//!   written ledger needs it for no kept time.
 //! - Nothing expires under a reader that takes less than a day, or by the clock of one member alone.
 
 use std::collections::BTreeSet;
@@ -12,11 +12,11 @@ use std::time::Duration;
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 use tokio::time::Instant;
 
-use super::Archiver;
+use super::{Archiver, copies, reserve};
 use crate::archive::destination::directory::object_of;
 use crate::archive::destination::{CONCURRENCY, Objects};
 use crate::archive::format::{
-    BASES, Base, CONTENTS, Damage, Group, Id, LEDGERS, Ledger, SEGMENTS, reason,
+    BASES, Base, CONTENTS, Chapter, Damage, Group, Id, LEDGERS, Ledger, SEGMENTS, reason,
 };
 use crate::archive::member::Task;
 use crate::archive::point::millis;
@@ -29,10 +29,13 @@ const PERIOD: Duration = Duration::from_secs(15 * 60);
 const READ_TIME: Duration = Duration::from_secs(24 * 3600);
 /// The older of these ledgers stands in if the newer one is damaged.
 const KEPT_LEDGERS: usize = 2;
+/// A sweep lists the segments of this many chapters, and the next sweep those of the following ones.
+const LISTED_CHAPTERS: usize = 8;
 
 #[derive(Default)]
 pub(super) struct Retention {
     last: Option<Instant>,
+    sweeps: usize,
     /// The cutoff of the ledger that was just written.
     due: Option<u64>,
     /// The lock only makes the archiver `Sync`.
@@ -43,23 +46,46 @@ pub(super) struct Retention {
 }
 
 impl Archiver {
+    pub(super) fn sweep_period(&self) -> Duration {
+        PERIOD.min(self.member.archive.keep / 8)
+    }
+
     /// If a sweep is due, the time before which history expires.
     pub(super) fn cutoff(&mut self) -> Option<u64> {
-        let (retention, keep) = (&mut self.retention, self.member.archive.keep);
-        retention.readers.retain(|node| self.silent.contains_key(node));
-        retention.readers.extend(self.answers.iter().filter(|(_, a)| a.is_reading).map(|(n, _)| n));
-        let is_due = retention.last.is_none_or(|last| last.elapsed() >= PERIOD.min(keep / 8));
-        let has_quorum = self.answers.len() > self.silent.len();
-        if !is_due || !has_quorum || lock(&retention.running).is_some() {
+        let cutoff = self.agreed_cutoff()?;
+        let is_due = self.retention.last.is_none_or(|last| last.elapsed() >= self.sweep_period());
+        if !is_due || lock(&self.retention.running).is_some() {
+            return None;
+        }
+        self.retention.last = Some(Instant::now());
+        self.retention.due = Some(cutoff);
+        Some(cutoff)
+    }
+
+    /// The time before which history has expired by the last answers, if those are of a quorum.
+    pub(super) fn agreed_cutoff(&mut self) -> Option<u64> {
+        let readers = &mut self.retention.readers;
+        readers.retain(|node| self.silent.contains_key(node));
+        readers.extend(self.answers.iter().filter(|(_, a)| a.is_reading).map(|(node, _)| node));
+        if self.answers.len() <= self.silent.len() {
             return None;
         }
         let clock = self.answers.values().map(|answer| answer.clock).min()?;
-        let keep = if retention.readers.is_empty() { keep } else { keep.saturating_add(READ_TIME) };
+        let keep = self.member.archive.keep;
+        let keep = if readers.is_empty() { keep } else { keep.saturating_add(READ_TIME) };
         // A base that is being taken needs the chapters since its order.
-        let cutoff =
-            self.orders.ids().map(|id| id.time).fold(clock.saturating_sub(millis(keep)), u64::min);
-        (retention.last, retention.due) = (Some(Instant::now()), Some(cutoff));
-        Some(cutoff)
+        Some(self.orders.ids().map(|id| id.time).fold(clock.saturating_sub(millis(keep)), u64::min))
+    }
+
+    pub(super) fn plan_sweep(&mut self, cutoff: u64) -> Sweep {
+        self.retention.sweeps += 1;
+        Sweep {
+            objects: self.objects.clone(),
+            ledger: self.ledger.clone(),
+            bases: self.ledger.bases().map(|base| base.id).chain(self.orders.ids()).collect(),
+            cutoff,
+            number: self.retention.sweeps - 1,
+        }
     }
 
     /// Orders a base for each group whose newest state needs a damaged object.
@@ -77,9 +103,7 @@ impl Archiver {
     /// Begins a sweep that is due, or takes its result. Leadership must just have been confirmed.
     pub(super) async fn sweep(&mut self) -> Result<()> {
         if let Some(cutoff) = self.retention.due.take() {
-            let (objects, ledger) = (self.objects.clone(), self.ledger.clone());
-            let bases = ledger.bases().map(|base| base.id).chain(self.orders.ids()).collect();
-            let sweep = Sweep { objects, ledger, bases, cutoff };
+            let sweep = self.plan_sweep(cutoff);
             *lock(&self.retention.running) = Some(self.member.spawn(sweep.run().boxed())?);
         }
         let ended = lock(&self.retention.running).as_mut().and_then(FutureExt::now_or_never);
@@ -90,7 +114,7 @@ impl Archiver {
             Ok(Some(damage)) => self.repair(damage).await?,
             Err(error) => {
                 // The next attempt comes sooner, so that the alarm does not outlast its cause.
-                let period = PERIOD.min(self.member.archive.keep / 8);
+                let period = self.sweep_period();
                 self.retention.last = Instant::now().checked_sub(period - period / 30);
                 self.retention.failure = Some(format!("retention has failed: {}", reason(error)));
             }
@@ -99,21 +123,42 @@ impl Archiver {
     }
 }
 
-struct Sweep {
+pub(super) struct Sweep {
     objects: Objects,
     ledger: Ledger,
     /// Those in the ledger, and those that are being taken.
     bases: BTreeSet<Id>,
     cutoff: u64,
+    /// How many this archiver has made before.
+    number: usize,
 }
 
 impl Sweep {
     async fn run(self) -> Result<Option<Damage>> {
-        let Self { objects, ledger, bases, .. } = &self;
+        let damage = self.delete().await?;
+        if damage.is_some() {
+            return Ok(damage);
+        }
+        if !self.ledger.is_outdated(self.cutoff) {
+            // The archive works without it, and the next sweep tries again.
+            drop(reserve::fill(&self.objects, &self.ledger).await);
+        } else if self.ledger.groups.values().any(|g| g.deleted.is_none() && !g.has_base()) {
+            reserve::release(&self.objects).await?;
+        }
+        Ok(None)
+    }
+
+    /// Deletes no history if it finds damage.
+    pub(super) async fn delete(&self) -> Result<Option<Damage>> {
+        let Self { objects, ledger, bases, .. } = self;
         let ledgers = objects.ledgers().await?;
-        if ledgers.last().is_some_and(|last| last.term > ledger.id.term) {
-            let reason = "a copy of this cluster writes to the same archive: give each its own";
-            return Err(Error::NotReady { reason: reason.to_owned() });
+        if let Some(last) = ledgers.last().filter(|last| last.term > ledger.id.term) {
+            return Err(copies::taken_over(last.term));
+        }
+        // Without this ledger, a restore needs what the older ones list.
+        match objects.record::<Ledger>(&ledger.id.ledger()).await {
+            Err(Error::Invalid(reason)) => return Ok(Some(Damage { reason, ..Damage::default() })),
+            read => drop(read?),
         }
         let (parts, contents) = (objects.list(BASES).await?, objects.list(CONTENTS).await?);
         let missing = self.find_missing(&parts, &contents).await?;
@@ -169,13 +214,16 @@ impl Sweep {
         let newest: Vec<&Base> = live.filter_map(Group::base).collect();
         let first = newest.iter().map(|base| base.chapter).filter(|number| *number > 0).min();
         let (mut broken, mut example) = (0, None);
-        for chapter in &self.ledger.chapters {
-            if first.is_none_or(|first| chapter.id.number < first) {
-                continue;
+        let is_needed = |chapter: &&Chapter| first.is_some_and(|first| chapter.id.number >= first);
+        let needed = Vec::from_iter(self.ledger.chapters.iter().filter(is_needed));
+        let turn = self.number % needed.len().div_ceil(LISTED_CHAPTERS).max(1);
+        for (place, chapter) in needed.into_iter().enumerate() {
+            let mut segment = None;
+            if place / LISTED_CHAPTERS == turn {
+                let found = self.objects.list(&chapter.id.segments()).await?;
+                let mut names = (0..chapter.segments).map(|n| chapter.id.segment(n));
+                segment = names.find(|name| lacks(&found, name));
             }
-            let found = self.objects.list(&chapter.id.segments()).await?;
-            let segment =
-                (0..chapter.segments).map(|n| chapter.id.segment(n)).find(|s| lacks(&found, s));
             if let Some(name) =
                 segment.or(Some(chapter.next.contents()).filter(|c| lacks(contents, c)))
             {

@@ -65,7 +65,7 @@ async fn run(history: &History, task: ArchiveTask) -> Result<String> {
         json(&(Vec::from_iter(values.iter().map(ToString::to_string)).join("\n"), values))
     }
     Ok(match task {
-        ArchiveTask::Ranges => many(&history.ranges().await?),
+        ArchiveTask::Ranges => json(&history.outline().await?),
         ArchiveTask::Commands(around, count) => {
             many(&history.commands(around.parse()?, count as usize).await?)
         }

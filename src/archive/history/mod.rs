@@ -5,6 +5,7 @@
 mod chain;
 pub(super) mod commands;
 mod fetch;
+pub(super) mod gaps;
 mod listing;
 pub(super) mod past;
 pub(super) mod rehearse;
@@ -158,11 +159,12 @@ impl History {
     pub async fn verify(&self) -> Result<Verified> {
         self.run(|reading| async move {
             let Reading { objects, current, cluster, .. } = &reading;
-            let (found, damage) =
+            let (mut found, damage) =
                 verify::run(objects, current, cluster, &|text| reading.report(text)).await?;
             if !found.problems.is_empty() {
                 reading.report_damage(damage)?;
             }
+            found.problems.extend(reading.member.unfit_store());
             Ok(found)
         })
         .await

@@ -18,7 +18,7 @@ fn maybe_as_text<S: Serializer>(point: &Option<Point>, serializer: S) -> Result<
     point.map(|point| point.to_string()).serialize(serializer)
 }
 
-fn heading(group: Option<&String>) -> String {
+pub(super) fn heading(group: Option<&String>) -> String {
     group.map(|name| format!("{}: ", name.escape_debug())).unwrap_or_default()
 }
 

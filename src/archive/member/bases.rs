@@ -6,7 +6,7 @@ use bytes::Bytes;
 use futures::FutureExt;
 
 use super::{Member, Task};
-use crate::archive::format::{Base, Id, Mark, Taken, reason};
+use crate::archive::format::{self, Base, Id, Mark, Taken, reason};
 use crate::base::lock::lock;
 use crate::error::{Error, Result, StorageError};
 use crate::mailbox::Mailbox;
@@ -65,6 +65,8 @@ impl Member {
                 }
                 other => other,
             })?;
+            // A restore through this node begins with a list.
+            self.objects()?.brief().ledgers().await?;
             *lock(&self.shared_in) = chapter;
         }
         Ok(())
@@ -89,7 +91,16 @@ impl Member {
             if chunks.is_empty() {
                 break;
             }
-            objects.put(&id.part(parts.len(), crc32), chunks).await?;
+            let name = id.part(parts.len(), crc32);
+            objects.put(&name, chunks).await?;
+            // A destination may accept what it never returns, as cold storage does (R59).
+            if parts.is_empty() {
+                format::check(
+                    &objects.path(&name),
+                    &objects.read(&name, 0..u64::MAX).await?,
+                    crc32,
+                )?;
+            }
             parts.push(crc32);
         }
         replica.group.check_sound()?;

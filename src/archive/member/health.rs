@@ -52,6 +52,7 @@ impl Member {
             );
             loop {
                 let problem = self.problem(root, began.elapsed()).or_else(|| lock(&own).clone());
+                let problem = problem.or_else(|| self.unfit_store());
                 until.set(root.restorable_until.load(Relaxed) as f64 / 1000.0);
                 backlog.set(lock(&self.tails).bytes as f64);
                 fails.set(u8::from(problem.is_some()));

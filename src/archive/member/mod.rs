@@ -132,13 +132,26 @@ impl Member {
         if request.cluster != self.cluster()? || request.to != identity.node_id {
             return Err(wrong_receiver());
         }
-        match request.kind.ok_or_else(crate::admin::remote::unknown)? {
-            Kind::Poll(poll) => Ok(Answer { run: identity.boot, ..self.poll(poll)? }),
+        let answer = match request.kind.ok_or_else(crate::admin::remote::unknown)? {
+            Kind::Poll(poll) => self.poll(poll)?,
             Kind::Fetch(fetch) => {
                 let limit = MAX_FETCH.min(root.group.config.message_size() / 2);
-                Ok(Answer { fetched: self.fetch(fetch, limit as usize), ..Answer::default() })
+                Answer { fetched: self.fetch(fetch, limit as usize), ..Answer::default() }
             }
-        }
+        };
+        Ok(Answer {
+            run: identity.boot,
+            clock: now(),
+            is_reading: Arc::strong_count(&self.readers) > 1,
+            polled_in: self.notice.borrow().chapter.term,
+            ..answer
+        })
+    }
+
+    /// Names a Store of this cluster that would refuse a restore (R59).
+    pub(super) fn unfit_store(&self) -> Option<String> {
+        let own = lock(&self.tails).unfit_store();
+        own.or_else(|| self.notice.borrow().unfit_store.clone())
     }
 
     fn poll(self: &Arc<Self>, poll: Poll) -> Result<Answer> {
@@ -154,6 +167,7 @@ impl Member {
         self.notice.send_replace(notice);
         let bases = self.follow_orders(&orders)?;
         let mut tails = lock(&self.tails);
+        let unfit_store = tails.unfit_store();
         tails.release(&archived);
         let offer = |group: &u64| Some((*group, tails.all.get(group)?.offer()));
         Ok(Answer {
@@ -161,10 +175,9 @@ impl Member {
             bases,
             damage: lock(&self.damage).clone(),
             differed,
-            clock: now(),
+            unfit_store,
             backlog: tails.bytes as u64,
             is_awaited: self.notice.receiver_count() > 0,
-            is_reading: Arc::strong_count(&self.readers) > 1,
             ..Answer::default()
         })
     }

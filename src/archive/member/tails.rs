@@ -101,6 +101,8 @@ pub(in crate::archive) struct Tails {
     pub(super) all: BTreeMap<u64, Tail>,
     /// The groups with entries that are not known to be archived.
     pub(in crate::archive) pending: BTreeSet<u64>,
+    /// The groups whose Stores would refuse a restore.
+    unfit: BTreeSet<u64>,
     pub(super) bytes: usize,
     limit: usize,
 }
@@ -119,6 +121,33 @@ impl Tails {
         let tail = self.all.entry(replica.group_id).or_default();
         (tail.replica, tail.replayed, tail.program_id) =
             (Arc::downgrade(replica), replayed, program_id);
+        self.unfit.extend((!replica.takes_backups()).then_some(replica.group_id));
+    }
+
+    /// Names a running Store that would refuse a restore. Some show that only with their first
+    /// command, so call it before entries are released.
+    pub(super) fn unfit_store(&mut self) -> Option<String> {
+        let unfit = |group: &u64| {
+            let replica = self.all.get(group)?.replica.upgrade()?;
+            let is_unfit =
+                !replica.takes_backups() && replica.status.borrow().role != Role::Stopped;
+            is_unfit.then_some(replica)
+        };
+        self.unfit.extend(self.pending.iter().filter(|group| unfit(group).is_some()));
+        let replica = loop {
+            match unfit(self.unfit.first()?) {
+                Some(replica) => break replica,
+                None => self.unfit.pop_first(),
+            };
+        };
+        let owner = match replica.is_further() {
+            true => format!("the group {:?}", replica.name.to_string()),
+            false => format!("node {}", replica.status.borrow().id),
+        };
+        Some(format!(
+            "the Store of {owner} would refuse every restore: change the program as \
+             Store::restores_at_any_index describes. What is archived can then be restored"
+        ))
     }
 
     /// The replica has reached this mark. None if it, or an earlier one here, had done so before.

@@ -13,7 +13,7 @@ use crate::consensus::replica::outcomes;
 use crate::error::legacy::NO_SPACE_FOR_BACKUP;
 use crate::error::{Error, Result};
 use crate::runtime::driver::data_dir::blocking;
-use crate::runtime::driver::replica_handle::{KeyTracking, ReplicaHandle, wrong_receiver};
+use crate::runtime::driver::replica_handle::{ReplicaHandle, wrong_receiver};
 use crate::runtime::driver::staging::{Finished, LATE};
 use crate::runtime::host::Phase;
 use crate::storage::snapshot::dir::SnapshotDir;
@@ -63,11 +63,7 @@ pub(crate) async fn serve(group: &Arc<ReplicaHandle>, request: pb::Restore) -> R
     if let Step::Commit(number) = step {
         return commit(group, BackupId { membership, number }).await;
     }
-    // Check again whether the Store is durable: some durable Stores look like in-memory ones at
-    // startup, while they are still empty.
-    let has_turned = matches!(group.key_tracking, KeyTracking::Library(_))
-        && group.key_tracking.check().is_err();
-    if !group.staging.store_takes_it || has_turned {
+    if !group.takes_backups() {
         return refuse(
             "its Store does not support restoring a backup into a running cluster: see \
              Store::restores_at_any_index",

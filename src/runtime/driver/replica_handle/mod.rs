@@ -177,6 +177,13 @@ impl ReplicaHandle {
         (Arc::new(self), store)
     }
 
+    /// Whether its Store can restore a backup. Some durable Stores look like in-memory ones at
+    /// startup, while they are still empty.
+    pub(crate) fn takes_backups(&self) -> bool {
+        let was_in_memory = matches!(self.key_tracking, KeyTracking::Library(_));
+        self.staging.store_takes_it && (!was_in_memory || self.key_tracking.check().is_ok())
+    }
+
     /// Whether this is one of many groups, other than their catalogue.
     pub(crate) fn is_further(&self) -> bool {
         self.group_id != 0

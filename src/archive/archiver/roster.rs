@@ -1,0 +1,160 @@
+//! Notes when groups are created and deleted, also while the archiver waits for the destination.
+//!
+//! Invariant (R59): the history of a group reaches its deletion only if a node that has led it has
+//! answered after the deletion, and all that was offered is archived. Otherwise it ends in a gap.
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::sync::Mutex;
+use std::time::Duration;
+
+use tokio::time::sleep;
+
+use super::{Archiver, MAX_PAUSE};
+use crate::archive::format::{Ledger, Segment};
+use crate::archive::member::Member;
+use crate::base::lock::lock;
+use crate::error::Result;
+use crate::mailbox::Mailbox;
+
+/// The pause after reading the groups, for each of them. It bounds the share of the processor.
+const PAUSE_PER_GROUP: Duration = Duration::from_micros(20);
+/// The most deleted groups that wait for a segment. Beyond it, their times are forgotten.
+const MAX_DELETED: usize = 100_000;
+
+#[derive(Clone)]
+struct Life {
+    name: String,
+    /// None if it is older than the roster.
+    created: Option<u64>,
+    deleted: Option<u64>,
+}
+
+/// The groups that this leader has seen.
+#[derive(Default)]
+pub(super) struct Roster {
+    revision: Option<u64>,
+    /// The last time at which that revision is known to have been current.
+    seen: Option<u64>,
+    groups: BTreeMap<u64, Life>,
+}
+
+impl Roster {
+    /// Returns the revision. Leadership must have been confirmed, so that the groups are current.
+    fn update(&mut self, member: &Member) -> Result<u64> {
+        let now = member.clock();
+        let created = self.seen.replace(now);
+        let revision = member.program.revision()?;
+        if self.revision.replace(revision) == Some(revision) {
+            return Ok(revision);
+        }
+        let mut names = member.program.groups()?;
+        if self.groups.len() > names.len() + MAX_DELETED {
+            self.groups.retain(|_, life| life.deleted.is_none());
+        }
+        for (id, life) in &mut self.groups {
+            if names.remove(id).is_none() {
+                life.deleted.get_or_insert(now);
+            }
+        }
+        let new = names.into_iter().map(|(id, name)| (id, Life { name, created, deleted: None }));
+        self.groups.extend(new);
+        Ok(revision)
+    }
+
+    /// Forgets the deletions that this written ledger has.
+    pub(super) fn forget(&mut self, ledger: &Ledger) {
+        self.groups.retain(|id, _| ledger.groups.get(id).is_none_or(|g| g.deleted.is_none()));
+    }
+}
+
+/// Updates the roster after each change. It fails only when the node stops.
+pub(super) async fn watch(
+    roster: &Mutex<Roster>,
+    member: &Member,
+    root: &Mailbox,
+) -> Result<Infallible> {
+    while root.read_index().await.is_err() {
+        sleep(MAX_PAUSE).await;
+    }
+    loop {
+        let revision = lock(roster).update(member)?;
+        let count = lock(roster).groups.len();
+        sleep(PAUSE_PER_GROUP * count as u32).await;
+        if member.program.revision()? == revision {
+            member.program.changed(revision).await?;
+            lock(roster).seen = Some(member.clock());
+        }
+    }
+}
+
+/// What the ledger lacks of the roster, as that was before the last poll.
+#[derive(Default)]
+pub(super) struct Changes {
+    revision: Option<u64>,
+    created: BTreeMap<u64, Life>,
+    /// Each with its time, if that is known.
+    pub(super) deleted: BTreeMap<u64, Option<u64>>,
+}
+
+impl Changes {
+    /// A new group cannot be restored until it has a base.
+    pub(super) fn are_urgent(&self) -> bool {
+        !self.created.is_empty()
+    }
+}
+
+impl Archiver {
+    pub(super) fn list_groups(&mut self) -> Result<()> {
+        let mut roster = lock(&self.tenure.roster);
+        let revision = Some(roster.update(&self.member)?);
+        if revision == self.changes.revision {
+            return Ok(());
+        }
+        roster.forget(&self.ledger);
+        self.changes = Changes { revision, ..Changes::default() };
+        for (id, life) in &roster.groups {
+            if !self.ledger.groups.contains_key(id) {
+                self.changes.created.insert(*id, life.clone());
+            }
+            if life.deleted.is_some() {
+                self.changes.deleted.insert(*id, life.deleted);
+            }
+        }
+        for (id, group) in &self.ledger.groups {
+            if group.deleted.is_none() && !roster.groups.contains_key(id) {
+                self.changes.deleted.insert(*id, None);
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds the new groups to the segment and to the ledger.
+    pub(super) fn accept_created(&mut self, segment: &mut Segment) {
+        for (id, life) in std::mem::take(&mut self.changes.created) {
+            segment.created.insert(id, life.name);
+            segment.created_at.extend(life.created.map(|time| (id, time.min(segment.time))));
+        }
+        self.ledger.create(segment);
+    }
+
+    /// The same for the deleted groups whose last entries are collected.
+    pub(super) fn accept_deleted(&mut self, segment: &mut Segment) {
+        for (id, seen) in self.changes.deleted.clone() {
+            let is_known = seen.is_some() && self.leaders.contains_key(&id);
+            if is_known && self.answers.keys().any(|node| self.want(*node, id).is_some()) {
+                continue;
+            }
+            let Some(group) = self.ledger.groups.get(&id) else { continue };
+            let is_whole = is_known && self.offers(id).all(|(_, o)| o.last <= group.last());
+            // It is gone at the time of this segment, which a flush returns.
+            let deleted = seen.unwrap_or(u64::MAX).min(segment.time).saturating_sub(1);
+            let alive = if is_whole { deleted } else { self.ledger.complete(id).min(deleted) };
+            segment.deleted.insert(id, alive);
+            segment.deleted_at.insert(id, deleted);
+            self.changes.deleted.remove(&id);
+            self.leaders.remove(&id);
+        }
+        self.ledger.delete(segment);
+    }
+}
