@@ -5,7 +5,7 @@ pub struct Proposal {
     /// Absent if a newer release has written the command.
     #[prost(
         oneof = "proposal::Command",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 40"
     )]
     pub command: ::core::option::Option<proposal::Command>,
 }
@@ -56,6 +56,9 @@ pub mod proposal {
         Refill(super::Refill),
         #[prost(message, tag = "18")]
         Leap(super::Leap),
+        /// This needs protocol version 5.
+        #[prost(message, tag = "40")]
+        Restore(super::RestoreStep),
     }
 }
 /// The members of group 0 as of a log index.
@@ -116,6 +119,50 @@ pub struct Refill {
     pub call: u64,
     #[prost(uint64, tag = "5")]
     pub term: u64,
+}
+/// Changes the record of the restore with this id (R60).
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RestoreStep {
+    #[prost(uint64, tag = "1")]
+    pub id: u64,
+    #[prost(oneof = "restore_step::Step", tags = "2, 3, 4, 5")]
+    pub step: ::core::option::Option<restore_step::Step>,
+}
+/// Nested message and enum types in `RestoreStep`.
+pub mod restore_step {
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Step {
+        #[prost(message, tag = "2")]
+        Begin(super::RestoreBegin),
+        /// The KIND/NAME of a group that is restored.
+        #[prost(string, tag = "3")]
+        Done(::prost::alloc::string::String),
+        #[prost(message, tag = "4")]
+        Stop(super::RestoreStop),
+        #[prost(bool, tag = "5")]
+        Abandon(bool),
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RestoreBegin {
+    /// The catalogue sets `id`, `total` and `last_group`.
+    #[prost(message, optional, tag = "1")]
+    pub record: ::core::option::Option<Restoring>,
+    /// The id of the unfinished restore that the proposer has seen, or 0.
+    #[prost(uint64, tag = "2")]
+    pub follows: u64,
+    /// The groups which that one has done stay done.
+    #[prost(bool, tag = "3")]
+    pub resumes: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RestoreStop {
+    /// The node whose work has ended; 0: the operator halts all.
+    #[prost(uint64, tag = "1")]
+    pub node: u64,
+    /// Empty if the node has done all its groups.
+    #[prost(string, tag = "2")]
+    pub cause: ::prost::alloc::string::String,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SetDuty {
@@ -308,6 +355,47 @@ pub struct State {
         ::prost::alloc::string::String,
         u32,
     >,
+    #[prost(message, optional, tag = "40")]
+    pub restoring: ::core::option::Option<Restoring>,
+}
+/// The last restore of many groups (R60).
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Restoring {
+    /// A random number. A resume takes a new one.
+    #[prost(uint64, tag = "1")]
+    pub id: u64,
+    /// The nodes that still work on it.
+    #[prost(uint64, repeated, tag = "2")]
+    pub nodes: ::prost::alloc::vec::Vec<u64>,
+    /// Numbers of groups. It has finished when none is left.
+    #[prost(uint64, tag = "3")]
+    pub total: u64,
+    #[prost(uint64, tag = "4")]
+    pub left: u64,
+    /// Each KIND/NAME that is restored, sorted.
+    #[prost(string, repeated, tag = "5")]
+    pub done: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Why no further group may begin.
+    #[prost(string, tag = "6")]
+    pub cause: ::prost::alloc::string::String,
+    /// `State.last_group` when it began.
+    #[prost(uint64, tag = "7")]
+    pub last_group: u64,
+    /// The point in the archive, or what identifies the backup.
+    #[prost(string, tag = "8")]
+    pub point: ::prost::alloc::string::String,
+    /// For a backup: the arguments of `raftctl restore`.
+    #[prost(string, tag = "9")]
+    pub arguments: ::prost::alloc::string::String,
+    /// These are as in `Plan` of src/archive/journal.rs.
+    #[prost(string, tag = "10")]
+    pub cluster: ::prost::alloc::string::String,
+    #[prost(bool, tag = "11")]
+    pub is_forced: bool,
+    #[prost(uint64, optional, tag = "12")]
+    pub undo_after: ::core::option::Option<u64>,
+    #[prost(uint64, optional, tag = "13")]
+    pub done_after: ::core::option::Option<u64>,
 }
 /// One data directory that is or was a member of group 0.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -568,6 +656,9 @@ pub struct Row {
     /// A `raftline.v1.Membership`.
     #[prost(bytes = "vec", tag = "18")]
     pub membership: ::prost::alloc::vec::Vec<u8>,
+    /// With `membership`: its Store lacks `Store::restores_at_any_index`.
+    #[prost(bool, tag = "40")]
+    pub refuses_backups: bool,
     /// It is not known to have caught up with a leader.
     #[prost(bool, tag = "60")]
     pub is_behind: bool,

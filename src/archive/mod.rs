@@ -8,6 +8,7 @@ mod archiver;
 pub(crate) mod destination;
 mod format;
 mod history;
+pub(crate) mod journal;
 mod ledger;
 mod member;
 mod point;

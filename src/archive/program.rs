@@ -3,9 +3,11 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use async_trait::async_trait;
 
+use super::journal::Journal;
 use crate::admin::restore::Incoming;
 use crate::base::tasks;
 use crate::error::{Error, Result};
@@ -55,6 +57,11 @@ pub(crate) trait Program: Send + Sync {
 
     /// Replaces the state of a group, or creates the group.
     async fn restore(&self, root: &Mailbox, name: &str, backup: Incoming) -> Result<()>;
+
+    /// With many groups, the record of their restore. Its calls have this timeout.
+    fn journal(&self, _timeout: Duration) -> Result<Option<Box<dyn Journal>>> {
+        Ok(None)
+    }
 }
 
 type Factory = dyn Fn(&Path) -> Result<Box<dyn Store>> + Send + Sync;

@@ -11,7 +11,7 @@ use prost::Message;
 use slog::warn;
 
 use super::format::{Entry, Mark, Request};
-use super::history::{commands, scratch};
+use super::history::{commands, former, scratch};
 use super::member::Member;
 use super::point::now;
 use super::program::Program;
@@ -110,7 +110,7 @@ impl Archiving for Member {
             if let Err(error) = scratch::remove_leftovers(&self).await {
                 warn!(root.group.logger, "cannot remove the files of an earlier replay"; "error" => %error);
             }
-            tokio::join!(biased; archiver::run(&self, &root, &begun), self.monitor(&root.group)).0
+            tokio::join!(biased; archiver::run(&self, &root, &begun), former::watch(&self, &root), self.monitor(&root.group)).0
         };
         tokio::select! {
             biased;

@@ -279,6 +279,7 @@ bugs! {
     LackIgnored "lack-ignored" "R51" Tenants(500), "a node gets replicas of a kind that it lacks";
     NeverRereads "never-rereads" "R59" Tenants(100), "the archiver never rereads what a restore needs";
     OriginUnchecked "origin-unchecked" "R52" Tenants(200), "a group is restored from the backup of another name";
+    HalfRestoreSilent "half-restore-silent" "R60" Tenants(200), "a restore of all groups stops halfway, and no node reports that";
     FullNodeChosen "full-node-chosen" "R45" Tenants(1000), "a new group gets a replica on a full disk";
 }
 

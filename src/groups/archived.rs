@@ -2,19 +2,27 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
+use std::time::Duration;
 
 use async_trait::async_trait;
 
 use super::factory::Replica;
 use super::kind::Untyped;
-use super::restore::Consent;
+use super::restore::check_replicas;
+use super::restoring::{Record, Run, is_done};
 use super::shared::GroupsState;
+use super::staged::Consent;
 use super::{Groups, names};
 use crate::admin::restore::Incoming;
 use crate::archive::Archive;
+use crate::archive::journal::{Journal, Plan, Recorded, Unfinished};
 use crate::archive::program::{DIRECTORY, Program, Site};
+use crate::base::internal::groups::{RestoreBegin, Restoring};
+use crate::base::zoo::{self, Bug};
+use crate::consensus::multi_raft::catalogue::Catalogue;
 use crate::error::{Error, Result};
 use crate::mailbox::Mailbox;
+use crate::runtime::driver::data_dir::random_number;
 use crate::store::Store;
 use crate::types::{NodeId, RaftId};
 
@@ -97,10 +105,89 @@ impl Program for ManyGroups {
     }
 
     async fn restore(&self, root: &Mailbox, name: &str, backup: Incoming) -> Result<()> {
-        let (shared, (kind, name)) = (self.shared()?, names::split(name)?);
-        let mut kind = Untyped::new(shared.clone(), kind, shared.kind(kind)?.check());
-        kind.timeout = root.timeout();
+        let (kind, name) = Untyped::of(&self.shared()?, name, root.timeout())?;
         let consent = Consent { foreign: true, drop_failed: false };
-        kind.restore(name, Box::new(|| Ok(backup)), consent).await.map(drop)
+        kind.restore_with(name, backup, consent).await.map(drop)
+    }
+
+    fn journal(&self, timeout: Duration) -> Result<Option<Box<dyn Journal>>> {
+        let shared = self.shared()?;
+        Ok(Some(Box::new(Record { root: shared.root.with_timeout(timeout), shared })))
+    }
+}
+
+#[async_trait]
+impl Journal for Record {
+    async fn check_replicas(&self, groups: &[String]) -> Result<()> {
+        check_replicas(&self.shared, &self.root, groups, false).await
+    }
+
+    async fn unfinished(&self) -> Result<Option<Unfinished>> {
+        let convert = |catalogue: &Catalogue, record: &Restoring| {
+            let Restoring { cluster, point, is_forced, undo_after, done_after, mut done, .. } =
+                record.clone();
+            let names = catalogue.entries().map(|entry| names::full(&entry.kind, &entry.name));
+            done.extend(names.filter(|name| is_done(catalogue, record, name)));
+            done.sort_unstable();
+            done.dedup();
+            Unfinished {
+                id: record.id,
+                plan: Plan { cluster, point, is_forced, undo_after, done_after },
+                is_running: self.is_running(record),
+                text: self.describe(record),
+                done,
+                last_group: record.last_group,
+            }
+        };
+        self.read(convert).await
+    }
+
+    async fn begin(
+        &self,
+        Plan { cluster, point, is_forced, undo_after, done_after }: Plan,
+        count: usize,
+        follows: u64,
+        resumes: bool,
+    ) -> Result<Option<Box<dyn Recorded>>> {
+        if !self.is_supported() || zoo::has(Bug::HalfRestoreSilent) {
+            return Ok(None);
+        }
+        let id = random_number()?.max(1);
+        let run = Run::new(self.clone(), id);
+        let record = Some(Restoring {
+            nodes: vec![self.shared.node()],
+            left: count as u64,
+            cluster,
+            point,
+            is_forced,
+            undo_after,
+            done_after,
+            ..Restoring::default()
+        });
+        Record::begin(self, id, RestoreBegin { record, follows, resumes }).await?;
+        Ok(Some(Box::new(run)))
+    }
+
+    async fn halt(&self, id: u64) -> Result<()> {
+        Record::halt(self, id).await
+    }
+
+    async fn abandon(&self) -> Result<()> {
+        Record::abandon(self).await
+    }
+}
+
+#[async_trait]
+impl Recorded for Run {
+    async fn confirm(&self) -> Result<()> {
+        Run::confirm(self).await
+    }
+
+    async fn done(&self, group: &str) -> Result<()> {
+        Run::done(self, group).await
+    }
+
+    async fn fail(&self, cause: &str) {
+        self.end(cause).await;
     }
 }

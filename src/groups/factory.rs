@@ -28,7 +28,7 @@ use crate::state::typed::{Handle, Machine, MessagePack, Queries, Queryable};
 use crate::store::cursor::Cursor;
 use crate::store::feed::ChangesError;
 use crate::store::feed::batch::Batch;
-use crate::store::idempotency::snapshot_check;
+use crate::store::idempotency::{check_backup, snapshot_check};
 use crate::store::{SnapshotCheck, Store};
 use crate::types::Incarnation;
 
@@ -128,6 +128,9 @@ pub(super) trait Opener: Send + Sync {
     /// `Store::check` of its Stores.
     fn check(&self) -> Check;
 
+    /// Checks a backup without opening a Store.
+    fn check_backup(&self) -> SnapshotCheck;
+
     /// Encodes the command of a client for the log.
     #[cfg(feature = "client")]
     fn transcode(&self, command: &[u8]) -> Result<remote::Encoded> {
@@ -171,6 +174,10 @@ impl<F: StoreFactory> Opener for Stores<F> {
         F::Store::check
     }
 
+    fn check_backup(&self) -> SnapshotCheck {
+        check_backup::<F::Store>
+    }
+
     fn may_keep_state(&self) -> bool {
         true
     }
@@ -196,6 +203,10 @@ impl<M, F> Typed<M, F> {
 impl<M: Queries, F: Fn(&str) -> M + Send + Sync> Opener for Typed<M, F> {
     fn check(&self) -> Check {
         Machine::<M>::check
+    }
+
+    fn check_backup(&self) -> SnapshotCheck {
+        check_backup::<Machine<M>>
     }
 
     #[cfg(feature = "client")]

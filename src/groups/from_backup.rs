@@ -78,13 +78,42 @@ impl Untyped {
     }
 
     pub(super) async fn create_with(&self, name: &str, backup: Backup) -> Result<Target> {
-        self.try_create(name, backup).await?.ok_or_else(|| {
-            Error::Invalid(format!(
-                "the group {:?} exists, and was not created from this backup: choose another \
-                 name, or replace its state with Kind::restore or `raftctl restore --replace`",
-                names::full(&self.name, name)
-            ))
-        })
+        self.try_create(name, backup).await?.ok_or_else(|| self.taken(name))
+    }
+
+    fn taken(&self, name: &str) -> Error {
+        Error::Invalid(format!(
+            "the group {:?} exists, and was not created from this backup: choose another name, or \
+             replace its state with Kind::restore or `raftctl restore --replace`",
+            names::full(&self.name, name)
+        ))
+    }
+
+    /// Fails if the name belongs to a group of another origin.
+    pub(super) async fn check_free(&self, name: &str, backup: &Backup) -> Result<()> {
+        let id = self.directory().find(name).await?;
+        let catalogue = self.shared.catalogue.read();
+        match id.and_then(|id| catalogue.group(id)) {
+            Some(entry) if entry.source != source_of(backup) => Err(self.taken(name)),
+            _ => Ok(()),
+        }
+    }
+
+    /// Has a Store of this kind restore the backup, in a draft that is never published. That has a
+    /// name of its own, because a factory may choose the files of a Store by it.
+    pub(super) async fn try_out(&self, backup: Backup) -> Result<()> {
+        let source = source_of(&backup);
+        let term = backup.meta.position.term;
+        let mut founding = Founding::begin(&self.shared.drafts, backup, term)?;
+        let name = format!("trial-{:016x}", founding.call);
+        let draft = Draft { founder: self.shared.node(), call: founding.call, source, term };
+        let id = self.directory().create(&name, 0, Some(draft)).await?;
+        let first = founding.position.index;
+        tokio::select! {
+            biased;
+            error = self.failure(id, &mut founding) => Err(error),
+            _ = self.restored(id, first) => Ok(()),
+        }
     }
 
     /// None if the name belongs to a group of another origin.

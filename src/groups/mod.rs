@@ -70,11 +70,13 @@ mod operations;
 mod recent;
 mod reconcile;
 mod restore;
+mod restoring;
 mod rollout;
 mod route;
 #[cfg(feature = "client")]
 pub(crate) mod served;
 mod shared;
+mod staged;
 mod stats;
 mod steering;
 mod survey;

@@ -5,7 +5,9 @@
 //! with the backup (`life::founder`).
 
 use std::io::Read;
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
 
 use futures::FutureExt;
 
@@ -14,6 +16,8 @@ use super::drafts::{Backup, Founding, unreadable};
 use super::group::{Group, Target};
 use super::kind::{Kind, Untyped, not_ready};
 use super::names;
+use super::shared::GroupsState;
+use super::staged::{Consent, Staged};
 use super::survey::{self, Question, Reports};
 use crate::admin::chunks::on_thread;
 use crate::admin::restore::Restore;
@@ -24,24 +28,20 @@ use crate::call::reply::clock::Time;
 use crate::consensus::multi_raft::catalogue::Catalogue;
 use crate::consensus::multi_raft::catalogue::records::{Command, Entry, Refill};
 use crate::consensus::multi_raft::node_of;
+use crate::consensus::multi_raft::pulses::Readiness;
 use crate::error::{Error, Result, StorageError};
-use crate::mailbox::Consistency;
+use crate::mailbox::{Consistency, Mailbox};
 use crate::offline::STREAM;
 use crate::storage::log::shared::ReplicaId;
 use crate::storage::snapshot::sequential::BackupReader;
+use crate::storage::vfs::Vfs;
 use crate::types::Membership;
 
 /// The Stores may take this many times as long to restore a backup as to receive and check it.
 const RESTORE_FACTOR: u32 = 4;
 
-/// What a restore may do that is refused by default.
-#[derive(Clone, Copy, Default)]
-pub(super) struct Consent {
-    /// The backup may be of another cluster or name.
-    pub(super) foreign: bool,
-    /// If no replica works, those that have failed are deleted.
-    pub(super) drop_failed: bool,
-}
+/// The most groups in one question to the nodes.
+const MAX_SURVEYED: usize = 256;
 
 impl<T> Kind<T> {
     /// Replaces the state of a group or a shard by a backup of it. **Every write since the backup is
@@ -98,6 +98,18 @@ impl<T> Kind<T> {
 }
 
 impl Untyped {
+    /// The kind and the name of `KIND/NAME`.
+    pub(super) fn of<'a>(
+        shared: &Arc<GroupsState>,
+        group: &'a str,
+        timeout: Duration,
+    ) -> Result<(Self, &'a str)> {
+        let (kind, name) = names::split(group)?;
+        let mut kind = Self::new(shared.clone(), kind, shared.kind(kind)?.check());
+        kind.timeout = timeout;
+        Ok((kind, name))
+    }
+
     async fn restore_file(&self, name: &str, path: &Path, foreign: bool) -> Result<Target> {
         let path = path.to_owned();
         let open = Box::new(move || BackupReader::open(&path).map(Backup::of));
@@ -109,37 +121,87 @@ impl Untyped {
         &self,
         name: &str,
         open: Box<dyn FnOnce() -> Result<Backup, StorageError> + Send>,
-        Consent { foreign, drop_failed }: Consent,
+        consent: Consent,
     ) -> Result<Target> {
         names::check_restored(name)?;
-        let (shared, root) = (&*self.shared, self.root());
         let backup = on_thread("read", open).await?.map_err(|e| unreadable(&e))?;
-        root.await_versions(GROUP_IDENTITY.max(backup.meta.membership.protocol), 0).await?;
-        if !foreign && !zoo::has(Bug::OriginUnchecked) {
-            root.check_origin(&backup, &names::full(&self.name, name))?;
+        self.restore_with(name, backup, consent).await
+    }
+
+    pub(super) async fn restore_with(
+        &self,
+        name: &str,
+        mut backup: Backup,
+        consent: Consent,
+    ) -> Result<Target> {
+        let mut found = self.examine(name, &backup, consent).await?;
+        if consent.drop_failed && matches!(found, Some((_, None))) {
+            // The failed replicas may have the only state that a Store can read (R60).
+            let staged = self.stage(backup).await?;
+            self.try_out(staged.read().await?).await?;
+            backup = staged.read().await?;
+            found = self.examine(name, &backup, consent).await?;
         }
-        let id = self.directory().find(name).await?;
-        let entry = id.and_then(|id| shared.catalogue.read().group(id).cloned());
-        let Some(entry) = entry else {
+        let Some((entry, members)) = found else {
             let raced = "another call has created the group meanwhile, and nothing was replaced: \
                          restore the backup again";
             return self.try_create(name, backup).await?.ok_or_else(|| not_ready(raced));
         };
-        let question =
-            Question { groups: vec![entry.id], lists_members: true, ..Question::default() };
         let target = self.target(entry.id, name).await;
-        let reports = survey::ask(shared, &question, self.timeout).await;
-        let members = members(&shared.catalogue.read(), &entry, &reports, drop_failed)?;
         match members {
-            Some(members) if members.protocol < GROUP_IDENTITY => {
-                return Err(not_ready(
-                    "the group has not changed to protocol version 4 yet: try again",
-                ));
-            }
             Some(members) => self.replace(&target, members, backup).await?,
             None => self.refill(&entry, backup).await?,
         }
         Ok(target)
+    }
+
+    /// Makes the checks of a restore, or without `replace` of a creation, and keeps the backup.
+    pub(super) async fn prepare(
+        &self,
+        name: &str,
+        backup: Backup,
+        replace: Option<Consent>,
+    ) -> Result<Arc<Staged>> {
+        names::check_restored(name)?;
+        let Some(consent) = replace else {
+            self.check_free(name, &backup).await?;
+            return self.stage(backup).await;
+        };
+        let found = self.examine(name, &backup, consent).await?;
+        let staged = self.stage(backup).await?;
+        if consent.drop_failed && matches!(found, Some((_, None))) {
+            self.try_out(staged.read().await?).await?;
+        }
+        Ok(staged)
+    }
+
+    async fn stage(&self, backup: Backup) -> Result<Arc<Staged>> {
+        let check = self.shared.kind(&self.name)?.check_backup();
+        let (vfs, folder) = self.shared.staging_folder().await?;
+        Staged::write(vfs, folder, self.shared.config.disk_reserve, backup, check).await
+    }
+
+    /// Checks the origin of a backup. Returns the group and its [`members`], if it exists.
+    async fn examine(
+        &self,
+        name: &str,
+        backup: &Backup,
+        Consent { foreign, drop_failed }: Consent,
+    ) -> Result<Option<(Entry, Option<Membership>)>> {
+        let shared = &*self.shared;
+        let root = self.root();
+        root.await_versions(GROUP_IDENTITY.max(backup.meta.membership.protocol), 0).await?;
+        if !foreign && !zoo::has(Bug::OriginUnchecked) {
+            root.check_origin(backup, &names::full(&self.name, name))?;
+        }
+        let id = self.directory().find(name).await?;
+        let entry = id.and_then(|id| shared.catalogue.read().group(id).cloned());
+        let Some(entry) = entry else { return Ok(None) };
+        let question =
+            Question { groups: vec![entry.id], lists_members: true, ..Question::default() };
+        let reports = survey::ask(shared, &question, self.timeout).await;
+        let members = members(&shared.catalogue.read(), &entry, &reports, drop_failed)?;
+        Ok(Some((entry, members)))
     }
 
     async fn replace(
@@ -197,6 +259,56 @@ impl Untyped {
     }
 }
 
+impl GroupsState {
+    pub(super) async fn staging_folder(&self) -> Result<(Arc<dyn Vfs>, PathBuf)> {
+        let vfs = self.settings.get().ok_or(Error::ShuttingDown)?.vfs.clone();
+        let dir = self.hub.attached().await.dir;
+        Ok((vfs.clone(), self.restores.folder(vfs, &dir).await?))
+    }
+}
+
+/// Fails unless every replica of those of these groups that exist can take a backup (R60).
+pub(super) async fn check_replicas(
+    shared: &GroupsState,
+    root: &Mailbox,
+    groups: &[String],
+    drop_failed: bool,
+) -> Result<()> {
+    root.await_versions(GROUP_IDENTITY, 0).await?;
+    root.read_index().await?;
+    let find = |group: &String| {
+        let (kind, name) = names::split(group).ok()?;
+        shared.catalogue.read().find(kind, name).filter(|entry| entry.is_visible()).cloned()
+    };
+    let entries: Vec<Entry> = groups.iter().filter_map(find).collect();
+    let mut failed = Vec::new();
+    for entries in entries.chunks(MAX_SURVEYED) {
+        let groups = entries.iter().map(|entry| entry.id).collect();
+        let question = Question { groups, lists_members: true, ..Question::default() };
+        let reports = survey::ask(shared, &question, root.timeout()).await;
+        let catalogue = shared.catalogue.read();
+        for entry in entries {
+            let is_full = |id: &_| shared.hub.readiness(node_of(*id)) == Some(Readiness::Full);
+            let full = entry.replicas.iter().copied().find(is_full);
+            let why = match (members(&catalogue, entry, &reports, drop_failed), full) {
+                (Err(Error::NotReady { reason }), _) => reason,
+                (Err(error), _) => return Err(error),
+                (Ok(_), Some(id)) => {
+                    format!("free disk space on node {}", catalogue.node_id_of(id))
+                }
+                (Ok(_), None) => continue,
+            };
+            failed.push((names::full(&entry.kind, &entry.name), why));
+        }
+    }
+    let Some((name, why)) = failed.first() else { return Ok(()) };
+    Err(not_ready(format!(
+        "{} of {} groups cannot be restored now, such as {name:?}: {why}. Nothing was replaced",
+        failed.len(),
+        groups.len()
+    )))
+}
+
 /// The newest membership that a replica knows. None if no replica has a state, or can get one.
 fn members(
     catalogue: &Catalogue,
@@ -214,6 +326,12 @@ fn members(
                  node, or `raftctl drain {node}`. If it is lost, `raftctl remove {node} --force`"
             )));
         };
+        if row.refuses_backups {
+            return Err(not_ready(format!(
+                "its Store on node {node} does not support restoring a backup into a running \
+                 cluster: see Store::restores_at_any_index"
+            )));
+        }
         // Its data may be intact, and it may run again. That of an earlier refill never had any.
         let is_unfilled = entry.replicas == [id] && entry.refill.is_some() && entry.awaits(id);
         failed = failed.or((row.has_failed && !is_unfilled).then_some(node));
@@ -226,8 +344,12 @@ fn members(
         return Err(not_ready(format!(
             "every replica needs the backup, and the one on node {node} has failed: `raftctl status \
              --group {group}` shows how to repair it. If all are beyond repair, `raftctl restore --replace \
-             --drop-failed` deletes them first"
+             --drop-failed` replaces them"
         )));
     }
-    Ok(known.into_iter().max_by_key(|members| members.index))
+    let newest = known.into_iter().max_by_key(|members| members.index);
+    if newest.as_ref().is_some_and(|members| members.protocol < GROUP_IDENTITY) {
+        return Err(not_ready("the group has not changed to protocol version 4 yet: try again"));
+    }
+    Ok(newest)
 }

@@ -15,6 +15,7 @@ use super::lookup::Notices;
 use super::names;
 use super::recent::Recent;
 use super::route::Route;
+use super::staged::Restores;
 use crate::admin::remote::transfer::Transfers;
 use crate::base::lock::lock;
 use crate::config::{Checks, Config};
@@ -81,6 +82,7 @@ pub(super) struct GroupsState {
     /// For each group that was called without a replica here.
     pub(super) routes: Mutex<BTreeMap<GroupId, Arc<Route>>>,
     pub(super) drafts: Drafts,
+    pub(super) restores: Restores,
     /// The kinds that the program has divided into shards, and into how many.
     pub(super) shard_counts: Mutex<BTreeSet<(Arc<str>, u32)>>,
     pub(super) conditions: Conditions,
@@ -121,6 +123,7 @@ impl GroupsState {
             shard_counts,
             routes,
             drafts,
+            restores: Restores::default(),
             conditions,
             surveyed: Recent::default(),
             transfers,

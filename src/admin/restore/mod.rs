@@ -49,6 +49,25 @@ fn unreadable(error: StorageError) -> Error {
     Error::Invalid(format!("the backup cannot be read: {error}"))
 }
 
+/// Repeats the restore of one of many groups while it has certainly replaced nothing, so that an
+/// election or a move does not stop the restore of all (R60).
+#[cfg(any(feature = "archive", feature = "groups"))]
+pub(crate) async fn with_retries<T, F: Future<Output = Result<T>>>(
+    config: &crate::config::Config,
+    attempt: impl Fn() -> F,
+) -> Result<T> {
+    /// The pauses before the retries, in election timeouts.
+    const PAUSES: [u32; 3] = [1, 2, 4];
+    for pause in PAUSES {
+        match attempt().await {
+            Err(error) if error.is_retryable() || matches!(error, Error::Membership(_)) => {}
+            ended => return ended,
+        }
+        tokio::time::sleep(config.election_timeout() * pause).await;
+    }
+    attempt().await
+}
+
 impl Mailbox {
     /// Replaces the state of every member by a [backup](Mailbox::backup) of this cluster. **Every
     /// write since the backup is undone.** The members stay. Returns the log index of the

@@ -9,6 +9,20 @@ use crate::status::Status;
 use crate::status::comparison::{Difference, LeftOut};
 use crate::types::{Index, NodeId};
 
+/// The last restore of many groups. All is 0 if there is none.
+#[derive(Debug, Default, Serialize)]
+#[cfg_attr(feature = "cli", derive(serde::Deserialize), serde(default))]
+pub struct LastRestore {
+    pub id: u64,
+    /// The point in the archive, or what identifies the backup.
+    pub source: String,
+    /// How many groups it has not done.
+    pub left: u64,
+    pub is_running: bool,
+    /// The text of its alarm.
+    pub text: String,
+}
+
 /// What `raftctl` and the status page show. `V` is a [`View`] and `S` a [`Summary`], or their JSON:
 /// a node passes on what it receives without reading it.
 #[derive(Debug, Serialize)]

@@ -85,6 +85,8 @@ commands! {
         /// Answers with [`PROGRESS`] and a text, or with [`RESULT`] and a chunk of that. The last
         /// answer is empty.
         Next(task: u64) = "next",
+        /// Cancels the task, unless it is a restore that has begun. Answers whether it goes on.
+        Leave(task: u64) = "leave",
     }
 
     /// A call of a history. Its result is a JSON array of a text and the value.
@@ -92,7 +94,32 @@ commands! {
         Ranges = "ranges",
         Commands(around: String, count: u32) = "commands",
         Restore(to: String) = "restore",
+        Resume = "resume",
+        Undo = "undo",
         Verify = "verify",
+        Rehearse(to: String) = "rehearse",
+    }
+
+    /// A command about a restore of many groups.
+    enum OnRestore {
+        /// Answers with [`LastRestore`](super::LastRestore).
+        Last = "last",
+        IsDone(group: Name) = "is-done",
+        /// Answers with the id for a restore, or with null if the cluster cannot record one yet.
+        NewId = "new-id",
+        /// Answers with the id of an upload, whose backup the node checks and keeps.
+        Stage(id: u64, replace: bool, foreign: bool, drop_failed: bool, group: Name) = "stage",
+        /// Keeps the backups from expiring.
+        Hold(id: u64) = "hold",
+        Discard(id: u64) = "discard",
+        /// Fails unless the node has this many backups, and the replicas of their groups run.
+        Confirm(id: u64, count: u64) = "confirm",
+        /// Records the restore, upon which these nodes restore their backups.
+        Begin(
+            id: u64, follows: u64, resumes: bool, count: u64, source: String, nodes: Vec<NodeId>,
+            arguments: Name
+        ) = "begin",
+        Abandon = "abandon",
     }
 
     /// A command for the node's own Raft, which with many groups is the catalogue. The answer to a
@@ -168,6 +195,7 @@ commands! {
         Restore(group: Name) = "restore",
         /// As `Restore`, and replaces the state of a group that exists.
         Replace(foreign: bool, drop_failed: bool, group: Name) = "replace",
+        Restoring(command: OnRestore) = "restoring",
         /// Answers with the nodes whose replicas start again.
         Retry(skip: Vec<Index>, group: Name) = "retry",
         /// An older raftctl would take the answer to `Action::State` for that of all groups.
@@ -201,7 +229,9 @@ impl Command {
     /// Whether it only shows the status, so that it needs no certificate.
     pub fn only_shows(&self) -> bool {
         use OnGroups::{CatchUp, Group, IsDeleted, Left, List, LongestLog, Newer, Plan, Summary};
+        use OnRestore::{IsDone, Last};
         matches!(self, Self::View | Self::Trouble | Self::Overview)
+            || matches!(self, Self::Groups(_, OnGroups::Restoring(Last | IsDone(_))))
             || matches!(self, Self::Groups(_, Summary | List(..) | Group(_) | Plan | Newer))
             || matches!(self, Self::Groups(_, LongestLog(_) | CatchUp | IsDeleted(_) | Left(_)))
             || matches!(self, Self::MayStop(..) | Self::Fitness(_))

@@ -11,10 +11,10 @@ mod commands;
 mod tests;
 
 pub use super::facts::{GroupStatus, NodeStatus, ReplicaState, ReplicaStatus, Selection};
-pub use answers::{Absent, Compared, Overview, Page, Replicas, Summary, View};
+pub use answers::{Absent, Compared, LastRestore, Overview, Page, Replicas, Summary, View};
 pub use commands::{
-    Action, ArchiveTask, Command, NOT_UNDERSTOOD, Name, OnArchive, OnGroups, OnState, PROGRESS,
-    RESULT,
+    Action, ArchiveTask, Command, NOT_UNDERSTOOD, Name, OnArchive, OnGroups, OnRestore, OnState,
+    PROGRESS, RESULT,
 };
 
 /// Quotes a name for a POSIX shell. Operators paste remedies, and a name may come from any client.

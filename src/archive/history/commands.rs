@@ -8,22 +8,27 @@ use bytes::Bytes;
 use serde::Serialize;
 use tokio::time::timeout;
 
+use super::unfinished::{Handover, Order};
 use super::{History, Source};
 use crate::admin::overview::json;
 use crate::admin::wire::{ArchiveTask, OnArchive, PROGRESS, RESULT};
 use crate::archive::member::Member;
 use crate::error::Result;
+use crate::status::alarm::Kind;
 use crate::storage::snapshot::CHUNK;
 
 /// A poll is answered with the progress after this time.
 const POLL: Duration = Duration::from_secs(1);
-/// A command is cancelled if raftctl does not poll for this long.
+/// A command is cancelled if raftctl does not poll for this long, except a restore that has begun.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(5);
+/// In place of a poll: raftctl was interrupted.
+const LEAVE: &[u8] = b"leave";
 
 pub(in crate::archive) async fn execute(member: &Member, command: OnArchive) -> Result<Bytes> {
     let root = member.root()?;
     let (history, task) = match command {
         OnArchive::Next(id) => return member.commands.exchange(id, Bytes::new()).await,
+        OnArchive::Leave(id) => return member.commands.exchange(id, LEAVE.into()).await,
         OnArchive::Begin(source, is_forced, task, group) => {
             let source = match &*source {
                 "own" => Source::Own,
@@ -35,8 +40,13 @@ pub(in crate::archive) async fn execute(member: &Member, command: OnArchive) -> 
         }
     };
     let id = member.commands.begin(&root, |mut polls| async move {
-        let (mut running, mut output) = (pin!(run(&history, task)), None);
-        while let Ok(Some((_, reply))) = timeout(IDLE_TIMEOUT, polls.recv()).await {
+        let handover = Handover::default();
+        let mut running = pin!(run(&history, task, handover.clone()));
+        let mut output = None;
+        while let Ok(Some((request, reply))) = timeout(IDLE_TIMEOUT, polls.recv()).await {
+            if request == LEAVE {
+                return drop(reply.send(Ok(json(&handover.leave()).into())));
+            }
             if output.is_none() {
                 output = match timeout(POLL, &mut running).await.ok().transpose() {
                     Ok(output) => output.map(Bytes::from),
@@ -48,28 +58,39 @@ pub(in crate::archive) async fn execute(member: &Member, command: OnArchive) -> 
                 Some(rest) if rest.is_empty() => return drop(reply.send(Ok(Bytes::new()))),
                 Some(rest) => [RESULT, &rest.split_to(rest.len().min(CHUNK))].concat(),
             };
-            if reply.send(Ok(answer.into())).is_err() {
-                return;
-            }
+            // An interrupted raftctl has dropped this poll, and still asks whether its restore goes on.
+            drop(reply.send(Ok(answer.into())));
         }
     })?;
     Ok(json(&id).into())
 }
 
 /// Returns a text and its facts, as a JSON array.
-async fn run(history: &History, task: ArchiveTask) -> Result<String> {
+async fn run(history: &History, task: ArchiveTask, handover: Handover) -> Result<String> {
     fn one(value: impl Display + Serialize) -> String {
         json(&(value.to_string(), value))
     }
     fn many(values: &[impl Display + Serialize]) -> String {
         json(&(Vec::from_iter(values.iter().map(ToString::to_string)).join("\n"), values))
     }
+    let former = history.mailbox.group.alarm(Kind::FormerHistory);
+    let note = former.filter(|_| matches!(history.source, Source::Own));
+    let note = note.map(|note| format!("\nNote: {note}.")).unwrap_or_default();
     Ok(match task {
-        ArchiveTask::Ranges => json(&history.outline().await?),
+        ArchiveTask::Ranges => {
+            let (text, ranges) = history.outline().await?;
+            json(&(text + &note, ranges))
+        }
         ArchiveTask::Commands(around, count) => {
             many(&history.commands(around.parse()?, count as usize).await?)
         }
-        ArchiveTask::Restore(to) => one(history.restore(to.parse()?).await?),
+        ArchiveTask::Restore(to) => {
+            let restored = history.attend(Order::Restore(to.parse()?), handover).await?;
+            json(&(format!("{restored}{note}"), restored))
+        }
+        ArchiveTask::Resume => one(history.attend(Order::Resume, handover).await?),
+        ArchiveTask::Undo => one(history.attend(Order::Undo, handover).await?),
+        ArchiveTask::Rehearse(to) => one(history.rehearse(to.parse()?).await?),
         ArchiveTask::Verify => one(history.verify().await?),
     })
 }

@@ -5,6 +5,7 @@
 mod chain;
 pub(super) mod commands;
 mod fetch;
+pub(super) mod former;
 pub(super) mod gaps;
 mod listing;
 pub(super) mod past;
@@ -15,6 +16,7 @@ mod restore;
 pub(super) mod scratch;
 mod spool;
 mod undo;
+mod unfinished;
 mod verify;
 
 use std::any::Any;
@@ -37,6 +39,7 @@ use crate::base::lock::lock;
 use crate::error::{Error, Result};
 use crate::mailbox::Mailbox;
 use reports::{ArchivedCommand, Range, Restored, Verified};
+use unfinished::{Handover, Order};
 
 /// The time until the archiver has learned of a caller, and has answered it.
 const POLLS: Duration = Duration::from_secs(2);
@@ -52,8 +55,8 @@ impl Mailbox {
 
 /// The history in an [`Archive`](super::Archive), through any node. Cheap to clone.
 ///
-/// Its calls take as long as they need, and end when their futures are dropped. They fail with
-/// `Invalid` if the node has no archive, the point cannot be restored, or an object is missing or
+/// Its calls take as long as they need, and all but a restore end when their futures are dropped.
+/// They fail with `Invalid` if the node has no archive, the point cannot be restored, or an object is missing or
 /// damaged, and with `NotReady` if the destination fails.
 #[derive(Clone, Debug)]
 pub struct History {
@@ -140,15 +143,15 @@ impl History {
     ///
     /// # Errors
     /// As every call of a [`History`], and as [`Mailbox::restore`]. Only after `Unknown` may a state
-    /// have been replaced.
+    /// have been replaced. If only some groups were, the health of every node reports that until
+    /// [`History::resume`], [`History::undo`] or [`History::abandon`].
+    ///
+    /// # Cancel safety
+    /// It first checks the replicas, and rebuilds every state. If the future is dropped before that
+    /// has ended, nothing is replaced. After that, the node finishes the restore.
     #[doc(alias = "rollback", alias = "undo")]
     pub async fn restore(&self, to: Point) -> Result<Restored> {
-        self.run(move |reading| async move { reading.with_fallback(|| reading.restore(to)).await })
-            .await
-            .map_err(|error| match error {
-                Error::ShuttingDown => Error::unknown("this node has stopped during the restore"),
-                other => other,
-            })
+        self.attend(Order::Restore(to), Handover::default()).await
     }
 
     /// Reads the whole history of the cluster, and checks its checksums and its continuity. If the
@@ -188,7 +191,7 @@ impl History {
         work: impl FnOnce(Reading) -> F + Send + 'static,
     ) -> Result<T> {
         let member = self.member().await?;
-        let begun = Reading::begin(self.clone(), member.clone()).boxed();
+        let begun = Reading::open(self.clone(), member.clone(), false).boxed();
         member.spawn(async move { work(begun.await?).await }.boxed())?.await
     }
 }
@@ -240,7 +243,8 @@ struct Reading {
 }
 
 impl Reading {
-    async fn begin(options: History, member: Arc<Member>) -> Result<Self> {
+    /// `with_data` keeps the commands of the last segments, so that they are read only once.
+    async fn open(options: History, member: Arc<Member>, with_data: bool) -> Result<Self> {
         "reading the archive".clone_into(&mut lock(&options.progress));
         let (_reader, own) = (member.readers.clone(), member.cluster()?);
         let cluster = match &options.source {
@@ -254,7 +258,11 @@ impl Reading {
         }
         let objects = member.archive.objects.of(&cluster);
         Ok(Self {
-            current: objects.load().await?,
+            current: if with_data {
+                objects.load_with_data().await?
+            } else {
+                objects.load().await?
+            },
             options,
             member,
             cluster,

@@ -129,6 +129,9 @@ pub struct Restored {
     pub undo: Option<Point>,
     /// Whether the archive already has the restored states. A large one takes longer.
     pub is_archived: bool,
+    /// Whether it has followed an unfinished restore, so that its undo covers further groups.
+    #[serde(skip)]
+    pub(super) is_sequel: bool,
 }
 
 /// A state that was restored.
@@ -179,7 +182,7 @@ impl fmt::Display for Restored {
                 heading(state.group.as_ref())
             )?;
         }
-        let only = self.states.first().filter(|_| self.states.len() == 1);
+        let only = self.states.first().filter(|_| self.states.len() == 1 && !self.is_sequel);
         let group = only
             .and_then(|state| state.group.as_deref())
             .map(|name| format!(" --group {}", quoted(name)));
@@ -225,7 +228,9 @@ fn an_undo_is_ruled_out_only_once_the_restore_is_archived() {
     for (undo, claim) in [(None, "no undo point"), (Some(Point::Undo(time)), "an undo leaves it")] {
         for is_archived in [false, true] {
             let states = vec![RestoredState { group: None, index: 1, time, undo: None }];
-            let text = Restored { states, left_out: Vec::new(), undo, is_archived }.to_string();
+            let text =
+                Restored { states, left_out: Vec::new(), undo, is_archived, is_sequel: false }
+                    .to_string();
             assert_eq!(text.contains(claim), is_archived, "{text}");
         }
     }

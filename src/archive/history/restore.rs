@@ -1,28 +1,32 @@
 //! Replaces the live state by a past one, which becomes an ordinary backup for that (R27).
 //!
-//! Invariant (R55): every object that any group needs is checked before the first one is replaced.
+//! Invariant (R55, R60): before the first group is replaced, every object is checked, every state has
+//! been rebuilt, and every replica has answered.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::time::Duration;
 
-use futures::{StreamExt, TryStreamExt, stream};
+use futures::{FutureExt, StreamExt, stream};
 use slog::info;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::Instant;
 
-use super::chain::{self, Chain};
+use super::chain::Chain;
 use super::reports::{Restored, RestoredState};
-use super::{Reading, flush, undo};
-use crate::admin::restore::{Body, Incoming};
-use crate::archive::format::reason;
+use super::{Reading, await_segment, flush, undo};
+use crate::admin::restore::{Body, Incoming, with_retries};
+use crate::archive::format::{Ledger, reason};
+use crate::archive::journal::{Journal, Plan, Recorded, Unfinished};
 use crate::archive::point::{Point, time_at};
+use crate::archive::reader::Current;
 use crate::base::internal::BackupLabel;
 use crate::base::lock::lock;
 use crate::error::{Error, Result};
 use crate::runtime::driver::applier::capture::write_snapshot;
 use crate::runtime::driver::data_dir::blocking;
+use crate::status::alarm::Kind;
 use crate::store::Store;
 use crate::types::Position;
 
@@ -33,110 +37,121 @@ const MAX_REPLACING: usize = 32;
 /// A backup of up to this many bytes waits in memory, so that the next group can be rebuilt.
 const SMALL_BACKUP: u64 = 512 << 10;
 
-/// The pieces of this many groups are listed in memory at a time.
-const BATCH: usize = 256;
-
 /// A long restore checks this often that it can still be undone.
 const UNDO_CHECK: Duration = Duration::from_secs(10);
 
 /// None if the restore of its group has not begun.
 type Outcome = Option<Result<RestoredState>>;
 
+/// What a restore is to do.
+#[derive(Clone, Copy)]
+pub(super) struct Job<'a> {
+    pub(super) point: Point,
+    /// The restore whose record it takes over.
+    pub(super) follows: Option<&'a Unfinished>,
+    /// Whether it skips the groups which that one has done.
+    pub(super) resumes: bool,
+}
+
+/// Takes the restore from its caller. Fails if that has left.
+type TakeOver<'a> = &'a (dyn Fn() -> Result<()> + Sync);
+
+/// What the groups of one restore share while they are replaced.
+struct Replacing<'a> {
+    chains: &'a [Chain<'a>],
+    take_over: TakeOver<'a>,
+    record: Option<Box<dyn Recorded>>,
+    /// The history of this node's cluster, and when it was last checked.
+    own: tokio::sync::Mutex<(Current, Instant)>,
+}
+
 impl Reading {
-    pub(super) async fn restore(&self, point: Point) -> Result<Restored> {
-        let (mut chains, mut left_out) = self.chains(point)?;
-        // For one group, the replay is that check.
-        if chains.len() > 1 {
-            left_out.extend(self.check_all(&chains).await?);
-            chains.retain(|chain| !left_out.contains(&*chain.group.name));
+    pub(super) async fn restore(&self, job: Job<'_>, take_over: TakeOver<'_>) -> Result<Restored> {
+        self.check_source(job.point).await?;
+        let (mut chains, mut left_out) = self.chains(job.point)?;
+        let mut own = Current::default();
+        if let Some(record) = job.follows.filter(|_| job.resumes) {
+            let done = self.done_by(record, &mut own).await?;
+            chains.retain(|chain| !done.contains(&chain.group.name));
+            left_out.retain(|name| !done.contains(*name));
         }
-        let before = self.prepare_undo(&chains).await?;
-        let (mut states, failure) = match split(&chains, self.restore_all(&chains).await) {
-            (states, Some((_, error))) if states.is_empty() && !error.outcome_unknown() => {
-                return Err(error);
-            }
-            some => some,
-        };
-        self.report("archiving the restored state");
-        let is_flushed = flush(&self.member, self.options.mailbox.timeout()).await.is_ok();
-        // States have been replaced, so an error only shows in the result.
-        let after = self.member.objects()?.load().await.ok();
-        let undo = after
-            .as_ref()
-            .and_then(|after| undo::find(&before, &after.ledger, &chains, &mut states));
-        if let Some((group, error)) = failure {
-            let undo = undo.map(|undo| format!(". To undo it, even after that, use {undo}"));
-            let done = (chains.len() > 1)
-                .then(|| format!(", after {} of {} groups", states.len(), chains.len()));
-            let (done, undo, why) =
-                (done.unwrap_or_default(), undo.unwrap_or_default(), reason(error));
-            return Err(Error::unknown(format!(
-                "the restore of {group} has failed{done}: {why}. Repeat the restore to {point}{undo}"
-            )));
+        // One state is replaced by one log entry, and needs no record.
+        let journal = self.member.program.journal(self.options.mailbox.timeout())?;
+        let journal = journal.as_deref().filter(|_| self.options.group.is_none());
+        self.check_replicas(journal, &chains).await?;
+        let chains = &self.check_all(chains, journal.is_some(), &mut left_out).boxed().await?;
+        self.prepare_undo(chains, &mut own).await?;
+        // The other checks may have taken hours.
+        self.check_replicas(journal, chains).await?;
+        let before = own.ledger.clone();
+        let mut record = None;
+        // A restore that leaves every group out must not clear the record of another.
+        if let Some(journal) = journal.filter(|_| job.resumes || !chains.is_empty()) {
+            take_over()?;
+            let plan = self.plan(job.point, &before);
+            let follows = job.follows.map_or(0, |record| record.id);
+            record = journal.begin(plan, chains.len(), follows, job.resumes).await?;
         }
-        let left_out = left_out.into_iter().map(str::to_owned).collect();
-        Ok(Restored { states, left_out, undo, is_archived: is_flushed && after.is_some() })
+        let replacing = Replacing { chains, take_over, record, own: (own, Instant::now()).into() };
+        let mut restored = self.replace(job, replacing, &before).boxed().await?;
+        restored.left_out.extend(left_out.into_iter().map(str::to_owned));
+        Ok(restored)
     }
 
-    async fn restore_all(&self, chains: &[Chain<'_>]) -> Vec<Outcome> {
-        let (count, has_failed, mut outcomes) = (chains.len(), &AtomicBool::new(false), Vec::new());
-        let (checked, turns) = (&Mutex::new(Instant::now()), &Semaphore::new(CONCURRENCY));
-        while outcomes.len() < count && !has_failed.load(SeqCst) {
-            let first = outcomes.len();
-            let batch = &match self.linked(&chains[first..]).await {
-                Ok(batch) => batch,
-                Err(error) => {
-                    outcomes.push(Some(Err(error)));
-                    break;
-                }
-            };
-            // After a failure no further group begins, and those that have begun are finished.
-            let restore = |number: usize| async move {
-                let turn = turns.acquire().await.ok()?;
-                (!has_failed.load(SeqCst)).then_some(())?;
-                let restored = self
-                    .restore_group(&batch[number], (first + number + 1, count), checked, turn)
-                    .await;
-                Some(restored.inspect_err(|_| has_failed.store(true, SeqCst)))
-            };
-            outcomes.extend(
-                stream::iter(0..batch.len())
-                    .map(restore)
-                    .buffered(MAX_REPLACING)
-                    .collect::<Vec<_>>()
-                    .await,
-            );
+    fn plan(&self, point: Point, own: &Ledger) -> Plan {
+        let is_forced = self.options.is_forced;
+        Plan {
+            cluster: self.cluster.clone(),
+            point: point.to_string(),
+            is_forced,
+            undo_after: Some(own.undo),
+            // An earlier restore that is archived late must not count as this one.
+            done_after: (!is_forced && own.lagging.is_empty()).then_some(own.undo),
         }
-        outcomes
     }
 
-    /// The first batch of these chains, with their pieces.
-    async fn linked<'a>(&self, chains: &[Chain<'a>]) -> Result<Vec<Chain<'a>>> {
-        let mut batch = chains[..chains.len().min(BATCH)].to_vec();
-        chain::link(self, &mut batch).await?;
-        Ok(batch)
+    /// The archive also knows the groups that were replaced just before a crash.
+    async fn done_by(&self, record: &Unfinished, own: &mut Current) -> Result<BTreeSet<String>> {
+        let mut done = BTreeSet::from_iter(record.done.iter().cloned());
+        if let Some(after) = record.plan.done_after {
+            drop(await_segment(&self.member, self.options.mailbox.timeout()).await);
+            self.reload(own).await?;
+            let groups = own.ledger.groups.values();
+            let replaced = groups.filter(|group| undo::first_after(group, after).is_some());
+            done.extend(replaced.map(|group| group.name.clone()));
+        }
+        Ok(done)
     }
 
-    /// Returns the names of the groups that a forced restore leaves out.
-    async fn check_all<'a>(&self, chains: &[Chain<'a>]) -> Result<Vec<&'a str>> {
-        let (count, known, mut failed) = (chains.len(), lock(&self.damaged).len(), BTreeMap::new());
-        for first in (0..count).step_by(BATCH) {
-            let batch = self.linked(&chains[first..]).await?;
-            let check = |number: usize| self.check(&batch[number]);
-            let mut checks =
-                stream::iter(0..batch.len()).map(check).buffered(CONCURRENCY).enumerate();
-            while let Some((number, checked)) = checks.next().await {
-                self.report(format_args!("checking group {} of {count}", first + number + 1));
-                match checked {
-                    Err(Error::Invalid(why)) => _ = failed.insert(&*batch[number].group.name, why),
-                    other => other?,
-                }
-            }
+    async fn check_replicas(
+        &self,
+        journal: Option<&dyn Journal>,
+        chains: &[Chain<'_>],
+    ) -> Result<()> {
+        let Some(journal) = journal else { return Ok(()) };
+        self.report("checking the replicas");
+        let groups = Vec::from_iter(chains.iter().map(|chain| chain.group.name.clone()));
+        journal.check_replicas(&groups).await
+    }
+
+    /// Returns the chains that can be restored. A forced restore of all groups leaves the others out.
+    async fn check_all<'a>(
+        &'a self,
+        chains: Vec<Chain<'a>>,
+        is_all: bool,
+        left_out: &mut BTreeSet<&'a str>,
+    ) -> Result<Vec<Chain<'a>>> {
+        let count = chains.len();
+        let (mut chains, mut failed) = self.fetch(chains).await?;
+        if is_all {
+            failed.extend(self.try_replays(&chains).await?);
+            chains.retain(|chain| !failed.contains_key(&*chain.group.name));
         }
-        // An older base may still stand in for one that has just failed.
-        let goes_on = self.options.is_forced && lock(&self.damaged).len() == known;
-        match failed.first_key_value().filter(|_| !goes_on) {
-            None => Ok(failed.into_keys().collect()),
+        left_out.extend(failed.keys().copied());
+        match failed.first_key_value() {
+            None => Ok(chains),
+            Some((_, why)) if !is_all => Err(Error::Invalid(why.clone())),
+            Some(_) if self.options.is_forced => Ok(chains),
             Some((name, why)) => Err(Error::Invalid(format!(
                 "{} of {count} groups cannot be restored, such as {name:?}: {why}. Nothing was \
                  replaced. To restore the others, use --force, or History::force",
@@ -145,21 +160,104 @@ impl Reading {
         }
     }
 
-    async fn check(&self, chain: &Chain<'_>) -> Result<()> {
-        self.check_fit(chain)?;
-        for number in 0..chain.base.parts.len() {
-            self.part(chain.base, number).await?;
+    /// Returns why each replay fails that does. It keeps no state, because all may not fit here.
+    async fn try_replays<'a>(&self, chains: &[Chain<'a>]) -> Result<BTreeMap<&'a str, String>> {
+        let count = chains.len();
+        let replay = |number: usize| self.replay(&chains[number]).map(|state| state.map(drop));
+        let mut replays = stream::iter(0..count).map(replay).buffered(CONCURRENCY).enumerate();
+        let mut failed = BTreeMap::new();
+        while let Some((number, replayed)) = replays.next().await {
+            self.report(format_args!("checking group {} of {count}", number + 1));
+            match replayed {
+                Err(Error::Invalid(why)) => _ = failed.insert(&*chains[number].group.name, why),
+                other => other?,
+            }
         }
-        chain.entries(self).map_ok(drop).try_collect().await
+        Ok(failed)
+    }
+
+    async fn replace(&self, job: Job<'_>, all: Replacing<'_>, before: &Ledger) -> Result<Restored> {
+        let chains = all.chains;
+        let (mut states, failure) = split(chains, self.restore_all(&all).await);
+        let cause = match failure {
+            Some((_, error))
+                if all.record.is_none() && states.is_empty() && !error.outcome_unknown() =>
+            {
+                return Err(error);
+            }
+            failure => failure.map(|(group, e)| format!("{group} has failed: {}", reason(e))),
+        };
+        let done = format!("after {} of {} groups", states.len(), chains.len());
+        if let Some((record, cause)) = all.record.as_ref().zip(cause.as_ref()) {
+            record.fail(cause).await;
+            return Err(Error::unknown(format!(
+                "the restore has stopped {done}, because {cause}. Continue with `raftctl restore \
+                 --resume` or `--undo`, or with History::resume or History::undo"
+            )));
+        }
+        self.report("archiving the restored state");
+        let is_flushed = flush(&self.member, self.options.mailbox.timeout()).await.is_ok();
+        // States have been replaced, so an error only shows in the result.
+        let (mut own, _) = all.own.into_inner();
+        let is_archived = self.reload(&mut own).await.is_ok() && is_flushed;
+        let undo = undo::find(before, &own.ledger, chains, &mut states);
+        let first = job.follows.and_then(|record| record.plan.undo_after);
+        let undo = first.and_then(|after| undo::point_after(&own.ledger, after)).or(undo);
+        if let Some(cause) = cause {
+            let undo = undo.map(|undo| format!(". To undo it, even after that, use {undo}"));
+            let done = if chains.len() > 1 { format!(", {done}") } else { String::new() };
+            return Err(Error::unknown(format!(
+                "the restore of {cause}{done}. Repeat the restore to {}{}",
+                job.point,
+                undo.unwrap_or_default()
+            )));
+        }
+        self.member.root()?.group.set_alarm(Kind::FormerHistory, None);
+        Ok(Restored { states, left_out: Vec::new(), undo, is_archived, is_sequel: first.is_some() })
+    }
+
+    async fn restore_all(&self, all: &Replacing<'_>) -> Vec<Outcome> {
+        let has_failed = &AtomicBool::new(false);
+        let turns = &Semaphore::new(CONCURRENCY);
+        // After a failure no further group begins, and those that have begun are finished.
+        let restore = |number: usize| async move {
+            let attempt = || async move {
+                let turn = turns.acquire().await.ok().filter(|_| !has_failed.load(SeqCst));
+                let Some(turn) = turn else { return Ok(None) };
+                self.restore_group(all, number, turn).boxed().await.map(Some)
+            };
+            let restored = match all.chains.len() {
+                1 => attempt().await,
+                _ => with_retries(&self.options.mailbox.group.config, attempt).await,
+            };
+            restored.inspect_err(|_| has_failed.store(true, SeqCst)).transpose()
+        };
+        stream::iter(0..all.chains.len()).map(restore).buffered(MAX_REPLACING).collect().await
+    }
+
+    /// Fails unless this group may be replaced now.
+    async fn confirm(&self, all: &Replacing<'_>, chain: &Chain<'_>) -> Result<()> {
+        {
+            let (own, checked) = &mut *all.own.lock().await;
+            if checked.elapsed() > UNDO_CHECK && !self.options.is_forced {
+                self.prepare_undo(std::slice::from_ref(chain), own).await?;
+                *checked = Instant::now();
+            }
+        }
+        match &all.record {
+            Some(record) => record.confirm().await,
+            None => (all.take_over)(),
+        }
     }
 
     async fn restore_group(
         &self,
-        chain: &Chain<'_>,
-        (number, count): (usize, usize),
-        checked: &Mutex<Instant>,
+        all: &Replacing<'_>,
+        place: usize,
         turn: SemaphorePermit<'_>,
     ) -> Result<RestoredState> {
+        let chain = &all.chains[place];
+        let number = format!("{} of {}", place + 1, all.chains.len());
         let (name, title) = (&chain.group.name, chain.group.title());
         let root = self.member.root()?.with_timeout(self.options.mailbox.timeout());
         let mut state = self.replay(chain).await?;
@@ -186,10 +284,6 @@ impl Reading {
         let unwritten =
             |error| Error::Invalid(format!("no backup of {title} was written: {error}"));
         let (reader, scratch) = written.await.map_err(unwritten)?;
-        if lock(checked).elapsed() > UNDO_CHECK {
-            self.prepare_undo(std::slice::from_ref(chain)).await?;
-            *lock(checked) = Instant::now();
-        }
         let (meta, label) = (
             reader.meta().clone(),
             BackupLabel { group: chain.id, name: name.clone(), ..Default::default() },
@@ -197,10 +291,8 @@ impl Reading {
         let (progress, size, mut sent) = (self.options.progress.clone(), meta.size >> 20, 0);
         let chunks = reader.chunks().inspect(move |chunk| {
             sent += chunk.as_ref().map_or(0, |chunk| chunk.len() as u64);
-            *lock(&progress) = format!(
-                "replacing {title} ({number} of {count}): {} of {size} MiB sent",
-                sent >> 20
-            );
+            *lock(&progress) =
+                format!("replacing {title} ({number}): {} of {size} MiB sent", sent >> 20);
         });
         let mut chunks: Body = Box::new(chunks);
         if meta.size <= SMALL_BACKUP {
@@ -209,9 +301,13 @@ impl Reading {
             drop((scratch, turn));
         }
         let backup = Incoming { meta, label, chunks: Mutex::new(chunks) };
+        self.confirm(all, chain).await?;
         self.member.program.restore(&root, name, backup).await?;
         info!(root.group.logger, "restored from the archive"; "group" => ?name, "to" => %chain.point,
             "index" => index, "cluster" => &self.cluster);
+        if let Some(record) = &all.record {
+            record.done(name).await?;
+        }
         Ok(RestoredState { group: chain.group.label(), index, time, undo: None })
     }
 }

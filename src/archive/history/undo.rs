@@ -15,14 +15,20 @@ use crate::archive::reader::Current;
 use crate::error::{Error, Result};
 
 impl Reading {
-    /// Waits until the archive has the live states that these chains are to replace. Returns the
-    /// ledger of this node's cluster.
-    pub(super) async fn prepare_undo(&self, chains: &[Chain<'_>]) -> Result<Ledger> {
+    /// Brings the history of this node's cluster up to date.
+    pub(super) async fn reload(&self, own: &mut Current) -> Result<()> {
+        *own = self.member.objects()?.reload(std::mem::take(own)).await?;
+        Ok(())
+    }
+
+    /// Waits until the history of this node's cluster has the live states that these chains are to
+    /// replace.
+    pub(super) async fn prepare_undo(&self, chains: &[Chain<'_>], own: &mut Current) -> Result<()> {
         let (objects, limit) = (self.member.objects()?, self.options.mailbox.timeout());
         let is_foreign = self.cluster != self.member.cluster()?;
         // A new cluster must be able to recover from a destination that is full or read-only.
         if self.options.is_forced || (is_foreign && objects.ledgers().await?.is_empty()) {
-            return Ok(objects.load().await?.ledger);
+            return self.reload(own).await;
         }
         let names: BTreeSet<&String> = chains.iter().map(|chain| &chain.group.name).collect();
         let lacks = |g: &&Group| g.deleted.is_none() && names.contains(&g.name) && !g.has_base();
@@ -31,13 +37,13 @@ impl Reading {
             if let Err(error) = await_segment(&self.member, limit).await {
                 break reason(error);
             }
-            let Current { ledger, damage, .. } = objects.load().await?;
-            if let Some(damage) = damage {
+            self.reload(own).await?;
+            if let Some(damage) = own.damage.clone() {
                 let cause = format!("{damage}. The cluster now takes a new base");
                 self.tell_archiver(Damage { bases: Vec::new(), chapter: u64::MAX, reason: damage });
                 break cause;
             }
-            let Some(group) = ledger.groups.values().find(lacks) else { return Ok(ledger) };
+            let Some(group) = own.ledger.groups.values().find(lacks) else { return Ok(()) };
             if began.elapsed() >= limit {
                 break format!("{} waits for a base backup", group.title());
             }
@@ -69,5 +75,16 @@ pub(super) fn find(
         state.undo = replaced.get(&state.group).map(|span| span.last.index);
     }
     let times = chains.iter().filter_map(|chain| replaced.get(&chain.group.label())?.undo);
+    times.min().map(time_at).map(Point::Undo)
+}
+
+/// The `Span.undo` of the first restore of a group after the one with this value.
+pub(super) fn first_after(group: &Group, after: u64) -> Option<u64> {
+    group.spans.iter().filter_map(|span| span.undo).find(|undo| *undo > after)
+}
+
+/// The point that undoes all restores after the one with this `Span.undo`.
+pub(super) fn point_after(ledger: &Ledger, after: u64) -> Option<Point> {
+    let times = ledger.groups.values().filter_map(|group| first_after(group, after));
     times.min().map(time_at).map(Point::Undo)
 }

@@ -28,8 +28,10 @@ use crate::error::{Error, Result};
 use crate::runtime::driver::replica_handle::Check;
 use crate::runtime::driver::shutdown_timeout;
 use crate::runtime::host::Host;
+use crate::store::SnapshotCheck;
 use crate::store::digest::DigestView;
 use crate::store::durable::Mark;
+use crate::store::idempotency::check_backup;
 use crate::store::stream::{BoxError, Capture, Snapshot};
 use crate::store::{Command, Store};
 pub(super) use access::Access;
@@ -233,6 +235,10 @@ impl<D> Members<D> {
 impl<D: SharedDatabase> Opener for Members<D> {
     fn check(&self) -> Check {
         Member::<D>::check
+    }
+
+    fn check_backup(&self) -> SnapshotCheck {
+        check_backup::<Member<D>>
     }
 
     fn may_keep_state(&self) -> bool {

@@ -21,8 +21,10 @@ use crate::state::redb::{self, Redb};
 use crate::state::sqlite::{self, Sqlite};
 use crate::state::typed::database::{Answering, Budget, Database, open_within};
 use crate::storage::vfs::max_open_files;
+use crate::store::SnapshotCheck;
 use crate::store::Store;
 use crate::store::durable::Durable;
+use crate::store::idempotency::check_backup;
 
 /// A database that is unused for this many election timeouts is closed.
 const IDLE_ELECTION_TIMEOUTS: u32 = 30;
@@ -107,6 +109,10 @@ struct OwnFile<T: Answering> {
 impl<T: Answering> Opener for OwnFile<T> {
     fn check(&self) -> Check {
         Durable::<Database<T>>::check
+    }
+
+    fn check_backup(&self) -> SnapshotCheck {
+        check_backup::<Durable<Database<T>>>
     }
 
     #[cfg(feature = "client")]

@@ -18,7 +18,8 @@ use crate::groups::cluster::{Cluster, Selection};
 use crate::groups::drafts::Backup;
 use crate::groups::kind::{Untyped, not_ready};
 use crate::groups::names;
-use crate::groups::restore::Consent;
+use crate::groups::restoring::{Record, uploads};
+use crate::groups::staged::Consent;
 use crate::groups::survey::{self, Question};
 use crate::mailbox::Mailbox;
 use crate::offline::STREAM;
@@ -84,7 +85,7 @@ pub(super) async fn execute(cluster: &Cluster, command: OnGroups) -> Result<Byte
         C::Prefer(node, group) => cluster.prefer_leader(&group, node).await.map(done)?,
         C::Unpin(group) => cluster.unpin(&group).await.map(done)?,
         C::Delete(group) => {
-            let (kind, name) = kind_of(cluster, &group)?;
+            let (kind, name) = Untyped::of(shared, &group, cluster.timeout)?;
             kind.delete(name, None).await.map(drop).map(done)?
         }
         C::Backup(id, stale) => on_state(OnState::Backup(stale), replica(cluster, id)?).await?,
@@ -98,6 +99,10 @@ pub(super) async fn execute(cluster: &Cluster, command: OnGroups) -> Result<Byte
         C::Restore(group) => json(&begin_restore(cluster, &group, None)?),
         C::Replace(foreign, drop_failed, group) => {
             json(&begin_restore(cluster, &group, Some(Consent { foreign, drop_failed }))?)
+        }
+        C::Restoring(command) => {
+            let root = shared.root.with_timeout(cluster.timeout);
+            uploads::execute(Record { shared: shared.clone(), root }, command).await?
         }
         C::Retry(skip, group) => json(&cluster.retry(&group, &skip).await?),
         C::CompareCatalogue => on_state(OnState::Compare, shared.root.clone()).await?,
@@ -189,7 +194,7 @@ async fn longest_log(cluster: &Cluster, group: GroupId) -> Result<NodeId> {
 /// Begins an upload that creates this group. Its last answer is the id of the group. With
 /// `replace` it may replace a state.
 fn begin_restore(cluster: &Cluster, group: &str, replace: Option<Consent>) -> Result<u64> {
-    let (kind, name) = kind_of(cluster, group)?;
+    let (kind, name) = Untyped::of(&cluster.shared, group, cluster.timeout)?;
     let name = name.to_owned();
     let restore = move |file: Box<dyn Read + Send>| async move {
         let open = move || BackupReader::new(file, Path::new(STREAM)).map(Backup::of);
@@ -200,13 +205,6 @@ fn begin_restore(cluster: &Cluster, group: &str, replace: Option<Consent>) -> Re
         Ok(restored?.id)
     };
     cluster.shared.transfers.begin(&cluster.shared.root, |requests| upload(restore, requests))
-}
-
-fn kind_of<'a>(cluster: &Cluster, group: &'a str) -> Result<(Untyped, &'a str)> {
-    let (shared, (kind, name)) = (&cluster.shared, names::split(group)?);
-    let mut kind = Untyped::new(shared.clone(), kind, shared.kind(kind)?.check());
-    kind.timeout = cluster.timeout;
-    Ok((kind, name))
 }
 
 /// The Mailbox of the replica on this node.

@@ -22,7 +22,7 @@ use tokio::time::timeout;
 
 use super::life::{self, Life, Place, Wanted};
 use super::shared::{GroupsState, Settings};
-use super::{erasure, rollout, steering};
+use super::{erasure, restoring, rollout, steering};
 use crate::base::internal::groups::About;
 use crate::base::lock::lock;
 use crate::base::zoo::{self, Bug};
@@ -89,6 +89,7 @@ async fn watch_node(shared: &Arc<GroupsState>) -> Infallible {
         never = steering::run(shared, settings) => never,
         never = report::run(shared, settings) => never,
         never = erasure::run(shared, settings, &dir) => never,
+        never = restoring::watch(shared) => never,
         never = sweep::run(shared) => never,
         never = shared.hub.watch_disks(&shared.root.group) => never,
     }

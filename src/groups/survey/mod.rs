@@ -148,6 +148,7 @@ pub(super) async fn answer(shared: &GroupsState, question: Bytes) -> Result<Byte
             (row.last_term, row.last_index) = (last.term, last.index);
         }
         if let Some(hosted) = hub.hosted(group).filter(|_| question.lists_members) {
+            row.refuses_backups = !hosted.group.staging.store_takes_it;
             row.membership =
                 hosted.group.view().membership.iter().flat_map(|m| m.encode()).collect();
         }

@@ -83,6 +83,10 @@ pub enum Kind {
     CommandHangs,
     /// The archive is behind, has just got a gap, or lacks an object.
     ArchiveFails,
+    /// A restore of many groups is running, or has stopped before its last group.
+    RestoreUnfinished,
+    /// The cluster has begun empty, and its archive has the history of a former one.
+    FormerHistory,
     /// The state of the cluster has replaced the contents of the Store, which are kept as a backup.
     ContentsKept,
     /// The same, and they were larger than the initial contents of the cluster.

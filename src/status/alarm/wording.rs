@@ -275,6 +275,25 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
         command: None,
     },
     Wording {
+        kind: Kind::RestoreUnfinished,
+        code: "restore-unfinished",
+        level: Level::Degraded,
+        summary: "a restore has not done all its groups",
+        remedy: "wait while it runs; otherwise remove the cause, and resume or undo it. `raftctl \
+            restore --abandon` halts it, and leaves the groups as they are: docs/recovery.md",
+        command: None,
+    },
+    Wording {
+        kind: Kind::FormerHistory,
+        code: "former-history",
+        // Clusters may share a destination, and scripts wait for this level before they restore.
+        level: Level::Healthy,
+        summary: "this cluster has begun empty beside the history of a former one",
+        remedy: "restore it before clients write; if this cluster is meant to be new, do nothing: \
+            docs/archive.md",
+        command: None,
+    },
+    Wording {
         kind: Kind::ContentsKept,
         code: "contents-kept",
         level: Level::Healthy,

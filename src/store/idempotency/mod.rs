@@ -122,6 +122,12 @@ pub(crate) fn snapshot_check<S: Store>(store: &S) -> SnapshotCheck {
     }
 }
 
+/// The part of [`snapshot_check`] that needs no open Store.
+#[cfg(feature = "groups")]
+pub(crate) fn check_backup<S: Store>(snapshot: &mut Snapshot) -> Result<()> {
+    check_snapshot(snapshot, false, S::check_snapshot)
+}
+
 fn check_snapshot(snapshot: &mut Snapshot, is_durable: bool, state: SnapshotCheck) -> Result<()> {
     let mut has_answers = false;
     let found = |kept| has_answers |= !is_horizon(&kept) && SkippedKey::decode(&kept).is_none();

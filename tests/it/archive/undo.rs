@@ -22,7 +22,7 @@ async fn an_undo_keeps_the_writes_to_groups_that_were_replaced_later() {
 }
 
 #[tokio::test]
-async fn r55_a_restore_that_fails_halfway_names_its_undo() {
+async fn r60_a_replay_that_fails_is_found_before_any_group_is_replaced() {
     let site = Site::new();
     let (old, kind) = site.groups("1");
     for word in ["fine", "poison"] {
@@ -40,11 +40,12 @@ async fn r55_a_restore_that_fails_halfway_names_its_undo() {
     let group = kind.open("fine").await.unwrap();
     group.propose("live".into()).await.unwrap();
     history.flush().await.unwrap();
-    let first = history.clone().foreign().restore(Point::Latest).await.unwrap_err().to_string();
     assert_fails(history.clone().foreign().restore(Point::Latest).await, "1 of 2 groups");
+    assert_eq!(group.query(()).await.unwrap(), "live");
+    let forced = history.clone().foreign().force().restore(Point::Latest).await.unwrap();
+    assert_eq!(forced.left_out, ["words/poison"]);
     assert_eq!(group.query(()).await.unwrap(), "fine");
-    let undo = &first[first.find("undo@").unwrap()..=first.rfind('Z').unwrap()];
-    history.restore(undo.parse().unwrap()).await.unwrap();
+    history.restore(forced.undo.unwrap()).await.unwrap();
     assert_eq!(group.query(()).await.unwrap(), "live");
 }
 

@@ -13,6 +13,7 @@ pub(crate) mod loads;
 mod moves;
 mod programs;
 pub(crate) mod records;
+mod restoring;
 mod terms;
 #[cfg(test)]
 mod tests;
@@ -22,6 +23,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 
 use super::node_of;
+use crate::base::internal::groups::Restoring;
 use crate::base::sort::Sort;
 use crate::base::zoo::{self, Bug};
 use crate::storage::log::shared::GroupId;
@@ -55,6 +57,7 @@ pub(crate) struct Catalogue {
     term: Term,
     is_term_unsure: bool,
     agreed: BTreeMap<String, u32>,
+    restoring: Option<Restoring>,
     /// By kind, then by name.
     names: BTreeMap<String, BTreeMap<String, GroupId>>,
     loads: Loads,
@@ -206,8 +209,10 @@ impl Catalogue {
         changed: &mut Vec<GroupId>,
     ) -> Result<(), Refusal> {
         self.version += 1;
-        let is_report =
-            matches!(command, Command::Voting(_) | Command::Moved(_) | Command::Purged(_));
+        let is_report = matches!(
+            command,
+            Command::Voting(_) | Command::Moved(_) | Command::Purged(_) | Command::Restore(_)
+        );
         self.era += u64::from(!is_report && !matches!(command, Command::Plan(_)));
         match command {
             Command::Nodes(nodes) => self.set_nodes(nodes, changed),
@@ -252,6 +257,7 @@ impl Catalogue {
             }
             Command::Programs(programs) => self.set_programs(programs),
             Command::Leap(leap) => self.note_leap(leap),
+            Command::Restore(step) => self.step_restore(step),
             Command::Refill(order) => self.refill(order, changed)?,
             Command::Recover(order) => self.recover(order, changed)?,
         }
@@ -373,6 +379,7 @@ impl Catalogue {
             term: self.term,
             is_term_unsure: self.is_term_unsure,
             agreed: self.agreed.clone(),
+            restoring: self.restoring.clone(),
             nodes: self.nodes.values().cloned().collect(),
             groups: self.groups.values().cloned().collect(),
             last_group: self.last_group,
@@ -403,6 +410,7 @@ impl Catalogue {
             term: state.term,
             is_term_unsure: state.is_term_unsure,
             agreed: state.agreed,
+            restoring: state.restoring,
             nodes: nodes.into_iter().map(|node| (node.raft_id, node)).collect(),
             last_group,
             shards: by_kind(shards),

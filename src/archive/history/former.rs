@@ -1,0 +1,111 @@
+//! Notices that this cluster has begun empty beside the history of a former one, as after the loss
+//! of all disks (R60).
+//!
+//! Clusters may share a destination, so that is a note, and no degradation. Of the other clusters it
+//! only lists the ledgers.
+
+use std::convert::Infallible;
+use std::time::Duration;
+
+use tokio::time::sleep;
+
+use super::{Reading, Source};
+use crate::archive::format::{Group, Ledger, Span};
+use crate::archive::member::Member;
+use crate::archive::point::{Point, millis};
+use crate::archive::reader::Current;
+use crate::error::{Error, Result};
+use crate::mailbox::Mailbox;
+use crate::status::alarm::Kind;
+
+/// A history that starts after this index has begun with a state.
+const NEW_LOG: u64 = 16;
+/// Clients and migrations write to an empty cluster, too. It counts as new for this long.
+const NEW_FOR: Duration = Duration::from_secs(24 * 3600);
+/// The pause between two checks doubles up to this.
+const MAX_PAUSE: Duration = Duration::from_secs(60);
+
+/// Reports the former history until this cluster has restored something, or is no longer new.
+pub(in crate::archive) async fn watch(member: &Member, root: &Mailbox) -> Infallible {
+    let mut pause = root.group.config.election_timeout();
+    let mut own = Current::default();
+    loop {
+        // A destination that fails has an alarm of its own.
+        if let Ok(note) = check(member, &mut own).await {
+            root.group.set_alarm(Kind::FormerHistory, note.clone());
+            if note.is_none() {
+                drop(own);
+                return std::future::pending().await;
+            }
+        }
+        sleep(pause).await;
+        pause = MAX_PAUSE.min(pause * 2);
+    }
+}
+
+async fn check(member: &Member, own: &mut Current) -> Result<Option<String>> {
+    if others(member).await?.is_empty() {
+        return Ok(None);
+    }
+    *own = member.objects()?.reload(std::mem::take(own)).await?;
+    find(member, &own.ledger).await
+}
+
+async fn others(member: &Member) -> Result<Vec<String>> {
+    let own = member.cluster()?;
+    let mut clusters = member.archive.objects.clusters().await?;
+    clusters.retain(|cluster| *cluster != own);
+    Ok(clusters)
+}
+
+fn has_commands(ledger: &Ledger) -> bool {
+    ledger.groups.values().flat_map(|group| &group.spans).any(|span| span.changed > 0)
+}
+
+/// When the cluster has begun, if that was with an empty state, and it is still new.
+fn began_empty(member: &Member, own: &Ledger) -> Option<u64> {
+    let is_new_log = |span: &Span| span.start.index <= NEW_LOG;
+    let was_empty = |group: &Group| group.spans.first().is_none_or(is_new_log);
+    let ids = own.chapters.iter().map(|chapter| chapter.id).chain(own.bases().map(|base| base.id));
+    let now = member.clock();
+    let began = ids.chain([own.id]).map(|id| id.time).filter(|time| *time > 0).fold(now, u64::min);
+    let is_new = now - began < millis(NEW_FOR.min(member.archive.keep)) || !has_commands(own);
+    (is_new && own.undo == 0 && own.groups.values().all(was_empty)).then_some(began)
+}
+
+async fn find(member: &Member, own: &Ledger) -> Result<Option<String>> {
+    let Some(began) = began_empty(member, own) else { return Ok(None) };
+    let mut former = Vec::new();
+    for cluster in others(member).await? {
+        let last = member.archive.objects.of(&cluster).ledgers().await?.pop_last();
+        former.extend(last.filter(|id| id.time <= began).map(|id| (id.time, cluster)));
+    }
+    Ok(former.into_iter().max().map(|(_, cluster)| {
+        format!(
+            "this cluster has begun empty, and its archive has the earlier history of cluster \
+             {cluster}. If that has your data, run `raftctl restore --foreign --to latest`"
+        )
+    }))
+}
+
+impl Reading {
+    /// Refuses to restore a new cluster's own history, if the former one is probably meant.
+    pub(super) async fn check_source(&self, point: Point) -> Result<()> {
+        let own = &self.current.ledger;
+        let is_pointless = !has_commands(own) || (point == Point::Latest && !self.undeletes());
+        if !matches!(self.options.source, Source::Own) || !is_pointless {
+            return Ok(());
+        }
+        let Some(note) = find(&self.member, own).await? else { return Ok(()) };
+        Err(Error::Invalid(format!(
+            "{note}, or use History::foreign. Nothing was replaced. For the history of this \
+             cluster, add --cluster {}",
+            self.cluster
+        )))
+    }
+
+    fn undeletes(&self) -> bool {
+        let is_selected = |group: &&Group| Some(&group.name) == self.options.group.as_ref();
+        self.current.ledger.groups.values().filter(is_selected).any(|g| g.deleted.is_some())
+    }
+}

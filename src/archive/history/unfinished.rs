@@ -1,0 +1,231 @@
+//! Hands a restore over from its caller to the node, and resumes or undoes one that has stopped.
+//!
+//! Invariant (R60): the caller can cancel a restore only until it has passed its checks.
+
+use std::sync::{Arc, OnceLock};
+
+use futures::FutureExt;
+use slog::{info, warn};
+use tokio::time::timeout;
+
+use super::reports::Restored;
+use super::restore::Job;
+use super::{History, POLLS, Reading, Source, await_segment, flush, undo};
+use crate::archive::format::reason;
+use crate::archive::journal::Unfinished;
+use crate::archive::member::{Member, Task};
+use crate::archive::point::Point;
+use crate::error::{Error, Result};
+
+/// Whether a restore goes on without its caller. The first of the two to ask decides that.
+#[derive(Clone, Default)]
+pub(super) struct Handover(Arc<OnceLock<bool>>);
+
+impl Handover {
+    /// The restore has passed its checks. Fails if its caller has left.
+    pub(super) fn take(&self) -> Result<()> {
+        self.0.get_or_init(|| true).then_some(()).ok_or(Error::Timeout)
+    }
+
+    /// The caller leaves. Returns whether the restore goes on.
+    pub(super) fn leave(&self) -> bool {
+        *self.0.get_or_init(|| false)
+    }
+}
+
+#[derive(Clone, Copy)]
+pub(super) enum Order {
+    Restore(Point),
+    Resume,
+    Undo,
+}
+
+/// The task of a restore, while its caller waits.
+struct Attended {
+    member: Arc<Member>,
+    handover: Handover,
+    task: Option<Task<Restored>>,
+}
+
+impl Drop for Attended {
+    fn drop(&mut self) {
+        let Some(task) = self.task.take().filter(|_| self.handover.leave()) else { return };
+        let Some((runtime, _)) = self.member.started.get() else { return };
+        let Ok(root) = self.member.root() else { return };
+        let logger = root.group.logger.clone();
+        runtime.spawn(task.map(move |ended| match ended {
+            Ok(Restored { states, left_out, .. }) => {
+                info!(logger, "a restore has finished without its caller";
+                    "states" => states.len(), "left_out" => ?left_out)
+            }
+            Err(error) => {
+                warn!(logger, "a restore has failed without its caller"; "error" => %error)
+            }
+        }));
+    }
+}
+
+fn none_is_unfinished() -> Error {
+    let advice = "`raftctl history` shows the point that undoes a finished one";
+    Error::Invalid(format!("no restore of many groups is unfinished. {advice}"))
+}
+
+impl History {
+    /// How far the restore of many groups has got that is running or has stopped, for people.
+    ///
+    /// # Errors
+    /// As a linearizable read.
+    pub async fn unfinished(&self) -> Result<Option<String>> {
+        Ok(self.record(&*self.member().await?).await?.map(|record| record.text))
+    }
+
+    /// Continues a restore of all groups that has stopped, with its point and its history. It skips
+    /// the groups that are done. **In the others, every write since that point is undone.**
+    ///
+    /// # Errors
+    /// As [`History::restore`]; `Invalid` if there is no such restore, `NotReady` if it is running.
+    pub async fn resume(&self) -> Result<Restored> {
+        self.attend(Order::Resume, Handover::default()).await
+    }
+
+    /// Halts an unfinished restore of many groups, and gives those that it has replaced their former
+    /// states. Groups that it has created stay. For a finished one, see [`Restored::undo`].
+    ///
+    /// # Errors
+    /// As [`History::restore`]; `Invalid` if there is no such restore.
+    pub async fn undo(&self) -> Result<Restored> {
+        self.attend(Order::Undo, Handover::default()).await
+    }
+
+    /// Halts an unfinished restore of many groups, and clears its alarm. The groups stay as they are.
+    ///
+    /// # Errors
+    /// `Invalid` if there is no such restore; otherwise as a write.
+    pub async fn abandon(&self) -> Result<()> {
+        let member = self.member().await?;
+        let journal = member.program.journal(self.mailbox.timeout())?;
+        let journal = journal.ok_or_else(none_is_unfinished)?;
+        member.spawn(async move { journal.abandon().await }.boxed())?.await
+    }
+
+    /// The `Ledger.undo` of all restores so far. None without an archive that is current.
+    #[cfg_attr(not(feature = "groups"), expect(dead_code, reason = "only groups have a record"))]
+    pub(crate) async fn last_undo(&self) -> Option<u64> {
+        let member = self.member().await.ok()?;
+        let limit = self.mailbox.timeout() / 2;
+        let read = async {
+            await_segment(&member, limit).await?;
+            member.objects()?.load().await
+        };
+        Some(timeout(limit + POLLS, read).await.ok()?.ok()?.ledger.undo)
+    }
+
+    async fn record(&self, member: &Member) -> Result<Option<Unfinished>> {
+        let Some(journal) = member.program.journal(self.mailbox.timeout())? else {
+            return Ok(None);
+        };
+        journal.unfinished().await
+    }
+
+    pub(super) async fn attend(&self, order: Order, handover: Handover) -> Result<Restored> {
+        let member = self.member().await?;
+        let work = self.clone().carry_out(member.clone(), order, handover.clone());
+        let task = member.spawn(work.boxed())?;
+        let mut attended = Attended { member, handover, task: None };
+        let ended = attended.task.insert(task).await;
+        attended.task = None;
+        ended.map_err(|error| match error {
+            Error::ShuttingDown => {
+                Error::unknown("this node has stopped during the restore: see `raftctl status`")
+            }
+            other => other,
+        })
+    }
+
+    async fn carry_out(
+        mut self,
+        member: Arc<Member>,
+        order: Order,
+        handover: Handover,
+    ) -> Result<Restored> {
+        let follows = if self.group.is_none() { self.record(&member).await? } else { None };
+        let point = match (order, &follows) {
+            (Order::Undo, Some(record)) => {
+                return self.undo_record(member, record, handover).boxed().await;
+            }
+            (_, Some(record)) if record.is_running => {
+                return Err(Error::NotReady { reason: record.text.clone() });
+            }
+            (Order::Restore(point), _) => point,
+            (Order::Resume, Some(record)) if record.plan.cluster.is_empty() => {
+                return Err(Error::Invalid(record.text.clone()));
+            }
+            (Order::Resume, Some(Unfinished { plan, .. })) => {
+                self.source = Source::Cluster(plan.cluster.clone());
+                self.is_forced |= plan.is_forced;
+                plan.point.parse()?
+            }
+            (Order::Resume | Order::Undo, None) if self.group.is_some() => {
+                return Err(Error::Invalid("a resume or an undo takes no group".to_owned()));
+            }
+            (Order::Resume | Order::Undo, None) => return Err(none_is_unfinished()),
+        };
+        let resumes = matches!(order, Order::Resume);
+        let job = Job { point, follows: follows.as_ref(), resumes };
+        let reading = Reading::open(self, member, true).await?;
+        reading.restore(job, &|| handover.take()).boxed().await
+    }
+
+    async fn undo_record(
+        mut self,
+        member: Arc<Member>,
+        record: &Unfinished,
+        handover: Handover,
+    ) -> Result<Restored> {
+        let after = record.plan.undo_after.ok_or_else(|| Error::Invalid(record.text.clone()))?;
+        let limit = self.mailbox.timeout();
+        let journal = member.program.journal(limit)?.ok_or_else(none_is_unfinished)?;
+        journal.halt(record.id).await?;
+        // The groups that it had begun may have been its last ones.
+        let follows = journal.unfinished().await?.filter(|halted| halted.id == record.id);
+        if let Err(error) = flush(&member, limit).await
+            && !self.is_forced
+        {
+            let advice = "Retry later. With --force, or History::force, it may miss some groups";
+            let reason = format!("the undo needs a current archive: {}. {advice}", reason(error));
+            return Err(Error::NotReady { reason });
+        }
+        self.source = Source::Cluster(member.cluster()?);
+        let reading = Reading::open(self, member, true).await?;
+        let groups = &reading.current.ledger.groups;
+        // A gap may hide the restore of a group.
+        let done = &follows.as_ref().unwrap_or(record).done;
+        let older = groups.range(..=record.last_group).map(|(_, group)| group);
+        let kept = older
+            .filter(|group| group.deleted.is_none() && undo::first_after(group, after).is_none());
+        let mut lost: Vec<String> = kept.map(|group| group.name.clone()).collect();
+        lost.retain(|name| done.binary_search(name).is_ok());
+        if let Some(name) = lost.first().filter(|_| !reading.options.is_forced) {
+            return Err(Error::Invalid(format!(
+                "the archive lacks the former states of {} groups, such as {name:?}. To undo the \
+                 others, use --force, or History::force",
+                lost.len()
+            )));
+        }
+        let Some(point) = undo::point_after(&reading.current.ledger, after) else {
+            handover.take()?;
+            journal.abandon().await?;
+            return Ok(Restored {
+                states: vec![],
+                left_out: lost,
+                undo: None,
+                is_archived: true,
+                is_sequel: true,
+            });
+        };
+        let job = Job { point, follows: follows.as_ref(), resumes: false };
+        let mut restored = reading.restore(job, &|| handover.take()).boxed().await?;
+        restored.left_out.extend(lost);
+        Ok(restored)
+    }
+}

@@ -1,0 +1,66 @@
+//! How the archive reaches the record of a restore of many groups, which the catalogue keeps (R60).
+
+use async_trait::async_trait;
+
+use crate::error::Result;
+
+/// What a restore of all groups has set out to do.
+#[derive(Default)]
+pub(crate) struct Plan {
+    /// The cluster whose history it reads. Empty if it restores backup files.
+    pub(crate) cluster: String,
+    pub(crate) point: String,
+    pub(crate) is_forced: bool,
+    /// The first later `Span.undo` undoes it. None if it has begun without an archive.
+    pub(crate) undo_after: Option<u64>,
+    /// A group with a later `Span.undo` is done. None if the archive was behind.
+    pub(crate) done_after: Option<u64>,
+}
+
+/// A restore that has not done all its groups.
+#[derive(Default)]
+pub(crate) struct Unfinished {
+    pub(crate) id: u64,
+    pub(crate) plan: Plan,
+    pub(crate) is_running: bool,
+    /// The text of its alarm.
+    pub(crate) text: String,
+    /// The sorted names of the groups that are done.
+    pub(crate) done: Vec<String>,
+    /// Groups with a higher id did not exist when it began.
+    pub(crate) last_group: u64,
+}
+
+#[async_trait]
+pub(crate) trait Journal: Send + Sync {
+    /// Fails unless every replica of these groups can take a backup.
+    async fn check_replicas(&self, groups: &[String]) -> Result<()>;
+
+    async fn unfinished(&self) -> Result<Option<Unfinished>>;
+
+    /// Records a restore of `count` groups in place of the unfinished one with the id `follows`, or
+    /// 0. None if a member runs a release without such records.
+    async fn begin(
+        &self,
+        plan: Plan,
+        count: usize,
+        follows: u64,
+        resumes: bool,
+    ) -> Result<Option<Box<dyn Recorded>>>;
+
+    /// Stops this restore, and waits for the groups that it has begun.
+    async fn halt(&self, id: u64) -> Result<()>;
+
+    async fn abandon(&self) -> Result<()>;
+}
+
+/// A restore that runs on this node.
+#[async_trait]
+pub(crate) trait Recorded: Send + Sync {
+    /// Fails if no further group may begin.
+    async fn confirm(&self) -> Result<()>;
+
+    async fn done(&self, group: &str) -> Result<()>;
+
+    async fn fail(&self, cause: &str);
+}

@@ -1,0 +1,66 @@
+//! The record of the last restore of many groups (R60).
+//!
+//! Invariant: an unfinished record ends only when its last group is done, when the operator abandons
+//! it, or when a restore that has seen it takes its place.
+
+use super::Catalogue;
+use crate::base::internal::groups::restore_step::Step;
+use crate::base::internal::groups::{RestoreBegin, RestoreStep, RestoreStop, Restoring};
+
+impl Catalogue {
+    /// The last restore of many groups, unless it was abandoned.
+    pub(crate) fn last_restore(&self) -> Option<&Restoring> {
+        self.restoring.as_ref()
+    }
+
+    pub(crate) fn unfinished_restore(&self) -> Option<&Restoring> {
+        self.last_restore().filter(|record| record.left > 0)
+    }
+
+    /// A step of any other restore than the recorded one changes nothing.
+    pub(super) fn step_restore(&mut self, RestoreStep { id, step }: RestoreStep) {
+        let record = self.restoring.as_mut().filter(|record| record.id == id && record.left > 0);
+        match (step, record) {
+            (Some(Step::Begin(begin)), _) => self.begin_restore(id, begin),
+            (Some(Step::Done(name)), Some(record)) => record.add_done(name),
+            (Some(Step::Stop(RestoreStop { node, cause })), Some(record)) => {
+                let counts = node == 0 || record.nodes.contains(&node);
+                if counts && record.cause.is_empty() {
+                    record.cause = cause;
+                }
+                record.nodes.retain(|other| *other != node);
+            }
+            (Some(Step::Abandon(_)), Some(_)) => self.restoring = None,
+            (None, _) | (_, None) => {}
+        }
+    }
+
+    fn begin_restore(&mut self, id: u64, RestoreBegin { record, follows, resumes }: RestoreBegin) {
+        let is_repeated = self.last_restore().is_some_and(|old| old.id == id);
+        if is_repeated || self.unfinished_restore().map_or(0, |old| old.id) != follows {
+            return;
+        }
+        let record = record.unwrap_or_default();
+        let new = Restoring { id, total: record.left, last_group: self.last_group, ..record };
+        self.restoring = Some(match self.restoring.take().filter(|old| old.left > 0) {
+            Some(old) if resumes => {
+                let Restoring { left, nodes, cause, arguments, .. } = new;
+                Restoring { id, total: old.total.max(left), left, nodes, cause, arguments, ..old }
+            }
+            // An undo must not lead back to half a restore.
+            Some(old) => Restoring { undo_after: old.undo_after, ..new },
+            None => new,
+        });
+    }
+}
+
+impl Restoring {
+    fn add_done(&mut self, name: String) {
+        let Err(place) = self.done.binary_search(&name) else { return };
+        self.done.insert(place, name);
+        self.left -= 1;
+        if self.left == 0 {
+            *self = Self { id: self.id, total: self.total, ..Self::default() };
+        }
+    }
+}

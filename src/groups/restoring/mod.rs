@@ -1,0 +1,229 @@
+//! Records a restore of many groups in the catalogue, and reports it in the health of each node.
+//!
+//! Invariants (R60):
+//! - The record is committed before the first group is replaced.
+//! - A node begins a group only while the record names its restore, and has no cause to stop.
+//! - A restore that has stopped never continues by itself, because clients have written since.
+
+pub(super) mod uploads;
+
+use std::convert::Infallible;
+use std::sync::Arc;
+
+use slog::{debug, warn};
+use tokio::time::{sleep, timeout};
+
+use super::catalogue::propose;
+use super::kind::not_ready;
+use super::names;
+use super::shared::GroupsState;
+use crate::base::internal::groups::restore_step::Step;
+use crate::base::internal::groups::{RestoreBegin, RestoreStep, RestoreStop, Restoring};
+use crate::base::lock::lock;
+use crate::base::protocol::RESTORE_RECORDS;
+use crate::call::retry::Retry;
+use crate::consensus::multi_raft::catalogue::Catalogue;
+use crate::consensus::multi_raft::catalogue::records::{Command, Entry};
+use crate::error::{Error, Result};
+use crate::mailbox::Mailbox;
+use crate::status::alarm::Kind;
+
+/// A longer cause is cut to this many characters.
+const MAX_CAUSE: usize = 1000;
+
+/// The record, as this node reads and changes it.
+#[derive(Clone)]
+pub(super) struct Record {
+    pub(super) shared: Arc<GroupsState>,
+    pub(super) root: Mailbox,
+}
+
+impl Record {
+    /// Whether every member can apply the commands of the record.
+    pub(super) fn is_supported(&self) -> bool {
+        self.root.group.view().protocol() >= RESTORE_RECORDS
+    }
+
+    /// Reads the unfinished restore linearizably.
+    pub(super) async fn read<T>(
+        &self,
+        read: impl FnOnce(&Catalogue, &Restoring) -> T,
+    ) -> Result<Option<T>> {
+        self.root.read_index().await?;
+        let catalogue = self.shared.catalogue.read();
+        Ok(catalogue.unfinished_restore().map(|record| read(&catalogue, record)))
+    }
+
+    pub(super) fn is_running(&self, record: &Restoring) -> bool {
+        record.nodes.iter().any(|node| self.shared.hub.hears(*node))
+    }
+
+    /// How far an unfinished restore has got, and what the operator can do.
+    pub(super) fn describe(&self, record: &Restoring) -> String {
+        let Restoring { point, arguments, total, left, cause, .. } = record;
+        let (source, resume) = match arguments.is_empty() {
+            true => (format!("to {point}"), "--resume".to_owned()),
+            false => ("from a backup".to_owned(), format!("{arguments} --resume")),
+        };
+        let done = format!("{} of {total} groups", total.saturating_sub(*left));
+        let undo = match record.undo_after {
+            Some(_) => "`raftctl restore --undo` gives the replaced groups their former states",
+            None => {
+                "Without an archive, only `raftctl restore --replace` of a newer backup undoes it"
+            }
+        };
+        if self.is_running(record) {
+            return format!("the restore {source} is running, and has done {done}. {undo}");
+        }
+        let cause = if cause.is_empty() { "the node that ran it does not answer" } else { cause };
+        format!(
+            "the restore {source} has stopped after {done}: {cause}. `raftctl restore {resume}` \
+             restores the others. {undo}"
+        )
+    }
+
+    async fn step(&self, id: u64, step: Step) -> Result<()> {
+        let step = RestoreStep { id, step: Some(step) };
+        propose(&self.root, Command::Restore(step)).await.map(drop)
+    }
+
+    /// Records a restore. Its nodes must have a [`Run`] or a batch with this id.
+    pub(super) async fn begin(&self, id: u64, begin: RestoreBegin) -> Result<()> {
+        self.root.await_versions(RESTORE_RECORDS, 0).await?;
+        self.step(id, Step::Begin(begin)).await?;
+        self.root.read_index().await.map_err(|error| {
+            Error::unknown(format!("the restore may have begun ({error}): see `raftctl status`"))
+        })?;
+        match self.shared.catalogue.read().last_restore() {
+            Some(record) if record.id == id => Ok(()),
+            _ => Err(not_ready(
+                "another restore has begun or ended meanwhile, so this one has replaced nothing: \
+                 see `raftctl status`",
+            )),
+        }
+    }
+
+    /// Stops this restore, and waits for the groups that it has begun.
+    pub(super) async fn halt(&self, id: u64) -> Result<()> {
+        let stop = RestoreStop { node: 0, cause: "an operator has halted it".to_owned() };
+        self.step(id, Step::Stop(stop)).await?;
+        let mut retry = Retry::every(self.shared.config.heartbeat).within(self.root.timeout());
+        while self.read(|_, record| self.is_running(record)).await? == Some(true) {
+            if !retry.wait().await {
+                return Err(not_ready(
+                    "the restore begins no further group, and still replaces some: try again",
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// Halts the unfinished restore, and deletes its record.
+    pub(super) async fn abandon(&self) -> Result<()> {
+        let id = self.read(|_, record| record.id).await?;
+        let id = id.ok_or_else(|| Error::Invalid("no restore is unfinished".to_owned()))?;
+        self.halt(id).await?;
+        self.step(id, Step::Abandon(true)).await
+    }
+}
+
+/// Whether a resume must skip this group. A node may have crashed between a creation and its report.
+pub(super) fn is_done(catalogue: &Catalogue, record: &Restoring, group: &str) -> bool {
+    let entry = names::split(group).ok().and_then(|(kind, name)| catalogue.find(kind, name));
+    let is_created = |e: &Entry| e.id > record.last_group && e.is_visible() && !e.source.is_empty();
+    entry.is_some_and(is_created)
+        || record.done.binary_search_by(|done| done.as_str().cmp(group)).is_ok()
+}
+
+/// This node's work on a restore. If it is dropped without [`Run::end`], [`watch`] reports that.
+pub(super) struct Run {
+    record: Record,
+    id: u64,
+}
+
+impl Run {
+    pub(super) fn new(record: Record, id: u64) -> Self {
+        lock(&record.shared.restores.running).insert(id);
+        Self { record, id }
+    }
+
+    /// Fails if no further group may begin.
+    pub(super) async fn confirm(&self) -> Result<()> {
+        let goes_on = self.record.read(|_, r| r.id == self.id && r.cause.is_empty()).await?;
+        let halted = || Error::Invalid("the restore was halted".to_owned());
+        (goes_on == Some(true)).then_some(()).ok_or_else(halted)
+    }
+
+    pub(super) async fn done(&self, group: &str) -> Result<()> {
+        self.record.step(self.id, Step::Done(group.to_owned())).await.map_err(|error| {
+            Error::unknown(format!("it is restored, but the catalogue may lack that ({error})"))
+        })
+    }
+
+    /// `cause` is empty if this node has done all its groups.
+    pub(super) async fn end(&self, cause: &str) {
+        let cause = cause.chars().take(MAX_CAUSE).collect();
+        let stop = RestoreStop { node: self.record.shared.node(), cause };
+        if let Err(error) = self.record.step(self.id, Step::Stop(stop)).await {
+            debug!(self.record.root.group.logger, "the end of a restore is not recorded yet";
+                "reason" => %error);
+        }
+    }
+}
+
+impl Drop for Run {
+    fn drop(&mut self) {
+        lock(&self.record.shared.restores.running).remove(&self.id);
+    }
+}
+
+/// Keeps the alarm current, and does what the record expects of this node.
+pub(super) async fn watch(shared: &Arc<GroupsState>) -> Infallible {
+    let record = Record { shared: shared.clone(), root: shared.root.clone() };
+    let pause = shared.config.heartbeat * 2;
+    let report = async {
+        let mut versions = shared.catalogue.watch();
+        loop {
+            let detail = shared.catalogue.read().unfinished_restore().map(|r| record.describe(r));
+            shared.root.group.set_alarm(Kind::RestoreUnfinished, detail);
+            // The text also depends on which nodes are heard.
+            _ = timeout(pause, versions.changed()).await;
+        }
+    };
+    let work = async {
+        if let Err(error) = shared.staging_folder().await {
+            warn!(shared.root.group.logger, "cannot remove the files of an earlier restore";
+                "error" => %error);
+        }
+        loop {
+            take_part(&record).await;
+            uploads::expire(shared);
+            sleep(pause).await;
+        }
+    };
+    tokio::select! {
+        biased;
+        never = report => never,
+        never = work => never,
+    }
+}
+
+async fn take_part(record: &Record) {
+    let shared = &record.shared;
+    let is_due = |restore: &&Restoring| {
+        restore.nodes.contains(&shared.node())
+            && !lock(&shared.restores.running).contains(&restore.id)
+    };
+    let due = shared.catalogue.read().unfinished_restore().filter(is_due).map(|r| r.id);
+    let Some(id) = due else { return };
+    let run = Run::new(record.clone(), id);
+    let batch = lock(&shared.restores.waiting).remove(&id);
+    let cause = match batch {
+        Some(batch) => Box::pin(uploads::restore(&run, batch)).await.unwrap_or_default(),
+        None => {
+            let node = shared.root.group.status.borrow().id;
+            format!("node {node} has restarted, or has lost the quorum, while it ran the restore")
+        }
+    };
+    run.end(&cause).await;
+}

@@ -1,0 +1,247 @@
+//! A restore finishes, or says how far it got (R60).
+
+use std::sync::Arc;
+
+use raftline::groups::{Raw, Replica, StoreFactory};
+use raftline::{Error, Level, Store, async_trait};
+use tokio::sync::watch;
+
+use super::*;
+
+/// What happens when a live Store restores a snapshot, except that of the group `early`.
+#[derive(Clone, Copy, Default, PartialEq)]
+enum Gate {
+    #[default]
+    Open,
+    Fails,
+    Closed,
+    /// A Store waits at it.
+    Reached,
+}
+
+#[derive(Clone, Default)]
+struct Notes(Arc<watch::Sender<Gate>>);
+
+/// Keeps its last command.
+struct Note {
+    text: Vec<u8>,
+    gate: Notes,
+}
+
+#[async_trait]
+impl StoreFactory for Notes {
+    type Store = Note;
+
+    async fn open(&self, replica: &Replica) -> Result<Note> {
+        let is_gated = replica.name() != "early" && u32::try_from(replica.id()).is_ok();
+        Ok(Note { text: Vec::new(), gate: if is_gated { self.clone() } else { Self::default() } })
+    }
+}
+
+#[async_trait]
+impl Store for Note {
+    async fn apply(&mut self, text: &[u8]) -> Result<Vec<u8>> {
+        self.text = text.to_vec();
+        if text == b"fail" { Err(Error::fatal("as asked")) } else { Ok(Vec::new()) }
+    }
+
+    async fn query(&self, _: &[u8]) -> Result<Vec<u8>> {
+        Ok(self.text.clone())
+    }
+
+    async fn snapshot(&self) -> Result<Vec<u8>> {
+        Ok(self.text.clone())
+    }
+
+    async fn restore(&mut self, text: &[u8]) -> Result<()> {
+        let gate = *self.gate.0.borrow();
+        match gate {
+            Gate::Open => {}
+            Gate::Fails => return Err(Error::fatal("the gate fails")),
+            Gate::Closed | Gate::Reached => {
+                self.gate.set(Gate::Reached);
+                self.gate.until(Gate::Open).await;
+            }
+        }
+        self.text = text.to_vec();
+        Ok(())
+    }
+}
+
+impl Notes {
+    fn set(&self, gate: Gate) {
+        self.0.send_replace(gate);
+    }
+
+    async fn until(&self, wanted: Gate) {
+        within_limit(self.0.subscribe().wait_for(|gate| *gate == wanted)).await.unwrap();
+    }
+}
+
+struct Scene {
+    site: Site,
+    gate: Notes,
+    node: Running,
+    kind: Kind<Raw>,
+}
+
+impl Scene {
+    fn start(site: Site) -> Self {
+        let node = Groups::new(ANY_PORT, logger(), site.config("1")).unwrap();
+        let mut node = node.with_archive(site.archive(DAY));
+        let gate = Notes::default();
+        let kind = node.stores("note", gate.clone());
+        let addr = node.listen_addr().unwrap().to_owned();
+        let mailbox = node.mailbox();
+        let node = Running { id: 1, addr, mailbox, task: tokio::spawn(node.start(1, [""; 0])) };
+        Self { site, gate, node, kind }
+    }
+
+    /// Also returns the arguments of a restore that sets `early` back, and creates `late` again.
+    async fn new(from_files: bool) -> (Self, String) {
+        let scene = Self::start(Site::new());
+        scene.write("early", "old").await;
+        scene.write("late", "old").await;
+        let point = flush(&scene.node).await;
+        scene.ctl("backup all", 0).await;
+        scene.write("early", "new").await;
+        flush(&scene.node).await;
+        scene.kind.delete("late").await.unwrap();
+        (scene, if from_files { "all --replace".to_owned() } else { format!("--to {point}") })
+    }
+
+    async fn halfway(from_files: bool) -> Self {
+        let (scene, source) = Self::new(from_files).await;
+        scene.gate.set(Gate::Fails);
+        let stopped = scene.ctl(&format!("restore {source} --yes"), 4).await;
+        assert_contains(stopped, &["1 of 2 groups", "the gate fails", "--resume", "--undo"]);
+        assert_eq!(scene.read("early").await, "old");
+        scene.node.reports("has stopped").await;
+        scene
+    }
+
+    async fn write(&self, name: &str, text: &str) {
+        self.kind.open(name).await.unwrap().propose(text).await.unwrap();
+    }
+
+    async fn read(&self, name: &str) -> String {
+        let group = self.kind.get(name).await.unwrap().unwrap();
+        String::from_utf8(group.query("").await.unwrap()).unwrap()
+    }
+
+    async fn ctl(&self, line: &str, code: i32) -> serde_json::Value {
+        self.site.ctl(&self.node, line, code).await
+    }
+
+    async fn until_finished(&self) {
+        self.node.until(|status| !status.health.contains("restore-unfinished")).await;
+        assert_eq!(self.node.history().unfinished().await.unwrap(), None);
+        until(|| files(&self.site.path("1").join("restore")).is_empty()).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn r60_a_restore_that_a_crash_has_stopped_is_reported_and_resumed() {
+    for (from_files, resume) in [(false, "--resume"), (true, "all --replace --resume")] {
+        let (scene, source) = Scene::new(from_files).await;
+        scene.gate.set(Gate::Closed);
+        let line = format!("restore {source} --yes");
+        let mut program = crate::raftctl::program(scene.site.0.path(), &scene.node.addr, &line);
+        let mut caller = program.spawn().unwrap();
+        scene.node.reports("is running, and has done 1 of 2").await;
+        assert_contains(scene.ctl(&line, 1).await, &["is running"]);
+        caller.kill().await.unwrap();
+        scene.ctl("snapshot --group catalogue", 0).await;
+        scene.node.crash().await;
+
+        let scene = Scene::start(scene.site);
+        let status = scene.node.reports("node 1 has restarted").await;
+        assert_contains(&status.health, &["after 1 of 2 groups", "--resume", "--undo"]);
+        assert!(status.health().level >= Level::Degraded);
+        scene.write("early", "since").await;
+        scene.ctl(&format!("restore {resume} --yes"), 0).await;
+        assert_eq!([scene.read("early").await, scene.read("late").await], ["since", "old"]);
+        scene.until_finished().await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn r60_half_a_restore_is_undone_or_abandoned() {
+    for (from_files, flag, text) in
+        [(false, "--undo", "new"), (true, "--undo", "new"), (false, "--abandon", "old")]
+    {
+        let scene = Scene::halfway(from_files).await;
+        scene.ctl(&format!("restore {flag} --yes"), 0).await;
+        assert_eq!(scene.read("early").await, text);
+        scene.until_finished().await;
+        assert_contains(scene.ctl("restore --resume --yes", 1).await, &["no restore"]);
+    }
+}
+
+#[cfg(unix)]
+#[tokio::test(flavor = "multi_thread")]
+async fn r60_a_restore_goes_on_after_ctrl_c_and_raftctl_says_so() {
+    for from_files in [false, true] {
+        let (scene, source) = Scene::new(from_files).await;
+        scene.gate.set(Gate::Closed);
+        let line = format!("restore {source} --yes");
+        let mut program = crate::raftctl::program(scene.site.0.path(), &scene.node.addr, &line);
+        let caller = program.stdout(std::process::Stdio::piped()).spawn().unwrap();
+        scene.gate.until(Gate::Reached).await;
+        scene.node.reports("is running").await;
+        let interrupt = format!("kill -INT {}", caller.id().unwrap());
+        tokio::process::Command::new("sh").args(["-c", &interrupt]).status().await.unwrap();
+        let output = caller.wait_with_output().await.unwrap();
+        assert_eq!(output.status.code(), Some(4));
+        assert_contains(String::from_utf8(output.stdout).unwrap(), &["GOES ON"]);
+        scene.gate.set(Gate::Open);
+        scene.until_finished().await;
+        assert_eq!([scene.read("early").await, scene.read("late").await], ["old", "old"]);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn r60_a_failed_replica_or_a_bad_backup_is_found_before_anything_is_replaced() {
+    let (scene, to) = Scene::new(false).await;
+    let late = scene.kind.open("late").await.unwrap();
+    late.mailbox().unwrap().propose("fail").await.unwrap_err();
+    scene.node.reports("groups-unavailable").await;
+    scene.gate.set(Gate::Fails);
+    for (source, code, cause) in [
+        ("all --replace --drop-failed --group note/late", 1, "the gate fails"),
+        ("all --replace --drop-failed", 3, "the gate fails"),
+        ("all --replace", 3, "on node 1 has failed"),
+        (&to, 1, "on node 1 has failed"),
+    ] {
+        assert_contains(scene.ctl(&format!("restore {source} --yes"), code).await, &[cause]);
+        assert_eq!(scene.read("early").await, "new");
+    }
+    scene.gate.set(Gate::Open);
+    fs::write(scene.site.path("all").join("1.backup"), "rot").unwrap();
+    let line = "restore all --replace --drop-failed --yes";
+    assert_contains(scene.ctl(line, 3).await, &["Nothing was changed"]);
+    assert_eq!(scene.ctl(&format!("{line} --force"), 3).await["groups"], 1);
+    assert_eq!([scene.read("early").await, scene.read("late").await], ["new", "old"]);
+    scene.until_finished().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn r60_an_empty_cluster_names_the_former_history_even_after_a_write() {
+    let site = Site::new();
+    let (node, words) = site.words("1").await;
+    add(&words, "kept").await;
+    let former = node.status().await.unwrap().cluster_id;
+    node.stop().await;
+    let (node, words) = site.words("2").await;
+    node.reports("former-history").await;
+    assert_fails(node.history().restore(flush(&node).await).await, &former);
+    add(&words, "too soon").await;
+    for (line, code) in [("status", 0), ("history", 0), ("restore --to latest --yes", 1)] {
+        assert_contains(site.ctl(&node, line, code).await, &[&former, "--foreign"]);
+    }
+    site.ctl(&node, "verify --rehearse --foreign", 0).await;
+    node.history().foreign().restore(Point::Latest).await.unwrap();
+    node.until(|status| !status.health.contains("former-history")).await;
+    node.history().restore(Point::Latest).await.unwrap();
+    assert_eq!(words.query(()).await.unwrap(), "kept");
+}
