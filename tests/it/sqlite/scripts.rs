@@ -89,7 +89,9 @@ async fn r53_a_migration_leaves_nothing_in_the_connection_of_the_next_command() 
     let old = "PRAGMA auto_vacuum = NONE; VACUUM; CREATE TABLE large AS SELECT zeroblob(2e6)";
     drop(Replica::with(dir.path(), old).await);
     let mut replica = Replica::<TOOLS>::of(sqlite::open(dir.path(), Program).unwrap()).await;
-    assert_eq!(migrate(&mut replica, OF_TOOLS, CONTENTS).await.unwrap(), EXPECTED);
+    // A text in the log keeps its CRLF, as release 0.4 has proposed it.
+    let expected = EXPECTED.replace(r"\n", r"\r\n");
+    assert_eq!(migrate(&mut replica, OF_TOOLS, CONTENTS).await.unwrap(), expected);
     assert_refused(&replica.apply("INSERT INTO posts(user) VALUES(7)").await, "FOREIGN KEY");
 }
 
