@@ -44,7 +44,17 @@ impl Core {
         let is_certain = self.checks.isolate_minority
             || !self.soundness.verdict.is_unconfirmed
             || self.soundness.verdict.replay_of(id).is_some();
-        is_certain && self.is_in_minority(id) && !zoo::has(Bug::MinorityIsSource)
+        let differs = self.is_in_minority(id) || self.is_copy_of_minority(id);
+        is_certain && differs && !zoo::has(Bug::MinorityIsSource)
+    }
+
+    /// Whether this replica differs, and has sent its state to a member on the operator's order. The
+    /// verdict shows that a moment later, and as the leader that member could not finish its resync.
+    fn is_copy_of_minority(&self, id: RaftId) -> bool {
+        let known = &self.soundness;
+        known.named == Some((self.raft_id(), id))
+            && (known.copied.contains(&id) || !known.verdict.witnesses.contains(&id))
+            && self.is_in_minority(self.raft_id())
     }
 
     /// Whether this replica is on one side of a difference, and that member is not known to be.
