@@ -124,9 +124,7 @@ pub(super) async fn answer(shared: &GroupsState, question: Bytes) -> Result<Byte
     if question.lists_flaws {
         report.lists_flaws = true;
         report.rows = flawed_rows(shared, &failed, &report.unhealthy);
-        let root = &shared.root.group;
-        let is_behind = lock(&root.replicas).is_catching_up;
-        report.catalogue = Some(progress(&root.status.borrow(), is_behind));
+        report.catalogue = Some(catalogue_row(shared));
     }
     if let Some(last) = question.last_group {
         let listing = hub.read(|log| Ok(log.listing())).await?.replicas.into_iter();
@@ -245,6 +243,12 @@ fn row(shared: &GroupsState, group: GroupId, grace: Duration) -> Option<Row> {
         outgoing: conf.voters_outgoing,
         ..row
     })
+}
+
+fn catalogue_row(shared: &GroupsState) -> Row {
+    let root = &shared.root.group;
+    let is_behind = lock(&root.replicas).is_catching_up;
+    progress(&root.status.borrow(), is_behind)
 }
 
 /// The fields of a row that say which replicas have not caught up. A leader leaves out the members
