@@ -108,7 +108,8 @@ impl Site {
         let holds = |file: &PathBuf| {
             String::from_utf8_lossy(&fs::read(file).unwrap_or_default()).contains(text)
         };
-        files(&self.path("archive")).into_iter().filter(holds).collect()
+        let is_history = |file: &PathBuf| !file.parent().unwrap().ends_with("reserve");
+        files(&self.path("archive")).into_iter().filter(is_history).filter(holds).collect()
     }
 }
 

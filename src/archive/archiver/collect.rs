@@ -28,7 +28,7 @@ pub(in crate::archive) const ORDER: &[u8] = b"archiver\n";
 /// A segment ends with the answer that brings it to this many bytes.
 pub(super) const MAX_SEGMENT: usize = 8 << 20;
 /// A member that takes longer is left out of this round.
-pub(super) const POLL_TIMEOUT: Duration = Duration::from_secs(1);
+const POLL_TIMEOUT: Duration = Duration::from_secs(1);
 /// The most groups in one fetch.
 const MAX_WANTS: usize = 4096;
 /// The rounds before a gap is accepted: if all members answer, and if one does not.

@@ -3,11 +3,15 @@
 //! The copy of a single node elects itself with a higher term, which readers would follow. So the
 //! ledger has the address of such a node, and the next archiver asks it first (R59).
 
+use std::time::Duration;
+
 use super::Archiver;
-use super::collect::POLL_TIMEOUT;
 use crate::archive::format::{Fetch, Kind};
 use crate::error::{Error, Leader, Result};
 use crate::types::Term;
+
+/// An original that takes longer to answer counts as gone.
+const ANSWER_TIME: Duration = Duration::from_secs(5);
 
 /// The error of an archiver that finds the ledger of a later term although it still leads.
 pub(super) fn taken_over(term: Term) -> Error {
@@ -51,7 +55,7 @@ impl Archiver {
             return false;
         }
         let peer = Leader { id: self.own_id(), addr: self.ledger.sole_addr.clone() };
-        let answer = self.send(&peer, Kind::Fetch(Fetch::default()), POLL_TIMEOUT).await;
+        let answer = self.send(&peer, Kind::Fetch(Fetch::default()), ANSWER_TIME).await;
         // After a restart this node answers itself.
         let own = self.member.notice.borrow().chapter.term;
         answer.is_ok_and(|answer| answer.polled_in > own)

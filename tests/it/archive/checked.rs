@@ -109,14 +109,15 @@ async fn r59_a_full_destination_gives_up_its_reserve_and_never_its_newest_state(
     raftline::testing::advance_wall_clock(DAY);
 
     let config = Config { own_thread: false, ..site.config("1") };
-    let (raft, _) = Raft::typed(ANY_PORT, <Words>::default(), logger(), config).unwrap();
+    let lines = Lines::default();
+    let (raft, _) = Raft::typed(ANY_PORT, <Words>::default(), lines.logger(), config).unwrap();
     let node = raft
         .with_archive(site.archive(Duration::from_secs(4)), |_| Ok(Machine::new(Words::default())))
         .spawn_lead(1);
     until(|| site.folder("reserve").is_empty()).await;
     assert!(segment.exists());
     fs::remove_file(contents).unwrap();
-    node.reports("was full for longer").await;
+    lines.until(slog::Level::Warning, "was full for longer").await;
     until(|| !segment.exists() && !site.folder("reserve").is_empty()).await;
     let past = node.history().open::<Words>(Point::Latest).await.unwrap();
     assert_eq!(past.query(()).await.unwrap(), "word");
