@@ -258,9 +258,6 @@ pub struct Ledger {
     /// When the objects of the newest state were last reread.
     #[prost(uint64, tag = "9")]
     pub reread_at: u64,
-    /// The address of the archiver, if it is the only member.
-    #[prost(string, tag = "10")]
-    pub sole_addr: ::prost::alloc::string::String,
 }
 /// The state of the archive, for the health of each member.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -401,9 +398,6 @@ pub struct Answer {
     /// Names a Store of this member that would refuse a restore.
     #[prost(string, optional, tag = "11")]
     pub unfit_store: ::core::option::Option<::prost::alloc::string::String>,
-    /// The term of the last archiver that has polled it in this run.
-    #[prost(uint64, tag = "12")]
-    pub polled_in: u64,
 }
 /// Nested message and enum types in `Answer`.
 pub mod answer {

@@ -50,34 +50,27 @@ struct Harvest {
 }
 
 impl Archiver {
-    pub(super) fn own_id(&self) -> NodeId {
+    fn own_id(&self) -> NodeId {
         self.root.group.view().identity.map_or(0, |identity| identity.node_id)
     }
 
-    pub(super) fn members(&self) -> BTreeSet<NodeId> {
+    fn members(&self) -> BTreeSet<NodeId> {
         let view = self.root.group.view();
         let members = view.membership.iter().flat_map(|m| &m.members).filter(|m| m.has_joined());
         members.map(|member| member.node_id).collect()
     }
 
-    fn request(&self, to: NodeId, kind: Kind) -> Result<Request> {
-        Ok(Request { cluster: self.member.cluster()?, to, kind: Some(kind) })
-    }
-
     async fn ask(&self, to: NodeId, kind: Kind, limit: Duration) -> Result<Answer> {
+        let request = Request { cluster: self.member.cluster()?, to, kind: Some(kind) };
         if to == self.own_id() {
-            return self.member.answer(self.request(to, kind)?);
+            return self.member.answer(request);
         }
         let peer = Leader { id: to, addr: self.root.group.view().addr_of(to) };
-        self.send(&peer, kind, limit).await
-    }
-
-    pub(super) async fn send(&self, peer: &Leader, kind: Kind, limit: Duration) -> Result<Answer> {
-        let order = [ORDER, &self.request(peer.id, kind)?.encode_to_vec()].concat().into();
+        let order = [ORDER, &request.encode_to_vec()].concat().into();
         let reply = match self
             .root
             .group
-            .send(peer, pb::Request { order, ..Default::default() }, limit)
+            .send(&peer, pb::Request { order, ..Default::default() }, limit)
             .await?
         {
             response::Kind::Proposed(mut answer) => answer.outcomes.pop().and_then(|o| o.kind),

@@ -19,7 +19,7 @@ mod roster;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -102,8 +102,6 @@ async fn pause_after(member: &Member, error: Error) {
 struct Tenure {
     roster: Mutex<roster::Roster>,
     room: Mutex<room::Room>,
-    /// The address of the node of which this one is a copy.
-    original: OnceLock<String>,
 }
 
 struct Archiver {
@@ -174,7 +172,9 @@ impl Archiver {
             reread: reread::Reread::default(),
             loss: None,
         };
-        if let Err(error) = archiver.check_succession(begun.load(SeqCst)).await {
+        if let Err(error) =
+            copies::check_succession(archiver.ledger.id.term, term, begun.load(SeqCst))
+        {
             // Only an operator ends this, and each attempt reads a chapter.
             let reason = reason(error);
             member.notice.send_modify(|notice| notice.cause.clone_from(&reason));
@@ -340,7 +340,7 @@ impl Archiver {
             self.ledger.chapters.push(Chapter { id, next, segments, until });
         }
         cutoff.into_iter().for_each(|cutoff| self.ledger.expire(cutoff));
-        let ledger = Ledger { id: next, sole_addr: self.sole_addr(), ..self.ledger.clone() };
+        let ledger = Ledger { id: next, ..self.ledger.clone() };
         self.put(next.ledger(), vec![format::frame(&ledger)]).await?;
         self.ledger = ledger;
         Ok(())

@@ -143,7 +143,6 @@ impl Member {
             run: identity.boot,
             clock: now(),
             is_reading: Arc::strong_count(&self.readers) > 1,
-            polled_in: self.notice.borrow().chapter.term,
             ..answer
         })
     }

@@ -117,26 +117,35 @@ async fn r59_a_full_destination_gives_up_its_reserve_and_never_its_newest_state(
     until(|| site.folder("reserve").is_empty()).await;
     assert!(segment.exists());
     fs::remove_file(contents).unwrap();
-    lines.until(slog::Level::Warning, "was full for longer").await;
+    lines.until(slog::Level::Warning, "a part of the history cannot be restored").await;
     until(|| !segment.exists() && !site.folder("reserve").is_empty()).await;
     let past = node.history().open::<Words>(Point::Latest).await.unwrap();
     assert_eq!(past.query(()).await.unwrap(), "word");
 }
 
 #[tokio::test]
-async fn r59_the_copy_of_a_single_node_leaves_the_history_to_its_original() {
+async fn an_original_says_that_a_copy_has_taken_over_its_history() {
     let site = Site::new();
-    let original = site.counter(1, &Counter::default(), None);
-    flush(&original).await;
-    for file in files(&site.path("1")).iter().filter(|file| !file.ends_with("LOCK")) {
+    let first = site.counter(1, &Counter::default(), None);
+    flush(&first).await;
+    first.stop().await;
+    for file in files(&site.path("1")) {
         let to = site.path("copy").join(file.strip_prefix(site.path("1")).unwrap());
         fs::create_dir_all(to.parent().unwrap()).unwrap();
         fs::copy(file, to).unwrap();
     }
-    let raft = Raft::new(ANY_PORT, Counter::default(), logger(), site.config("copy")).unwrap();
-    let copy = raft.with_archive(site.archive(DAY), |_| Ok(Counter::default())).spawn_lead(1);
-    copy.reports("has the same identity").await;
+    // With this run the copy gets ahead in its term, and forgets the address of its original.
+    let copy = || Raft::new(ANY_PORT, Counter::default(), logger(), site.config("copy")).unwrap();
+    let early = copy().spawn_lead(1);
+    early.propose("").await.unwrap();
+    early.stop().await;
+
+    let raft = Raft::new(ANY_PORT, Counter::default(), logger(), site.config("1")).unwrap();
+    let original = raft.with_archive(site.archive(DAY), |_| Ok(Counter::default())).spawn_lead(1);
+    flush(&original).await;
+    let ledgers = site.folder("ledgers");
+    let _copy = copy().with_archive(site.archive(DAY), |_| Ok(Counter::default())).spawn_lead(1);
+    until(|| !ledgers.iter().any(|ledger| ledger.exists())).await;
     original.propose("").await.unwrap();
-    let past = original.history().open_store(flush(&original).await).await.unwrap();
-    assert_eq!(number(&past.query([]).await.unwrap()), 1);
+    original.reports("has taken over its history").await;
 }
