@@ -171,7 +171,7 @@ impl Objects {
             return first;
         }
         let Ok(Some(witness)) = self.readable_beside(name).boxed().await else { return first };
-        let second = self.get_in_slices(name, range).boxed().await;
+        let second = self.patient().read_slices(name, range).boxed().await;
         let Err(Error::NotReady { reason }) = second else { return second };
         match self.get(&witness, 0..1).await {
             Ok(_) => {
@@ -182,7 +182,7 @@ impl Objects {
         }
     }
 
-    async fn get_in_slices(&self, name: &str, mut range: Range<u64>) -> Result<Bytes> {
+    async fn read_slices(&self, name: &str, mut range: Range<u64>) -> Result<Bytes> {
         let mut all = Vec::new();
         while !range.is_empty() {
             let end = range.end.min(range.start.saturating_add(SLICE));

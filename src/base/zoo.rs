@@ -30,8 +30,8 @@ macro_rules! bugs {
 
 #[cfg(any(test, feature = "internal"))]
 use Layer::{
-    CrashStates, Flawed, Flips, Groups, IoFaults, Lean, Lifecycle, NoSpace, Plain, Planner,
-    SharedLog, Sim, Skips, Tenants,
+    Archive, CrashStates, Flawed, Flips, Groups, IoFaults, Lean, Lifecycle, NoSpace, Plain,
+    Planner, SharedLog, Sim, Skips, Tenants,
 };
 
 /// The knobs with which a run begins by killing its leader.
@@ -277,9 +277,9 @@ bugs! {
     GroupRunsAhead "group-runs-ahead" "R51" Tenants(200), "a group raises its program version as soon as its own replicas have it";
     KindUnagreed "kind-unagreed" "R51" Tenants(200), "the first group of a kind is created before all nodes have that kind";
     LackIgnored "lack-ignored" "R51" Tenants(500), "a node gets replicas of a kind that it lacks";
-    NeverRereads "never-rereads" "R59" Tenants(100), "the archiver never rereads what a restore needs";
+    NeverRereads "never-rereads" "R59" Archive(300), "the archiver never rereads what a restore needs";
     OriginUnchecked "origin-unchecked" "R52" Tenants(200), "a group is restored from the backup of another name";
-    HalfRestoreSilent "half-restore-silent" "R60" Tenants(200), "a restore of all groups stops halfway, and no node reports that";
+    HalfRestoreSilent "half-restore-silent" "R60" Archive(500), "a restore of all groups stops halfway, and no node reports that";
     FullNodeChosen "full-node-chosen" "R45" Tenants(1000), "a new group gets a replica on a full disk";
 }
 
@@ -301,6 +301,8 @@ pub enum Layer {
     Flawed(u64),
     /// Likewise, judged by name, with rollouts, restores and full disks.
     Tenants(u64),
+    /// Likewise, with an archive.
+    Archive(u64),
     /// The model of the planner, within so many seeds.
     Planner(u64),
     /// The simulation of skips, within so many seeds.

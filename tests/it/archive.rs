@@ -3,6 +3,7 @@
 mod checked;
 mod damage;
 mod places;
+mod rehearsal;
 mod replicas;
 mod undo;
 

@@ -98,6 +98,7 @@ fn budget(layer: Layer) -> String {
         Layer::Plain(seeds) => format!("plain, {seeds} seeds"),
         Layer::Groups(seeds) => format!("groups, {seeds} seeds"),
         Layer::Tenants(seeds) => format!("tenants, {seeds} seeds"),
+        Layer::Archive(seeds) => format!("archive, {seeds} seeds"),
         Layer::Flawed(seeds) => format!("flawed, {seeds} seeds"),
         Layer::Planner(seeds) => format!("planner, {seeds} seeds"),
         Layer::NoSpace(seeds) => format!("no space, {seeds} seeds"),
@@ -135,7 +136,7 @@ fn weight(layer: Layer) -> u64 {
         | Layer::NoSpace(cases)
         | Layer::Planner(cases) => cases,
         Layer::SharedLog(cases) | Layer::Groups(cases) | Layer::Plain(cases) => cases * 100,
-        Layer::Flawed(seeds) | Layer::Tenants(seeds) => seeds * 100,
+        Layer::Flawed(seeds) | Layer::Tenants(seeds) | Layer::Archive(seeds) => seeds * 100,
         Layer::IoFaults | Layer::Flips => u64::MAX,
     }
 }
@@ -256,6 +257,11 @@ fn child(name: &str, first: u64) -> ExitCode {
         }
         Layer::Flawed(seeds) => {
             let report = sim::lifecycle::groups::flawed::check(first..first + seeds, 1, false);
+            (report.cases, first_line(report))
+        }
+        Layer::Archive(seeds) => {
+            let report =
+                sim::lifecycle::groups::tenants::archive::check(first..first + seeds, 1, false);
             (report.cases, first_line(report))
         }
         Layer::Tenants(seeds) => {

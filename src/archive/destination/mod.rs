@@ -89,6 +89,11 @@ impl Objects {
         Self { prefix: format!("cluster-{cluster}/"), ..self.clone() }
     }
 
+    /// Undoes [`Objects::brief`].
+    pub(super) fn patient(&self) -> Self {
+        Self { patience: PATIENCE, ..self.clone() }
+    }
+
     /// Retries only for a moment. It is for a caller that repeats its work anyway, and reports the
     /// cause meanwhile.
     pub(super) fn brief(&self) -> Self {

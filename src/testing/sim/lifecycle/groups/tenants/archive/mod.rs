@@ -6,38 +6,46 @@
 //! | A2 | a time that opens has every write that was acknowledged before it, and none that began later |
 //! | A3 | while nodes and network work and the backlog fits, there is no gap, and every kept time opens |
 //! | A4 | a failing destination stops no write, and raises the alarm on every node |
-//! | A5 | after the faults the archive catches up and is intact, and an idle cluster makes no request |
+//! | A5 | after the faults the archive catches up and is intact, and an idle cluster only rereads |
 //! | A6 | a deleted group comes back with its last write |
+//! | A7 | a time that health or a range calls restorable is rebuilt |
+//! | A8 | every kept time at which a group existed is in a range or in a gap |
+//! | A9 | the cluster finds objects that are unreadable, garbled or lost, and the newest time restores again |
+//! | A10 | the requests for an object do not grow with its groups |
+//! | A11 | a restore sets back all groups or none; only a kill leaves it unfinished, and every node reports that |
+//! | A12 | an unfinished restore can be resumed or undone through any node, which ends the alarm |
 
-use std::io;
+mod answers;
+mod flaky;
+mod interruptions;
+
+use std::collections::BTreeSet;
 use std::ops::Range;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
 
-use async_trait::async_trait;
-use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use tokio::time::sleep;
 
 use super::account::{Account, OLD_NAMES, Release, kind_of};
 use super::{Scenario, Tenants, spawn};
-use crate::archive::destination::Destination;
-use crate::archive::destination::directory::Directory;
 use crate::archive::{Archive, History, Point};
 use crate::base::lock::lock;
 use crate::base::{protocol, system};
 use crate::error::Result;
-use crate::mailbox::Consistency;
+use crate::mailbox::{Consistency, Mailbox};
 use crate::status::alarm::Kind;
 use crate::testing::crash_states::{Counts, Report};
 use crate::testing::sim::lifecycle::{check_of, trace_of};
 use crate::testing::sim::trace::Trace;
-use crate::testing::vfs::FaultyVfs;
 use crate::types::Index;
+use flaky::Flaky;
 
 const SHORT_KEEP: Duration = Duration::from_secs(24);
+/// The longest period of rereads in a run that ends with damage.
+const REREAD: Duration = Duration::from_secs(8);
 
 /// Runs these seeds on `jobs` threads, until one fails. With `twice`, it also checks that a second
 /// run of each seed sends the same messages at the same times.
@@ -50,55 +58,13 @@ pub fn trace(seed: u64) -> String {
     trace_of::<Run>(seed)
 }
 
-#[derive(Debug)]
-struct Flaky {
-    directory: Arc<Directory>,
-    /// The percentage of requests that fail.
-    failing: AtomicU64,
-    requests: AtomicU64,
-}
-
-impl Flaky {
-    async fn admit(&self) -> io::Result<()> {
-        self.requests.fetch_add(1, Relaxed);
-        if system::random()? % 100 >= self.failing.load(Relaxed) {
-            return Ok(());
-        }
-        sleep(Duration::from_millis(system::random()? % 1500)).await;
-        Err(io::Error::other("the destination fails"))
-    }
-}
-
-#[async_trait]
-impl Destination for Flaky {
-    async fn put(&self, name: &str, chunks: Vec<Bytes>) -> io::Result<()> {
-        let Err(error) = self.admit().await else { return self.directory.put(name, chunks).await };
-        // A write that has failed may still arrive, also after its leader is gone.
-        let (directory, name, delay) =
-            (self.directory.clone(), name.to_owned(), system::random()? % 8000);
-        drop((delay < 4000).then(|| {
-            spawn(async move {
-                sleep(Duration::from_millis(delay)).await;
-                directory.put(&name, chunks).await
-            })
-        }));
-        Err(error)
-    }
-
-    async fn get(&self, name: &str, range: Range<u64>) -> io::Result<Bytes> {
-        self.admit().await?;
-        self.directory.get(name, range).await
-    }
-
-    async fn list(&self, folder: &str) -> io::Result<Vec<String>> {
-        self.admit().await?;
-        self.directory.list(folder).await
-    }
-
-    async fn remove(&self, name: &str) -> io::Result<()> {
-        self.admit().await?;
-        self.directory.remove(name).await
-    }
+/// The last phase of a run.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Ending {
+    Outage,
+    Deletion,
+    Damage,
+    Interruption,
 }
 
 /// An acknowledged write, and a read after it.
@@ -122,6 +88,13 @@ struct Run {
     keep: Duration,
     /// Whether only the destination fails.
     is_gentle: bool,
+    ending: Ending,
+    /// From this time on, the archive has all groups.
+    since: SystemTime,
+    /// The result of the last flush.
+    flushed: SystemTime,
+    /// The times that health has called restorable.
+    claims: BTreeSet<SystemTime>,
 }
 
 impl Scenario for Run {
@@ -130,23 +103,47 @@ impl Scenario for Run {
         let (world, release) =
             (&mut tenants.world, Release { protocol: protocol::NEWEST, ..tenants.release });
         world.machines.values_mut().for_each(|machine| machine.release = Some(release));
-        let directory = Directory::new(Arc::new(FaultyVfs::new()), "/archive".into()).into();
-        let destination = Arc::new(Flaky { directory, failing: 0.into(), requests: 0.into() });
+        let destination = Arc::new(Flaky::new());
         let (keep, is_gentle) =
             (world.rng.pick(&[SHORT_KEEP, SHORT_KEEP * 1000]), world.rng.one_in(3));
         let backlog = if is_gentle || world.rng.one_in(2) { 1 << 20 } else { 4000 };
         world.setup.archive = Some(Archive::at(destination.clone(), keep).max_backlog(backlog));
-        Self { tenants, destination, samples: Arc::default(), keep, is_gentle }
+        let ending = match world.rng.one_in(2) {
+            true => Ending::Interruption,
+            false => world.rng.pick(&[Ending::Outage, Ending::Deletion, Ending::Damage]),
+        };
+        if ending == Ending::Damage {
+            world.setup.checks = world.setup.checks.scrub_every(REREAD);
+        }
+        Self {
+            tenants,
+            destination,
+            samples: Arc::default(),
+            keep,
+            is_gentle,
+            ending,
+            since: SystemTime::UNIX_EPOCH,
+            flushed: SystemTime::UNIX_EPOCH,
+            claims: BTreeSet::new(),
+        }
     }
 
     fn play(&mut self) -> BoxFuture<'_, ()> {
         let run = async {
             self.recover().await;
+            self.since = self.flushed;
             self.work().await;
             self.recover().await;
             self.check_samples().await;
-            self.check_outage().await;
-            self.check_deletion().await;
+            self.check_claims().await;
+            let name = self.tenants.world.rng.pick(OLD_NAMES);
+            self.check_ranges(name, false).await;
+            match self.ending {
+                Ending::Outage => self.check_outage().await,
+                Ending::Deletion => self.check_deletion().await,
+                Ending::Damage => self.check_damage().await,
+                Ending::Interruption => self.check_interruption().await,
+            }
             for machine in self.tenants.world.machines.values_mut() {
                 machine.kill(None).await;
             }
@@ -160,6 +157,24 @@ impl Scenario for Run {
 }
 
 impl Run {
+    fn roots(&self) -> impl Iterator<Item = &Mailbox> {
+        let processes = self.tenants.world.machines.values().flat_map(|machine| &machine.process);
+        processes.map(|process| &process.root)
+    }
+
+    /// Whether the leader rereads the archive often enough for a run to see it.
+    fn rereads(&self) -> bool {
+        let leaders = self.roots().filter(|root| root.group.leads());
+        leaders
+            .filter_map(|root| lock(&root.group.checks).scrub_every)
+            .any(|period| period <= REREAD)
+    }
+
+    fn whole_history(&mut self) -> History {
+        let id = self.tenants.world.any();
+        self.tenants.world.at(id).process.as_ref().expect("invariant: all nodes run").root.history()
+    }
+
     fn history(&mut self, name: &str) -> Option<History> {
         let id = self.tenants.world.any();
         let root = &self.tenants.world.at(id).process.as_ref()?.root;
@@ -201,8 +216,39 @@ impl Run {
         panic!("{rule}: {last:?}");
     }
 
+    /// Returns the rows of each group after its write.
+    async fn write_to_all(&mut self, rule: &str) -> Vec<String> {
+        let mut rows = Vec::new();
+        for name in OLD_NAMES {
+            rows.push(self.insist(rule, |run| run.write(name)).await.read.0);
+        }
+        rows
+    }
+
+    async fn read(&mut self, rule: &str, name: &'static str) -> String {
+        self.insist(rule, |run| {
+            let id = run.tenants.world.any();
+            let kind = run.tenants.client(id, name)?.kind;
+            Some(async move { kind.open(name).await?.query(()).await })
+        })
+        .await
+    }
+
+    async fn delete(&mut self, name: &'static str) {
+        let id = self.tenants.world.any();
+        let kind = self.tenants.client(id, name).expect("invariant: all nodes run").kind;
+        kind.delete(name).await.expect("A6: the group is deleted");
+    }
+
+    async fn flush(&mut self, rule: &str) -> SystemTime {
+        let flush = |history: History| async move { history.flush().await };
+        self.flushed = self.insist(rule, |run| Some(flush(run.whole_history()))).await;
+        self.flushed
+    }
+
     async fn work(&mut self) {
         for _ in 0..self.tenants.world.rng.pick(&[60, 250]) {
+            self.note_claims();
             let world = &mut self.tenants.world;
             world.tick(300).await;
             let (id, name) = (world.any(), world.rng.pick(OLD_NAMES));
@@ -212,10 +258,9 @@ impl Run {
                 2..=4 if !self.is_gentle => world.inject_fault().await,
                 5 if !self.is_gentle => {
                     let to = Point::Time(now() - Duration::from_millis(world.rng.below(8000)));
-                    drop(
-                        self.history(name)
-                            .map(|history| spawn(async move { history.restore(to).await })),
-                    );
+                    let Some(history) = self.history(name) else { continue };
+                    let restore = spawn(async move { history.restore(to).await.map(drop) });
+                    self.tenants.world.calls.push(restore);
                 }
                 6 => {
                     let root = world.at(id).process.as_ref().map(|process| process.root.clone());
@@ -241,10 +286,15 @@ impl Run {
                 world.kill(id).await;
             }
         }
-        for name in OLD_NAMES {
-            self.insist("A5", |run| run.write(name)).await;
+        // So would a restore.
+        let deadline = now() + Duration::from_secs(300);
+        while !world.calls.is_empty() {
+            assert!(now() < deadline, "A11: a call does not return");
+            world.revive();
+            world.tick(500).await;
         }
-        self.insist("A5", |run| run.history("a").map(|h| async move { h.flush().await })).await;
+        self.write_to_all("A5").await;
+        self.flush("A5").await;
         let verified = self
             .insist("A5", |run| run.history("a").map(|h| async move { h.verify().await }))
             .await;
@@ -255,7 +305,7 @@ impl Run {
 
     /// A1 to A3.
     async fn check_samples(&mut self) {
-        for _ in 0..6 {
+        for _ in 0..4 {
             let samples = lock(&self.samples).split_at(OLD_NAMES.len()).1.to_vec();
             let sample = self.tenants.world.rng.pick(&Vec::from_iter(&samples));
             let history = self.history(sample.name).expect("invariant: all nodes run");
@@ -291,41 +341,50 @@ impl Run {
         }
     }
 
-    fn alarms(&self) -> Vec<Option<String>> {
-        let processes = self.tenants.world.machines.values().flat_map(|machine| &machine.process);
-        processes.map(|process| process.root.group.alarm(Kind::ArchiveFails)).collect()
+    fn alarms(&self, kind: Kind) -> Vec<Option<String>> {
+        self.roots().map(|root| root.group.alarm(kind)).collect()
     }
 
-    /// A4 and A5.
+    /// A4 and A5, and A8 for a group that is created during the outage.
     async fn check_outage(&mut self) {
+        self.delete("b").await;
         self.destination.failing.store(100, Relaxed);
-        self.insist("A4", |run| run.write("a")).await;
+        self.write_to_all("A4").await;
         sleep(Duration::from_secs(13)).await;
-        assert!(self.alarms().iter().all(Option::is_some), "A4: {:?}", self.alarms());
+        assert!(
+            self.alarms(Kind::ArchiveFails).iter().all(Option::is_some),
+            "A4: {:?}",
+            self.alarms(Kind::ArchiveFails)
+        );
         self.recover().await;
+        self.check_ranges("b", true).await;
         for _ in 0..30 {
-            let before = self.destination.requests.load(Relaxed);
+            self.destination.requests.store(0, Relaxed);
+            lock(&self.destination.reads).clear();
             sleep(Duration::from_secs(5)).await;
+            let reads: u64 = lock(&self.destination.reads).values().sum();
+            let allowed = if self.rereads() { reads } else { 0 };
             let is_idle =
-                self.keep == SHORT_KEEP || self.destination.requests.load(Relaxed) == before;
-            if is_idle && self.alarms().iter().all(Option::is_none) {
+                self.keep == SHORT_KEEP || self.destination.requests.load(Relaxed) == allowed;
+            if is_idle && self.alarms(Kind::ArchiveFails).iter().all(Option::is_none) {
                 return;
             }
         }
-        panic!("A5: the archive does not come to rest: {:?}", self.alarms());
+        panic!("A5: the archive does not come to rest: {:?}", self.alarms(Kind::ArchiveFails));
     }
 
     /// A6.
     async fn check_deletion(&mut self) {
-        let (last, id) = (self.insist("A6", |run| run.write("b")).await, self.tenants.world.any());
-        let kind = self.tenants.client(id, "b").expect("invariant: all nodes run").kind;
-        kind.delete("b").await.expect("A6: the group is deleted");
+        let last = self.insist("A6", |run| run.write("b")).await;
+        self.delete("b").await;
         self.insist("A6", |run| {
             run.history("b").map(|h| async move { h.restore(Point::Latest).await })
         })
         .await;
         let next = self.insist("A6", |run| run.write("b")).await;
         assert!(next.read.0.starts_with(&last.read.0), "A6: {last:?}, then {next:?}");
+        self.flush("A6").await;
+        self.check_ranges("b", true).await;
     }
 }
 

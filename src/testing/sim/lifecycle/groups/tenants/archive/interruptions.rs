@@ -1,0 +1,133 @@
+//! Interrupts a restore of all groups at one of its steps: A11 and A12.
+
+use std::time::Duration;
+
+use tokio::time::sleep;
+
+use super::super::account::OLD_NAMES;
+use super::Run;
+use crate::archive::{History, Point};
+use crate::status::alarm::Kind;
+use crate::transport::memory::Faults;
+
+/// About how many different reports of progress precede the first replacement.
+const STEPS: u64 = 4;
+/// For how many seconds a restore may go on after its interruption, or stay out of a node's health.
+const PATIENCE: u32 = 30;
+
+/// The rows of each group before the point of the restore, and after it.
+struct Marks {
+    before: Vec<String>,
+    after: Vec<String>,
+}
+
+impl Run {
+    pub(super) async fn check_interruption(&mut self) {
+        let before = self.write_to_all("A11").await;
+        let point = Point::Time(self.flush("A11").await);
+        // The agreed time of the next writes must be later.
+        sleep(Duration::from_secs(1)).await;
+        let marks = Marks { before, after: self.write_to_all("A11").await };
+        let has_killed = self.interrupt(point).await;
+        let mut expected = None;
+        if self.stays_unfinished(has_killed).await {
+            self.tenants.world.note("unfinished restores", 0);
+            expected = self.resume_or_undo().await;
+        }
+        let count = self.count_set_back(&marks).await;
+        assert!([0, OLD_NAMES.len()].contains(&count), "A11: only {count} groups are set back");
+        assert!(expected.is_none_or(|all| all == count), "A12: {count} groups are set back");
+        let what = if count == 0 { "restores without effect" } else { "finished restores" };
+        self.tenants.world.note(what, 0);
+        for _ in 0..PATIENCE {
+            if self.alarms(Kind::RestoreUnfinished).iter().all(Option::is_none) {
+                return;
+            }
+            sleep(Duration::from_secs(1)).await;
+        }
+        panic!("A12: the alarm stays: {:?}", self.alarms(Kind::RestoreUnfinished));
+    }
+
+    /// Begins a restore, and drops its caller. Returns whether it has also killed a node.
+    async fn interrupt(&mut self, point: Point) -> bool {
+        let world = &mut self.tenants.world;
+        // With delays, the groups are replaced at different times.
+        let max_delay = Duration::from_millis(30);
+        world.setup.network.links.set_faults(Faults { max_delay, ..Faults::default() });
+        let id = world.any();
+        let other = world.any();
+        let history = world.at(id).process.as_ref().expect("invariant: it runs").root.history();
+        let steps = if world.rng.one_in(2) { world.rng.below(STEPS) } else { u64::MAX };
+        let longest = world.rng.pick(&[30, 300, 600]);
+        let delay = Duration::from_millis(world.rng.below(longest));
+        let victim = world.rng.pick(&[None, Some(id), Some(id), Some(other)]);
+        tokio::select! {
+            biased;
+            _ = history.restore(point) => {}
+            () = await_steps(&history, steps, delay) => {}
+        }
+        world.trace.line(world.trace.now(), || format!("interrupted at: {}", history.progress()));
+        if let Some(victim) = victim {
+            world.kill(victim).await;
+            world.tick(3000).await;
+        }
+        self.tenants.heal();
+        sleep(Duration::from_secs(3)).await;
+        victim.is_some()
+    }
+
+    /// Waits until no restore is unfinished, or until every node reports one that a kill explains.
+    async fn stays_unfinished(&mut self, has_killed: bool) -> bool {
+        for _ in 0..PATIENCE {
+            let ask = |history: History| async move { history.unfinished().await };
+            if self.insist("A11", |run| Some(ask(run.whole_history()))).await.is_none() {
+                return false;
+            }
+            if has_killed && self.alarms(Kind::RestoreUnfinished).iter().all(Option::is_some) {
+                return true;
+            }
+            sleep(Duration::from_secs(1)).await;
+        }
+        panic!("A11: a restore does not finish: {:?}", self.alarms(Kind::RestoreUnfinished));
+    }
+
+    /// Returns how many groups must be set back then. None if the restore has ended by itself.
+    async fn resume_or_undo(&mut self) -> Option<usize> {
+        let resumes = self.tenants.world.rng.one_in(2);
+        self.tenants.world.note(if resumes { "resumed restores" } else { "undone restores" }, 0);
+        let end = |history: History| async move {
+            if history.unfinished().await?.is_none() {
+                return Ok(None);
+            }
+            match resumes {
+                true => history.resume().await.map(|_| Some(OLD_NAMES.len())),
+                false => history.undo().await.map(|_| Some(0)),
+            }
+        };
+        self.insist("A12", |run| Some(end(run.whole_history()))).await
+    }
+
+    async fn count_set_back(&mut self, marks: &Marks) -> usize {
+        let mut count = 0;
+        for (number, name) in OLD_NAMES.iter().enumerate() {
+            let rows = self.read("A11", name).await;
+            assert!(rows.starts_with(&marks.before[number]), "A11: {name} has lost rows: {rows}");
+            count += usize::from(!rows.starts_with(&marks.after[number]));
+        }
+        count
+    }
+}
+
+/// Waits until the progress has changed this often or a group is being replaced, and then for the delay.
+async fn await_steps(history: &History, steps: u64, delay: Duration) {
+    for _ in 0..steps {
+        let last = history.progress();
+        if last.starts_with("replacing") {
+            break;
+        }
+        while history.progress() == last {
+            sleep(Duration::from_millis(5)).await;
+        }
+    }
+    sleep(delay).await;
+}

@@ -1,0 +1,69 @@
+//! Rehearsals of a restore, and objects that cannot be read.
+
+use super::*;
+
+/// Its snapshot has the count, and a restore drops it.
+#[derive(Default, Serialize, Deserialize)]
+struct Forgetful {
+    #[serde(deserialize_with = "forget")]
+    count: u64,
+}
+
+fn forget<'a, D: serde::Deserializer<'a>>(input: D) -> Result<u64, D::Error> {
+    u64::deserialize(input).map(|_| 0)
+}
+
+impl StateMachine for Forgetful {
+    type Command = ();
+    type Reply = ();
+
+    fn apply(&mut self, (): (), _: &Context) {
+        self.count += 1;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_rehearsal_replaces_nothing() {
+    let site = Site::new();
+    let (node, words) = site.words("1").await;
+    let point = add(&words, "old").await;
+    add(&words, "new").await;
+    let found = site.ctl(&node, &format!("verify --rehearse {point}"), 0).await;
+    assert_eq!(found["compared"], 1, "{found}");
+    assert_eq!(words.query(()).await.unwrap(), "old new");
+}
+
+#[tokio::test]
+async fn a_rehearsal_finds_a_state_that_does_not_survive_its_backup() {
+    let site = Site::new();
+    let (raft, state) =
+        Raft::typed(ANY_PORT, Forgetful::default(), logger(), site.config("1")).unwrap();
+    let raft = raft.with_archive(site.archive(DAY), |_| Ok(Machine::new(Forgetful::default())));
+    let node = raft.spawn_lead(1);
+    flush(&node).await;
+    state.propose(()).await.unwrap();
+    let found = node.history().rehearse(flush(&node).await).await.unwrap();
+    assert!(found.to_string().contains("another digest"), "{found}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_unreadable_base_costs_only_its_group() {
+    let site = Site::new();
+    let (old, kind) = site.groups("1");
+    kind.open("cold").await.unwrap();
+    flush(&old).await;
+    let bases = site.folder("bases");
+    kind.open("warm").await.unwrap().propose("word".into()).await.unwrap();
+    flush(&old).await;
+    old.shutdown().await.unwrap();
+    for base in bases {
+        fs::remove_file(&base).unwrap();
+        fs::create_dir_all(base.join("no-file")).unwrap();
+    }
+    let (new, kind) = site.groups("2");
+    let history = new.history().foreign();
+    let found = history.rehearse(Point::Latest).await.unwrap();
+    assert!(found.rebuilt == 1 && found.problems[0].contains("stays unreadable"), "{found}");
+    assert_eq!(history.force().restore(Point::Latest).await.unwrap().left_out, ["words/cold"]);
+    assert_eq!(kind.open("warm").await.unwrap().query(()).await.unwrap(), "word");
+}
