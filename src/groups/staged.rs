@@ -22,8 +22,9 @@ use crate::store::SnapshotCheck;
 use crate::store::stream::Snapshot;
 use crate::types::{Position, SnapshotMeta};
 
-/// The folder of the files in the data directory.
-const FOLDER: &str = "restore";
+/// The folder of the files in the data directory. Each start empties it, so no operator must be
+/// likely to choose this name.
+const FOLDER: &str = "raftline-staged";
 
 /// What a restore may do that is refused by default.
 #[derive(Clone, Copy, Default)]

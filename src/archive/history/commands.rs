@@ -90,7 +90,13 @@ async fn run(history: &History, task: ArchiveTask, handover: Handover) -> Result
         }
         ArchiveTask::Resume => one(history.attend(Order::Resume, handover).await?),
         ArchiveTask::Undo => one(history.attend(Order::Undo, handover).await?),
-        ArchiveTask::Rehearse(to) => one(history.rehearse(to.parse()?).await?),
-        ArchiveTask::Verify => one(history.verify().await?),
+        ArchiveTask::Rehearse(to) => {
+            let rehearsed = history.rehearse(to.parse()?).await?;
+            json(&(format!("{rehearsed}{note}"), rehearsed))
+        }
+        ArchiveTask::Verify => {
+            let verified = history.verify().await?;
+            json(&(format!("{verified}{note}"), verified))
+        }
     })
 }

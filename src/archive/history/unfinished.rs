@@ -213,6 +213,11 @@ impl History {
             )));
         }
         let Some(point) = undo::point_after(&reading.current.ledger, after) else {
+            if !lost.is_empty() {
+                let reason = "the archive has no former state, so nothing was undone. Retry later, \
+                    or use `raftctl restore --resume` or `--abandon`";
+                return Err(Error::Invalid(reason.to_owned()));
+            }
             handover.take()?;
             journal.abandon().await?;
             return Ok(Restored {

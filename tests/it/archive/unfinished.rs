@@ -136,7 +136,7 @@ impl Scene {
     async fn until_finished(&self) {
         self.node.until(|status| !status.health.contains("restore-unfinished")).await;
         assert_eq!(self.node.history().unfinished().await.unwrap(), None);
-        until(|| files(&self.site.path("1").join("restore")).is_empty()).await;
+        until(|| files(&self.site.path("1").join("raftline-staged")).is_empty()).await;
     }
 }
 
