@@ -12,6 +12,7 @@ use crate::archive::point::{Point, time_at};
 use crate::consensus::node::envelope;
 use crate::consensus::replica::skip::ALL;
 use crate::error::{Error, Result};
+use crate::store::skipping::command_at;
 use crate::types::preview::Preview;
 
 /// The most commands on each side of a point. More are refused.
@@ -112,7 +113,10 @@ fn commands_of(
         index: mark.index,
         time: time_at(*time),
         is_after: chain.is_after(mark.index, *time),
-        is_skipped: skipped.iter().chain(refused).any(|at| [position, ALL].contains(at)),
+        is_skipped: skipped
+            .iter()
+            .chain(refused)
+            .any(|at| [position, ALL].contains(&command_at(*at))),
         text: (*data != envelope::NO_OP)
             .then(|| Preview::of_command(command, PREVIEW_BYTES).to_string()),
     };

@@ -9,7 +9,7 @@
 //! - A deadline that stays overdue raises an alarm, whatever the cause.
 
 use super::core::Core;
-use super::{backpressure, clocks, envelope};
+use super::{backpressure, clocks, envelope, versions};
 use crate::base::protocol::WAKES;
 use crate::base::zoo::{self, Bug};
 use crate::status::alarm::{Alarm, Kind};
@@ -118,7 +118,9 @@ impl Timers {
         }
         let barrier = core.last_index();
         let due = self.due.get_or_insert(Due { barrier, attempts: 0, not_before: 0 });
-        let is_current = core.is_established_leader() && core.store.applied >= due.barrier;
+        let is_current = core.is_established_leader()
+            && core.store.applied >= due.barrier
+            && !versions::may_be_outdated(core);
         let Some(timestamp) = timestamp.filter(|_| is_current) else { return Delay::Waiting };
         if core.tick >= due.not_before {
             // It fails during a transfer of leadership. The next tick or leader tries again.

@@ -104,7 +104,9 @@ impl Spare {
     /// So a cluster at rest sends none.
     fn max_age(&self, shared: &GroupsState) -> Duration {
         let timeout = shared.config.election_timeout();
-        let is_unwell = lock(&shared.root.group.replicas).has_unwell_groups;
+        let known = lock(&shared.root.group.replicas);
+        // A group does not notice a broken link between its followers.
+        let is_unwell = known.has_unwell_groups || !known.unproven_links.is_empty();
         match self.surveyed.as_ref().filter(|last| last.nodes.iter().eq(self.heard.keys())) {
             Some(_) if is_unwell => timeout * SURVEY_TIMEOUTS,
             Some(last) if last.is_flawless() => Duration::MAX,
