@@ -6,6 +6,7 @@ mod places;
 mod rehearsal;
 mod replicas;
 mod undo;
+mod unfinished;
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -51,6 +51,16 @@ pub(crate) enum Command {
         /// The file of the backup, or the directory of a backup of all groups; `-` is the standard input.
         /// Or the URL of an archive. Without it: the archive of the running cluster.
         backup: Option<PathBuf>,
+        /// Rebuild this point of the archive in a spare Store, and compare. It replaces nothing.
+        #[arg(long, value_name = "POINT", conflicts_with = "backup")]
+        #[arg(num_args = 0..=1, default_missing_value = "latest")]
+        rehearse: Option<raftline::archive::Point>,
+        /// Use the history of the other cluster in the archive.
+        #[arg(long, conflicts_with = "backup")]
+        foreign: bool,
+        /// Use the history of this cluster, if the archive has several others.
+        #[arg(long, value_name = "ID", conflicts_with = "backup")]
+        cluster: Option<String>,
     },
     /// Record the new addresses of the members after all of them have changed. Run it in the
     /// directory of each member, with the same list.
@@ -108,7 +118,7 @@ pub(crate) fn run(command: Command) -> Result<Output> {
             };
             output(true, &done, json!({ "done": true, "cluster": done.cluster.to_string() }))
         }
-        Command::Verify { backup } => {
+        Command::Verify { backup, .. } => {
             let backup = backup.unwrap_or_default();
             let backup = match is_standard(&backup) {
                 true => offline::inspect_backup_from(stdin()?)?,

@@ -18,6 +18,7 @@ use tokio::task::spawn_blocking;
 
 use super::at_rest::is_standard;
 use super::connection::{Connection, Unknown, Usage};
+use super::progress::{GOES_ON, progress, unless_interrupted};
 use super::system;
 
 /// The maximum size of a chunk of an upload, in bytes.
@@ -221,24 +222,58 @@ pub(crate) async fn restore(
     foreign: bool,
 ) -> Result<u64, BoxError> {
     let id = node.act(Action::Restore(foreign)).await.map_err(unchanged)?;
-    upload(node, |chunk| Command::Upload(id, chunk), backup).await
+    upload_one(node, |chunk| Command::Upload(id, chunk), backup).await
 }
 
 /// Sends each chunk of a backup in this command, until the node answers with a number above 0.
 pub(crate) async fn upload(
     node: &Connection,
     command: impl Fn(Bytes) -> Command,
-    mut backup: impl Read,
+    backup: impl Read,
 ) -> Result<u64, BoxError> {
+    match send_body(node, &command, backup, drop).await? {
+        0 => node.ask(&command(Bytes::new())).await,
+        number => Ok(number),
+    }
+}
+
+/// As [`upload`], for the only backup of a command: it shows its progress, and explains Ctrl-C.
+pub(crate) async fn upload_one(
+    node: &Connection,
+    command: impl Fn(Bytes) -> Command,
+    backup: impl Read,
+) -> Result<u64, BoxError> {
+    // A read of a pipe may block, so Ctrl-C keeps its default until all is sent.
+    let number = send_body(node, &command, backup, progress()).await?;
+    if number > 0 {
+        return Ok(number);
+    }
+    unless_interrupted(node.ask(&command(Bytes::new()))).await.unwrap_or_else(|| {
+        let outcome = "It replaces the state on all replicas or on none: read the state";
+        Err(Unknown(format!("{GOES_ON}. {outcome}")).into())
+    })
+}
+
+/// Sends all but the empty last chunk. Returns 0, unless the node needs no more.
+async fn send_body(
+    node: &Connection,
+    command: &impl Fn(Bytes) -> Command,
+    mut backup: impl Read,
+    progress: impl Fn(String),
+) -> Result<u64, BoxError> {
+    let mut sent = 0;
     loop {
         let mut chunk = Vec::new();
         let read = backup.by_ref().take(CHUNK_SIZE).read_to_end(&mut chunk);
-        let is_end = read.map_err(|e| format!("the backup cannot be read: {e}"))? == 0;
-        let answer = node.ask(&command(chunk.into())).await;
-        let number: u64 = if is_end { answer } else { answer.map_err(unchanged) }?;
-        if is_end || number > 0 {
+        sent += read.map_err(|e| format!("the backup cannot be read: {e}"))? as u64;
+        if chunk.is_empty() {
+            return Ok(0);
+        }
+        let number: u64 = node.ask(&command(chunk.into())).await.map_err(unchanged)?;
+        if number > 0 {
             return Ok(number);
         }
+        progress(format!("sent {} MiB; until all is sent, Ctrl-C changes nothing", sent >> 20));
     }
 }
 

@@ -1,9 +1,7 @@
 //! The commands about the archive: `history`, `restore --to` and `verify`.
 
-use std::io::{self, Write};
 use std::path::Path;
-use std::sync::Mutex;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use raftline::BoxError;
 use raftline::admin_wire::{ArchiveTask, Command, OnArchive, PROGRESS, RESULT};
@@ -11,12 +9,10 @@ use raftline::archive::{Archive, Point};
 use serde_json::{Value, json};
 
 use super::at_rest::{NEEDS_ATTENTION, Output};
-use super::connection::{Connection, Target, Usage};
+use super::connection::{Connection, Target, Unknown, Usage};
+use super::progress::{CANCELLED, FOLLOW, GOES_ON, progress, unless_interrupted};
 use super::running::unconfirmed;
 use super::tables::plain;
-
-/// The time between two lines of progress.
-const PROGRESS_INTERVAL: Duration = Duration::from_secs(3);
 
 /// Selects the history of another cluster.
 #[derive(Debug, Default, clap::Args)]
@@ -72,27 +68,67 @@ pub(crate) async fn show(
 pub(crate) async fn restore(
     target: &Target,
     scope: Scope<'_>,
-    to: Point,
+    task: ArchiveTask,
     yes: bool,
 ) -> Result<Output, BoxError> {
     let node = target.connect().await?;
     let all = if node.has_groups() { "ALL groups" } else { "the state" };
     let (what, cluster) = (scope.group.map_or(all.to_owned(), plain), plain(node.cluster()));
-    let loss = format!("set {what} of cluster {cluster} back to {to}, and undo every later write");
+    let loss = match &task {
+        ArchiveTask::Restore(to) => {
+            format!("set {what} of cluster {cluster} back to {to}, and undo every later write")
+        }
+        ArchiveTask::Undo => {
+            "undo the unfinished restore, and every later write to the replaced groups".to_owned()
+        }
+        _ => "resume the restore, and undo every later write to the other groups".to_owned(),
+    };
     if !yes && let Some(refusal) = unconfirmed(&loss)? {
         return Ok(refusal);
     }
-    let output = run(&node, scope, ArchiveTask::Restore(to.to_string())).await?;
+    let advice = match node.has_groups() && scope.group.is_none() {
+        true => FOLLOW,
+        false => "It replaces the state on all replicas or on none, and the node logs which",
+    };
+    let advice = format!("{advice}. Then `raftctl history` shows the point that undoes it");
+    let mut id = 0;
+    let work = async {
+        id = begin(&node, scope, task).await?;
+        follow(&node, id).await
+    };
+    let output = match unless_interrupted(work).await {
+        Some(Ok(output)) => output,
+        // A node that answers has reported the outcome itself.
+        Some(Err(error)) if node.send(&Command::Trouble).await.is_ok() => return Err(error),
+        Some(Err(error)) => return Err(unknown(&error.to_string(), &advice)),
+        // A task starts with its first poll.
+        None if id == 0 => return Err(CANCELLED.into()),
+        None => {
+            return Err(match node.ask(&Command::Archive(OnArchive::Leave(id))).await {
+                Ok(true) => Unknown(format!("{GOES_ON}. {advice}")).into(),
+                Ok(false) => CANCELLED.into(),
+                Err(_) => unknown("interrupted", &advice),
+            });
+        }
+    };
     Ok(Output {
         code: if output.facts["left_out"] == json!([]) { 0 } else { NEEDS_ATTENTION },
         ..output
     })
 }
 
-/// Verifies the history of a running cluster.
-pub(crate) async fn verify(target: &Target) -> Result<Output, BoxError> {
-    let scope = Scope { source: Source::default(), group: None, force: false };
-    let output = run(&target.connect().await?, scope, ArchiveTask::Verify).await?;
+fn unknown(cause: &str, advice: &str) -> BoxError {
+    Unknown(format!("{cause}. The restore may have begun. {advice}")).into()
+}
+
+/// Verifies the history of a running cluster, or rehearses the restore of a point.
+pub(crate) async fn verify(
+    target: &Target,
+    scope: Scope<'_>,
+    rehearse: Option<Point>,
+) -> Result<Output, BoxError> {
+    let task = rehearse.map_or(ArchiveTask::Verify, |to| ArchiveTask::Rehearse(to.to_string()));
+    let output = run(&target.connect().await?, scope, task).await?;
     Ok(Output { code: (output.facts["problems"] != json!([])).into(), ..output })
 }
 
@@ -112,20 +148,12 @@ pub(crate) async fn verify_at(place: &Path) -> Result<Output, BoxError> {
     Ok(Output { code, text, facts: json!({ "clusters": all }) })
 }
 
-fn progress() -> impl Fn(String) + Sync {
-    let (began, last) = (Instant::now(), Mutex::new(Instant::now()));
-    move |text| {
-        if let Ok(mut last) = last.lock()
-            && last.elapsed() >= PROGRESS_INTERVAL
-        {
-            *last = Instant::now();
-            // A closed output must not end the command.
-            let _ = writeln!(io::stderr(), "{:>4} s  {}", began.elapsed().as_secs(), plain(&text));
-        }
-    }
+async fn run(node: &Connection, scope: Scope<'_>, task: ArchiveTask) -> Result<Output, BoxError> {
+    follow(node, begin(node, scope, task).await?).await
 }
 
-async fn run(node: &Connection, scope: Scope<'_>, task: ArchiveTask) -> Result<Output, BoxError> {
+/// Returns the id of the task.
+async fn begin(node: &Connection, scope: Scope<'_>, task: ArchiveTask) -> Result<u64, BoxError> {
     let Scope { source: Source { foreign, cluster }, group, force } = scope;
     if group == Some("")
         || cluster.iter().any(|id| id.is_empty() || !id.chars().all(|c| c.is_ascii_hexdigit()))
@@ -136,8 +164,13 @@ async fn run(node: &Connection, scope: Scope<'_>, task: ArchiveTask) -> Result<O
     }
     let source = cluster.unwrap_or_else(|| if foreign { "other" } else { "own" }.to_owned());
     let begin = OnArchive::Begin(source, force, task, group.unwrap_or_default().into());
-    let next = Command::Archive(OnArchive::Next(node.ask(&Command::Archive(begin)).await?));
-    let (progress, mut result) = (progress(), Vec::new());
+    node.ask(&Command::Archive(begin)).await
+}
+
+async fn follow(node: &Connection, task: u64) -> Result<Output, BoxError> {
+    let next = Command::Archive(OnArchive::Next(task));
+    let progress = progress();
+    let mut result = Vec::new();
     loop {
         let answer = node.send(&next).await?;
         if let Some(text) = answer.strip_prefix(PROGRESS) {

@@ -13,6 +13,7 @@ mod differences;
 mod entries;
 mod groups;
 mod history;
+mod progress;
 mod running;
 mod state;
 mod system;
@@ -23,6 +24,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{CommandFactory, Parser, Subcommand};
+use raftline::admin_wire::ArchiveTask;
 use raftline::archive::Point;
 use raftline::{BoxError, NodeId, offline};
 use serde_json::json;
@@ -59,6 +61,7 @@ With many groups, `groups --unhealthy` lists those with a problem, and `plan` wh
   is lost              too few, or a group has no quorum: `remove --force`, then `recover-groups`
   a Store has failed   `status --group` has the error; `retry --group`, with `--skip` for a poisoned command
   replicas differ      `compare` names the groups; `resync NODE --group` for each
+  a restore stopped    `status` shows how far it got; `restore --resume`, `--undo` or `--abandon`
   most nodes are lost  stop the clients, start the other nodes, `backup DIR --survivors`, and add `--whole-logs`
                        if it says so. Stop the nodes, start a new cluster, `restore DIR`, start the clients
 
@@ -107,7 +110,7 @@ enum Command {
 struct Restore {
     /// The file of the backup; `-` is the standard input. With many groups, also
     /// the directory that `backup` has written.
-    #[arg(required_unless_present = "to")]
+    #[arg(required_unless_present_any = ["to", "unfinished"])]
     backup: Option<PathBuf>,
     /// Restore this point of the archive: a time of RFC 3339, "5m ago", a log index, or "latest".
     #[arg(long, value_name = "POINT", conflicts_with_all = ["backup", "replace"])]
@@ -116,9 +119,19 @@ struct Restore {
     #[arg(long, value_name = "ID", conflicts_with = "backup")]
     cluster: Option<String>,
     /// With --to: accept other replies in the replay, a base from a replica that has differed since,
-    /// or that the restore cannot be undone; and leave out groups with a damaged object.
-    #[arg(long, conflicts_with = "backup")]
+    /// or that the restore cannot be undone; and leave out groups with a damaged object. With the
+    /// backup of all groups: leave out those that fail their checks.
+    #[arg(long, conflicts_with = "dir")]
     force: bool,
+    /// Continue a restore of many groups that has stopped, and skip those that are done.
+    #[arg(long, group = "unfinished", conflicts_with_all = ["to", "dir", "cluster"])]
+    resume: bool,
+    /// Halt an unfinished restore of many groups, and take their former states from the archive.
+    #[arg(long, group = "unfinished", conflicts_with_all = ["to", "backup", "cluster"])]
+    undo: bool,
+    /// Halt an unfinished restore of many groups, and leave them as they are.
+    #[arg(long, group = "unfinished", conflicts_with_all = ["to", "backup", "cluster"])]
+    abandon: bool,
     /// The data directory of the first node of a new cluster; it must be empty or missing.
     #[arg(requires_all = ["node", "addr"])]
     dir: Option<PathBuf>,
@@ -135,7 +148,7 @@ struct Restore {
     /// With many groups: also replace the state of those that exist.
     #[arg(long, conflicts_with_all = ["dir", "node", "addr"])]
     replace: bool,
-    /// If every replica of a group has failed, delete them all before its backup is read.
+    /// If every replica of a group has failed, delete them all once a Store has restored the backup.
     #[arg(long, requires = "replace")]
     drop_failed: bool,
     /// Do not ask before the state of the running cluster is replaced.
@@ -191,42 +204,30 @@ async fn run(cli: Cli, out: &mut impl Write) -> Result<u8, BoxError> {
             };
             report(found.and_then(at_rest::inspected), json, out)
         }
+        Command::AtRest(at_rest::Command::Verify { backup: None, rehearse, foreign, cluster })
+            if group.is_none() || rehearse.is_some() =>
+        {
+            let source = history::Source { foreign, cluster };
+            let scope = history::Scope { source, group, force: false };
+            report(history::verify(&target, scope, rehearse).await, json, out)
+        }
         Command::AtRest(_) | Command::Restore(Restore { dir: Some(_), .. }) if group.is_some() => {
             Err(connection::Usage("this command takes no --group".to_owned()).into())
         }
-        Command::AtRest(at_rest::Command::Verify { backup: None }) => {
-            report(history::verify(&target).await, json, out)
-        }
-        Command::AtRest(at_rest::Command::Verify { backup: Some(url) })
+        Command::AtRest(at_rest::Command::Verify { backup: Some(url), .. })
             if history::is_archive(&url) =>
         {
             report(history::verify_at(&url).await, json, out)
         }
-        Command::AtRest(at_rest::Command::Verify { backup: Some(backup) }) if backup.is_dir() => {
+        Command::AtRest(at_rest::Command::Verify { backup: Some(backup), .. })
+            if backup.is_dir() =>
+        {
             report(groups::archive::verify_all(&backup), json, out)
         }
         Command::AtRest(command) => report(at_rest::run(command), json, out),
         Command::Entries(args) => entries::run(args, group, json, out),
         Command::History(args) => report(history::show(args, &target, group).await, json, out),
-        Command::Restore(Restore { to: Some(to), foreign, cluster, force, yes, .. }) => {
-            let source = history::Source { foreign, cluster };
-            let scope = history::Scope { source, group, force };
-            report(history::restore(&target, scope, to, yes).await, json, out)
-        }
-        Command::Restore(args) => {
-            let Restore { backup, dir, node, addr, foreign, replace, drop_failed, yes, .. } = args;
-            let backup = backup.unwrap_or_default();
-            match (dir, node, addr) {
-                (Some(dir), Some(node), Some(addr)) => {
-                    report(at_rest::restore(&backup, &dir, node, &addr), json, out)
-                }
-                _ => {
-                    let command =
-                        running::Command::Restore { backup, foreign, replace, drop_failed, yes };
-                    running::run(command, &target, group, json, out).await
-                }
-            }
-        }
+        Command::Restore(args) => restore(args, &target, group, json, out).await,
         Command::Completions { shell } => {
             let mut script = Vec::new();
             clap_complete::generate(shell, &mut Cli::command(), "raftctl", &mut script);
@@ -234,6 +235,40 @@ async fn run(cli: Cli, out: &mut impl Write) -> Result<u8, BoxError> {
             Ok(0)
         }
     }
+}
+
+async fn restore(
+    args: Restore,
+    target: &connection::Target,
+    group: Option<&str>,
+    json: bool,
+    out: &mut impl Write,
+) -> Result<u8, BoxError> {
+    let Restore { foreign, replace, drop_failed, resume, force, yes, .. } = args;
+    let is_one = group.is_some() || args.backup.as_ref().is_some_and(|path| !path.is_dir());
+    if is_one && (resume || args.undo || args.abandon || (force && args.to.is_none())) {
+        let reason = "that flag is for a restore of all groups, and takes no file and no --group";
+        return Err(connection::Usage(reason.to_owned()).into());
+    }
+    if args.abandon {
+        return report(groups::restore::abandon(target, yes).await, json, out);
+    }
+    let Some(backup) = args.backup else {
+        let task = match args.to {
+            Some(to) => ArchiveTask::Restore(to.to_string()),
+            None if resume => ArchiveTask::Resume,
+            None => ArchiveTask::Undo,
+        };
+        let source = history::Source { foreign, cluster: args.cluster };
+        let scope = history::Scope { source, group, force };
+        return report(history::restore(target, scope, task, yes).await, json, out);
+    };
+    if let (Some(dir), Some(node), Some(addr)) = (args.dir, args.node, args.addr) {
+        return report(at_rest::restore(&backup, &dir, node, &addr), json, out);
+    }
+    let command =
+        running::Command::Restore { backup, foreign, replace, drop_failed, resume, force, yes };
+    running::run(command, target, group, json, out).await
 }
 
 /// Prints the result of a command. Returns the exit code.

@@ -46,7 +46,15 @@ pub(crate) enum Command {
     /// Replaces the state of the running cluster. `main` builds this variant when `restore` is
     /// given no directory.
     #[command(skip)]
-    Restore { backup: PathBuf, foreign: bool, replace: bool, drop_failed: bool, yes: bool },
+    Restore {
+        backup: PathBuf,
+        foreign: bool,
+        replace: bool,
+        drop_failed: bool,
+        resume: bool,
+        force: bool,
+        yes: bool,
+    },
 }
 
 /// The commands that change the members or the leader.

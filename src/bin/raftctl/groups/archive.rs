@@ -1,4 +1,4 @@
-//! Backs up one group or all, verifies such backups, and creates groups from them.
+//! Backs up one group or all, and verifies such backups.
 //!
 //! The backup of all groups is a directory with one ordinary backup for each group, and an index
 //! that has a line of JSON with their number, and one for each. The index is written last, so a directory without it is
@@ -10,24 +10,20 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use futures::{StreamExt, stream};
 use raftline::BoxError;
 use raftline::admin_wire::{Command, GroupStatus, OnGroups, Selection};
 use raftline::offline::{self, Backup};
 use raftline::vfs::{RealVfs, Vfs};
 use serde_json::{Value, json};
 
-use super::super::answers::Overview;
 use super::super::at_rest::{NEEDS_ATTENTION, Output, is_standard, of_backup};
-use super::super::backups::{self, Destination, Download};
+use super::super::backups::{Destination, Download};
 use super::super::connection::{Connection, SLOW_TIMEOUT};
 use super::super::tables::{plain, text};
 use super::super::{differences, system};
-use super::{CONCURRENT, each, holder, holders, listed, usage};
+use super::{each, holder, holders, listed, usage};
 
 const INDEX: &str = "groups.jsonl";
-const UNCHANGED: &str = "A group that this backup has created before is LEFT AS IT IS, with all later \
-    writes. To set it back, add --replace.";
 /// How many groups a report names for each problem.
 const NAMED: usize = 20;
 
@@ -167,7 +163,7 @@ pub(super) async fn back_up_all(
 }
 
 /// Says which groups of a backup may lack writes. Returns whether `--whole-logs` would add some.
-fn add_doubts(rows: &[Value], output: &mut Output) -> bool {
+pub(super) fn add_doubts(rows: &[Value], output: &mut Output) -> bool {
     let unconfirmed = rows.iter().filter(|row| row["confirmed"] == false).count();
     output.facts["unconfirmed"] = unconfirmed.into();
     if unconfirmed > 0 {
@@ -212,7 +208,7 @@ fn write_index(dir: &Path, rows: &[Value]) -> std::io::Result<()> {
     [Some(dir), dir.parent()].into_iter().flatten().try_for_each(|dir| RealVfs.sync_dir(dir))
 }
 
-fn report(rows: &[Value], verb: &str) -> Output {
+pub(super) fn report(rows: &[Value], verb: &str) -> Output {
     let failed: Vec<&Value> = rows.iter().filter(|row| !row["error"].is_null()).collect();
     let count = rows.len() - failed.len();
     let mut lines = vec![format!("{count} of {} groups are {verb}.", rows.len())];
@@ -223,105 +219,6 @@ fn report(rows: &[Value], verb: &str) -> Output {
     let code = if failed.is_empty() { 0 } else { NEEDS_ATTENTION };
     let facts = json!({ "done": failed.is_empty(), "groups": count, "failed": failed });
     Output { code, text: lines.join("\n"), facts }
-}
-
-/// What a restore does with a group that exists.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Mode {
-    /// It leaves one that this backup has created, and refuses any other.
-    Create,
-    Replace {
-        foreign: bool,
-        drop_failed: bool,
-    },
-}
-
-/// Restores a group, and returns whether it existed.
-async fn create(node: &Connection, group: &str, file: &Path, mode: Mode) -> Result<bool, BoxError> {
-    let backup = backups::open(file)?;
-    node.on_groups::<Value>(OnGroups::CatchUp).await?;
-    let before = node.on_groups::<GroupStatus>(OnGroups::Group(group.into())).await;
-    let begin = match mode {
-        Mode::Create => OnGroups::Restore(group.into()),
-        Mode::Replace { foreign, drop_failed } => {
-            OnGroups::Replace(foreign, drop_failed, group.into())
-        }
-    };
-    let id = node.on_groups(begin).await?;
-    let command = |chunk| Command::Groups(1, OnGroups::Upload(id, chunk));
-    let id = backups::upload(node, command, backup).await?;
-    Ok(before.is_ok_and(|before| before.id == id))
-}
-
-pub(super) async fn restore_one(
-    node: &Connection,
-    group: &str,
-    file: &Path,
-    mode: Mode,
-) -> Result<Output, BoxError> {
-    let file = if file.is_dir() { &file_in(file, group)? } else { file };
-    let existed = create(node, group, file, mode).await?;
-    let replaced = existed && mode != Mode::Create;
-    let text = match existed {
-        true if replaced => "The state of the group is replaced.".to_owned(),
-        true => format!("The group exists already. {UNCHANGED}"),
-        false => "The group is created.".to_owned(),
-    };
-    Ok(Output {
-        code: 0,
-        text,
-        facts: json!({ "done": true, "existed": existed, "replaced": replaced }),
-    })
-}
-
-/// The nodes that can take a replica, and that raftctl reaches. Through a tunnel, that is only one.
-async fn receivers(node: &Connection) -> Vec<Connection> {
-    let fit = node.nodes().filter(|n| n.is_heard && !n.is_draining && !n.is_full);
-    let probe = async |other: Connection| {
-        let overview = other.ask::<Overview>(&Command::Overview).await.ok()?;
-        (overview.node.status.cluster_id == node.cluster()).then_some(other)
-    };
-    let probed = stream::iter(fit.map(|fit| node.to(fit.id))).map(probe).buffered(CONCURRENT);
-    probed.collect::<Vec<_>>().await.into_iter().flatten().collect()
-}
-
-pub(super) async fn restore_all(
-    node: &Connection,
-    dir: &Path,
-    mode: Mode,
-) -> Result<Output, BoxError> {
-    let rows = read_index(dir)?;
-    // The node that reads a backup gets a replica, so the nodes take turns.
-    let nodes = receivers(node).await;
-    let restore = async |(turn, row): (usize, &Value)| {
-        let (name, node) = (&row["group"], nodes.get(turn % nodes.len().max(1)).unwrap_or(node));
-        let name_text = name.as_str().unwrap_or_default();
-        match async { create(node, name_text, &file_of(dir, row)?, mode).await }.await {
-            Ok(existed) => json!({ "group": name, "existed": existed }),
-            Err(error) => json!({ "group": name, "error": error.to_string() }),
-        }
-    };
-    let results = stream::iter(rows.iter().enumerate()).map(restore).buffer_unordered(CONCURRENT);
-    let results = results.collect::<Vec<_>>().await;
-    let existed = results.iter().filter(|row| row["existed"] == true).count();
-    let mut output = report(&results, "restored");
-    output.facts["existed"] = existed.into();
-    if mode != Mode::Create {
-        output.facts["replaced"] = existed.into();
-        output.text += &format!(
-            "\nThe states of {existed} are replaced. Groups that the backup lacks are unchanged."
-        );
-    } else if existed > 0 {
-        output.text += &format!("\n{existed} of them existed already. {UNCHANGED}");
-    }
-    add_doubts(&rows, &mut output);
-    if output.code != 0 {
-        output.text += match mode {
-            Mode::Create => "\nIt is safe to repeat the restore.",
-            Mode::Replace { .. } => "\nRepeat it with --group for each of the others.",
-        };
-    }
-    Ok(output)
 }
 
 /// Verifies the index of a backup of all groups, and every file that it names.
@@ -337,7 +234,7 @@ pub(crate) fn verify_all(dir: &Path) -> Result<Output, BoxError> {
 }
 
 /// The file of one group in the backup of all.
-fn file_in(dir: &Path, group: &str) -> Result<PathBuf, BoxError> {
+pub(super) fn file_in(dir: &Path, group: &str) -> Result<PathBuf, BoxError> {
     let row = read_index(dir)?.into_iter().find(|row| row["group"] == group);
     let unknown =
         || format!("the backup has no group {}: {INDEX} lists its groups and files", plain(group));
@@ -345,12 +242,12 @@ fn file_in(dir: &Path, group: &str) -> Result<PathBuf, BoxError> {
 }
 
 /// The file of a group in the index.
-fn file_of(dir: &Path, row: &Value) -> Result<PathBuf, BoxError> {
+pub(super) fn file_of(dir: &Path, row: &Value) -> Result<PathBuf, BoxError> {
     let missing = || format!("it is not in the backup: {}", text(&row["error"]));
     Ok(dir.join(row["file"].as_str().ok_or_else(missing)?))
 }
 
-fn read_index(dir: &Path) -> Result<Vec<Value>, BoxError> {
+pub(super) fn read_index(dir: &Path) -> Result<Vec<Value>, BoxError> {
     let (path, shown) = (dir.join(INDEX), plain(&dir.join(INDEX).display().to_string()));
     let index = fs::read_to_string(path).map_err(|e| {
         format!("cannot read {shown}: {e}. Name the directory of a complete backup, or use --group for one file")

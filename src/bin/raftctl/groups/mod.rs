@@ -2,6 +2,7 @@
 
 pub(crate) mod archive;
 mod placement;
+pub(crate) mod restore;
 pub(crate) mod tables;
 
 use futures::{StreamExt, stream};
@@ -17,7 +18,7 @@ use super::connection::{Connection, Target, Unknown, Usage};
 use super::running::{self, Change, unconfirmed};
 use super::tables::plain;
 use super::{done, state};
-use archive::{Mode, Source};
+use archive::Source;
 
 /// The most groups in one request.
 const PAGE: usize = 2000;
@@ -235,15 +236,11 @@ pub(crate) async fn instead(
         (C::Backup { file, survivors, whole_logs, .. }, Some(group)) => {
             archive::back_up_one(node, group, file, Source::of(*survivors, *whole_logs)).await?
         }
-        (C::Restore { backup, foreign, replace, drop_failed, .. }, group) => {
-            let mode = if *replace {
-                Mode::Replace { foreign: *foreign, drop_failed: *drop_failed }
-            } else {
-                Mode::Create
-            };
+        (&C::Restore { ref backup, foreign, replace, drop_failed, resume, force, .. }, group) => {
+            let mode = restore::Mode { replace, foreign, drop_failed, resume, force };
             match group {
-                Some(group) => archive::restore_one(node, group, backup, mode).await?,
-                None => archive::restore_all(node, backup, mode).await?,
+                Some(group) => restore::restore_one(node, group, backup, mode).await?,
+                None => restore::restore_all(node, backup, mode).await?,
             }
         }
         (C::Change(Change::Remove { id, force: true, .. }), _) => {

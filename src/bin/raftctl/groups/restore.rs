@@ -1,0 +1,368 @@
+//! Restores one group or all from a backup.
+//!
+//! Invariant (R60): the nodes have received and checked every file before the first group changes.
+//! After that they need raftctl no more.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::fs::File;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use futures::future::join_all;
+use futures::{StreamExt, stream};
+use raftline::admin_wire::{Command, GroupStatus, LastRestore, OnGroups, OnRestore};
+use raftline::admin_wire::{NOT_UNDERSTOOD, quoted};
+use raftline::{BoxError, NodeId};
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+use tokio::time::{sleep, timeout};
+
+use super::super::answers::Overview;
+use super::super::at_rest::Output;
+use super::super::connection::{Connection, Target, Unknown};
+use super::super::progress::{CANCELLED, FOLLOW, GOES_ON, progress, unless_interrupted};
+use super::super::running::unconfirmed;
+use super::super::{backups, done};
+use super::archive::{add_doubts, file_in, file_of, read_index, report};
+use super::{CONCURRENT, usage};
+
+const UNCHANGED: &str = "A group that this backup has created before is LEFT AS IT IS, with all later \
+    writes. To set it back, add --replace.";
+/// The time between two questions for the progress.
+const POLL: Duration = Duration::from_millis(100);
+/// raftctl gives up watching after this long without an answer.
+const PATIENCE: Duration = Duration::from_secs(10);
+/// The time between two requests that keep the uploaded files on the nodes.
+const HOLD: Duration = Duration::from_secs(10);
+/// A node that takes longer to delete them does so later by itself.
+const DISCARD_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The flags of `restore BACKUP`.
+#[derive(Clone, Copy)]
+pub(super) struct Mode {
+    /// Without it, a group that this backup has created is left, and any other is refused.
+    pub(super) replace: bool,
+    pub(super) foreign: bool,
+    pub(super) drop_failed: bool,
+    pub(super) resume: bool,
+    pub(super) force: bool,
+}
+
+async fn ask<T: DeserializeOwned>(node: &Connection, command: OnRestore) -> Result<T, BoxError> {
+    node.on_groups(OnGroups::Restoring(command)).await
+}
+
+fn chunks_of(upload: u64) -> impl Fn(bytes::Bytes) -> Command {
+    move |chunk| Command::Groups(1, OnGroups::Upload(upload, chunk))
+}
+
+/// The id of a group, if it exists.
+async fn id_of(node: &Connection, group: &str) -> Result<Option<u64>, BoxError> {
+    node.on_groups::<Value>(OnGroups::CatchUp).await?;
+    Ok(node.on_groups::<GroupStatus>(OnGroups::Group(group.into())).await.ok().map(|g| g.id))
+}
+
+/// The command for an upload that restores its group at once.
+fn direct(group: &str, mode: Mode) -> OnGroups {
+    match mode.replace {
+        true => OnGroups::Replace(mode.foreign, mode.drop_failed, group.into()),
+        false => OnGroups::Restore(group.into()),
+    }
+}
+
+pub(super) async fn restore_one(
+    node: &Connection,
+    group: &str,
+    file: &Path,
+    mode: Mode,
+) -> Result<Output, BoxError> {
+    let file = if file.is_dir() { &file_in(file, group)? } else { file };
+    let backup = backups::open(file)?;
+    let before = id_of(node, group).await?;
+    let upload = node.on_groups(direct(group, mode)).await?;
+    let existed = before == Some(backups::upload_one(node, chunks_of(upload), backup).await?);
+    let replaced = existed && mode.replace;
+    let text = match existed {
+        true if replaced => "The state of the group is replaced.".to_owned(),
+        true => format!("The group exists already. {UNCHANGED}"),
+        false => "The group is created.".to_owned(),
+    };
+    let facts = json!({ "done": true, "existed": existed, "replaced": replaced });
+    Ok(Output { code: 0, text, facts })
+}
+
+pub(crate) async fn abandon(target: &Target, yes: bool) -> Result<Output, BoxError> {
+    let node = target.connect().await?;
+    let loss = "give the unfinished restore up, and leave only some groups restored";
+    if !yes && let Some(refusal) = unconfirmed(loss)? {
+        return Ok(refusal);
+    }
+    ask::<Value>(&node, OnRestore::Abandon).await?;
+    Ok(done("The restore is given up. The groups stay as they are."))
+}
+
+/// The nodes that can take a replica, and that raftctl reaches; at least the connected one.
+async fn receivers(node: &Connection) -> Vec<NodeId> {
+    let fit = node.nodes().filter(|n| n.is_heard && !n.is_draining && !n.is_full);
+    let probe = async |id: NodeId| {
+        let overview = node.to(id).ask::<Overview>(&Command::Overview).await.ok()?;
+        (overview.node.status.cluster_id == node.cluster()).then_some(id)
+    };
+    let probed = stream::iter(fit.map(|fit| fit.id)).map(probe).buffered(CONCURRENT);
+    let found = Vec::from_iter(probed.collect::<Vec<_>>().await.into_iter().flatten());
+    if found.is_empty() { vec![node.id()] } else { found }
+}
+
+pub(super) async fn restore_all(
+    node: &Connection,
+    dir: &Path,
+    mode: Mode,
+) -> Result<Output, BoxError> {
+    let rows = read_index(dir)?;
+    let id = match ask(node, OnRestore::NewId).await {
+        Err(error) if error.to_string().ends_with(NOT_UNDERSTOOD) => None,
+        id => id?,
+    };
+    let nodes = receivers(node).await;
+    let results = RefCell::default();
+    let restore =
+        Restore { node, nodes, dir, rows, mode, id, results, has_begun: Cell::new(false) };
+    match id {
+        Some(id) => restore.hand_over(id).await,
+        None => restore.one_by_one().await,
+    }
+}
+
+/// The restore of all groups of a backup.
+struct Restore<'a> {
+    node: &'a Connection,
+    /// The node that reads a backup gets a replica, so these take turns.
+    nodes: Vec<NodeId>,
+    dir: &'a Path,
+    rows: Vec<Value>,
+    mode: Mode,
+    /// None if a member runs a release before 0.5, so that each upload restores its group.
+    id: Option<u64>,
+    /// One for each upload that has ended.
+    results: RefCell<Vec<Value>>,
+    has_begun: Cell<bool>,
+}
+
+impl Restore<'_> {
+    async fn one_by_one(&self) -> Result<Output, BoxError> {
+        if self.mode.resume {
+            return usage("a cluster records restores only once all its nodes run release 0.5");
+        }
+        if self.mode.replace && !self.mode.force {
+            for file in self.rows.iter().filter_map(|row| file_of(self.dir, row).ok()) {
+                backups::open(&file).map_err(|error| format!("{error}. Nothing was changed"))?;
+            }
+        }
+        if unless_interrupted(self.upload_all()).await.is_none() {
+            return Err(Box::new(Unknown(format!(
+                "interrupted after about {} of {} groups: repeat the restore. The cluster neither \
+                 finishes nor reports it, because a node runs a release before 0.5",
+                self.results.borrow().len(),
+                self.rows.len()
+            ))));
+        }
+        Ok(self.summary())
+    }
+
+    async fn hand_over(&self, id: u64) -> Result<Output, BoxError> {
+        let work = async {
+            tokio::select! {
+                ended = self.run(id) => ended,
+                never = self.hold(id) => match never {},
+            }
+        };
+        let ended = unless_interrupted(work).await;
+        if self.has_begun.get() {
+            return ended.unwrap_or_else(|| Err(Unknown(format!("{GOES_ON}. {FOLLOW}")).into()));
+        }
+        self.ask_all(OnRestore::Discard(id), DISCARD_TIMEOUT).await;
+        ended.unwrap_or_else(|| Err(CANCELLED.into()))
+    }
+
+    async fn hold(&self, id: u64) -> Infallible {
+        loop {
+            sleep(HOLD).await;
+            if !self.has_begun.get() {
+                self.ask_all(OnRestore::Hold(id), HOLD).await;
+            }
+        }
+    }
+
+    /// Ignores failures.
+    async fn ask_all(&self, command: OnRestore, limit: Duration) {
+        let send = async |id: &NodeId| ask::<Value>(&self.node.to(*id), command.clone()).await;
+        drop(timeout(limit, join_all(self.nodes.iter().map(send))).await);
+    }
+
+    async fn run(&self, id: u64) -> Result<Output, BoxError> {
+        // A checksum of the index recognises the backup also at another path.
+        let add = |sum: u64, byte: u8| sum.wrapping_mul(257).wrapping_add(byte.into());
+        let index = json!(self.rows).to_string().bytes().fold(0, add);
+        // A resume without --replace would take the groups that are left for done.
+        let source = format!("{index:x}-{}", self.mode.replace);
+        let follows = self.predecessor(&source).await?;
+        self.upload_all().await;
+        if let Some(refusal) = self.refusal() {
+            return Ok(refusal);
+        }
+        let mut counts = BTreeMap::<NodeId, u64>::new();
+        for node in self.results.borrow().iter().filter_map(|result| result["node"].as_u64()) {
+            *counts.entry(node).or_default() += 1;
+        }
+        if counts.is_empty() && !self.mode.resume {
+            return Ok(self.summary());
+        }
+        for (node, count) in &counts {
+            let confirmed =
+                ask::<Value>(&self.node.to(*node), OnRestore::Confirm(id, *count)).await;
+            confirmed.map_err(|error| format!("the restore has not begun: {error}"))?;
+        }
+        let count = counts.values().sum();
+        let nodes = counts.into_keys().collect();
+        let arguments = self.arguments()?.into();
+        let begin =
+            OnRestore::Begin(id, follows, self.mode.resume, count, source, nodes, arguments);
+        self.has_begun.set(true);
+        ask::<Value>(self.node, begin).await?;
+        self.watch(id).await?;
+        Ok(self.summary())
+    }
+
+    /// The id of the unfinished restore that this one repeats or resumes, or 0.
+    async fn predecessor(&self, source: &str) -> Result<u64, BoxError> {
+        let last: LastRestore = ask(self.node, OnRestore::Last).await?;
+        match last.left {
+            0 if self.mode.resume => Err("no restore is unfinished. Nothing was changed".into()),
+            0 => Ok(0),
+            _ if !last.is_running && last.source == source => Ok(last.id),
+            _ => Err(format!(
+                "{}. Before any other restore, give that one up with `raftctl restore --abandon`. \
+                 Nothing was changed",
+                last.text
+            )
+            .into()),
+        }
+    }
+
+    /// What the command that resumes this restore must repeat.
+    fn arguments(&self) -> Result<String, BoxError> {
+        let Mode { replace, foreign, drop_failed, force, .. } = self.mode;
+        let flags = [
+            (replace, " --replace"),
+            (foreign, " --foreign"),
+            (drop_failed, " --drop-failed"),
+            (force, " --force"),
+        ];
+        let mut arguments = quoted(&std::path::absolute(self.dir)?.to_string_lossy());
+        arguments.extend(flags.into_iter().filter_map(|(is_set, flag)| is_set.then_some(flag)));
+        Ok(arguments)
+    }
+
+    async fn upload_all(&self) {
+        let progress = progress();
+        let upload = async |(row, node): (&Value, &NodeId)| {
+            let failed = |error: BoxError| json!({ "error": error.to_string() });
+            let mut result = self.upload(row, *node).await.unwrap_or_else(failed);
+            result["group"] = row["group"].clone();
+            let mut results = self.results.borrow_mut();
+            results.push(result);
+            progress(format!("sent {} of {} backups", results.len(), self.rows.len()));
+        };
+        let turns = stream::iter(self.rows.iter().zip(self.nodes.iter().cycle()));
+        turns.map(upload).buffer_unordered(CONCURRENT).collect().await
+    }
+
+    async fn upload(&self, row: &Value, receiver: NodeId) -> Result<Value, BoxError> {
+        let node = &self.node.to(receiver);
+        let group = row["group"].as_str().unwrap_or_default();
+        let Mode { replace, foreign, drop_failed, resume, .. } = self.mode;
+        if resume && ask(node, OnRestore::IsDone(group.into())).await? {
+            return Ok(json!({ "skipped": true }));
+        }
+        let path = file_of(self.dir, row)?;
+        let file = File::open(&path).map_err(|e| format!("cannot read {}: {e}", path.display()))?;
+        let existed = id_of(node, group).await?.is_some();
+        let stage = |id| OnRestore::Stage(id, replace, foreign, drop_failed, group.into());
+        let begin = self.id.map(stage).map_or(direct(group, self.mode), OnGroups::Restoring);
+        backups::upload(node, chunks_of(node.on_groups(begin).await?), file).await?;
+        Ok(json!({ "existed": existed, "node": receiver }))
+    }
+
+    /// A restore that only creates groups goes on without those that have failed their checks.
+    fn refusal(&self) -> Option<Output> {
+        let results = self.results.borrow();
+        let failed = results.iter().filter(|result| !result["error"].is_null()).count();
+        let never_backed_up = self.rows.iter().filter(|row| row["file"].is_null()).count();
+        let Mode { replace, resume, force, .. } = self.mode;
+        if failed <= never_backed_up || force || !(replace || resume) {
+            return None;
+        }
+        let mut output = report(&results, "ready");
+        output.text += "\nNothing was changed. To restore only the others, add --force.";
+        for count in ["groups", "existed", "replaced"] {
+            output.facts[count] = 0.into();
+        }
+        Some(output)
+    }
+
+    async fn watch(&self, id: u64) -> Result<(), Unknown> {
+        let progress = progress();
+        let mut answered = Instant::now();
+        loop {
+            match ask::<LastRestore>(self.node, OnRestore::Last).await {
+                Ok(last) if last.id != id => {
+                    let reason = "another command has ended this restore: see `raftctl status`";
+                    return Err(Unknown(reason.to_owned()));
+                }
+                Ok(last) if last.left == 0 => return Ok(()),
+                Ok(last) if !last.is_running => return Err(Unknown(last.text)),
+                Ok(last) => {
+                    answered = Instant::now();
+                    progress(format!(
+                        "restoring: {} of {} groups left",
+                        last.left,
+                        self.rows.len()
+                    ));
+                }
+                Err(_) if answered.elapsed() < PATIENCE => {}
+                Err(e) => return Err(Unknown(format!("{e}. The restore has begun. {FOLLOW}"))),
+            }
+            sleep(POLL).await;
+        }
+    }
+
+    fn summary(&self) -> Output {
+        let results = self.results.borrow();
+        let count = |fact: &str| results.iter().filter(|result| result[fact] == true).count();
+        let existed = count("existed");
+        let mut output = report(&results, "restored");
+        output.facts["existed"] = existed.into();
+        if self.mode.resume {
+            output.facts["skipped"] = count("skipped").into();
+            output.text += &format!("\n{} were done before, and are unchanged.", count("skipped"));
+        }
+        if self.mode.replace {
+            output.facts["replaced"] = existed.into();
+            output.text += &format!(
+                "\nThe states of {existed} are replaced. Groups that the backup lacks are unchanged."
+            );
+        } else if existed > 0 {
+            output.text += &format!("\n{existed} of them existed already. {UNCHANGED}");
+        }
+        add_doubts(&self.rows, &mut output);
+        if output.code != 0 {
+            output.text += match self.mode.replace {
+                true => "\nRepeat it with --group for each of the others.",
+                false => "\nIt is safe to repeat the restore.",
+            };
+        }
+        output
+    }
+}

@@ -1,0 +1,46 @@
+//! Shows the progress of a long command, and notices when the operator interrupts it.
+
+use std::future::pending;
+use std::io::{self, Write};
+use std::sync::Mutex;
+use std::time::{Duration, Instant};
+
+use super::tables::plain;
+
+/// The time between two lines of progress.
+const INTERVAL: Duration = Duration::from_secs(3);
+
+pub(crate) const CANCELLED: &str =
+    "interrupted: this restore is cancelled, and has replaced nothing";
+pub(crate) const GOES_ON: &str = "interrupted, but THE RESTORE GOES ON in the cluster";
+pub(crate) const FOLLOW: &str = "`raftctl status` shows how far it is, and how to undo it, until all \
+    groups are done";
+
+/// Returns a function that prints some of its texts.
+pub(crate) fn progress() -> impl Fn(String) + Sync {
+    let began = Instant::now();
+    let last = Mutex::new(began);
+    move |text| {
+        if let Ok(mut last) = last.lock()
+            && last.elapsed() >= INTERVAL
+        {
+            *last = Instant::now();
+            // A closed output must not end the command.
+            let _ = writeln!(io::stderr(), "{:>4} s  {}", began.elapsed().as_secs(), plain(&text));
+        }
+    }
+}
+
+/// None after Ctrl-C. From the first call on, Ctrl-C no longer ends the process.
+pub(crate) async fn unless_interrupted<T>(work: impl Future<Output = T>) -> Option<T> {
+    let interrupted = async {
+        if tokio::signal::ctrl_c().await.is_err() {
+            pending::<()>().await;
+        }
+    };
+    tokio::select! {
+        biased;
+        () = interrupted => None,
+        result = work => Some(result),
+    }
+}
