@@ -17,13 +17,15 @@ use crate::error::{Error, Leader, Result};
 use crate::mailbox::Mailbox;
 use crate::status::comparison::Replicas;
 use crate::status::quorum::{Fitness, Stop};
-use crate::status::{MemberStatus, Status, StoreState, is_fit, quorum_of};
+use crate::status::{MemberStatus, Status, StoreState, has_caught_up, is_fit, quorum_of};
 use crate::types::{NodeId, Term};
 
 /// The answers to [`Command::Fitness`].
 const FIT: &[u8] = b"fit";
 const DOUBTFUL: &[u8] = b"doubtful";
-const DOWN: &[u8] = b"down";
+const HANGING: &[u8] = b"hanging";
+/// It has caught up but is not ready, as when the cluster lacks disk space.
+const UNREADY: &[u8] = b"unready";
 
 /// For how many election timeouts a node waits for the leader, which waits one for the voters.
 const LEADER_TIMEOUTS: u32 = 3;
@@ -68,9 +70,14 @@ impl Mailbox {
     /// Answers [`Command::Fitness`].
     pub(super) fn own_fitness(&self, term: Term) -> Bytes {
         let status = self.group.status.borrow().clone();
+        let is_current = status.term == term && !lock(&self.group.replicas).is_catching_up;
         Bytes::from_static(match status.store {
-            StoreState::Hanging => DOWN,
-            StoreState::Current if status.term == term && self.ready().is_ok() => FIT,
+            StoreState::Hanging => HANGING,
+            StoreState::Current if is_current => match self.ready() {
+                Ok(()) => FIT,
+                Err(Error::NotReady { .. }) if !status.disk_stalled => UNREADY,
+                Err(_) => DOUBTFUL,
+            },
             StoreState::Current
             | StoreState::Restoring
             | StoreState::Replaying
@@ -131,7 +138,9 @@ impl Mailbox {
         let fitness = match answer.as_ref().map(Option::as_deref) {
             // A node of an earlier release runs, and the view of the leader decides the rest.
             Ok(Some(FIT) | None) => Fitness::Fit,
-            Ok(Some(DOWN)) => Fitness::Down,
+            Ok(Some(HANGING)) => Fitness::Hanging,
+            // `judge` checks that disk space is the cause.
+            Ok(Some(UNREADY)) => Fitness::Full,
             Ok(Some(_)) | Err(_) => Fitness::Doubtful,
         };
         (voter.id, fitness)
@@ -173,12 +182,17 @@ fn judge(
              compare`, and resync before a wipe. If the node keeps its data, ask with --restart"
         ));
     }
+    let is_full = |m: &MemberStatus| m.disk_short || (m.id == status.id && status.disk_short);
+    let space = |m: &MemberStatus| if is_full(m) { Fitness::Full } else { Fitness::Fit };
+    let lacks_space = quorum_of(status, &[], space).lacks_space();
     let fitness = |m: &MemberStatus| {
         let answer = answers.iter().find(|(id, _)| *id == m.id);
         let answer = answer.map_or(Fitness::Doubtful, |(_, fitness)| *fitness);
         match m.reachable {
             Some(false) => Fitness::Down,
-            _ if is_fit(status, m) && !differs(m.id) => answer,
+            _ if answer == Fitness::Hanging && m.acknowledges == Some(false) => Fitness::Down,
+            _ if lacks_space && has_caught_up(m) && !differs(m.id) => answer.max(space(m)),
+            _ if answer == Fitness::Fit && is_fit(status, m) && !differs(m.id) => answer,
             _ => answer.max(Fitness::Doubtful),
         }
     };
@@ -194,7 +208,7 @@ fn judge(
     let advice = match () {
         () if causes.is_empty() => "It takes three voters: `raftctl add ID ADDR`".to_owned(),
         () if quorum.allows(node, Stop::Restart) => {
-            "Most are already down or hang: if the node keeps its data, ask with --restart".into()
+            "Most are down, full or hang: if the node keeps its data, ask with --restart".into()
         }
         () => format!("Now {}: wait, or see `raftctl status`", causes.join(", and ")),
     };

@@ -30,6 +30,8 @@ pub(super) struct Surveyed {
 pub(super) struct Lapses {
     /// The replicas that have not caught up.
     pub(super) behind: BTreeSet<(GroupId, RaftId)>,
+    /// The replicas that run, but whose Store hangs.
+    pub(super) hanging: BTreeSet<(GroupId, RaftId)>,
     /// The replicas that have failed, hang or do not open.
     pub(super) stuck: BTreeSet<(GroupId, RaftId)>,
     /// The nodes that any node hears.

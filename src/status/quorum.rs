@@ -14,9 +14,13 @@ pub(crate) type Link = (u64, u64);
 pub(crate) enum Fitness {
     /// It is sound, has caught up, and has disk space.
     Fit,
+    /// It would be fit, but for a lack of disk space.
+    Full,
     /// It may help to commit now, but no promise can rest on it.
     Doubtful,
-    /// It does not run, or its Store has failed or hangs.
+    /// Its Store hangs, but its log may still acknowledge entries for another leader.
+    Hanging,
+    /// It does not run, its Store has failed, or it hangs and acknowledges nothing.
     Down,
 }
 
@@ -45,27 +49,51 @@ pub(crate) struct Quorum<'a> {
 impl Quorum<'_> {
     /// How many voters, any of them, may fail.
     pub(crate) fn spare(&self) -> usize {
-        let spare = self.halves.iter().map(|half| self.surplus(half, None).unwrap_or(0));
+        let spare =
+            self.halves.iter().map(|half| self.surplus(half, None, Fitness::Fit).unwrap_or(0));
         spare.min().unwrap_or(0)
     }
 
     /// Whether writes go on without this node. A restart takes nothing from a group that is already
     /// down, and may bring its fix.
     pub(crate) fn allows(&self, node: u64, stop: Stop) -> bool {
-        let mut affected = self.halves.iter().filter(|half| half.iter().any(|v| v.node == node));
-        affected.all(|half| self.surplus(half, Some(node)).is_some())
-            || (stop == Stop::Restart && self.is_down())
+        self.survives(node, stop)
+            || (stop == Stop::Restart && self.halves.iter().all(|half| self.may_fix(half, node)))
     }
 
-    fn is_down(&self) -> bool {
-        self.halves.iter().all(|half| {
-            half.iter().filter(|voter| voter.fitness != Fitness::Down).count() < majority(half)
+    /// Whether a quorum is left without this node. A restart ignores disk space if no quorum has
+    /// any, because writes are already refused.
+    pub(crate) fn survives(&self, node: u64, stop: Stop) -> bool {
+        let ignores_space = stop == Stop::Restart && self.lacks_space();
+        let worst = if ignores_space { Fitness::Full } else { Fitness::Fit };
+        let mut affected = self.halves.iter().filter(|half| half.iter().any(|v| v.node == node));
+        affected.all(|half| self.surplus(half, Some(node), worst).is_some())
+    }
+
+    /// Whether every quorum needs a voter that is full.
+    pub(crate) fn lacks_space(&self) -> bool {
+        self.halves.iter().any(|half| {
+            half.iter().filter(|voter| voter.fitness != Fitness::Full).count() < majority(half)
         })
     }
 
-    /// By how many the voters that count exceed a majority. None if they are no majority.
-    fn surplus(&self, half: &[Voter], without: Option<u64>) -> Option<usize> {
-        let worst = if zoo::has(Bug::LaggardCounts) { Fitness::Doubtful } else { Fitness::Fit };
+    /// Whether most voters are down or hang, and a restart of this node ends no writes. One working
+    /// voter can still commit with the logs of those that hang.
+    fn may_fix(&self, half: &[Voter], node: u64) -> bool {
+        let works = |voter: &Voter| voter.fitness < Fitness::Hanging;
+        let working = half.iter().filter(|voter| works(voter)).count();
+        let running = half.iter().filter(|voter| voter.fitness != Fitness::Down).count();
+        if working == 0 || running < majority(half) {
+            return true;
+        }
+        working < majority(half)
+            && !half.iter().any(|voter| voter.node == node && works(voter))
+            && self.surplus(half, Some(node), Fitness::Hanging).is_some()
+    }
+
+    /// By how many the voters up to `worst` exceed a majority. None if they are no majority.
+    fn surplus(&self, half: &[Voter], without: Option<u64>, worst: Fitness) -> Option<usize> {
+        let worst = if zoo::has(Bug::LaggardCounts) { worst.max(Fitness::Doubtful) } else { worst };
         let fit = half.iter().filter(|voter| voter.fitness <= worst && Some(voter.node) != without);
         let is_fit = |node: u64| fit.clone().any(|voter| voter.node == node);
         let broken: Vec<Link> =
@@ -94,7 +122,7 @@ pub(crate) fn cut_off(broken: &[Link]) -> Vec<u64> {
 
 #[cfg(test)]
 mod tests {
-    use super::Fitness::{Doubtful, Down, Fit};
+    use super::Fitness::{Doubtful, Down, Fit, Full, Hanging};
     use super::*;
 
     fn quorum<'a>(voters: &[Fitness], broken: &'a [Link]) -> Quorum<'a> {
@@ -128,6 +156,14 @@ mod tests {
             ([Fit, Fit, Down], false, false),
             ([Fit, Doubtful, Doubtful], false, false),
             ([Down, Down, Fit], true, false),
+            ([Fit, Hanging, Down], false, false),
+            ([Hanging, Fit, Down], false, false),
+            ([Fit, Hanging, Hanging], false, false),
+            ([Hanging, Hanging, Fit], true, false),
+            ([Hanging, Hanging, Down], true, false),
+            ([Full, Full, Fit], true, false),
+            ([Fit, Full, Fit], false, false),
+            ([Full, Full, Down], false, false),
         ] {
             let quorum = quorum(&voters, &[]);
             assert_eq!(quorum.allows(0, Stop::Restart), restart, "{voters:?}");

@@ -66,7 +66,7 @@ impl Cluster {
         let name = |entry: &Entry| names::full(&entry.kind, &entry.name);
         let what = match stranded[..] {
             // The catalogue has just answered, so it is not down.
-            _ if !root.allows(raft_id, Stop::Wipe) => "the catalogue".to_owned(),
+            _ if !root.survives(raft_id, stop) => "the catalogue".to_owned(),
             [] => return Ok(()),
             [only] => format!("the group {}", name(only)),
             [first, ..] => format!("{} groups, such as {},", stranded.len(), name(first)),

@@ -28,6 +28,9 @@ pub(super) fn lapses_in(catalogue: &Catalogue, reports: &Reports) -> Lapses {
             let lagging = row.lagging.iter().filter_map(|id| Some(catalogue.node(*id)?.raft_id));
             let behind = lagging.chain(row.is_behind.then_some(*node));
             lapses.behind.extend(behind.map(|node| (*group, node)));
+            // Only a replica that runs reports that it is behind.
+            let hangs = row.is_stuck && row.is_behind && !row.has_failed;
+            lapses.hanging.extend(hangs.then_some((*group, *node)));
             lapses.stuck.extend((row.is_stuck || row.has_failed).then_some((*group, *node)));
         }
     }
@@ -51,12 +54,17 @@ pub(in crate::groups) struct Quorums<'a> {
     surveyed: &'a Surveyed,
     /// The nodes that have answered, and are neither silent, stopping nor full by now.
     ready: BTreeSet<RaftId>,
+    /// The nodes that have answered, and are full.
+    full: BTreeSet<RaftId>,
 }
 
 impl<'a> Quorums<'a> {
     pub(in crate::groups) fn new(shared: &GroupsState, surveyed: &'a Surveyed) -> Self {
-        let is_ready = |node: &RaftId| shared.hub.readiness(*node) == Some(Readiness::Ready);
-        Self { surveyed, ready: surveyed.nodes.iter().copied().filter(is_ready).collect() }
+        let nodes_with = |readiness: Readiness| -> BTreeSet<RaftId> {
+            let nodes = surveyed.nodes.iter().copied();
+            nodes.filter(|node| shared.hub.readiness(*node) == Some(readiness)).collect()
+        };
+        Self { surveyed, ready: nodes_with(Readiness::Ready), full: nodes_with(Readiness::Full) }
     }
 
     pub(in crate::groups) fn of_group(&self, entry: &Entry) -> Quorum<'a> {
@@ -80,13 +88,15 @@ impl<'a> Quorums<'a> {
         halves: &[Vec<RaftId>],
         is_sound: impl Fn(RaftId) -> bool,
     ) -> Quorum<'a> {
-        let Lapses { behind, stuck, running, broken } = &self.surveyed.lapses;
+        let Lapses { behind, hanging, stuck, running, broken } = &self.surveyed.lapses;
         let voter = |id: &RaftId| {
             let node = node_of(*id);
             let fitness = match () {
+                () if hanging.contains(&(group, node)) => Fitness::Hanging,
                 () if !running.contains(&node) || stuck.contains(&(group, node)) => Fitness::Down,
                 () if behind.contains(&(group, node)) => Fitness::Doubtful,
                 () if self.ready.contains(&node) && is_sound(*id) => Fitness::Fit,
+                () if self.full.contains(&node) && is_sound(*id) => Fitness::Full,
                 () => Fitness::Doubtful,
             };
             Voter { node, fitness }
