@@ -5,7 +5,8 @@
 //!
 //! Invariants:
 //! - The catalogue records each jump of a term before the group makes it.
-//! - The clock has passed a new floor before the restore that raised it continues.
+//! - The clock has passed a new floor before the restore that raised it continues, unless a margin
+//!   puts that floor ahead of the clock.
 
 use std::time::Duration;
 
@@ -66,9 +67,9 @@ impl GroupsState {
 
     /// Returns a floor above all terms of a cluster that is known to have reached `known`.
     async fn raise_floor(&self, known: Term) -> Result<Term> {
-        // Otherwise the backup of a group that was just recovered would suggest a wrong clock.
+        // A short wait saves the margin.
         await_clock(known.saturating_add(1)).await;
-        let needed = numbering::term_above(known, wall_clock());
+        let needed = floor_above(known, wall_clock());
         let mut floor = self.catalogue.read().floor();
         if floor <= known || floor.saturating_add(SHARED_FOR) <= needed {
             floor = needed;
@@ -100,11 +101,34 @@ impl GroupsState {
     /// A term above those of the lost replicas of a group that is known to have reached `known`.
     pub(super) fn term_after_loss(&self, group: GroupId, known: Term) -> Term {
         let known = known.max(self.catalogue.read().group(group).map_or(0, |entry| entry.term));
-        let clock = numbering::term_of(wall_clock());
-        match clock > 0 && known < clock + MAX_AHEAD {
-            true => clock.max(known + UNSEEN_ELECTIONS),
-            false => numbering::term_above(known, wall_clock()),
+        with_margin(known, wall_clock())
+    }
+
+    /// The term with which a group that has lost all replicas continues from this backup.
+    pub(super) async fn refill_term(&self, group: GroupId, backup: &SnapshotMeta) -> Result<Term> {
+        let first = self.first_term(backup).await?;
+        if !self.has_floor() {
+            return Ok(self.term_after_loss(group, first));
         }
+        // A margin on top of the floor would add up over many refills.
+        let term = first.max(self.term_after_loss(group, backup.position.term));
+        self.lift_floor(term).await?;
+        Ok(term)
+    }
+
+    /// Records the term with which a group continues from one replica.
+    pub(super) async fn record_recovery(&self, group: GroupId, term: Term) -> Result<()> {
+        self.lift_floor(term).await?;
+        self.record_term(group, term).await
+    }
+
+    /// Makes new groups begin at least at this term, because they may be split from one that has it.
+    async fn lift_floor(&self, term: Term) -> Result<()> {
+        let floor = self.catalogue.read().floor();
+        if self.has_floor() && floor < term {
+            self.record_term(0, term).await?;
+        }
+        Ok(())
     }
 
     /// Records the term that a group is about to jump to. That of group 0 is the floor.
@@ -114,6 +138,21 @@ impl GroupsState {
             propose(&self.root, Command::Leap(Leap { group, term })).await.map_err(unrecorded)?;
         }
         Ok(())
+    }
+}
+
+/// The term of the clock if that is above `known`, or else one with a margin.
+fn floor_above(known: Term, now: Duration) -> Term {
+    let clock = numbering::term_of(now);
+    if clock > known { clock } else { with_margin(known, now) }
+}
+
+/// A term above the elections that may have followed `known`, and not behind the clock.
+fn with_margin(known: Term, now: Duration) -> Term {
+    let clock = numbering::term_of(now);
+    match clock > 0 && known < clock + MAX_AHEAD {
+        true => clock.max(known + UNSEEN_ELECTIONS),
+        false => numbering::term_above(known, now),
     }
 }
 
@@ -130,5 +169,19 @@ async fn await_clock(term: Term) {
     let left = Duration::from_secs(term).checked_sub(wall_clock());
     if let Some(left) = left.filter(|left| *left <= PAUSE) {
         clock::sleep(left).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn r61_a_margin_in_a_backup_does_not_count_as_a_wrong_clock() {
+        let clock = 1_800_000_000;
+        let ahead = |known| floor_above(known, Duration::from_secs(clock)) - clock;
+        assert_eq!(ahead(clock - 1), 0);
+        assert_eq!(ahead(clock + 64), 64 + UNSEEN_ELECTIONS);
+        assert!(ahead(clock + MAX_AHEAD) > 1 << 20);
     }
 }

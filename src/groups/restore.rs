@@ -236,7 +236,7 @@ impl Untyped {
 
     async fn refill(&self, entry: &Entry, backup: Backup) -> Result<()> {
         let (shared, root, group) = (&*self.shared, self.root(), entry.id);
-        let term = shared.term_after_loss(group, shared.first_term(&backup.meta).await?);
+        let term = shared.refill_term(group, &backup.meta).await?;
         let mut founding = Founding::begin(&shared.drafts, backup, term)?;
         let (call, first, founder) = (founding.call, founding.position.index, shared.node());
         let refill = Refill { group, next_raft_id: entry.next_raft_id(), founder, call, term };

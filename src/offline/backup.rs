@@ -23,6 +23,7 @@ use super::addresses::check_addr;
 use super::{WAL, numbering, random, refuse};
 use crate::base::internal::BackupLabel;
 use crate::base::pb;
+use crate::base::protocol::TOKEN_FLOOR;
 use crate::error::{Result, StorageError};
 use crate::storage::log::wal::Wal;
 use crate::storage::log::{LogBatch, LogStorage, Recovered, SnapshotRecord};
@@ -131,7 +132,11 @@ pub(super) fn restore<R: Read>(
     let known = backup.position.index.max(found.compacted.index);
     let index = numbering::index_above(known, crate::base::system::wall_clock());
     let position = Position { index, term: backup.position.term };
-    let membership = alone(reader.meta(), &identity, addr, cluster, index);
+    let mut membership = alone(reader.meta(), &identity, addr, cluster, index);
+    if backup.group.is_some() {
+        // In earlier versions, a single Raft has lower tokens than a group (R61).
+        membership.protocol = membership.protocol.max(TOKEN_FLOOR);
+    }
     let snapshots = SnapshotDir::peek(vfs.clone(), dir.join(SnapshotDir::NAME));
     wal.identify(&identity)?;
     let term = numbering::term_above(

@@ -12,7 +12,7 @@ use bytes::Bytes;
 use super::chunks::{Chunks, on_thread};
 use crate::base::internal::BackupLabel;
 use crate::base::lock::make_sync;
-use crate::base::protocol::GROUP_IDENTITY;
+use crate::base::protocol::{GROUP_IDENTITY, TOKEN_FLOOR};
 use crate::call::reply::clock;
 use crate::config::LONGEST_TIMEOUT;
 use crate::consensus::node::envelope::V2;
@@ -192,7 +192,12 @@ impl Mailbox {
         Box::pin(async move {
             // Wait until every member supports the backup's protocol version. A member on an older
             // release would accept the file, and then stop when it has to restore it.
-            let least = if self.group.is_further() { GROUP_IDENTITY } else { V2 };
+            let least = match backup.label.group {
+                _ if self.group.is_further() => GROUP_IDENTITY,
+                0 => V2,
+                // In earlier versions, a single Raft has lower tokens than a group (R61).
+                _ => TOKEN_FLOOR,
+            };
             self.await_versions(least.max(backup.meta.membership.protocol), 0).await?;
             if !foreign {
                 self.check_origin(&backup, &self.group.name)?;

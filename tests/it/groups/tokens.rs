@@ -38,7 +38,7 @@ async fn r61_each_cluster_that_restores_a_backup_begins_above_all_groups_of_the_
     }
 }
 
-/// The backup has protocol version 4, so the single `Raft` must raise it before its first command.
+/// The backup has protocol version 4, and the single `Raft` cannot raise it, so the restore must.
 #[tokio::test(flavor = "multi_thread")]
 async fn r61_tokens_grow_from_a_group_to_a_single_raft_and_back() {
     let dir = tempfile::tempdir().unwrap();
@@ -48,7 +48,8 @@ async fn r61_tokens_grow_from_a_group_to_a_single_raft_and_back() {
     let first = next_token(&old, "a", "1").await;
 
     offline::restore_backup(&backup, &data, 1, "127.0.0.1:1").unwrap();
-    let (raft, handle) = Raft::typed(ANY_PORT, Stamps::default(), logger(), on_disk(data)).unwrap();
+    let held = Config { max_protocol: Some(4), ..on_disk(data) };
+    let (raft, handle) = Raft::typed(ANY_PORT, Stamps::default(), logger(), held).unwrap();
     handle.mailbox().keep_changes();
     let alone = async {
         let second = handle.propose(0).await?.token;
