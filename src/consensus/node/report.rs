@@ -100,7 +100,9 @@ impl Node {
         Replicas {
             uncompared,
             unproven_links: mesh.map(|mesh| mesh.unproven(core)).unwrap_or_default(),
-            is_catching_up: self.vitals.has_caught_up == Some(false) && !core.is_leader(),
+            is_catching_up: !(self.vitals.has_caught_up
+                || core.is_leader()
+                || core.hosting.is_hosted()),
             has_unwell_groups: self.vitals.links.has_unwell_groups
                 || reports.any(|received| received.report.has_unwell_groups),
             ..compared

@@ -40,8 +40,9 @@ const LEVELS: [(u32, Level); 4] =
 pub(super) struct Vitals {
     /// The failing links of this node.
     pub(super) links: Links,
-    /// Whether this follower has caught up since its start. None before the first heartbeat.
-    pub(super) has_caught_up: Option<bool>,
+    /// Whether this node has led since its start, or had a heartbeat that did not call it behind.
+    /// Leaders before release 0.5 call nobody behind.
+    pub(super) has_caught_up: bool,
     /// The tick and the receiver of this node's last report.
     sent: (u64, RaftId),
     /// The clock problems that the leader, possibly this node, has found.
@@ -91,10 +92,12 @@ impl Vitals {
             .filter(|s| s.end > core.store.applied + 1 && kind == T::MsgHeartbeat);
         let failed =
             suspects.map(|s| Range { after: s.start - 1, through: s.end - 1, sums: vec![] });
+        // A leader that has just started expects nothing of the Stores yet.
+        let expected = core.store.expected.max(core.election.inherited);
         let is_behind = kind == T::MsgHeartbeat
             && !core.hosting.is_hosted()
             && core.protocol() >= VITALS
-            && core.matched(message.to()) < core.store.expected;
+            && core.matched(message.to()) < expected;
         let has_any = is_behind || report.is_some() || findings.is_some() || failed.is_some();
         if has_any || question.is_some() || answer.is_some() {
             let attachment =
@@ -167,7 +170,7 @@ impl Vitals {
                 let health = level.map(|(_, level)| (core.term(), *level));
                 let has_changed = std::mem::replace(&mut self.leader_health, health) != health;
                 let before = self.has_caught_up;
-                self.has_caught_up = before.max(Some(!is_behind));
+                self.has_caught_up |= !is_behind;
                 let has_changed = has_changed || before != self.has_caught_up;
                 core.status_changed |= has_changed && !core.hosting.is_hosted();
                 self.set_findings(core, findings.unwrap_or_default());
@@ -194,6 +197,7 @@ impl Vitals {
     /// On a leader, compares clocks and versions of SQLite. Without a leader, forgets the findings.
     pub(super) fn tick(&mut self, core: &mut Core) {
         if core.is_leader() {
+            self.has_caught_up = true;
             let findings = Findings { older: database::compare(core), ..clocks::compare(core) };
             self.set_findings(core, findings);
         } else if core.raw.raft.leader_id == 0 {
