@@ -23,6 +23,8 @@ const MAX_DATA: u64 = 64 << 20;
 const SLICE: u64 = 256 << 10;
 /// How many objects of each folder are tried before the whole destination counts as failing.
 const WITNESSES: usize = 2;
+/// Marks the damage that may only be this node's, as with a missing permission.
+const UNREADABLE: &str = "it stays unreadable, while others can be read";
 
 /// The history of one cluster, up to its last segment.
 #[derive(Default)]
@@ -33,10 +35,20 @@ pub(super) struct Current {
     pub(super) segments: u64,
     /// The object at which it ends early, because that is missing or damaged.
     pub(super) damage: Option<String>,
+    /// The damage of an object that it has skipped, and that another node may be able to read.
+    pub(super) unreadable: Option<String>,
     /// The highest number of a chapter, also of one whose ledger is lost.
     pub(super) number: u64,
     /// The first bytes of its segments, by name, if they were asked for. They are not checked yet.
     pub(super) data: BTreeMap<String, Bytes>,
+}
+
+impl Current {
+    fn note_unreadable(&mut self, damage: &str) {
+        if damage.contains(UNREADABLE) {
+            self.unreadable = Some(damage.to_owned());
+        }
+    }
 }
 
 impl Place {
@@ -87,7 +99,10 @@ impl Objects {
                 Ok((ledger, _)) => {
                     return self.add_segments(Current { ledger, ..current }, max_data).await;
                 }
-                Err(Error::Invalid(damage)) => _ = current.damage.get_or_insert(damage),
+                Err(Error::Invalid(damage)) => {
+                    current.note_unreadable(&damage);
+                    current.damage.get_or_insert(damage);
+                }
                 Err(error) => return Err(error),
             }
         }
@@ -106,6 +121,7 @@ impl Objects {
         while let Some(read) = segments.next().await {
             let (segment, length, bytes) = match read {
                 Err(Error::Invalid(damage)) => {
+                    current.note_unreadable(&damage);
                     return Ok(Current { damage: Some(damage), ..current });
                 }
                 read => read?,
@@ -175,7 +191,7 @@ impl Objects {
         let Err(Error::NotReady { reason }) = second else { return second };
         match self.get(&witness, 0..1).await {
             Ok(_) => {
-                let reason = format!("it stays unreadable, while others can be read ({reason})");
+                let reason = format!("{UNREADABLE} ({reason})");
                 Err(format::damaged(&self.path(name), reason))
             }
             Err(_) => Err(Error::NotReady { reason }),

@@ -148,7 +148,14 @@ impl Archiver {
         let objects = member.objects()?;
         // This shows the cause of an outage at once. Only a read with all retries may find damage.
         objects.brief().ledgers().await?;
-        let Current { ledger, contents, segments, damage, number, .. } = objects.load().await?;
+        let Current { ledger, contents, segments, damage, unreadable, number, .. } =
+            objects.load().await?;
+        // A ledger without that object would drop its history for all nodes.
+        if let Some(cause) = unreadable {
+            let advice = "Let this node read it, or let another node lead. If no node can read it, \
+                move it away, which gives up the times that need it";
+            return Err(Error::NotReady { reason: format!("{cause}. {advice}") });
+        }
         let mut archiver = Self {
             tenure: tenure.clone(),
             member: member.clone(),

@@ -14,7 +14,7 @@ use super::Reading;
 use super::spool::{Extent, Spool};
 use crate::archive::destination::CONCURRENCY;
 use crate::archive::format::{
-    Base, Contents, Damage, Entries, Entry, Group, Id, Ledger, Piece, Place, Span,
+    Base, Contents, Damage, Entries, Entry, Group, Id, Piece, Place, Span,
 };
 use crate::archive::point::{Point, millis_of};
 use crate::archive::reader::Current;
@@ -88,7 +88,7 @@ impl<'a> Chain<'a> {
     /// The chain to the same point from a base that is not known to be damaged.
     pub(super) fn with_other_base(&self, reading: &Reading) -> Option<Self> {
         let damaged = lock(&reading.damaged);
-        let other = find(&reading.current.ledger, &damaged, &[(self.id, self.group)], self.point);
+        let other = find(reading, &damaged, &[(self.id, self.group)], self.point);
         other.ok().filter(|other| !damaged.contains(&other.base.id))
     }
 
@@ -238,13 +238,21 @@ fn is_undone(span: &Span, point: Point) -> bool {
     matches!(point, Point::Undo(time) if span.undo >= Some(millis_of(time)))
 }
 
+/// Whether a restore has ended this span or a later one.
+fn is_replaced(group: &Group, span: &Span) -> bool {
+    let mut since = group.spans.iter().skip_while(|other| !std::ptr::eq(*other, span));
+    since.any(|span| span.undo.is_some())
+}
+
 /// The chain to a point in these groups of one name, which are in the order of their creation.
 fn find<'a>(
-    ledger: &Ledger,
+    reading: &Reading,
     damaged: &BTreeSet<Id>,
     groups: &[(u64, &'a Group)],
     point: Point,
 ) -> Result<Chain<'a>> {
+    let ledger = &reading.current.ledger;
+    let is_foreign = reading.cluster != reading.member.cluster()?;
     let spans = || {
         groups.iter().flat_map(|&(id, group)| group.spans.iter().map(move |span| (id, group, span)))
     };
@@ -252,7 +260,9 @@ fn find<'a>(
     let mut found = spans().rev().filter_map(|(id, group, span)| {
         let fits = |base: &&Base| match point {
             Point::Latest => {
-                groups.last().is_some_and(|(newest, _)| *newest == id) && span.until.is_none()
+                // A lost cluster may have taken no base after its last gap.
+                let counts = span.until.is_none() || (is_foreign && !is_replaced(group, span));
+                groups.last().is_some_and(|(newest, _)| *newest == id) && counts
             }
             Point::Time(time) => (base.time..=ledger.until(id, span)).contains(&millis_of(time)),
             Point::Undo(_) => undone.is_some_and(|undone| std::ptr::eq(undone, span)),
@@ -346,7 +356,7 @@ impl Reading {
                 _ => g.created <= time && g.deleted.is_none_or(|deleted| time <= deleted),
             };
             if is_one || groups.iter().any(|(_, group)| existed(group)) {
-                match find(ledger, &lock(&self.damaged), &groups, point) {
+                match find(self, &lock(&self.damaged), &groups, point) {
                     Err(_) if !is_one => _ = left_out.insert(name),
                     chain => chains.push(chain?),
                 }

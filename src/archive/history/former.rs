@@ -29,13 +29,23 @@ const MAX_PAUSE: Duration = Duration::from_secs(60);
 pub(in crate::archive) async fn watch(member: &Member, root: &Mailbox) -> Infallible {
     let mut pause = root.group.config.election_timeout();
     let mut own = Current::default();
+    // The chapter in which no other cluster was listed. After a late mount, a new one begins.
+    let mut alone_in = None;
     loop {
+        let chapter = Some(member.notice.borrow().chapter);
         // A destination that fails has an alarm of its own.
-        if let Ok(note) = check(member, &mut own).await {
-            root.group.set_alarm(Kind::FormerHistory, note.clone());
-            if note.is_none() {
-                drop(own);
-                return std::future::pending().await;
+        if alone_in != chapter
+            && let Ok(clusters) = others(member).await
+        {
+            if clusters.is_empty() {
+                alone_in = chapter;
+                root.group.set_alarm(Kind::FormerHistory, None);
+            } else if let Ok(note) = check(member, &mut own).await {
+                root.group.set_alarm(Kind::FormerHistory, note.clone());
+                if note.is_none() {
+                    drop(own);
+                    return std::future::pending().await;
+                }
             }
         }
         sleep(pause).await;
@@ -44,9 +54,6 @@ pub(in crate::archive) async fn watch(member: &Member, root: &Mailbox) -> Infall
 }
 
 async fn check(member: &Member, own: &mut Current) -> Result<Option<String>> {
-    if others(member).await?.is_empty() {
-        return Ok(None);
-    }
     *own = member.objects()?.reload(std::mem::take(own)).await?;
     find(member, &own.ledger).await
 }

@@ -149,3 +149,28 @@ async fn an_original_says_that_a_copy_has_taken_over_its_history() {
     original.propose("").await.unwrap();
     original.reports("has taken over its history").await;
 }
+
+#[tokio::test]
+async fn r59_a_new_leader_waits_for_a_segment_that_it_cannot_read() {
+    let site = Site::new();
+    let (node, words) = site.words("1").await;
+    let point = add(&words, "word").await;
+    node.crash().await;
+    let segment = site.holding("word").remove(0);
+    fs::rename(&segment, site.path("aside")).unwrap();
+    fs::create_dir(&segment).unwrap();
+
+    let start = || {
+        let raft = Raft::typed(ANY_PORT, <Words>::default(), logger(), site.config("1")).unwrap().0;
+        raft.with_archive(site.archive(DAY), |_| Ok(Machine::new(Words::default()))).spawn_lead(1)
+    };
+    let node = start();
+    node.reports("Let this node read it").await;
+    node.stop().await;
+
+    fs::remove_dir(&segment).unwrap();
+    fs::rename(site.path("aside"), &segment).unwrap();
+    let node = start();
+    let past = node.history().open::<Words>(point).await.unwrap();
+    assert_eq!(past.query(()).await.unwrap(), "word");
+}
