@@ -33,8 +33,8 @@ pub(crate) struct Unfinished {
 
 #[async_trait]
 pub(crate) trait Journal: Send + Sync {
-    /// Fails unless every replica of these groups can take a backup.
-    async fn check_replicas(&self, groups: &[String]) -> Result<()>;
+    /// Those of these groups with a replica that cannot take a backup, each with the reason.
+    async fn unfit_groups(&self, groups: &[String]) -> Result<Vec<(String, String)>>;
 
     async fn unfinished(&self) -> Result<Option<Unfinished>>;
 

@@ -8,7 +8,7 @@ use async_trait::async_trait;
 
 use super::factory::Replica;
 use super::kind::Untyped;
-use super::restore::check_replicas;
+use super::restore::unfit_groups;
 use super::restoring::{Record, Run, is_done};
 use super::shared::GroupsState;
 use super::staged::Consent;
@@ -118,8 +118,8 @@ impl Program for ManyGroups {
 
 #[async_trait]
 impl Journal for Record {
-    async fn check_replicas(&self, groups: &[String]) -> Result<()> {
-        check_replicas(&self.shared, &self.root, groups, false).await
+    async fn unfit_groups(&self, groups: &[String]) -> Result<Vec<(String, String)>> {
+        unfit_groups(&self.shared, &self.root, groups, false).await
     }
 
     async fn unfinished(&self) -> Result<Option<Unfinished>> {

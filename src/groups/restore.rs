@@ -274,6 +274,22 @@ pub(super) async fn check_replicas(
     groups: &[String],
     drop_failed: bool,
 ) -> Result<()> {
+    let failed = unfit_groups(shared, root, groups, drop_failed).await?;
+    let Some((name, why)) = failed.first() else { return Ok(()) };
+    Err(not_ready(format!(
+        "{} of {} groups cannot be restored now, such as {name:?}: {why}. Nothing was replaced",
+        failed.len(),
+        groups.len()
+    )))
+}
+
+/// Those of these groups with a replica that cannot take a backup, each with the reason.
+pub(super) async fn unfit_groups(
+    shared: &GroupsState,
+    root: &Mailbox,
+    groups: &[String],
+    drop_failed: bool,
+) -> Result<Vec<(String, String)>> {
     root.await_versions(GROUP_IDENTITY, 0).await?;
     root.read_index().await?;
     let find = |group: &String| {
@@ -301,12 +317,7 @@ pub(super) async fn check_replicas(
             failed.push((names::full(&entry.kind, &entry.name), why));
         }
     }
-    let Some((name, why)) = failed.first() else { return Ok(()) };
-    Err(not_ready(format!(
-        "{} of {} groups cannot be restored now, such as {name:?}: {why}. Nothing was replaced",
-        failed.len(),
-        groups.len()
-    )))
+    Ok(failed)
 }
 
 /// The newest membership that a replica knows. None if no replica has a state, or can get one.

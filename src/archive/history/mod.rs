@@ -97,7 +97,8 @@ impl History {
 
     /// Accepts a replay in which commands get other replies than they did, as after a fix of `apply`;
     /// a base from a replica that has differed since; and a restore that cannot be undone, because the
-    /// archive is behind. A restore of all groups leaves out those with a damaged object.
+    /// archive is behind. A restore of all groups leaves out those with a damaged object, or with a
+    /// replica that cannot take a backup.
     #[must_use]
     pub fn force(self) -> Self {
         Self { is_forced: true, ..self }

@@ -120,8 +120,8 @@ impl fmt::Display for ArchivedCommand {
 pub struct Restored {
     /// One for each group.
     pub states: Vec<RestoredState>,
-    /// The groups that existed then, but whose history lacks that time or is damaged. They were not
-    /// restored.
+    /// The groups that existed then, but whose history lacks that time or is damaged, or that have a
+    /// replica which cannot take a backup. They were not restored.
     pub left_out: Vec<String>,
     /// The point that undoes this restore, with all writes up to it. Groups that it has created stay.
     /// None if it has replaced no state that the archive has, or the archive lacks the restore so far.
@@ -132,6 +132,9 @@ pub struct Restored {
     /// Whether it has followed an unfinished restore, so that its undo covers further groups.
     #[serde(skip)]
     pub(super) is_sequel: bool,
+    /// The groups that a resume may have replaced for the second time.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) repeated: Vec<String>,
 }
 
 /// A state that was restored.
@@ -162,7 +165,16 @@ impl fmt::Display for Restored {
         for group in &self.left_out {
             writeln!(
                 f,
-                "{}NOT restored, because its history lacks that time or is damaged.",
+                "{}NOT restored, because its history lacks that time or is damaged, or a replica \
+                 cannot take it. A restore with --group names the cause.",
+                heading(Some(group))
+            )?;
+        }
+        for group in &self.repeated {
+            writeln!(
+                f,
+                "{}It may have been restored TWICE, which undoes the writes in between. \
+                 `raftctl history` shows any point that has them.",
                 heading(Some(group))
             )?;
         }
@@ -228,9 +240,15 @@ fn an_undo_is_ruled_out_only_once_the_restore_is_archived() {
     for (undo, claim) in [(None, "no undo point"), (Some(Point::Undo(time)), "an undo leaves it")] {
         for is_archived in [false, true] {
             let states = vec![RestoredState { group: None, index: 1, time, undo: None }];
-            let text =
-                Restored { states, left_out: Vec::new(), undo, is_archived, is_sequel: false }
-                    .to_string();
+            let text = Restored {
+                states,
+                left_out: Vec::new(),
+                undo,
+                is_archived,
+                is_sequel: false,
+                repeated: Vec::new(),
+            }
+            .to_string();
             assert_eq!(text.contains(claim), is_archived, "{text}");
         }
     }

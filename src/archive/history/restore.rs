@@ -51,6 +51,9 @@ pub(super) struct Job<'a> {
     pub(super) follows: Option<&'a Unfinished>,
     /// Whether it skips the groups which that one has done.
     pub(super) resumes: bool,
+    /// Whether it leaves out the groups with an unfit replica. A resume does not inherit that,
+    /// because the node whose crash has stopped the restore may still be down.
+    pub(super) skips_unfit: bool,
 }
 
 /// Takes the restore from its caller. Fails if that has left.
@@ -78,11 +81,20 @@ impl Reading {
         // One state is replaced by one log entry, and needs no record.
         let journal = self.member.program.journal(self.options.mailbox.timeout())?;
         let journal = journal.as_deref().filter(|_| self.options.group.is_none());
-        self.check_replicas(journal, &chains).await?;
-        let chains = &self.check_all(chains, journal.is_some(), &mut left_out).boxed().await?;
-        self.prepare_undo(chains, &mut own).await?;
+        left_out.extend(self.check_replicas(job, journal, &mut chains).await?);
+        let mut chains = self.check_all(chains, journal.is_some(), &mut left_out).boxed().await?;
+        // A record without groups would count as finished, and could no longer be undone.
+        if let Some(name) = left_out.first().filter(|_| job.resumes && chains.is_empty()) {
+            return Err(Error::Invalid(format!(
+                "the history of each remaining group, such as {name:?}, lacks that time or is \
+                 damaged. Nothing was replaced. Use `raftctl restore --undo`, or `--abandon` to \
+                 leave the groups as they are"
+            )));
+        }
+        self.prepare_undo(&chains, &mut own).await?;
         // The other checks may have taken hours.
-        self.check_replicas(journal, chains).await?;
+        left_out.extend(self.check_replicas(job, journal, &mut chains).await?);
+        let chains = &chains;
         let before = own.ledger.clone();
         let mut record = None;
         // A restore that leaves every group out must not clear the record of another.
@@ -123,15 +135,34 @@ impl Reading {
         Ok(done)
     }
 
-    async fn check_replicas(
+    /// Removes the chains that the job leaves out because of their replicas, and returns their names.
+    async fn check_replicas<'a>(
         &self,
+        job: Job<'_>,
         journal: Option<&dyn Journal>,
-        chains: &[Chain<'_>],
-    ) -> Result<()> {
-        let Some(journal) = journal else { return Ok(()) };
+        chains: &mut Vec<Chain<'a>>,
+    ) -> Result<Vec<&'a str>> {
+        let Some(journal) = journal else { return Ok(Vec::new()) };
         self.report("checking the replicas");
         let groups = Vec::from_iter(chains.iter().map(|chain| chain.group.name.clone()));
-        journal.check_replicas(&groups).await
+        let unfit = BTreeMap::from_iter(journal.unfit_groups(&groups).await?);
+        let Some((name, why)) = unfit.first_key_value() else { return Ok(Vec::new()) };
+        let has_others = unfit.len() < groups.len();
+        if job.skips_unfit && has_others {
+            let mut names = Vec::from_iter(chains.iter().map(|chain| chain.group.name.as_str()));
+            names.retain(|name| unfit.contains_key(*name));
+            chains.retain(|chain| !unfit.contains_key(&chain.group.name));
+            return Ok(names);
+        }
+        let advice =
+            if has_others { ". To restore the others, use --force, or History::force" } else { "" };
+        let reason = format!(
+            "{} of {} groups cannot be restored now, such as {name:?}: {why}. Nothing was \
+             replaced{advice}",
+            unfit.len(),
+            groups.len()
+        );
+        Err(Error::NotReady { reason })
     }
 
     /// Returns the chains that can be restored. A forced restore of all groups leaves the others out.
@@ -202,7 +233,9 @@ impl Reading {
         let is_archived = self.reload(&mut own).await.is_ok() && is_flushed;
         let undo = undo::find(before, &own.ledger, chains, &mut states);
         let first = job.follows.and_then(|record| record.plan.undo_after);
-        let undo = first.and_then(|after| undo::point_after(&own.ledger, after)).or(undo);
+        let whole = first.and_then(|after| undo::point_after(&own.ledger, after));
+        // An undo is not undone by its own point.
+        let undo = whole.filter(|point| *point != job.point).or(undo);
         if let Some(cause) = cause {
             let undo = undo.map(|undo| format!(". To undo it, even after that, use {undo}"));
             let done = if chains.len() > 1 { format!(", {done}") } else { String::new() };
@@ -213,7 +246,9 @@ impl Reading {
             )));
         }
         self.member.root()?.group.set_alarm(Kind::FormerHistory, None);
-        Ok(Restored { states, left_out: Vec::new(), undo, is_archived, is_sequel: first.is_some() })
+        let repeated = maybe_repeated(job, chains, before, self.options.is_forced && !is_archived);
+        let is_sequel = first.is_some();
+        Ok(Restored { states, left_out: Vec::new(), undo, is_archived, is_sequel, repeated })
     }
 
     async fn restore_all(&self, all: &Replacing<'_>) -> Vec<Outcome> {
@@ -310,6 +345,25 @@ impl Reading {
         }
         Ok(RestoredState { group: chain.group.label(), index, time, undo: None })
     }
+}
+
+/// The groups of a resume that the stopped restore may have replaced without reporting it.
+fn maybe_repeated(
+    job: Job<'_>,
+    chains: &[Chain<'_>],
+    own: &Ledger,
+    is_behind: bool,
+) -> Vec<String> {
+    let Some(record) = job.follows.filter(|_| job.resumes) else { return Vec::new() };
+    let after = record.plan.done_after.or(record.plan.undo_after).unwrap_or(0);
+    let mut doubtful = BTreeSet::new();
+    for (id, group) in &own.groups {
+        if own.lagging.contains_key(id) || undo::first_after(group, after).is_some() {
+            doubtful.insert(group.name.as_str());
+        }
+    }
+    let names = chains.iter().map(|chain| chain.group.name.clone());
+    names.filter(|name| is_behind || doubtful.contains(name.as_str())).collect()
 }
 
 /// The restored states, and the worst failure with the title of its group.

@@ -54,9 +54,9 @@ impl Drop for Attended {
         let Ok(root) = self.member.root() else { return };
         let logger = root.group.logger.clone();
         runtime.spawn(task.map(move |ended| match ended {
-            Ok(Restored { states, left_out, .. }) => {
+            Ok(Restored { states, left_out, repeated, .. }) => {
                 info!(logger, "a restore has finished without its caller";
-                    "states" => states.len(), "left_out" => ?left_out)
+                    "states" => states.len(), "left_out" => ?left_out, "maybe_twice" => ?repeated)
             }
             Err(error) => {
                 warn!(logger, "a restore has failed without its caller"; "error" => %error)
@@ -89,7 +89,8 @@ impl History {
     }
 
     /// Halts an unfinished restore of many groups, and gives those that it has replaced their former
-    /// states. Groups that it has created stay. For a finished one, see [`Restored::undo`].
+    /// states. That also undoes each later restore of one group. Groups that it has created stay.
+    /// For a finished one, see [`Restored::undo`].
     ///
     /// # Errors
     /// As [`History::restore`]; `Invalid` if there is no such restore.
@@ -149,6 +150,7 @@ impl History {
         handover: Handover,
     ) -> Result<Restored> {
         let follows = if self.group.is_none() { self.record(&member).await? } else { None };
+        let skips_unfit = self.is_forced;
         let point = match (order, &follows) {
             (Order::Undo, Some(record)) => {
                 return self.undo_record(member, record, handover).boxed().await;
@@ -171,7 +173,7 @@ impl History {
             (Order::Resume | Order::Undo, None) => return Err(none_is_unfinished()),
         };
         let resumes = matches!(order, Order::Resume);
-        let job = Job { point, follows: follows.as_ref(), resumes };
+        let job = Job { point, follows: follows.as_ref(), resumes, skips_unfit };
         let reading = Reading::open(self, member, true).await?;
         reading.restore(job, &|| handover.take()).boxed().await
     }
@@ -226,9 +228,11 @@ impl History {
                 undo: None,
                 is_archived: true,
                 is_sequel: true,
+                repeated: Vec::new(),
             });
         };
-        let job = Job { point, follows: follows.as_ref(), resumes: false };
+        let skips_unfit = reading.options.is_forced;
+        let job = Job { point, follows: follows.as_ref(), resumes: false, skips_unfit };
         let mut restored = reading.restore(job, &|| handover.take()).boxed().await?;
         restored.left_out.extend(lost);
         Ok(restored)

@@ -31,6 +31,7 @@ use crate::error::{Error, Result};
 use crate::mailbox::Mailbox;
 use crate::runtime::driver::replica_handle::{ReplicaHandle, wrong_receiver};
 use crate::runtime::host::Phase;
+use crate::status::alarm;
 use crate::storage::vfs::Vfs;
 use crate::store::panic_text;
 
@@ -142,7 +143,8 @@ impl Member {
         Ok(Answer {
             run: identity.boot,
             clock: now(),
-            is_reading: Arc::strong_count(&self.readers) > 1,
+            is_reading: Arc::strong_count(&self.readers) > 1
+                || root.group.alarm(alarm::Kind::RestoreUnfinished).is_some(),
             ..answer
         })
     }

@@ -87,8 +87,12 @@ pub(crate) async fn restore(
         return Ok(refusal);
     }
     let advice = match node.has_groups() && scope.group.is_none() {
-        true => FOLLOW,
-        false => "It replaces the state on all replicas or on none, and the node logs which",
+        true => {
+            format!("{FOLLOW}. While a member runs a release before 0.5, the node only logs it")
+        }
+        false => {
+            "It replaces the state on all replicas or on none, and the node logs which".to_owned()
+        }
     };
     let advice = format!("{advice}. Then `raftctl history` shows the point that undoes it");
     let mut id = 0;

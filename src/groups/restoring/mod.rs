@@ -108,10 +108,15 @@ impl Record {
         let stop = RestoreStop { node: 0, cause: "an operator has halted it".to_owned() };
         self.step(id, Step::Stop(stop)).await?;
         let mut retry = Retry::every(self.shared.config.heartbeat).within(self.root.timeout());
-        while self.read(|_, record| self.is_running(record)).await? == Some(true) {
+        // A member that is not heard may still be uploading a backup, and would commit it later.
+        let is_busy = |catalogue: &Catalogue, record: &Restoring| {
+            record.nodes.iter().any(|node| catalogue.is_member(*node))
+        };
+        while self.read(is_busy).await? == Some(true) {
             if !retry.wait().await {
                 return Err(not_ready(
-                    "the restore begins no further group, and still replaces some: try again",
+                    "the restore begins no further group, and may still replace some: try again. If \
+                     a node that ran it is down, start it, or `raftctl remove ID --force`",
                 ));
             }
         }

@@ -245,3 +245,31 @@ async fn r60_an_empty_cluster_names_the_former_history_even_after_a_write() {
     node.history().restore(Point::Latest).await.unwrap();
     assert_eq!(words.query(()).await.unwrap(), "kept");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn r60_a_resume_that_can_restore_no_group_keeps_the_record() {
+    let scene = Scene::halfway(false).await;
+    let bases = scene.site.folder("bases");
+    for file in scene.site.holding("note/late").iter().filter(|file| bases.contains(file)) {
+        fs::write(file, "rot").unwrap();
+    }
+    assert_fails(scene.node.history().force().resume().await, "--abandon");
+    assert!(scene.node.history().unfinished().await.unwrap().is_some());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn r60_a_forced_restore_leaves_out_a_group_with_a_failed_replica() {
+    let (scene, to) = Scene::new(false).await;
+    let point: Point = to.trim_start_matches("--to ").parse().unwrap();
+    let late = scene.kind.open("late").await.unwrap();
+    late.mailbox().unwrap().propose("fail").await.unwrap_err();
+    scene.node.reports("groups-unavailable").await;
+    let history = scene.node.history().force();
+    tokio::select! {
+        restored = history.restore(point) => assert_eq!(restored.unwrap().left_out, ["note/late"]),
+        // The last step waits for the failed group until its timeout.
+        _ = until(|| history.progress().starts_with("archiving")) => {}
+    }
+    assert_eq!(scene.read("early").await, "old");
+    scene.until_finished().await;
+}

@@ -219,6 +219,13 @@ impl Restore<'_> {
         if counts.is_empty() && !self.mode.resume {
             return Ok(self.summary());
         }
+        // A record without groups would count as finished, and could no longer be undone.
+        if counts.is_empty() && self.has_failures() {
+            let mut output = report(&self.results.borrow(), "ready");
+            output.text += "\nNo remaining group can be restored, so nothing was changed. To leave \
+                the groups as they are, run `raftctl restore --abandon`.";
+            return Ok(output);
+        }
         for (node, count) in &counts {
             let confirmed =
                 ask::<Value>(&self.node.to(*node), OnRestore::Confirm(id, *count)).await;
@@ -295,13 +302,18 @@ impl Restore<'_> {
         Ok(json!({ "existed": existed, "node": receiver }))
     }
 
+    /// Whether a group that has a backup has failed its checks.
+    fn has_failures(&self) -> bool {
+        let results = self.results.borrow();
+        let failed = results.iter().filter(|result| !result["error"].is_null()).count();
+        failed > self.rows.iter().filter(|row| row["file"].is_null()).count()
+    }
+
     /// A restore that only creates groups goes on without those that have failed their checks.
     fn refusal(&self) -> Option<Output> {
         let results = self.results.borrow();
-        let failed = results.iter().filter(|result| !result["error"].is_null()).count();
-        let never_backed_up = self.rows.iter().filter(|row| row["file"].is_null()).count();
         let Mode { replace, resume, force, .. } = self.mode;
-        if failed <= never_backed_up || force || !(replace || resume) {
+        if !self.has_failures() || force || !(replace || resume) {
             return None;
         }
         let mut output = report(&results, "ready");
