@@ -1,24 +1,33 @@
 //! Rehearsals of a restore, and objects that cannot be read.
 
+use raftline::{DigestView, Store};
+
 use super::*;
 
 /// Its snapshot has the count, and a restore drops it.
-#[derive(Default, Serialize, Deserialize)]
-struct Forgetful {
-    #[serde(deserialize_with = "forget")]
-    count: u64,
-}
+struct Forgetful(u8);
 
-fn forget<'a, D: serde::Deserializer<'a>>(input: D) -> Result<u64, D::Error> {
-    u64::deserialize(input).map(|_| 0)
-}
+#[async_trait::async_trait]
+impl Store for Forgetful {
+    async fn apply(&mut self, _: &[u8]) -> Result<Vec<u8>> {
+        self.0 += 1;
+        Ok(Vec::new())
+    }
 
-impl StateMachine for Forgetful {
-    type Command = ();
-    type Reply = ();
+    async fn query(&self, _: &[u8]) -> Result<Vec<u8>> {
+        Ok(Vec::new())
+    }
 
-    fn apply(&mut self, (): (), _: &Context) {
-        self.count += 1;
+    async fn snapshot(&self) -> Result<Vec<u8>> {
+        Ok(vec![self.0])
+    }
+
+    async fn restore(&mut self, _: &[u8]) -> Result<()> {
+        Ok(())
+    }
+
+    async fn digest(&self) -> Result<Option<DigestView>> {
+        Ok(Some(self.capture().await?.into()))
     }
 }
 
@@ -36,12 +45,10 @@ async fn a_rehearsal_replaces_nothing() {
 #[tokio::test]
 async fn a_rehearsal_finds_a_state_that_does_not_survive_its_backup() {
     let site = Site::new();
-    let (raft, state) =
-        Raft::typed(ANY_PORT, Forgetful::default(), logger(), site.config("1")).unwrap();
-    let raft = raft.with_archive(site.archive(DAY), |_| Ok(Machine::new(Forgetful::default())));
-    let node = raft.spawn_lead(1);
+    let raft = Raft::new(ANY_PORT, Forgetful(0), logger(), site.config("1")).unwrap();
+    let node = raft.with_archive(site.archive(DAY), |_| Ok(Forgetful(0))).spawn_lead(1);
     flush(&node).await;
-    state.propose(()).await.unwrap();
+    node.propose("count").await.unwrap();
     let found = node.history().rehearse(flush(&node).await).await.unwrap();
     assert!(found.to_string().contains("another digest"), "{found}");
 }
