@@ -152,7 +152,11 @@ async fn r60_a_restore_that_a_crash_has_stopped_is_reported_and_resumed() {
         assert_contains(scene.ctl(&line, 1).await, &["is running"]);
         caller.kill().await.unwrap();
         scene.ctl("snapshot --group catalogue", 0).await;
-        scene.node.crash().await;
+        scene.node.task.abort();
+        scene.node.task.await.unwrap_err();
+        // The node keeps its directory until every Store has returned.
+        scene.gate.set(Gate::Open);
+        scene.node.mailbox.shutdown().await.unwrap();
 
         let scene = Scene::start(scene.site);
         let status = scene.node.reports("node 1 has restarted").await;
