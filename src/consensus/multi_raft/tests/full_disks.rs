@@ -67,6 +67,8 @@ fn r19_a_full_member_does_not_keep_more_than_the_trailing_window() {
     let config = Config { snapshot_trailing_bytes: 5000, ..Config::default() };
     let mut c = Cluster::of_databases(&config);
     c.leave_node_3_behind();
+    c.set_free(2, LOW);
+    c.run_timeouts(1);
     assert!(c.log_bytes(1) < 1000);
     assert!(c.log_bytes(2) < 1000);
 }

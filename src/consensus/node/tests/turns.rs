@@ -74,6 +74,8 @@ fn r41_a_replica_that_differs_is_found_in_any_role_and_never_takes_over() {
 #[test]
 fn r41_a_leader_that_differs_is_found_beside_a_follower_that_does() {
     let mut c = led(5);
+    // Both must have applied the same commands before they go wrong.
+    c.tick_all(5);
     for wrong in [1, 2] {
         c.at(wrong).store.state.push("wrong".to_owned());
     }
