@@ -7,7 +7,7 @@ use std::path::Path;
 use raftline::{Client, Config, Context, Error, Groups, Queries, Raft, ServeOptions, StateMachine};
 use serde::{Deserialize, Serialize, Serializer};
 
-use crate::support::{ANY_PORT, DEADLINE, Spawn, logger, on_disk};
+use crate::support::{ANY_PORT, Calls, DEADLINE, Spawn, logger, on_disk};
 
 /// Version 1 accepts every delete.
 #[derive(Default, Serialize, Deserialize)]
@@ -111,6 +111,8 @@ async fn a_switch_holds_after_a_cluster_is_restored_to_a_point_before_it() {
     assert!(!new.propose(DELETE).await.unwrap());
     assert_eq!(new.query(()).await.unwrap(), (2, 1), "the old log keeps its effect");
 
+    // The node announces its new port, and a change of the members refuses a restore.
+    node.until(|status| status.members[0].addr == node.addr).await;
     node.restore(&backup).await.unwrap();
     assert!(!old_client.propose(OLD_DELETE).await.unwrap());
     assert!(!new.propose(DELETE).await.unwrap());
