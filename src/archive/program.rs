@@ -58,6 +58,11 @@ pub(crate) trait Program: Send + Sync {
     /// Replaces the state of a group, or creates the group.
     async fn restore(&self, root: &Mailbox, name: &str, backup: Incoming) -> Result<()>;
 
+    /// Whether this node knows of a restore of many groups that has done them all.
+    fn has_restored(&self) -> bool {
+        false
+    }
+
     /// With many groups, the record of their restore. Its calls have this timeout.
     fn journal(&self, _timeout: Duration) -> Result<Option<Box<dyn Journal>>> {
         Ok(None)

@@ -110,6 +110,12 @@ impl Program for ManyGroups {
         kind.restore_with(name, backup, consent).await.map(drop)
     }
 
+    fn has_restored(&self) -> bool {
+        let Ok(shared) = self.shared() else { return false };
+        let catalogue = shared.catalogue.read();
+        catalogue.last_restore().is_some_and(|record| record.left == 0)
+    }
+
     fn journal(&self, timeout: Duration) -> Result<Option<Box<dyn Journal>>> {
         let shared = self.shared()?;
         Ok(Some(Box::new(Record { root: shared.root.with_timeout(timeout), shared })))

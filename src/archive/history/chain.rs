@@ -305,7 +305,14 @@ impl Reading {
         }
         if all.is_empty() {
             let what = wanted.map_or("history".to_owned(), |name| format!("group {name:?}"));
-            let advice = "`raftctl history` lists each KIND/NAME, and with --foreign those of an earlier cluster";
+            let advice = match (wanted, &self.options.source) {
+                (Some(_), _) => {
+                    "`raftctl history` lists each KIND/NAME, and with --foreign those of an \
+                     earlier cluster"
+                }
+                (None, super::Source::Own) => "For that of an earlier cluster, add --foreign",
+                (None, _) => "`raftctl verify URL` looks for missing objects",
+            };
             let none = format!("the archive has no {what} of cluster {}. {advice}", self.cluster);
             return Err(Error::Invalid(self.current.damage.clone().unwrap_or(none)));
         }

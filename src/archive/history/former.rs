@@ -7,13 +7,14 @@
 use std::convert::Infallible;
 use std::time::Duration;
 
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::{Reading, Source};
 use crate::archive::format::{Group, Ledger, Span};
 use crate::archive::member::Member;
 use crate::archive::point::{Point, millis};
 use crate::archive::reader::Current;
+use crate::base::lock::lock;
 use crate::error::{Error, Result};
 use crate::mailbox::Mailbox;
 use crate::status::alarm::Kind;
@@ -48,8 +49,25 @@ pub(in crate::archive) async fn watch(member: &Member, root: &Mailbox) -> Infall
                 }
             }
         }
-        sleep(pause).await;
+        if root.group.alarm(Kind::FormerHistory).is_none() {
+            sleep(pause).await;
+        } else if timeout(pause, await_restore(member, root)).await.is_ok() {
+            root.group.set_alarm(Kind::FormerHistory, None);
+            drop(own);
+            return std::future::pending().await;
+        }
         pause = MAX_PAUSE.min(pause * 2);
+    }
+}
+
+/// The state of this node shows a restore before the archive does.
+async fn await_restore(member: &Member, root: &Mailbox) {
+    loop {
+        let has_replaced = lock(&member.tails).has_replaced;
+        if has_replaced || member.program.has_restored() {
+            return;
+        }
+        sleep(root.group.config.heartbeat).await;
     }
 }
 
@@ -83,14 +101,17 @@ fn began_empty(member: &Member, own: &Ledger) -> Option<u64> {
 async fn find(member: &Member, own: &Ledger) -> Result<Option<String>> {
     let Some(began) = began_empty(member, own) else { return Ok(None) };
     let mut former = Vec::new();
-    for cluster in others(member).await? {
+    let clusters = others(member).await?;
+    let are_several = clusters.len() > 1;
+    for cluster in clusters {
         let last = member.archive.objects.of(&cluster).ledgers().await?.pop_last();
         former.extend(last.filter(|id| id.time <= began).map(|id| (id.time, cluster)));
     }
     Ok(former.into_iter().max().map(|(_, cluster)| {
+        let choice = if are_several { format!(" --cluster {cluster}") } else { String::new() };
         format!(
             "this cluster has begun empty, and its archive has the earlier history of cluster \
-             {cluster}. If that has your data, run `raftctl restore --foreign --to latest`"
+             {cluster}. If that has your data, run `raftctl restore --foreign{choice} --to latest`"
         )
     }))
 }

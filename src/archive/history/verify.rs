@@ -8,8 +8,8 @@ use super::chain::Chain;
 use super::reports::Verified;
 use crate::archive::Archive;
 use crate::archive::destination::{CONCURRENCY, Objects};
-use crate::archive::format::{Contents, Damage, Id, Ledger, Place};
-use crate::archive::point::{Point, time_at};
+use crate::archive::format::{BASES, Contents, Damage, Id, Ledger, Place};
+use crate::archive::point::{Point, now, time_at};
 use crate::archive::reader::Current;
 use crate::error::{Error, Result};
 
@@ -64,6 +64,11 @@ pub(super) async fn run(
     };
     if ledger.id == Id::default() {
         found.problems.push("the archive has no history of this cluster".to_owned());
+    } else if current.damage.is_none() && has_lost_segments(objects, current).await? {
+        let folder = objects.path(&ledger.id.segments());
+        found.problems.push(format!(
+            "nothing can be restored: there are bases, but no segment in {folder} records one"
+        ));
     }
     let mut chains = all_chains(ledger, &mut found)?;
     let bases = check_bases(objects, ledger, &mut found, progress).await?;
@@ -100,6 +105,24 @@ pub(super) async fn run(
     }
     let reason = found.problems.first().cloned().unwrap_or_default();
     Ok((found, Damage { bases, chapter, reason }))
+}
+
+/// Whether the history has no base, although one of its last chapter should be recorded by now.
+async fn has_lost_segments(objects: &Objects, current: &Current) -> Result<bool> {
+    if current.ledger.bases().next().is_some() {
+        return Ok(false);
+    }
+    // A group is recorded before its base is ordered, so a history that is read after this list
+    // knows the group of each base, even in a cluster that has just started.
+    let names = objects.list(BASES).await?;
+    let ledger = objects.load().await?.ledger;
+    let is_lost = |base: Id| {
+        let is_late = now().saturating_sub(base.time) > BASE_TIME;
+        let is_due = ledger.groups.get(&base.number).is_none_or(|g| is_late && g.deleted.is_none());
+        base.term == ledger.id.term && base.time >= ledger.id.time && is_due
+    };
+    let has_none = ledger.bases().next().is_none();
+    Ok(has_none && names.iter().filter_map(|name| Id::of_numbered(name)).any(is_lost))
 }
 
 /// A chain through each span, by group.

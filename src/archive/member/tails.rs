@@ -103,6 +103,8 @@ pub(in crate::archive) struct Tails {
     pub(in crate::archive) pending: BTreeSet<u64>,
     /// The groups whose Stores would refuse a restore.
     unfit: BTreeSet<u64>,
+    /// Whether a replica of this node has restored a backup in this run.
+    pub(in crate::archive) has_replaced: bool,
     pub(super) bytes: usize,
     limit: usize,
 }
@@ -183,6 +185,7 @@ impl Tails {
 
     /// The entry at this index restores a backup now.
     pub(in crate::archive) fn replace(&mut self, group: u64, index: Index, now: u64) {
+        self.has_replaced = true;
         let Some(tail) = self.all.get(&group) else { return };
         // Such an entry is never the first of its term.
         let mark = Mark { index, ..tail.last };

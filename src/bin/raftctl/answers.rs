@@ -43,6 +43,10 @@ impl Problem {
         self.code.as_deref() == Some("snapshot-withheld")
     }
 
+    pub(crate) fn is_unfinished_restore(&self) -> bool {
+        self.code.as_deref() == Some("restore-unfinished")
+    }
+
     pub(crate) fn is_of_groups(&self) -> bool {
         // Release 0.3.0 has the code only at the start of the text.
         let code = self.code.as_deref().or_else(|| self.what.strip_prefix('['));

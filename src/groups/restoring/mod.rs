@@ -77,8 +77,8 @@ impl Record {
         }
         let cause = if cause.is_empty() { "the node that ran it does not answer" } else { cause };
         format!(
-            "the restore {source} has stopped after {done}: {cause}. `raftctl restore {resume}` \
-             restores the others. {undo}"
+            "the restore {source} has stopped after at least {done}: {cause}. `raftctl restore \
+             {resume}` restores the others. {undo}"
         )
     }
 

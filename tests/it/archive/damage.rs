@@ -66,6 +66,22 @@ async fn r55_damage_that_a_check_or_a_restore_finds_leads_to_a_new_base() {
 }
 
 #[tokio::test]
+async fn r55_bases_without_their_segments_are_not_intact() {
+    let site = Site::new();
+    let (node, words) = site.words("1").await;
+    add(&words, "word").await;
+    node.stop().await;
+    let ledgers = site.folder("ledgers");
+    fs::remove_dir_all(ledgers[0].parent().unwrap().with_file_name("segments")).unwrap();
+    // Unlike a crash, a shutdown may write a further ledger, which records the base.
+    for later in ledgers.iter().filter(|file| !file.to_string_lossy().contains("-n1-")) {
+        fs::remove_file(later).unwrap();
+    }
+    let found = raftctl(site.0.path(), "", "verify archive", 1).await;
+    assert_contains(found, &["nothing can be restored"]);
+}
+
+#[tokio::test]
 async fn r55_lost_ledgers_cost_no_base_and_the_history_goes_on() {
     let site = Site::new();
     let (node, words) = site.words("1").await;

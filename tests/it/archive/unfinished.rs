@@ -160,7 +160,7 @@ async fn r60_a_restore_that_a_crash_has_stopped_is_reported_and_resumed() {
 
         let scene = Scene::start(scene.site);
         let status = scene.node.reports("node 1 has restarted").await;
-        assert_contains(&status.health, &["after 1 of 2 groups", "--resume", "--undo"]);
+        assert_contains(&status.health, &["at least 1 of 2 groups", "--resume", "--undo"]);
         assert!(status.health().level >= Level::Degraded);
         scene.write("early", "since").await;
         scene.ctl(&format!("restore {resume} --yes"), 0).await;
@@ -253,6 +253,7 @@ async fn r60_an_empty_cluster_names_the_former_history_even_after_a_write() {
 #[tokio::test(flavor = "multi_thread")]
 async fn r60_a_resume_that_can_restore_no_group_keeps_the_record() {
     let scene = Scene::halfway(false).await;
+    assert_eq!(scene.ctl("backup mixed", 0).await["restore_unfinished"], true);
     let bases = scene.site.folder("bases");
     for file in scene.site.holding("note/late").iter().filter(|file| bases.contains(file)) {
         fs::write(file, "rot").unwrap();

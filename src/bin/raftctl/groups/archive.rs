@@ -16,10 +16,11 @@ use raftline::offline::{self, Backup};
 use raftline::vfs::{RealVfs, Vfs};
 use serde_json::{Value, json};
 
+use super::super::answers::Problem;
 use super::super::at_rest::{NEEDS_ATTENTION, Output, is_standard, of_backup};
 use super::super::backups::{Destination, Download};
 use super::super::connection::{Connection, SLOW_TIMEOUT};
-use super::super::tables::{plain, text};
+use super::super::tables::{plain, text, view};
 use super::super::{differences, system};
 use super::{each, holder, holders, listed, usage};
 
@@ -152,6 +153,11 @@ pub(super) async fn back_up_all(
     let output = differences::of_backup(text, facts, disputed);
     let mut output = Output { code: if code == 0 { output.code } else { code }, ..output };
     output.text += "\nEach group is of one moment, but two groups are not of the same one.";
+    if view(&node.overview).health.problems.iter().any(Problem::is_unfinished_restore) {
+        output.facts["restore_unfinished"] = true.into();
+        output.text += "\nWARNING: a restore is unfinished, so this backup may mix restored groups \
+            with others. See `raftctl status`, and repeat the backup once the restore has ended.";
+    }
     if source != Source::Quorum {
         output.text += "\nGroups with a quorum still take writes, which this backup lacks. If clients \
             have written since it began, stop them and repeat it.";
@@ -223,6 +229,13 @@ pub(super) fn report(rows: &[Value], verb: &str) -> Output {
 
 /// Verifies the index of a backup of all groups, and every file that it names.
 pub(crate) fn verify_all(dir: &Path) -> Result<Output, BoxError> {
+    if !dir.join(INDEX).exists() && dir.join("ledgers").is_dir() {
+        let folder = std::path::absolute(dir)?;
+        let parent = plain(&folder.parent().unwrap_or(dir).display().to_string());
+        return Err(
+            format!("this is one cluster of an archive: verify its parent, {parent}").into()
+        );
+    }
     let verify = |row: &Value| {
         let verified = file_of(dir, row).and_then(|file| Ok(offline::inspect_backup(file)?));
         json!({ "group": row["group"], "error": verified.err().map(|error| error.to_string()) })
