@@ -18,6 +18,8 @@ const MIN_COST: u64 = 64 << 20;
 const MIN_BASE_AGE: u64 = 60_000;
 /// A span ends at most this many milliseconds in the future. It would hide later ones, and not expire.
 const MAX_SKEW: u64 = 60_000;
+/// The `Group.created` of a group that is older than the archive, once its first time has expired.
+const BEFORE_KEPT_TIMES: u64 = 1;
 
 impl Ledger {
     pub(super) fn add(&mut self, segment: &Segment) {
@@ -167,7 +169,11 @@ impl Ledger {
         self.cutoff = Some(cutoff.max(self.cutoff.unwrap_or(0).min(self.time)));
         self.groups.retain(|_, group| group.deleted.is_none_or(|time| time >= cutoff));
         self.lagging.retain(|id, _| self.groups.contains_key(id));
-        for Group { spans, .. } in self.groups.values_mut() {
+        for Group { spans, created, .. } in self.groups.values_mut() {
+            if spans.iter().flat_map(Span::usable).any(|base| base.time <= cutoff) {
+                // Its history has begun, so each kept time outside its spans is in a gap.
+                *created = (*created).max(BEFORE_KEPT_TIMES);
+            }
             let newest = spans.iter().rposition(|span| span.usable().next().is_some());
             let mut numbers = 0..;
             spans.retain(|span| numbers.next() == newest || span.until.is_none_or(|t| t >= cutoff));
@@ -301,4 +307,18 @@ fn r55_a_revoked_base_is_replaced_and_a_future_time_outlasts_no_restore() {
     let (start, last) = (restore, Mark { index: 4, ..restore });
     ledger.add_piece(&Piece { start, last, replaced_at: 2, ..Piece::default() }, 3);
     assert!(ledger.groups[&0].spans.iter().filter_map(|span| span.undo).eq([6, 7]));
+}
+
+#[test]
+fn r59_a_gap_stays_listed_after_the_span_before_it_has_expired() {
+    let span = |time: u64, until: Option<u64>| {
+        let bases = vec![Base { time, ..Base::default() }];
+        Span { bases, until, ..Span::default() }
+    };
+    let group = Group { spans: vec![span(10, Some(20)), span(40, None)], ..Group::default() };
+    let mut ledger = Ledger { time: 50, groups: [(0, group)].into(), ..Ledger::default() };
+    for (cutoff, gap) in [(5, 21..=39), (30, 30..=39)] {
+        ledger.expire(cutoff);
+        assert_eq!(ledger.gaps(0, &ledger.groups[&0]), [gap]);
+    }
 }
