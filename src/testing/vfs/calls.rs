@@ -41,7 +41,7 @@ impl Vfs for FaultyVfs {
         self.state().call(&[Failing::Descriptor], |state, _| {
             let mut names = std::collections::BTreeSet::new();
             for path in state.disk.paths() {
-                let inside = path.parent().filter(|parent| parent.parent() == Some(dir));
+                let inside = path.ancestors().skip(1).find(|above| above.parent() == Some(dir));
                 let name = inside.and_then(Path::file_name);
                 names.extend(name.map(|name| name.to_string_lossy().into_owned()));
             }

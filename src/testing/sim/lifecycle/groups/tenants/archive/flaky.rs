@@ -105,3 +105,11 @@ impl Destination for Flaky {
         self.directory.remove(name).await
     }
 }
+
+#[tokio::test]
+async fn a_folder_that_holds_only_folders_is_listed() -> io::Result<()> {
+    let destination = Flaky::new();
+    destination.put("cluster/ledgers/first", Vec::new()).await?;
+    assert_eq!(destination.list("").await?, ["cluster"]);
+    Ok(())
+}
