@@ -39,7 +39,12 @@ impl Cluster {
 
     pub(in crate::groups) async fn check_stop(&self, node: NodeId, stop: Stop) -> Result<()> {
         let (raft_id, _) = self.member(node).await?;
-        let surveyed = survey::ask_flaws(&self.shared).await;
+        let mut surveyed = survey::ask_flaws(&self.shared).await;
+        // A silent node may be cut off, and take writes together with the other silent ones.
+        if !surveyed.lapses.running.contains(&raft_id) {
+            let catalogue = self.shared.catalogue.read();
+            surveyed.lapses.running.extend(catalogue.nodes().map(|node| node.raft_id));
+        }
         let quorums = Quorums::new(&self.shared, &surveyed);
         let conf = self.shared.hub.host.view().membership.as_ref().map(|m| m.conf_state.clone());
         let conf = conf.unwrap_or_default();
