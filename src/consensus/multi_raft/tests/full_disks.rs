@@ -106,3 +106,16 @@ fn r19_reads_name_the_disk_that_keeps_a_new_leader_from_committing() {
         assert!(error.contains("the disk of node 3 is full"), "{error}");
     }
 }
+
+#[test]
+fn r19_on_tight_disks_a_new_leader_keeps_the_log_for_a_member_that_may_be_restarting() {
+    let mut c = Cluster::of_databases(&Config::default());
+    NODES.into_iter().for_each(|node| c.set_free(node, 2 * RESERVE));
+    c.run_timeouts(1);
+    c.kill(1);
+    c.run_timeouts(5);
+    let leader = c.leader_on(2);
+    [2, 3].into_iter().for_each(|node| c.set_free(node, LOW));
+    c.run_timeouts(5);
+    assert!(c.log_bytes(leader) > 0, "node 1 lacks the first entry of this leader");
+}

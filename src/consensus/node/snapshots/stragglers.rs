@@ -5,10 +5,13 @@
 //! followers which entries to keep, because leadership moves while the disks fill.
 
 use crate::consensus::node::core::Core;
+use crate::storage::log::FreeSpace;
 use crate::types::{Index, RaftId};
 
-/// A member with a full disk may be silent for this many election timeouts, as in a restart.
+/// On a tight disk, a member may be silent for this many election timeouts, as in a restart.
 const ABSENCE_TIMEOUTS: u64 = 60;
+/// A disk is tight below this multiple of the reserve. A full one hovers around the reserve itself.
+const TIGHT_RESERVES: u64 = 4;
 
 /// The index above which the log is kept for other members. None if this is not a group in a
 /// database, or if its leader is of a release that does not tell.
@@ -32,12 +35,16 @@ pub(in crate::consensus::node) fn keep_above(core: &Core) -> Option<Index> {
 /// On a leader, an index that the log of this member reaches. None if the member is not waited for.
 fn end_of_log(core: &Core, id: RaftId) -> Option<Index> {
     let peer = &core.peers[id];
-    let timeout = core.limits.election_tick;
-    let Some(applied) = peer.applied else {
-        let is_new_leader = core.tick - core.election.led_since <= timeout;
-        return core.hosting.keep_above.filter(|_| is_new_leader);
-    };
-    let patience = if peer.disk_low { ABSENCE_TIMEOUTS * timeout } else { timeout };
-    // A member that drops appends has acknowledged nothing to a new leader.
-    (core.silent_ticks(id)? <= patience).then(|| core.matched(id).max(applied))
+    let FreeSpace { free, reserve } = core.disk.space;
+    let is_tight = peer.disk_low || free < reserve.saturating_mul(TIGHT_RESERVES);
+    let timeouts = if is_tight { ABSENCE_TIMEOUTS } else { 1 };
+    if core.silent_ticks_as_leader(id) > timeouts * core.limits.election_tick {
+        return None;
+    }
+    // A member that restarts or drops appends has acknowledged nothing to a new leader, and its
+    // Store may be far behind its log.
+    let matched = core.matched(id);
+    let is_unknown = matched == 0 && (is_tight || peer.applied.is_none());
+    let assumed = core.hosting.keep_above.filter(|_| is_unknown);
+    assumed.max(peer.applied).max(Some(matched))
 }
