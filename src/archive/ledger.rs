@@ -148,6 +148,16 @@ impl Ledger {
         self.lagging.values().copied().fold(self.time, u64::min)
     }
 
+    /// Whether a group is complete only up to a time before the first base of its last span. That
+    /// happens if a round accepts a base that was taken after it began. Bases after `limit` do not count.
+    pub(super) fn ends_before_base(&self, limit: u64) -> bool {
+        self.groups.iter().any(|(id, group)| {
+            let span = group.spans.last().filter(|_| group.deleted.is_none());
+            let first = span.and_then(|span| span.usable().map(|base| base.time).min());
+            first.is_some_and(|first| self.complete(*id) < first && first <= limit)
+        })
+    }
+
     /// The first time at which every group has a base and all its archived commands, and the group
     /// that determines it.
     pub(super) fn latest(&self) -> Option<(u64, &Group)> {
@@ -321,4 +331,15 @@ fn r59_a_gap_stays_listed_after_the_span_before_it_has_expired() {
         ledger.expire(cutoff);
         assert_eq!(ledger.gaps(0, &ledger.groups[&0]), [gap]);
     }
+}
+
+#[test]
+fn r59_a_round_may_end_before_a_base_that_it_accepts() {
+    let bases = vec![Base { time: 11, ..Base::default() }];
+    let group = Group { spans: vec![Span { bases, ..Span::default() }], ..Group::default() };
+    let mut ledger = Ledger { time: 10, groups: [(0, group)].into(), ..Ledger::default() };
+    assert!(ledger.ends_before_base(11));
+    assert!(!ledger.ends_before_base(10));
+    ledger.time = 11;
+    assert!(!ledger.ends_before_base(11));
 }

@@ -374,7 +374,11 @@ impl Archiver {
         let unfit_store = self.answers.values().find_map(|answer| answer.unfit_store.clone());
         let alarm = alarm.or(failure).or(ahead).unwrap_or_default();
         let latest = latest.map_or(0, |(time, _)| time);
-        let (chapter, newest, written) = (self.ledger.id, self.ledger.newest(), self.written);
+        let chapter = self.ledger.id;
+        let written = self.written;
+        // With 0, the members keep the time that they know. A base in the future has its own alarm.
+        let is_in_gap = self.ledger.ends_before_base(clock + millis(MAX_PAUSE));
+        let newest = if is_in_gap { 0 } else { self.ledger.newest() };
         let clock = if self.answers.is_empty() { 0 } else { clock };
         Notice { chapter, newest, written, cause, alarm, clock, latest, unfit_store }
     }
