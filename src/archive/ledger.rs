@@ -148,13 +148,18 @@ impl Ledger {
         self.lagging.values().copied().fold(self.time, u64::min)
     }
 
-    /// Whether a group is complete only up to a time before the first base of its last span. That
-    /// happens if a round accepts a base that was taken after it began. Bases after `limit` do not count.
+    /// Whether the newest time may lie in the gap before the first base of a group's last span. That
+    /// happens if a round accepts a base that was taken after it began, and lasts while any group lags
+    /// since that round. Bases after `limit` do not count.
     pub(super) fn ends_before_base(&self, limit: u64) -> bool {
+        let newest = self.newest();
         self.groups.iter().any(|(id, group)| {
             let span = group.spans.last().filter(|_| group.deleted.is_none());
             let first = span.and_then(|span| span.usable().map(|base| base.time).min());
-            first.is_some_and(|first| self.complete(*id) < first && first <= limit)
+            let gap_after = group.spans.iter().rev().find_map(|span| span.until);
+            let is_past_a_span = gap_after.is_some_and(|until| until < newest);
+            let end = if is_past_a_span { newest } else { self.complete(*id) };
+            first.is_some_and(|first| end < first && first <= limit)
         })
     }
 
@@ -342,4 +347,17 @@ fn r59_a_round_may_end_before_a_base_that_it_accepts() {
     assert!(!ledger.ends_before_base(10));
     ledger.time = 11;
     assert!(!ledger.ends_before_base(11));
+}
+
+#[test]
+fn r59_the_time_of_a_lagging_group_may_lie_in_a_gap() {
+    let before = Span { until: Some(5), ..Span::default() };
+    let bases = vec![Base { time: 11, ..Base::default() }];
+    let after = Span { bases, last_time: 20, ..Span::default() };
+    let group = Group { spans: vec![before, after], ..Group::default() };
+    let mut ledger = Ledger { time: 30, groups: [(0, group)].into(), ..Ledger::default() };
+    for (time, is_in_gap) in [(5, false), (10, true), (11, false)] {
+        ledger.lagging.insert(0, time);
+        assert_eq!(ledger.ends_before_base(30), is_in_gap, "{time}");
+    }
 }
