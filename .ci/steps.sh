@@ -3,9 +3,9 @@
 
 # shellcheck disable=SC2034 # .ci/run reads it.
 declare -A lanes=(
-  [quick]='format scripts main-job build tests clients short-simulations short-chaos lints'
+  [quick]='format scripts main-job build tests clients lints'
   [faults]='optimised clusters found operations statefulset gate growth full-disks released-builds upgrades simulations guard'
-  [matrix]='dependencies alerts workflows released-programs generated features docs lowest oldest-sqlite dependent platforms s3 more-seeds'
+  [matrix]='dependencies alerts workflows released-programs generated features docs lowest oldest-sqlite dependent platforms s3 more-seeds short-simulations short-chaos'
   [long]='shared-runtime all-sqlites fuzzers wine'
 )
 
@@ -13,9 +13,7 @@ declare -A lanes=(
 # its profile, so no step of that profile begins while one runs in the background.
 schedule_quick() {
   beside format scripts
-  run main-job build
-  beside short-simulations
-  run clients short-chaos
+  run main-job build clients
   await
   # The lints come last, because they can use both cores up to their end.
   beside lints
@@ -80,10 +78,7 @@ step_main_job() {
   cargo run --locked -p raftline --example kv -- cluster
 }
 
-step_build() {
-  cargo test --locked --no-run
-  cargo test --locked --no-run --test={prove,chaos}
-}
+step_build() { cargo test --locked --no-run; }
 
 step_tests() { cargo test --locked --no-fail-fast; }
 
@@ -92,26 +87,6 @@ step_clients() {
   "$unoptimised/appends" --seconds 20
   .ci/python-client "$unoptimised/locks"
   .ci/locks "$unoptimised/locks" "$unoptimised/lockctl"
-}
-
-# The unit tests run further seeds of each simulator, and the step `simulations` hundreds.
-step_short_simulations() {
-  local prove=(cargo test --locked --test prove --) first=$RAFTLINE_FIRST_SEED
-  "${prove[@]}" sim --first "$first" --seeds 6
-  "${prove[@]}" lifecycle --first "$first" --seeds 2
-  "${prove[@]}" plain --first "$first" --seeds 2
-  "${prove[@]}" groups --first "$first" --seeds 1
-  "${prove[@]}" flawed --first "$first" --seeds 1
-  "${prove[@]}" tenants --first "$first" --seeds 2
-  "${prove[@]}" archive --first "$first" --seeds 1
-  "${prove[@]}" planner --first "$first" --seeds 20
-}
-
-step_short_chaos() {
-  local chaos=(cargo test --locked --test chaos -- --kv "$unoptimised/kv" --seed "$RAFTLINE_FIRST_SEED")
-  cargo build --locked --example={kv,hash_store}
-  "${chaos[@]}" short
-  "${chaos[@]}" plain --times 3
 }
 
 step_lints() {
@@ -230,6 +205,26 @@ step_more_seeds() {
   RAFTLINE_SEEDS=300 cargo test --locked --lib -- random_walk regressions_hold
   RAFTLINE_SEEDS=12 cargo test --locked --lib seeds_hold
   RAFTLINE_SEEDS=100 cargo test --locked --test conformance past_states
+}
+
+# The unit tests run further seeds of each simulator, and the step `simulations` hundreds.
+step_short_simulations() {
+  local prove=(cargo test --locked --test prove --) first=$RAFTLINE_FIRST_SEED
+  "${prove[@]}" sim --first "$first" --seeds 6
+  "${prove[@]}" lifecycle --first "$first" --seeds 2
+  "${prove[@]}" plain --first "$first" --seeds 2
+  "${prove[@]}" groups --first "$first" --seeds 1
+  "${prove[@]}" flawed --first "$first" --seeds 1
+  "${prove[@]}" tenants --first "$first" --seeds 2
+  "${prove[@]}" archive --first "$first" --seeds 1
+  "${prove[@]}" planner --first "$first" --seeds 20
+}
+
+step_short_chaos() {
+  local chaos=(cargo test --locked --test chaos -- --kv "$unoptimised/kv" --seed "$RAFTLINE_FIRST_SEED")
+  cargo build --locked --example={kv,hash_store}
+  "${chaos[@]}" short
+  "${chaos[@]}" plain --times 3
 }
 
 step_generated() {
