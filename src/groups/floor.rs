@@ -50,7 +50,8 @@ impl GroupsState {
     /// The least term of a group that begins with this backup. One of another cluster also raises
     /// the floor, because its state can hold the tokens of any group there.
     pub(super) async fn first_term(&self, backup: &SnapshotMeta) -> Result<Term> {
-        let (source, known) = (backup.membership.cluster_id, backup.position.term);
+        let source = backup.membership.cluster_id;
+        let known = backup.position.term;
         let is_own = self.cluster_id() == Some(source);
         if !self.has_floor() || zoo::has(Bug::FloorNotRaised) {
             return Ok(match is_own && self.catalogue.read().is_upgraded() {

@@ -176,7 +176,9 @@ impl Reading {
                 end >> 20,
                 base.size >> 20
             ));
-            let (part, scratch, offset) = (chain.part(self, number).await?, scratch.clone(), end);
+            let part = chain.part(self, number).await?;
+            let scratch = scratch.clone();
+            let offset = end;
             end += part.len() as u64;
             let write = move || {
                 let path = scratch.files.path(position);

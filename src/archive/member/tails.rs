@@ -148,7 +148,7 @@ impl Tails {
         };
         Some(format!(
             "the Store of {owner} would refuse every restore: change the program as \
-             Store::restores_at_any_index describes. What is archived can then be restored"
+             Store::restores_at_any_index describes. The existing archive can then be restored"
         ))
     }
 

@@ -72,7 +72,8 @@ impl fmt::Display for Point {
             Self::Undo(time) => return write!(f, "undo@{}", Self::Time(time)),
             Self::Time(time) => millis_of(time),
         };
-        let (mut day, second) = (time / DAY, time % DAY / 1000);
+        let mut day = time / DAY;
+        let second = time % DAY / 1000;
         for (year, month, days) in months() {
             if day < days {
                 write!(f, "{year}-{month:02}-{:02}T", day + 1)?;
