@@ -8,16 +8,22 @@
 //! A replica may miss an election, and get the leadership by a later transfer. So every new term
 //! counts as an election, unless the replica has seen the transfer that began it. A learner sees
 //! none. Such a replica may revert a requested transfer, once.
+//!
+//! A successor may also have missed any other event, or forgotten it in a restart. So the order to
+//! take over carries whether a return is owed.
 
 use super::node_of;
 use super::pulses::Pulses;
 use crate::base::zoo::{self, Bug};
 use crate::consensus::node::Node;
-use crate::types::{Message, RaftId, Term};
+use crate::types::{Message, MessageType, RaftId, Term};
 
 /// The pause after an attempt that has failed, in election timeouts, and how often it doubles.
 const PAUSE_TIMEOUTS: u64 = 5;
 const MAX_DOUBLINGS: u32 = 6;
+/// The `health` of a `MsgTimeoutNow` whose receiver must return the leadership. Earlier releases
+/// ignore it.
+const RETURN_OWED: u32 = 1;
 
 /// One replica's part in the return to the preferred leader. Any of them may have to do it.
 #[derive(Debug, Default)]
@@ -31,8 +37,8 @@ pub(super) struct Return {
     term: Term,
     /// The replica that a transfer is to make the leader of the term after that; 0: none.
     transferee: RaftId,
-    /// The leader of that term has missed a member, so its transfer may be due to a broken link.
-    was_probed: bool,
+    /// A return is owed even if a transfer ends that term.
+    is_owed: bool,
     /// This replica leads by a transfer. The old leader may have had a newer catalogue, in
     /// which this replica is preferred, so a pause comes before the first attempt.
     must_pause: bool,
@@ -51,9 +57,22 @@ impl Return {
     }
 
     pub(super) fn on_message(&mut self, message: &Message) {
-        self.was_probed |= message.asks_for_probes();
+        self.is_owed |= is_order(message) && message.aside.health == RETURN_OWED;
+        // A leader of release 0.4 marks no order, so only its probes show a broken link.
+        self.is_owed |= message.asks_for_probes();
         if let Some(transferee) = message.transferee_after(self.term) {
             self.transferee = transferee;
+        }
+    }
+
+    /// Passes a return that is owed on to the successor, if this message orders one to take over.
+    pub(super) fn mark_order(&self, node: &Node, message: &mut Message) {
+        if !is_order(message) || message.to() == node.preferred() {
+            return;
+        }
+        let is_pending = !self.is_done && message.from() != node.preferred();
+        if is_pending || node.is_leaving_broken_link() {
+            message.aside.health = RETURN_OWED;
         }
     }
 
@@ -109,7 +128,7 @@ impl Return {
         }
         let was_transferred = term == self.term + 1 && leader == self.transferee;
         (self.term, self.transferee) = (term, 0);
-        if std::mem::take(&mut self.was_probed) || !was_transferred {
+        if std::mem::take(&mut self.is_owed) || !was_transferred {
             self.renew();
         }
         was_transferred
@@ -130,4 +149,8 @@ impl Return {
             (self.attempts, self.until) = (MAX_DOUBLINGS.min(self.attempts + 1), None);
         }
     }
+}
+
+fn is_order(message: &Message) -> bool {
+    message.inner.get_msg_type() == MessageType::MsgTimeoutNow
 }

@@ -300,7 +300,10 @@ impl Slot {
         for effect in common.effects.drain(..) {
             match effect {
                 Effect::Send(mut messages) => {
-                    messages.drain(..).for_each(|m| common.bundles.push_raft(replica.group, m));
+                    for mut message in messages.drain(..) {
+                        self.back.mark_order(self.replica.node(), &mut message);
+                        common.bundles.push_raft(replica.group, message);
+                    }
                     common.buffers.spares.messages.put(messages);
                 }
                 Effect::Persist { number, batch } => {

@@ -66,6 +66,15 @@ impl Message {
     }
 }
 
+#[cfg(feature = "groups")]
+impl super::Node {
+    /// Whether a transfer that a broken link has caused may still be running.
+    pub(crate) fn is_leaving_broken_link(&self) -> bool {
+        let (count, last) = self.leadership.bridge.attempts;
+        count > 0 && self.core.tick <= last + self.core.limits.election_tick
+    }
+}
+
 impl Bridge {
     /// Whether a transfer is about to begin, so that this leader must not sleep.
     #[cfg(feature = "groups")]

@@ -3,6 +3,7 @@
 #![expect(clippy::unwrap_used, reason = "tests")]
 
 mod full_disks;
+mod returns;
 
 use std::sync::{Arc, Mutex, MutexGuard};
 
