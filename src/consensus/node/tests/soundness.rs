@@ -5,6 +5,7 @@ use super::comparison::compare;
 use crate::consensus::node::disk_space::Resources;
 use crate::consensus::node::event::{Change, Event, ResyncStep};
 use crate::consensus::node::hosting::Placement;
+use crate::status::alarm::Kind;
 use crate::types::NodeId;
 
 fn state(c: &mut Cluster, id: NodeId) -> String {
@@ -76,6 +77,26 @@ fn a_member_that_differs_keeps_its_state_before_a_snapshot_replaces_it() {
     assert_eq!(state(&mut c, 3), state(&mut c, 1));
     assert_eq!(c.at(3).store.kept, [["wrong3"]]);
     assert!(minority(&mut c, 1).is_empty());
+}
+
+#[test]
+fn r62_a_refused_snapshot_is_reported_until_the_backup_is_written() {
+    let refusing = |c: &mut Cluster| {
+        let alarms = c.node(1).condition().alarms;
+        Vec::from_iter(alarms.iter().filter(|a| a.kind == Kind::SnapshotRefused).map(|a| a.node))
+    };
+    let mut c = differing(&[3]);
+    c.tick_all(4);
+    leave_behind(&mut c, 3);
+    assert!(refusing(&mut c).is_empty());
+    c.restart(3);
+    c.at(3).store_held = true;
+    c.tick_all(60);
+    assert_eq!(refusing(&mut c), [3]);
+    c.at(3).store_held = false;
+    c.tick_all(120);
+    assert!(refusing(&mut c).is_empty());
+    assert_eq!(state(&mut c, 3), state(&mut c, 1));
 }
 
 #[test]

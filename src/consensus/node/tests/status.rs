@@ -1,8 +1,9 @@
 //! What a node reports in cases that a script cannot produce or show.
 
-use super::cluster::Cluster;
+use super::cluster::{Cluster, Load};
 use crate::consensus::node::event::Event;
 use crate::status::{Level, MemberStatus, Replication};
+use crate::types::MessageType;
 
 /// Three nodes, led by node 1.
 fn led() -> Cluster {
@@ -82,4 +83,29 @@ fn the_time_in_which_both_followed_does_not_count_as_silence() {
     assert_eq!((third.reachable, third.last_contact_ms), (Some(false), None));
     assert!(status.members[0].last_contact_ms.is_some_and(|ms| (7000..7200).contains(&ms)));
     assert!(status.health.contains("for at least 5."), "{}", status.health);
+}
+
+/// `Mailbox::ready` waits for this. A later lag must not take a node out of service.
+#[test]
+fn r62_a_node_is_catching_up_from_its_start_until_it_has_the_log() {
+    let is_catching_up = |c: &mut Cluster| !c.node(3).vitals.has_caught_up;
+    let tick_without_appends = |c: &mut Cluster| {
+        c.up().into_iter().for_each(|id| c.tick(id));
+        c.stabilize_except(|packet| {
+            let Load::Raft(message) = &packet.load else { return false };
+            packet.to == 3 && message.inner.get_msg_type() == MessageType::MsgAppend
+        });
+    };
+    let mut c = Cluster::new(1).led(3);
+    c.tick_all(5);
+    c.append("missed");
+    (0..30).for_each(|_| tick_without_appends(&mut c));
+    assert!(!is_catching_up(&mut c));
+
+    c.restart(3);
+    (0..10).for_each(|_| tick_without_appends(&mut c));
+    assert_eq!(c.core(3).raw.raft.leader_id, 1);
+    assert!(is_catching_up(&mut c));
+    c.tick_all(30);
+    assert!(!is_catching_up(&mut c));
 }
