@@ -26,7 +26,6 @@ use std::time::Duration;
 use super::core::Core;
 use super::effect::Effect;
 use super::event::Digested;
-use super::snapshots::slow::may_take_turns;
 use super::soundness::Check;
 use crate::base::internal::{Answer, Origin, Question, RecordExtension, TurnEnd, Verdict};
 use crate::base::protocol::Release;
@@ -448,7 +447,7 @@ impl Comparer {
             if let Check::Wanted(ends) = core.soundness.check {
                 core.soundness.check = Check::Running(ends);
             }
-            let may_decline = !std::mem::take(&mut leader.takes_part) && may_take_turns(core);
+            let may_decline = !std::mem::take(&mut leader.takes_part) && turns::may_decline(core);
             self.join(core, round, may_decline);
         }
     }
@@ -461,10 +460,8 @@ impl Comparer {
         if let Some(leader) = &mut self.leader
             && let Some(mut turn) = self.turn.take_if(|turn| turn.has_failed(core))
         {
-            // A successor that has just stopped, as in a rolling restart, is no reason to pause.
-            leader.takes_part = !turn.has_transferred
-                || !turn.callers.is_empty()
-                || core.soundness.has_difference();
+            // A routine comparison is no reason to pause. The next one tries the transfer again.
+            leader.takes_part = !turn.callers.is_empty() || core.soundness.has_difference();
             leader.callers.append(&mut turn.callers);
         }
         core.store.slow_digest = self.turn.is_some();

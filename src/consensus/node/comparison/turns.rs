@@ -4,9 +4,11 @@
 //! is compared with the others in the second round. The new leader counts as equal to a member that
 //! it has equalled in the first one.
 //!
-//! Invariant: a new difference is judged at one index: by a quorum of equal followers, or else by a
-//! round of all members. Two of three voters can only be found equal while the third leads, and the
-//! replica that differs must not take over.
+//! Invariants:
+//! - The leader hashes only for a caller, or to decide or clear a difference.
+//! - A new difference is judged at one index: by a quorum of equal followers, or else by a round of
+//!   all members. Two of three voters can only be found equal while the third leads, and the replica
+//!   that differs must not take over.
 
 use super::verdict::Groups;
 use super::wire;
@@ -17,7 +19,7 @@ use crate::consensus::node::effect::Effect;
 use crate::consensus::node::snapshots::slow::{self, WAIT_TIMEOUTS};
 use crate::consensus::node::soundness::Check;
 use crate::error::Error;
-use crate::status::comparison::Comparison;
+use crate::status::comparison::{Comparison, LeftOut};
 use crate::types::{RaftId, Term};
 
 /// What follows a round without the leader.
@@ -39,23 +41,28 @@ pub(super) struct Partial<'a> {
     pub(super) is_urgent: bool,
     /// It was the second round of the previous leader.
     pub(super) is_second: bool,
+    /// See [`is_other_side_away`].
+    pub(super) is_one_sided: bool,
 }
 
 impl Partial<'_> {
     pub(super) fn next(&self, core: &Core, verdict: &Verdict) -> Next {
-        let Self { groups, has_callers, is_urgent, is_second } = *self;
+        let Self { groups, has_callers, is_urgent, is_second, is_one_sided } = *self;
         // While a difference is known, each new leader compares, so the leadership would circle.
-        let concerns_leader =
-            verdict.is_unconfirmed && groups.len() == 1 && !verdict.is_joined_by(groups);
+        let concerns_leader = !is_one_sided
+            && verdict.is_unconfirmed
+            && groups.len() == 1
+            && !verdict.is_joined_by(groups);
         let is_for_move = matches!(core.soundness.check, Check::Running(_));
         let is_unplaced =
             verdict.has_difference() && verdict.class_of(core.raft_id()).is_none() && !is_urgent;
         let is_routine = (!verdict.has_findings() || is_unplaced) && !is_for_move && !is_second;
         let equal = groups.first().filter(|group| group.len() > 1);
-        let may_lead = |id: &RaftId| core.incoming_voters().contains(id) && !core.is_avoided(*id);
+        let may_lead = |id: &RaftId| slow::may_succeed(core, *id);
         let has_successor = equal.is_some_and(|group| group.iter().any(may_lead))
             && !slow::times_a_silent_voter(core);
-        let is_unsettled = is_urgent && verdict.has_difference() && groups.concat().len() < 2;
+        let is_unsettled =
+            !is_one_sided && is_urgent && verdict.has_difference() && groups.concat().len() < 2;
         let is_new = !verdict.explains(groups);
         if is_new
             && has_successor
@@ -75,6 +82,22 @@ impl Partial<'_> {
     }
 }
 
+/// Whether the Store of this leader may leave a round to the followers. Without a possible
+/// successor, only its own digest can clear a difference.
+pub(super) fn may_decline(core: &Core) -> bool {
+    slow::may_take_turns(core) || (slow::has_turns(core) && !core.soundness.has_difference())
+}
+
+/// Whether a round has reached only the leader's side of a difference. The digest of the leader could
+/// then neither confirm nor clear it, and the return of a member causes another round.
+pub(super) fn is_other_side_away(core: &Core, verdict: &Verdict, found: &Comparison) -> bool {
+    let Some(own) = verdict.class_of(core.raft_id()) else { return false };
+    core.members().iter().filter(|member| member.has_joined()).all(|member| {
+        verdict.class_of(member.raft_id) == Some(own)
+            || found.left_out.contains(&(member.node_id, LeftOut::Unreachable))
+    })
+}
+
 /// Whether these equal members are a quorum without the leader, which has computed no digest.
 pub(super) fn is_follower_quorum(core: &Core, group: &[RaftId]) -> bool {
     core.is_quorum(|id| id != core.raft_id() && group.contains(&id))
@@ -89,7 +112,7 @@ pub(super) struct OwnTurn {
     equal: Vec<RaftId>,
     term: Term,
     deadline: u64,
-    pub(super) has_transferred: bool,
+    has_transferred: bool,
 }
 
 impl OwnTurn {

@@ -190,12 +190,20 @@ impl Snapshots {
     }
 }
 
+/// Whether the members of this group take turns at work that blocks their Stores.
+pub(in crate::consensus::node) fn has_turns(core: &Core) -> bool {
+    core.protocol() >= TURNS_AND_REPLAYS && core.incoming_voters().len() >= 3
+}
+
+/// Whether it is worth waiting for this member to take over.
+pub(in crate::consensus::node) fn may_succeed(core: &Core, id: RaftId) -> bool {
+    let is_other_voter = id != core.raft_id() && core.incoming_voters().contains(&id);
+    is_other_voter && !core.peers[id].disk_low && !core.is_avoided(id)
+}
+
 /// Whether this leader can leave work that blocks its Store to its time as a follower.
 pub(in crate::consensus::node) fn may_take_turns(core: &Core) -> bool {
-    let voters = core.incoming_voters();
-    let may_lead =
-        |id: &RaftId| *id != core.raft_id() && !core.peers[*id].disk_low && !core.is_avoided(*id);
-    core.protocol() >= TURNS_AND_REPLAYS && voters.len() >= 3 && voters.iter().any(may_lead)
+    has_turns(core) && core.incoming_voters().iter().any(|id| may_succeed(core, *id))
 }
 
 /// The best of the accepted voters that can take over now, for the turn of this leader.

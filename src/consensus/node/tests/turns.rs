@@ -2,6 +2,8 @@
 
 use super::cluster::Cluster;
 use super::comparison::compare;
+use crate::consensus::node::disk_space::Resources;
+use crate::consensus::node::event::{Event, Links};
 use crate::status::comparison::{Comparison, LeftOut};
 
 fn led(nodes: u64) -> Cluster {
@@ -92,4 +94,39 @@ fn r41_a_caller_gets_a_result_if_the_leader_has_only_one_follower() {
     let Comparison { groups, left_out, .. } = compare(&mut c, write_and_tick);
     assert_eq!((groups, left_out), (vec![vec![1, 2]], vec![(3, LeftOut::Unreachable)]));
     assert_eq!(c.leader(), Some(1));
+}
+
+#[test]
+fn r41_a_leader_without_a_successor_pauses_only_for_a_caller() {
+    for is_link_broken in [true, false] {
+        let mut c = led(3);
+        c.restart(3);
+        for (id, other) in [(2, 3), (3, 2)] {
+            let obstacle = match is_link_broken {
+                true => Event::Links(Links { unreached: vec![other], ..Links::default() }),
+                false => Event::Resources(Resources { out_of_files: true, ..Resources::default() }),
+            };
+            c.event(id, obstacle);
+        }
+        c.tick_all(400);
+        assert_eq!((pauses(&c), c.leader()), (0, Some(1)), "broken link: {is_link_broken}");
+        assert!(compare(&mut c, |c| c.tick_all(1)).all_agree());
+        assert_eq!(pauses(&c), 1);
+    }
+}
+
+#[test]
+fn r41_a_difference_causes_no_further_pause_while_its_other_side_is_down() {
+    let mut c = led(3);
+    c.at(3).store.state.push("wrong".to_owned());
+    assert_eq!(compare(&mut c, write_and_tick).groups, [vec![1, 2], vec![3]]);
+    c.crash(3);
+    c.tick_all(30);
+    c.restart(2);
+    c.tick_all(100);
+    assert!(c.core(1).is_in_minority(3));
+    c.start(3).expect("it starts");
+    c.tick_all(100);
+    assert!(!c.core(1).soundness.has_difference());
+    assert_eq!(pauses(&c), 1);
 }

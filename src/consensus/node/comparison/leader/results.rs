@@ -3,7 +3,9 @@
 use super::{Ended, Leader, Second};
 use crate::base::internal::{Turn, TurnEnd, Verdict};
 use crate::consensus::node::comparison::rounds::Round;
-use crate::consensus::node::comparison::turns::{Next, OwnTurn, Partial, is_follower_quorum};
+use crate::consensus::node::comparison::turns::{
+    Next, OwnTurn, Partial, is_follower_quorum, is_other_side_away,
+};
 use crate::consensus::node::comparison::verdict::Groups;
 use crate::consensus::node::comparison::wire;
 use crate::consensus::node::core::Core;
@@ -23,11 +25,13 @@ impl Leader {
         let is_complete = combined.is_some() || !round.is_declined;
         let (groups, comparison) = combined.unwrap_or(finished);
         self.clear_replays(core, verdict, &round, &groups);
+        let is_one_sided = is_other_side_away(core, verdict, &comparison);
         let partial = Partial {
             groups: &groups,
             has_callers: !round.callers.is_empty(),
             is_urgent: round.is_urgent,
             is_second: matches!(self.second, Second::Wanted(_)),
+            is_one_sided,
         };
         let next = if is_complete { Next::Conclude } else { partial.next(core, verdict) };
         if !is_complete && next != Next::Repeat {
@@ -38,7 +42,7 @@ impl Leader {
         }
         match next {
             Next::Conclude => {
-                self.recheck |= round.is_declined && verdict.is_unconfirmed;
+                self.recheck |= round.is_declined && verdict.is_unconfirmed && !is_one_sided;
                 Some(Ended::Compared(round.callers, comparison))
             }
             Next::HandOver | Next::ConcludeAndHandOver => {
