@@ -274,6 +274,10 @@ async fn send(
             let patience = Some(target.timeout.saturating_sub(began.elapsed()) * 3 / 4);
             let call = Call::Request(request, Some(Gate { program, patience }));
             let response = route.ask(target, &mut attempts, node, call).await;
+            if number.is_none() && response.as_ref().is_err_and(Error::outcome_unknown) {
+                // These cannot be sent again. Their replies may arrive until the group answers.
+                let _ = Box::pin(query(target, None, Freshness::Linearizable)).await;
+            }
             // Only the attempt that was applied gets the reply. A retry would end in `ReplyLost`.
             let response = attempts.late_responses().find_map(with_replies).map_or(response, Ok);
             if let Err(Error::NotReady { reason }) = &response {

@@ -93,5 +93,7 @@ async fn a_routed_write_gets_the_reply_that_arrives_after_a_silence() {
     // The pulses pause for five election timeouts, and no message is lost.
     let delay = config().heartbeat * 50;
     nodes.network().set_faults(Faults { min_delay: delay, max_delay: delay, ..Faults::default() });
-    assert_eq!(number(&both[0].propose("x").await.unwrap()), 1);
+    let (one, many) = tokio::join!(both[0].propose("x"), both[0].propose_many(["y", "z"]));
+    let replies = many.into_iter().chain([one]).map(|reply| number(&reply.unwrap()));
+    assert_eq!(replies.sum::<u64>(), 1 + 2 + 3);
 }
