@@ -162,6 +162,9 @@ mod tests {
             let context = Context::at(9, term, 1000).in_log(protocol, 0);
             assert_eq!(context.token().to_string(), format!("{first}-0000000000000009-00000001"));
             assert_eq!(context.group(), 0);
+            // Release 0.4 splits the number into term and group, and joins them unless that is 0.
+            let sent = context.token().term;
+            assert!(sent == term || (sent >> 32 == term && sent as u32 != 0));
         }
     }
 }
