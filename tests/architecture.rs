@@ -283,7 +283,7 @@ fn no_test_waits_by_the_clock_or_is_skipped() {
             // A restore waits for the clock that numbers terms, Windows for a virus scanner, a
             // digest for its rate limit, and a database for descriptors, its WAL or its readers.
             let waits = [
-                "offline/numbering.rs",
+                "base/system.rs",
                 "vfs/real/busy.rs",
                 "applier/digest.rs",
                 "database/budget.rs",

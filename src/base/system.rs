@@ -31,6 +31,16 @@ pub(crate) fn random() -> io::Result<u64> {
     getrandom::u64().map_err(|e| io::Error::other(format!("random generator: {e}")))
 }
 
+/// Blocks until [`wall_clock`] has advanced by this much. A simulated clock would stand still, so
+/// there it returns at once.
+pub(crate) fn sleep(duration: Duration) {
+    #[cfg(any(test, feature = "internal"))]
+    if with(|_| ()).is_some() {
+        return;
+    }
+    std::thread::sleep(duration);
+}
+
 /// The time since 1970.
 pub(crate) fn wall_clock() -> Duration {
     #[cfg(any(test, feature = "internal"))]

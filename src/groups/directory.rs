@@ -93,6 +93,7 @@ impl Directory<'_> {
             if is_free && objection.is_none() {
                 self.await_zones(retry.remaining() / 2).await;
                 let create = Create { draft: draft.clone(), ..self.creation(name, shards)? };
+                clock::timeout(retry.remaining() / 2, self.shared.await_floor(&create)).await;
                 refusal = propose(&root, Command::Create(create)).await?;
                 // Its heartbeats also tell the other nodes at once that the entry is committed.
                 root.read_index().await?;

@@ -5,8 +5,8 @@
 //!
 //! Invariants:
 //! - The catalogue records each jump of a term before the group makes it.
-//! - The clock has passed a new floor before the restore that raised it continues, unless a margin
-//!   puts that floor ahead of the clock.
+//! - A correct clock has passed the term of a jump before a group uses it. So the next cluster,
+//!   which knows only the clock, begins above it.
 
 use std::time::Duration;
 
@@ -15,21 +15,16 @@ use super::shared::GroupsState;
 use crate::base::protocol::TOKEN_FLOOR;
 use crate::base::system::wall_clock;
 use crate::base::zoo::{self, Bug};
-use crate::call::reply::clock;
-use crate::consensus::multi_raft::catalogue::records::{Command, Leap};
+use crate::consensus::multi_raft::catalogue::records::{Command, Create, Leap};
+use crate::consensus::multi_raft::catalogue::terms::{self, LAG, UNSEEN_ELECTIONS};
 use crate::error::{Error, Outcome, Result};
-use crate::offline::numbering::{self, PAUSE};
+use crate::offline::numbering::{self, await_clock_above};
 use crate::storage::log::shared::GroupId;
 use crate::types::{ClusterId, SnapshotMeta, Term};
 
-/// A new group begins this far behind the clock. So it needs no pause: a restore in the same second
-/// still begins above it.
-pub(crate) const LAG: Term = 64;
 /// Restores share a floor for this many seconds, so that many groups need few pauses.
 const SHARED_FOR: Term = LAG / 2;
-/// The elections that lost replicas may have held, if the clock allows for fewer.
-const UNSEEN_ELECTIONS: Term = 16;
-/// Margins can put a term this far ahead of a correct clock.
+/// The margins of protocol version 4 can put a term this far ahead of a correct clock.
 pub(crate) const MAX_AHEAD: Term = 256;
 
 impl GroupsState {
@@ -45,6 +40,14 @@ impl GroupsState {
     pub(super) fn clock_term(&self) -> (Term, bool) {
         let clock = numbering::term_of(wall_clock());
         if self.has_floor() { (clock.saturating_sub(LAG), true) } else { (clock, false) }
+    }
+
+    /// Waits until the clock is above the floor at which this group will begin.
+    pub(super) async fn await_floor(&self, create: &Create) {
+        if create.begins_at_clock {
+            let floor = self.catalogue.read().floor_at(create.clock_term, true);
+            await_clock_above(floor).await;
+        }
     }
 
     /// The least term of a group that begins with this backup. One of another cluster also raises
@@ -69,14 +72,14 @@ impl GroupsState {
     /// Returns a floor above all terms of a cluster that is known to have reached `known`.
     async fn raise_floor(&self, known: Term) -> Result<Term> {
         // A short wait saves the margin.
-        await_clock(known.saturating_add(1)).await;
+        await_clock_above(known).await;
         let needed = floor_above(known, wall_clock());
         let mut floor = self.catalogue.read().floor();
         if floor <= known || floor.saturating_add(SHARED_FOR) <= needed {
             floor = needed;
             self.record_term(0, floor).await?;
         }
-        await_clock(floor.saturating_add(PAUSE.as_secs())).await;
+        await_jump(floor).await;
         Ok(floor)
     }
 
@@ -96,13 +99,16 @@ impl GroupsState {
         } else if of_group == group {
             return Ok(());
         }
+        await_jump(backup.position.term).await;
         self.record_term(group, backup.position.term).await
     }
 
     /// A term above those of the lost replicas of a group that is known to have reached `known`.
     pub(super) fn term_after_loss(&self, group: GroupId, known: Term) -> Term {
         let known = known.max(self.catalogue.read().group(group).map_or(0, |entry| entry.term));
-        with_margin(known, wall_clock())
+        let now = wall_clock();
+        let term = terms::after_loss(known, numbering::term_of(now));
+        term.filter(|_| self.has_floor()).unwrap_or_else(|| with_margin(known, now))
     }
 
     /// The term with which a group that has lost all replicas continues from this backup.
@@ -124,9 +130,14 @@ impl GroupsState {
     }
 
     /// Makes new groups begin at least at this term, because they may be split from one that has it.
+    /// It first waits for the clock, so that they need not.
     async fn lift_floor(&self, term: Term) -> Result<()> {
+        if !self.has_floor() {
+            return Ok(());
+        }
+        await_jump(term).await;
         let floor = self.catalogue.read().floor();
-        if self.has_floor() && floor < term {
+        if floor < term {
             self.record_term(0, term).await?;
         }
         Ok(())
@@ -165,12 +176,9 @@ fn unrecorded(error: Error) -> Error {
     Error::NotReady { reason: format!("the new term is unconfirmed ({error}): try again") }
 }
 
-/// Waits until the clock stands for this term, unless that takes longer than [`PAUSE`].
-async fn await_clock(term: Term) {
-    let left = Duration::from_secs(term).checked_sub(wall_clock());
-    if let Some(left) = left.filter(|left| *left <= PAUSE) {
-        clock::sleep(left).await;
-    }
+/// Waits until the clock is above the first election after a jump to this term.
+async fn await_jump(term: Term) {
+    await_clock_above(term.saturating_add(1)).await;
 }
 
 #[cfg(test)]

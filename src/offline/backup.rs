@@ -139,10 +139,7 @@ pub(super) fn restore<R: Read>(
     }
     let snapshots = SnapshotDir::peek(vfs.clone(), dir.join(SnapshotDir::NAME));
     wal.identify(&identity)?;
-    let term = numbering::term_above(
-        position.term.max(found.hard_state.term),
-        crate::base::system::wall_clock(),
-    );
+    let term = numbering::next_term(position.term.max(found.hard_state.term));
     write_log(&mut wal, position, term, &membership, reader.label())?;
     copy(&snapshots, reader, position, membership)?.finish()?;
     // An interrupted call may have left a snapshot.

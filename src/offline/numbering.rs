@@ -8,6 +8,8 @@
 use std::ops::Range;
 use std::time::Duration;
 
+use crate::base::system::{self, wall_clock};
+use crate::call::reply::clock;
 use crate::types::{Index, Term};
 
 /// The clock readings that are trusted, in seconds since 1970: the years 2020 to 2096. An index
@@ -24,9 +26,34 @@ const INDEX_STEP: Index = 1 << 40;
 /// clock in seconds, so the wait puts a later restore above this cluster's first few terms.
 pub(crate) const PAUSE: Duration = Duration::from_secs(2);
 
+/// A few quick elections put a term ahead of a correct clock. One that needs longer than this to
+/// catch up counts as wrong, and is not awaited.
+const MAX_WAIT: Duration = Duration::from_secs(8);
+
 /// Waits for [`PAUSE`].
 pub(super) fn pause() {
-    std::thread::sleep(PAUSE);
+    system::sleep(PAUSE);
+}
+
+/// The time until the clock is above this term; zero if that exceeds [`MAX_WAIT`].
+fn time_to_pass(term: Term, now: Duration) -> Duration {
+    let left = Duration::from_secs(term.saturating_add(1)).saturating_sub(now);
+    if left <= MAX_WAIT { left } else { Duration::ZERO }
+}
+
+/// Waits until the clock is above this term, unless it is wrong.
+pub(crate) async fn await_clock_above(term: Term) {
+    let left = time_to_pass(term, wall_clock());
+    if !left.is_zero() {
+        clock::sleep(left).await;
+    }
+}
+
+/// As [`term_above`], but it first waits for a clock that is only just behind. A step would put the
+/// term days ahead of it, and so above that of the next restore (R61).
+pub(super) fn next_term(known: Term) -> Term {
+    system::sleep(time_to_pass(known, wall_clock()));
+    term_above(known, wall_clock())
 }
 
 /// A term above all terms of a cluster that is known to have reached `known`.
@@ -76,6 +103,16 @@ mod tests {
         for (known_index, known_term) in [(70, 3), (index + 9, term + 1)] {
             assert_eq!(index_above(known_index, NOW + 2 * MINUTE) - second_index, 60_000_000);
             assert_eq!(term_above(known_term, NOW + 2 * MINUTE) - second_term, 60);
+        }
+    }
+
+    #[test]
+    fn r61_a_term_just_ahead_of_the_clock_is_awaited_and_causes_no_step() {
+        for known in NOW.as_secs()..(NOW + MAX_WAIT).as_secs() {
+            assert_eq!(term_above(known, NOW + time_to_pass(known, NOW)), known + 1);
+        }
+        for known in [3, (NOW + MINUTE).as_secs(), Term::MAX] {
+            assert_eq!(time_to_pass(known, NOW), Duration::ZERO);
         }
     }
 

@@ -242,10 +242,7 @@ fn write_new_cluster(
     let begin = log.compacted.index;
     let sessions = sessions::recorded(log.membership.clone().unwrap_or_default(), begin)
         .map_err(|reason| refuse(dir, reason))?;
-    let term = numbering::term_above(
-        log.hard_state.term.max(last.term),
-        crate::base::system::wall_clock(),
-    );
+    let term = numbering::next_term(log.hard_state.term.max(last.term));
     let record = sessions::record(&membership, [(begin, &sessions)]);
     wal.append(&[LogBatch {
         hard_state: Some(HardState { term, vote: 0, commit: last.index }),

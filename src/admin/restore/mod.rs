@@ -206,6 +206,10 @@ impl Mailbox {
                 let group = self.group.group_id;
                 make_sync(catalogue.adopt(group, backup.label.group, &mut backup.meta)).await?;
             }
+            if foreign {
+                // Otherwise the members would take their clocks for wrong, and skip days (R61).
+                numbering::await_clock_above(backup.meta.position.term.saturating_add(1)).await;
+            }
             // Read linearizably first, so that this node knows the current members.
             self.read_index().await?;
             let membership = self.group.view().membership.clone().ok_or(Error::NoLeader)?;

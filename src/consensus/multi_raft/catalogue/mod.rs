@@ -14,7 +14,7 @@ mod moves;
 mod programs;
 pub(crate) mod records;
 mod restoring;
-mod terms;
+pub(crate) mod terms;
 #[cfg(test)]
 mod tests;
 
@@ -305,7 +305,8 @@ impl Catalogue {
         if create.begins_at_clock && !zoo::has(Bug::GroupIgnoresClock) {
             least = least.max(create.clock_term);
         }
-        self.found(&mut entry, least, create.clock_term);
+        let floor = self.floor_at(create.clock_term, create.begins_at_clock);
+        self.found(&mut entry, least, floor);
         draft.into_iter().for_each(|draft| entry.begin_as(draft));
         self.insert(entry);
         Ok(Some(id))

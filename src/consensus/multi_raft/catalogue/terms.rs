@@ -13,6 +13,26 @@ use crate::types::Term;
 /// The elections by which a group whose last term is unknown may have been ahead of the clock.
 const MARGIN: Term = 64;
 
+// These determine the state of the catalogue, so they must never change.
+/// A new group begins this far behind the clock. So it needs no pause: a restore in the same second
+/// still begins above it.
+pub(crate) const LAG: Term = 64;
+/// The elections that lost replicas may have held in quick succession.
+pub(crate) const UNSEEN_ELECTIONS: Term = 16;
+/// The part of those that counts even if the clock has left no time for it.
+const MIN_UNSEEN_ELECTIONS: Term = 2;
+/// A clock that is further behind a known term counts as wrong.
+const TOLERANCE: Term = 4;
+
+/// The highest term that the lost replicas of a group may have reached after `known`. None if the
+/// clock is wrong. It is never so far ahead that the caller cannot wait for the clock (R61).
+pub(crate) fn after_loss(known: Term, clock: Term) -> Option<Term> {
+    let least = known.saturating_add(MIN_UNSEEN_ELECTIONS);
+    let most = known.saturating_add(UNSEEN_ELECTIONS);
+    let is_right = clock > LAG && known <= clock.saturating_add(TOLERANCE);
+    is_right.then(|| clock.clamp(least, most).max(clock - LAG))
+}
+
 impl Catalogue {
     /// Whether the rules of protocol version 4 hold. Before that, every command must have the result
     /// that release 0.3 gives it.
@@ -25,11 +45,19 @@ impl Catalogue {
         self.term
     }
 
-    /// Sets the first term and the protocol version of a new group.
-    pub(super) fn found(&mut self, entry: &mut Entry, least: Term, clock: Term) {
-        if std::mem::take(&mut self.is_term_unsure) {
-            self.term = self.term.max(clock).saturating_add(MARGIN);
+    /// The floor after the creation of a group with these fields of `Create`.
+    pub(crate) fn floor_at(&self, clock_term: Term, begins_at_clock: bool) -> Term {
+        if !self.is_term_unsure {
+            return self.term;
         }
+        let term = after_loss(self.term, clock_term.saturating_add(LAG));
+        term.filter(|_| begins_at_clock).unwrap_or(self.term.max(clock_term).saturating_add(MARGIN))
+    }
+
+    /// Sets the first term and the protocol version of a new group.
+    pub(super) fn found(&mut self, entry: &mut Entry, least: Term, floor: Term) {
+        self.term = floor;
+        self.is_term_unsure = false;
         if self.is_upgraded() {
             (entry.term, entry.protocol) =
                 (self.term.max(least), entry.protocol.max(GROUP_IDENTITY));
@@ -61,5 +89,20 @@ impl Catalogue {
             self.term = self.term.max(entry.term);
             self.is_term_unsure |= 2 * witnesses < voters.max(1);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn r61_a_loss_puts_the_floor_far_ahead_only_of_a_wrong_clock() {
+        let unsure = |term| Catalogue { term, is_term_unsure: true, ..Catalogue::default() };
+        for (known, floor) in [(7, 936), (936, 952), (990, 1000), (1000, 1002), (5000, 5064)] {
+            assert_eq!(unsure(known).floor_at(1000 - LAG, true), floor);
+        }
+        assert_eq!(unsure(7).floor_at(0, true), 7 + MARGIN);
+        assert_eq!(unsure(7).floor_at(1000, false), 1000 + MARGIN, "as in release 0.4");
     }
 }

@@ -134,6 +134,21 @@ impl Tenants {
         self.world.machines.values().for_each(|machine| machine.disk.leave_room(Some(1 << 40)));
     }
 
+    /// Empties these machines, and removes their nodes through another one.
+    pub(super) async fn lose_nodes(&mut self, lost: &[NodeId], through: NodeId) {
+        for id in lost {
+            self.world.kill(*id).await;
+            *self.world.at(*id) = Machine { release: Some(self.release), ..Machine::default() };
+        }
+        // Otherwise the empty nodes are refused, because groups would lose their quorum.
+        self.pass(2).await;
+        for &id in lost {
+            self.world
+                .order(through, |cluster| async move { cluster.force_remove(id).await })
+                .await;
+        }
+    }
+
     /// T3: all nodes of one group lose their disks. Other groups may keep a replica.
     async fn lose_a_group(&mut self) {
         self.work(2_000).await;
@@ -154,17 +169,7 @@ impl Tenants {
         let placed = Vec::from_iter(groups.iter().map(|(group, ..)| holders(*group)));
         let Some(lost) = placed.first() else { return };
         let left = Vec::from_iter(self.world.ids().into_iter().filter(|id| !lost.contains(id)));
-        for id in lost {
-            self.world.kill(*id).await;
-            *self.world.at(*id) = Machine { release: Some(self.release), ..Machine::default() };
-        }
-        // Otherwise the empty nodes are refused, because groups would lose their quorum.
-        self.pass(2).await;
-        for &id in lost {
-            self.world
-                .order(left[0], |cluster| async move { cluster.force_remove(id).await })
-                .await;
-        }
+        self.lose_nodes(lost, left[0]).await;
         if self.world.rng.one_in(2) {
             self.heal();
             self.pass(3).await;

@@ -11,9 +11,18 @@ use super::calls::{Backup, Client};
 use crate::base::lock::lock;
 use crate::base::protocol::TOKEN_FLOOR;
 use crate::base::system::wall_clock;
-use crate::groups::floor::{LAG, MAX_AHEAD};
+use crate::consensus::multi_raft::catalogue::terms::LAG;
+use crate::groups::floor::MAX_AHEAD;
 use crate::store::Context;
 use crate::store::token::Token;
+use crate::types::{NodeId, Term};
+
+/// The elections in quick succession by which a term may be ahead of the clock.
+const QUICK_ELECTIONS: Term = 3;
+
+fn seconds_ahead(token: Token) -> u64 {
+    Context::of(token, 0).term.saturating_sub(wall_clock().as_secs())
+}
 
 impl Tenants {
     /// In some runs, replaces the cluster once or twice. It discards the history.
@@ -26,9 +35,12 @@ impl Tenants {
             let highest = self.last_tokens().into_iter().max().unwrap_or_default();
             self.wipe_all(highest).await;
             let backup = self.world.rng.pick(&backups.iter().collect::<Vec<_>>()).clone();
-            self.start_successor(backup).await;
+            self.start_successor(&backup).await;
+            self.refill(&backup).await;
             for token in self.last_tokens() {
                 assert!(token > highest, "T4: a new cluster gives {token} after {highest}");
+                let ahead = seconds_ahead(token);
+                assert!(ahead <= QUICK_ELECTIONS, "T4: for {ahead} s, a successor repeats {token}");
             }
         }
     }
@@ -50,13 +62,14 @@ impl Tenants {
         }
         self.history = Default::default();
         self.world.ledger = Default::default();
-        let ahead = Context::of(highest, 0).term.saturating_sub(wall_clock().as_secs());
+        let ahead = seconds_ahead(highest);
         assert!(ahead < MAX_AHEAD, "T4: {highest} is {ahead} s ahead of the clock");
         sleep(Duration::from_secs(ahead)).await;
     }
 
     /// Starts the nodes, restores one backup, and writes under every name.
-    async fn start_successor(&mut self, (restored, bytes): Backup) {
+    async fn start_successor(&mut self, backup: &Backup) {
+        let restored = backup.0;
         let serves_early = self.world.rng.one_in(3);
         if serves_early {
             sleep(Duration::from_secs(LAG)).await;
@@ -70,14 +83,37 @@ impl Tenants {
         } else if self.world.rng.one_in(2) {
             self.insist("T4", (id, restored), |client, _| client.visit(true, None)).await;
         }
-        let restore = |client: Client, _: &mut Self| {
-            let backup = Cursor::new(bytes.clone());
-            async move { client.kind.restore_foreign_from(restored, backup).await.map(drop) }
-        };
-        self.insist("T3", (id, restored), restore).await;
+        self.restore_foreign(id, backup).await;
         for name in self.names() {
             let id = self.world.any();
             self.insist_on_write("T4", id, name).await;
         }
+    }
+
+    /// The restored group loses all replicas while its term is still near the clock, if the cluster
+    /// survives that.
+    async fn refill(&mut self, backup: &Backup) {
+        self.pass(3).await;
+        let id = self.world.any();
+        let group = self.insist_on_write("T4", id, backup.0).await;
+        let holders = self.world.replicas(group);
+        let (lost, left): (Vec<_>, Vec<_>) =
+            self.world.ids().into_iter().partition(|id| holders.contains_key(id));
+        if lost.len() >= left.len() || lost.len() != self.world.setup.replicas {
+            return;
+        }
+        self.world.note("lost groups", left[0]);
+        self.lose_nodes(&lost, left[0]).await;
+        self.restore_foreign(left[0], backup).await;
+        self.insist_on_write("T4", left[0], backup.0).await;
+    }
+
+    async fn restore_foreign(&mut self, id: NodeId, backup: &Backup) {
+        let name = backup.0;
+        let restore = |client: Client, _: &mut Self| {
+            let bytes = Cursor::new(backup.1.clone());
+            async move { client.kind.restore_foreign_from(name, bytes).await.map(drop) }
+        };
+        self.insist("T3", (id, name), restore).await;
     }
 }
