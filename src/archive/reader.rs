@@ -23,8 +23,28 @@ const MAX_DATA: u64 = 64 << 20;
 const SLICE: u64 = 256 << 10;
 /// How many objects of each folder are tried before the whole destination counts as failing.
 const WITNESSES: usize = 2;
-/// Marks the damage that may only be this node's, as with a missing permission.
-const UNREADABLE: &str = "it stays unreadable, while others can be read";
+
+/// Why an object cannot be used.
+enum Failure {
+    /// Damage that may only be this node's, as with a missing permission.
+    Unreadable(String),
+    Failed(Error),
+}
+
+impl From<Error> for Failure {
+    fn from(error: Error) -> Self {
+        Self::Failed(error)
+    }
+}
+
+impl Failure {
+    fn into_error(self) -> Error {
+        match self {
+            Self::Unreadable(damage) => Error::Invalid(damage),
+            Self::Failed(error) => error,
+        }
+    }
+}
 
 /// The history of one cluster, up to its last segment.
 #[derive(Default)]
@@ -44,9 +64,12 @@ pub(super) struct Current {
 }
 
 impl Current {
-    fn note_unreadable(&mut self, damage: &str) {
-        if damage.contains(UNREADABLE) {
-            self.unreadable = Some(damage.to_owned());
+    /// Returns the damage of an object that it skips. Fails if the destination does.
+    fn skip(&mut self, failure: Failure) -> Result<String> {
+        match failure {
+            Failure::Unreadable(damage) => Ok(self.unreadable.insert(damage).clone()),
+            Failure::Failed(Error::Invalid(damage)) => Ok(damage),
+            Failure::Failed(error) => Err(error),
         }
     }
 }
@@ -95,15 +118,14 @@ impl Objects {
             return self.add_segments(Current { number: current.number, ..known }, max_data).await;
         }
         for id in ledgers.into_iter().rev() {
-            match self.record(&id.ledger()).await {
-                Ok((ledger, _)) => {
+            match self.head(&id.ledger(), u64::MAX).await {
+                Ok((ledger, ..)) => {
                     return self.add_segments(Current { ledger, ..current }, max_data).await;
                 }
-                Err(Error::Invalid(damage)) => {
-                    current.note_unreadable(&damage);
+                Err(failure) => {
+                    let damage = current.skip(failure)?;
                     current.damage.get_or_insert(damage);
                 }
-                Err(error) => return Err(error),
             }
         }
         Ok(current)
@@ -116,15 +138,15 @@ impl Objects {
             names.iter().filter_map(|name| name.strip_prefix(&prefix)?.parse::<u64>().ok());
         let count = numbers.max().map_or(0, |last| last.saturating_add(1));
         let share = max_data / count.max(1);
-        let read = |number| async move { self.head(&id.segment(number), share).await };
+        let read = |number| async move { self.head::<Segment>(&id.segment(number), share).await };
         let mut segments = stream::iter(current.segments..count).map(read).buffered(CONCURRENCY);
         while let Some(read) = segments.next().await {
             let (segment, length, bytes) = match read {
-                Err(Error::Invalid(damage)) => {
-                    current.note_unreadable(&damage);
+                Ok(head) => head,
+                Err(failure) => {
+                    let damage = current.skip(failure)?;
                     return Ok(Current { damage: Some(damage), ..current });
                 }
-                read => read?,
             };
             current.ledger.add(&segment);
             current.contents.add(current.segments, &segment.pieces, length);
@@ -136,13 +158,17 @@ impl Objects {
         Ok(current)
     }
 
-    /// The head of a segment, the length of its frame, and at least `ahead` of its first bytes.
-    async fn head(&self, name: &str, ahead: u64) -> Result<(Segment, u64, Bytes)> {
+    /// The record of an object, the length of its frame, and at least `ahead` of its first bytes.
+    async fn head<T: Message + Default>(
+        &self,
+        name: &str,
+        ahead: u64,
+    ) -> Result<(T, u64, Bytes), Failure> {
         let first = ahead.max(FIRST_READ);
-        let mut bytes = self.read(name, 0..first).await?;
+        let mut bytes = self.try_read(name, 0..first).await?;
         let length = format::frame_len(&bytes).unwrap_or(0);
         if length > first {
-            bytes = self.read(name, 0..length).await?;
+            bytes = self.try_read(name, 0..length).await?;
         }
         Ok((format::unframe(&self.path(name), &bytes)?, length, bytes))
     }
@@ -182,19 +208,25 @@ impl Objects {
     /// As [`Objects::get`], but an object that stays unreadable is damaged. Another one must be
     /// readable before and after its last failure, so an outage that begins or ends is no damage.
     pub(super) async fn read(&self, name: &str, range: Range<u64>) -> Result<Bytes> {
-        let first = self.get(name, range.clone()).await;
-        if !matches!(first, Err(Error::NotReady { .. })) {
+        self.try_read(name, range).await.map_err(Failure::into_error)
+    }
+
+    async fn try_read(&self, name: &str, range: Range<u64>) -> Result<Bytes, Failure> {
+        let first = self.get(name, range.clone()).await.map_err(Failure::Failed);
+        if !matches!(first, Err(Failure::Failed(Error::NotReady { .. }))) {
             return first;
         }
         let Ok(Some(witness)) = self.readable_beside(name).boxed().await else { return first };
         let second = self.patient().read_slices(name, range).boxed().await;
-        let Err(Error::NotReady { reason }) = second else { return second };
+        let Err(Error::NotReady { reason }) = second else {
+            return second.map_err(Failure::Failed);
+        };
         match self.get(&witness, 0..1).await {
             Ok(_) => {
-                let reason = format!("{UNREADABLE} ({reason})");
-                Err(format::damaged(&self.path(name), reason))
+                let reason = format!("it stays unreadable, while others can be read ({reason})");
+                Err(Failure::Unreadable(format::reason(format::damaged(&self.path(name), reason))))
             }
-            Err(_) => Err(Error::NotReady { reason }),
+            Err(_) => Err(Error::NotReady { reason }.into()),
         }
     }
 
