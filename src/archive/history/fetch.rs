@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use futures::{StreamExt, stream};
+use futures::{FutureExt, StreamExt, stream};
 
 use super::Reading;
 use super::chain::{self, Chain};
@@ -63,15 +63,17 @@ impl Reading {
         chains: &[Chain<'a>],
         failed: &mut Failed<'a>,
     ) -> Result<Vec<Chain<'a>>> {
-        let fetch = |number: usize| self.fetch_base(spool, chains[number].clone());
-        let mut results =
-            stream::iter(0..chains.len()).map(fetch).buffered(CONCURRENCY).enumerate();
-        let mut intact = Vec::new();
+        let fetch = |number: usize| {
+            self.fetch_base(spool, chains[number].clone()).map(move |result| (number, result))
+        };
+        // Unordered, so that the pause after a throttled request does not hold up the others.
+        let mut results = stream::iter(0..chains.len()).map(fetch).buffer_unordered(CONCURRENCY);
+        let mut checked = BTreeMap::new();
         while let Some((number, result)) = results.next().await {
-            self.report(format_args!("checking base {} of {}", number + 1, chains.len()));
-            intact.extend(note(failed, &chains[number], result)?);
+            checked.insert(number, note(failed, &chains[number], result)?);
+            self.report(format_args!("checking base {} of {}", checked.len(), chains.len()));
         }
-        Ok(intact)
+        Ok(checked.into_values().flatten().collect())
     }
 
     async fn fetch_base<'a>(&self, spool: &Arc<Spool>, mut chain: Chain<'a>) -> Result<Chain<'a>> {

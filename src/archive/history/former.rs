@@ -30,18 +30,22 @@ const MAX_PAUSE: Duration = Duration::from_secs(60);
 pub(in crate::archive) async fn watch(member: &Member, root: &Mailbox) -> Infallible {
     let mut pause = root.group.config.election_timeout();
     let mut own = Current::default();
-    // The chapter in which no other cluster was listed. After a late mount, a new one begins.
-    let mut alone_in = None;
+    // The chapter in which the other clusters were listed. After a late mount, a new one begins.
+    let mut listed_in = None;
+    let mut clusters = Vec::new();
     loop {
         let chapter = Some(member.notice.borrow().chapter);
         // A destination that fails has an alarm of its own.
-        if alone_in != chapter
-            && let Ok(clusters) = others(member).await
+        if listed_in != chapter
+            && let Ok(listed) = others(member).await
         {
+            listed_in = chapter;
+            clusters = listed;
+        }
+        if listed_in == chapter {
             if clusters.is_empty() {
-                alone_in = chapter;
                 root.group.set_alarm(Kind::FormerHistory, None);
-            } else if let Ok(note) = check(member, &mut own).await {
+            } else if let Ok(note) = check(member, &mut own, &clusters).await {
                 root.group.set_alarm(Kind::FormerHistory, note.clone());
                 if note.is_none() {
                     drop(own);
@@ -71,9 +75,9 @@ async fn await_restore(member: &Member, root: &Mailbox) {
     }
 }
 
-async fn check(member: &Member, own: &mut Current) -> Result<Option<String>> {
+async fn check(member: &Member, own: &mut Current, clusters: &[String]) -> Result<Option<String>> {
     *own = member.objects()?.reload(std::mem::take(own)).await?;
-    find(member, &own.ledger).await
+    find(member, &own.ledger, clusters).await
 }
 
 async fn others(member: &Member) -> Result<Vec<String>> {
@@ -98,13 +102,12 @@ fn began_empty(member: &Member, own: &Ledger) -> Option<u64> {
     (is_new && own.undo == 0 && own.groups.values().all(was_empty)).then_some(began)
 }
 
-async fn find(member: &Member, own: &Ledger) -> Result<Option<String>> {
+async fn find(member: &Member, own: &Ledger, clusters: &[String]) -> Result<Option<String>> {
     let Some(began) = began_empty(member, own) else { return Ok(None) };
     let mut former = Vec::new();
-    let clusters = others(member).await?;
     let are_several = clusters.len() > 1;
     for cluster in clusters {
-        let last = member.archive.objects.of(&cluster).ledgers().await?.pop_last();
+        let last = member.archive.objects.of(cluster).ledgers().await?.pop_last();
         former.extend(last.filter(|id| id.time <= began).map(|id| (id.time, cluster)));
     }
     Ok(former.into_iter().max().map(|(_, cluster)| {
@@ -124,7 +127,8 @@ impl Reading {
         if !matches!(self.options.source, Source::Own) || !is_pointless {
             return Ok(());
         }
-        let Some(note) = find(&self.member, own).await? else { return Ok(()) };
+        let clusters = others(&self.member).await?;
+        let Some(note) = find(&self.member, own, &clusters).await? else { return Ok(()) };
         Err(Error::Invalid(format!(
             "{note}, or use History::foreign. Nothing was replaced. For the history of this \
              cluster, add --cluster {}",
