@@ -117,6 +117,19 @@ impl Ledger {
     /// The kept times at which a group may have existed, and that no span restores. Times that may
     /// still be archived are no gap.
     pub(super) fn gaps(&self, id: u64, group: &Group) -> Vec<RangeInclusive<u64>> {
+        // The history of a group that is older than the archive begins with its first base.
+        let created = self.cutoff.and(Some(group.created)).filter(|created| *created > 0);
+        self.uncovered(id, group, created, self.cutoff.unwrap_or(0))
+    }
+
+    /// The gaps from `next` on, or else from the first base, without the times before `cutoff`.
+    fn uncovered(
+        &self,
+        id: u64,
+        group: &Group,
+        mut next: Option<u64>,
+        cutoff: u64,
+    ) -> Vec<RangeInclusive<u64>> {
         let covered = group.spans.iter().filter_map(|span| {
             let from = span.usable().map(|base| base.time).min()?;
             Some((from, self.until(id, span).saturating_add(1).max(from)))
@@ -125,11 +138,9 @@ impl Ledger {
         let end = group.deleted.or((!group.has_base()).then_some(self.time));
         covered.extend(end.map(|end| (end.saturating_add(1), u64::MAX)));
         covered.sort_unstable();
-        // The history of a group that is older than the archive begins with its first base.
-        let mut next = self.cutoff.and(Some(group.created)).filter(|created| *created > 0);
         let mut gaps = Vec::new();
         for (from, after) in covered {
-            let first = next.unwrap_or(from).max(self.cutoff.unwrap_or(0));
+            let first = next.unwrap_or(from).max(cutoff);
             if first < from {
                 gaps.push(first..=from - 1);
             }
@@ -143,7 +154,24 @@ impl Ledger {
         (1..cutoff).contains(&self.newest())
     }
 
-    /// The newest time that can be restored in all groups.
+    /// The newest time that can be restored in all groups that existed then.
+    pub(super) fn newest_restorable(&self) -> Option<u64> {
+        let mut gaps = Vec::new();
+        for (id, group) in &self.groups {
+            gaps.extend(self.uncovered(*id, group, Some(group.created), 0));
+        }
+        gaps.sort_unstable_by_key(|gap| *gap.start());
+        let mut time = self.newest();
+        for gap in gaps.iter().rev() {
+            if gap.contains(&time) {
+                time = gap.start().checked_sub(1)?;
+            }
+        }
+        let first = self.groups.values().map(|group| group.created).min();
+        first.is_none_or(|first| first <= time).then_some(time)
+    }
+
+    /// The time up to which all groups are archived. It may lie in a gap.
     pub(super) fn newest(&self) -> u64 {
         self.lagging.values().copied().fold(self.time, u64::min)
     }
@@ -345,13 +373,14 @@ fn r59_a_round_may_end_before_a_base_that_it_accepts() {
     let mut ledger = Ledger { time: 10, groups: [(0, group)].into(), ..Ledger::default() };
     assert!(ledger.ends_before_base(11));
     assert!(!ledger.ends_before_base(10));
+    assert_eq!(ledger.newest_restorable(), None);
     ledger.time = 11;
     assert!(!ledger.ends_before_base(11));
 }
 
 #[test]
 fn r59_the_time_of_a_lagging_group_may_lie_in_a_gap() {
-    let before = Span { until: Some(5), ..Span::default() };
+    let before = Span { bases: vec![Base::default()], until: Some(5), ..Span::default() };
     let bases = vec![Base { time: 11, ..Base::default() }];
     let after = Span { bases, last_time: 20, ..Span::default() };
     let group = Group { spans: vec![before, after], ..Group::default() };
@@ -359,5 +388,6 @@ fn r59_the_time_of_a_lagging_group_may_lie_in_a_gap() {
     for (time, is_in_gap) in [(5, false), (10, true), (11, false)] {
         ledger.lagging.insert(0, time);
         assert_eq!(ledger.ends_before_base(30), is_in_gap, "{time}");
+        assert_eq!(ledger.newest_restorable(), Some(if is_in_gap { 5 } else { time }));
     }
 }

@@ -177,7 +177,9 @@ async fn raftctl_finds_a_mistake_goes_back_and_undoes_that() {
     let restored = site.ctl(&node, &format!("restore --to {good} --yes"), 0).await;
     assert_eq!(words.query(()).await.unwrap(), "good");
     assert!(words.propose("later".into()).await.unwrap() > token);
-    let range = &site.ctl(&node, "history", 0).await["ranges"][0];
+    let history = site.ctl(&node, "history", 0).await;
+    assert!(history["gaps"].is_array(), "{history}");
+    let range = &history["ranges"][0];
     assert!(range["end"] == "restore" && range["undo"] == restored["undo"], "{range}");
     site.ctl(&node, &format!("restore --to {} --yes", restored["undo"].as_str().unwrap()), 0).await;
     assert_eq!(words.query(()).await.unwrap(), "good mistake");

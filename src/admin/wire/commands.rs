@@ -92,6 +92,8 @@ commands! {
     /// A call of a history. Its result is a JSON array of a text and the value.
     enum ArchiveTask {
         Ranges = "ranges",
+        /// The ranges and the gaps.
+        Outline = "outline",
         Commands(around: String, count: u32) = "commands",
         Restore(to: String) = "restore",
         Resume = "resume",

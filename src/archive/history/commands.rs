@@ -78,8 +78,12 @@ async fn run(history: &History, task: ArchiveTask, handover: Handover) -> Result
     let note = note.map(|note| format!("\nNote: {note}.")).unwrap_or_default();
     Ok(match task {
         ArchiveTask::Ranges => {
-            let (text, ranges) = history.outline().await?;
-            json(&(text + &note, ranges))
+            let (text, outline) = history.outline().await?;
+            json(&(text + &note, outline.ranges))
+        }
+        ArchiveTask::Outline => {
+            let (text, outline) = history.outline().await?;
+            json(&(text + &note, outline))
         }
         ArchiveTask::Commands(around, count) => {
             many(&history.commands(around.parse()?, count as usize).await?)

@@ -3,20 +3,25 @@
 use std::fmt;
 use std::time::SystemTime;
 
-use super::reports::{Range, heading};
+use serde::Serialize;
+
+use super::reports::{Range, as_text, heading};
 use super::{History, Reading};
+use crate::archive::format::{Group, Ledger};
 use crate::archive::point::{Point, time_at};
 use crate::error::Result;
 
 /// Times that cannot be restored, because commands were not archived or no base was finished yet.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct Gap {
     /// With many groups, `KIND/NAME`.
     pub group: Option<String>,
     /// The first time.
+    #[serde(serialize_with = "as_text")]
     pub from: SystemTime,
     /// The last time.
+    #[serde(serialize_with = "as_text")]
     pub to: SystemTime,
 }
 
@@ -25,6 +30,12 @@ impl fmt::Display for Gap {
         let group = heading(self.group.as_ref());
         write!(f, "{group}GAP from {} to {}", Point::Time(self.from), Point::Time(self.to))
     }
+}
+
+#[derive(Serialize)]
+pub(super) struct Outline {
+    pub(super) ranges: Vec<Range>,
+    gaps: Vec<Gap>,
 }
 
 impl History {
@@ -37,8 +48,8 @@ impl History {
         self.run(|reading| async move { reading.gaps() }).await
     }
 
-    /// The ranges, and a text with them and the gaps.
-    pub(super) async fn outline(&self) -> Result<(String, Vec<Range>)> {
+    /// The ranges and the gaps, also as a text.
+    pub(super) async fn outline(&self) -> Result<(String, Outline)> {
         self.run(|reading| async move {
             let ranges = reading.ranges()?;
             let gaps = reading.gaps()?;
@@ -46,7 +57,7 @@ impl History {
             lines.extend(ranges.iter().map(|r| (&r.group, r.from, r.to_string())));
             lines.sort();
             let lines = Vec::from_iter(lines.into_iter().map(|(.., line)| line));
-            Ok((lines.join("\n"), ranges))
+            Ok((lines.join("\n"), Outline { ranges, gaps }))
         })
         .await
     }
@@ -54,13 +65,14 @@ impl History {
 
 impl Reading {
     fn gaps(&self) -> Result<Vec<Gap>> {
-        let mut all = Vec::new();
-        for (id, group) in self.selected()?.into_values().flatten() {
-            for times in self.current.ledger.gaps(id, group) {
-                let (from, to) = times.into_inner();
-                all.push(Gap { group: group.label(), from: time_at(from), to: time_at(to) });
-            }
-        }
-        Ok(all)
+        let groups = self.selected()?.into_values().flatten();
+        Ok(groups.flat_map(|(id, group)| of_group(&self.current.ledger, id, group)).collect())
     }
+}
+
+pub(super) fn of_group(ledger: &Ledger, id: u64, group: &Group) -> Vec<Gap> {
+    let times = ledger.gaps(id, group).into_iter().map(|times| times.into_inner());
+    times
+        .map(|(from, to)| Gap { group: group.label(), from: time_at(from), to: time_at(to) })
+        .collect()
 }

@@ -6,11 +6,12 @@ use std::time::SystemTime;
 
 use serde::{Serialize, Serializer};
 
+use super::gaps::Gap;
 use crate::admin::wire::quoted;
 use crate::archive::point::Point;
 use crate::types::Index;
 
-fn as_text<S: Serializer>(time: &SystemTime, serializer: S) -> Result<S::Ok, S::Error> {
+pub(super) fn as_text<S: Serializer>(time: &SystemTime, serializer: S) -> Result<S::Ok, S::Error> {
     serializer.serialize_str(&Point::Time(*time).to_string())
 }
 
@@ -208,25 +209,32 @@ impl fmt::Display for Restored {
 pub struct Verified {
     /// The id of the cluster.
     pub cluster: String,
-    /// The newest time that it has of all groups.
+    /// The newest time that is in a range of every group that existed then, or else `UNIX_EPOCH`.
     #[serde(serialize_with = "as_text")]
     pub newest: SystemTime,
     /// How much was read.
     pub bytes: u64,
-    /// The gaps that the archiver has recorded. They are no damage.
+    /// How often commands were lost before they were archived. That is no damage.
     pub gaps: u64,
+    /// As [`History::gaps`](super::History::gaps): also those after a creation or a restore.
+    pub all_gaps: Vec<Gap>,
     /// Up to 100 objects that are missing or damaged. Empty if the history is intact.
     pub problems: Vec<String>,
 }
 
 impl fmt::Display for Verified {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { cluster, newest, bytes, gaps, problems } = self;
-        let (state, newest) =
-            (if problems.is_empty() { "intact" } else { "DAMAGED" }, Point::Time(*newest));
+        let Self { cluster, newest, bytes, gaps, all_gaps, problems } = self;
+        let state = if problems.is_empty() { "intact" } else { "DAMAGED" };
+        let reach = match *newest == SystemTime::UNIX_EPOCH {
+            true => "without a time that all groups have".to_owned(),
+            false => format!("up to {}", Point::Time(*newest)),
+        };
         write!(
             f,
-            "The archive of cluster {cluster} is {state}: {bytes} bytes up to {newest}, recorded gaps: {gaps}."
+            "The archive of cluster {cluster} is {state}: {bytes} bytes {reach}, recorded gaps: {}, \
+             losses of commands: {gaps}.",
+            all_gaps.len()
         )?;
         problems.iter().try_for_each(|problem| write!(f, "\n  - {problem}"))?;
         let remedy = "\nPut these objects back if you can. See \"Damage\" in docs/archive.md.";

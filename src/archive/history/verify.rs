@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use futures::{StreamExt, stream};
 
 use super::chain::Chain;
+use super::gaps;
 use super::reports::Verified;
 use crate::archive::Archive;
 use crate::archive::destination::{CONCURRENCY, Objects};
@@ -57,9 +58,10 @@ pub(super) async fn run(
     let (ledger, problems) = (&current.ledger, current.damage.iter().cloned().collect());
     let mut found = Verified {
         cluster: cluster.to_owned(),
-        newest: time_at(ledger.newest()),
+        newest: time_at(ledger.newest_restorable().unwrap_or(0)),
         bytes: 0,
         gaps: 0,
+        all_gaps: Vec::new(),
         problems,
     };
     if ledger.id == Id::default() {
@@ -142,6 +144,7 @@ fn all_chains<'a>(
                 group.title()
             ))))?;
         }
+        found.all_gaps.extend(gaps::of_group(ledger, *id, group));
         for span in &group.spans {
             found.gaps += u64::from(span.until.is_some() && span.undo.is_none());
             let chain =

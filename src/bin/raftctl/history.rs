@@ -15,7 +15,7 @@ use super::running::unconfirmed;
 use super::tables::plain;
 
 /// Selects the history of another cluster.
-#[derive(Debug, Default, clap::Args)]
+#[derive(Clone, Debug, Default, clap::Args)]
 pub(crate) struct Source {
     /// Use the history of the other cluster in the archive.
     #[arg(long)]
@@ -38,6 +38,7 @@ pub(crate) struct Args {
 }
 
 /// What a command is about.
+#[derive(Clone)]
 pub(crate) struct Scope<'a> {
     pub(crate) source: Source,
     pub(crate) group: Option<&'a str>,
@@ -54,7 +55,16 @@ pub(crate) async fn show(
         None => (ArchiveTask::Ranges, "ranges"),
     };
     let scope = Scope { source: args.source, group, force: false };
-    let Output { code, text, facts } = run(&target.connect().await?, scope, task).await?;
+    let node = target.connect().await?;
+    // Release 0.4 refuses an outline, and has only the ranges.
+    let Output { code, text, facts } = if args.around.is_none()
+        && let Ok(id) = begin(&node, scope.clone(), ArchiveTask::Outline).await
+    {
+        follow(&node, id).await?
+    } else {
+        let output = run(&node, scope, task).await?;
+        Output { facts: json!({ name: output.facts }), ..output }
+    };
     let text = if text.is_empty() {
         format!(
             "The archive has no {name} there. A range lists only those after its first base backup: see `raftctl history`."
@@ -62,7 +72,7 @@ pub(crate) async fn show(
     } else {
         text
     };
-    Ok(Output { code, text, facts: json!({ name: facts }) })
+    Ok(Output { code, text, facts })
 }
 
 pub(crate) async fn restore(

@@ -88,6 +88,8 @@ async fn r59_each_time_of_a_group_in_an_outage_is_restorable_or_in_a_gap() {
     assert_eq!(past.query(()).await.unwrap(), "old old");
     let mut gaps = node.history().gaps().await.unwrap();
     gaps.retain(|gap| (gap.from..=gap.to).contains(&time));
+    let verified = node.history().verify().await.unwrap();
+    assert!(gaps.iter().all(|gap| verified.all_gaps.contains(gap)), "{verified:?}");
     let names = Vec::from_iter(gaps.into_iter().filter_map(|gap| gap.group));
     assert_eq!(names, ["words/brief", "words/new"]);
     assert_eq!(node.history().restore(after).await.unwrap().left_out, [""; 0]);
