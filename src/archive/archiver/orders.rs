@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::Archiver;
+use super::{Archiver, reserve};
 use crate::archive::format::{Base, Group, Id, Offer, Segment, Taken};
 use crate::archive::point::millis;
 use crate::types::NodeId;
@@ -42,6 +42,7 @@ pub(super) struct Orders {
     failures: BTreeMap<u64, Failure>,
     /// The groups that are next, so that their replicas are asked for.
     pub(super) due: BTreeSet<u64>,
+    pub(super) budget: reserve::Budget,
 }
 
 impl Orders {
@@ -129,6 +130,7 @@ impl Archiver {
         due.sort_by_key(|(_, group)| group.has_base());
         let due: Vec<u64> = due.into_iter().take(2 * MAX_ORDERS).map(|(id, _)| *id).collect();
         self.orders.due.clear();
+        let limit = reserve::limit(&self.ledger);
         for group in due {
             let Some(node) = self.choose(group).filter(|_| self.orders.open.len() < MAX_ORDERS)
             else {
@@ -137,6 +139,10 @@ impl Archiver {
             };
             let (id, chapter) =
                 (Id { term: self.term, number: group, time: now }, self.ledger.id.number);
+            if !self.orders.budget.admit(&self.ledger, id, limit) {
+                self.orders.due.insert(group);
+                continue;
+            }
             self.orders.open.insert(group, Order { id, node, chapter, silence: 0 });
         }
     }

@@ -1,10 +1,12 @@
 //! Holds space in the destination for the bases that let a full one free itself (R59).
 
+use std::collections::BTreeMap;
+
 use prost::Message;
 
 use crate::archive::destination::Objects;
 use crate::archive::destination::directory::object_of;
-use crate::archive::format::{Ledger, RESERVE};
+use crate::archive::format::{Id, Ledger, RESERVE};
 use crate::error::Result;
 use crate::types::digest::mix;
 
@@ -14,11 +16,68 @@ const PART: u64 = 256 << 10;
 const MAX_PARTS: u64 = 256;
 /// This many ledgers may be written before a sweep deletes the older ones.
 const LEDGERS: u64 = 4;
+/// An object takes at least this many bytes of a file system.
+const BLOCK: u64 = 4096;
+
+/// Admits only as many bases as fit in the reserve. More would fill it before any is recorded. The
+/// next ones follow after a sweep has deleted what these replace.
+#[derive(Default)]
+pub(super) struct Budget {
+    /// The expected size of each admitted base.
+    admitted: BTreeMap<Id, u64>,
+    /// Those that had ended when the running sweep was planned.
+    swept: Vec<Id>,
+    has_refused: bool,
+}
+
+impl Budget {
+    /// Whether this base may be ordered now. Only one that replaces an expired state counts.
+    pub(super) fn admit(&mut self, ledger: &Ledger, base: Id, limit: u64) -> bool {
+        let Some(size) = expired_size(ledger, base.number) else { return true };
+        let total = self.admitted.values().copied().fold(size, u64::saturating_add);
+        if total > limit && !self.admitted.is_empty() {
+            self.has_refused = true;
+            return false;
+        }
+        self.admitted.insert(base, size);
+        true
+    }
+
+    /// `open` are the bases that are being taken.
+    pub(super) fn needs_sweep(&self, open: &[Id]) -> bool {
+        self.has_refused && !open.iter().any(|id| self.admitted.contains_key(id))
+    }
+
+    pub(super) fn begin_sweep(&mut self, open: &[Id]) {
+        self.swept = self.admitted.keys().copied().filter(|id| !open.contains(id)).collect();
+    }
+
+    pub(super) fn end_sweep(&mut self) {
+        for id in self.swept.drain(..) {
+            self.admitted.remove(&id);
+        }
+        self.has_refused = false;
+    }
+}
+
+/// The space of the newest base of a group, if its span has expired.
+fn expired_size(ledger: &Ledger, group: u64) -> Option<u64> {
+    let span = ledger.groups.get(&group)?.spans.iter().rfind(|span| !span.bases.is_empty())?;
+    (span.until? < ledger.cutoff?).then_some(span.bases.last()?.size.max(BLOCK))
+}
+
+fn largest_base(ledger: &Ledger) -> u64 {
+    ledger.bases().map(|base| base.size).max().unwrap_or(0)
+}
+
+/// The bytes of the reserve that bases may take. The rest is for what records them.
+pub(super) fn limit(ledger: &Ledger) -> u64 {
+    largest_base(ledger).saturating_add(PART / 2).min(MAX_PARTS * PART / 2)
+}
 
 /// Writes what the reserve lacks for the largest base.
 pub(super) async fn fill(objects: &Objects, ledger: &Ledger) -> Result<()> {
-    let largest = ledger.bases().map(|base| base.size).max().unwrap_or(0);
-    let wanted = largest.saturating_add(LEDGERS * ledger.encoded_len() as u64);
+    let wanted = largest_base(ledger).saturating_add(LEDGERS * ledger.encoded_len() as u64);
     let present = objects.list(RESERVE).await?;
     for number in 0..(wanted / PART + 2).min(MAX_PARTS) {
         if present.contains(&number.to_string()) {
@@ -38,4 +97,27 @@ pub(super) async fn release(objects: &Objects) -> Result<()> {
         }
     }
     Ok(())
+}
+
+#[test]
+fn r59_bases_that_replace_expired_states_take_turns_in_the_reserve() {
+    use crate::archive::format::{Base, Group, Span};
+
+    let group = |until| {
+        let bases = vec![Base { size: PART, ..Base::default() }];
+        let span = Span { bases, until: Some(until), ..Span::default() };
+        Group { spans: vec![span, Span::default()], ..Group::default() }
+    };
+    let groups = [(0, group(5)), (1, group(5)), (2, group(20))].into();
+    let ledger = Ledger { groups, cutoff: Some(10), ..Ledger::default() };
+    let [first, second, kept] = [0, 1, 2].map(|number| Id { number, ..Id::default() });
+    let admit = |budget: &mut Budget, base| budget.admit(&ledger, base, limit(&ledger));
+    let mut budget = Budget::default();
+    assert_eq!([first, second, kept].map(|base| admit(&mut budget, base)), [true, false, true]);
+    for (open, has_ended) in [(first, false), (kept, true)] {
+        assert_eq!(budget.needs_sweep(&[open]), has_ended);
+        budget.begin_sweep(&[open]);
+        budget.end_sweep();
+        assert_eq!(admit(&mut budget, second), has_ended);
+    }
 }

@@ -53,12 +53,15 @@ impl Archiver {
     /// If a sweep is due, the time before which history expires.
     pub(super) fn cutoff(&mut self) -> Option<u64> {
         let cutoff = self.agreed_cutoff()?;
-        let is_due = self.retention.last.is_none_or(|last| last.elapsed() >= self.sweep_period());
+        let open = Vec::from_iter(self.orders.ids());
+        let is_due = self.orders.budget.needs_sweep(&open)
+            || self.retention.last.is_none_or(|last| last.elapsed() >= self.sweep_period());
         if !is_due || lock(&self.retention.running).is_some() {
             return None;
         }
         self.retention.last = Some(Instant::now());
         self.retention.due = Some(cutoff);
+        self.orders.budget.begin_sweep(&open);
         Some(cutoff)
     }
 
@@ -109,6 +112,7 @@ impl Archiver {
         let ended = lock(&self.retention.running).as_mut().and_then(FutureExt::now_or_never);
         let Some(ended) = ended else { return Ok(()) };
         (self.retention.running, self.retention.failure) = Default::default();
+        self.orders.budget.end_sweep();
         match ended {
             Ok(None) => {}
             Ok(Some(damage)) => self.repair(damage).await?,
