@@ -3,10 +3,48 @@
 //! A copy that reaches its original stops (R56). Any other one elects a leader in a higher term,
 //! which readers follow.
 
+use tokio::time::Instant;
+
+use super::Archiver;
 use crate::error::{Error, Result};
 use crate::types::Term;
 
-/// The error of an archiver that finds the ledger of a later term although it still leads.
+/// The last check that readers follow this archiver.
+#[derive(Default)]
+pub(super) struct Followed {
+    attempted: Option<Instant>,
+    /// The time of the last segment before a check that has succeeded.
+    written: u64,
+}
+
+impl Archiver {
+    /// Fails if readers follow a later ledger, and so ignore what this archiver writes (R59).
+    ///
+    /// A list costs as much as a write. So it is made before a chapter ends, after a segment that a
+    /// caller waits for, and for other segments once in the time that the archive may be behind.
+    pub(super) async fn check_followed(&mut self, ends_chapter: bool) -> Result<()> {
+        let patience = self.member.patience(&self.root.group);
+        let is_due = self.answers.values().any(|answer| answer.is_awaited)
+            || self.followed.attempted.is_none_or(|last| last.elapsed() >= patience);
+        let is_needed = ends_chapter || (is_due && self.followed.written != self.written);
+        if !is_needed {
+            return Ok(());
+        }
+        self.followed.attempted = Some(Instant::now());
+        // Writes and sweeps report a destination that fails.
+        let Ok(mut ledgers) = self.objects.brief().ledgers().await else { return Ok(()) };
+        if let Some(later) = ledgers.pop_last().filter(|last| *last > self.ledger.id) {
+            // The next leader of this cluster is no copy.
+            self.root.read_index().await?;
+            self.check_leading().await?;
+            return Err(taken_over(later.term));
+        }
+        self.followed.written = self.written;
+        Ok(())
+    }
+}
+
+/// The error of an archiver that finds a later ledger although it still leads.
 pub(super) fn taken_over(term: Term) -> Error {
     let reason = format!(
         "a copy of this cluster has started with the same archive, and has taken over its history \

@@ -119,6 +119,7 @@ struct Archiver {
     number: u64,
     /// The time of the last segment.
     written: u64,
+    followed: copies::Followed,
     changes: roster::Changes,
     /// If it has begun by making room: the cutoff of that, until the first poll.
     made_room: Option<u64>,
@@ -167,6 +168,7 @@ impl Archiver {
             contents,
             segments,
             number,
+            followed: copies::Followed::default(),
             changes: roster::Changes::default(),
             made_room: None,
             answers: BTreeMap::new(),
@@ -235,10 +237,11 @@ impl Archiver {
                 due = began + self.round(time).await?;
             }
             let cutoff = self.cutoff();
-            if cutoff.is_some()
+            let ends_chapter = cutoff.is_some()
                 || self.segments >= MAX_SEGMENTS
-                || self.contents.places.len() >= MAX_PIECES
-            {
+                || self.contents.places.len() >= MAX_PIECES;
+            self.check_followed(ends_chapter).await?;
+            if ends_chapter {
                 self.turn_chapter(cutoff).await?;
             }
             sleep_until(due.min(began + MAX_PAUSE)).await;

@@ -146,10 +146,20 @@ async fn an_original_says_that_a_copy_has_taken_over_its_history() {
     let original = raft.with_archive(site.archive(DAY), |_| Ok(Counter::default())).spawn_lead(1);
     flush(&original).await;
     let ledgers = site.folder("ledgers");
+    let saved =
+        Vec::from_iter(ledgers.iter().filter_map(|file| Some((file, fs::read(file).ok()?))));
     let _copy = copy().with_archive(site.archive(DAY), |_| Ok(Counter::default())).spawn_lead(1);
     until(|| !ledgers.iter().any(|ledger| ledger.exists())).await;
+    // As in a destination that refuses deletes.
+    for (file, bytes) in saved {
+        fs::write(file, bytes).unwrap();
+    }
     original.propose("").await.unwrap();
-    original.reports("has taken over its history").await;
+    let history = original.history();
+    tokio::select! {
+        Ok(time) = history.flush() => panic!("{time:?} is called restorable"),
+        _ = original.reports("has taken over its history") => {}
+    }
 }
 
 #[tokio::test]
