@@ -43,11 +43,15 @@ use crate::runtime::host::{Host, Phase};
 use crate::storage::log::LogStorage;
 use crate::storage::vfs::Vfs;
 use crate::store::idempotency::{IdempotentStore, snapshot_check};
+use crate::store::space::lacks_space;
 use crate::store::stream::Missing;
 use crate::store::{SnapshotCheck, Store, digest};
 use crate::transport::Transport;
 use crate::transport::grpc::{GrpcOptions, GrpcTransport, RaftService};
 use crate::types::{Identity, NodeId};
+
+const DISK_FULL: &str =
+    "the disk of the data directory is full: free some space, and this node starts by itself";
 
 /// The parts of a node that the user's program supplies, whichever transport it uses.
 pub(super) struct Program {
@@ -297,16 +301,37 @@ impl Unstarted {
     }
 }
 
+/// Waits while the disk has no space for the default log (R58). A log of the program cannot be
+/// opened again.
 async fn open_directory(
     driver: &Driver,
     log: Option<SyncLog>,
     vfs: Arc<dyn Vfs>,
     given: Given,
 ) -> Result<Opened> {
-    let log = log.map(|log| log.into_inner().unwrap_or_else(PoisonError::into_inner));
-    let host = driver.group.host.clone();
-    let lifetime = driver.lifetime.clone();
-    blocking(move || open(&host, log, vfs, given, Some(&lifetime))).await
+    let group = &driver.group;
+    let can_retry = log.is_none();
+    let mut log = log.map(|log| log.into_inner().unwrap_or_else(PoisonError::into_inner));
+    let mut before: Option<String> = None;
+    loop {
+        let host = group.host.clone();
+        let lifetime = driver.lifetime.clone();
+        let log = log.take();
+        let vfs = vfs.clone();
+        let opened = blocking(move || open(&host, log, vfs, given, Some(&lifetime))).await;
+        if !(can_retry && opened.as_ref().is_err_and(|error| lacks_space(error))) {
+            if let Some(before) = &before {
+                group.set_waiting(before);
+            }
+            return opened;
+        }
+        if before.is_none() {
+            before = Some(group.status.borrow().waiting.clone());
+            warn!(group.logger, "waiting for disk space"; "reason" => DISK_FULL);
+            group.set_waiting(DISK_FULL);
+        }
+        tokio::time::sleep(group.config.election_timeout()).await;
+    }
 }
 
 /// A Store, and the contents with which it begins.
@@ -375,4 +400,41 @@ async fn make_ready(
     settled?;
     contents::report(group.clone(), storage.snapshots.clone()).await?;
     Ok(driver::Start { store, boot, storage, origin })
+}
+
+#[cfg(test)]
+#[expect(clippy::unwrap_used, reason = "tests")]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+    use crate::raft::Raft;
+    use crate::testing::vfs::FaultyVfs;
+    use crate::transport::memory::MemoryNetwork;
+
+    #[tokio::test]
+    async fn r58_a_new_node_on_a_full_disk_starts_once_there_is_space() {
+        let disk = FaultyVfs::new();
+        disk.leave_room(Some(0));
+        let heartbeat = Duration::from_millis(10);
+        let config = Config {
+            data_dir: Some("/data".into()),
+            heartbeat,
+            log_segment_size: 1 << 20,
+            ..Config::default()
+        };
+        let network = MemoryNetwork::new(1);
+        let logger = Logger::root(slog::Discard, slog::o!());
+        let raft =
+            Raft::with_transport(Arc::new(network.endpoint("a:1")), "a:1", (), logger, config);
+        let raft = raft.unwrap().on_disk(Arc::new(disk.clone()));
+        let mut status = raft.mailbox().watch();
+        let program = async {
+            status.wait_for(|status| status.waiting == DISK_FULL).await.unwrap();
+            disk.leave_room(None);
+            status.wait_for(|status| status.has_leader()).await.unwrap();
+            Ok(())
+        };
+        raft.start_with(1, ["a:1"], program).await.unwrap();
+    }
 }

@@ -4,6 +4,7 @@ use std::error::Error as StdError;
 use std::iter;
 
 use crate::error::Error;
+use crate::storage::vfs::is_full;
 
 /// Return this from a [`DurableStore`](crate::DurableStore) if a write did not fit on its disk, and
 /// **the state is still that of the last successful call**. The node keeps running, and repeats the
@@ -35,6 +36,12 @@ impl OutOfSpace {
         iter::successors(Some(error), |&error| error.source())
             .find_map(|error| error.downcast_ref())
     }
+}
+
+/// Whether a full disk has caused this error.
+pub(crate) fn lacks_space(error: &(dyn StdError + 'static)) -> bool {
+    iter::successors(Some(error), |&error| error.source())
+        .any(|cause| cause.is::<OutOfSpace>() || cause.downcast_ref().is_some_and(is_full))
 }
 
 /// How a database treats the space on its disk for a command.

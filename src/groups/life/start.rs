@@ -1,8 +1,6 @@
 //! Starts a replica that the log holds: reads its state, opens its Store, checks that the two belong
 //! together, and hands them to the driver.
 
-use std::error::Error as StdError;
-use std::iter;
 use std::panic::AssertUnwindSafe;
 use std::pin::pin;
 use std::sync::Arc;
@@ -33,10 +31,9 @@ use crate::status::Level;
 use crate::storage::log::memory::MemoryLog;
 use crate::storage::log::shared::Loaded;
 use crate::storage::snapshot::dir::SnapshotDir;
-use crate::storage::vfs::is_full;
 use crate::store::Store;
 use crate::store::idempotency::IdempotentStore;
-use crate::store::space::OutOfSpace;
+use crate::store::space::lacks_space;
 use crate::types::{Identity, Incarnation, Index, RaftId};
 
 /// The bits of a replica's boot counter that count its starts within one start of the node. Each
@@ -64,11 +61,6 @@ pub(super) async fn start(
             return Err(error);
         }
     }
-}
-
-fn lacks_space(error: &(dyn StdError + 'static)) -> bool {
-    iter::successors(Some(error), |&error| error.source())
-        .any(|cause| cause.is::<OutOfSpace>() || cause.downcast_ref().is_some_and(is_full))
 }
 
 async fn start_in_turn(life: &Life, recovery: RaftId, took_backup: &mut bool) -> Result<Running> {
