@@ -296,8 +296,12 @@ unsafe extern "C" fn open_file(
 impl Site {
     /// Call it right after the platform's method, while `errno` is still from that.
     fn noted(&self, role: Role, code: c_int) -> c_int {
+        let is_late = || self.space.as_ref().is_some_and(|space| space.is_late(role));
         let lacks_space = match code {
             ffi::SQLITE_OK | ffi::SQLITE_IOERR_SHORT_READ => return code,
+            // On a copy-on-write file system, even a truncation needs space. This one only drops
+            // bytes that are obsolete, so it must not fail a commit that has taken effect.
+            ffi::SQLITE_IOERR_TRUNCATE if is_late() => return ffi::SQLITE_OK,
             ffi::SQLITE_IOERR_WRITE
             | ffi::SQLITE_IOERR_TRUNCATE
             | ffi::SQLITE_IOERR_SHMOPEN
@@ -429,4 +433,25 @@ fn check(code: c_int) -> Result<()> {
 
 fn failure(code: c_int) -> Error {
     Error::SqliteFailure(ffi::Error::new(code), None)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::store::space::lacks_space;
+
+    #[test]
+    fn a_temporary_file_is_not_fatal_after_the_commit_frame() {
+        let space = Space::new("state.db".into());
+        let site = Site { directory: PathBuf::new(), space: Some(space.clone()) };
+        let journal = Role::Temporary { length: 512 };
+        let commit_frame = [1; 24];
+        assert!(space.on_write(&mut Role::Wal, 32, &commit_frame));
+        assert_eq!(site.noted(journal, ffi::SQLITE_IOERR_TRUNCATE), ffi::SQLITE_OK);
+        assert!(space.check().is_ok());
+        // The index of the WAL does not fit, and neither does the rollback of a temporary table.
+        space.on_failure(Role::Database, ffi::SQLITE_FULL);
+        space.on_failure(journal, ffi::SQLITE_FULL);
+        assert!(space.check().is_err_and(|error| lacks_space(&error)));
+    }
 }

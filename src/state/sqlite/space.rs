@@ -87,6 +87,11 @@ struct Attempt {
 }
 
 impl Attempt {
+    /// SQLite commits temporary tables after the database, which then cannot be undone.
+    fn is_late(&self, role: Role) -> bool {
+        self.sealed.is_some() && matches!(role, Role::Temporary { .. })
+    }
+
     /// Earlier debts are left out, because emptying the WAL pays for them.
     fn note_lack(&mut self) {
         let taken = self.wal + self.temporary.max(self.grown);
@@ -336,10 +341,15 @@ impl Space {
         }
     }
 
+    /// Whether this file is temporary, and the commit frame is written.
+    pub(super) fn is_late(&self, role: Role) -> bool {
+        lock(&self.state).attempt.is_late(role)
+    }
+
     pub(super) fn on_failure(&self, role: Role, code: i32) {
         let attempt = &mut lock(&self.state).attempt;
-        // SQLite commits temporary tables after the database, which then cannot be undone.
-        let is_late = attempt.sealed.is_some() && matches!(role, Role::Temporary { .. });
+        // After an earlier lack the commit has failed, and this is its rollback.
+        let is_late = attempt.is_late(role) && attempt.needed.is_none();
         if code == ffi::SQLITE_FULL {
             attempt.note_lack();
         }
