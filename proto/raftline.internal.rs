@@ -103,6 +103,9 @@ pub struct Attachment {
     /// In a heartbeat: the receiver lacks entries that were committed an election timeout ago.
     #[prost(bool, tag = "60")]
     pub is_behind: bool,
+    /// In a heartbeat: why the leader cannot write the snapshot that the receiver needs.
+    #[prost(string, optional, tag = "61")]
+    pub snapshot_failure: ::core::option::Option<::prost::alloc::string::String>,
     /// Makes the message a probe of the links, and no Raft message. From protocol version 4 on.
     #[prost(oneof = "attachment::Probe", tags = "6, 7, 8, 9")]
     pub probe: ::core::option::Option<attachment::Probe>,

@@ -32,7 +32,7 @@ impl Node {
     pub(crate) fn take_acknowledgements(&mut self, number: u64) -> Vec<Message> {
         let mut messages = self.core.pipeline.take_acknowledgements(number);
         for message in &mut messages {
-            self.vitals.attach(&self.core, &mut self.comparer, message);
+            self.vitals.attach(&self.core, &mut self.comparer, &self.snapshots, message);
         }
         messages
     }

@@ -52,6 +52,10 @@ pub(super) struct DiskSpace {
     pub(super) damaged_through: Index,
     /// The last term in which this follower has dropped an append for lack of space; 0: none.
     pub(super) dropped_in: Term,
+    /// The end of its log at that time.
+    pub(super) dropped_after: Option<Index>,
+    /// The end of its log when the last snapshot from a peer did not fit, until another one begins.
+    pub(super) snapshot_dropped_after: Option<Index>,
     pub(super) store_wait: StoreWait,
     /// The entry of the last decision that this node has appended.
     pub(super) last_decision: Option<Position>,

@@ -107,6 +107,8 @@ pub(crate) enum Event {
     SnapshotProgress { to: RaftId, percent: u8 },
     /// This percentage of a snapshot has arrived from a peer. None: the transfer has ended.
     SnapshotReceiving { from: RaftId, percent: Option<u8> },
+    /// A snapshot from a peer does not fit on the disk.
+    SnapshotLacksSpace,
     /// A snapshot of this node's Store was not taken, because a newer one from a peer arrived
     /// first.
     CaptureReplaced,

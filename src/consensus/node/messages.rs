@@ -220,6 +220,7 @@ impl Node {
                     backpressure::record_refusal(core, size);
                 }
                 core.disk.dropped_in = m.term;
+                core.disk.dropped_after = Some(core.last_index());
                 return reads.refuse_beyond_log(core);
             }
             MessageType::MsgHeartbeat => inbound.limit_commit(core, &mut message),
@@ -299,7 +300,7 @@ impl Node {
                 self.core.hosting.keep_above = stragglers::keep_above(&self.core);
                 message.aside.applied = self.core.hosting.keep_above.map_or(0, |index| index + 1);
             }
-            self.vitals.attach(&self.core, &mut self.comparer, message);
+            self.vitals.attach(&self.core, &mut self.comparer, &self.snapshots, message);
             match message.inner.get_msg_type() {
                 T::MsgAppend | T::MsgHeartbeat | T::MsgSnapshot if silent => false,
                 T::MsgAppend if pins::withholds_entries(&self.core, message.to()) => false,
@@ -362,7 +363,7 @@ fn term_of(core: &Core, index: Index) -> Option<Term> {
 
 /// Whether the Store or the disk is too far behind. Entries that are durable but not committed do
 /// not count, because only further appends can commit or overwrite them.
-fn is_backlogged(core: &Core) -> bool {
+pub(super) fn is_backlogged(core: &Core) -> bool {
     // A Store that waits for a decision would never get it (R58).
     let bytes =
         if core.disk.store_wait.has_reported { core.pipeline.bytes() } else { backlog(core) };

@@ -164,6 +164,7 @@ impl Node {
             E::SnapshotSent { to, how } => snapshots.on_sent(core, to, how),
             E::SnapshotProgress { to, percent } => snapshots::on_send_progress(core, to, percent),
             E::SnapshotReceiving { from, percent } => snapshots.on_receiving(core, from, percent),
+            E::SnapshotLacksSpace => core.disk.snapshot_dropped_after = Some(core.last_index()),
             E::SnapshotUnreadable { position } => snapshots::on_unreadable(core, position),
             E::Scrub(report) => self.scrub.on_report(core, snapshots, report),
             E::Snapshot { purpose, reply } => snapshots.request(core, purpose, reply),
@@ -324,7 +325,7 @@ impl Node {
         // A leader drops a ReadIndex request that arrives before its first commit, so rounds that
         // time out are retried.
         let reads_late = self.reads.retry_late(self.core.tick);
-        self.reads.refuse_for_full_disks(&self.core);
+        self.reads.refuse_for_full_disks(&self.core, self.vitals.snapshot_failure(&self.core));
         let changes_late = self.changes.sweep(self.core.tick, &self.reads.timeout);
         if reads_late || changes_late {
             self.reads.timeout.grow();

@@ -15,6 +15,7 @@ use super::context::ReadContext;
 use super::core::Core;
 use super::effect::{Effect, Job};
 use super::event::{Freshness, Read};
+use super::messages::is_backlogged;
 use crate::base::zoo::{self, Bug};
 use crate::error::Error;
 use crate::types::{Index, NodeId, RaftId};
@@ -169,21 +170,53 @@ impl Reads {
 
     /// Refuses the reads that wait for entries which this follower has no disk space for (R19).
     pub(super) fn refuse_beyond_log(&mut self, core: &Core) {
-        let beyond = self.ready.split_off(&(core.last_index() + 1));
-        refuse(beyond.into_values().flatten(), core.identity.node_id);
+        self.refuse_above(core.last_index(), || full_disk(core.identity.node_id));
+    }
+
+    fn refuse_above(&mut self, index: Index, reason: impl Fn() -> String) {
+        refuse(self.ready.split_off(&(index + 1)).into_values().flatten(), reason);
+    }
+
+    /// Refuses the reads of a member that waits for a snapshot. A new member asks for no read index
+    /// before its first one.
+    fn refuse_until_snapshot(&mut self, core: &Core, reason: impl Fn() -> String) {
+        refuse(self.queue.drain(..), &reason);
+        self.refuse_above(core.commit(), reason);
     }
 
     /// Refuses the reads that a full disk keeps waiting, so that they name the cause (R19). Call it
-    /// on each tick, after [`Reads::retry_late`].
-    pub(super) fn refuse_for_full_disks(&mut self, core: &Core) {
-        // A follower that needs a snapshot gets no appends to drop.
-        if core.disk.space.is_critical() && core.disk.dropped_in > 0 && !core.is_leader() {
-            self.refuse_beyond_log(core);
+    /// on each tick, after [`Reads::retry_late`]. `snapshot_failure` is that of the leader.
+    pub(super) fn refuse_for_full_disks(&mut self, core: &Core, snapshot_failure: Option<&str>) {
+        let disk = &core.disk;
+        let own_disk = || full_disk(core.identity.node_id);
+        let is_stuck = |after: Option<Index>| after == Some(core.last_index()) && !core.is_leader();
+        // The leader repeats a dropped append only after a pause (H17). That append may also have to
+        // replace the uncommitted end of this log.
+        if disk.is_low() && is_stuck(disk.dropped_after) {
+            self.refuse_above(core.commit(), own_disk);
+        }
+        if is_stuck(disk.snapshot_dropped_after) {
+            self.refuse_until_snapshot(core, own_disk);
+        }
+        if let Some(failure) = snapshot_failure {
+            self.refuse_until_snapshot(core, || {
+                format!(
+                    "this node needs a snapshot, which the leader cannot write to its disk \
+                     ({failure}); ask another node"
+                )
+            });
+        }
+        // A Store that waits for space refuses only the reads that reach its queue (R58).
+        let emitted = core.store.emitted;
+        if disk.store_wait.is_overdue
+            && (is_backlogged(core) || core.cache().unloaded_through() > emitted)
+        {
+            self.refuse_above(emitted, own_disk);
         }
         if !self.queue.is_empty()
             && let Some(node) = blocks_first_commit(core)
         {
-            refuse(self.queue.drain(..), node);
+            refuse(self.queue.drain(..), || full_disk(node));
         }
     }
 
@@ -245,13 +278,16 @@ fn blocks_first_commit(core: &Core) -> Option<NodeId> {
     core.incoming_voters().iter().find(is_full).map(|id| core.node_of(*id))
 }
 
-fn refuse(reads: impl Iterator<Item = Read>, full: NodeId) {
+fn full_disk(node: NodeId) -> String {
+    format!(
+        "the disk of node {node} is full, so it misses new commands and cannot answer this read; \
+         free some space there, or ask another node"
+    )
+}
+
+fn refuse(reads: impl Iterator<Item = Read>, reason: impl Fn() -> String) {
     for read in reads {
-        let reason = format!(
-            "the disk of node {full} is full, so it misses new commands and cannot answer this \
-             read; free some space there, or ask another node"
-        );
-        read.reply.send(Err(Error::NotReady { reason }));
+        read.reply.send(Err(Error::NotReady { reason: reason() }));
     }
 }
 

@@ -227,6 +227,7 @@ impl Snapshots {
     pub(super) fn on_receiving(&mut self, core: &mut Core, from: RaftId, percent: Option<u8>) {
         let other = self.receiving.filter(|(sender, _)| *sender != from);
         self.receiving = percent.map(|p| (from, p.min(100))).or(other);
+        core.disk.snapshot_dropped_after.take_if(|_| percent.is_some());
         core.status_changed = true;
     }
 

@@ -106,31 +106,22 @@ fn compaction_point(core: &Core, snapshot: Index) -> Index {
     let trailing_bytes = match core.disk.is_low() && keep_above.is_none() {
         false => config.snapshot_trailing_bytes,
         // A follower that is a little behind would need a snapshot, for which there is no space.
-        true if core.uses_checkpoints() => {
-            config.snapshot_trailing_bytes.min(config.disk_reserve / 2)
-        }
+        true if core.uses_checkpoints() => stragglers::fallback_bytes(core),
         true => return snapshot,
     };
-    // The trailing window is limited in entries and in bytes. A binary search finds its start.
+    // The trailing window is limited in entries and in bytes.
     let by_count = snapshot.saturating_sub(config.snapshot_trailing_entries);
-    let (mut low, mut high) = (by_count.max(core.compacted()), snapshot);
+    let range = by_count.max(core.compacted())..snapshot;
     // Entries that were applied during a checkpoint count towards the window.
     let end = if core.uses_checkpoints() { core.store.emitted } else { snapshot };
-    while low < high {
-        let middle = low + (high - low) / 2;
-        if cache.bytes_between(middle, end) > trailing_bytes {
-            low = middle + 1;
-        } else {
-            high = middle;
-        }
-    }
-    let mut through = low.max(core.replacements.last(snapshot));
+    let start = stragglers::window_start(core, range, end, trailing_bytes);
+    let mut through = start.max(core.replacements.last(snapshot));
     // An entry in `Config::skip_apply` or in a damaged segment must leave the log. The log can only
     // start where the sessions were saved, and the snapshot is such an index (R23).
     if last_skipped(core, snapshot) > 0 || last_damaged(core, snapshot) > 0 {
         through = snapshot;
     }
-    // The trailing windows of many groups together would take the whole reserve.
+    // Entries that no member lacks would take the space that this one needs to catch up.
     if last_trimmed(core, snapshot) > 0 || (core.disk.is_low() && keep_above.is_some()) {
         let peers = core.members().iter().map(|m| m.raft_id).filter(|id| *id != core.raft_id());
         // Only a member that takes entries may keep any amount of them.

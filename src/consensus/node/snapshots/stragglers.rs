@@ -1,8 +1,10 @@
-//! The entries that a group in a database keeps for members that have fallen behind (R42).
+//! The entries that a replica in a database keeps for members that have fallen behind (R19).
 //!
 //! Equal disks fill at about the same time, and the member that is first drops a few appends. On such
 //! disks a snapshot fits at neither end, so it can only catch up from the log. The leader tells its
 //! followers which entries to keep, because leadership moves while the disks fill.
+
+use std::ops::Range;
 
 use crate::consensus::node::core::Core;
 use crate::storage::log::FreeSpace;
@@ -12,14 +14,17 @@ use crate::types::{Index, RaftId};
 const ABSENCE_TIMEOUTS: u64 = 60;
 /// A disk is tight below this multiple of the reserve. A full one hovers around the reserve itself.
 const TIGHT_RESERVES: u64 = 4;
+/// A longer error of a Store is cut, because each heartbeat repeats it.
+const MAX_REASON_CHARS: usize = 400;
 
-/// The index above which the log is kept for other members. None if this is not a group in a
-/// database, or if its leader is of a release that does not tell.
+/// The index above which the log is kept for other members. None if the Store is not in a
+/// database, or if the leader is of a release that does not tell.
 pub(in crate::consensus::node) fn keep_above(core: &Core) -> Option<Index> {
-    if !core.hosting.is_hosted() || !core.uses_checkpoints() {
+    if !core.uses_checkpoints() {
         return None;
     }
-    let limit = core.hosting.straggler_bytes.min(core.config.snapshot_trailing_bytes);
+    let share = if core.hosting.is_hosted() { core.hosting.straggler_bytes } else { u64::MAX };
+    let limit = share.min(core.config.snapshot_trailing_bytes);
     let is_within_reach =
         |index: &Index| *index >= core.compacted() && core.bytes_emitted_after(*index) <= limit;
     let emitted = core.store.emitted;
@@ -28,23 +33,64 @@ pub(in crate::consensus::node) fn keep_above(core: &Core) -> Option<Index> {
         return Some(if is_within_reach(&told) { told } else { emitted });
     }
     let others = core.members().iter().filter(|member| member.raft_id != core.raft_id());
-    let ends = others.filter_map(|member| end_of_log(core, member.raft_id));
+    let ends = others.filter_map(|member| kept_for(core, member.raft_id));
     Some(ends.map(|end| end.min(emitted)).filter(is_within_reach).min().unwrap_or(emitted))
 }
 
-/// On a leader, an index that the log of this member reaches. None if the member is not waited for.
-fn end_of_log(core: &Core, id: RaftId) -> Option<Index> {
+/// The bytes of log that a nearly full disk keeps for members whose needs are unknown. More would
+/// let a member that never returns stop the writes of the others.
+pub(super) fn fallback_bytes(core: &Core) -> u64 {
+    core.config.snapshot_trailing_bytes.min(core.config.disk_reserve / 2)
+}
+
+/// The first index in `range` from which the log has at most `bytes` up to `end`, or else its end.
+pub(super) fn window_start(core: &Core, range: Range<Index>, end: Index, bytes: u64) -> Index {
+    let Range { start: mut low, end: mut high } = range;
+    while low < high {
+        let middle = low + (high - low) / 2;
+        if core.cache().bytes_between(middle, end) > bytes {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    low
+}
+
+/// On a leader, the index above which the log is kept for this member, if any is.
+fn kept_for(core: &Core, id: RaftId) -> Option<Index> {
     let peer = &core.peers[id];
     let FreeSpace { free, reserve } = core.disk.space;
     let is_tight = peer.disk_low || free < reserve.saturating_mul(TIGHT_RESERVES);
     let timeouts = if is_tight { ABSENCE_TIMEOUTS } else { 1 };
-    if core.silent_ticks_as_leader(id) > timeouts * core.limits.election_tick {
-        return None;
-    }
+    let is_absent = core.silent_ticks_as_leader(id) > timeouts * core.limits.election_tick;
     // A member that restarts or drops appends has acknowledged nothing to a new leader, and its
     // Store may be far behind its log.
     let matched = core.matched(id);
     let is_unknown = matched == 0 && (is_tight || peer.applied.is_none());
     let assumed = core.hosting.keep_above.filter(|_| is_unknown);
-    assumed.max(peer.applied).max(Some(matched))
+    let end = assumed.max(peer.applied).unwrap_or(0).max(matched);
+    // The fallback windows of many groups together would take the whole reserve.
+    if core.hosting.is_hosted() {
+        return (!is_absent).then_some(end);
+    }
+    if !is_absent && end > 0 {
+        return Some(end);
+    }
+    let emitted = core.store.emitted;
+    Some(window_start(core, end.max(core.compacted())..emitted, emitted, fallback_bytes(core)))
+}
+
+/// On a leader, why this member gets no snapshot although the log no longer has its next entry.
+/// `failure` is that of the last snapshot, or empty.
+pub(in crate::consensus::node) fn snapshot_failure(
+    core: &Core,
+    id: RaftId,
+    failure: &str,
+) -> Option<String> {
+    let reason = if core.disk.is_store_full() { "the disk of the Store is full" } else { failure };
+    let is_stuck = !reason.is_empty()
+        && core.progress(id)?.next_idx <= core.cache().gone_through()
+        && core.cache().snapshots_for(id).next().is_none();
+    is_stuck.then(|| reason.chars().take(MAX_REASON_CHARS).collect())
 }

@@ -41,6 +41,7 @@ mod slow_snapshots;
 mod snapshots;
 mod soundness;
 mod status;
+mod stragglers;
 mod successor;
 mod text;
 mod turns;

@@ -15,6 +15,7 @@ use super::comparison::Comparer;
 use super::core::Core;
 use super::event::Links;
 use super::peers::{MAX_LISTED, Received, Versions};
+use super::snapshots::{Snapshots, stragglers};
 use super::{backpressure, clocks, database};
 use crate::base::internal::{Attachment, Findings, Range, Report};
 use crate::base::protocol::{VITALS, or_oldest};
@@ -49,6 +50,8 @@ pub(super) struct Vitals {
     findings: Findings,
     /// The health level in the last heartbeat, and the term of that heartbeat.
     leader_health: Option<(Term, Level)>,
+    /// Why the leader of this term cannot write the snapshot that this node needs.
+    snapshot_failure: Option<(Term, String)>,
     /// How often this node has stepped down because its followers could not call it.
     uncallable_count: u32,
     /// The tick until which this node reports that its followers could not call it.
@@ -70,7 +73,13 @@ pub(super) fn announce_failure(core: &mut Core, entries: std::ops::Range<Index>)
 
 impl Vitals {
     /// Attaches this node's health data to an outgoing message.
-    pub(super) fn attach(&mut self, core: &Core, comparer: &mut Comparer, message: &mut Message) {
+    pub(super) fn attach(
+        &mut self,
+        core: &Core,
+        comparer: &mut Comparer,
+        snapshots: &Snapshots,
+        message: &mut Message,
+    ) {
         use MessageType as T;
         let kind = message.inner.get_msg_type();
         if kind == T::MsgHeartbeatResponse {
@@ -98,10 +107,22 @@ impl Vitals {
             && !core.hosting.is_hosted()
             && core.protocol() >= VITALS
             && core.matched(message.to()) < expected;
+        let snapshot_failure = match kind == T::MsgHeartbeat && core.protocol() >= VITALS {
+            true => stragglers::snapshot_failure(core, message.to(), snapshots.failure()),
+            false => None,
+        };
         let has_any = is_behind || report.is_some() || findings.is_some() || failed.is_some();
-        if has_any || question.is_some() || answer.is_some() {
-            let attachment =
-                Attachment { report, findings, question, answer, failed, probe: None, is_behind };
+        if has_any || question.is_some() || answer.is_some() || snapshot_failure.is_some() {
+            let attachment = Attachment {
+                report,
+                findings,
+                question,
+                answer,
+                failed,
+                probe: None,
+                is_behind,
+                snapshot_failure,
+            };
             message.vitals = Some(Box::new(attachment.encode_to_vec().into()));
         }
     }
@@ -148,9 +169,11 @@ impl Vitals {
     ) {
         let (mut report, mut findings) = (None, None);
         let mut is_behind = false;
+        let mut snapshot_failure = None;
         if let Some(attachment) = bytes.and_then(|bytes| Attachment::decode(bytes).ok()) {
             (report, findings) = (attachment.report, attachment.findings);
             is_behind = attachment.is_behind;
+            snapshot_failure = attachment.snapshot_failure;
             if let Some(question) = attachment.question.filter(|_| from == core.raw.raft.leader_id)
             {
                 comparer.on_question(core, question, kind);
@@ -166,6 +189,7 @@ impl Vitals {
         if kind == MessageType::MsgHeartbeat {
             if from == core.raw.raft.leader_id {
                 core.hosting.keep_above = extra.applied.checked_sub(1);
+                self.snapshot_failure = snapshot_failure.map(|reason| (core.term(), reason));
                 let level = LEVELS.iter().find(|(code, _)| *code == extra.health);
                 let health = level.map(|(_, level)| (core.term(), *level));
                 let has_changed = std::mem::replace(&mut self.leader_health, health) != health;
@@ -215,6 +239,12 @@ impl Vitals {
     pub(super) fn leader_health(&self, core: &Core) -> Option<Level> {
         let (term, level) = self.leader_health?;
         (term == core.term() && core.raw.raft.leader_id != 0 && !core.is_leader()).then_some(level)
+    }
+
+    /// On a follower that needs a snapshot, why its leader cannot write one.
+    pub(super) fn snapshot_failure(&self, core: &Core) -> Option<&str> {
+        let (term, reason) = self.snapshot_failure.as_ref()?;
+        (*term == core.term()).then_some(reason.as_str())
     }
 
     /// A replica falls asleep, so it has the whole log of its leader, if it has one.

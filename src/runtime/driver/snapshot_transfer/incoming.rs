@@ -16,8 +16,10 @@ use crate::base::tasks;
 use crate::consensus::node::event::Event;
 use crate::consensus::node::snapshots::RESUME_WITHIN;
 use crate::consensus::replica::transfer::{PartialFile, Receiver, Receiving};
+use crate::error::StorageError;
 use crate::runtime::driver::inbox::Inbox;
 use crate::storage::snapshot::dir::{SnapshotDir, SnapshotWriter};
+use crate::store::space::lacks_space;
 use crate::transport::{Held, Refusal};
 use crate::types::Message;
 
@@ -90,7 +92,7 @@ impl Slot {
     ) -> Result<Message, Refusal> {
         let open = move |mut this: Self| {
             drop(displaced);
-            this.transfer.open(|meta| snapshots.receive(meta)).map(|()| this)
+            this.transfer.open(|meta| reported(&this.inbox, snapshots.receive(meta))).map(|()| this)
         };
         self = self.on_disk(open).await?;
         let (mut body, mut offset) = (pin!(body), self.transfer.resume.offset);
@@ -110,12 +112,15 @@ impl Slot {
             };
             let len = chunk.len() as u64;
             let write = move |mut this: Self| {
-                this.transfer.write(|file| file.write_chunk(offset, &chunk)).map(|()| this)
+                this.transfer
+                    .write(|file| reported(&this.inbox, file.write_chunk(offset, &chunk)))
+                    .map(|()| this)
             };
             self = self.on_disk(write).await?;
             offset += len;
         }
-        self.on_disk(|mut this| this.transfer.finish(SnapshotWriter::finish)).await
+        self.on_disk(|mut this| this.transfer.finish(|file| reported(&this.inbox, file.finish())))
+            .await
     }
 
     /// Runs a disk operation on a blocking thread, unless the node has stopped.
@@ -134,6 +139,14 @@ impl Slot {
         };
         blocking(step).await.map_err(Refusal::Busy)?
     }
+}
+
+/// Reports a lack of space to the node, so that its reads name the cause (R19).
+fn reported<T>(inbox: &Inbox, result: Result<T, StorageError>) -> Result<T, StorageError> {
+    if result.as_ref().is_err_and(|error| lacks_space(error)) {
+        inbox.complete(Event::SnapshotLacksSpace);
+    }
+    result
 }
 
 impl Drop for Slot {

@@ -106,6 +106,10 @@ async fn r24_a_disk_that_is_full_or_fails_keeps_nothing() {
         disk.fail(failing);
         assert_eq!(pair.send(Wire::Takes).await, Transferred::Broken);
         assert!(disk.names().is_empty());
+        let events = pair.receiver.take().completions;
+        assert!(
+            capacity.is_none() || events.iter().any(|e| matches!(e, Event::SnapshotLacksSpace))
+        );
         disk.set_capacity(None);
         disk.fail(None);
         assert_eq!(pair.finish(b"abcd").await, [0, 2, 0]);
