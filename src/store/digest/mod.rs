@@ -6,6 +6,8 @@
 //!
 //! The digests of commands are an exception: snapshots hold them, with [`CommandHasher::id`].
 
+pub(crate) mod executable;
+
 use std::fmt;
 use std::io::{self, Write};
 use std::time::SystemTime;

@@ -9,7 +9,6 @@
 //!   identity of the executable instead.
 //! - Otherwise, the hash depends neither on the machine nor on the paths of modules.
 
-mod executable;
 mod sample;
 
 use std::any::type_name;
@@ -24,6 +23,7 @@ use serde::de::{self, DeserializeOwned, DeserializeSeed, Deserializer, Visitor};
 
 use super::depth::with_stack;
 use super::stored::is_text;
+use crate::store::digest::executable;
 use crate::types::digest::{mix, mix_bytes};
 use sample::{is_generated, refusal, sample};
 

@@ -14,7 +14,7 @@ const BLOCK_BYTES: u64 = 8 << 10;
 
 /// If the executable cannot be read, the identity is random. This node then counts as a program of
 /// its own, and is never taken for a replica that differs.
-pub(super) fn identity() -> u64 {
+pub(crate) fn identity() -> u64 {
     static IDENTITY: LazyLock<u64> =
         LazyLock::new(|| open().and_then(hash).unwrap_or_else(|_| RandomState::new().hash_one(0)));
     *IDENTITY
@@ -25,7 +25,7 @@ fn open() -> io::Result<File> {
     File::open("/proc/self/exe").or_else(|_| File::open(std::env::current_exe()?))
 }
 
-pub(super) fn hash(mut file: impl Read + Seek) -> io::Result<u64> {
+pub(crate) fn hash(mut file: impl Read + Seek) -> io::Result<u64> {
     let len = file.seek(SeekFrom::End(0))?;
     let (mut hash, mut block) = (len, Vec::new());
     for n in 0..BLOCKS {
