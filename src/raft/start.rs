@@ -11,6 +11,7 @@ use crate::consensus::node::Boot;
 use crate::error::Result;
 use crate::runtime::driver::applier::notes::Notes;
 use crate::runtime::driver::applier::thread::lend;
+use crate::runtime::driver::applier::undo::Undo;
 use crate::runtime::driver::applier::{Origin, reentry};
 use crate::runtime::driver::data_dir::{Opened, Storage};
 use crate::runtime::driver::replica_handle::ReplicaHandle;
@@ -38,10 +39,11 @@ pub(crate) fn read(
     vfs: Arc<dyn Vfs>,
     scope: &Scope,
 ) -> Result<(Boot, Storage, Origin)> {
-    let (boot, storage) = opened.into_boot(applied)?;
+    let (mut boot, storage) = opened.into_boot(applied)?;
     storage.snapshots.prepare()?;
     let notes = Notes::new(vfs, storage.dir.clone());
-    let origin = Origin::read(&boot, notes, &scope.config.skip_apply)?;
+    let undo = Undo::find(&mut boot, &storage.snapshots, scope.config.program_version)?;
+    let origin = Origin::read(&boot, notes, undo, &scope.config.skip_apply)?;
     Ok((boot, storage, origin))
 }
 

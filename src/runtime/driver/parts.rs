@@ -6,6 +6,7 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
+use super::applier::undo::{self, Undo};
 use super::applier::{Applier, Origin, notes};
 use super::data_dir::{Storage, random_number};
 use super::log_writer::LogQueue;
@@ -56,7 +57,9 @@ pub(super) fn node(
     if group.is_catalogue() {
         node.set_catalogue();
     }
-    let program = digest::program(config.program_version, store);
+    let mut program = digest::program(config.program_version, store);
+    program.resumes &= !matches!(origin.undo, Undo::Kept(_));
+    node.set_past(undo::build(), &origin.replies, !matches!(origin.undo, Undo::None));
     Ok(node.with_window(window).with_link_probes().with_checks(*lock(&group.checks), program))
 }
 

@@ -368,7 +368,7 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
         level: Level::AtRisk,
         summary: "a replay of the log has changed what callers were told",
         remedy: "stop the rollout; that node keeps its snapshot and log. Start the old program \
-            there; a database also needs a resync. Then put the change behind a gate, or take a \
+            there. Then put the change behind a gate, or take a \
             snapshot with the old program on every node before the upgrade. If only the form of \
             replies has changed, raise Checks::reply_format. To consent to the new results, set \
             Checks::accept_changed_replay: docs/changing.md",

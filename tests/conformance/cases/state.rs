@@ -69,6 +69,10 @@ pub(super) async fn changed_replay(site: &mut Site) {
     start(site, id).await;
     let number = unique();
     let (_, index) = site.calls.propose_indexed(Ruled(number)).await.unwrap();
+    // So many that the log records only their sums.
+    for _ in 0..20 {
+        site.write(Ruled(number)).await;
+    }
     site.settle().await;
     let expected = site.items().await;
     site.nodes.stop(id).await;
@@ -95,15 +99,13 @@ pub(super) async fn changed_replay(site: &mut Site) {
     drop(rule);
     site.nodes.config_mut().program_version = 1;
     start(site, id).await;
-    if !saved.is_empty() {
-        home.resync(id).await.unwrap();
-    }
     await_agreement(site).await;
     for id in &site.replicas {
         let replica = site.replica(*id).await;
         replica.wait_for(|status| !status.health.contains("-differs")).await.unwrap();
         assert_eq!(site.items_of(*id).await, expected);
     }
+    until(async || files_in(&site.nodes.dir(id), "before-replay-").is_empty().then_some(())).await;
 }
 
 fn other_replica(site: &Site) -> NodeId {
@@ -126,10 +128,14 @@ pub(super) async fn await_agreement(site: &Site) -> Index {
 }
 
 fn database_files(dir: &Path) -> Vec<PathBuf> {
-    let below =
-        |entry: fs::DirEntry| match entry.file_name().to_string_lossy().starts_with("state.") {
-            true => vec![entry.path()],
-            false => database_files(&entry.path()),
-        };
+    files_in(dir, "state.")
+}
+
+fn files_in(dir: &Path, prefix: &str) -> Vec<PathBuf> {
+    let below = |entry: fs::DirEntry| match entry.file_name().to_string_lossy().starts_with(prefix)
+    {
+        true => vec![entry.path()],
+        false => files_in(&entry.path(), prefix),
+    };
     fs::read_dir(dir).into_iter().flatten().flatten().flat_map(below).collect()
 }

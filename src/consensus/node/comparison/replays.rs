@@ -12,7 +12,8 @@ use super::history::History;
 use crate::base::internal::{ChangedReplay, Class, Placed, Verdict, Witness};
 use crate::config::Durability;
 use crate::consensus::node::core::Core;
-use crate::consensus::node::replies::{Replies, Start};
+use crate::consensus::node::effect::Effect;
+use crate::consensus::node::replies::Start;
 use crate::status::alarm::{Alarm, Kind};
 use crate::types::{Index, RaftId};
 
@@ -68,7 +69,7 @@ impl Core {
         // The catalogue is no part of the program.
         let applies = self.config.durability != Durability::Volatile && !self.hosting.is_catalogue;
         let Some(floor) = floor.filter(|_| applies) else {
-            self.soundness.replies = Replies::default();
+            self.soundness.replies.disable();
             return;
         };
         let replayed_by = self.config.program_version;
@@ -124,11 +125,23 @@ impl Core {
     /// Lets the next poll record the digests of the last replies, if that is due. `snapshot` is the
     /// index of the newest one.
     pub(in crate::consensus::node) fn schedule_replies(&mut self, snapshot: Index) {
-        let Some(waited) = self.soundness.replies.unrecorded_ticks(self.tick) else { return };
-        let is_due =
-            waited + 1 >= self.config.ticks(RECORD_AFTER) && !self.disk.space.is_critical();
-        if (is_due || self.stopping) && self.soundness.replies.flush(snapshot) {
+        let waited = self.soundness.replies.unrecorded_ticks(self.tick);
+        let is_early = waited.is_some_and(|ticks| ticks + 1 < self.config.ticks(RECORD_AFTER));
+        if (is_early || self.disk.space.is_critical()) && !self.stopping {
+            return;
+        }
+        if waited.is_some() && self.soundness.replies.flush(snapshot) {
             self.record_soon();
+        }
+        if let Some(job) = self.soundness.replies.save(snapshot, self.stopping) {
+            self.queue_for_store(Effect::Store(job));
+        }
+    }
+
+    #[inline]
+    pub(in crate::consensus::node) fn release_undo(&mut self) {
+        if let Some(job) = self.soundness.replies.release_undo() {
+            self.queue_for_store(Effect::Store(job));
         }
     }
 
@@ -169,10 +182,9 @@ impl Core {
 }
 
 fn describe(report: &ChangedReplay) -> String {
-    let ChangedReplay { first, last, later, given_by, replayed_by, .. } = report;
+    let ChangedReplay { first, last, given_by, replayed_by, .. } = report;
     let entries = match first == last {
         true => format!("entry {first}"),
-        false if *later > 0 => format!("some of the entries {first} to {last}, and entry {later},"),
         false => format!("some of the entries {first} to {last}"),
     };
     format!(

@@ -6,15 +6,18 @@
 //! Invariants:
 //! - The record keeps the digests of earlier runs until the replay has matched them, or its report
 //!   has ended. So every restart finds the difference again.
-//! - A report that no replay can find again, because a database or a snapshot holds the result,
-//!   stays in the record.
+//! - A report that no replay can find again, because a database without an undo copy holds the
+//!   result, stays in the record.
 
+mod entries;
 mod spans;
 
-use crate::base::internal::{ChangedReplay, Range, RecordExtension, ReplySpan};
+use super::effect::Job;
+use crate::base::internal::{ChangedReplay, EntryDigest, Range, RecordExtension, ReplySpan};
 use crate::base::zoo::{self, Bug};
 use crate::types::Index;
 use crate::types::digest::ReplyDigest;
+use entries::Entries;
 
 /// Spans are merged whenever there are this many, and before they are recorded.
 const MERGE_AT: usize = 256;
@@ -27,6 +30,10 @@ pub(super) struct Replies {
     /// From earlier runs. Empty once this run's replies have taken their place.
     given: Vec<ReplySpan>,
     own: Vec<ReplySpan>,
+    entries: Entries,
+    build: u32,
+    /// The driver has an undo copy of the database, or will write one.
+    has_undo: bool,
     check: Option<Box<Check>>,
     pub(super) report: Option<Box<ChangedReplay>>,
     /// Up to this index, the replies are recorded already, or will not be replayed.
@@ -67,6 +74,7 @@ impl Replies {
     pub(super) fn recorded(record: RecordExtension) -> Self {
         Self {
             given: record.replies,
+            entries: Entries::recorded(record.unsaved),
             report: record.changed_replay.map(Box::new),
             program_version: record.program_version,
             inherited_through: record.inherited_through,
@@ -74,8 +82,25 @@ impl Replies {
         }
     }
 
+    /// As [`super::Node::set_past`].
+    pub(super) fn set_past(&mut self, build: u32, saved: &[EntryDigest], has_undo: bool) {
+        self.build = build;
+        self.has_undo = has_undo;
+        self.entries.load(saved);
+    }
+
+    /// The replies of this run are not comparable.
+    pub(super) fn disable(&mut self) {
+        *self = Self { has_undo: self.has_undo, ..Self::default() };
+    }
+
     pub(super) fn start(&mut self, Start { floor, commit, format, report }: Start) {
-        let blank = ReplySpan { version: report.replayed_by, format, ..ReplySpan::default() };
+        let version = report.replayed_by;
+        let blank = ReplySpan { version, format, build: self.build, ..ReplySpan::default() };
+        // The last commit of a database may lie inside a span.
+        for span in self.given.iter_mut().filter(|span| span.first <= floor && floor < span.last) {
+            *span = self.entries.above(*span, floor).unwrap_or(*span);
+        }
         let mut end = floor;
         self.given.retain(|span| {
             let is_replayed = end < span.first && span.first <= span.last && span.last <= commit;
@@ -116,6 +141,11 @@ impl Replies {
     #[inline]
     pub(super) fn on_replied(&mut self, index: Index, digest: ReplyDigest) {
         let Some(span) = self.blank.map(|blank| blank.for_entry(index, digest)) else { return };
+        let entry = EntryDigest { index, digest: span.sum };
+        match index <= self.given_through() {
+            true => self.entries.replayed.push(entry),
+            false => self.entries.unsaved.push(entry),
+        }
         if self.is_checking() {
             self.add_replayed(span);
         }
@@ -141,14 +171,14 @@ impl Replies {
                 None => self.report = Some(Box::new(report)),
             }
         } else {
-            self.given = Vec::new();
+            self.forget_given();
         }
         true
     }
 
     /// Ends the report. The replies of this run count as given from now on.
     pub(super) fn accept(&mut self) {
-        self.given = Vec::new();
+        self.forget_given();
         self.report = None;
         self.inherited_through = self.covered;
     }
@@ -164,7 +194,31 @@ impl Replies {
             check.report.replayed = None;
             check.sum = ReplyDigest::default();
         }
-        self.check.take_if(|_| self.given.is_empty());
+        if self.given.is_empty() {
+            self.check = None;
+            self.forget_given();
+        }
+    }
+
+    fn forget_given(&mut self) {
+        self.given = Vec::new();
+        self.entries.accept();
+    }
+
+    /// The job that deletes the undo copy, once no start needs it.
+    #[inline]
+    pub(super) fn release_undo(&mut self) -> Option<Job> {
+        if !self.has_undo || self.is_in_doubt() {
+            return None;
+        }
+        self.has_undo = false;
+        Some(Job::DropUndo)
+    }
+
+    /// The job that moves the digests of single entries from the record to their file.
+    pub(super) fn save(&mut self, snapshot: Index, is_stopping: bool) -> Option<Job> {
+        let digests = self.entries.take_unsaved(is_stopping)?;
+        Some(Job::SaveReplies { digests, snapshot })
     }
 
     /// A snapshot or a checkpoint begins at this index, and so may the next replay.
@@ -182,6 +236,8 @@ impl Replies {
         self.own.retain(|span| span.last > snapshot);
         self.merge();
         self.own.shrink_to_fit();
+        self.entries.unsaved.retain(|entry| entry.index > snapshot);
+        self.entries.unsaved.shrink_to_fit();
         self.unrecorded_since = None;
         std::mem::take(&mut self.is_unrecorded)
     }
@@ -195,6 +251,7 @@ impl Replies {
         RecordExtension {
             replies: [&self.given[..], &later].concat(),
             changed_replay: self.report.as_deref().or(early).cloned(),
+            unsaved: self.entries.for_record(),
             program_version: self.program_version,
             inherited_through: self.inherited_through,
             ..RecordExtension::default()
@@ -232,16 +289,13 @@ impl Replies {
             let replayed = std::mem::replace(&mut check.replayed, blank);
             let report = &mut check.report;
             if report.replayed.is_none() && !given.matches(replayed) {
-                let entry = given.locate(replayed);
+                let entry = self.entries.first_changed(*given, blank);
+                let entry = entry.or_else(|| given.locate(replayed));
                 report.first = entry.unwrap_or(given.first);
                 report.last = entry.unwrap_or(given.last);
-                report.later = 0;
                 report.given_by = given.version;
                 self.is_unrecorded = true;
                 report.replayed = Some(Range { after: given.first - 1, ..Range::default() });
-            } else if report.first < report.last && report.later == 0 && !given.matches(replayed) {
-                // Later spans are shorter, so one of them often has a single changed entry.
-                report.later = given.locate(replayed).unwrap_or(0);
             }
             if let Some(range) = &mut report.replayed {
                 range.through = given.last;

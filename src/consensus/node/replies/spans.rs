@@ -58,6 +58,7 @@ pub(super) fn merge(spans: &mut Vec<ReplySpan>, cuts: &[Index]) {
         let merges = excess > 0
             && later.last - earlier.first < end - later.last
             && (later.version, later.format) == (earlier.version, earlier.format)
+            && later.build == earlier.build
             && !cuts.iter().any(|cut| (earlier.last..later.first).contains(cut));
         if merges {
             earlier.absorb(*later);

@@ -46,6 +46,7 @@ impl Snapshots {
     pub(in crate::consensus::node) fn maybe_capture(&mut self, core: &mut Core) {
         self.answer_requests(core);
         self.delete_unrecorded(core);
+        core.release_undo();
         let (tick, emitted) = (core.tick, core.store.emitted);
         let has_turn = std::mem::take(&mut self.schedule.has_turn);
         let requested = !self.requests.is_empty();

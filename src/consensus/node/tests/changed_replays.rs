@@ -80,15 +80,29 @@ fn r57_a_changed_replay_differs_until_the_old_program_is_back() {
 }
 
 #[test]
-fn r57_a_report_of_a_range_also_names_a_later_entry() {
-    let (mut c, _) = with_history(1, false);
-    delete(&mut c);
-    c.write(200);
-    let index = delete(&mut c);
-    run(&mut c, 1, 1, "delete");
-    c.tick_all(10);
-    let health = c.node(1).status().health;
-    assert!(health.contains(&format!(", and entry {index}, to other replies")), "{health}");
+fn r57_a_report_names_the_first_of_many_changed_entries() {
+    // The digests are in the record, in the file, or in a damaged file.
+    for (later, is_damaged) in [(60, false), (200, false), (200, true)] {
+        for is_durable in [false, true] {
+            let (mut c, oldest) = with_history(1, is_durable);
+            let second = delete(&mut c);
+            delete(&mut c);
+            c.write(later);
+            c.tick_all(10);
+            let store = &mut c.at(1).store;
+            assert_eq!(store.saved.is_empty(), later == 60);
+            store.saved.iter_mut().for_each(|entry| entry.digest |= u64::from(is_damaged) * 0xff);
+            // A database resumes inside a span.
+            store.applied = oldest;
+            run(&mut c, 1, 1, "delete");
+            c.tick_all(10);
+            let health = c.node(1).status().health;
+            let first = if is_durable { second } else { oldest };
+            let is_named = health.contains(&format!("replayed entry {first} to"));
+            assert_eq!(is_named, !is_damaged, "{later} {is_durable}: {health}");
+            assert!(is_durable || reports(&mut c, 1));
+        }
+    }
 }
 
 #[test]

@@ -6,6 +6,7 @@ use std::time::Instant;
 
 use futures::FutureExt;
 
+use super::undo::Undo;
 use super::{Applier, Task, still_shared};
 use crate::consensus::node::disk_space::GROWTH;
 use crate::consensus::node::effect::Committed;
@@ -56,6 +57,9 @@ impl<S: Store> Task<S> {
             }
             if has_lacked {
                 self.forget_lacks(index).await?;
+            }
+            if matches!(self.undo, Undo::Due { .. }) {
+                Box::pin(self.keep_undo(index)).await?;
             }
             let rest = entries.get_mut(done..).unwrap_or_default();
             let is_alone = resumes(&*self.store) || index <= self.space.tight_through;

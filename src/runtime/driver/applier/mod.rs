@@ -36,14 +36,16 @@ pub(crate) mod queue;
 mod recording;
 pub(crate) mod reentry;
 mod refusing;
+mod reply_file;
 mod shortage;
 pub(crate) mod skipping;
 mod slow_calls;
 pub(crate) mod thread;
+pub(crate) mod undo;
 mod whole_state;
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, mpsc};
+use std::sync::{Arc, Mutex, mpsc};
 use std::time::Duration;
 
 use futures::FutureExt;
@@ -52,6 +54,7 @@ use tokio::task::{JoinHandle, JoinSet};
 
 use super::replica_handle::ReplicaHandle;
 use super::resources::StoreDisk;
+use crate::base::internal::EntryDigest;
 use crate::base::logger::Throttle;
 use crate::base::tasks;
 use crate::consensus::node::Boot;
@@ -67,6 +70,7 @@ use capture::SnapshotSlot;
 use notes::{Note, Notes};
 use queue::StoreQueue;
 use slow_calls::SlowCallMonitor;
+use undo::Undo;
 
 /// The task yields to its runtime after this many proposals and queries.
 const WORK_PER_TURN: usize = 4096;
@@ -82,6 +86,9 @@ pub(crate) struct Origin {
     /// The notes (skipped entries and Store failures) that earlier runs left in the data directory.
     pub(crate) found: Vec<Note>,
     pub(crate) held: Held,
+    pub(crate) undo: Undo,
+    /// The saved digests of replies, if the replay needs them.
+    pub(crate) replies: Vec<EntryDigest>,
 }
 
 impl Origin {
@@ -89,19 +96,28 @@ impl Origin {
     ///
     /// # Errors
     /// `Config` if this node has applied a listed entry; `Storage`.
-    pub(crate) fn read(boot: &Boot, notes: Notes, skip_apply: &[Index]) -> Result<Self> {
+    pub(crate) fn read(
+        boot: &Boot,
+        notes: Notes,
+        undo: Undo,
+        skip_apply: &[Index],
+    ) -> Result<Self> {
         let (applied, found) = (boot.store_applied.unwrap_or(0), notes.read()?);
         let last = boot.entries.last().map_or(boot.compacted.index, |entry| entry.index);
         let snapshot = boot.snapshot.as_ref().map_or(0, |(record, _)| record.position.index);
+        let is_current = boot.store_applied.is_some() && !matches!(undo, Undo::Kept(_));
         let held = Held {
             floor: applied.max(snapshot).max(boot.compacted.index),
-            seen: if boot.store_applied.is_some() { 0 } else { boot.hard_state.commit },
+            seen: if is_current { 0 } else { boot.hard_state.commit },
             last,
             protocol: boot.membership.as_ref().map_or(BY_COMMAND, |m| m.protocol),
         };
         let (add, remove) = Skips::new(skip_apply, &found, held).admit()?;
         notes.change(&add, &remove)?;
-        Ok(Self { applied, last, notes, found, held })
+        let floor = boot.install().map_or(applied, |meta| meta.position.index);
+        let has_sums = boot.soundness.replies.iter().any(|span| span.last > span.first.max(floor));
+        let replies = if has_sums { notes.saved_replies().unwrap_or_default() } else { Vec::new() };
+        Ok(Self { applied, last, notes, found, held, undo, replies })
     }
 }
 
@@ -114,6 +130,8 @@ pub(crate) struct Applier {
     queue: StoreQueue,
     slow_calls: SlowCallMonitor,
     slot: Arc<SnapshotSlot>,
+    /// The file of reply digests begins above this index. Its writer holds the lock.
+    replies_trimmed: Mutex<Index>,
     /// Whether the task shares its threads with those of other groups.
     is_pooled: AtomicBool,
     #[cfg(feature = "sqlite")]
@@ -136,6 +154,7 @@ impl Applier {
             queue: StoreQueue::default(),
             slow_calls,
             slot,
+            replies_trimmed: Mutex::new(0),
             is_pooled: AtomicBool::new(false),
             #[cfg(feature = "sqlite")]
             hangs: hangs::Hangs::default(),
@@ -164,7 +183,8 @@ impl Applier {
         origin: Origin,
         holds: mpsc::Sender<()>,
     ) -> BoxFuture<'static, Option<S>> {
-        let (Origin { applied, last, notes, found, held }, group) = (origin, &self.group);
+        let Origin { applied, last, notes, found, held, undo, .. } = origin;
+        let group = &self.group;
         // With many groups, the notes of a replay would cost each replica a directory and a sync.
         let suspects = match Suspects::new(&found, last) {
             suspects if group.is_further() => suspects.without_replay_notes(),
@@ -188,6 +208,7 @@ impl Applier {
             deadline: None,
             skips: Skips::new(&group.config.skip_apply, &found, held),
             suspects,
+            undo,
             space: shortage::Space::default(),
             notes,
             note_warnings: Throttle::default(),
@@ -297,6 +318,7 @@ struct Task<S> {
     deadline: Option<u64>,
     skips: Skips,
     suspects: Suspects,
+    undo: Undo,
     space: shortage::Space,
     notes: Notes,
     /// Rate-limits the warning that a note (a marker file for later runs) cannot be written.
@@ -317,6 +339,9 @@ impl<S: Store> Task<S> {
     async fn run(&mut self) -> Result<()> {
         self.report_interrupted();
         self.publish_skips();
+        if let Undo::Kept(index) = self.undo {
+            Box::pin(self.rewind(index)).await?;
+        }
         self.report_deadline()?;
         while let Some(job) = self.shared.queue.next().await {
             match job {
@@ -331,6 +356,8 @@ impl<S: Store> Task<S> {
                 Job::Digest { round, may_decline } => self.digest(round, may_decline).await,
                 Job::Keep { position, membership } => self.keep(position, *membership).await,
                 Job::DropBackups { below } => self.drop_backups(below),
+                Job::SaveReplies { digests, snapshot } => self.save_replies(digests, snapshot),
+                Job::DropUndo => Box::pin(self.drop_undo()).await?,
             }
             // A busy group must not keep a shared thread.
             let Applier { is_pooled, queue, .. } = &*self.shared;

@@ -19,6 +19,9 @@ use crate::storage::vfs::{self, OpenMode, Vfs};
 use crate::store::skipping::{SkippedKey, SkippedKeys};
 use crate::types::Index;
 
+/// The name of the file with the digests of replies (R57).
+pub(super) const REPLY_FILE: &str = "reply-digests";
+
 impl Note {
     fn name(self) -> String {
         match self {
@@ -91,8 +94,8 @@ impl Note {
 /// skipped, and where the Store failed.
 #[derive(Clone, Debug)]
 pub(crate) struct Notes {
-    vfs: Arc<dyn Vfs>,
-    dir: PathBuf,
+    pub(super) vfs: Arc<dyn Vfs>,
+    pub(super) dir: PathBuf,
 }
 
 impl Notes {
@@ -117,7 +120,8 @@ impl Notes {
     /// # Errors
     /// `Io`.
     pub(crate) fn clear(&self) -> Result<(), StorageError> {
-        vfs::remove_all(&*self.vfs, &self.dir, |name| Note::parse(name).is_some())
+        let is_own = |name: &str| name == REPLY_FILE || Note::parse(name).is_some();
+        vfs::remove_all(&*self.vfs, &self.dir, is_own)
             .map_err(StorageError::io("remove notes in", &self.dir))
     }
 

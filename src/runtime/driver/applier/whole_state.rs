@@ -32,7 +32,7 @@ use crate::store::stream::Snapshot;
 use crate::types::{BackupId, Index, Membership, Position, SnapshotMeta};
 
 /// How a restore ended.
-enum Restored {
+pub(super) enum Restored {
     /// The Store has restored a snapshot of this many bytes.
     Whole(u64),
     /// The file is gone, because a newer snapshot is restored next.
@@ -233,7 +233,7 @@ impl<S: Store> Task<S> {
     }
 
     /// Restores the Store from a verified file, as its state at `index`.
-    async fn restore(
+    pub(super) async fn restore(
         &mut self,
         index: Index,
         open: impl Fn(&SnapshotDir) -> Result<SnapshotReader, StorageError> + Copy + Send + 'static,

@@ -1,5 +1,6 @@
 //! Backups that are staged in the snapshot directory until the entry that restores them is applied
-//! (R27), and those that keep the state which a resync or a join has replaced (R34, R48).
+//! (R27), and those that keep the state which a resync or a join has replaced (R34, R48), or
+//! which a replay may change (R57).
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -16,12 +17,44 @@ const REPLACED_PREFIX: &str = "before-resync-";
 const CONTENTS_PREFIX: &str = "before-join-";
 /// Follows that prefix if the contents were larger than the initial ones of the cluster.
 const LARGER: &str = "larger-";
+const UNDO_PREFIX: &str = "before-replay-";
 
 const REMEDY: &str = "Copy the backup that was restored to this path, and start the node again. \
                       If other members run, the node can also join again with an empty data \
                       directory and an empty Store";
 
 impl SnapshotDir {
+    pub(crate) const UNDO_REMEDY: &str = "The file before-replay-<index>.snap holds the database \
+        as it was before its last replay. Fix the cause and restart. Or move the file away: the \
+        node then keeps the results of that replay, until you resync it";
+
+    fn undo_path(&self, index: Index) -> PathBuf {
+        self.shared.dir.join(format!("{UNDO_PREFIX}{index}{SUFFIX}"))
+    }
+
+    /// Makes the copy of a database durable, before it replays entries.
+    pub(crate) fn keep_undo(&self, writer: SnapshotWriter) -> Result<(), StorageError> {
+        let path = self.undo_path(writer.meta.position.index);
+        writer.finish_as(Some(path)).map(drop)
+    }
+
+    /// The index of that copy, if there is one.
+    pub(crate) fn undo_index(&self) -> Result<Option<Index>, StorageError> {
+        Ok(self.names()?.iter().find_map(|name| undo_index_of(name)))
+    }
+
+    /// Opens that copy, and checks all of it.
+    pub(crate) fn open_undo(&self, index: Index) -> Result<SnapshotReader, StorageError> {
+        let path = self.undo_path(index);
+        SnapshotReader::of_file(&*self.shared.vfs, &path, Self::UNDO_REMEDY)?.verified()
+    }
+
+    /// Removes that copy durably.
+    pub(crate) fn drop_undo(&self, index: Index) -> Result<(), StorageError> {
+        self.shared.remove(&self.undo_path(index))?;
+        self.shared.sync_dir()
+    }
+
     pub(super) fn backup_path(&self, BackupId { membership, number }: BackupId) -> PathBuf {
         self.shared.dir.join(format!("{PREFIX}{membership}-{number}{SUFFIX}"))
     }
@@ -92,11 +125,13 @@ impl SnapshotDir {
         path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(REPLACED_PREFIX))
     }
 
-    /// Whether this is the path of such a file, or of one of [`SnapshotDir::keep_backup`].
+    /// Whether this is the path of such a file, of a staged backup, or of an undo copy.
     #[cfg(feature = "groups")]
     pub(crate) fn is_backup(path: &Path) -> bool {
-        let staged = path.file_name().and_then(|name| membership_of(name.to_str()?));
-        staged.is_some() || Self::is_replaced_state(path)
+        let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
+        membership_of(name).is_some()
+            || undo_index_of(name).is_some()
+            || Self::is_replaced_state(path)
     }
 
     /// Removes a file of [`SnapshotDir::keep_replaced_state`].
@@ -141,6 +176,10 @@ impl SnapshotDir {
         let is_old = |name: &&String| membership_of(name).is_some_and(|index| index < below);
         self.shared.remove_each(self.names()?.iter().filter(is_old))
     }
+}
+
+fn undo_index_of(name: &str) -> Option<Index> {
+    name.strip_prefix(UNDO_PREFIX)?.strip_suffix(SUFFIX)?.parse().ok()
 }
 
 fn membership_of(name: &str) -> Option<Index> {

@@ -248,7 +248,15 @@ pub(crate) fn new_notes() -> Notes {
 /// A start with nothing to replay.
 pub(crate) fn origin(applied: Index, notes: &Notes) -> Origin {
     let held = Held { floor: applied, seen: 0, last: applied, protocol: 3 };
-    Origin { applied, last: applied, notes: notes.clone(), found: notes.read().unwrap(), held }
+    Origin {
+        applied,
+        last: applied,
+        notes: notes.clone(),
+        found: notes.read().unwrap(),
+        held,
+        undo: Default::default(),
+        replies: Vec::new(),
+    }
 }
 
 fn body(commands: &[&str]) -> Bytes {

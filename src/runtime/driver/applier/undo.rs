@@ -1,0 +1,142 @@
+//! Lets a database go back behind a replay that it has committed (R57).
+//!
+//! A state in memory starts from its snapshot each time. A database has none, so it gets an *undo
+//! copy*. Invariants:
+//! - The copy is durable before a program replays an entry that another program has answered. A
+//!   start of the same program, or one without lost commits, writes none.
+//! - While it exists, each start restores it, as if the later commits had been lost.
+//! - It is deleted once the replay has matched or its report has ended, before the next checkpoint.
+
+use std::io;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+use slog::info;
+
+use super::Task;
+use super::capture::write_view;
+use super::whole_state::Restored;
+use crate::base::internal::ReplySpan;
+use crate::base::lock::lock;
+use crate::base::{system, tasks};
+use crate::consensus::node::Boot;
+use crate::consensus::replica::batch::{panicked, reason_of};
+use crate::error::{Error, Result};
+use crate::storage::snapshot::dir::SnapshotDir;
+use crate::store::Store;
+use crate::store::digest::executable;
+use crate::store::skipping::resumes;
+use crate::store::stream::Snapshot;
+use crate::types::{Index, Membership, Position};
+
+/// The undo copy of a replica.
+#[derive(Debug, Default)]
+pub(crate) enum Undo {
+    #[default]
+    None,
+    /// Another program has answered entries up to `through`, which the database lacks.
+    Due { through: Index, membership: Box<Membership> },
+    /// The file holds the state at this index.
+    Kept(Index),
+}
+
+/// Identifies the running executable, because a program may change without a new version. A
+/// simulation must not depend on its build.
+pub(crate) fn build() -> u32 {
+    if system::is_simulated() { 0 } else { executable::identity() as u32 }
+}
+
+impl Undo {
+    /// If there is a copy, lets the node begin at its index. It blocks.
+    ///
+    /// # Errors
+    /// `Storage`.
+    pub(crate) fn find(boot: &mut Boot, snapshots: &SnapshotDir, version: u32) -> Result<Self> {
+        let Some(applied) = boot.store_applied else { return Ok(Self::None) };
+        if let Some(index) = snapshots.undo_index()? {
+            if boot.rewind(index) {
+                return Ok(Self::Kept(index));
+            }
+            snapshots.drop_undo(index)?;
+        }
+        let floor = boot.install().map_or(applied, |meta| meta.position.index);
+        let is_foreign = |span: &&ReplySpan| (span.version, span.build) != (version, build());
+        let foreign = boot.soundness.replies.iter().rfind(is_foreign).filter(|s| s.last > floor);
+        Ok(foreign.zip(boot.membership.as_ref()).map_or(Self::None, |(span, membership)| {
+            Self::Due { through: span.last, membership: Box::new(membership.clone()) }
+        }))
+    }
+}
+
+impl<S: Store> Task<S> {
+    /// Restores the copy of an earlier run.
+    pub(super) async fn rewind(&mut self, index: Index) -> Result<()> {
+        info!(self.shared.group.logger, "undoing the replay of the last run"; "index" => index);
+        let open = move |dir: &SnapshotDir| dir.open_undo(index);
+        match self.restore(index, open, Snapshot::of_replica).await? {
+            Restored::Whole(_) | Restored::Superseded => Ok(()),
+            Restored::Failed(failed) => Err(failed.with_remedy(SnapshotDir::UNDO_REMEDY)),
+        }
+    }
+
+    /// Writes the copy that is due before the entry at `next`.
+    pub(super) async fn keep_undo(&mut self, next: Index) -> Result<()> {
+        // A part of an entry cannot be captured, and its replies are not checked.
+        if resumes(&*self.store) {
+            return Ok(());
+        }
+        let Undo::Due { through, membership } = std::mem::take(&mut self.undo) else {
+            return Ok(());
+        };
+        let group = &self.shared.group;
+        let accepted = lock(&group.checks).accept_changed_replay;
+        let has_consent = accepted >= Some(group.config.program_version);
+        if next > through || has_consent || !self.store.replies_are_comparable() {
+            return Ok(());
+        }
+        let index = next.saturating_sub(1);
+        info!(group.logger, "copying the database before it replays the entries of another program";
+            "index" => index);
+        match self.write_undo(index, *membership).await {
+            Ok(()) => self.undo = Undo::Kept(index),
+            Err(_) if self.shared.queue.is_closed() => return Err(Error::ShuttingDown),
+            Err(cause) => {
+                let reason = format!(
+                    "the database has lost commits of another program, and cannot be copied before \
+                     this one replays them: {cause}. Fix the cause, or start the old program and \
+                     shut it down cleanly, or go without a copy by Checks::accept_changed_replay"
+                );
+                return Err(Error::DataDir { dir: self.notes.dir.clone(), reason });
+            }
+        }
+        Ok(())
+    }
+
+    async fn write_undo(&self, index: Index, membership: Membership) -> Result<(), String> {
+        let shared = self.shared.clone();
+        let turns = self.view_turns();
+        let turns = turns.unwrap_or_else(|| shared.group.host.rates.capture_turns.clone());
+        let _turn = turns.acquire().await;
+        let call = self.read_state(false, |store| store.capture());
+        let captured = self.shared.slow_calls.watch("capture", index, 0, call).await;
+        let capture = captured.map_err(|panic| panicked("capture", &*panic))?.map_err(reason_of)?;
+        let write = move || -> Result<()> {
+            // Only the body of the file is used, so the head just has to be valid.
+            let position = Position { index, term: 1 };
+            let membership = Membership { index, ..membership };
+            let proceed = |_| match shared.queue.is_closed() {
+                true => Err(io::Error::other("the node is stopping")),
+                false => Ok(()),
+            };
+            let writer = write_view(&shared.snapshots, position, membership, capture, proceed)?;
+            Ok(shared.snapshots.keep_undo(writer)?)
+        };
+        let written = tasks::blocking(move || catch_unwind(AssertUnwindSafe(write))).await?;
+        written.map_err(|panic| panicked("the Store's view", &*panic))?.map_err(reason_of)
+    }
+
+    pub(super) async fn drop_undo(&mut self) -> Result<()> {
+        let Undo::Kept(index) = std::mem::take(&mut self.undo) else { return Ok(()) };
+        let dir = self.shared.snapshots.clone();
+        self.shared.on_disk_with_retry(move || dir.drop_undo(index)).await
+    }
+}
