@@ -152,6 +152,9 @@ pub struct Segment {
     pub created_at: ::prost::alloc::collections::BTreeMap<u64, u64>,
     #[prost(btree_map = "uint64, uint64", tag = "10")]
     pub deleted_at: ::prost::alloc::collections::BTreeMap<u64, u64>,
+    /// If a restore of many groups is unfinished: the arguments of `raftctl restore` that repeat it.
+    #[prost(string, optional, tag = "20")]
+    pub restoring: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// The pieces of all segments of a chapter.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -218,6 +221,17 @@ pub struct Group {
     #[prost(uint64, optional, tag = "8")]
     pub alive_until: ::core::option::Option<u64>,
 }
+/// The times at which a restore of many groups may have replaced only some. Both bounds are outside.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MixedTimes {
+    #[prost(uint64, tag = "1")]
+    pub after: u64,
+    #[prost(uint64, optional, tag = "2")]
+    pub before: ::core::option::Option<u64>,
+    /// As in a segment.
+    #[prost(string, tag = "3")]
+    pub restoring: ::prost::alloc::string::String,
+}
 /// A chapter that has ended.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Chapter {
@@ -258,6 +272,8 @@ pub struct Ledger {
     /// When the objects of the newest state were last reread.
     #[prost(uint64, tag = "9")]
     pub reread_at: u64,
+    #[prost(message, repeated, tag = "20")]
+    pub mixed: ::prost::alloc::vec::Vec<MixedTimes>,
 }
 /// The state of the archive, for the health of each member.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -119,18 +119,21 @@ pub struct Refill {
     pub call: u64,
     #[prost(uint64, tag = "5")]
     pub term: u64,
+    /// Unless 0: it is refused if the restore with this id may begin no further group.
+    #[prost(uint64, tag = "6")]
+    pub restore: u64,
 }
 /// Changes the record of the restore with this id (R60).
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RestoreStep {
     #[prost(uint64, tag = "1")]
     pub id: u64,
-    #[prost(oneof = "restore_step::Step", tags = "2, 3, 4, 5")]
+    #[prost(oneof = "restore_step::Step", tags = "2, 3, 4, 5, 6, 7")]
     pub step: ::core::option::Option<restore_step::Step>,
 }
 /// Nested message and enum types in `RestoreStep`.
 pub mod restore_step {
-    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
     pub enum Step {
         #[prost(message, tag = "2")]
         Begin(super::RestoreBegin),
@@ -141,9 +144,30 @@ pub mod restore_step {
         Stop(super::RestoreStop),
         #[prost(bool, tag = "5")]
         Abandon(bool),
+        #[prost(message, tag = "6")]
+        Claim(super::RestoreClaim),
+        /// The KIND/NAME of a group that another call has restored. It counts whatever the id is.
+        #[prost(string, tag = "7")]
+        Keep(::prost::alloc::string::String),
     }
 }
+/// A restore is about to change a group.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RestoreClaim {
+    /// KIND/NAME.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// 0 if it creates the group.
+    #[prost(uint64, tag = "2")]
+    pub group: u64,
+    /// If it replaces a state: the index of the only membership in which its entry can be appended.
+    #[prost(uint64, optional, tag = "3")]
+    pub membership: ::core::option::Option<u64>,
+    /// If it refills the group: `Refill.call`.
+    #[prost(uint64, optional, tag = "4")]
+    pub refill: ::core::option::Option<u64>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RestoreBegin {
     /// The catalogue sets `id`, `total` and `last_group`.
     #[prost(message, optional, tag = "1")]
@@ -359,7 +383,7 @@ pub struct State {
     pub restoring: ::core::option::Option<Restoring>,
 }
 /// The last restore of many groups (R60).
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Restoring {
     /// A random number. A resume takes a new one.
     #[prost(uint64, tag = "1")]
@@ -394,8 +418,14 @@ pub struct Restoring {
     pub is_forced: bool,
     #[prost(uint64, optional, tag = "12")]
     pub undo_after: ::core::option::Option<u64>,
-    #[prost(uint64, optional, tag = "13")]
-    pub done_after: ::core::option::Option<u64>,
+    #[prost(string, repeated, tag = "14")]
+    pub kept: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The groups that are begun and not done, by KIND/NAME.
+    #[prost(btree_map = "string, message", tag = "15")]
+    pub claims: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        RestoreClaim,
+    >,
 }
 /// One data directory that is or was a member of group 0.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -659,6 +689,9 @@ pub struct Row {
     /// With `membership`: its Store lacks `Store::restores_at_any_index`.
     #[prost(bool, tag = "40")]
     pub refuses_backups: bool,
+    /// The index of the last entry that has restored a backup, or 0.
+    #[prost(uint64, tag = "41")]
+    pub restored_at: u64,
     /// It is not known to have caught up with a leader.
     #[prost(bool, tag = "60")]
     pub is_behind: bool,

@@ -75,6 +75,8 @@ pub struct GroupStatus {
     pub is_partly_compared: bool,
     /// Whether a comparison has found that its Store gives no digest.
     pub is_never_compared: bool,
+    /// The log index at which a backup has last replaced the state; 0 if none is known.
+    pub restored_at: Index,
     /// Whether its replicas differ, and no quorum agrees.
     pub is_disputed: bool,
     /// Whether its deletion has begun, and is not complete.

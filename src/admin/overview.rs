@@ -46,7 +46,9 @@ impl Mailbox {
             members.filter_map(|m| Some((m.id.to_string(), known.release_of(m)?))).collect();
         let (difference, compared_at, is_partial) =
             (known.difference, known.compared_at, known.is_partial);
-        let replicas = Some(Replicas { difference, compared_at, is_partial, releases });
+        let restored_at = known.restored_at;
+        let replicas =
+            Some(Replicas { difference, compared_at, is_partial, releases, restored_at });
         Verbatim(json(&View { status, health, weights, history, replicas }).into())
     }
 

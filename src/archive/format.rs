@@ -15,7 +15,7 @@ use crate::error::{Error, Result};
 use crate::types::digest::ReplyDigest;
 pub(super) use records::{
     Answer, Base, Chapter, Contents, Damage, Entries, Entry, Fetch, Group, Id, Ledger, Mark,
-    Notice, Offer, Piece, Poll, Request, Segment, Span, answer::Fetched, answer::Taken,
+    MixedTimes, Notice, Offer, Piece, Poll, Request, Segment, Span, answer::Fetched, answer::Taken,
     contents::Place, fetch::Want, request::Kind,
 };
 

@@ -2,6 +2,7 @@
 
 use async_trait::async_trait;
 
+use crate::admin::restore::Incoming;
 use crate::error::Result;
 
 /// What a restore of all groups has set out to do.
@@ -13,8 +14,8 @@ pub(crate) struct Plan {
     pub(crate) is_forced: bool,
     /// The first later `Span.undo` undoes it. None if it has begun without an archive.
     pub(crate) undo_after: Option<u64>,
-    /// A group with a later `Span.undo` is done. None if the archive was behind.
-    pub(crate) done_after: Option<u64>,
+    /// The sorted names of the groups that were restored alone since. A resume or an undo leaves them.
+    pub(crate) kept: Vec<String>,
 }
 
 /// A restore that has not done all its groups.
@@ -51,16 +52,17 @@ pub(crate) trait Journal: Send + Sync {
     /// Stops this restore, and waits for the groups that it has begun.
     async fn halt(&self, id: u64) -> Result<()>;
 
+    /// Stops this restore, and keeps even a node that is not heard from replacing a further state.
+    async fn fence(&self, id: u64) -> Result<()>;
+
     async fn abandon(&self) -> Result<()>;
 }
 
 /// A restore that runs on this node.
 #[async_trait]
 pub(crate) trait Recorded: Send + Sync {
-    /// Fails if no further group may begin.
-    async fn confirm(&self) -> Result<()>;
-
-    async fn done(&self, group: &str) -> Result<()>;
+    /// Restores a group, and records that. Returns false if an earlier attempt has restored it.
+    async fn restore(&self, group: &str, backup: Incoming) -> Result<bool>;
 
     async fn fail(&self, cause: &str);
 }

@@ -63,6 +63,12 @@ pub(crate) trait Program: Send + Sync {
         false
     }
 
+    /// If a restore of many groups is unfinished: the arguments of `raftctl restore` that repeat it
+    /// in another cluster.
+    fn restoring(&self) -> Option<String> {
+        None
+    }
+
     /// With many groups, the record of their restore. Its calls have this timeout.
     fn journal(&self, _timeout: Duration) -> Result<Option<Box<dyn Journal>>> {
         Ok(None)

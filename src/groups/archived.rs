@@ -29,6 +29,9 @@ use crate::types::{NodeId, RaftId};
 /// The Stores of past states get ids from here downwards. No group has one, and each fits into SQL.
 const SPARE_IDS: u64 = i64::MAX as u64;
 
+/// The caller has chosen the history, so its cluster needs no check.
+const CONSENT: Consent = Consent { foreign: true, drop_failed: false };
+
 impl Groups {
     /// Archives the history of all groups. Call it once on every node. See `docs/archive.md`.
     ///
@@ -106,14 +109,24 @@ impl Program for ManyGroups {
 
     async fn restore(&self, root: &Mailbox, name: &str, backup: Incoming) -> Result<()> {
         let (kind, name) = Untyped::of(&self.shared()?, name, root.timeout())?;
-        let consent = Consent { foreign: true, drop_failed: false };
-        kind.restore_with(name, backup, consent).await.map(drop)
+        kind.restore_with(name, backup, CONSENT).await.map(drop)
     }
 
     fn has_restored(&self) -> bool {
         let Ok(shared) = self.shared() else { return false };
         let catalogue = shared.catalogue.read();
         catalogue.last_restore().is_some_and(|record| record.left == 0)
+    }
+
+    fn restoring(&self) -> Option<String> {
+        let shared = self.shared().ok()?;
+        let catalogue = shared.catalogue.read();
+        let Restoring { arguments, cluster, point, .. } = catalogue.unfinished_restore()?;
+        Some(match arguments.is_empty() {
+            true => format!("--cluster {cluster} --to {point}"),
+            false if arguments.contains(" --foreign") => arguments.clone(),
+            false => format!("{arguments} --foreign"),
+        })
     }
 
     fn journal(&self, timeout: Duration) -> Result<Option<Box<dyn Journal>>> {
@@ -130,7 +143,7 @@ impl Journal for Record {
 
     async fn unfinished(&self) -> Result<Option<Unfinished>> {
         let convert = |catalogue: &Catalogue, record: &Restoring| {
-            let Restoring { cluster, point, is_forced, undo_after, done_after, mut done, .. } =
+            let Restoring { cluster, point, is_forced, undo_after, kept, mut done, .. } =
                 record.clone();
             let names = catalogue.entries().map(|entry| names::full(&entry.kind, &entry.name));
             done.extend(names.filter(|name| is_done(catalogue, record, name)));
@@ -138,7 +151,7 @@ impl Journal for Record {
             done.dedup();
             Unfinished {
                 id: record.id,
-                plan: Plan { cluster, point, is_forced, undo_after, done_after },
+                plan: Plan { cluster, point, is_forced, undo_after, kept },
                 is_running: self.is_running(record),
                 text: self.describe(record),
                 done,
@@ -150,7 +163,7 @@ impl Journal for Record {
 
     async fn begin(
         &self,
-        Plan { cluster, point, is_forced, undo_after, done_after }: Plan,
+        Plan { cluster, point, is_forced, undo_after, kept }: Plan,
         count: usize,
         follows: u64,
         resumes: bool,
@@ -167,7 +180,7 @@ impl Journal for Record {
             point,
             is_forced,
             undo_after,
-            done_after,
+            kept,
             ..Restoring::default()
         });
         Record::begin(self, id, RestoreBegin { record, follows, resumes }).await?;
@@ -178,6 +191,10 @@ impl Journal for Record {
         Record::halt(self, id).await
     }
 
+    async fn fence(&self, id: u64) -> Result<()> {
+        Record::fence(self, id).await
+    }
+
     async fn abandon(&self) -> Result<()> {
         Record::abandon(self).await
     }
@@ -185,12 +202,11 @@ impl Journal for Record {
 
 #[async_trait]
 impl Recorded for Run {
-    async fn confirm(&self) -> Result<()> {
-        Run::confirm(self).await
-    }
-
-    async fn done(&self, group: &str) -> Result<()> {
-        Run::done(self, group).await
+    async fn restore(&self, group: &str, backup: Incoming) -> Result<bool> {
+        let (kind, name) = Untyped::of(&self.record.shared, group, self.record.root.timeout())?;
+        let (_, is_used) = kind.restore_once(name, backup, CONSENT, Some(self)).await?;
+        self.done(group).await?;
+        Ok(is_used)
     }
 
     async fn fail(&self, cause: &str) {

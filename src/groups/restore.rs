@@ -16,12 +16,14 @@ use super::drafts::{Backup, Founding, unreadable};
 use super::group::{Group, Target};
 use super::kind::{Kind, Untyped, not_ready};
 use super::names;
+use super::restoring::{Record, Run};
 use super::shared::GroupsState;
 use super::staged::{Consent, Staged};
 use super::survey::{self, Question, Reports};
 use crate::admin::chunks::on_thread;
 use crate::admin::restore::Restore;
 use crate::admin::wire::quoted;
+use crate::base::internal::groups::RestoreClaim;
 use crate::base::protocol::GROUP_IDENTITY;
 use crate::base::zoo::{self, Bug};
 use crate::call::reply::clock::Time;
@@ -131,9 +133,24 @@ impl Untyped {
     pub(super) async fn restore_with(
         &self,
         name: &str,
-        mut backup: Backup,
+        backup: Backup,
         consent: Consent,
     ) -> Result<Target> {
+        let (target, _) = self.restore_once(name, backup, consent, None).await?;
+        let record = Record { shared: self.shared.clone(), root: self.root() };
+        record.keep(names::full(&self.name, name)).await?;
+        Ok(target)
+    }
+
+    /// Also returns whether it has used the backup. It does not if an earlier attempt of the `run`,
+    /// or of one that it resumes, has restored the group.
+    pub(super) async fn restore_once(
+        &self,
+        name: &str,
+        mut backup: Backup,
+        consent: Consent,
+        run: Option<&Run>,
+    ) -> Result<(Target, bool)> {
         let mut found = self.examine(name, &backup, consent).await?;
         if consent.drop_failed && matches!(found, Some((_, None))) {
             // The failed replicas may have the only state that a Store can read (R60).
@@ -142,17 +159,32 @@ impl Untyped {
             backup = staged.read().await?;
             found = self.examine(name, &backup, consent).await?;
         }
+        let mut claim =
+            RestoreClaim { name: names::full(&self.name, name), ..RestoreClaim::default() };
         let Some((entry, members)) = found else {
+            if let Some(run) = run {
+                run.claim(claim).await?;
+            }
             let raced = "another call has created the group meanwhile, and nothing was replaced: \
                          restore the backup again";
-            return self.try_create(name, backup).await?.ok_or_else(|| not_ready(raced));
+            let created = self.try_create(name, backup).await?;
+            return Ok((created.ok_or_else(|| not_ready(raced))?, true));
         };
         let target = self.target(entry.id, name).await;
-        match members {
-            Some(members) => self.replace(&target, members, backup).await?,
-            None => self.refill(&entry, backup).await?,
+        claim.group = entry.id;
+        let Some(members) = members else {
+            self.refill(&entry, backup, run.map(|run| (run, claim))).await?;
+            return Ok((target, true));
+        };
+        if let Some(run) = run {
+            // An attempt that commits after this check ends `members`, so this one then fails (R27).
+            if run.has_restored(&entry, &target).await? {
+                return Ok((target, false));
+            }
+            run.claim(RestoreClaim { membership: Some(members.index), ..claim }).await?;
         }
-        Ok(target)
+        self.replace(&target, members, backup).await?;
+        Ok((target, true))
     }
 
     /// Makes the checks of a restore, or without `replace` of a creation, and keeps the backup.
@@ -197,9 +229,7 @@ impl Untyped {
         let id = self.directory().find(name).await?;
         let entry = id.and_then(|id| shared.catalogue.read().group(id).cloned());
         let Some(entry) = entry else { return Ok(None) };
-        let question =
-            Question { groups: vec![entry.id], lists_members: true, ..Question::default() };
-        let reports = survey::ask(shared, &question, self.timeout).await;
+        let reports = shared.survey_members(entry.id, self.timeout).await;
         let members = members(&shared.catalogue.read(), &entry, &reports, drop_failed)?;
         Ok(Some((entry, members)))
     }
@@ -211,11 +241,9 @@ impl Untyped {
         mut backup: Backup,
     ) -> Result<()> {
         self.shared.adopt_backup(target.id, backup.label.group, &mut backup.meta).await?;
-        let (hub, root, began) = (&self.shared.hub, self.root(), Time::now());
-        let attached = hub.attached().now_or_never().ok_or(Error::ShuttingDown)?;
-        let link = hub.lane(&attached, ReplicaId { group: target.id, raft_id: 0 });
-        let restore = Restore::new(root.group.clone(), members, Some(link))?;
-        let index = root.coordinate(restore, target.id, backup).await?;
+        let began = Time::now();
+        let restore = self.shared.coordinator(target.id, members)?;
+        let index = self.root().coordinate(restore, target.id, backup).await?;
         let allowed = self.timeout + began.elapsed() * (1 + RESTORE_FACTOR);
         loop {
             match target.read(None, Consistency::Linearizable).await {
@@ -234,12 +262,22 @@ impl Untyped {
         }
     }
 
-    async fn refill(&self, entry: &Entry, backup: Backup) -> Result<()> {
+    async fn refill(
+        &self,
+        entry: &Entry,
+        backup: Backup,
+        claim: Option<(&Run, RestoreClaim)>,
+    ) -> Result<()> {
         let (shared, root, group) = (&*self.shared, self.root(), entry.id);
         let term = shared.refill_term(group, &backup.meta).await?;
         let mut founding = Founding::begin(&shared.drafts, backup, term)?;
         let (call, first, founder) = (founding.call, founding.position.index, shared.node());
-        let refill = Refill { group, next_raft_id: entry.next_raft_id(), founder, call, term };
+        let next_raft_id = entry.next_raft_id();
+        let mut refill = Refill { group, next_raft_id, founder, call, term, restore: 0 };
+        if let Some((run, claim)) = claim {
+            run.claim(RestoreClaim { refill: Some(call), ..claim }).await?;
+            refill.restore = run.id;
+        }
         propose(&root, Command::Refill(refill)).await?;
         let unconfirmed = |error| Error::unknown(format!("{error}: restore the backup again"));
         root.read_index().await.map_err(unconfirmed)?;
@@ -260,6 +298,17 @@ impl Untyped {
 }
 
 impl GroupsState {
+    pub(super) async fn survey_members(&self, group: u64, limit: Duration) -> Reports {
+        let question = Question { groups: vec![group], lists_members: true, ..Question::default() };
+        survey::ask(self, &question, limit).await
+    }
+
+    pub(super) fn coordinator(&self, group: u64, members: Membership) -> Result<Restore> {
+        let attached = self.hub.attached().now_or_never().ok_or(Error::ShuttingDown)?;
+        let link = self.hub.lane(&attached, ReplicaId { group, raft_id: 0 });
+        Restore::new(self.root.group.clone(), members, Some(link))
+    }
+
     pub(super) async fn staging_folder(&self) -> Result<(Arc<dyn Vfs>, PathBuf)> {
         let vfs = self.settings.get().ok_or(Error::ShuttingDown)?.vfs.clone();
         let dir = self.hub.attached().await.dir;
@@ -321,7 +370,7 @@ pub(super) async fn unfit_groups(
 }
 
 /// The newest membership that a replica knows. None if no replica has a state, or can get one.
-fn members(
+pub(super) fn members(
     catalogue: &Catalogue,
     entry: &Entry,
     reports: &Reports,

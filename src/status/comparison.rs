@@ -162,6 +162,8 @@ pub(crate) struct Replicas {
     pub(crate) is_isolated: bool,
     /// The index at which this run has last replaced a state that may have been wrong; 0: never.
     pub(crate) discarded_at: Index,
+    /// The log index at which a backup has last replaced the state; 0 if none is known.
+    pub(crate) restored_at: Index,
     /// The release of this node and, on a leader, of each member that reports its release.
     /// Releases before 0.3 do not; `MemberStatus::protocol` identifies those.
     pub(crate) releases: Vec<(NodeId, Release)>,

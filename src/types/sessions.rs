@@ -28,6 +28,9 @@ const MAX_GAPS: usize = 1024;
 const MAX_REMOVED: usize = 256;
 /// The boot counter of a removed member, which is higher than any real one.
 const REMOVED: u64 = u64::MAX;
+/// No member has this raft id. `pb::Sessions` can get no field, so the index of the last restore is
+/// stored as the `start` of its session, which earlier releases pass on.
+const LAST_RESTORE: RaftId = 0;
 /// The largest valid sequence number or id; a larger one means corruption. It leaves room to add a
 /// count without overflow.
 const MAX_NUMBER: u64 = 1 << 62;
@@ -90,12 +93,15 @@ pub(crate) struct Sessions {
     keyed: bool,
     /// The index of the last entry that held a command for the Store. None: unknown.
     last_command: Option<Index>,
+    /// The index of the last entry that has restored a backup, or 0 (R60).
+    pub(crate) restored_at: Index,
 }
 
 impl Sessions {
     /// Whether nothing has been recorded, as under protocol version 1.
     pub(crate) fn is_blank(&self) -> bool {
-        *self == Self { last_command: self.last_command, ..Self::default() }
+        let Self { last_command, restored_at, .. } = *self;
+        *self == Self { last_command, restored_at, ..Self::default() }
     }
 
     /// Takes the time, program version and key flag from the metadata of a committed entry. The
@@ -204,7 +210,9 @@ impl Sessions {
             settled: s.settled,
             applied: s.applied.iter().flat_map(|r| [r.start, r.end - r.start]).collect(),
         };
-        let sessions = self.by_origin.iter().map(session).collect();
+        let restore = Session { start: self.restored_at, ..Session::default() };
+        let restore = (self.restored_at > 0).then_some((&LAST_RESTORE, &restore));
+        let sessions = restore.into_iter().chain(self.by_origin.iter()).map(session).collect();
         pb::Sessions {
             index,
             sessions,
@@ -220,7 +228,7 @@ impl Sessions {
     /// # Errors
     /// If the sessions, or the numbers of one, are not in order.
     pub(crate) fn from_pb(p: pb::Sessions) -> Result<Self, String> {
-        let mut by_origin = LiteMap::new();
+        let mut by_origin = LiteMap::<RaftId, Session>::new();
         for s in p.sessions {
             let damaged = || format!("the session of raft id {} is damaged", s.origin);
             let mut applied: Vec<Range<u64>> = Vec::with_capacity(s.applied.len() / 2);
@@ -236,7 +244,15 @@ impl Sessions {
             }
         }
         let last_command = p.commands.checked_sub(1);
-        Ok(Self { by_origin, time: p.time, program: p.program, keyed: p.keyed, last_command })
+        let restored_at = by_origin.remove(&LAST_RESTORE).map_or(0, |session| session.start);
+        Ok(Self {
+            by_origin,
+            time: p.time,
+            program: p.program,
+            keyed: p.keyed,
+            last_command,
+            restored_at,
+        })
     }
 }
 
@@ -342,6 +358,14 @@ mod tests {
     use std::collections::BTreeSet;
 
     use crate::base::rng::Rng;
+
+    #[test]
+    fn r60_the_last_restore_is_stored_and_leaves_sessions_as_blank_as_in_earlier_releases() {
+        let mut sessions = Sessions { restored_at: 7, ..Sessions::default() };
+        assert!(sessions.is_blank());
+        sessions.by_origin.insert(1, Session::default());
+        assert_eq!(Sessions::from_pb(sessions.to_pb(9)), Ok(sessions));
+    }
 
     fn run(start: u64, settled: u64, first: u64, count: u32) -> pb::Run {
         pb::Run { origin: 3, start, token: start, settled, first, count }

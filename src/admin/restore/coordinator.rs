@@ -93,15 +93,28 @@ impl Restore {
         replaced
     }
 
-    /// Makes the members delete their backup files, by appending a restore entry that names no
-    /// file. A membership change makes them delete the files too.
-    async fn drop_files(&self) {
+    /// Ends this membership, so that no backup that was sent to it can be restored any more (R60).
+    #[cfg(feature = "groups")]
+    pub(crate) async fn fence(self) -> Result<()> {
+        let group = self.group.clone();
+        let caller = group.host.caller().ok_or(Error::ShuttingDown)?;
+        let ended = caller.spawn(async move { self.end_membership().await });
+        ended.await.map_err(|_| Error::ShuttingDown)?
+    }
+
+    /// Appends a restore entry that names no file, unless the membership has changed already.
+    async fn end_membership(&self) -> Result<()> {
         match self.ask_leader(0, &|| false).await {
-            Ok(_) | Err(Error::Membership(_)) => {}
-            Err(error) => {
-                warn!(self.group.logger, "could not make the members delete the backup file: \
-                    it stays until the next restore or membership change"; "reason" => %error)
-            }
+            Ok(_) | Err(Error::Membership(_)) => Ok(()),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Makes the members delete their backup files.
+    async fn drop_files(&self) {
+        if let Err(error) = self.end_membership().await {
+            warn!(self.group.logger, "could not make the members delete the backup file: \
+                it stays until the next restore or membership change"; "reason" => %error);
         }
     }
 

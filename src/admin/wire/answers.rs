@@ -64,6 +64,8 @@ pub struct Replicas {
     pub is_partial: bool,
     /// By node id.
     pub releases: BTreeMap<String, String>,
+    /// The log index at which a backup has last replaced the state; 0 if none is known.
+    pub restored_at: Index,
 }
 
 /// The nodes of a cluster with many groups, and the groups that need attention.

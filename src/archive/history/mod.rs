@@ -8,6 +8,7 @@ mod fetch;
 pub(super) mod former;
 pub(super) mod gaps;
 mod listing;
+mod mixed;
 pub(super) mod past;
 pub(super) mod rehearse;
 mod replay;
@@ -98,7 +99,8 @@ impl History {
     /// Accepts a replay in which commands get other replies than they did, as after a fix of `apply`;
     /// a base from a replica that has differed since; and a restore that cannot be undone, because the
     /// archive is behind. A restore of all groups leaves out those with a damaged object, or with a
-    /// replica that cannot take a backup.
+    /// replica that cannot take a backup, and accepts a time at which another cluster had restored only
+    /// some of its groups.
     #[must_use]
     pub fn force(self) -> Self {
         Self { is_forced: true, ..self }

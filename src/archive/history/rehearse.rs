@@ -63,6 +63,7 @@ impl History {
 impl Reading {
     async fn rehearse(&self, point: Point) -> Result<Rehearsed> {
         let (chains, left_out) = self.chains(point)?;
+        self.check_unmixed(point)?;
         let (chains, mut failed) = self.fetch(chains).await?;
         for name in left_out {
             failed.insert(name, format!("its history lacks {point}: see `raftctl history`"));

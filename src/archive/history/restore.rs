@@ -15,7 +15,7 @@ use tokio::time::Instant;
 
 use super::chain::Chain;
 use super::reports::{Restored, RestoredState};
-use super::{Reading, await_segment, flush, undo};
+use super::{Reading, flush, undo};
 use crate::admin::restore::{Body, Incoming, with_retries};
 use crate::archive::format::{Ledger, reason};
 use crate::archive::journal::{Journal, Plan, Recorded, Unfinished};
@@ -24,6 +24,7 @@ use crate::archive::reader::Current;
 use crate::base::internal::BackupLabel;
 use crate::base::lock::lock;
 use crate::error::{Error, Result};
+use crate::mailbox::Mailbox;
 use crate::runtime::driver::applier::capture::write_snapshot;
 use crate::runtime::driver::data_dir::blocking;
 use crate::status::alarm::Kind;
@@ -40,7 +41,7 @@ const SMALL_BACKUP: u64 = 512 << 10;
 /// A long restore checks this often that it can still be undone.
 const UNDO_CHECK: Duration = Duration::from_secs(10);
 
-/// None if the restore of its group has not begun.
+/// None if the restore of its group has not begun, or an earlier attempt has done it.
 type Outcome = Option<Result<RestoredState>>;
 
 /// What a restore is to do.
@@ -51,9 +52,19 @@ pub(super) struct Job<'a> {
     pub(super) follows: Option<&'a Unfinished>,
     /// Whether it skips the groups which that one has done.
     pub(super) resumes: bool,
+    /// The sorted names of the groups that it leaves, because they were restored alone since.
+    pub(super) kept: &'a [String],
     /// Whether it leaves out the groups with an unfit replica. A resume does not inherit that,
     /// because the node whose crash has stopped the restore may still be down.
     pub(super) skips_unfit: bool,
+}
+
+impl<'a> Job<'a> {
+    fn skipped(self) -> BTreeSet<&'a str> {
+        let resumed = self.follows.filter(|_| self.resumes);
+        let done = resumed.into_iter().flat_map(|record| &record.done);
+        done.chain(self.kept).map(String::as_str).collect()
+    }
 }
 
 /// Takes the restore from its caller. Fails if that has left.
@@ -73,11 +84,10 @@ impl Reading {
         self.check_source(job.point).await?;
         let (mut chains, mut left_out) = self.chains(job.point)?;
         let mut own = Current::default();
-        if let Some(record) = job.follows.filter(|_| job.resumes) {
-            let done = self.done_by(record, &mut own).await?;
-            chains.retain(|chain| !done.contains(&chain.group.name));
-            left_out.retain(|name| !done.contains(*name));
-        }
+        self.check_unmixed(job.point)?;
+        let done = job.skipped();
+        chains.retain(|chain| !done.contains(chain.group.name.as_str()));
+        left_out.retain(|name| !done.contains(name));
         // One state is replaced by one log entry, and needs no record.
         let journal = self.member.program.journal(self.options.mailbox.timeout())?;
         let journal = journal.as_deref().filter(|_| self.options.group.is_none());
@@ -91,6 +101,9 @@ impl Reading {
                  leave the groups as they are"
             )));
         }
+        if let Some((journal, former)) = journal.zip(job.follows).filter(|_| !job.resumes) {
+            self.options.fence(journal, former.id).await?;
+        }
         self.prepare_undo(&chains, &mut own).await?;
         // The other checks may have taken hours.
         left_out.extend(self.check_replicas(job, journal, &mut chains).await?);
@@ -100,7 +113,7 @@ impl Reading {
         // A restore that leaves every group out must not clear the record of another.
         if let Some(journal) = journal.filter(|_| job.resumes || !chains.is_empty()) {
             take_over()?;
-            let plan = self.plan(job.point, &before);
+            let plan = self.plan(job, &before);
             let follows = job.follows.map_or(0, |record| record.id);
             record = journal.begin(plan, chains.len(), follows, job.resumes).await?;
         }
@@ -110,29 +123,14 @@ impl Reading {
         Ok(restored)
     }
 
-    fn plan(&self, point: Point, own: &Ledger) -> Plan {
-        let is_forced = self.options.is_forced;
+    fn plan(&self, job: Job<'_>, own: &Ledger) -> Plan {
         Plan {
             cluster: self.cluster.clone(),
-            point: point.to_string(),
-            is_forced,
+            point: job.point.to_string(),
+            is_forced: self.options.is_forced,
             undo_after: Some(own.undo),
-            // An earlier restore that is archived late must not count as this one.
-            done_after: (!is_forced && own.lagging.is_empty()).then_some(own.undo),
+            kept: job.kept.to_vec(),
         }
-    }
-
-    /// The archive also knows the groups that were replaced just before a crash.
-    async fn done_by(&self, record: &Unfinished, own: &mut Current) -> Result<BTreeSet<String>> {
-        let mut done = BTreeSet::from_iter(record.done.iter().cloned());
-        if let Some(after) = record.plan.done_after {
-            drop(await_segment(&self.member, self.options.mailbox.timeout()).await);
-            self.reload(own).await?;
-            let groups = own.ledger.groups.values();
-            let replaced = groups.filter(|group| undo::first_after(group, after).is_some());
-            done.extend(replaced.map(|group| group.name.clone()));
-        }
-        Ok(done)
     }
 
     /// Removes the chains that the job leaves out because of their replicas, and returns their names.
@@ -233,7 +231,7 @@ impl Reading {
         let is_archived = self.reload(&mut own).await.is_ok() && is_flushed;
         let undo = undo::find(before, &own.ledger, chains, &mut states);
         let first = job.follows.and_then(|record| record.plan.undo_after);
-        let whole = first.and_then(|after| undo::point_after(&own.ledger, after));
+        let whole = first.and_then(|after| undo::point_after(&own.ledger, after, job.kept));
         // An undo is not undone by its own point.
         let undo = whole.filter(|point| *point != job.point).or(undo);
         if let Some(cause) = cause {
@@ -246,9 +244,9 @@ impl Reading {
             )));
         }
         self.member.root()?.group.set_alarm(Kind::FormerHistory, None);
-        let repeated = maybe_repeated(job, chains, before, self.options.is_forced && !is_archived);
+        let kept = job.kept.to_vec();
         let is_sequel = first.is_some();
-        Ok(Restored { states, left_out: Vec::new(), undo, is_archived, is_sequel, repeated })
+        Ok(Restored { states, left_out: Vec::new(), undo, is_archived, is_sequel, kept })
     }
 
     async fn restore_all(&self, all: &Replacing<'_>) -> Vec<Outcome> {
@@ -259,10 +257,10 @@ impl Reading {
             let attempt = || async move {
                 let turn = turns.acquire().await.ok().filter(|_| !has_failed.load(SeqCst));
                 let Some(turn) = turn else { return Ok(None) };
-                self.restore_group(all, number, turn).boxed().await.map(Some)
+                self.restore_group(all, number, turn).boxed().await
             };
             let restored = match all.chains.len() {
-                1 => attempt().await,
+                1 if all.record.is_none() => attempt().await,
                 _ => with_retries(&self.options.mailbox.group.config, attempt).await,
             };
             restored.inspect_err(|_| has_failed.store(true, SeqCst)).transpose()
@@ -270,8 +268,14 @@ impl Reading {
         stream::iter(0..all.chains.len()).map(restore).buffered(MAX_REPLACING).collect().await
     }
 
-    /// Fails unless this group may be replaced now.
-    async fn confirm(&self, all: &Replacing<'_>, chain: &Chain<'_>) -> Result<()> {
+    /// Returns false if an earlier attempt has restored the group.
+    async fn commit(
+        &self,
+        all: &Replacing<'_>,
+        chain: &Chain<'_>,
+        root: &Mailbox,
+        backup: Incoming,
+    ) -> Result<bool> {
         {
             let (own, checked) = &mut *all.own.lock().await;
             if checked.elapsed() > UNDO_CHECK && !self.options.is_forced {
@@ -279,10 +283,11 @@ impl Reading {
                 *checked = Instant::now();
             }
         }
-        match &all.record {
-            Some(record) => record.confirm().await,
-            None => (all.take_over)(),
+        if let Some(record) = &all.record {
+            return record.restore(&chain.group.name, backup).await;
         }
+        (all.take_over)()?;
+        self.member.program.restore(root, &chain.group.name, backup).await.map(|()| true)
     }
 
     async fn restore_group(
@@ -290,7 +295,7 @@ impl Reading {
         all: &Replacing<'_>,
         place: usize,
         turn: SemaphorePermit<'_>,
-    ) -> Result<RestoredState> {
+    ) -> Result<Option<RestoredState>> {
         let chain = &all.chains[place];
         let number = format!("{} of {}", place + 1, all.chains.len());
         let (name, title) = (&chain.group.name, chain.group.title());
@@ -336,34 +341,13 @@ impl Reading {
             drop((scratch, turn));
         }
         let backup = Incoming { meta, label, chunks: Mutex::new(chunks) };
-        self.confirm(all, chain).await?;
-        self.member.program.restore(&root, name, backup).await?;
+        if !self.commit(all, chain, &root, backup).await? {
+            return Ok(None);
+        }
         info!(root.group.logger, "restored from the archive"; "group" => ?name, "to" => %chain.point,
             "index" => index, "cluster" => &self.cluster);
-        if let Some(record) = &all.record {
-            record.done(name).await?;
-        }
-        Ok(RestoredState { group: chain.group.label(), index, time, undo: None })
+        Ok(Some(RestoredState { group: chain.group.label(), index, time, undo: None }))
     }
-}
-
-/// The groups of a resume that the stopped restore may have replaced without reporting it.
-fn maybe_repeated(
-    job: Job<'_>,
-    chains: &[Chain<'_>],
-    own: &Ledger,
-    is_behind: bool,
-) -> Vec<String> {
-    let Some(record) = job.follows.filter(|_| job.resumes) else { return Vec::new() };
-    let after = record.plan.done_after.or(record.plan.undo_after).unwrap_or(0);
-    let mut doubtful = BTreeSet::new();
-    for (id, group) in &own.groups {
-        if own.lagging.contains_key(id) || undo::first_after(group, after).is_some() {
-            doubtful.insert(group.name.as_str());
-        }
-    }
-    let names = chains.iter().map(|chain| chain.group.name.clone());
-    names.filter(|name| is_behind || doubtful.contains(name.as_str())).collect()
 }
 
 /// The restored states, and the worst failure with the title of its group.

@@ -83,8 +83,10 @@ pub(super) fn first_after(group: &Group, after: u64) -> Option<u64> {
     group.spans.iter().filter_map(|span| span.undo).find(|undo| *undo > after)
 }
 
-/// The point that undoes all restores after the one with this `Span.undo`.
-pub(super) fn point_after(ledger: &Ledger, after: u64) -> Option<Point> {
-    let times = ledger.groups.values().filter_map(|group| first_after(group, after));
+/// The point that undoes all restores after the one with this `Span.undo`, in the groups that are not
+/// among these sorted names.
+pub(super) fn point_after(ledger: &Ledger, after: u64, kept: &[String]) -> Option<Point> {
+    let groups = ledger.groups.values().filter(|group| kept.binary_search(&group.name).is_err());
+    let times = groups.filter_map(|group| first_after(group, after));
     times.min().map(time_at).map(Point::Undo)
 }

@@ -12,7 +12,7 @@ use super::reports::Restored;
 use super::restore::Job;
 use super::{History, POLLS, Reading, Source, await_segment, flush, undo};
 use crate::archive::format::reason;
-use crate::archive::journal::Unfinished;
+use crate::archive::journal::{Journal, Unfinished};
 use crate::archive::member::{Member, Task};
 use crate::archive::point::Point;
 use crate::error::{Error, Result};
@@ -54,9 +54,9 @@ impl Drop for Attended {
         let Ok(root) = self.member.root() else { return };
         let logger = root.group.logger.clone();
         runtime.spawn(task.map(move |ended| match ended {
-            Ok(Restored { states, left_out, repeated, .. }) => {
+            Ok(Restored { states, left_out, kept, .. }) => {
                 info!(logger, "a restore has finished without its caller";
-                    "states" => states.len(), "left_out" => ?left_out, "maybe_twice" => ?repeated)
+                    "states" => states.len(), "left_out" => ?left_out, "kept" => ?kept)
             }
             Err(error) => {
                 warn!(logger, "a restore has failed without its caller"; "error" => %error)
@@ -89,7 +89,7 @@ impl History {
     }
 
     /// Halts an unfinished restore of many groups, and gives those that it has replaced their former
-    /// states. That also undoes each later restore of one group. Groups that it has created stay.
+    /// states. Groups that it has created stay, and so do those that were restored alone since.
     /// For a finished one, see [`Restored::undo`].
     ///
     /// # Errors
@@ -173,9 +173,22 @@ impl History {
             (Order::Resume | Order::Undo, None) => return Err(none_is_unfinished()),
         };
         let resumes = matches!(order, Order::Resume);
-        let job = Job { point, follows: follows.as_ref(), resumes, skips_unfit };
+        let kept = follows.as_ref().filter(|_| resumes).map(|record| record.plan.kept.as_slice());
+        let kept = kept.unwrap_or_default();
+        let job = Job { point, follows: follows.as_ref(), resumes, kept, skips_unfit };
         let reading = Reading::open(self, member, true).await?;
         reading.restore(job, &|| handover.take()).boxed().await
+    }
+
+    /// A forced restore goes on without the groups that do not answer.
+    pub(super) async fn fence(&self, journal: &dyn Journal, id: u64) -> Result<()> {
+        match journal.fence(id).await {
+            Err(error) if !self.is_forced => {
+                let advice = "To go on without it, use --force, or History::force";
+                Err(Error::NotReady { reason: format!("{}. {advice}", reason(error)) })
+            }
+            _ => Ok(()),
+        }
     }
 
     async fn undo_record(
@@ -188,6 +201,7 @@ impl History {
         let limit = self.mailbox.timeout();
         let journal = member.program.journal(limit)?.ok_or_else(none_is_unfinished)?;
         journal.halt(record.id).await?;
+        self.fence(&*journal, record.id).await?;
         // The groups that it had begun may have been its last ones.
         let follows = journal.unfinished().await?.filter(|halted| halted.id == record.id);
         if let Err(error) = flush(&member, limit).await
@@ -201,12 +215,13 @@ impl History {
         let reading = Reading::open(self, member, true).await?;
         let groups = &reading.current.ledger.groups;
         // A gap may hide the restore of a group.
-        let done = &follows.as_ref().unwrap_or(record).done;
+        let Unfinished { done, plan, .. } = follows.as_ref().unwrap_or(record);
+        let kept = &plan.kept;
         let older = groups.range(..=record.last_group).map(|(_, group)| group);
-        let kept = older
+        let same = older
             .filter(|group| group.deleted.is_none() && undo::first_after(group, after).is_none());
-        let mut lost: Vec<String> = kept.map(|group| group.name.clone()).collect();
-        lost.retain(|name| done.binary_search(name).is_ok());
+        let mut lost: Vec<String> = same.map(|group| group.name.clone()).collect();
+        lost.retain(|name| done.binary_search(name).is_ok() && !kept.contains(name));
         if let Some(name) = lost.first().filter(|_| !reading.options.is_forced) {
             return Err(Error::Invalid(format!(
                 "the archive lacks the former states of {} groups, such as {name:?}. To undo the \
@@ -214,7 +229,7 @@ impl History {
                 lost.len()
             )));
         }
-        let Some(point) = undo::point_after(&reading.current.ledger, after) else {
+        let Some(point) = undo::point_after(&reading.current.ledger, after, kept) else {
             if !lost.is_empty() {
                 let reason = "the archive has no former state, so nothing was undone. Retry later, \
                     or use `raftctl restore --resume` or `--abandon`";
@@ -228,11 +243,11 @@ impl History {
                 undo: None,
                 is_archived: true,
                 is_sequel: true,
-                repeated: Vec::new(),
+                kept: kept.clone(),
             });
         };
         let skips_unfit = reading.options.is_forced;
-        let job = Job { point, follows: follows.as_ref(), resumes: false, skips_unfit };
+        let job = Job { point, follows: follows.as_ref(), resumes: false, kept, skips_unfit };
         let mut restored = reading.restore(job, &|| handover.take()).boxed().await?;
         restored.left_out.extend(lost);
         Ok(restored)

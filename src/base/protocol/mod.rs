@@ -81,7 +81,6 @@ pub(crate) const DATABASE_RULES: u32 = 4;
 pub(crate) const CANCELLED_REMOVALS: u32 = 4;
 
 /// The first protocol version in which the catalogue records a restore of many groups (R60).
-#[cfg(feature = "groups")]
 pub(crate) const RESTORE_RECORDS: u32 = 5;
 
 /// The protocol version of an imported backup: the first with today's formats of snapshots, so that

@@ -18,7 +18,7 @@ use tokio::task::spawn_blocking;
 
 use super::at_rest::is_standard;
 use super::connection::{Connection, Unknown, Usage};
-use super::progress::{GOES_ON, progress, unless_interrupted};
+use super::progress::{GOES_ON, how_to_check, progress, unless_interrupted};
 use super::system;
 
 /// The maximum size of a chunk of an upload, in bytes.
@@ -222,7 +222,7 @@ pub(crate) async fn restore(
     foreign: bool,
 ) -> Result<u64, BoxError> {
     let id = node.act(Action::Restore(foreign)).await.map_err(unchanged)?;
-    upload_one(node, |chunk| Command::Upload(id, chunk), backup).await
+    upload_one(node, None, |chunk| Command::Upload(id, chunk), backup).await
 }
 
 /// Sends each chunk of a backup in this command, until the node answers with a number above 0.
@@ -240,18 +240,22 @@ pub(crate) async fn upload(
 /// As [`upload`], for the only backup of a command: it shows its progress, and explains Ctrl-C.
 pub(crate) async fn upload_one(
     node: &Connection,
+    group: Option<&str>,
     command: impl Fn(Bytes) -> Command,
     backup: impl Read,
 ) -> Result<u64, BoxError> {
+    let advice = how_to_check(node, group).await;
     // A read of a pipe may block, so Ctrl-C keeps its default until all is sent.
     let number = send_body(node, &command, backup, progress()).await?;
     if number > 0 {
         return Ok(number);
     }
-    unless_interrupted(node.ask(&command(Bytes::new()))).await.unwrap_or_else(|| {
-        let outcome = "It replaces the state on all replicas or on none: read the state";
-        Err(Unknown(format!("{GOES_ON}. {outcome}")).into())
-    })
+    let cause = match unless_interrupted(node.ask::<u64>(&command(Bytes::new()))).await {
+        None => GOES_ON.to_owned(),
+        Some(Ok(number)) => return Ok(number),
+        Some(Err(error)) => error.downcast::<Unknown>()?.0,
+    };
+    Err(Unknown(format!("{cause}. {advice}")).into())
 }
 
 /// Sends all but the empty last chunk. Returns 0, unless the node needs no more.

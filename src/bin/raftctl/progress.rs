@@ -5,7 +5,10 @@ use std::io::{self, Write};
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
-use super::tables::plain;
+use raftline::admin_wire::{GroupStatus, OnGroups, quoted};
+
+use super::connection::Connection;
+use super::tables::{plain, restored_at};
 
 /// The time between two lines of progress.
 const INTERVAL: Duration = Duration::from_secs(3);
@@ -15,6 +18,25 @@ pub(crate) const CANCELLED: &str =
 pub(crate) const GOES_ON: &str = "interrupted, but THE RESTORE GOES ON in the cluster";
 pub(crate) const FOLLOW: &str = "`raftctl status` shows how far it is, and how to undo it, until all \
     groups are done";
+
+/// How to learn whether the restore of one state, which is about to begin, has taken effect.
+pub(crate) async fn how_to_check(node: &Connection, group: Option<&str>) -> String {
+    let mut last = restored_at(&node.overview);
+    let mut option = String::new();
+    let mut otherwise = "";
+    if let Some(group) = group {
+        let status = node.on_groups::<GroupStatus>(OnGroups::Group(group.into())).await;
+        last = status.map_or(0, |status| status.restored_at);
+        option = format!(" --group {}", quoted(&plain(group)));
+        otherwise = ". A group that was missing or had lost all replicas is restored once that \
+            shows a leader and no failed replica";
+    }
+    format!(
+        "It replaces the state on all replicas or on none, and has done so once `raftctl \
+         status{option}` shows a last restore above index {last} (nodes before 0.5 only log \
+         it){otherwise}"
+    )
+}
 
 /// Returns a function that prints some of its texts.
 pub(crate) fn progress() -> impl Fn(String) + Sync {

@@ -53,6 +53,14 @@ pub(crate) fn digest(overview: &Overview) -> Value {
     views(overview).map(of).collect()
 }
 
+pub(crate) fn restored_at(overview: &Overview) -> u64 {
+    view(overview).replicas.as_ref().map_or(0, |replicas| replicas.restored_at)
+}
+
+pub(crate) fn last_restore(index: u64) -> Option<String> {
+    (index > 0).then(|| format!("the last restore has replaced the state at index {index}"))
+}
+
 pub(crate) fn status(overview: &Overview) -> String {
     let Status { cluster_id, term, commit, program_version: program, .. } = &view(overview).status;
     let cluster = text(cluster_id);
@@ -79,6 +87,7 @@ pub(crate) fn status(overview: &Overview) -> String {
     if overview.groups.is_some() && overview.leader.is_none() {
         lines.push(format!("NOTE: {}", groups::tables::NO_QUORUM));
     }
+    lines.extend(last_restore(restored_at(overview)));
     let restorable =
         view(overview).health.restorable_until_ms.map(std::time::Duration::from_millis);
     if let Some(time) = restorable.and_then(|time| std::time::UNIX_EPOCH.checked_add(time)) {

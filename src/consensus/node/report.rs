@@ -99,6 +99,7 @@ impl Node {
         let mesh = self.leadership.bridge.mesh.as_ref();
         Replicas {
             uncompared,
+            restored_at: core.sessions.current.restored_at,
             unproven_links: mesh.map(|mesh| mesh.unproven(core)).unwrap_or_default(),
             is_catching_up: !(self.vitals.has_caught_up
                 || core.is_leader()

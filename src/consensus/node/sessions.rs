@@ -56,6 +56,7 @@ impl SessionLog {
     /// compacted up to that entry.
     pub(super) fn on_replacement(&mut self, index: Index) {
         self.current.record_command(index);
+        self.current.restored_at = index;
         self.save(index);
     }
 

@@ -211,6 +211,7 @@ fn status(
         compared_at: compared.map_or(0, |(index, _)| index),
         is_partly_compared: compared.is_some_and(|(_, is_partial)| is_partial),
         is_never_compared: rows().any(|(_, row)| row.lacks_digest),
+        restored_at: rows().map(|(_, row)| row.restored_at).max().unwrap_or(0),
         is_disputed,
         is_deleting: entry.is_deleting,
         replicas,

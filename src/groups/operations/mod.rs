@@ -10,6 +10,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 
 use super::cluster::Cluster;
+use super::restoring::Record;
 use super::shared::GroupsState;
 use super::{names, survey};
 use crate::admin::remote::unknown;
@@ -38,6 +39,10 @@ impl Operations for GroupsState {
 
     async fn adopt(&self, group: u64, of_group: u64, backup: &mut SnapshotMeta) -> Result<()> {
         self.adopt_backup(group, of_group, backup).await
+    }
+
+    async fn keep_restored(self: Arc<Self>, name: String) -> Result<()> {
+        Record { root: self.root.clone(), shared: self }.keep(name).await
     }
 
     async fn execute(

@@ -5,6 +5,7 @@
 //! - A node begins a group only while the record names its restore, and has no cause to stop.
 //! - A restore that has stopped never continues by itself, because clients have written since.
 
+mod claims;
 pub(super) mod uploads;
 
 use std::convert::Infallible;
@@ -103,10 +104,14 @@ impl Record {
         }
     }
 
+    async fn stop(&self, id: u64) -> Result<()> {
+        let stop = RestoreStop { node: 0, cause: "an operator has halted it".to_owned() };
+        self.step(id, Step::Stop(stop)).await
+    }
+
     /// Stops this restore, and waits for the groups that it has begun.
     pub(super) async fn halt(&self, id: u64) -> Result<()> {
-        let stop = RestoreStop { node: 0, cause: "an operator has halted it".to_owned() };
-        self.step(id, Step::Stop(stop)).await?;
+        self.stop(id).await?;
         let mut retry = Retry::every(self.shared.config.heartbeat).within(self.root.timeout());
         // A member that is not heard may still be uploading a backup, and would commit it later.
         let is_busy = |catalogue: &Catalogue, record: &Restoring| {
@@ -128,6 +133,12 @@ impl Record {
         let id = self.read(|_, record| record.id).await?;
         let id = id.ok_or_else(|| Error::Invalid("no restore is unfinished".to_owned()))?;
         self.halt(id).await?;
+        // This is the last way out, so a group that does not answer must not block it.
+        let fenced = timeout(self.root.timeout() / 2, Box::pin(self.fence(id))).await;
+        if let Err(error) = fenced.unwrap_or(Err(Error::Timeout)) {
+            warn!(self.root.group.logger, "the abandoned restore may still replace a group that it \
+                has begun"; "reason" => %error);
+        }
         self.step(id, Step::Abandon(true)).await
     }
 }
@@ -136,14 +147,14 @@ impl Record {
 pub(super) fn is_done(catalogue: &Catalogue, record: &Restoring, group: &str) -> bool {
     let entry = names::split(group).ok().and_then(|(kind, name)| catalogue.find(kind, name));
     let is_created = |e: &Entry| e.id > record.last_group && e.is_visible() && !e.source.is_empty();
-    entry.is_some_and(is_created)
-        || record.done.binary_search_by(|done| done.as_str().cmp(group)).is_ok()
+    let is_in = |names: &[String]| names.binary_search_by(|name| name.as_str().cmp(group)).is_ok();
+    entry.is_some_and(is_created) || is_in(&record.done) || is_in(&record.kept)
 }
 
 /// This node's work on a restore. If it is dropped without [`Run::end`], [`watch`] reports that.
 pub(super) struct Run {
-    record: Record,
-    id: u64,
+    pub(super) record: Record,
+    pub(super) id: u64,
 }
 
 impl Run {
@@ -153,8 +164,8 @@ impl Run {
     }
 
     /// Fails if no further group may begin.
-    pub(super) async fn confirm(&self) -> Result<()> {
-        let goes_on = self.record.read(|_, r| r.id == self.id && r.cause.is_empty()).await?;
+    async fn confirm(&self) -> Result<()> {
+        let goes_on = self.record.read(|catalogue, _| catalogue.may_restore(self.id)).await?;
         let halted = || Error::Invalid("the restore was halted".to_owned());
         (goes_on == Some(true)).then_some(()).ok_or_else(halted)
     }

@@ -70,6 +70,9 @@ pub(in crate::groups) async fn execute(record: Record, command: OnRestore) -> Re
                 undo_after: record.root.history().last_undo().await,
                 ..Restoring::default()
             };
+            if follows != 0 && !resumes {
+                Box::pin(record.fence(follows)).await?;
+            }
             record.begin(id, RestoreBegin { record: Some(new), follows, resumes }).await?;
         }
         OnRestore::Abandon => record.abandon().await?,
@@ -147,8 +150,8 @@ async fn restore_group(
         run.confirm().await?;
         let backup = staged.read().await?;
         match replace {
-            Some(consent) => kind.restore_with(name, backup, consent).await,
-            None => kind.create_with(name, backup).await,
+            Some(consent) => kind.restore_once(name, backup, consent, Some(run)).await.map(drop),
+            None => kind.create_with(name, backup).await.map(drop),
         }
     };
     with_retries(&shared.config, attempt).await?;

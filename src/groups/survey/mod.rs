@@ -238,6 +238,7 @@ fn row(shared: &GroupsState, group: GroupId, grace: Duration) -> Option<Row> {
         is_disputed: known.difference.is_some_and(|difference| difference.majority.is_empty()),
         differing: known.minority,
         compared_at: known.compared_at,
+        restored_at: known.restored_at,
         is_partial: known.is_partial,
         voters: conf.voters,
         outgoing: conf.voters_outgoing,

@@ -87,7 +87,11 @@ struct Scene {
 
 impl Scene {
     fn start(site: Site) -> Self {
-        let node = Groups::new(ANY_PORT, logger(), site.config("1")).unwrap();
+        Self::start_on(site, "1")
+    }
+
+    fn start_on(site: Site, disk: &str) -> Self {
+        let node = Groups::new(ANY_PORT, logger(), site.config(disk)).unwrap();
         let mut node = node.with_archive(site.archive(DAY));
         let gate = Notes::default();
         let kind = node.stores("note", gate.clone());
@@ -144,10 +148,15 @@ impl Scene {
 async fn r60_a_restore_that_a_crash_has_stopped_is_reported_and_resumed() {
     for (from_files, resume) in [(false, "--resume"), (true, "all --replace --resume")] {
         let (scene, source) = Scene::new(from_files).await;
+        if from_files {
+            // So the crash comes between the entry that replaces it and the report of that.
+            scene.write("late", "new").await;
+        }
         scene.gate.set(Gate::Closed);
         let line = format!("restore {source} --yes");
         let mut program = crate::raftctl::program(scene.site.0.path(), &scene.node.addr, &line);
         let mut caller = program.spawn().unwrap();
+        scene.gate.until(Gate::Reached).await;
         scene.node.reports("is running, and has done 1 of 2").await;
         assert_contains(scene.ctl(&line, 1).await, &["is running"]);
         caller.kill().await.unwrap();
@@ -163,23 +172,52 @@ async fn r60_a_restore_that_a_crash_has_stopped_is_reported_and_resumed() {
         assert_contains(&status.health, &["at least 1 of 2 groups", "--resume", "--undo"]);
         assert!(status.health().level >= Level::Degraded);
         scene.write("early", "since").await;
+        let late = if from_files { "since" } else { "old" };
+        if from_files {
+            assert_eq!(scene.read("late").await, "old");
+            scene.write("late", late).await;
+        }
         scene.ctl(&format!("restore {resume} --yes"), 0).await;
-        assert_eq!([scene.read("early").await, scene.read("late").await], ["since", "old"]);
+        assert_eq!([scene.read("early").await, scene.read("late").await], ["since", late]);
         scene.until_finished().await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn r60_half_a_restore_is_undone_or_abandoned() {
-    for (from_files, flag, text) in
-        [(false, "--undo", "new"), (true, "--undo", "new"), (false, "--abandon", "old")]
-    {
+    for (from_files, flag, text) in [
+        (false, "--undo", "new"),
+        (true, "--undo", "new"),
+        (true, "--undo", "alone"),
+        (false, "--abandon", "old"),
+    ] {
         let scene = Scene::halfway(from_files).await;
+        if text == "alone" {
+            scene.ctl("restore all --replace --group note/early --yes", 0).await;
+            scene.write("early", text).await;
+            let status = scene.ctl("status --group note/early", 0).await;
+            assert!(status["restored_at"].as_u64() > Some(0), "{status}");
+        }
         scene.ctl(&format!("restore {flag} --yes"), 0).await;
         assert_eq!(scene.read("early").await, text);
         scene.until_finished().await;
         assert_contains(scene.ctl("restore --resume --yes", 1).await, &["no restore"]);
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn r60_a_new_cluster_shows_the_unfinished_restore_of_a_lost_one_and_names_the_way_on() {
+    let scene = Scene::halfway(false).await;
+    flush(&scene.node).await;
+    scene.node.stop().await;
+    let scene = Scene::start_on(scene.site, "2");
+    scene.node.reports("former-history").await;
+    assert_contains(scene.ctl("history", 0).await, &["note/early", "UNFINISHED", "--foreign"]);
+    let refusal =
+        scene.node.history().foreign().restore(Point::Latest).await.unwrap_err().to_string();
+    let command = refusal.split('`').find_map(|part| part.strip_prefix("raftctl ")).unwrap();
+    scene.ctl(&format!("{command} --yes"), 0).await;
+    assert_eq!([scene.read("early").await, scene.read("late").await], ["old", "old"]);
 }
 
 #[cfg(unix)]

@@ -82,7 +82,8 @@ pub(super) async fn restore_one(
     let backup = backups::open(file)?;
     let before = id_of(node, group).await?;
     let upload = node.on_groups(direct(group, mode)).await?;
-    let existed = before == Some(backups::upload_one(node, chunks_of(upload), backup).await?);
+    let existed =
+        before == Some(backups::upload_one(node, Some(group), chunks_of(upload), backup).await?);
     let replaced = existed && mode.replace;
     let text = match existed {
         true if replaced => "The state of the group is replaced.".to_owned(),

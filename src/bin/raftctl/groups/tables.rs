@@ -7,7 +7,7 @@ use serde_json::json;
 
 use super::super::answers::{Plan, Step};
 use super::super::differences;
-use super::super::tables::{table, text};
+use super::super::tables::{last_restore, table, text};
 
 /// How many groups a plan names for each kind of step.
 const NAMED: usize = 3;
@@ -77,6 +77,7 @@ pub(crate) fn group(group: &GroupStatus) -> String {
         true => "the states are never compared, because Store::digest gives none".to_owned(),
         false => differences::last(group.compared_at, group.is_partly_compared),
     });
+    lines.extend(last_restore(group.restored_at));
     let row = |r: &ReplicaStatus| {
         let role = if group.leader == Some(r.node) { json!("leader") } else { json!(r.state) };
         let role = if r.differs { json!(format!("{}, DIFFERS", text(role))) } else { role };

@@ -200,6 +200,9 @@ impl Catalogue {
         order: Refill,
         changed: &mut Vec<GroupId>,
     ) -> Result<(), Refusal> {
+        if order.restore != 0 && !self.may_restore(order.restore) {
+            return Err(Refusal::Outdated);
+        }
         let is_current = |e: &&Entry| e.is_visible() && e.next_raft_id() == order.next_raft_id;
         self.group(order.group).filter(is_current).ok_or(Refusal::Outdated)?;
         self.epoch += 1;

@@ -5,7 +5,9 @@
 
 use super::Catalogue;
 use crate::base::internal::groups::restore_step::Step;
-use crate::base::internal::groups::{RestoreBegin, RestoreStep, RestoreStop, Restoring};
+use crate::base::internal::groups::{
+    RestoreBegin, RestoreClaim, RestoreStep, RestoreStop, Restoring,
+};
 
 impl Catalogue {
     /// The last restore of many groups, unless it was abandoned.
@@ -17,11 +19,19 @@ impl Catalogue {
         self.last_restore().filter(|record| record.left > 0)
     }
 
+    /// Whether the restore with this id may begin a further group.
+    pub(crate) fn may_restore(&self, id: u64) -> bool {
+        self.unfinished_restore().is_some_and(|record| record.id == id && record.cause.is_empty())
+    }
+
     /// A step of any other restore than the recorded one changes nothing.
     pub(super) fn step_restore(&mut self, RestoreStep { id, step }: RestoreStep) {
-        let record = self.restoring.as_mut().filter(|record| record.id == id && record.left > 0);
+        let is_for_any = matches!(step, Some(Step::Keep(_)));
+        let record = self.restoring.as_mut().filter(|r| (is_for_any || r.id == id) && r.left > 0);
         match (step, record) {
             (Some(Step::Begin(begin)), _) => self.begin_restore(id, begin),
+            (Some(Step::Claim(claim)), Some(record)) => record.add_claim(claim),
+            (Some(Step::Keep(name)), Some(record)) => record.keep(name),
             (Some(Step::Done(name)), Some(record)) => record.add_done(name),
             (Some(Step::Stop(RestoreStop { node, cause })), Some(record)) => {
                 let counts = node == 0 || record.nodes.contains(&node);
@@ -55,7 +65,21 @@ impl Catalogue {
 }
 
 impl Restoring {
+    fn add_claim(&mut self, claim: RestoreClaim) {
+        if self.cause.is_empty() {
+            self.kept.retain(|name| *name != claim.name);
+            self.claims.insert(claim.name.clone(), claim);
+        }
+    }
+
+    fn keep(&mut self, name: String) {
+        if let Err(place) = self.kept.binary_search(&name) {
+            self.kept.insert(place, name);
+        }
+    }
+
     fn add_done(&mut self, name: String) {
+        self.claims.remove(&name);
         let Err(place) = self.done.binary_search(&name) else { return };
         self.done.insert(place, name);
         self.left -= 1;
@@ -63,4 +87,31 @@ impl Restoring {
             *self = Self { id: self.id, total: self.total, ..Self::default() };
         }
     }
+}
+
+#[test]
+fn r60_a_resume_inherits_the_claims_and_a_halted_or_former_restore_adds_none() {
+    let begin = |follows| {
+        let record = Some(Restoring { left: 4, ..Restoring::default() });
+        Step::Begin(RestoreBegin { record, follows, resumes: true })
+    };
+    let claim = |name: &str| Step::Claim(RestoreClaim { name: name.into(), ..Default::default() });
+    let mut catalogue = Catalogue::default();
+    for (id, step) in [
+        (1, begin(0)),
+        (1, claim("begun")),
+        (1, claim("done")),
+        (1, Step::Done("done".into())),
+        (1, Step::Stop(RestoreStop { node: 0, cause: "halted".into() })),
+        (1, claim("halted")),
+        (2, begin(1)),
+        (1, claim("late")),
+    ] {
+        catalogue.step_restore(RestoreStep { id, step: Some(step) });
+    }
+    assert!(catalogue.may_restore(2) && !catalogue.may_restore(1));
+    assert_eq!(
+        Vec::from_iter(catalogue.restoring.unwrap_or_default().claims.into_keys()),
+        ["begun"]
+    );
 }

@@ -341,6 +341,9 @@ impl Changes {
             let reason = "the members changed while the backup was sent to them: restore it again";
             return reply.send(Err(Error::membership(reason)));
         }
+        if let Err(error) = replacement::prepare(core) {
+            return reply.send(Err(error));
+        }
         if proposals.append_control(core, envelope::replace(backup), reply) {
             self.current = Some(Current::last(core));
         }

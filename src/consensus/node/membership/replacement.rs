@@ -6,16 +6,32 @@
 //! - The entry counts as a membership change, so no second entry can name the same file.
 //! - A file is deleted only when no entry of the durable log names it, and no future entry can.
 
+use crate::base::pb;
+use crate::base::protocol::RESTORE_RECORDS;
 use crate::base::zoo::{self, Bug};
 use crate::consensus::node::core::Core;
 use crate::consensus::node::effect::{Effect, Job};
+use crate::consensus::node::envelope::Packer;
+use crate::error::Error;
 use crate::types::{BackupId, Index};
+
+/// A resume needs the index of a group's last restore (R60). The sessions hold it, and are not stored
+/// while they are blank, so this gives them the lowest agreed time first.
+pub(super) fn prepare(core: &mut Core) -> Result<(), Error> {
+    let is_needed = core.hosting.is_hosted() && core.protocol() >= RESTORE_RECORDS;
+    if !is_needed || !core.sessions.current.is_blank() {
+        return Ok(());
+    }
+    let notes = pb::Notes { time: 1, ..pb::Notes::default() };
+    core.propose_data(Packer::new(core.protocol(), 0).finish(&notes))
+}
 
 /// Applies a committed entry that restores a backup. Returns whether the membership changed.
 pub(in crate::consensus::node) fn apply(core: &mut Core, index: Index, backup: BackupId) -> bool {
     if backup.names_a_file() {
         core.replacements.entries.insert(index, backup);
         core.sessions.on_replacement(index);
+        core.status_changed = true;
     }
     let Some(m) = core.membership.as_mut().filter(|m| m.index < index) else { return false };
     m.index = index;

@@ -55,6 +55,9 @@ pub(crate) trait Operations: Send + Sync {
     /// Gives the backup `of_group` the term that `group` must reach to restore it (R61).
     async fn adopt(&self, group: u64, of_group: u64, backup: &mut SnapshotMeta) -> Result<()>;
 
+    /// Makes an unfinished restore of many groups leave this one, which was restored alone (R60).
+    async fn keep_restored(self: Arc<Self>, name: String) -> Result<()>;
+
     /// Executes a `raftctl` command about groups. It is an `admin::wire::OnGroups`, which the
     /// driver cannot import either.
     async fn execute(

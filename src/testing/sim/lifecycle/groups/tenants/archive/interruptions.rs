@@ -32,7 +32,11 @@ impl Run {
         let mut expected = None;
         if self.stays_unfinished(has_killed).await {
             self.tenants.world.note("unfinished restores", 0);
+            let written = self.write_to_all("A12").await;
             expected = self.resume_or_undo().await;
+            if expected == Some(OLD_NAMES.len()) {
+                self.check_replaced_once(&marks, &written).await;
+            }
         }
         let count = self.count_set_back(&marks).await;
         assert!([0, OLD_NAMES.len()].contains(&count), "A11: only {count} groups are set back");
@@ -105,6 +109,16 @@ impl Run {
             }
         };
         self.insist("A12", |run| Some(end(run.whole_history()))).await
+    }
+
+    /// A group that was set back before it had the `written` rows keeps them in a resume.
+    async fn check_replaced_once(&mut self, marks: &Marks, written: &[String]) {
+        for (number, name) in OLD_NAMES.iter().enumerate() {
+            if !written[number].starts_with(&marks.after[number]) {
+                let rows = self.read("A12", name).await;
+                assert!(rows.starts_with(&written[number]), "A12: {name} was replaced twice");
+            }
+        }
     }
 
     async fn count_set_back(&mut self, marks: &Marks) -> usize {

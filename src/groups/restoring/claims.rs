@@ -1,0 +1,110 @@
+//! Makes a restore of many groups change each group at most once, whichever nodes run it.
+//!
+//! Invariants (R60):
+//! - A node changes a group only after the record has its *claim*, which a resume inherits.
+//! - The group itself shows whether a claim has taken effect, so a lost report does no harm.
+//! - A claim to replace a state holds for one membership. Each restore entry ends that one (R27).
+
+use super::{Record, Run};
+use crate::base::internal::groups::RestoreClaim;
+use crate::base::internal::groups::restore_step::Step;
+use crate::base::tasks::join_all;
+use crate::consensus::multi_raft::catalogue::records::Entry;
+use crate::error::{Error, Result};
+use crate::groups::group::Target;
+use crate::groups::kind::{Untyped, not_ready};
+use crate::groups::names;
+use crate::groups::restore::members;
+use crate::mailbox::Consistency;
+use crate::types::Membership;
+
+impl Run {
+    /// Fails if no further group may begin.
+    pub(in crate::groups) async fn claim(&self, claim: RestoreClaim) -> Result<()> {
+        let claimed = self.record.step(self.id, Step::Claim(claim)).await;
+        claimed.map_err(|error| not_ready(format!("the catalogue does not answer: {error}")))?;
+        self.confirm().await
+    }
+
+    /// Whether an earlier claim to this group, which has a state, has taken effect.
+    pub(in crate::groups) async fn has_restored(
+        &self,
+        entry: &Entry,
+        target: &Target,
+    ) -> Result<bool> {
+        let Record { shared, root } = &self.record;
+        let name = names::full(&entry.kind, &entry.name);
+        let claim =
+            shared.catalogue.read().last_restore().and_then(|r| r.claims.get(&name).cloned());
+        let Some(claim) = claim else { return Ok(false) };
+        if claim.group != entry.id {
+            return Ok(claim.group == 0 && !entry.source.is_empty());
+        }
+        // After this, a replica has applied every committed restore. So each must answer.
+        target.read(None, Consistency::Linearizable).await?;
+        let Some(membership) = claim.membership else { return Ok(entry.refill == claim.refill) };
+        let reports = shared.survey_members(entry.id, root.timeout()).await;
+        members(&shared.catalogue.read(), entry, &reports, false)?;
+        let mut rows = reports.values().filter_map(|report| report.rows.get(&entry.id));
+        Ok(rows.any(|row| row.restored_at > membership))
+    }
+}
+
+impl Record {
+    /// Stops this restore, and keeps even a node that is not heard from replacing a further state.
+    pub(in crate::groups) async fn fence(&self, id: u64) -> Result<()> {
+        self.stop(id).await?;
+        let claims = self.read(|_, r| (r.id == id).then(|| r.claims.clone())).await?;
+        let mut revocations = Vec::new();
+        for (name, claim) in claims.flatten().unwrap_or_default() {
+            revocations.push(async move {
+                self.revoke(&claim).await.map_err(|error| {
+                    not_ready(format!(
+                        "the unfinished restore may still replace the group {name:?} ({error}): \
+                         start its nodes, and try again"
+                    ))
+                })
+            });
+        }
+        join_all(revocations).await.into_iter().collect()
+    }
+
+    /// The catalogue itself refuses a late refill, and a late creation undoes no write.
+    async fn revoke(&self, claim: &RestoreClaim) -> Result<()> {
+        let Self { shared, root } = self;
+        let entry = shared.catalogue.read().group(claim.group).filter(|e| e.is_visible()).cloned();
+        let Some((entry, index)) = entry.zip(claim.membership) else { return Ok(()) };
+        let reports = shared.survey_members(entry.id, root.timeout()).await;
+        let mut known = Vec::new();
+        for row in reports.values().filter_map(|report| report.rows.get(&entry.id)) {
+            if !row.has_failed && !row.membership.is_empty() {
+                known
+                    .push(Membership::decode(row.membership.clone().into()).map_err(Error::fatal)?);
+            }
+        }
+        let Some(newest) = known.into_iter().max_by_key(|members| members.index) else {
+            // If all replicas have failed or are lost, none can append the entry.
+            return members(&shared.catalogue.read(), &entry, &reports, true).map(drop);
+        };
+        if newest.index <= index {
+            shared.coordinator(entry.id, Membership { index, ..newest })?.fence().await?;
+        }
+        // If the entry was committed first, an undo finds it in the archive only once it is applied.
+        let (kind, name) = Untyped::of(shared, &claim.name, root.timeout())?;
+        let target = kind.target(entry.id, name).await;
+        target.read(None, Consistency::Linearizable).await.map(drop)
+    }
+
+    /// Makes a resume or an undo leave this group, which was just restored alone.
+    pub(in crate::groups) async fn keep(&self, name: String) -> Result<()> {
+        if self.shared.catalogue.read().unfinished_restore().is_none() {
+            return Ok(());
+        }
+        self.step(0, Step::Keep(name)).await.map_err(|error| {
+            Error::unknown(format!(
+                "the group is restored, but `raftctl restore --resume` or `--undo` may replace it \
+                 again, because the catalogue does not answer ({error}): repeat this restore"
+            ))
+        })
+    }
+}
