@@ -272,6 +272,9 @@ pub struct Ledger {
     /// When the objects of the newest state were last reread.
     #[prost(uint64, tag = "9")]
     pub reread_at: u64,
+    /// A random number of the process that has written it. Copies of a cluster can lead in the same term.
+    #[prost(fixed64, tag = "15")]
+    pub writer: u64,
     #[prost(message, repeated, tag = "20")]
     pub mixed: ::prost::alloc::vec::Vec<MixedTimes>,
 }

@@ -1,12 +1,13 @@
 //! Tells an archiver from that of a copy of its cluster, which has the same folder.
 //!
-//! A copy that reaches its original stops (R56). Any other one elects a leader in a higher term,
-//! which readers follow.
+//! A copy that reaches its original stops (R56). Any other one elects a leader in the same or a
+//! higher term. Readers follow the latest ledger, and the other archiver stops.
 
 use tokio::time::Instant;
 
 use super::Archiver;
 use crate::error::{Error, Result};
+use crate::runtime::driver::data_dir::random_number;
 use crate::types::Term;
 
 /// The last check that readers follow this archiver.
@@ -18,6 +19,15 @@ pub(super) struct Followed {
 }
 
 impl Archiver {
+    /// Makes this process the writer of the ledger that it has read, if it may continue that.
+    pub(super) fn claim_ledger(&mut self, begun: Term) -> Result<()> {
+        let random = random_number()?;
+        let writer = *self.member.writer.get_or_init(|| random);
+        check_succession(self.ledger.id.term, self.ledger.writer == writer, self.term, begun)?;
+        self.ledger.writer = writer;
+        Ok(())
+    }
+
     /// Fails if readers follow a later ledger, and so ignore what this archiver writes (R59).
     ///
     /// A list costs as much as a write. So it is made before a chapter ends, after a segment that a
@@ -56,8 +66,8 @@ pub(super) fn taken_over(term: Term) -> Error {
 
 /// Fails unless the leader of `term` may continue a history that was last `written` in that term.
 /// `begun` is the last term in which this node has written.
-pub(super) fn check_succession(written: Term, term: Term, begun: Term) -> Result<()> {
-    if written < term || written == begun {
+fn check_succession(written: Term, is_own: bool, term: Term, begun: Term) -> Result<()> {
+    if written < term || is_own {
         return Ok(());
     }
     if begun == term {
@@ -68,4 +78,11 @@ pub(super) fn check_succession(written: Term, term: Term, begun: Term) -> Result
          copies, or a copy of them has written there: give it another destination"
     );
     Err(Error::NotReady { reason })
+}
+
+#[test]
+fn r59_an_archiver_continues_only_its_own_ledger_of_its_term() {
+    assert!(check_succession(2, false, 3, 3).is_ok());
+    assert!(check_succession(3, true, 3, 3).is_ok());
+    assert!(check_succession(3, false, 3, 3).is_err());
 }

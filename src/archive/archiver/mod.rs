@@ -181,9 +181,7 @@ impl Archiver {
             reread: reread::Reread::default(),
             loss: None,
         };
-        if let Err(error) =
-            copies::check_succession(archiver.ledger.id.term, term, begun.load(SeqCst))
-        {
+        if let Err(error) = archiver.claim_ledger(begun.load(SeqCst)) {
             // Only an operator ends this, and each attempt reads a chapter.
             let reason = reason(error);
             member.notice.send_modify(|notice| notice.cause.clone_from(&reason));

@@ -56,6 +56,8 @@ pub(super) struct Member {
     pub(super) differed: Mutex<BTreeMap<u64, u64>>,
     /// As in [`Poll`].
     pub(super) skew: AtomicI64,
+    /// As in a ledger, once this node has led.
+    pub(super) writer: OnceLock<u64>,
     /// Each reader of the archive holds a clone.
     pub(super) readers: Arc<()>,
     /// Whether a past state occupies each slot.
@@ -79,6 +81,7 @@ impl Member {
             damage: Mutex::default(),
             differed: Mutex::default(),
             skew: AtomicI64::new(0),
+            writer: OnceLock::new(),
             readers: Arc::default(),
             slots: watch::Sender::default(),
             commands: Transfers::new(MAX_COMMANDS),
