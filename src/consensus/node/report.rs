@@ -85,7 +85,7 @@ impl Node {
         self.core.commit()
     }
 
-    fn replicas(&self) -> Replicas {
+    pub(super) fn replicas(&self) -> Replicas {
         let core = &self.core;
         let compared = self.comparer.replicas(core);
         let uncompared = match () {

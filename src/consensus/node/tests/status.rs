@@ -88,7 +88,7 @@ fn the_time_in_which_both_followed_does_not_count_as_silence() {
 /// `Mailbox::ready` waits for this. A later lag must not take a node out of service.
 #[test]
 fn r62_a_node_is_catching_up_from_its_start_until_it_has_the_log() {
-    let is_catching_up = |c: &mut Cluster| !c.node(3).vitals.has_caught_up;
+    let is_catching_up = |c: &mut Cluster| c.node(3).replicas().is_catching_up;
     let tick_without_appends = |c: &mut Cluster| {
         c.up().into_iter().for_each(|id| c.tick(id));
         c.stabilize_except(|packet| {
