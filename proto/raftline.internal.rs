@@ -287,9 +287,6 @@ pub struct ChangedReplay {
     /// The leader has found the state of the member to be right.
     #[prost(bool, tag = "8")]
     pub is_cleared: bool,
-    /// An entry above `last` with another reply, if the range has several entries; 0: none is known.
-    #[prost(uint64, tag = "70")]
-    pub later: u64,
 }
 /// The state of a member does not result from the changed replay that has this `run`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -318,6 +315,17 @@ pub struct ReplySpan {
     pub version: u32,
     #[prost(uint32, tag = "6")]
     pub format: u32,
+    /// Identifies the executable.
+    #[prost(fixed32, tag = "7")]
+    pub build: u32,
+}
+/// The digest of the replies that a member gave to one entry.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct EntryDigest {
+    #[prost(uint64, tag = "1")]
+    pub index: u64,
+    #[prost(fixed64, tag = "2")]
+    pub digest: u64,
 }
 /// One comparison of states. Later ones compare greater, by the fields in this order.
 #[derive(PartialOrd, Ord)]
@@ -437,6 +445,9 @@ pub struct RecordExtension {
     pub program_version: u32,
     #[prost(uint64, tag = "106")]
     pub inherited_through: u64,
+    /// The parts of `replies` that the file of digests lacks.
+    #[prost(message, repeated, tag = "107")]
+    pub unsaved: ::prost::alloc::vec::Vec<EntryDigest>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Class {
