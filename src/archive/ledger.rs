@@ -49,6 +49,7 @@ impl Ledger {
     }
 
     pub(super) fn finish(&mut self, segment: &Segment) {
+        self.note_restoring(segment);
         (self.time, self.lagging) = (segment.time, segment.lagging.clone());
     }
 
@@ -211,6 +212,7 @@ impl Ledger {
     pub(super) fn expire(&mut self, cutoff: u64) {
         self.cutoff = Some(cutoff.max(self.cutoff.unwrap_or(0).min(self.time)));
         self.groups.retain(|_, group| group.deleted.is_none_or(|time| time >= cutoff));
+        self.mixed.retain(|times| times.before.is_none_or(|time| time >= cutoff));
         self.lagging.retain(|id, _| self.groups.contains_key(id));
         for Group { spans, created, .. } in self.groups.values_mut() {
             if spans.iter().flat_map(Span::usable).any(|base| base.time <= cutoff) {

@@ -220,6 +220,9 @@ impl Mailbox {
                 // So that a later restore begins above this one (R61).
                 clock::sleep(numbering::PAUSE).await;
             }
+            if let Some(catalogue) = self.group.catalogue.as_ref().and_then(Weak::upgrade) {
+                make_sync(catalogue.keep_restored(self.group.name.to_string())).await?;
+            }
             let restored = async {
                 self.wait_for(|status| status.commit >= index).await?;
                 self.with_timeout(LONGEST_TIMEOUT).read(None, Freshness::AtLeast(index)).await

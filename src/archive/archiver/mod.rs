@@ -261,10 +261,12 @@ impl Archiver {
         let lagging =
             self.ledger.groups.iter().filter(|(id, group)| self.lag(**id, group).is_some());
         segment.lagging = lagging.map(|(id, _)| (*id, self.lags_since(*id))).collect();
+        self.accept_restoring(&mut segment);
         let Segment { created, pieces, bases, deleted, revoked, lagging, .. } = &segment;
         let is_awaited = self.answers.values().any(|answer| answer.is_awaited);
         let has_news = created.len() + pieces.len() + bases.len() + deleted.len() + revoked.len()
             > 0
+            || segment.restoring.as_ref() != self.ledger.restoring()
             || !lagging.keys().eq(self.ledger.lagging.keys());
         let size: usize = data.iter().map(Bytes::len).sum();
         if has_news || is_awaited {

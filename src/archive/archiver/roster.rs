@@ -95,6 +95,8 @@ pub(super) struct Changes {
     created: BTreeMap<u64, Life>,
     /// Each with its time, if that is known.
     pub(super) deleted: BTreeMap<u64, Option<u64>>,
+    /// As in a segment.
+    restoring: Option<String>,
 }
 
 impl Changes {
@@ -113,6 +115,7 @@ impl Archiver {
         }
         roster.forget(&self.ledger);
         self.changes = Changes { revision, ..Changes::default() };
+        self.changes.restoring = self.member.program.restoring();
         for (id, life) in &roster.groups {
             if !self.ledger.groups.contains_key(id) {
                 self.changes.created.insert(*id, life.clone());
@@ -127,6 +130,13 @@ impl Archiver {
             }
         }
         Ok(())
+    }
+
+    /// A restore counts as unfinished if it was so before the poll or is so now, because the segment
+    /// may then have only some of its groups (R60).
+    pub(super) fn accept_restoring(&self, segment: &mut Segment) {
+        let seen = self.member.program.restoring().or_else(|| self.changes.restoring.clone());
+        segment.restoring = seen.or_else(|| self.ledger.unarchived_restore(segment));
     }
 
     /// Adds the new groups to the segment and to the ledger.

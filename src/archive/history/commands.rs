@@ -79,12 +79,9 @@ async fn run(history: &History, task: ArchiveTask, handover: Handover) -> Result
     Ok(match task {
         ArchiveTask::Ranges => {
             let (text, outline) = history.outline().await?;
-            json(&(text + &note, outline.ranges))
+            json(&(text, outline.ranges))
         }
-        ArchiveTask::Outline => {
-            let (text, outline) = history.outline().await?;
-            json(&(text + &note, outline))
-        }
+        ArchiveTask::Outline => json(&history.outline().await?),
         ArchiveTask::Commands(around, count) => {
             many(&history.commands(around.parse()?, count as usize).await?)
         }

@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use tokio::time::{sleep, timeout};
 
-use super::{Reading, Source};
-use crate::archive::format::{Group, Ledger, Span};
+use super::{History, Reading, Source};
+use crate::archive::format::{Group, Ledger, Span, reason};
 use crate::archive::member::Member;
 use crate::archive::point::{Point, millis};
 use crate::archive::reader::Current;
@@ -77,7 +77,7 @@ async fn await_restore(member: &Member, root: &Mailbox) {
 
 async fn check(member: &Member, own: &mut Current, clusters: &[String]) -> Result<Option<String>> {
     *own = member.objects()?.reload(std::mem::take(own)).await?;
-    find(member, &own.ledger, clusters).await
+    Ok(find(member, &own.ledger, clusters).await?.map(|former| former.note))
 }
 
 async fn others(member: &Member) -> Result<Vec<String>> {
@@ -102,7 +102,12 @@ fn began_empty(member: &Member, own: &Ledger) -> Option<u64> {
     (is_new && own.undo == 0 && own.groups.values().all(was_empty)).then_some(began)
 }
 
-async fn find(member: &Member, own: &Ledger, clusters: &[String]) -> Result<Option<String>> {
+struct Former {
+    cluster: String,
+    note: String,
+}
+
+async fn find(member: &Member, own: &Ledger, clusters: &[String]) -> Result<Option<Former>> {
     let Some(began) = began_empty(member, own) else { return Ok(None) };
     let mut former = Vec::new();
     let are_several = clusters.len() > 1;
@@ -112,14 +117,29 @@ async fn find(member: &Member, own: &Ledger, clusters: &[String]) -> Result<Opti
     }
     Ok(former.into_iter().max().map(|(_, cluster)| {
         let choice = if are_several { format!(" --cluster {cluster}") } else { String::new() };
-        format!(
+        let note = format!(
             "this cluster has begun empty, and its archive has the earlier history of cluster \
              {cluster}. If that has your data, run `raftctl restore --foreign{choice} --to latest`"
-        )
+        );
+        Former { cluster: cluster.clone(), note }
     }))
 }
 
 impl Reading {
+    /// If this cluster is new: the outline of the former history, and the command that restores it.
+    pub(super) async fn outline_former(&self) -> Option<String> {
+        if !matches!(self.options.source, Source::Own) {
+            return None;
+        }
+        let clusters = others(&self.member).await.ok()?;
+        let Former { cluster, note } =
+            find(&self.member, &self.current.ledger, &clusters).await.ok()??;
+        let options = History { source: Source::Cluster(cluster.clone()), ..self.options.clone() };
+        let former = Self::open(options, self.member.clone(), false).await;
+        let text = former.and_then(|former| former.outline()).map_or_else(reason, |(text, _)| text);
+        Some(format!("The EARLIER cluster {cluster}:\n{text}\n\nNote: {note}."))
+    }
+
     /// Refuses to restore a new cluster's own history, if the former one is probably meant.
     pub(super) async fn check_source(&self, point: Point) -> Result<()> {
         let own = &self.current.ledger;
@@ -128,7 +148,9 @@ impl Reading {
             return Ok(());
         }
         let clusters = others(&self.member).await?;
-        let Some(note) = find(&self.member, own, &clusters).await? else { return Ok(()) };
+        let Some(Former { note, .. }) = find(&self.member, own, &clusters).await? else {
+            return Ok(());
+        };
         Err(Error::Invalid(format!(
             "{note}, or use History::foreign. Nothing was replaced. For the history of this \
              cluster, add --cluster {}",

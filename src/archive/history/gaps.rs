@@ -32,7 +32,7 @@ impl fmt::Display for Gap {
     }
 }
 
-#[derive(Serialize)]
+#[derive(Default, Serialize)]
 pub(super) struct Outline {
     pub(super) ranges: Vec<Range>,
     gaps: Vec<Gap>,
@@ -48,22 +48,34 @@ impl History {
         self.run(|reading| async move { reading.gaps() }).await
     }
 
-    /// The ranges and the gaps, also as a text.
+    /// The ranges and the gaps, also as a text. In a new cluster, that has the former history too.
     pub(super) async fn outline(&self) -> Result<(String, Outline)> {
         self.run(|reading| async move {
-            let ranges = reading.ranges()?;
-            let gaps = reading.gaps()?;
-            let mut lines = Vec::from_iter(gaps.iter().map(|g| (&g.group, g.from, g.to_string())));
-            lines.extend(ranges.iter().map(|r| (&r.group, r.from, r.to_string())));
-            lines.sort();
-            let lines = Vec::from_iter(lines.into_iter().map(|(.., line)| line));
-            Ok((lines.join("\n"), Outline { ranges, gaps }))
+            let Some(former) = reading.outline_former().await else { return reading.outline() };
+            let (own, outline) = match reading.outline() {
+                Err(_) if reading.current.damage.is_none() => {
+                    ("no history yet".to_owned(), Outline::default())
+                }
+                own => own?,
+            };
+            Ok((format!("This cluster:\n{own}\n\n{former}"), outline))
         })
         .await
     }
 }
 
 impl Reading {
+    pub(super) fn outline(&self) -> Result<(String, Outline)> {
+        let ranges = self.ranges()?;
+        let gaps = self.gaps()?;
+        let mut lines = Vec::from_iter(gaps.iter().map(|g| (&g.group, g.from, g.to_string())));
+        lines.extend(ranges.iter().map(|r| (&r.group, r.from, r.to_string())));
+        lines.sort();
+        let mut lines = Vec::from_iter(lines.into_iter().map(|(.., line)| line));
+        lines.extend(self.current.ledger.mixed.iter().map(ToString::to_string));
+        Ok((lines.join("\n"), Outline { ranges, gaps }))
+    }
+
     fn gaps(&self) -> Result<Vec<Gap>> {
         let groups = self.selected()?.into_values().flatten();
         Ok(groups.flat_map(|(id, group)| of_group(&self.current.ledger, id, group)).collect())

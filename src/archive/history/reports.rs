@@ -133,9 +133,9 @@ pub struct Restored {
     /// Whether it has followed an unfinished restore, so that its undo covers further groups.
     #[serde(skip)]
     pub(super) is_sequel: bool,
-    /// The groups that a resume may have replaced for the second time.
+    /// The groups that a resume or an undo has left, because they were restored alone since.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(super) repeated: Vec<String>,
+    pub(super) kept: Vec<String>,
 }
 
 /// A state that was restored.
@@ -171,11 +171,10 @@ impl fmt::Display for Restored {
                 heading(Some(group))
             )?;
         }
-        for group in &self.repeated {
+        for group in &self.kept {
             writeln!(
                 f,
-                "{}It may have been restored TWICE, which undoes the writes in between. \
-                 `raftctl history` shows any point that has them.",
+                "{}Left as it is, because it was restored alone since.",
                 heading(Some(group))
             )?;
         }
@@ -254,7 +253,7 @@ fn an_undo_is_ruled_out_only_once_the_restore_is_archived() {
                 undo,
                 is_archived,
                 is_sequel: false,
-                repeated: Vec::new(),
+                kept: Vec::new(),
             }
             .to_string();
             assert_eq!(text.contains(claim), is_archived, "{text}");

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use super::at_rest::{NEEDS_ATTENTION, Output};
 use super::connection::{Connection, Target, Unknown, Usage};
-use super::progress::{CANCELLED, FOLLOW, GOES_ON, progress, unless_interrupted};
+use super::progress::{CANCELLED, FOLLOW, GOES_ON, how_to_check, progress, unless_interrupted};
 use super::running::unconfirmed;
 use super::tables::plain;
 
@@ -100,9 +100,7 @@ pub(crate) async fn restore(
         true => {
             format!("{FOLLOW}. While a member runs a release before 0.5, the node only logs it")
         }
-        false => {
-            "It replaces the state on all replicas or on none, and the node logs which".to_owned()
-        }
+        false => how_to_check(&node, scope.group).await,
     };
     let advice = format!("{advice}. Then `raftctl history` shows the point that undoes it");
     let mut id = 0;
