@@ -37,6 +37,9 @@ impl<S: Store> Task<S> {
         let mut done = 0;
         while let Some(first) = entries.get_mut(done) {
             let index = first.index;
+            if matches!(self.undo, Undo::Due { .. }) {
+                Box::pin(self.keep_undo(index)).await?;
+            }
             let has_lacked = self.skips.refusals.lack(index).is_some();
             if has_lacked {
                 Box::pin(self.await_decision(index, first.protocol)).await?;
@@ -57,9 +60,6 @@ impl<S: Store> Task<S> {
             }
             if has_lacked {
                 self.forget_lacks(index).await?;
-            }
-            if matches!(self.undo, Undo::Due { .. }) {
-                Box::pin(self.keep_undo(index)).await?;
             }
             let rest = entries.get_mut(done..).unwrap_or_default();
             let is_alone = resumes(&*self.store) || index <= self.space.tight_through;

@@ -105,15 +105,20 @@ impl<S: Store> Task<S> {
         OutOfSpace::find(error).filter(|_| self.store.applied_commands().is_some())
     }
 
-    /// Waits until the restore at this index is worth another attempt, or is superseded.
+    /// Waits until the write at this index is worth another attempt, or is superseded.
     ///
     /// # Errors
     /// `ShuttingDown`.
-    pub(super) async fn await_room(&mut self, index: Index, shortage: Shortage) -> Result<()> {
+    pub(super) async fn await_room(
+        &mut self,
+        index: Index,
+        shortage: Shortage,
+        cause: &str,
+    ) -> Result<()> {
         self.space.shortage = shortage;
         self.shared.queue.begin_overtaking();
         while !self.shared.has_room(shortage) && !self.shared.queue.covers(index) {
-            self.report_wait(index, false, "It has to restore a snapshot or a backup");
+            self.report_wait(index, false, cause);
             self.pause().await?;
         }
         self.end_overtaking().await;

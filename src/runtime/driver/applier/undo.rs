@@ -7,24 +7,27 @@
 //! - While it exists, each start restores it, as if the later commits had been lost.
 //! - It is deleted once the replay has matched or its report has ended, before the next checkpoint.
 
-use std::io;
+use std::io::{self, ErrorKind::StorageFull};
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::time::Instant;
 
 use slog::info;
 
 use super::Task;
 use super::capture::write_view;
+use super::recording::is_shortage;
 use super::whole_state::Restored;
 use crate::base::internal::ReplySpan;
 use crate::base::lock::lock;
 use crate::base::{system, tasks};
 use crate::consensus::node::Boot;
 use crate::consensus::replica::batch::{panicked, reason_of};
-use crate::error::{Error, Result};
+use crate::error::{Error, Result, StorageError};
 use crate::storage::snapshot::dir::SnapshotDir;
 use crate::store::Store;
 use crate::store::digest::executable;
 use crate::store::skipping::resumes;
+use crate::store::space::OutOfSpace;
 use crate::store::stream::Snapshot;
 use crate::types::{Index, Membership, Position};
 
@@ -78,7 +81,7 @@ impl<S: Store> Task<S> {
         }
     }
 
-    /// Writes the copy that is due before the entry at `next`.
+    /// Writes the copy that is due before the entry at `next`. It waits for space (R58).
     pub(super) async fn keep_undo(&mut self, next: Index) -> Result<()> {
         // A part of an entry cannot be captured, and its replies are not checked.
         if resumes(&*self.store) {
@@ -96,29 +99,46 @@ impl<S: Store> Task<S> {
         let index = next.saturating_sub(1);
         info!(group.logger, "copying the database before it replays the entries of another program";
             "index" => index);
-        match self.write_undo(index, *membership).await {
-            Ok(()) => self.undo = Undo::Kept(index),
-            Err(_) if self.shared.queue.is_closed() => return Err(Error::ShuttingDown),
-            Err(cause) => {
-                let reason = format!(
-                    "the database has lost commits of another program, and cannot be copied before \
-                     this one replays them: {cause}. Fix the cause, or start the old program and \
-                     shut it down cleanly, or go without a copy by Checks::accept_changed_replay"
-                );
+        while !self.shared.queue.covers(next) {
+            let begin = Instant::now();
+            let Err(error) = self.write_undo(index, Membership::clone(&membership)).await else {
+                self.undo = Undo::Kept(index);
+                self.end_wait();
+                break;
+            };
+            if self.shared.queue.is_closed() {
+                return Err(Error::ShuttingDown);
+            }
+            let lacks_space = matches!(&error, Error::Storage(error) if is_shortage(error))
+                || OutOfSpace::find(&error).is_some()
+                || self.shared.disk.lack().is_some();
+            let reason = format!(
+                "The database has lost commits of another program, and needs a snapshot in the data \
+                 directory before this one replays them: {}. Fix that, or start the old program and \
+                 shut it down cleanly, or do without by Checks::accept_changed_replay",
+                reason_of(error)
+            );
+            if !lacks_space {
                 return Err(Error::DataDir { dir: self.notes.dir.clone(), reason });
             }
+            let shortage = self.shared.shortage_after(begin.elapsed(), 0);
+            self.await_room(next, shortage, &reason).await?;
         }
         Ok(())
     }
 
-    async fn write_undo(&self, index: Index, membership: Membership) -> Result<(), String> {
+    async fn write_undo(&self, index: Index, membership: Membership) -> Result<()> {
         let shared = self.shared.clone();
         let turns = self.view_turns();
         let turns = turns.unwrap_or_else(|| shared.group.host.rates.capture_turns.clone());
         let _turn = turns.acquire().await;
+        // A database may need disk space even to create a view.
+        if shared.disk.lack().is_some() {
+            return Err(StorageError::io("write in", &self.notes.dir)(StorageFull.into()).into());
+        }
         let call = self.read_state(false, |store| store.capture());
         let captured = self.shared.slow_calls.watch("capture", index, 0, call).await;
-        let capture = captured.map_err(|panic| panicked("capture", &*panic))?.map_err(reason_of)?;
+        let capture = captured.map_err(|panic| Error::fatal(panicked("capture", &*panic)))??;
         let write = move || -> Result<()> {
             // Only the body of the file is used, so the head just has to be valid.
             let position = Position { index, term: 1 };
@@ -130,8 +150,9 @@ impl<S: Store> Task<S> {
             let writer = write_view(&shared.snapshots, position, membership, capture, proceed)?;
             Ok(shared.snapshots.keep_undo(writer)?)
         };
-        let written = tasks::blocking(move || catch_unwind(AssertUnwindSafe(write))).await?;
-        written.map_err(|panic| panicked("the Store's view", &*panic))?.map_err(reason_of)
+        let written = tasks::blocking(move || catch_unwind(AssertUnwindSafe(write))).await;
+        let written = written.map_err(Error::fatal)?;
+        written.map_err(|panic| Error::fatal(panicked("the Store's view", &*panic)))?
     }
 
     pub(super) async fn drop_undo(&mut self) -> Result<()> {

@@ -243,7 +243,10 @@ impl<S: Store> Task<S> {
         loop {
             match self.try_restore(index, open, label).await? {
                 Ok(restored) => return Ok(restored),
-                Err(shortage) => Box::pin(self.await_room(index, shortage)).await?,
+                Err(shortage) => {
+                    let cause = "It has to restore a snapshot or a backup";
+                    Box::pin(self.await_room(index, shortage, cause)).await?;
+                }
             }
             if self.shared.queue.covers(index) {
                 return Ok(Restored::Superseded);

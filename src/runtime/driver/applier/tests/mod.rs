@@ -73,6 +73,10 @@ impl Store for Scripted {
         self.applied
     }
 
+    fn replies_are_comparable(&self) -> bool {
+        true
+    }
+
     fn allows_split_entries(&self) -> bool {
         true
     }
