@@ -19,14 +19,14 @@ const DIR: &str = "/data";
 const RESERVE: u64 = 64 << 10;
 
 fn start(disk: &FaultyVfs) -> Running {
-    start_with(disk, Journal::default())
+    start_with(disk, Journal::default(), RESERVE)
 }
 
-fn start_with(disk: &FaultyVfs, store: impl Store) -> Running {
+fn start_with(disk: &FaultyVfs, store: impl Store, disk_reserve: u64) -> Running {
     let options = WalOptions { segment_size: 128 << 10, prepare_ahead: false };
     let vfs = Arc::new(disk.clone());
     let log = Wal::open(vfs.clone(), Path::new(DIR), options).unwrap();
-    let config = Config { disk_reserve: RESERVE, ..on_disk(DIR) };
+    let config = Config { disk_reserve, ..on_disk(DIR) };
     isolated(store, config).with_log(Box::new(log), vfs).spawn_lead(1)
 }
 
@@ -75,6 +75,27 @@ async fn a_node_on_a_full_disk_refuses_in_time_restarts_and_continues_once_space
     node.stop().await;
 }
 
+/// Without a reserve nothing is refused, as when another program fills the disk between two checks.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_write_waits_for_space_for_its_segment() {
+    let disk = FaultyVfs::new();
+    let node = start_with(&disk, Journal::default(), 0);
+    node.put("first").await;
+    disk.leave_room(Some(0));
+    let before = disk.calls();
+    let needs_a_segment = node.spawn_propose(vec![7; 200_000]);
+    // More calls than one attempt makes.
+    let retried = async {
+        while disk.calls() < before + 8 {
+            tokio::task::yield_now().await;
+        }
+    };
+    within_limit(retried).await;
+    disk.leave_room(None);
+    assert_eq!(number(&needs_a_segment.await.unwrap().unwrap()), 2);
+    node.stop().await;
+}
+
 /// Writes to a deleted file are lost when the node exits, so it must soon stop acknowledging them.
 /// Unix only: not every Windows file system can delete a directory with open files.
 #[cfg(unix)]
@@ -101,7 +122,11 @@ const DATABASE: &str = "/database/file";
 
 fn start_database(disk: &FaultyVfs) -> Running {
     disk.set_contents(Path::new(DATABASE), Vec::new());
-    start_with(disk, Durable::new(Database { disk: disk.clone(), mark: None, count: 0 }).unwrap())
+    start_with(
+        disk,
+        Durable::new(Database { disk: disk.clone(), mark: None, count: 0 }).unwrap(),
+        RESERVE,
+    )
 }
 
 impl DurableStore for Database {

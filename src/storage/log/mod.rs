@@ -12,7 +12,7 @@ mod scrub;
 pub(crate) mod shared;
 pub mod wal;
 
-use std::fmt;
+use std::{fmt, io};
 
 use bytes::Bytes;
 
@@ -56,11 +56,33 @@ impl FreeSpace {
     }
 }
 
+/// The disk has had no space for a new file of the log. No record was written, and no sync has failed.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+struct Unallocated(io::Error);
+
 impl StorageError {
     /// Whether a file could not be opened for lack of a file descriptor. The file itself may be
     /// intact.
     pub(crate) fn is_out_of_files(&self) -> bool {
         matches!(self, Self::Io { source, .. } if vfs::is_out_of_files(source))
+    }
+
+    /// Marks a lack of space for a file that is not part of the log yet.
+    fn in_allocation(self) -> Self {
+        match self {
+            Self::Io { op, path, source } if vfs::is_full(&source) => {
+                Self::Io { op, path, source: io::Error::new(source.kind(), Unallocated(source)) }
+            }
+            other => other,
+        }
+    }
+
+    /// Whether the log could not get a file, for lack of a descriptor or of space. The change has had
+    /// no effect, so it may be repeated (R5).
+    pub(crate) fn lacks_file(&self) -> bool {
+        let Self::Io { source, .. } = self else { return false };
+        self.is_out_of_files() || source.get_ref().is_some_and(|cause| cause.is::<Unallocated>())
     }
 }
 

@@ -46,14 +46,14 @@ impl Rig<'_> {
     }
 
     /// Checks the log after a failure: the error names the file. If it was an error of the log, the
-    /// log is poisoned and leaves its files alone.
+    /// log is poisoned and leaves its files alone, unless it only lacks space for a new one.
     fn stopped(&self, mut life: Life, end: End, vfs: &FaultyVfs) -> Result<Allowed, String> {
         let error = match end {
             End::Failed(error @ StorageError::Io { .. }) => error,
             end => return Err(format!("no IO error: {}", end.describe())),
         };
         let StorageError::Io { path, .. } = &error else { return Err(error.to_string()) };
-        if path.starts_with(SNAPSHOT_DIR) {
+        if path.starts_with(SNAPSHOT_DIR) || error.lacks_file() {
             return Ok(life.allowed.clone());
         }
         if !path.starts_with(LOG_DIR) {

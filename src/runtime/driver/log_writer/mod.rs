@@ -9,13 +9,14 @@
 //! - a compaction runs after every batch queued before it (R10: the snapshot's record first), and
 //!   on the log thread;
 //! - after an error nothing more is written, and the node stops (R5). Only a write that found no
-//!   free file descriptor is retried, because it has changed nothing;
+//!   descriptor or no space for a new file is retried, because it has changed nothing;
 //! - the queue is bounded: proposals by their permits, appends of a leader by `max_apply_lag`
 //!   (R19).
 //!
 //! It also reports the free disk space to the node ([`gauge`]).
 
 mod gauge;
+mod retry;
 #[cfg(feature = "groups")]
 pub(crate) mod shared;
 mod writer;
@@ -86,7 +87,7 @@ const INSTANT: Duration = Duration::from_micros(20);
 /// From this many queued bytes on, the log thread writes: under load, the event loop has other
 /// work.
 const MAX_INLINE_BYTES: usize = 64 << 10;
-/// The pause before a write that found no free file descriptor is retried.
+/// The pause before a write that could not get a file is retried.
 const RETRY: Duration = Duration::from_millis(200);
 
 #[derive(Debug, Default)]
@@ -97,7 +98,7 @@ struct State {
     asleep: bool,
     /// A write is in progress; no other may start before it is done.
     writing: bool,
-    /// The last write found no free file descriptor, and the log thread has to retry it.
+    /// The last write could not get a file, and the log thread has to retry it.
     retries: bool,
     /// When the event loop began the inline write that is in progress.
     inline_since: Option<Instant>,
@@ -318,14 +319,7 @@ impl LogQueue {
                 }
                 self.report(room);
             }
-            Err(Error::Storage(error)) if error.is_out_of_files() => {
-                let mut state = self.lock();
-                state.written(None, jobs);
-                state.retries = true;
-                drop(state);
-                self.monitor.iter().for_each(|monitor| monitor.report(Some(error.to_string())));
-                self.wake.notify_one();
-            }
+            Err(Error::Storage(error)) if error.lacks_file() => self.retry_later(&error, jobs),
             Err(e) => {
                 self.close(Close::Abandon);
                 return Err(e);

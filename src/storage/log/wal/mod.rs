@@ -324,7 +324,7 @@ impl Wal {
         result
     }
 
-    /// Like [`Wal::change`], for a change that has no effect if it cannot open a file. That error
+    /// Like [`Wal::change`], for a change that has no effect if it cannot get a file. That error
     /// leaves the log usable.
     fn retryable_change(
         &mut self,
@@ -333,7 +333,7 @@ impl Wal {
         self.require_loaded()?;
         self.change(Self::begin)?;
         match run(self) {
-            Err(error) if error.is_out_of_files() => Err(error),
+            Err(error) if error.lacks_file() => Err(error),
             result => self.change(|_| result),
         }
     }

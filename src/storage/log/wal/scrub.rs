@@ -73,7 +73,7 @@ impl Wal {
             Ok(())
         });
         match changed {
-            Err(error) if error.is_out_of_files() => Ok(blocked(error)),
+            Err(error) if error.lacks_file() => Ok(blocked(error)),
             changed => changed.map(|()| repair),
         }
     }

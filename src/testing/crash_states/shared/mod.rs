@@ -221,6 +221,10 @@ impl Case {
                 run.call(&call).map_err(|e| format!("the retry fails: {e}"))?;
                 continue;
             }
+            if error.lacks_file() {
+                run.verify(&mut self.rng)?;
+                return Ok(run.allowed(&call));
+            }
             let next = run.call(&Call::Carry);
             if !matches!((&error, &next), (StorageError::Io { .. }, Err(StorageError::Poisoned))) {
                 return Err(format!("the call after \"{error}\" returns {next:?}"));

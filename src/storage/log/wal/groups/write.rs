@@ -2,7 +2,7 @@
 //! how much is carried with it.
 //!
 //! Invariants:
-//! - The index changes only after the write is synced, so a call without a file descriptor has no
+//! - The index changes only after the write is synced, so a call that gets no file has no
 //!   effect.
 //! - A segment is freed by a write after the one that left nothing live in it (R10).
 //! - Bytes that cannot be read for carrying never fail a write. They keep their segment until
@@ -306,10 +306,10 @@ impl Groups {
 }
 
 /// Frees the dead segments with a write of its own. What came before is durable and must not be
-/// retried, so without a file descriptor this is left to the next write.
+/// retried, so without a new file this is left to the next write.
 pub(super) fn release(writer: &mut Writer) -> Result<(), StorageError> {
     match writer.release(false) {
-        Err(error) if error.is_out_of_files() => Ok(()),
+        Err(error) if error.lacks_file() => Ok(()),
         released => released,
     }
 }

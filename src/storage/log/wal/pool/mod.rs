@@ -217,9 +217,11 @@ impl Pool {
         }
         let path = self.next_path();
         let made = if need > self.segment_size {
-            // The file grows as it is written.
-            let empty = Size { wanted: 0, least: 0, parts: 1 };
-            create(&*self.vfs, &self.dir, path, empty, None).map(|f| Fresh { capacity: need, ..f })
+            // The file grows as it is written, unless that write would fail and stop the log (R5).
+            let is_short = self.vfs.free_space(&self.dir).is_some_and(|free| free < need);
+            let least = if is_short { need } else { 0 };
+            let size = Size { wanted: least, least, parts: 1 };
+            create(&*self.vfs, &self.dir, path, size, None).map(|f| Fresh { capacity: need, ..f })
         } else {
             self.hurried = quickly;
             let wanted =
@@ -424,7 +426,8 @@ fn create(
     size: Size,
     pace: Option<&Pace>,
 ) -> Result<Fresh, StorageError> {
-    let mut file = vfs.open(&path, OpenMode::Create).map_err(io_error("create segment", &path))?;
+    let file = vfs.open(&path, OpenMode::Create).map_err(io_error("create segment", &path));
+    let mut file = file.map_err(StorageError::in_allocation)?;
     let filled = fill(&mut *file, &path, size, pace).and_then(|capacity| {
         if !zoo::has(Bug::SegmentUnlisted) {
             sync_dir(vfs, dir)?;
@@ -458,7 +461,7 @@ fn fill(
             Err(e) if vfs::is_full(&e) => {
                 let written = file.len().map_err(io_error("fill segment", path))?;
                 if written < least.max(1) {
-                    return Err(io_error("fill segment", path)(e));
+                    return Err(io_error("fill segment", path)(e).in_allocation());
                 }
                 capacity = least.max(written / parts);
                 file.set_len(capacity).map_err(io_error("fill segment", path))?;

@@ -37,6 +37,12 @@ fn fails_cleanly(vfs: FaultyVfs, name: &str, steps: &[Step], call: u64, fault: F
 fn require_poisoned(wal: &mut Wal, vfs: &FaultyVfs, error: &StorageError, what: &str) {
     assert!(matches!(error, StorageError::Io { .. }), "{what}: {error}");
     assert!(error.to_string().contains("/data/log"), "{what}: {error}");
+    if error.lacks_file() {
+        return assert!(matches!(
+            error,
+            StorageError::Io { op: "create segment" | "fill segment", .. }
+        ));
+    }
     let calls = vfs.calls();
     let results = [
         wal.append(&[vote(9, 9)]),

@@ -32,6 +32,21 @@ fn a_change_that_finds_no_file_descriptor_can_be_retried() {
     }
 }
 
+#[test]
+fn a_write_that_finds_no_space_for_its_segment_can_be_retried() {
+    for size in [40_000, 100_000] {
+        let (vfs, mut wal) = begun(64 << 10);
+        wal.append(&[entries(2, 2, 1, 40_000)]).unwrap();
+        let before = image(&vfs);
+        vfs.leave_room(Some(1000));
+        assert!(wal.append(&[entries(3, 3, 1, size)]).unwrap_err().lacks_file());
+        assert_eq!(image(&vfs), before);
+        vfs.leave_room(None);
+        wal.append(&[entries(3, 3, 1, size)]).unwrap();
+        assert_eq!(recovered(&vfs).entries.len(), 3);
+    }
+}
+
 /// For some of these sizes, the record of the compaction or of the reset needs a new segment.
 #[test]
 fn freeing_segments_needs_no_free_file_descriptor_or_can_be_retried() {

@@ -1,7 +1,7 @@
 //! The writing half of the log: turns batches into one write and one sync, begins new segments, and
 //! frees old ones.
 //!
-//! The caller must stop after the first error (R5), unless that is a lack of file descriptors.
+//! The caller must stop after the first error (R5), unless it only lacks a file for a segment.
 //!
 //! Invariants:
 //! - A write never spans two segments.
@@ -210,7 +210,7 @@ impl Writer {
             match self.release(false) {
                 // The batches are durable and must not be retried. The next compaction frees the
                 // segments.
-                Err(error) if error.is_out_of_files() => {}
+                Err(error) if error.lacks_file() => {}
                 released => released?,
             }
         }
