@@ -274,12 +274,13 @@ async fn send(
             let patience = Some(target.timeout.saturating_sub(began.elapsed()) * 3 / 4);
             let call = Call::Request(request, Some(Gate { program, patience }));
             let response = route.ask(target, &mut attempts, node, call).await;
-            if number.is_none() && response.as_ref().is_err_and(Error::outcome_unknown) {
-                // These cannot be sent again. Their replies may arrive until the group answers.
-                let _ = Box::pin(query(target, None, Freshness::Linearizable)).await;
-            }
             // Only the attempt that was applied gets the reply. A retry would end in `ReplyLost`.
-            let response = attempts.late_responses().find_map(with_replies).map_or(response, Ok);
+            let mut late = attempts.late_responses().find_map(with_replies);
+            let is_lost = late.is_none() && response.as_ref().is_err_and(Error::outcome_unknown);
+            if is_lost && number.is_none() {
+                late = Box::pin(await_replies(target, route, &attempts)).await;
+            }
+            let response = late.map_or(response, Ok);
             if let Err(Error::NotReady { reason }) = &response {
                 proposals.iter().for_each(|proposal| proposal.reply.retract());
                 return fail(proposals, || Error::NotReady { reason: reason.clone() });
@@ -298,6 +299,28 @@ async fn send(
             }
         }
         pause(target).await;
+    }
+}
+
+/// Waits for the replies to commands that cannot be sent again, until the group answers a read.
+async fn await_replies(target: &Target, route: &Route, attempts: &Attempts<'_>) -> Option<Answer> {
+    let mut answered = std::pin::pin!(async {
+        while let Ok(node) = route.choose(target) {
+            if let Some(node) = node {
+                if probe(target, node).await {
+                    return;
+                }
+                route.move_on(target, node, 0);
+            }
+            pause(target).await;
+        }
+    });
+    loop {
+        let ended = clock::timeout(target.shared.config.heartbeat, answered.as_mut()).await;
+        let late = attempts.late_responses().find_map(with_replies);
+        if late.is_some() || ended.is_some() {
+            return late;
+        }
     }
 }
 
