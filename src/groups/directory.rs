@@ -92,8 +92,9 @@ impl Directory<'_> {
             }
             if is_free && objection.is_none() {
                 self.await_zones(retry.remaining() / 2).await;
+                clock::timeout(retry.remaining() / 2, self.shared.await_floor()).await;
                 let create = Create { draft: draft.clone(), ..self.creation(name, shards)? };
-                clock::timeout(retry.remaining() / 2, self.shared.await_floor(&create)).await;
+                clock::timeout(retry.remaining() / 2, self.shared.await_first_term(&create)).await;
                 refusal = propose(&root, Command::Create(create)).await?;
                 // Its heartbeats also tell the other nodes at once that the entry is committed.
                 root.read_index().await?;

@@ -18,7 +18,7 @@ use crate::base::zoo::{self, Bug};
 use crate::consensus::multi_raft::catalogue::records::{Command, Create, Leap};
 use crate::consensus::multi_raft::catalogue::terms::{self, LAG, UNSEEN_ELECTIONS};
 use crate::error::{Error, Outcome, Result};
-use crate::offline::numbering::{self, await_clock_above};
+use crate::offline::numbering::{self, PAUSE, await_clock_above};
 use crate::storage::log::shared::GroupId;
 use crate::types::{ClusterId, SnapshotMeta, Term};
 
@@ -42,8 +42,16 @@ impl GroupsState {
         if self.has_floor() { (clock.saturating_sub(LAG), true) } else { (clock, false) }
     }
 
+    /// Waits until the clock is above the floor, which would otherwise take it for wrong.
+    pub(super) async fn await_floor(&self) {
+        let floor = self.catalogue.read().floor();
+        if self.has_floor() {
+            await_clock_above(floor).await;
+        }
+    }
+
     /// Waits until the clock is above the floor at which this group will begin.
-    pub(super) async fn await_floor(&self, create: &Create) {
+    pub(super) async fn await_first_term(&self, create: &Create) {
         if create.begins_at_clock {
             let floor = self.catalogue.read().floor_at(create.clock_term, true);
             await_clock_above(floor).await;
@@ -104,21 +112,23 @@ impl GroupsState {
     }
 
     /// A term above those of the lost replicas of a group that is known to have reached `known`.
-    pub(super) fn term_after_loss(&self, group: GroupId, known: Term) -> Term {
+    pub(super) async fn term_after_loss(&self, group: GroupId, known: Term) -> Term {
         let known = known.max(self.catalogue.read().group(group).map_or(0, |entry| entry.term));
-        let now = wall_clock();
-        let term = terms::after_loss(known, numbering::term_of(now));
-        term.filter(|_| self.has_floor()).unwrap_or_else(|| with_margin(known, now))
+        if !self.has_floor() {
+            return with_margin(known, wall_clock());
+        }
+        await_clock_above(known).await;
+        continuation(known, wall_clock())
     }
 
     /// The term with which a group that has lost all replicas continues from this backup.
     pub(super) async fn refill_term(&self, group: GroupId, backup: &SnapshotMeta) -> Result<Term> {
         let first = self.first_term(backup).await?;
         if !self.has_floor() {
-            return Ok(self.term_after_loss(group, first));
+            return Ok(self.term_after_loss(group, first).await);
         }
         // A margin on top of the floor would add up over many refills.
-        let term = first.max(self.term_after_loss(group, backup.position.term));
+        let term = first.max(self.term_after_loss(group, backup.position.term).await);
         self.lift_floor(term).await?;
         Ok(term)
     }
@@ -153,6 +163,14 @@ impl GroupsState {
     }
 }
 
+/// The term with which a group continues after a loss. It allows an election for each second but the
+/// last ones, in which the replicas were already lost. So it rarely needs a pause.
+fn continuation(known: Term, now: Duration) -> Term {
+    let clock = numbering::term_of(now);
+    terms::after_loss(known, clock)
+        .map_or_else(|| with_margin(known, now), |term| term.max(clock - PAUSE.as_secs()))
+}
+
 /// The term of the clock if that is above `known`, or else one with a margin.
 fn floor_above(known: Term, now: Duration) -> Term {
     let clock = numbering::term_of(now);
@@ -184,6 +202,13 @@ async fn await_jump(term: Term) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn r61_a_group_continues_near_the_clock_after_a_loss() {
+        let clock = 1_800_000_000;
+        let term = |known| continuation(known, Duration::from_secs(clock));
+        assert_eq!([clock - 70, clock - 5, clock - 1].map(term), [clock - 2, clock, clock + 1]);
+    }
 
     #[test]
     fn r61_a_margin_in_a_backup_does_not_count_as_a_wrong_clock() {

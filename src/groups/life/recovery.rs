@@ -48,7 +48,7 @@ pub(super) async fn apply(life: &Life, loaded: Loaded, next_raft_id: RaftId) -> 
         protocol: old.protocol.max(least),
         ..old
     };
-    let term = shared.term_after_loss(replica.group, log.hard_state.term.max(last.term));
+    let term = shared.term_after_loss(replica.group, log.hard_state.term.max(last.term)).await;
     while let Err(error) = shared.record_recovery(replica.group, term).await {
         if shared.hub.host.phase() >= Phase::Stopping {
             return Err(Error::ShuttingDown);
