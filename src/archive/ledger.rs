@@ -155,11 +155,16 @@ impl Ledger {
         (1..cutoff).contains(&self.newest())
     }
 
-    /// The newest time that can be restored in all groups that existed then.
+    /// The newest time that can be restored in all groups that existed then, also by another cluster.
     pub(super) fn newest_restorable(&self) -> Option<u64> {
         let mut gaps = Vec::new();
         for (id, group) in &self.groups {
             gaps.extend(self.uncovered(*id, group, Some(group.created), 0));
+        }
+        for times in &self.mixed {
+            gaps.push(
+                times.after.saturating_add(1)..=times.before.unwrap_or(u64::MAX).saturating_sub(1),
+            );
         }
         gaps.sort_unstable_by_key(|gap| *gap.start());
         let mut time = self.newest();

@@ -36,6 +36,14 @@ impl fmt::Display for Gap {
 pub(super) struct Outline {
     pub(super) ranges: Vec<Range>,
     gaps: Vec<Gap>,
+    mixed: Vec<Mixed>,
+}
+
+/// The times at which a restore of all groups was unfinished.
+#[derive(Serialize)]
+struct Mixed {
+    after: String,
+    before: Option<String>,
 }
 
 impl History {
@@ -73,7 +81,10 @@ impl Reading {
         lines.sort();
         let mut lines = Vec::from_iter(lines.into_iter().map(|(.., line)| line));
         lines.extend(self.current.ledger.mixed.iter().map(ToString::to_string));
-        Ok((lines.join("\n"), Outline { ranges, gaps }))
+        let text = |time: u64| Point::at(time).to_string();
+        let mixed = self.current.ledger.mixed.iter();
+        let mixed = mixed.map(|t| Mixed { after: text(t.after), before: t.before.map(text) });
+        Ok((lines.join("\n"), Outline { ranges, gaps, mixed: mixed.collect() }))
     }
 
     fn gaps(&self) -> Result<Vec<Gap>> {

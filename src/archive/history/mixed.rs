@@ -76,6 +76,7 @@ fn r60_times_are_mixed_until_the_restored_states_are_archived() {
     let restoring = Some("all".to_owned());
     ledger.add(&Segment { previous: 10, time: 20, restoring, ..Segment::default() });
     assert!(ledger.mixed_at(Point::Latest).is_some());
+    assert_eq!(ledger.newest_restorable(), Some(10));
     for (since, is_open) in [(5, false), (20, true)] {
         let next = Segment { lagging: [(1, since)].into(), ..Segment::default() };
         assert_eq!(ledger.unarchived_restore(&next).is_some(), is_open);

@@ -208,7 +208,8 @@ impl fmt::Display for Restored {
 pub struct Verified {
     /// The id of the cluster.
     pub cluster: String,
-    /// The newest time that is in a range of every group that existed then, or else `UNIX_EPOCH`.
+    /// The newest time that is in a range of every group that existed then, and at which no restore
+    /// was unfinished. `UNIX_EPOCH` if there is none, as before the first base.
     #[serde(serialize_with = "as_text")]
     pub newest: SystemTime,
     /// How much was read.
