@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{Archiver, reserve};
 use crate::archive::format::{Base, Group, Id, Offer, Segment, Taken};
 use crate::archive::point::millis;
+use crate::base::lock::lock;
 use crate::types::NodeId;
 
 /// The most bases that are ordered at a time. Further ones wait.
@@ -130,7 +131,8 @@ impl Archiver {
         due.sort_by_key(|(_, group)| group.has_base());
         let due: Vec<u64> = due.into_iter().take(2 * MAX_ORDERS).map(|(id, _)| *id).collect();
         self.orders.due.clear();
-        let limit = reserve::limit(&self.ledger);
+        let was_full = lock(&self.tenure.room).was_full();
+        let limit = if was_full { reserve::limit(&self.ledger) } else { u64::MAX };
         for group in due {
             let Some(node) = self.choose(group).filter(|_| self.orders.open.len() < MAX_ORDERS)
             else {

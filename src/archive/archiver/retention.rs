@@ -53,7 +53,9 @@ impl Archiver {
     /// If a sweep is due, the time before which history expires.
     pub(super) fn cutoff(&mut self) -> Option<u64> {
         let cutoff = self.agreed_cutoff()?;
-        let open = Vec::from_iter(self.orders.ids());
+        // A base that hangs must not hold the reserve for ever.
+        let since = self.member.clock().saturating_sub(millis(PERIOD));
+        let open = Vec::from_iter(self.orders.ids().filter(|id| id.time >= since));
         let is_due = self.orders.budget.needs_sweep(&open)
             || self.retention.last.is_none_or(|last| last.elapsed() >= self.sweep_period());
         if !is_due || lock(&self.retention.running).is_some() {

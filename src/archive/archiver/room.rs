@@ -25,6 +25,10 @@ pub(super) struct Room {
 }
 
 impl Room {
+    pub(super) fn was_full(&self) -> bool {
+        self.last_made.is_some()
+    }
+
     /// Whether to give up a write and make room, which is done once in a `period`.
     pub(super) fn is_due(&mut self, refusals: u32, period: Duration) -> bool {
         let has_waited = self.last_made.is_none_or(|last| last.elapsed() >= period);
