@@ -5,7 +5,7 @@
 
 use tokio::time::Instant;
 
-use super::Archiver;
+use super::{Archiver, pause_after};
 use crate::error::{Error, Result};
 use crate::runtime::driver::data_dir::random_number;
 use crate::types::Term;
@@ -13,8 +13,8 @@ use crate::types::Term;
 /// The last check that readers follow this archiver.
 #[derive(Default)]
 pub(super) struct Followed {
-    attempted: Option<Instant>,
-    /// The time of the last segment before a check that has succeeded.
+    checked: Option<Instant>,
+    /// The time of the last segment before it.
     written: u64,
 }
 
@@ -35,21 +35,25 @@ impl Archiver {
     pub(super) async fn check_followed(&mut self, ends_chapter: bool) -> Result<()> {
         let patience = self.member.patience(&self.root.group);
         let is_due = self.answers.values().any(|answer| answer.is_awaited)
-            || self.followed.attempted.is_none_or(|last| last.elapsed() >= patience);
+            || self.followed.checked.is_none_or(|last| last.elapsed() >= patience);
         let is_needed = ends_chapter || (is_due && self.followed.written != self.written);
         if !is_needed {
             return Ok(());
         }
-        self.followed.attempted = Some(Instant::now());
-        // Writes and sweeps report a destination that fails.
-        let Ok(mut ledgers) = self.objects.brief().ledgers().await else { return Ok(()) };
+        // It is repeated like a write, because a new archiver would not know who has led each group.
+        let mut ledgers = loop {
+            match self.objects.brief().ledgers().await {
+                Ok(ledgers) => break ledgers,
+                Err(error) => pause_after(&self.member, error).await,
+            }
+        };
         if let Some(later) = ledgers.pop_last().filter(|last| *last > self.ledger.id) {
             // The next leader of this cluster is no copy.
             self.root.read_index().await?;
             self.check_leading().await?;
             return Err(taken_over(later.term));
         }
-        self.followed.written = self.written;
+        self.followed = Followed { checked: Some(Instant::now()), written: self.written };
         Ok(())
     }
 }
