@@ -125,6 +125,8 @@ fn update(core: &mut Core) {
     }
     core.status_changed |= was_low || core.disk.is_low();
     let FreeSpace { free, reserve } = space;
+    let since = core.disk.scarce_since.unwrap_or(core.tick);
+    core.disk.scarce_since = (free < reserve / 4 * 3).then_some(since);
     if space.is_low() && !before.is_low() {
         slog::warn!(core.logger, "the disk is nearly full: free some space. As the leader, this \
             node refuses proposals until then"; "free" => free, "reserve" => reserve);

@@ -56,6 +56,8 @@ pub(super) struct DiskSpace {
     pub(super) dropped_after: Option<Index>,
     /// The end of its log when the last snapshot from a peer did not fit, until another one begins.
     pub(super) snapshot_dropped_after: Option<Index>,
+    /// The tick since which less than three quarters of the reserve are free.
+    pub(super) scarce_since: Option<u64>,
     pub(super) store_wait: StoreWait,
     /// The entry of the last decision that this node has appended.
     pub(super) last_decision: Option<Position>,

@@ -180,7 +180,10 @@ impl Reads {
     /// Refuses the reads of a member that waits for a snapshot. A new member asks for no read index
     /// before its first one.
     fn refuse_until_snapshot(&mut self, core: &Core, reason: impl Fn() -> String) {
-        refuse(self.queue.drain(..), &reason);
+        // Any other member gets its read index, which shows whether it needs the snapshot at all.
+        if core.membership.is_none() || lacks_first_entry(core) {
+            refuse(self.queue.drain(..), &reason);
+        }
         self.refuse_above(core.commit(), reason);
     }
 
@@ -261,13 +264,16 @@ impl Reads {
     }
 }
 
+fn lacks_first_entry(core: &Core) -> bool {
+    core.raw.raft.leader_id != 0 && core.raw.raft.raft_log.last_term() < core.term()
+}
+
 /// A node that lacks the first entry of its leader, and is short of disk space. The leader confirms
 /// no read before that entry is committed, and it may follow commands that the followers drop (H4).
 fn blocks_first_commit(core: &Core) -> Option<NodeId> {
     if !core.is_leader() {
-        let lacks_it =
-            core.raw.raft.leader_id != 0 && core.raw.raft.raft_log.last_term() < core.term();
-        return (lacks_it && core.disk.dropped_in == core.term()).then_some(core.identity.node_id);
+        let has_dropped_it = lacks_first_entry(core) && core.disk.dropped_in == core.term();
+        return has_dropped_it.then_some(core.identity.node_id);
     }
     if core.is_established_leader()
         || core.tick - core.election.led_since <= core.limits.election_tick

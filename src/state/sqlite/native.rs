@@ -300,7 +300,7 @@ impl Site {
         let lacks_space = match code {
             ffi::SQLITE_OK | ffi::SQLITE_IOERR_SHORT_READ => return code,
             // On a copy-on-write file system, even a truncation needs space. This one only drops
-            // bytes that are obsolete, so it must not fail a commit that has taken effect.
+            // bytes that are obsolete, so whatever the cause, it must not fail the commit.
             ffi::SQLITE_IOERR_TRUNCATE if is_late() => return ffi::SQLITE_OK,
             ffi::SQLITE_IOERR_WRITE
             | ffi::SQLITE_IOERR_TRUNCATE

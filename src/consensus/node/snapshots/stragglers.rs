@@ -14,6 +14,9 @@ use crate::types::{Index, RaftId};
 const ABSENCE_TIMEOUTS: u64 = 60;
 /// A disk is tight below this multiple of the reserve. A full one hovers around the reserve itself.
 const TIGHT_RESERVES: u64 = 4;
+/// If space stays scarce for this many election timeouts, deletes need it more than a member that is
+/// far behind. A shorter dip is normal during a delete or a restart.
+const SCARCE_TIMEOUTS: u64 = 10;
 /// A longer error of a Store is cut, because each heartbeat repeats it.
 const MAX_REASON_CHARS: usize = 400;
 
@@ -24,7 +27,10 @@ pub(in crate::consensus::node) fn keep_above(core: &Core) -> Option<Index> {
         return None;
     }
     let share = if core.hosting.is_hosted() { core.hosting.straggler_bytes } else { u64::MAX };
-    let limit = share.min(core.config.snapshot_trailing_bytes);
+    let patience = SCARCE_TIMEOUTS * core.limits.election_tick;
+    let is_scarce = core.disk.scarce_since.is_some_and(|since| core.tick - since > patience);
+    let window = if is_scarce { fallback_bytes(core) } else { core.config.snapshot_trailing_bytes };
+    let limit = share.min(window);
     let is_within_reach =
         |index: &Index| *index >= core.compacted() && core.bytes_emitted_after(*index) <= limit;
     let emitted = core.store.emitted;

@@ -60,6 +60,20 @@ fn r19_nearly_full_disks_keep_what_a_member_lacks_and_then_free_it() {
 }
 
 #[test]
+fn r19_a_member_that_stays_full_does_not_take_the_space_for_deletes() {
+    let mut c = databases(Cluster::new(1));
+    set_free(&mut c, &[3], 0);
+    write(&mut c, 10);
+    for id in [2, 1] {
+        set_free(&mut c, &[id], RESERVE / 8 * 5);
+        c.tick_all(30);
+        assert!(c.node(id).log_bytes() > 10_000);
+        c.tick_all(80);
+        assert!(c.node(id).log_bytes() < 1000);
+    }
+}
+
+#[test]
 fn r19_a_member_that_stays_down_keeps_half_of_the_reserve() {
     for (missed, is_kept) in [(2, true), (10, false)] {
         let mut c = databases(Cluster::new(1));
