@@ -57,7 +57,8 @@ impl Return {
     }
 
     pub(super) fn on_message(&mut self, message: &Message) {
-        self.is_owed |= is_order(message) && message.aside.health == RETURN_OWED;
+        let is_current = is_order(message) && message.term() >= self.term;
+        self.is_owed |= is_current && message.aside.health == RETURN_OWED;
         // A leader of release 0.4 marks no order, so only its probes show a broken link.
         self.is_owed |= message.asks_for_probes();
         if let Some(transferee) = message.transferee_after(self.term) {
