@@ -460,8 +460,10 @@ impl Comparer {
         if let Some(leader) = &mut self.leader
             && let Some(mut turn) = self.turn.take_if(|turn| turn.has_failed(core))
         {
-            // A routine comparison is no reason to pause. The next one tries the transfer again.
-            leader.takes_part = !turn.callers.is_empty() || core.soundness.has_difference();
+            // Otherwise the next comparison tries the transfer again.
+            leader.takes_part = !turn.callers.is_empty()
+                || core.soundness.has_difference()
+                || leader.is_overdue(core);
             leader.callers.append(&mut turn.callers);
         }
         core.store.slow_digest = self.turn.is_some();

@@ -5,7 +5,7 @@
 //! it has equalled in the first one.
 //!
 //! Invariants:
-//! - The leader hashes only for a caller, or to decide or clear a difference.
+//! - The leader hashes only for a caller, to decide or clear a difference, or if it is overdue.
 //! - A new difference is judged at one index: by a quorum of equal followers, or else by a round of
 //!   all members. Two of three voters can only be found equal while the third leads, and the replica
 //!   that differs must not take over.
@@ -43,11 +43,13 @@ pub(super) struct Partial<'a> {
     pub(super) is_second: bool,
     /// See [`is_other_side_away`].
     pub(super) is_one_sided: bool,
+    /// The leader has been left out for too long.
+    pub(super) is_overdue: bool,
 }
 
 impl Partial<'_> {
     pub(super) fn next(&self, core: &Core, verdict: &Verdict) -> Next {
-        let Self { groups, has_callers, is_urgent, is_second, is_one_sided } = *self;
+        let Self { groups, has_callers, is_urgent, is_second, is_one_sided, is_overdue } = *self;
         // While a difference is known, each new leader compares, so the leadership would circle.
         let concerns_leader = !is_one_sided
             && verdict.is_unconfirmed
@@ -63,6 +65,7 @@ impl Partial<'_> {
             && !slow::times_a_silent_voter(core);
         let is_unsettled =
             !is_one_sided && is_urgent && verdict.has_difference() && groups.concat().len() < 2;
+        let is_owed = is_overdue && is_routine && equal.is_some();
         let is_new = !verdict.explains(groups);
         if is_new
             && has_successor
@@ -74,7 +77,7 @@ impl Partial<'_> {
             Next::Repeat
         } else if has_successor && (has_callers || concerns_leader || is_routine) {
             Next::HandOver
-        } else if has_callers || concerns_leader || is_unsettled {
+        } else if has_callers || concerns_leader || is_unsettled || is_owed {
             Next::Repeat
         } else {
             Next::Conclude
@@ -89,11 +92,12 @@ pub(super) fn may_decline(core: &Core) -> bool {
 }
 
 /// Whether a round has reached only the leader's side of a difference. The digest of the leader could
-/// then neither confirm nor clear it, and the return of a member causes another round.
+/// then neither confirm nor clear it. `Leader::conclude` arranges a round for when a member is back.
 pub(super) fn is_other_side_away(core: &Core, verdict: &Verdict, found: &Comparison) -> bool {
     let Some(own) = verdict.class_of(core.raft_id()) else { return false };
     core.members().iter().filter(|member| member.has_joined()).all(|member| {
-        verdict.class_of(member.raft_id) == Some(own)
+        let id = member.raft_id;
+        (verdict.class_of(id) == Some(own) && verdict.replay_of(id).is_none())
             || found.left_out.contains(&(member.node_id, LeftOut::Unreachable))
     })
 }

@@ -97,7 +97,7 @@ fn r41_a_caller_gets_a_result_if_the_leader_has_only_one_follower() {
 }
 
 #[test]
-fn r41_a_leader_without_a_successor_pauses_only_for_a_caller() {
+fn r41_a_leader_without_a_successor_pauses_only_for_a_caller_or_when_overdue() {
     for is_link_broken in [true, false] {
         let mut c = led(3);
         c.restart(3);
@@ -112,20 +112,25 @@ fn r41_a_leader_without_a_successor_pauses_only_for_a_caller() {
         assert_eq!((pauses(&c), c.leader()), (0, Some(1)), "broken link: {is_link_broken}");
         assert!(compare(&mut c, |c| c.tick_all(1)).all_agree());
         assert_eq!(pauses(&c), 1);
+
+        c.core(1).checks.compare_every = Some(c.config.heartbeat * 10);
+        c.tick_all(400);
+        assert!(pauses(&c) > 1, "broken link: {is_link_broken}");
     }
 }
 
 #[test]
-fn r41_a_difference_causes_no_further_pause_while_its_other_side_is_down() {
+fn r41_a_difference_causes_no_further_pause_while_its_other_side_is_away() {
     let mut c = led(3);
     c.at(3).store.state.push("wrong".to_owned());
     assert_eq!(compare(&mut c, write_and_tick).groups, [vec![1, 2], vec![3]]);
-    c.crash(3);
+    c.isolate(3);
     c.tick_all(30);
     c.restart(2);
     c.tick_all(100);
     assert!(c.core(1).is_in_minority(3));
-    c.start(3).expect("it starts");
+    c.at(3).store.state.retain(|command| command != "wrong");
+    c.cut.clear();
     c.tick_all(100);
     assert!(!c.core(1).soundness.has_difference());
     assert_eq!(pauses(&c), 1);

@@ -21,6 +21,9 @@ use crate::types::{Index, RaftId, Term};
 
 /// The origin of a member is forgotten after this many election timeouts without an answer.
 const SILENT_TIMEOUTS: u64 = 2;
+/// A leader that finds no successor for this many periods of `Checks::compare_every` hashes its
+/// state itself, because every state must be compared (R33).
+const LEFT_OUT_PERIODS: u64 = 2;
 
 /// What the leader knows about one member, or about itself.
 #[derive(Debug, Default)]
@@ -70,6 +73,8 @@ pub(super) struct Leader {
     second: Second,
     /// A round in which this leader takes part is due, however slow its Store is.
     pub(super) takes_part: bool,
+    /// The tick since which the followers have been compared without this leader.
+    left_out_since: Option<u64>,
     /// The callers that came after the current round began.
     pub(super) callers: Vec<Reply<Comparison>>,
     /// Whether a comparison of states may change a known difference: replies have differed, or a
@@ -227,6 +232,13 @@ impl Leader {
     /// Whether a round must begin to complete an earlier one.
     pub(super) fn owes_round(&self) -> bool {
         self.takes_part || matches!(self.second, Second::Wanted(_))
+    }
+
+    /// Whether this leader has been left out for [`LEFT_OUT_PERIODS`].
+    pub(super) fn is_overdue(&self, core: &Core) -> bool {
+        self.left_out_since.zip(core.checks.compare_every).is_some_and(|(since, period)| {
+            (core.tick - since) / LEFT_OUT_PERIODS >= core.config.ticks(period)
+        })
     }
 
     pub(super) fn on_declined(&mut self, id: RoundId) {

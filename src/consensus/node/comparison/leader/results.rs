@@ -25,6 +25,11 @@ impl Leader {
         let is_complete = combined.is_some() || !round.is_declined;
         let (groups, comparison) = combined.unwrap_or(finished);
         self.clear_replays(core, verdict, &round, &groups);
+        if is_complete {
+            self.left_out_since = None;
+        } else if groups.concat().len() > 1 {
+            self.left_out_since.get_or_insert(round.started);
+        }
         let is_one_sided = is_other_side_away(core, verdict, &comparison);
         let partial = Partial {
             groups: &groups,
@@ -32,6 +37,7 @@ impl Leader {
             is_urgent: round.is_urgent,
             is_second: matches!(self.second, Second::Wanted(_)),
             is_one_sided,
+            is_overdue: self.is_overdue(core),
         };
         let next = if is_complete { Next::Conclude } else { partial.next(core, verdict) };
         if !is_complete && next != Next::Repeat {
