@@ -153,6 +153,7 @@ pub struct Segment {
     #[prost(btree_map = "uint64, uint64", tag = "10")]
     pub deleted_at: ::prost::alloc::collections::BTreeMap<u64, u64>,
     /// If a restore of many groups is unfinished: the arguments of `raftctl restore` that repeat it.
+    /// Empty if none do.
     #[prost(string, optional, tag = "20")]
     pub restoring: ::core::option::Option<::prost::alloc::string::String>,
 }

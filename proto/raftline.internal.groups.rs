@@ -418,6 +418,9 @@ pub struct Restoring {
     pub is_forced: bool,
     #[prost(uint64, optional, tag = "12")]
     pub undo_after: ::core::option::Option<u64>,
+    #[prost(bool, tag = "16")]
+    pub is_undo: bool,
+    /// Each KIND/NAME that was restored alone since, sorted.
     #[prost(string, repeated, tag = "14")]
     pub kept: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// The groups that are begun and not done, by KIND/NAME.

@@ -14,8 +14,8 @@ pub(crate) struct Plan {
     pub(crate) is_forced: bool,
     /// The first later `Span.undo` undoes it. None if it has begun without an archive.
     pub(crate) undo_after: Option<u64>,
-    /// The sorted names of the groups that were restored alone since. A resume or an undo leaves them.
-    pub(crate) kept: Vec<String>,
+    /// Whether it undoes the restore that it follows, and so inherits `Unfinished::kept`.
+    pub(crate) is_undo: bool,
 }
 
 /// A restore that has not done all its groups.
@@ -28,6 +28,8 @@ pub(crate) struct Unfinished {
     pub(crate) text: String,
     /// The sorted names of the groups that are done.
     pub(crate) done: Vec<String>,
+    /// The same for those that were restored alone since. A resume or an undo leaves them.
+    pub(crate) kept: Vec<String>,
     /// Groups with a higher id did not exist when it began.
     pub(crate) last_group: u64,
 }
@@ -61,7 +63,7 @@ pub(crate) trait Journal: Send + Sync {
 /// A restore that runs on this node.
 #[async_trait]
 pub(crate) trait Recorded: Send + Sync {
-    /// Restores a group, and records that. Returns false if an earlier attempt has restored it.
+    /// Restores a group, and records that. Returns false if it was restored already.
     async fn restore(&self, group: &str, backup: Incoming) -> Result<bool>;
 
     async fn fail(&self, cause: &str);

@@ -64,7 +64,7 @@ pub(crate) trait Program: Send + Sync {
     }
 
     /// If a restore of many groups is unfinished: the arguments of `raftctl restore` that repeat it
-    /// in another cluster.
+    /// in another cluster. Empty if none do.
     fn restoring(&self) -> Option<String> {
         None
     }

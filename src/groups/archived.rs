@@ -14,9 +14,9 @@ use super::shared::GroupsState;
 use super::staged::Consent;
 use super::{Groups, names};
 use crate::admin::restore::Incoming;
-use crate::archive::Archive;
 use crate::archive::journal::{Journal, Plan, Recorded, Unfinished};
 use crate::archive::program::{DIRECTORY, Program, Site};
+use crate::archive::{Archive, Point};
 use crate::base::internal::groups::{RestoreBegin, Restoring};
 use crate::base::zoo::{self, Bug};
 use crate::consensus::multi_raft::catalogue::Catalogue;
@@ -121,9 +121,19 @@ impl Program for ManyGroups {
     fn restoring(&self) -> Option<String> {
         let shared = self.shared().ok()?;
         let catalogue = shared.catalogue.read();
-        let Restoring { arguments, cluster, point, .. } = catalogue.unfinished_restore()?;
+        let Restoring { arguments, cluster, point, is_forced, .. } =
+            catalogue.unfinished_restore()?;
+        let is_own = *cluster == shared.root.group.status.borrow().cluster_id;
+        // An undo selects only some groups, and the latest state of this cluster is the mixed one.
+        let is_repeatable = match point.parse::<Point>() {
+            Ok(Point::Time(_)) => true,
+            Ok(Point::Latest) => !is_own,
+            Ok(Point::Undo(_) | Point::Index(_)) | Err(_) => false,
+        };
+        let force = if *is_forced { " --force" } else { "" };
         Some(match arguments.is_empty() {
-            true => format!("--cluster {cluster} --to {point}"),
+            true if is_repeatable => format!("--cluster {cluster} --to {point}{force}"),
+            true => String::new(),
             false if arguments.contains(" --foreign") => arguments.clone(),
             false => format!("{arguments} --foreign"),
         })
@@ -143,7 +153,7 @@ impl Journal for Record {
 
     async fn unfinished(&self) -> Result<Option<Unfinished>> {
         let convert = |catalogue: &Catalogue, record: &Restoring| {
-            let Restoring { cluster, point, is_forced, undo_after, kept, mut done, .. } =
+            let Restoring { cluster, point, is_forced, undo_after, is_undo, mut done, .. } =
                 record.clone();
             let names = catalogue.entries().map(|entry| names::full(&entry.kind, &entry.name));
             done.extend(names.filter(|name| is_done(catalogue, record, name)));
@@ -151,10 +161,11 @@ impl Journal for Record {
             done.dedup();
             Unfinished {
                 id: record.id,
-                plan: Plan { cluster, point, is_forced, undo_after, kept },
+                plan: Plan { cluster, point, is_forced, undo_after, is_undo },
                 is_running: self.is_running(record),
                 text: self.describe(record),
                 done,
+                kept: record.kept.clone(),
                 last_group: record.last_group,
             }
         };
@@ -163,7 +174,7 @@ impl Journal for Record {
 
     async fn begin(
         &self,
-        Plan { cluster, point, is_forced, undo_after, kept }: Plan,
+        Plan { cluster, point, is_forced, undo_after, is_undo }: Plan,
         count: usize,
         follows: u64,
         resumes: bool,
@@ -180,7 +191,7 @@ impl Journal for Record {
             point,
             is_forced,
             undo_after,
-            kept,
+            is_undo,
             ..Restoring::default()
         });
         Record::begin(self, id, RestoreBegin { record, follows, resumes }).await?;
@@ -204,9 +215,9 @@ impl Journal for Record {
 impl Recorded for Run {
     async fn restore(&self, group: &str, backup: Incoming) -> Result<bool> {
         let (kind, name) = Untyped::of(&self.record.shared, group, self.record.root.timeout())?;
-        let (_, is_used) = kind.restore_once(name, backup, CONSENT, Some(self)).await?;
+        let restored = kind.restore_once(name, backup, CONSENT, Some(self)).await?;
         self.done(group).await?;
-        Ok(is_used)
+        Ok(restored.is_some())
     }
 
     async fn fail(&self, cause: &str) {

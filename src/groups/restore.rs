@@ -24,7 +24,7 @@ use crate::admin::chunks::on_thread;
 use crate::admin::restore::Restore;
 use crate::admin::wire::quoted;
 use crate::base::internal::groups::RestoreClaim;
-use crate::base::protocol::GROUP_IDENTITY;
+use crate::base::protocol::{GROUP_IDENTITY, RESTORE_RECORDS};
 use crate::base::zoo::{self, Bug};
 use crate::call::reply::clock::Time;
 use crate::consensus::multi_raft::catalogue::Catalogue;
@@ -136,21 +136,21 @@ impl Untyped {
         backup: Backup,
         consent: Consent,
     ) -> Result<Target> {
-        let (target, _) = self.restore_once(name, backup, consent, None).await?;
+        let target = self.restore_once(name, backup, consent, None).await?;
+        let target = target.ok_or_else(|| not_ready("the group was not restored: try again"))?;
         let record = Record { shared: self.shared.clone(), root: self.root() };
         record.keep(names::full(&self.name, name)).await?;
         Ok(target)
     }
 
-    /// Also returns whether it has used the backup. It does not if an earlier attempt of the `run`,
-    /// or of one that it resumes, has restored the group.
+    /// None if the `run` leaves the group, because an earlier attempt or another call has restored it.
     pub(super) async fn restore_once(
         &self,
         name: &str,
         mut backup: Backup,
         consent: Consent,
         run: Option<&Run>,
-    ) -> Result<(Target, bool)> {
+    ) -> Result<Option<Target>> {
         let mut found = self.examine(name, &backup, consent).await?;
         if consent.drop_failed && matches!(found, Some((_, None))) {
             // The failed replicas may have the only state that a Store can read (R60).
@@ -162,29 +162,36 @@ impl Untyped {
         let mut claim =
             RestoreClaim { name: names::full(&self.name, name), ..RestoreClaim::default() };
         let Some((entry, members)) = found else {
-            if let Some(run) = run {
-                run.claim(claim).await?;
+            if let Some(run) = run
+                && !run.claim(claim).await?
+            {
+                return Ok(None);
             }
             let raced = "another call has created the group meanwhile, and nothing was replaced: \
                          restore the backup again";
             let created = self.try_create(name, backup).await?;
-            return Ok((created.ok_or_else(|| not_ready(raced))?, true));
+            return created.ok_or_else(|| not_ready(raced)).map(Some);
         };
         let target = self.target(entry.id, name).await;
         claim.group = entry.id;
         let Some(members) = members else {
-            self.refill(&entry, backup, run.map(|run| (run, claim))).await?;
-            return Ok((target, true));
+            let is_filled = self.refill(&entry, backup, run.map(|run| (run, claim))).await?;
+            return Ok(is_filled.then_some(target));
         };
         if let Some(run) = run {
-            // An attempt that commits after this check ends `members`, so this one then fails (R27).
-            if run.has_restored(&entry, &target).await? {
-                return Ok((target, false));
+            if members.protocol < RESTORE_RECORDS {
+                // It might forget this restore. Once it is awake, its leader raises the version.
+                target.read(None, Consistency::Linearizable).await?;
+                return Err(not_ready("the group has not changed to protocol version 5 yet"));
             }
-            run.claim(RestoreClaim { membership: Some(members.index), ..claim }).await?;
+            claim.membership = Some(members.index);
+            // An attempt that commits after this check ends `members`, so this one then fails (R27).
+            if run.has_restored(&entry, &target).await? || !run.claim(claim).await? {
+                return Ok(None);
+            }
         }
         self.replace(&target, members, backup).await?;
-        Ok((target, true))
+        Ok(Some(target))
     }
 
     /// Makes the checks of a restore, or without `replace` of a creation, and keeps the backup.
@@ -262,12 +269,13 @@ impl Untyped {
         }
     }
 
+    /// Returns false if the claim is refused.
     async fn refill(
         &self,
         entry: &Entry,
         backup: Backup,
         claim: Option<(&Run, RestoreClaim)>,
-    ) -> Result<()> {
+    ) -> Result<bool> {
         let (shared, root, group) = (&*self.shared, self.root(), entry.id);
         let term = shared.refill_term(group, &backup.meta).await?;
         let mut founding = Founding::begin(&shared.drafts, backup, term)?;
@@ -275,7 +283,9 @@ impl Untyped {
         let next_raft_id = entry.next_raft_id();
         let mut refill = Refill { group, next_raft_id, founder, call, term, restore: 0 };
         if let Some((run, claim)) = claim {
-            run.claim(RestoreClaim { refill: Some(call), ..claim }).await?;
+            if !run.claim(RestoreClaim { refill: Some(call), ..claim }).await? {
+                return Ok(false);
+            }
             refill.restore = run.id;
         }
         propose(&root, Command::Refill(refill)).await?;
@@ -292,7 +302,7 @@ impl Untyped {
             error = self.failure(group, &mut founding) => {
                 Err(if matches!(error, Error::ShuttingDown) { unconfirmed(error) } else { error })
             }
-            _ = self.restored(group, first) => Ok(()),
+            _ = self.restored(group, first) => Ok(true),
         }
     }
 }

@@ -5,7 +5,7 @@
 //! and retries a command under the same number if the outcome is unknown. Every replica records the
 //! numbers that it has applied. Invariants:
 //! - This state is derived from the log alone, so it is identical on all replicas at the same
-//!   index.
+//!   index. Only `restored_at` may lack a restore from before protocol version 5.
 //! - Once a later session of a member is known, commands of an earlier one are refused. So are
 //!   commands of a removed member.
 //! - A number below `settled` is never retried, so it is not recorded.

@@ -41,7 +41,7 @@ const SMALL_BACKUP: u64 = 512 << 10;
 /// A long restore checks this often that it can still be undone.
 const UNDO_CHECK: Duration = Duration::from_secs(10);
 
-/// None if the restore of its group has not begun, or an earlier attempt has done it.
+/// None if the restore of its group has not begun, or the group was restored already.
 type Outcome = Option<Result<RestoredState>>;
 
 /// What a restore is to do.
@@ -52,6 +52,8 @@ pub(super) struct Job<'a> {
     pub(super) follows: Option<&'a Unfinished>,
     /// Whether it skips the groups which that one has done.
     pub(super) resumes: bool,
+    /// Whether it undoes that one.
+    pub(super) is_undo: bool,
     /// The sorted names of the groups that it leaves, because they were restored alone since.
     pub(super) kept: &'a [String],
     /// Whether it leaves out the groups with an unfit replica. A resume does not inherit that,
@@ -101,12 +103,14 @@ impl Reading {
                  leave the groups as they are"
             )));
         }
-        if let Some((journal, former)) = journal.zip(job.follows).filter(|_| !job.resumes) {
-            self.options.fence(journal, former.id).await?;
-        }
         self.prepare_undo(&chains, &mut own).await?;
         // The other checks may have taken hours.
         left_out.extend(self.check_replicas(job, journal, &mut chains).await?);
+        // A resume settles the claims to those groups that it restores.
+        let drops_claims = !job.resumes || !left_out.is_empty();
+        if let Some((journal, former)) = journal.zip(job.follows).filter(|_| drops_claims) {
+            self.options.fence(journal, former.id).await?;
+        }
         let chains = &chains;
         let before = own.ledger.clone();
         let mut record = None;
@@ -129,7 +133,7 @@ impl Reading {
             point: job.point.to_string(),
             is_forced: self.options.is_forced,
             undo_after: Some(own.undo),
-            kept: job.kept.to_vec(),
+            is_undo: job.is_undo,
         }
     }
 
@@ -207,7 +211,12 @@ impl Reading {
 
     async fn replace(&self, job: Job<'_>, all: Replacing<'_>, before: &Ledger) -> Result<Restored> {
         let chains = all.chains;
-        let (mut states, failure) = split(chains, self.restore_all(&all).await);
+        let outcomes = self.restore_all(&all).await;
+        let mut kept = job.kept.to_vec();
+        for (chain, outcome) in chains.iter().zip(&outcomes) {
+            kept.extend(outcome.is_none().then(|| chain.group.name.clone()));
+        }
+        let (mut states, failure) = split(chains, outcomes);
         let cause = match failure {
             Some((_, error))
                 if all.record.is_none() && states.is_empty() && !error.outcome_unknown() =>
@@ -244,7 +253,6 @@ impl Reading {
             )));
         }
         self.member.root()?.group.set_alarm(Kind::FormerHistory, None);
-        let kept = job.kept.to_vec();
         let is_sequel = first.is_some();
         Ok(Restored { states, left_out: Vec::new(), undo, is_archived, is_sequel, kept })
     }
@@ -268,7 +276,7 @@ impl Reading {
         stream::iter(0..all.chains.len()).map(restore).buffered(MAX_REPLACING).collect().await
     }
 
-    /// Returns false if an earlier attempt has restored the group.
+    /// Returns false if the group was restored already.
     async fn commit(
         &self,
         all: &Replacing<'_>,

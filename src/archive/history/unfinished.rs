@@ -173,9 +173,10 @@ impl History {
             (Order::Resume | Order::Undo, None) => return Err(none_is_unfinished()),
         };
         let resumes = matches!(order, Order::Resume);
-        let kept = follows.as_ref().filter(|_| resumes).map(|record| record.plan.kept.as_slice());
+        let kept = follows.as_ref().filter(|_| resumes).map(|record| record.kept.as_slice());
         let kept = kept.unwrap_or_default();
-        let job = Job { point, follows: follows.as_ref(), resumes, kept, skips_unfit };
+        let job =
+            Job { point, follows: follows.as_ref(), resumes, is_undo: false, kept, skips_unfit };
         let reading = Reading::open(self, member, true).await?;
         reading.restore(job, &|| handover.take()).boxed().await
     }
@@ -215,8 +216,7 @@ impl History {
         let reading = Reading::open(self, member, true).await?;
         let groups = &reading.current.ledger.groups;
         // A gap may hide the restore of a group.
-        let Unfinished { done, plan, .. } = follows.as_ref().unwrap_or(record);
-        let kept = &plan.kept;
+        let Unfinished { done, kept, .. } = follows.as_ref().unwrap_or(record);
         let older = groups.range(..=record.last_group).map(|(_, group)| group);
         let same = older
             .filter(|group| group.deleted.is_none() && undo::first_after(group, after).is_none());
@@ -247,7 +247,14 @@ impl History {
             });
         };
         let skips_unfit = reading.options.is_forced;
-        let job = Job { point, follows: follows.as_ref(), resumes: false, kept, skips_unfit };
+        let job = Job {
+            point,
+            follows: follows.as_ref(),
+            resumes: false,
+            is_undo: true,
+            kept,
+            skips_unfit,
+        };
         let mut restored = reading.restore(job, &|| handover.take()).boxed().await?;
         restored.left_out.extend(lost);
         Ok(restored)

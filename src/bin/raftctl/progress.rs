@@ -33,8 +33,8 @@ pub(crate) async fn how_to_check(node: &Connection, group: Option<&str>) -> Stri
     }
     format!(
         "It replaces the state on all replicas or on none, and has done so once `raftctl \
-         status{option}` shows a last restore above index {last} (nodes before 0.5 only log \
-         it){otherwise}"
+         status{option}` shows a last restore above index {last} (before protocol version 5, \
+         the nodes only log it){otherwise}"
     )
 }
 

@@ -5,6 +5,7 @@ use raft_rs::ProgressState;
 use super::core::Core;
 use super::effect::Effect;
 use super::{Node, versions};
+use crate::base::protocol::RESTORE_RECORDS;
 use crate::base::zoo::{self, Bug};
 use crate::status::alarm::Alarm;
 use crate::status::comparison::Replicas;
@@ -99,7 +100,11 @@ impl Node {
         let mesh = self.leadership.bridge.mesh.as_ref();
         Replicas {
             uncompared,
-            restored_at: core.sessions.current.restored_at,
+            // A member of an earlier release may have passed on an outdated one.
+            restored_at: match core.protocol() >= RESTORE_RECORDS {
+                true => core.sessions.current.restored_at,
+                false => 0,
+            },
             unproven_links: mesh.map(|mesh| mesh.unproven(core)).unwrap_or_default(),
             is_catching_up: !(self.vitals.has_caught_up
                 || core.is_leader()

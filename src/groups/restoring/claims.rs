@@ -5,6 +5,9 @@
 //! - The group itself shows whether a claim has taken effect, so a lost report does no harm.
 //! - A claim to replace a state holds for one membership. Each restore entry ends that one (R27).
 
+use slog::warn;
+use tokio::time::timeout;
+
 use super::{Record, Run};
 use crate::base::internal::groups::RestoreClaim;
 use crate::base::internal::groups::restore_step::Step;
@@ -19,11 +22,14 @@ use crate::mailbox::Consistency;
 use crate::types::Membership;
 
 impl Run {
-    /// Fails if no further group may begin.
-    pub(in crate::groups) async fn claim(&self, claim: RestoreClaim) -> Result<()> {
+    /// Returns false if the group was restored alone meanwhile. Fails if no further group may begin.
+    pub(in crate::groups) async fn claim(&self, claim: RestoreClaim) -> Result<bool> {
+        let name = claim.name.clone();
         let claimed = self.record.step(self.id, Step::Claim(claim)).await;
         claimed.map_err(|error| not_ready(format!("the catalogue does not answer: {error}")))?;
-        self.confirm().await
+        self.confirm().await?;
+        let catalogue = self.record.shared.catalogue.read();
+        Ok(catalogue.last_restore().is_some_and(|record| !record.kept.contains(&name)))
     }
 
     /// Whether an earlier claim to this group, which has a state, has taken effect.
@@ -61,12 +67,21 @@ impl Record {
                 self.revoke(&claim).await.map_err(|error| {
                     not_ready(format!(
                         "the unfinished restore may still replace the group {name:?} ({error}): \
-                         start its nodes, and try again"
+                         start its nodes, and try again. If they are lost, `raftctl restore --abandon`"
                     ))
                 })
             });
         }
         join_all(revocations).await.into_iter().collect()
+    }
+
+    /// As [`Record::fence`], but a group that does not answer is only logged.
+    pub(super) async fn try_fence(&self, id: u64) {
+        let fenced = timeout(self.root.timeout() / 2, Box::pin(self.fence(id))).await;
+        if let Err(error) = fenced.unwrap_or(Err(Error::Timeout)) {
+            warn!(self.root.group.logger, "a stopped restore may still replace a group that it has \
+                begun"; "reason" => %error);
+        }
     }
 
     /// The catalogue itself refuses a late refill, and a late creation undoes no write.

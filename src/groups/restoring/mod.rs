@@ -134,11 +134,7 @@ impl Record {
         let id = id.ok_or_else(|| Error::Invalid("no restore is unfinished".to_owned()))?;
         self.halt(id).await?;
         // This is the last way out, so a group that does not answer must not block it.
-        let fenced = timeout(self.root.timeout() / 2, Box::pin(self.fence(id))).await;
-        if let Err(error) = fenced.unwrap_or(Err(Error::Timeout)) {
-            warn!(self.root.group.logger, "the abandoned restore may still replace a group that it \
-                has begun"; "reason" => %error);
-        }
+        self.try_fence(id).await;
         self.step(id, Step::Abandon(true)).await
     }
 }

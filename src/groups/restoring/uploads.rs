@@ -70,7 +70,10 @@ pub(in crate::groups) async fn execute(record: Record, command: OnRestore) -> Re
                 undo_after: record.root.history().last_undo().await,
                 ..Restoring::default()
             };
-            if follows != 0 && !resumes {
+            if resumes {
+                // Only the groups that --force leaves out need it.
+                record.try_fence(follows).await;
+            } else if follows != 0 {
                 Box::pin(record.fence(follows)).await?;
             }
             record.begin(id, RestoreBegin { record: Some(new), follows, resumes }).await?;

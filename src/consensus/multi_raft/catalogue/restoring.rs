@@ -58,7 +58,10 @@ impl Catalogue {
                 Restoring { id, total: old.total.max(left), left, nodes, cause, arguments, ..old }
             }
             // An undo must not lead back to half a restore.
-            Some(old) => Restoring { undo_after: old.undo_after, ..new },
+            Some(old) => {
+                let kept = if new.is_undo { old.kept } else { Vec::new() };
+                Restoring { undo_after: old.undo_after, kept, ..new }
+            }
             None => new,
         });
     }
@@ -66,8 +69,7 @@ impl Catalogue {
 
 impl Restoring {
     fn add_claim(&mut self, claim: RestoreClaim) {
-        if self.cause.is_empty() {
-            self.kept.retain(|name| *name != claim.name);
+        if self.cause.is_empty() && !self.kept.contains(&claim.name) {
             self.claims.insert(claim.name.clone(), claim);
         }
     }
@@ -106,6 +108,8 @@ fn r60_a_resume_inherits_the_claims_and_a_halted_or_former_restore_adds_none() {
         (1, claim("halted")),
         (2, begin(1)),
         (1, claim("late")),
+        (0, Step::Keep("alone".into())),
+        (2, claim("alone")),
     ] {
         catalogue.step_restore(RestoreStep { id, step: Some(step) });
     }
