@@ -23,6 +23,10 @@ use crate::types::Index;
 
 /// Checks the log against the snapshots and the Store. It blocks.
 pub(crate) fn check(opened: &mut Opened, applied: Option<Index>, scope: &Scope) -> Result<()> {
+    // An interrupted restore of the undo copy may have emptied the Store, and is repeated (R57).
+    let last = opened.recovered.entries.last().map_or(0, |entry| entry.index);
+    let undo = applied.and_then(|_| opened.storage.snapshots.undo_index().ok()?);
+    let applied = applied.max(undo.filter(|index| *index <= last));
     if let Some((damage, instead)) = opened.check(applied)? {
         warn!(scope.logger, "a snapshot is damaged or missing: the node starts from what is \
             intact, loses nothing, and takes a new snapshot now. If this happens again, check the \

@@ -81,9 +81,9 @@ impl Boot {
     /// if the copy is obsolete: no reply above it is recorded, or a snapshot has replaced the state.
     pub(crate) fn rewind(&mut self, index: Index) -> bool {
         let snapshot = self.snapshot.as_ref().map_or(0, |(record, _)| record.position.index);
+        let installs = self.snapshot.as_ref().is_some_and(|(record, _)| record.installing);
         let replaced_at = self.soundness.replaced_at;
-        let is_replaced =
-            self.install().is_some() || (index < replaced_at && replaced_at <= snapshot);
+        let is_replaced = installs || (index < replaced_at && replaced_at <= snapshot);
         let is_answered = self.soundness.replies.last().is_some_and(|span| span.last > index);
         if is_replaced || !is_answered || index < self.compacted.index {
             return false;

@@ -15,6 +15,7 @@ use crate::consensus::node::core::Core;
 use crate::consensus::node::effect::Effect;
 use crate::consensus::node::replies::Start;
 use crate::status::alarm::{Alarm, Kind};
+use crate::storage::log::LogBatch;
 use crate::types::{Index, RaftId};
 
 /// The digest of a reply waits this long for further ones, which leaves the rest of a second for
@@ -141,6 +142,10 @@ impl Core {
     #[inline]
     pub(in crate::consensus::node) fn release_undo(&mut self) {
         if let Some(job) = self.soundness.replies.release_undo() {
+            // Without the copy, no start could refute a report that the record still holds.
+            let membership = self.record(&[self.compacted()]);
+            self.store.apply_barrier =
+                self.persist(LogBatch { membership, ..LogBatch::default() }, None);
             self.queue_for_store(Effect::Store(job));
         }
     }

@@ -10,7 +10,7 @@ use crate::types::Index;
 use crate::types::digest::ReplyDigest;
 
 /// Fewer digests than this stay in the record, so a quiet replica needs no file.
-const SAVE_AT: usize = 128;
+const SAVE_AT: usize = 32;
 /// The record holds at most this many, the newest ones.
 const MAX_RECORDED: usize = 4096;
 

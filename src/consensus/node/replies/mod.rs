@@ -33,7 +33,7 @@ pub(super) struct Replies {
     entries: Entries,
     build: u32,
     /// The driver has an undo copy of the database, or will write one.
-    has_undo: bool,
+    pub(super) has_undo: bool,
     check: Option<Box<Check>>,
     pub(super) report: Option<Box<ChangedReplay>>,
     /// Up to this index, the replies are recorded already, or will not be replayed.
@@ -58,6 +58,8 @@ struct Check {
     report: ChangedReplay,
     /// The digest of the new replies in that range.
     sum: ReplyDigest,
+    /// The report of the last run. It stays in the record, in case the undo copy is not restored.
+    undone: Option<Box<ChangedReplay>>,
 }
 
 /// What a run begins with.
@@ -114,10 +116,11 @@ impl Replies {
             self.inherited_through = end;
         }
         let is_found_again = |old: &ChangedReplay| self.given.iter().any(|s| s.first <= old.first);
-        self.report.take_if(|old| is_found_again(old));
+        let undone = self.report.take_if(|old| is_found_again(old)).filter(|_| self.has_undo);
         // A recovery may have given this directory another raft id.
         self.report.iter_mut().for_each(|old| old.id = report.id);
-        let check = Check { position: 0, replayed: blank, report, sum: ReplyDigest::default() };
+        let check =
+            Check { position: 0, replayed: blank, report, sum: ReplyDigest::default(), undone };
         self.check = (!self.given.is_empty()).then(|| Box::new(check));
     }
 
@@ -248,9 +251,10 @@ impl Replies {
         spans::merge(&mut later, &self.all_cuts());
         // A database may commit the changed entry long before the check ends.
         let early = self.check.as_ref().map(|check| &check.report).filter(|r| r.replayed.is_some());
+        let undone = self.check.as_ref().and_then(|check| check.undone.as_deref());
         RecordExtension {
             replies: [&self.given[..], &later].concat(),
-            changed_replay: self.report.as_deref().or(early).cloned(),
+            changed_replay: self.report.as_deref().or(early).or(undone).cloned(),
             unsaved: self.entries.for_record(),
             program_version: self.program_version,
             inherited_through: self.inherited_through,

@@ -82,7 +82,7 @@ fn r57_a_changed_replay_differs_until_the_old_program_is_back() {
 #[test]
 fn r57_a_report_names_the_first_of_many_changed_entries() {
     // The digests are in the record, in the file, or in a damaged file.
-    for (later, is_damaged) in [(60, false), (200, false), (200, true)] {
+    for (later, is_damaged) in [(24, false), (200, false), (200, true)] {
         for is_durable in [false, true] {
             let (mut c, oldest) = with_history(1, is_durable);
             let second = delete(&mut c);
@@ -90,7 +90,7 @@ fn r57_a_report_names_the_first_of_many_changed_entries() {
             c.write(later);
             c.tick_all(10);
             let store = &mut c.at(1).store;
-            assert_eq!(store.saved.is_empty(), later == 60);
+            assert_eq!(store.saved.is_empty(), later == 24);
             store.saved.iter_mut().for_each(|entry| entry.digest |= u64::from(is_damaged) * 0xff);
             // A database resumes inside a span.
             store.applied = oldest;

@@ -349,6 +349,7 @@ impl<S: Store> Task<S> {
                 Job::Query(reads) => self.query(reads).await,
                 Job::Capture { position, membership, may_decline } => {
                     self.capture(position, *membership, may_decline).await;
+                    self.expire_undo().await?;
                 }
                 Job::Install { meta } => self.install(*meta).await?,
                 Job::Sync { position } => self.sync(position).await?,
@@ -357,7 +358,7 @@ impl<S: Store> Task<S> {
                 Job::Keep { position, membership } => self.keep(position, *membership).await,
                 Job::DropBackups { below } => self.drop_backups(below),
                 Job::SaveReplies { digests, snapshot } => self.save_replies(digests, snapshot),
-                Job::DropUndo => Box::pin(self.drop_undo()).await?,
+                Job::DropUndo => Box::pin(self.release_undo()).await?,
             }
             // A busy group must not keep a shared thread.
             let Applier { is_pooled, queue, .. } = &*self.shared;

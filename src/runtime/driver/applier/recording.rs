@@ -108,7 +108,7 @@ impl Applier {
     }
 }
 
-pub(super) fn is_shortage(error: &StorageError) -> bool {
+fn is_shortage(error: &StorageError) -> bool {
     let StorageError::Io { source, .. } = error else { return false };
     error.is_out_of_files() || matches!(source.kind(), StorageFull | QuotaExceeded)
 }

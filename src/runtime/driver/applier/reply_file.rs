@@ -1,7 +1,7 @@
 //! The file with the digest of the replies to each entry above the newest snapshot (R57).
 //!
-//! It needs no checksum and no atomic write, because the node checks it against the sums in its
-//! log. Without it, a changed replay is still found, but located less exactly.
+//! It needs no checksum, sync or atomic write, because the node checks it against the sums in its
+//! log. Without it, a replay is checked and located only by those sums.
 
 use std::io::{self, ErrorKind};
 
@@ -46,9 +46,7 @@ impl Notes {
         let path = self.dir.join(REPLY_FILE);
         let mut file = match self.vfs.open(&path, OpenMode::Write) {
             Err(error) if error.kind() == ErrorKind::NotFound => {
-                let file = self.vfs.open(&path, OpenMode::Create)?;
-                self.vfs.sync_dir(&self.dir)?;
-                file
+                self.vfs.open(&path, OpenMode::Create)?
             }
             opened => opened?,
         };
@@ -61,8 +59,7 @@ impl Notes {
         let bytes = Vec::from_iter(words.flat_map(u64::to_le_bytes));
         // This overwrites a torn record.
         let end = file.len()? / RECORD as u64 * RECORD as u64;
-        file.write_all_at(&bytes, end)?;
-        file.sync_data()
+        file.write_all_at(&bytes, end)
     }
 }
 

@@ -5,31 +5,35 @@
 //! - The copy is durable before a program replays an entry that another program has answered. A
 //!   start of the same program, or one without lost commits, writes none.
 //! - While it exists, each start restores it, as if the later commits had been lost.
-//! - It is deleted once the replay has matched or its report has ended, before the next checkpoint.
+//! - It is deleted once the replay has matched or its report has ended, and the log has recorded that.
 
 use std::io::{self, ErrorKind::StorageFull};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Instant;
 
-use slog::info;
+use slog::{info, warn};
 
 use super::Task;
 use super::capture::write_view;
-use super::recording::is_shortage;
 use super::whole_state::Restored;
 use crate::base::internal::ReplySpan;
 use crate::base::lock::lock;
 use crate::base::{system, tasks};
+use crate::call::reply::clock;
 use crate::consensus::node::Boot;
+use crate::consensus::node::event::Event;
 use crate::consensus::replica::batch::{panicked, reason_of};
 use crate::error::{Error, Result, StorageError};
 use crate::storage::snapshot::dir::SnapshotDir;
 use crate::store::Store;
 use crate::store::digest::executable;
 use crate::store::skipping::resumes;
-use crate::store::space::OutOfSpace;
+use crate::store::space::lacks_space;
 use crate::store::stream::Snapshot;
 use crate::types::{Index, Membership, Position};
+
+/// The pause after a failed copy, in election timeouts.
+const RETRY_TIMEOUTS: u32 = 5;
 
 /// The undo copy of a replica.
 #[derive(Debug, Default)]
@@ -38,8 +42,12 @@ pub(crate) enum Undo {
     None,
     /// Another program has answered entries up to `through`, which the database lacks.
     Due { through: Index, membership: Box<Membership> },
-    /// The file holds the state at this index.
+    /// This run has written the state at this index.
+    Written(Index),
+    /// An earlier run has, so this one restores it.
     Kept(Index),
+    /// It is restored and released, but the Store could not sync.
+    Unsynced(Index),
 }
 
 /// Identifies the running executable, because a program may change without a new version. A
@@ -102,28 +110,40 @@ impl<S: Store> Task<S> {
         while !self.shared.queue.covers(next) {
             let begin = Instant::now();
             let Err(error) = self.write_undo(index, Membership::clone(&membership)).await else {
-                self.undo = Undo::Kept(index);
+                self.undo = Undo::Written(index);
                 self.end_wait();
                 break;
             };
             if self.shared.queue.is_closed() {
                 return Err(Error::ShuttingDown);
             }
-            let lacks_space = matches!(&error, Error::Storage(error) if is_shortage(error))
-                || OutOfSpace::find(&error).is_some()
-                || self.shared.disk.lack().is_some();
+            let is_short = lacks_space(&error) || self.shared.disk.lack().is_some();
             let reason = format!(
                 "The database has lost commits of another program, and needs a snapshot in the data \
                  directory before this one replays them: {}. Fix that, or start the old program and \
                  shut it down cleanly, or do without by Checks::accept_changed_replay",
                 reason_of(error)
             );
-            if !lacks_space {
-                return Err(Error::DataDir { dir: self.notes.dir.clone(), reason });
+            if is_short {
+                let shortage = self.shared.shortage_after(begin.elapsed(), 0);
+                self.await_room(next, shortage, &reason).await?;
+            } else {
+                self.pause_after_failure(reason).await?;
             }
-            let shortage = self.shared.shortage_after(begin.elapsed(), 0);
-            self.await_room(next, shortage, &reason).await?;
         }
+        Ok(())
+    }
+
+    /// A copy that fails is reported and retried, like any snapshot.
+    async fn pause_after_failure(&mut self, reason: String) -> Result<()> {
+        self.end_wait();
+        let group = &self.shared.group;
+        warn!(group.logger, "the replay waits for a copy of the database"; "error" => &reason);
+        group.inbox.complete(Event::SnapshotFailed { reason });
+        let pause = group.config.election_timeout() * RETRY_TIMEOUTS;
+        self.shared.queue.begin_overtaking();
+        self.reading_during(Box::pin(clock::sleep(pause))).await?;
+        self.end_overtaking().await;
         Ok(())
     }
 
@@ -155,8 +175,33 @@ impl<S: Store> Task<S> {
         written.map_err(|panic| Error::fatal(panicked("the Store's view", &*panic)))?
     }
 
-    pub(super) async fn drop_undo(&mut self) -> Result<()> {
-        let Undo::Kept(index) = std::mem::take(&mut self.undo) else { return Ok(()) };
+    /// No start needs the copy for its check any more.
+    pub(super) async fn release_undo(&mut self) -> Result<()> {
+        // Until the restore is durable, a power failure may bring the undone replay back.
+        if let Undo::Kept(index) = self.undo
+            && !self.shared.queue.covers(self.applied)
+            && self.sync_store(self.applied).await? != Ok(true)
+        {
+            self.undo = Undo::Unsynced(index);
+            return Ok(());
+        }
+        self.drop_undo().await
+    }
+
+    /// Call it at a checkpoint or a snapshot, after which the log may no longer reach the copy.
+    pub(super) async fn expire_undo(&mut self) -> Result<()> {
+        if matches!(self.undo, Undo::Unsynced(_)) {
+            Box::pin(self.drop_undo()).await
+        } else {
+            Ok(())
+        }
+    }
+
+    async fn drop_undo(&mut self) -> Result<()> {
+        let index = match std::mem::take(&mut self.undo) {
+            Undo::Written(index) | Undo::Kept(index) | Undo::Unsynced(index) => index,
+            Undo::None | Undo::Due { .. } => return Ok(()),
+        };
         let dir = self.shared.snapshots.clone();
         self.shared.on_disk_with_retry(move || dir.drop_undo(index)).await
     }

@@ -115,13 +115,24 @@ impl<S: Store> Task<S> {
     }
 
     pub(super) async fn sync(&mut self, position: Position) -> Result<()> {
+        match self.sync_store(position.index).await? {
+            Ok(true) => {
+                self.expire_undo().await?;
+                self.report_sync(position);
+            }
+            Ok(false) => self.shared.group.inbox.complete(Event::SyncDeclined),
+            Err(reason) => self.shared.group.inbox.complete(Event::SnapshotFailed { reason }),
+        }
+        Ok(())
+    }
+
+    /// Returns whether the Store has synced, or why it has no space for that.
+    pub(super) async fn sync_store(&mut self, index: Index) -> Result<Result<bool, String>> {
         self.drain_queries().await;
         // Fail instead of waiting for disk space, which would block the queries behind this job.
         if let Some(reason) = self.shared.disk.lack() {
-            self.shared.group.inbox.complete(Event::SnapshotFailed { reason });
-            return Ok(());
+            return Ok(Err(reason));
         }
-        let index = position.index;
         self.applied = self.applied.max(index);
         let store = Arc::get_mut(&mut self.store).ok_or_else(still_shared)?;
         let call = async { Ok((store.sync_through(index).await?, store.applied())) };
@@ -130,15 +141,9 @@ impl<S: Store> Task<S> {
         if let Ok(Err(error)) = &synced
             && let Some(lack) = self.lack_in(error)
         {
-            let reason = self.shared.disk.describe(lack.needed);
-            self.shared.group.inbox.complete(Event::SnapshotFailed { reason });
-            return Ok(());
+            return Ok(Err(self.shared.disk.describe(lack.needed)));
         }
-        match check_sync(index, synced)? {
-            true => self.report_sync(position),
-            false => self.shared.group.inbox.complete(Event::SyncDeclined),
-        }
-        Ok(())
+        Ok(Ok(check_sync(index, synced)?))
     }
 
     fn report_sync(&mut self, position: Position) {

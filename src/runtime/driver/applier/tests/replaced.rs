@@ -107,3 +107,19 @@ async fn r57_an_undo_copy_that_does_not_fit_waits_for_space() {
     assert_eq!(answers(replayed).await, [(2, "a=2".to_owned())]);
     assert_eq!(rig.applier.snapshots.undo_index().unwrap(), Some(1));
 }
+
+#[tokio::test]
+async fn r57_a_restored_undo_copy_stays_while_the_store_has_not_synced() {
+    let origin = Origin { undo: Undo::Kept(1), ..origin(1, &new_notes()) };
+    let rig = Rig::from(origin, Scripted::default(), group(Config::default()));
+    let dir = rig.applier.snapshots.clone();
+    let mut writer = dir.create(at(1), membership(1, &[1])).unwrap();
+    writer.write(b"old").unwrap();
+    dir.keep_undo(writer).unwrap();
+    rig.applier.push([Job::DropUndo]);
+    assert_eq!(reply_of(rig.query(Some("all"))).await.1, "old");
+    assert_eq!(dir.undo_index().unwrap(), Some(1));
+    rig.capture(1);
+    rig.finish().await.unwrap();
+    assert_eq!(dir.undo_index().unwrap(), None);
+}
