@@ -135,8 +135,8 @@ impl Archiver {
     /// A restore counts as unfinished if it was so before the poll or is so now, because the segment
     /// may then have only some of its groups (R60).
     pub(super) fn accept_restoring(&self, segment: &mut Segment) {
-        let seen = self.member.program.restoring().or_else(|| self.changes.restoring.clone());
-        segment.restoring = seen.or_else(|| self.ledger.unarchived_restore(segment));
+        segment.restoring =
+            self.member.program.restoring().or_else(|| self.changes.restoring.clone());
     }
 
     /// Adds the new groups to the segment and to the ledger.

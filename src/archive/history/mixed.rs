@@ -5,8 +5,8 @@
 
 use std::fmt;
 
-use super::Reading;
-use crate::archive::format::{Ledger, MixedTimes, Segment};
+use super::{Reading, undo};
+use crate::archive::format::{Group, Ledger, MixedTimes, Segment};
 use crate::archive::point::{Point, millis_of};
 use crate::error::{Error, Result};
 
@@ -16,11 +16,14 @@ impl Ledger {
         self.mixed.last().filter(|times| times.before.is_none()).map(|times| &times.restoring)
     }
 
-    /// The same, if a group has begun to lag during that restore. The archive may then lack its
-    /// restored state, even though the restore has finished.
-    pub(in crate::archive) fn unarchived_restore(&self, next: &Segment) -> Option<String> {
-        let after = self.mixed.last()?.after;
-        self.restoring().filter(|_| next.lagging.values().any(|since| *since >= after)).cloned()
+    /// A group whose history ends during a restore that has finished, and lacks that restore.
+    fn misses_restore(&self) -> Option<&Group> {
+        self.lagging.iter().find_map(|(id, since)| {
+            let group = self.groups.get(id).filter(|g| g.deleted.is_none() && g.has_base())?;
+            let times = self.mixed_at(Point::at(since.saturating_add(1)))?;
+            let is_older = group.created < times.after;
+            (is_older && undo::first_after(group, times.after).is_none()).then_some(group)
+        })
     }
 
     pub(in crate::archive) fn note_restoring(&mut self, segment: &Segment) {
@@ -58,30 +61,49 @@ impl Reading {
         if options.is_forced || options.group.is_some() || *cluster == self.member.cluster()? {
             return Ok(());
         }
-        let Some(times) = self.current.ledger.mixed_at(point) else { return Ok(()) };
+        let ledger = &self.current.ledger;
+        let Some(times) = ledger.mixed_at(point) else {
+            let Some(group) = ledger.misses_restore().filter(|_| point == Point::Latest) else {
+                return Ok(());
+            };
+            return Err(Error::Invalid(format!(
+                "cluster {cluster} has ended a restore of all groups, but the history of {} stops \
+                 before its turn. Nothing was replaced. Use --force, or History::force, and then set \
+                 that group back with --group if it needs that",
+                group.title()
+            )));
+        };
+        let goal = match times.restoring.as_str() {
+            "" => String::new(),
+            arguments => {
+                format!(" For the goal of that restore, run `raftctl restore {arguments}`.")
+            }
+        };
         Err(Error::Invalid(format!(
             "in cluster {cluster}, {times}, so only some groups may be set back at {point}. \
-             Nothing was replaced. For the goal of that restore, run `raftctl restore {}`. For the \
-             states before it, run `raftctl restore --cluster {cluster} --to {}`. For each group \
-             as it was, with its later writes, use --force, or History::force",
-            times.restoring,
+             Nothing was replaced.{goal} For the states before it, run `raftctl restore --cluster \
+             {cluster} --to {}`. For each group as it was, with its later writes, use --force, or \
+             History::force",
             Point::at(times.after)
         )))
     }
 }
 
 #[test]
-fn r60_times_are_mixed_until_the_restored_states_are_archived() {
+fn r60_times_are_mixed_until_the_restore_ends_and_a_group_that_misses_it_is_found() {
+    use crate::archive::format::{Base, Span};
+    let spans = vec![Span { bases: vec![Base::default()], ..Span::default() }];
     let mut ledger = Ledger::default();
     let restoring = Some("all".to_owned());
     ledger.add(&Segment { previous: 10, time: 20, restoring, ..Segment::default() });
     assert!(ledger.mixed_at(Point::Latest).is_some());
     assert_eq!(ledger.newest_restorable(), Some(10));
-    for (since, is_open) in [(5, false), (20, true)] {
-        let next = Segment { lagging: [(1, since)].into(), ..Segment::default() };
-        assert_eq!(ledger.unarchived_restore(&next).is_some(), is_open);
-    }
     ledger.add(&Segment { previous: 20, time: 30, ..Segment::default() });
     let points = [Point::at(10), Point::at(11), Point::at(30), Point::Latest];
     assert_eq!(points.map(|point| ledger.mixed_at(point).is_some()), [false, true, false, false]);
+    ledger.groups.insert(1, Group { spans, ..Group::default() });
+    for (since, misses) in [(10, true), (20, true), (30, false)] {
+        ledger.lagging.insert(1, since);
+        assert_eq!(ledger.misses_restore().is_some(), misses);
+    }
 }

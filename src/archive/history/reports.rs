@@ -133,7 +133,7 @@ pub struct Restored {
     /// Whether it has followed an unfinished restore, so that its undo covers further groups.
     #[serde(skip)]
     pub(super) is_sequel: bool,
-    /// The groups that a resume or an undo has left, because they were restored alone since.
+    /// The groups that a resume or an undo has left, because they were restored already.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) kept: Vec<String>,
 }
@@ -174,7 +174,7 @@ impl fmt::Display for Restored {
         for group in &self.kept {
             writeln!(
                 f,
-                "{}Left as it is, because it was restored alone since.",
+                "{}Left as it is, because it was restored already: alone, or before the stop.",
                 heading(Some(group))
             )?;
         }
