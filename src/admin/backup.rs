@@ -79,8 +79,8 @@ impl Mailbox {
 
     fn label(&self) -> BackupLabel {
         BackupLabel {
-            group: self.group.group_id,
-            name: self.group.name.to_string(),
+            group: self.replica.group_id,
+            name: self.replica.name.to_string(),
             ..Default::default()
         }
     }
@@ -91,7 +91,7 @@ impl Mailbox {
         let (time, program) = match known {
             Ok(known) if !known.is_blank() => (known.time(), known.program()),
             // The log may have been compacted meanwhile, which must not cost the backup.
-            _ => (0, self.group.status.borrow().program_version),
+            _ => (0, self.replica.status.borrow().program_version),
         };
         BackupLabel { time, program, ..self.label() }
     }
@@ -115,7 +115,7 @@ impl Mailbox {
 
     fn open_current(&self, purpose: Purpose) -> Call<'_, SnapshotReader> {
         Box::pin(async move {
-            if self.group.is_catalogue() {
+            if self.replica.is_catalogue() {
                 return Err(Error::Invalid(MANY_GROUPS.to_owned()));
             }
             self.read_index().await?;
@@ -125,17 +125,17 @@ impl Mailbox {
             let index = lock(&reader).meta().position.index;
             let label = self.dated_label(index).await;
             let reader = reader.into_inner().unwrap_or_else(PoisonError::into_inner);
-            self.group.check_sound().map(|()| reader.with_label(label))
+            self.replica.check_sound().map(|()| reader.with_label(label))
         })
     }
 
     /// Fails if this replica differs from the majority. If only its replies have, it waits for the
     /// comparison of states, which may find none.
     async fn await_cleared(&self) -> Result<()> {
-        let own = self.group.status.borrow().id;
-        let mut retry = Retry::on_any_executor(self.group.config.heartbeat).within(self.timeout);
+        let own = self.replica.status.borrow().id;
+        let mut retry = Retry::on_any_executor(self.replica.config.heartbeat).within(self.timeout);
         while let Some(difference) = self.difference().filter(|d| d.is_in_minority(own)) {
-            if self.group.check_sound().is_err() || !retry.wait().await {
+            if self.replica.check_sound().is_err() || !retry.wait().await {
                 let reason = format!("{difference}: take the backup on a node of the quorum");
                 return Err(Error::NotReady { reason });
             }
@@ -149,13 +149,13 @@ impl Mailbox {
         let mut attempts = 1;
         loop {
             let position = patient.take_snapshot(purpose).await?.position;
-            let snapshots = self.group.snapshots.get().ok_or(Error::ShuttingDown)?.clone();
+            let snapshots = self.replica.snapshots.get().ok_or(Error::ShuttingDown)?.clone();
             match on_thread("read", move || snapshots.open_snapshot(position)?.verified()).await? {
                 Err(e) if attempts < MAX_ATTEMPTS && !e.is_out_of_files() => attempts += 1,
                 end => return Ok(end?.with_label(self.label())),
             }
             // NB: the node ignores this event if it has a newer snapshot by now.
-            self.group.inbox.complete(Event::SnapshotUnreadable { position });
+            self.replica.inbox.complete(Event::SnapshotUnreadable { position });
         }
     }
 }

@@ -32,7 +32,7 @@ impl Mailbox {
     #[doc(alias = "verify", alias = "consistency_check")]
     pub async fn compare(&self) -> Result<Comparison> {
         self.check_caller()?;
-        let mut retry = Retry::on_any_executor(self.group.config.heartbeat).within(self.timeout);
+        let mut retry = Retry::on_any_executor(self.replica.config.heartbeat).within(self.timeout);
         loop {
             match self.compare_on_leader(retry.remaining()).await {
                 Err(Error::NotLeader { .. } | Error::NoLeader | Error::Unreachable { .. }) => {
@@ -47,13 +47,13 @@ impl Mailbox {
 
     fn compare_on_leader(&self, timeout: Duration) -> Call<'_, Comparison> {
         Box::pin(async move {
-            let leader = self.group.leader().filter(|_| !self.group.leads());
+            let leader = self.replica.leader().filter(|_| !self.replica.leads());
             let Some(leader) = leader else {
-                return self.group.ask(timeout, |reply| Event::Compare { reply }).await;
+                return self.replica.ask(timeout, |reply| Event::Compare { reply }).await;
             };
             let order = format!("{COMPARE}{}", timeout.as_millis()).into();
             let request = pb::Request { order, ..pb::Request::default() };
-            let answer = match self.group.send(&leader, request, timeout).await {
+            let answer = match self.replica.send(&leader, request, timeout).await {
                 // A comparison changes nothing, so a lost request is repeated.
                 Err(Error::Unknown { .. }) => return Err(Error::NotLeader { leader: None }),
                 answer => answer?,
@@ -80,6 +80,6 @@ impl Mailbox {
     /// is gone, also across restarts.
     #[doc(alias = "divergence")]
     pub fn difference(&self) -> Option<Difference> {
-        lock(&self.group.replicas).difference.clone()
+        lock(&self.replica.replicas).difference.clone()
     }
 }

@@ -69,8 +69,8 @@ impl Mailbox {
 
     /// Answers [`Command::Fitness`].
     pub(super) fn own_fitness(&self, term: Term) -> Bytes {
-        let status = self.group.status.borrow().clone();
-        let is_current = status.term == term && !lock(&self.group.replicas).is_catching_up;
+        let status = self.replica.status.borrow().clone();
+        let is_current = status.term == term && !lock(&self.replica.replicas).is_catching_up;
         Bytes::from_static(match status.store {
             StoreState::Hanging => HANGING,
             StoreState::Current if is_current => match self.ready() {
@@ -86,24 +86,25 @@ impl Mailbox {
     }
 
     async fn check_stop(&self, node: NodeId, stop: Stop) -> Result<()> {
-        let group = &self.group;
-        let stop = if group.config.durability == Durability::Volatile { Stop::Wipe } else { stop };
-        let of_further = || group.catalogue.as_ref().and_then(Weak::upgrade);
-        if let Some(groups) = group.operations().or_else(of_further) {
+        let replica = &self.replica;
+        let stop =
+            if replica.config.durability == Durability::Volatile { Stop::Wipe } else { stop };
+        let of_further = || replica.catalogue.as_ref().and_then(Weak::upgrade);
+        if let Some(groups) = replica.operations().or_else(of_further) {
             return groups.check_stop(node, stop, self.timeout()).await;
         }
-        let is_single = !group.is_catalogue() && !group.is_further();
-        let Some(leader) = group.leader().filter(|_| is_single) else {
+        let is_single = !replica.is_catalogue() && !replica.is_further();
+        let Some(leader) = replica.leader().filter(|_| is_single) else {
             return refuse("this node is starting or reaches no leader: see `raftctl status`");
         };
-        if !group.status.borrow().members.iter().any(|member| member.id == node) {
+        if !replica.status.borrow().members.iter().any(|member| member.id == node) {
             return Err(Error::Membership(format!("node {node} is not a member")));
         }
-        if group.leads() {
+        if replica.leads() {
             return self.check_as_leader(node, stop).await;
         }
         let command = Command::MayStop(node, stop == Stop::Restart, true);
-        let limit = group.config.election_timeout() * LEADER_TIMEOUTS;
+        let limit = replica.config.election_timeout() * LEADER_TIMEOUTS;
         match self.inquire(&leader, command, limit).await {
             Ok(Some(reason)) if reason.is_empty() => Ok(()),
             Ok(Some(reason)) => refuse(String::from_utf8_lossy(&reason)),
@@ -116,7 +117,7 @@ impl Mailbox {
     }
 
     async fn check_as_leader(&self, node: NodeId, stop: Stop) -> Result<()> {
-        let before = self.group.status.borrow().clone();
+        let before = self.replica.status.borrow().clone();
         let voters = before.members.iter().filter(|m| m.voter && m.reachable != Some(false));
         let asked: Vec<_> = voters.map(|voter| self.ask_fitness(&before, voter)).collect();
         let answers = join_all(asked).await;
@@ -124,13 +125,13 @@ impl Mailbox {
         if !status.is_leader() || status.term != before.term {
             return refuse("the leader is changing: ask again");
         }
-        let known = lock(&self.group.replicas).clone();
+        let known = lock(&self.replica.replicas).clone();
         judge(&status, &known, &answers, node, stop)
     }
 
     async fn ask_fitness(&self, own: &Status, voter: &MemberStatus) -> (NodeId, Fitness) {
-        let peer = self.group.view().reach(Leader { id: voter.id, addr: voter.addr.clone() });
-        let limit = self.group.config.election_timeout();
+        let peer = self.replica.view().reach(Leader { id: voter.id, addr: voter.addr.clone() });
+        let limit = self.replica.config.election_timeout();
         let answer = match voter.id == own.id {
             true => Ok(Some(self.own_fitness(own.term))),
             false => self.inquire(&peer, Command::Fitness(own.term), limit).await,
@@ -154,7 +155,7 @@ impl Mailbox {
         limit: Duration,
     ) -> Result<Option<Bytes>> {
         let request = pb::Request { order: command.encode(), ..pb::Request::default() };
-        let outcome = match self.group.send(peer, request, limit).await? {
+        let outcome = match self.replica.send(peer, request, limit).await? {
             response::Kind::Proposed(mut answer) => answer.outcomes.pop().and_then(|o| o.kind),
             response::Kind::Refused(no) if no.message.ends_with(NOT_UNDERSTOOD) => return Ok(None),
             response::Kind::Refused(no) => return refuse(no.message),

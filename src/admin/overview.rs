@@ -34,13 +34,13 @@ impl Mailbox {
     /// about the replicas and, with `charts`, the metric history, as JSON. It works even while the
     /// disk blocks the event loop.
     fn own_view(&self, charts: bool) -> Verbatim {
-        let status = self.group.status.borrow().clone();
-        let health = self.group.health_in(&status, Audience::Operator);
-        let view = self.group.view();
+        let status = self.replica.status.borrow().clone();
+        let health = self.replica.health_in(&status, Audience::Operator);
+        let view = self.replica.view();
         let members = view.membership.iter().flat_map(|m| &m.members);
         let weights = members.map(|m| (m.node_id.to_string(), m.leader_weight())).collect();
-        let history = charts.then(|| self.group.metrics().history.samples());
-        let known = lock(&self.group.replicas).clone();
+        let history = charts.then(|| self.replica.metrics().history.samples());
+        let known = lock(&self.replica.replicas).clone();
         let members = status.members.iter();
         let releases =
             members.filter_map(|m| Some((m.id.to_string(), known.release_of(m)?))).collect();
@@ -54,10 +54,10 @@ impl Mailbox {
 
     /// This node's view if it is the leader.
     pub(super) async fn view_as_leader(&self) -> Option<Verbatim> {
-        if let Some(groups) = self.group.operations().filter(|_| self.group.leads()) {
+        if let Some(groups) = self.replica.operations().filter(|_| self.replica.leads()) {
             clock::timeout(GROUPS_TIMEOUT / 2, groups.survey()).await;
         }
-        self.group.leads().then(|| self.own_view(true))
+        self.replica.leads().then(|| self.own_view(true))
     }
 
     /// This node's view if it has a health problem, which the leader may not know of.
@@ -69,7 +69,7 @@ impl Mailbox {
     /// The [`Overview`] as JSON.
     pub(crate) fn overview<'a>(&'a self, words: &'a [(String, String)]) -> BoxFuture<'a, String> {
         Box::pin(async move {
-            let (view, leader) = (self.group.view(), self.group.leader());
+            let (view, leader) = (self.replica.view(), self.replica.leader());
             let own = view.identity.map_or(0, |identity| identity.node_id);
             // Ask the other followers only if there is a leader. Without one, every member would
             // report the same problem.
@@ -81,7 +81,7 @@ impl Mailbox {
             let leader = leader.filter(|leader| leader.id != own);
             let leader = async { self.view_of(leader?, Command::View).await };
             let groups = async {
-                let (groups, summary) = (self.group.operations()?, Box::new(OnGroups::Summary));
+                let (groups, summary) = (self.replica.operations()?, Box::new(OnGroups::Summary));
                 groups.execute(summary, GROUPS_TIMEOUT).await.ok().map(Verbatim)
             };
             let (leader, others, groups) = tokio::join!(leader, join_all(others), groups);

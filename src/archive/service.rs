@@ -34,9 +34,9 @@ const MIN_SHARED: usize = 4 << 10;
 
 impl Archive {
     pub(crate) fn attach(self, root: &Mailbox, program: Box<dyn Program>) {
-        if root.group.archive.set(Arc::new(Member::new(self, root, program))).is_err() {
+        if root.replica.archive.set(Arc::new(Member::new(self, root, program))).is_err() {
             let reason = "a node has one archive: call with_archive once".to_owned();
-            root.group.fatal.report(Error::Config { field: "archive", reason });
+            root.replica.fatal.report(Error::Config { field: "archive", reason });
         }
     }
 }
@@ -106,11 +106,11 @@ impl Archiving for Member {
         let archive = async {
             // From here on the node holds the lock of its directory, and has its metrics.
             root.watch().wait_for(|status| status.has_leader()).map(drop).await;
-            root.group.metrics().counter(archiver::LOSSES.0, archiver::LOSSES.1).increment(0);
+            root.replica.metrics().counter(archiver::LOSSES.0, archiver::LOSSES.1).increment(0);
             if let Err(error) = scratch::remove_leftovers(&self).await {
-                warn!(root.group.logger, "cannot remove the files of an earlier replay"; "error" => %error);
+                warn!(root.replica.logger, "cannot remove the files of an earlier replay"; "error" => %error);
             }
-            tokio::join!(biased; archiver::run(&self, &root, &begun), former::watch(&self, &root), self.monitor(&root.group)).0
+            tokio::join!(biased; archiver::run(&self, &root, &begun), former::watch(&self, &root), self.monitor(&root.replica)).0
         };
         tokio::select! {
             biased;

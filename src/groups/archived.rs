@@ -123,7 +123,7 @@ impl Program for ManyGroups {
         let catalogue = shared.catalogue.read();
         let Restoring { arguments, cluster, point, is_forced, .. } =
             catalogue.unfinished_restore()?;
-        let is_own = *cluster == shared.root.group.status.borrow().cluster_id;
+        let is_own = *cluster == shared.root.replica.status.borrow().cluster_id;
         // An undo selects only some groups, and the latest state of this cluster is the mixed one.
         let is_repeatable = match point.parse::<Point>() {
             Ok(Point::Time(_)) => true,

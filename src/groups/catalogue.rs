@@ -56,7 +56,7 @@ impl LocalCatalogue {
 
     /// Records the members of group 0 in the catalogue, unless it knows them.
     pub(super) async fn record_nodes(&self, root: &Mailbox) -> Result<()> {
-        let view = root.group.view();
+        let view = root.replica.view();
         let known = self.read().membership();
         // While a directory is being replaced, both the old and the new one are members.
         let Some(m) = view.membership.as_ref().filter(|m| m.index > known && !m.is_joint()) else {

@@ -141,7 +141,7 @@ impl Directory<'_> {
         };
         let silent: Vec<RaftId> = nodes.filter(is_unfit).collect();
         // The catalogue would take the command, but its reserve is for deletes.
-        let own = self.shared.root.group.status.borrow();
+        let own = self.shared.root.replica.status.borrow();
         if own.disk_short && silent.len() >= own.members.len() {
             let (free, reserve) = (own.disk_free.unwrap_or(0), self.shared.config.disk_reserve);
             return Err(Error::DiskFull { node: own.id, free, reserve });

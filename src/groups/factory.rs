@@ -274,7 +274,7 @@ impl<M: Queryable> InTypes<M> {
 
     /// None if the node serves no clients, whose slow queries would block the program's runtime.
     fn turns(&self) -> Option<Arc<Semaphore>> {
-        self.handle.mailbox().group.host.client_port.get()?;
+        self.handle.mailbox().replica.host.client_port.get()?;
         Some(self.turns.get_or_init(|| Semaphore::new(Self::MAX_QUERIES).into()).clone())
     }
 }
@@ -289,7 +289,7 @@ impl<M: Queryable> Service for InTypes<M> {
         let handle = self.handle.clone();
         let least = handle.mailbox().read(None, freshness).await?.index;
         let (admission, limit) =
-            (&handle.mailbox().group.admission, handle.mailbox().timeout().max(LONGEST_QUERY));
+            (&handle.mailbox().replica.admission, handle.mailbox().timeout().max(LONGEST_QUERY));
         let _permit = admission.admit(query.len() as u64)?;
         #[cfg(feature = "client")]
         let turns = self.turns();

@@ -176,7 +176,7 @@ impl Untyped {
     pub(super) async fn restored(&self, id: GroupId, index: Index) -> Mailbox {
         loop {
             if let Some(hosted) = self.shared.hub.hosted(id) {
-                let mailbox = Mailbox::new(hosted.group.clone()).with_timeout(LONGEST_TIMEOUT);
+                let mailbox = Mailbox::new(hosted.replica.clone()).with_timeout(LONGEST_TIMEOUT);
                 if mailbox.read(None, Freshness::AtLeast(index.saturating_add(1))).await.is_ok() {
                     return mailbox;
                 }
@@ -195,7 +195,7 @@ impl Untyped {
         loop {
             // Before the reads, so that one which hangs does not use up the time of a later voter.
             let now = began.elapsed();
-            let members = founder.group.view().membership.clone();
+            let members = founder.replica.view().membership.clone();
             let mut voters = members.map(|m| m.conf_state.voters).unwrap_or_default();
             voters.retain(|id| !ready.contains(id));
             // A replica votes once it has stored the snapshot, which its Store may still refuse.

@@ -173,7 +173,7 @@ impl Groups {
             Config { grpc_message_size, ..config.clone() },
         )?;
         let (root, token) = (raft.mailbox(), random_number()?);
-        let hub = Hub::new(&root.group, token);
+        let hub = Hub::new(&root.replica, token);
         let shared = Arc::new(GroupsState::new(hub, root, catalogue, config, token));
         let settings = Settings::new(raft.vfs());
         Ok(Self {
@@ -328,7 +328,7 @@ impl Groups {
     ) -> futures::future::BoxFuture<'static, Result<()>> {
         let Self { raft, shared, mut settings, databases, mistake, .. } = self;
         // The pass of group 0 verifies the files of all groups, so no other has a schedule.
-        settings.checks = lock(&shared.root.group.checks).scrub_every(None);
+        settings.checks = lock(&shared.root.replica.checks).scrub_every(None);
         let node = async move {
             if let Some(mistake) = mistake {
                 shared.root.shutdown().await?;

@@ -316,7 +316,7 @@ impl GroupsState {
     pub(super) fn coordinator(&self, group: u64, members: Membership) -> Result<Restore> {
         let attached = self.hub.attached().now_or_never().ok_or(Error::ShuttingDown)?;
         let link = self.hub.lane(&attached, ReplicaId { group, raft_id: 0 });
-        Restore::new(self.root.group.clone(), members, Some(link))
+        Restore::new(self.root.replica.clone(), members, Some(link))
     }
 
     pub(super) async fn staging_folder(&self) -> Result<(Arc<dyn Vfs>, PathBuf)> {

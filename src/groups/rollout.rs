@@ -111,7 +111,7 @@ impl GroupsState {
         let is_known = !self.records_programs() || self.catalogue.read().is_upgraded();
         (
             if is_known { self.hub.host.view().protocol() } else { 0 },
-            self.root.group.status.borrow().program_version,
+            self.root.replica.status.borrow().program_version,
         )
     }
 
@@ -128,7 +128,7 @@ impl GroupsState {
             let is_known =
                 self.records_programs() && opener.is_none_or(|o| o.program_version() > 0);
             let allowed = if is_known { Allowed::UpTo(migration) } else { Allowed::Confirmed };
-            hosted.group.allow_migrations(allowed);
+            hosted.replica.allow_migrations(allowed);
         }
         self.hub.set_agreed(group, (protocol, program.max(migration)));
     }
@@ -139,7 +139,7 @@ pub(super) async fn record(shared: &GroupsState) -> Infallible {
     #[cfg(feature = "sqlite")]
     if shared.settings.get().is_some_and(|all| all.program().kinds.values().any(|last| *last > 0)) {
         let database = Database { sqlite: crate::state::sqlite::version(), ..Database::default() };
-        shared.root.group.inbox.complete(Event::Database(database));
+        shared.root.replica.inbox.complete(Event::Database(database));
     }
     loop {
         if let Err(error) = shared.record_programs().await {

@@ -167,7 +167,7 @@ impl GroupsState {
 
     /// The metrics and counts of a kind. The node must know its id.
     pub(super) fn tally(&self, kind: &str) -> Arc<Tally> {
-        let metrics = || self.root.group.metrics().of_kind(kind);
+        let metrics = || self.root.replica.metrics().of_kind(kind);
         let new = || Arc::new(Tally { metrics: metrics(), counts: Arc::default() });
         lock(&self.tallies).entry(kind.to_owned()).or_insert_with(new).clone()
     }

@@ -143,7 +143,7 @@ async fn lead(shared: &Arc<GroupsState>) -> Infallible {
     // The last input, and when it must be surveyed again although it has not changed.
     let (mut planned, mut again) = (None, None::<Instant>);
     loop {
-        if root.group.leads() {
+        if root.replica.leads() {
             let recorded = catalogue.record_nodes(root).await;
             let input = Some((catalogue.read().version(), shared.situation()));
             let mut steered = Ok(());

@@ -40,7 +40,7 @@ impl Mailbox {
     /// The position after the entry with this index, such as that of a read. Unlike the index, it
     /// names the group of this replica, so a later group of the same name reports [`Missed`] for it.
     pub fn cursor(&self, index: Index) -> Cursor {
-        Cursor::in_group(self.group.group_id, index)
+        Cursor::in_group(self.replica.group_id, index)
     }
 
     /// Keeps the last 16 MiB of changes from now on, although nobody has subscribed yet. Call it
@@ -50,10 +50,10 @@ impl Mailbox {
     /// On the Mailbox of a node with many groups it covers all of them, and they share the 16 MiB.
     pub fn keep_changes(&self) {
         #[cfg(feature = "groups")]
-        if self.group.is_catalogue() {
-            self.group.feed.enable_groups();
+        if self.replica.is_catalogue() {
+            self.replica.feed.enable_groups();
         }
-        self.group.feed.enable();
+        self.replica.feed.enable();
     }
 
     /// The commands and wakes after a position, as bytes.
@@ -63,12 +63,12 @@ impl Mailbox {
     ) -> impl Stream<Item = Result<Record, Missed>> + Send + Unpin + use<> {
         let (mut changes, mailbox) = (self.follow(after).fuse(), self.clone());
         #[cfg(feature = "groups")]
-        let is_foreign = after.is_foreign_to(self.group.group_id);
+        let is_foreign = after.is_foreign_to(self.replica.group_id);
         let after = after.index();
         // Start the read barrier now, not at the first poll. It detects an `after` that the cluster
         // has not reached, and by the first poll the log may have grown past `after`.
-        let commit = self.group.status.borrow().commit;
-        let is_reached = after <= commit || self.group.feed.has_reached(after);
+        let commit = self.replica.status.borrow().commit;
+        let is_reached = after <= commit || self.replica.feed.has_reached(after);
         let barrier = (!is_reached).then(|| self.post_barrier());
         let checked = async move {
             #[cfg(feature = "groups")]
@@ -95,13 +95,13 @@ impl Mailbox {
         &self,
         after: Cursor,
     ) -> impl Stream<Item = Result<Record, Missed>> + Send + Unpin + use<> {
-        let state = (self.clone(), self.group.feed.records(after), after);
+        let state = (self.clone(), self.replica.feed.records(after), after);
         Box::pin(stream::unfold(state, |(mailbox, mut records, mut after)| async move {
             loop {
                 match records.next().await? {
                     Err(Missed { through }) if mailbox.is_empty_gap(after, through).await => {
                         after = through.into();
-                        records = mailbox.group.feed.records(after);
+                        records = mailbox.replica.feed.records(after);
                     }
                     item => {
                         after = item.as_ref().map_or(after, |record| record.position);
@@ -125,9 +125,9 @@ impl Mailbox {
         use crate::error::Error;
         use futures::FutureExt;
 
-        let (mut records, wait) = (self.records(after), self.group.config.election_timeout());
+        let (mut records, wait) = (self.records(after), self.replica.config.election_timeout());
         let Some(first) = clock::timeout(wait, records.next()).await else {
-            if !self.group.status.borrow().has_leader() {
+            if !self.replica.status.borrow().has_leader() {
                 return Err(Error::NoLeader.into());
             }
             let position = self.skip_idle_entries(after).await.to_string();
@@ -153,9 +153,9 @@ impl Mailbox {
     #[cfg(any(feature = "client", feature = "groups"))]
     pub(crate) async fn skip_idle_entries(&self, position: Cursor) -> Cursor {
         // Read before the feed, which then holds every change up to this index.
-        let (applied, mut after) = (self.group.status.borrow().applied, position);
+        let (applied, mut after) = (self.replica.status.borrow().applied, position);
         while applied > position.index() {
-            match self.group.feed.has_changes(after) {
+            match self.replica.feed.has_changes(after) {
                 Ok(false) => return self.cursor(applied),
                 Err(Missed { through }) if self.is_empty_gap(after, through).await => {
                     after = through.into();
@@ -179,7 +179,7 @@ impl Mailbox {
     /// Waits for the read barrier, with retries, and returns its index. No index that the cluster
     /// returned to a caller before the barrier is higher. None if the node has stopped.
     async fn reached(&self, mut barrier: Result<Waiter<Applied>>) -> Option<Index> {
-        let mut retry = Retry::on_any_executor(self.group.config.heartbeat);
+        let mut retry = Retry::on_any_executor(self.replica.config.heartbeat);
         loop {
             match async { barrier?.wait(self.timeout).await }.await {
                 Ok(applied) => return Some(applied.index),

@@ -29,11 +29,11 @@ impl Mailbox {
     pub fn members(&self) -> Members<'_> {
         let list = Box::pin(async {
             self.read_index().await?;
-            let view = self.group.view();
+            let view = self.replica.view();
             let mut members = view.membership.as_ref().map_or_else(Vec::new, |m| m.members.clone());
             members
                 .iter_mut()
-                .for_each(|member| self.group.locate(member.node_id, &mut member.addr));
+                .for_each(|member| self.replica.locate(member.node_id, &mut member.addr));
             Ok(members)
         });
         Members { mailbox: self, list }

@@ -56,12 +56,12 @@ impl Mailbox {
                 // The rest is posted once these commands are answered, which frees their permits.
                 Err(Error::Overloaded { .. }) if !proposals.is_empty() => break,
                 Err(error) => {
-                    self.group.metrics().proposal_ended(Some(&error));
+                    self.replica.metrics().proposal_ended(Some(&error));
                     waiters.push(Err(error));
                 }
             }
         }
-        self.group.inbox.request(Event::ProposeAll(proposals));
+        self.replica.inbox.request(Event::ProposeAll(proposals));
         waiters
     }
 }

@@ -63,16 +63,16 @@ pub(crate) type Call<'a, T> = Pin<Box<dyn Future<Output = Result<T>> + Send + Sy
 /// the error, and would wait forever.
 #[derive(Clone, Debug)]
 pub struct Mailbox {
-    pub(crate) group: Arc<ReplicaHandle>,
+    pub(crate) replica: Arc<ReplicaHandle>,
     pub(crate) timeout: Duration,
     /// Counts the requests of clients outside the cluster. None for the program's own handles.
     share: Option<Admission>,
 }
 
 impl Mailbox {
-    pub(crate) fn new(group: Arc<ReplicaHandle>) -> Self {
-        let timeout = group.config.request_timeout;
-        Self { group, timeout, share: None }
+    pub(crate) fn new(replica: Arc<ReplicaHandle>) -> Self {
+        let timeout = replica.config.request_timeout;
+        Self { replica, timeout, share: None }
     }
 
     /// The same handle with a different timeout than `Config::request_timeout`. Timeouts are capped
@@ -154,7 +154,7 @@ impl Mailbox {
     ) -> Result<Answer> {
         let data = envelope::with_key(key, since, &message).map_err(Error::Invalid)?;
         drop(message);
-        self.group.key_tracking.check()?;
+        self.replica.key_tracking.check()?;
         let protocol = if since > 0 { KEY_HORIZON } else { V2 };
         let left = self.await_versions(protocol, self.program_for_keys()).await?;
         let waiter = self.post(data, true)?;
@@ -219,16 +219,16 @@ impl Mailbox {
     /// [`Role::Starting`].
     pub async fn status(&self) -> Result<Status> {
         // An idle or joining node has no loop yet that could answer.
-        if self.group.status.borrow().role == Role::Starting {
-            return Ok(self.group.status.borrow().clone());
+        if self.replica.status.borrow().role == Role::Starting {
+            return Ok(self.replica.status.borrow().clone());
         }
-        Ok(self.group.status_of(self.ask(|reply| Event::Status { reply }).await?))
+        Ok(self.replica.status_of(self.ask(|reply| Event::Status { reply }).await?))
     }
 
     /// The health of the cluster as far as this node knows, with the cause of each problem. It is
     /// that of the newest status of [`Mailbox::watch`], so it also answers while the disk hangs.
     pub fn health(&self) -> HealthReport {
-        self.group.health(Audience::Program)
+        self.replica.health(Audience::Program)
     }
 
     /// Whether this node can serve calls, for a load balancer or a readiness probe. Unlike
@@ -240,13 +240,13 @@ impl Mailbox {
     /// Store does not answer; `ShuttingDown`.
     #[doc(alias = "readiness", alias = "readyz")]
     pub fn ready(&self) -> Result<()> {
-        self.group.ready()
+        self.replica.ready()
     }
 
     /// Subscribes to the status of this node. The receiver always holds the newest one.
     #[doc(alias = "metrics")]
     pub fn watch(&self) -> watch::Receiver<Status> {
-        self.group.status.subscribe()
+        self.replica.status.subscribe()
     }
 
     /// A stream of the current leader and of every later change. Changes that come faster than they
@@ -312,14 +312,14 @@ impl Mailbox {
     /// # Errors
     /// Currently none. An error that stopped the node is returned by `start`, `lead` or `join`.
     pub async fn shutdown(&self) -> Result<()> {
-        let host = &self.group.host;
+        let host = &self.replica.host;
         let idle = host.phase() == Phase::Idle;
         host.enter(Phase::Stopping);
         if idle {
-            self.group.inbox.close();
+            self.replica.inbox.close();
             return Ok(());
         }
-        if !reentry::is_store(&self.group.inbox) {
+        if !reentry::is_store(&self.replica.inbox) {
             host.reached(Phase::Ended).await;
         }
         Ok(())
@@ -332,7 +332,7 @@ impl Mailbox {
 
     /// Fails if the caller is this node's Store, and the call would wait for it.
     pub(crate) fn check_caller(&self) -> Result<()> {
-        if reentry::is_store(&self.group.inbox) { Err(Error::Reentrant) } else { Ok(()) }
+        if reentry::is_store(&self.replica.inbox) { Err(Error::Reentrant) } else { Ok(()) }
     }
 
     fn submit(&self, data: Bytes) -> Result<Waiter<Applied>> {
@@ -341,7 +341,7 @@ impl Mailbox {
     }
 
     pub(crate) fn check(&self, data: &Bytes) -> Result<()> {
-        self.check_with(self.group.check, data)
+        self.check_with(self.replica.check, data)
     }
 
     /// Also refuses typed bytes from a newer cluster, which would stop a member that cannot read them.
@@ -349,7 +349,7 @@ impl Mailbox {
     pub(crate) fn check_with(&self, check: Check, data: &[u8]) -> Result<()> {
         let needed = needed::by(|| check(data)).map_err(Error::into_invalid)?;
         if needed > 0
-            && let used = self.group.status.borrow().protocol
+            && let used = self.replica.status.borrow().protocol
             && used < needed
         {
             let what = "the encoding of this command".to_owned();
@@ -363,16 +363,16 @@ impl Mailbox {
     pub(crate) fn post(&self, data: Bytes, keyed: bool) -> Result<Waiter<Applied>> {
         let admitted = self.admit(&data);
         let (reply, waiter) =
-            admitted.inspect_err(|e| self.group.metrics().proposal_ended(Some(e)))?;
+            admitted.inspect_err(|e| self.replica.metrics().proposal_ended(Some(e)))?;
         let proposal = Proposal { data, keyed, reply, again: Again::Allowed };
-        self.group.inbox.request(Event::Propose(proposal));
+        self.replica.inbox.request(Event::Propose(proposal));
         Ok(waiter)
     }
 
     fn admit(&self, data: &Bytes) -> Result<(Reply<Applied>, Waiter<Applied>)> {
         self.check_caller()?;
         let share = self.admit_to_share(data.len())?;
-        self.group.admit_command(data).map(|(reply, waiter)| (reply.holding(share), waiter))
+        self.replica.admit_command(data).map(|(reply, waiter)| (reply.holding(share), waiter))
     }
 
     /// Waits for the result of a proposal, and records it in the metrics.
@@ -381,10 +381,10 @@ impl Mailbox {
         waiter: Waiter<Applied>,
         timeout: Duration,
     ) -> Result<Applied> {
-        let span = spans::propose(&self.group);
+        let span = spans::propose(&self.replica);
         let result = waiter.wait(timeout).await;
         spans::ended(&span, &result);
-        self.group.metrics().proposal_ended(result.as_ref().err());
+        self.replica.metrics().proposal_ended(result.as_ref().err());
         self.explain(result)
     }
 
@@ -396,7 +396,7 @@ impl Mailbox {
         self.check_caller()?;
         let needs_leader = freshness == Freshness::Linearizable;
         let read = async { self.post_read(query, freshness)?.wait(self.timeout).await }.await;
-        self.group.metrics().read_ended(read.as_ref().err());
+        self.replica.metrics().read_ended(read.as_ref().err());
         if !needs_leader {
             return read;
         }
@@ -406,22 +406,22 @@ impl Mailbox {
 
     fn post_read(&self, query: Option<Vec<u8>>, freshness: Freshness) -> Result<Waiter<Applied>> {
         let share = self.admit_to_share(query.as_ref().map_or(0, Vec::len))?;
-        Ok(self.group.read(query, freshness)?.holding(share))
+        Ok(self.replica.read(query, freshness)?.holding(share))
     }
 
     /// Records the result of a linearizable read for health. A timeout counts only if the deadline
     /// was not unusually short.
     fn note_read(&self, read: &Result<Applied>) {
         match read {
-            Ok(_) => self.group.calls.succeeded(Path::Read),
+            Ok(_) => self.replica.calls.succeeded(Path::Read),
             Err(Error::Timeout)
-                if self.timeout >= failure_period(&self.group.host)
-                    && self.group.leader().is_some() =>
+                if self.timeout >= failure_period(&self.replica.host)
+                    && self.replica.leader().is_some() =>
             {
                 let now = Instant::now();
                 let began = now.checked_sub(self.timeout).unwrap_or(now);
                 let reason = "linearizable reads time out".to_owned();
-                self.group.calls.failed(Path::Read, began, reason);
+                self.replica.calls.failed(Path::Read, began, reason);
             }
             Err(_) => {}
         }
@@ -430,26 +430,26 @@ impl Mailbox {
     /// Replaces `Timeout` by a more specific error, if the status shows the cause.
     pub(crate) fn explain<T>(&self, result: Result<T>) -> Result<T> {
         let Err(Error::Timeout) = result else { return self.located(result) };
-        let status = self.group.status.borrow();
+        let status = self.replica.status.borrow();
         let not_ready = |reason| Error::NotReady { reason };
         Err(match status.role {
             Role::Starting if status.waiting.is_empty() => not_ready(status.health.clone()),
             Role::Starting => not_ready(status.waiting.clone()),
             Role::Stopped => Error::Timeout,
             _ if status.leader_id == 0 => Error::NoLeader,
-            _ => self.group.alarm(Kind::CallsFail).map_or(Error::Timeout, not_ready),
+            _ => self.replica.alarm(Kind::CallsFail).map_or(Error::Timeout, not_ready),
         })
     }
 
     pub(crate) async fn ask<T>(&self, event: impl FnOnce(Reply<T>) -> Event) -> Result<T> {
         let share = self.admit_to_share(0)?;
-        self.located(self.group.ask(self.timeout, |reply| event(reply.holding(share))).await)
+        self.located(self.replica.ask(self.timeout, |reply| event(reply.holding(share))).await)
     }
 
     /// Gives the leader in an error the address of its node.
     fn located<T>(&self, mut result: Result<T>) -> Result<T> {
         if let Err(Error::NotLeader { leader: Some(leader) }) = &mut result {
-            self.group.locate(leader.id, &mut leader.addr);
+            self.replica.locate(leader.id, &mut leader.addr);
         }
         result
     }

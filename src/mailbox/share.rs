@@ -17,14 +17,14 @@ impl Mailbox {
     /// The part of a limit of the node that its clients may use. The leader also admits what the
     /// clients of the other members propose, and half of its limit must stay free.
     pub(crate) fn share_of(&self, limit: u64) -> u64 {
-        let members = self.group.view().membership.as_ref().map_or(0, |m| m.members.len());
+        let members = self.replica.view().membership.as_ref().map_or(0, |m| m.members.len());
         (limit / 2 / members.max(1) as u64).max(1)
     }
 
     /// Admits a request to the share, if this handle has one. The request must hold the permit.
     pub(super) fn admit_to_share(&self, bytes: usize) -> Result<Option<Permit>> {
         let Some(share) = &self.share else { return Ok(None) };
-        let config = &self.group.config;
+        let config = &self.replica.config;
         let limits = [config.max_pending_requests, config.max_uncommitted_size];
         let [max_count, max_bytes] = limits.map(|limit| self.share_of(limit));
         share.admit_within(bytes as u64, max_count, max_bytes).map(Some)

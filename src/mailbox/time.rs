@@ -24,12 +24,12 @@ impl Mailbox {
         // Read linearizably first, so that the leader is known and has applied the timestamps of
         // earlier leaders.
         self.read_index().await?;
-        if self.group.leads() {
+        if self.replica.leads() {
             return self.ask(|reply| Event::ResetTime { reply }).await.map(drop);
         }
-        let leader = self.group.leader().ok_or(Error::NoLeader)?;
+        let leader = self.replica.leader().ok_or(Error::NoLeader)?;
         let request = pb::Request { order: RESET_TIME.into(), ..pb::Request::default() };
-        match self.group.send(&leader, request, left).await? {
+        match self.replica.send(&leader, request, left).await? {
             Answer::Done(_) => Ok(()),
             Answer::Refused(refused) => self.located(Err(outcomes::error(&refused, 0, 0))),
             _ => Err(Error::unknown("the leader sent an unexpected response")),

@@ -13,18 +13,18 @@ impl Mailbox {
     pub(crate) fn program_for_keys(&self) -> u32 {
         // Every program with a state in SQLite knows keys.
         #[cfg(feature = "sqlite")]
-        if self.group.database.calls().is_some() {
+        if self.replica.database.calls().is_some() {
             return 0;
         }
-        let is_first = matches!(self.group.key_tracking, KeyTracking::Store)
-            && !self.group.status.borrow().uses_keys;
-        if is_first { self.group.config.program_version } else { 0 }
+        let is_first = matches!(self.replica.key_tracking, KeyTracking::Store)
+            && !self.replica.status.borrow().uses_keys;
+        if is_first { self.replica.config.program_version } else { 0 }
     }
 
     /// [`Status::program_version`], without a call to the event loop.
     #[cfg(feature = "sqlite")]
     pub(crate) fn program_version(&self) -> u32 {
-        self.group.status.borrow().program_version
+        self.replica.status.borrow().program_version
     }
 
     /// Waits until every member knows these versions of the protocol and of the user's program.
@@ -32,11 +32,11 @@ impl Mailbox {
     pub(crate) async fn await_versions(&self, protocol: u32, program: u32) -> Result<Duration> {
         self.check_caller()?;
         #[cfg(feature = "sqlite")]
-        if let Some(migrated) = self.group.database.gate(program, self.timeout) {
+        if let Some(migrated) = self.replica.database.gate(program, self.timeout) {
             return self.with_timeout(migrated.await?).wait_for_versions(protocol, program).await;
         }
         if (protocol, program) == (0, 0)
-            || has_versions(&self.group.status.borrow(), protocol, program)
+            || has_versions(&self.replica.status.borrow(), protocol, program)
         {
             return Ok(self.timeout);
         }
@@ -47,7 +47,7 @@ impl Mailbox {
         Box::pin(async move {
             let begin = Time::now();
             let known = self.explain(self.wait_for(|s| has_versions(s, protocol, program)).await);
-            let status = self.group.status.borrow();
+            let status = self.replica.status.borrow();
             let waited = Time::now().saturating_duration_since(begin);
             let reason = match known {
                 Ok(_) => return Ok(self.timeout.saturating_sub(waited)),

@@ -56,7 +56,7 @@ enum Fate {
 
 /// A start whose directory belongs to a cluster, and whose Store is still untouched.
 pub(super) struct Arrival {
-    group: Arc<ReplicaHandle>,
+    replica: Arc<ReplicaHandle>,
     vfs: Arc<dyn Vfs>,
     dir: PathBuf,
     snapshots: SnapshotDir,
@@ -80,7 +80,7 @@ impl Arrival {
                 Some(fate) => fate,
                 None => Fate::Joins(join::find_standing(&cx).await),
             };
-            Self { group: cx.group, vfs, dir, snapshots, fate }
+            Self { replica: cx.replica, vfs, dir, snapshots, fate }
         }
     }
 
@@ -112,7 +112,7 @@ impl Arrival {
             Fate::Restores { position, is_initial }
                 if is_initial || is_durable && own.is_some() =>
             {
-                let program = digest::program(self.group.config.program_version, store).id;
+                let program = digest::program(self.replica.config.program_version, store).id;
                 let snapshots = self.snapshots.clone();
                 let read = move || fingerprint::of_file(&snapshots, position);
                 let restored = blocking(read).await?.contents(program);
@@ -133,11 +133,11 @@ impl Arrival {
         if needs_check {
             self.check(store, own, recorded.initial).await?;
         }
-        let Self { group, vfs, dir, .. } = self;
+        let Self { replica, vfs, dir, .. } = self;
         if let Some(founding) = founding {
             blocking(move || Ok(founding.write(&*vfs, &dir)?)).await?;
         }
-        group.update_view(|view| {
+        replica.update_view(|view| {
             view.standing.initial = founding.unwrap_or(recorded).initial;
             view.standing.own = own.filter(|_| !is_durable && !is_kept);
             view.standing.is_settled = true;
@@ -150,7 +150,7 @@ impl Arrival {
     async fn measure_again<S: Store>(&self, store: &S) -> Result<Option<Contents>> {
         let is_at_stake = store.applied().is_some()
             && matches!(self.fate, Fate::Joins(_) | Fate::Restores { .. });
-        match fingerprint::measure(store, self.group.config.program_version).await {
+        match fingerprint::measure(store, self.replica.config.program_version).await {
             Err(error) if is_at_stake && !Missing::is_in(&error) => Err(self.cannot_keep(error)),
             measured => Ok(measured.unwrap_or_default()),
         }
@@ -199,9 +199,9 @@ impl Arrival {
         measured: Option<Contents>,
         usual: [Option<Contents>; 2],
     ) -> Result<bool> {
-        let group = &self.group;
+        let replica = &self.replica;
         // The catalogue of many groups always begins empty.
-        let measured = measured.filter(|measured| measured.size > 0 && group.host.mark() == 0);
+        let measured = measured.filter(|measured| measured.size > 0 && replica.host.mark() == 0);
         let Some(contents) = measured else { return Ok(false) };
         if usual.iter().flatten().any(|u| u.equals(&contents)) || zoo::has(Bug::ContentsUnkept) {
             return Ok(false);
@@ -210,15 +210,15 @@ impl Arrival {
             |u: &Contents| if u.program == contents.program { 0 } else { Contents::MARGIN };
         let limit = usual.iter().flatten().map(|u| u.size.saturating_add(margin(u))).max();
         let is_larger = contents.size > limit.unwrap_or(MAX_EMPTY);
-        if group.config.durability == Durability::Volatile {
+        if replica.config.durability == Durability::Volatile {
             if contents.size > limit.unwrap_or(Contents::MARGIN) && store.applied().is_some() {
                 return Err(self.cannot_keep("a node with Durability::Volatile writes no files"));
             }
-            warn!(group.logger, "the state of the cluster replaces the contents with which the Store \
+            warn!(replica.logger, "the state of the cluster replaces the contents with which the Store \
                 has begun; a volatile node keeps no backup"; "bytes" => contents.size);
             return Ok(true);
         }
-        let membership = group.view().membership.clone().ok_or(Error::ShuttingDown)?;
+        let membership = replica.view().membership.clone().ok_or(Error::ShuttingDown)?;
         let position = Position { index: membership.index, ..BOOTSTRAP };
         let capture = fingerprint::capture(store).await.map_err(|e| self.cannot_keep(e))?;
         let snapshots = self.snapshots.clone();
@@ -229,7 +229,7 @@ impl Arrival {
         match blocking(write).await {
             Ok(()) => Ok(true),
             Err(error @ Error::Storage(_)) => {
-                warn!(group.logger, "{}", self.cannot_keep(&error));
+                warn!(replica.logger, "{}", self.cannot_keep(&error));
                 Err(error)
             }
             Err(error) => Err(self.cannot_keep(error)),
@@ -262,14 +262,14 @@ fn fate_in_log(boot: &Boot, is_alone: bool) -> Fate {
 }
 
 /// Names the backups of replaced contents in the status, until the operator has moved them away.
-pub(super) async fn report(group: Arc<ReplicaHandle>, snapshots: SnapshotDir) -> Result<()> {
-    if !raise_alarms(&group, &snapshots).await? {
+pub(super) async fn report(replica: Arc<ReplicaHandle>, snapshots: SnapshotDir) -> Result<()> {
+    if !raise_alarms(&replica, &snapshots).await? {
         return Ok(());
     }
     tasks::spawn(async move {
-        while timeout(REPORT_INTERVAL, group.reached(Phase::Stopping)).await.is_err() {
+        while timeout(REPORT_INTERVAL, replica.reached(Phase::Stopping)).await.is_err() {
             // After an error, the alarms stay as they are.
-            if matches!(raise_alarms(&group, &snapshots).await, Ok(false)) {
+            if matches!(raise_alarms(&replica, &snapshots).await, Ok(false)) {
                 return;
             }
         }
@@ -278,14 +278,14 @@ pub(super) async fn report(group: Arc<ReplicaHandle>, snapshots: SnapshotDir) ->
 }
 
 /// Returns whether there is a backup.
-async fn raise_alarms(group: &ReplicaHandle, snapshots: &SnapshotDir) -> Result<bool> {
+async fn raise_alarms(replica: &ReplicaHandle, snapshots: &SnapshotDir) -> Result<bool> {
     let snapshots = snapshots.clone();
     let kept = blocking(move || Ok(snapshots.kept_contents()?)).await?;
     for (kind, is_larger) in [(Kind::ContentsKept, false), (Kind::ContentsReplaced, true)] {
         let path =
             kept.iter().find(|(_, larger)| *larger == is_larger).map(|(path, _)| path.display());
         let detail = path.map(|path| format!("what the Store held before it joined is in {path}"));
-        group.set_alarm(kind, detail);
+        replica.set_alarm(kind, detail);
     }
     Ok(!kept.is_empty())
 }

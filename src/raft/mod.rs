@@ -137,7 +137,7 @@ impl<S: Store> Raft<S> {
     /// Without this call, it uses [`Checks::default`].
     #[must_use]
     pub fn with_checks(self, checks: Checks) -> Self {
-        *lock(&self.mailbox().group.checks) = checks;
+        *lock(&self.mailbox().replica.checks) = checks;
         self
     }
 
@@ -146,7 +146,10 @@ impl<S: Store> Raft<S> {
     /// leader changes less often, and all writes wait meanwhile. See `docs/snapshots.md`.
     #[must_use]
     pub fn with_snapshot_handover(self, enabled: bool) -> Self {
-        self.mailbox().group.snapshot_handover.store(enabled, std::sync::atomic::Ordering::Relaxed);
+        self.mailbox()
+            .replica
+            .snapshot_handover
+            .store(enabled, std::sync::atomic::Ordering::Relaxed);
         self
     }
 

@@ -183,7 +183,7 @@ pub(super) fn open(
 }
 
 /// The [`Reopen`] of a node with the default log.
-pub(super) fn reopen(group: Arc<ReplicaHandle>, vfs: Arc<dyn Vfs>, given: Given) -> Reopen {
+pub(super) fn reopen(replica: Arc<ReplicaHandle>, vfs: Arc<dyn Vfs>, given: Given) -> Reopen {
     Box::new(move |opened, new| {
         let dir = opened.storage.dir.clone();
         // A node without a cluster has not stored its boot counter.
@@ -193,7 +193,7 @@ pub(super) fn reopen(group: Arc<ReplicaHandle>, vfs: Arc<dyn Vfs>, given: Given)
         // Releases the lock of the directory.
         drop(opened);
         rejoin::begin(&*vfs, &dir, &old, new)?;
-        open(&group.host, None, vfs, Given { others: true, ..given }, lifetime.as_ref())
+        open(&replica.host, None, vfs, Given { others: true, ..given }, lifetime.as_ref())
     })
 }
 

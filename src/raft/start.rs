@@ -54,14 +54,14 @@ pub(crate) fn read(
 /// Prepares the Store. `kept` is None if it cannot keep anything across a restart. `held` is
 /// dropped only after the Store, if this future is.
 pub(crate) async fn prepare(
-    group: &ReplicaHandle,
+    replica: &ReplicaHandle,
     mut store: IdempotentStore<dyn Store>,
     origin: &Origin,
     kept: Option<kept_state::Start>,
     held: impl Send + 'static,
 ) -> Result<IdempotentStore<dyn Store>> {
     store.skipped_keys = origin.notes.skipped_keys(&origin.found);
-    let (Some(kept), inbox) = (kept, group.inbox.clone()) else { return Ok(store) };
+    let (Some(kept), inbox) = (kept, replica.inbox.clone()) else { return Ok(store) };
     let prepared =
         lend(store, held, |store| reentry::scope(inbox, kept_state::prepare(store, kept)).boxed());
     let (store, prepared) = prepared.await?;

@@ -156,18 +156,18 @@ impl Unstarted {
     ) -> Self {
         let Program { store, store_type, check, check_snapshot, logger, config } = program;
         let host = Host::new(config.effective(), logger::harmless(logger));
-        let mut group = ReplicaHandle::new(host, check);
-        group.store_type = Some(store_type);
-        let (group, store) = group.with_store(store, check_snapshot);
-        let mut handler = PeerHandler::new(group.clone());
-        handler.orders = Some(Box::new(Remote::new(Mailbox::new(group.clone()), own_listener)));
-        let vfs = opening::file_layer(&group.config);
-        let driver = Driver::new(group, transport, handler);
+        let mut replica = ReplicaHandle::new(host, check);
+        replica.store_type = Some(store_type);
+        let (replica, store) = replica.with_store(store, check_snapshot);
+        let mut handler = PeerHandler::new(replica.clone());
+        handler.orders = Some(Box::new(Remote::new(Mailbox::new(replica.clone()), own_listener)));
+        let vfs = opening::file_layer(&replica.config);
+        let driver = Driver::new(replica, transport, handler);
         Self { store, driver, listen, is_known: false, log: None, vfs, asked: Mutex::default() }
     }
 
     pub(super) fn mailbox(&self) -> Mailbox {
-        Mailbox::new(self.driver.group.clone())
+        Mailbox::new(self.driver.replica.clone())
     }
 
     pub(super) fn find_leader(
@@ -176,7 +176,7 @@ impl Unstarted {
     ) -> BoxFuture<'_, Result<Option<(u64, String)>>> {
         let Self { driver, asked, vfs, log, .. } = self;
         Box::pin(async move {
-            let host = &driver.group.host;
+            let host = &driver.replica.host;
             let peers = listed(&*driver.transport, peers);
             let may_hold_data = log.is_some() || may_hold_data(&host.config, &**vfs);
             host.update_view(|view| {
@@ -188,7 +188,7 @@ impl Unstarted {
                 }
                 (view.seeds, view.entering.may_hold_data) = (known.clone(), may_hold_data);
             });
-            let cx = Context { caller: driver.serve("raftline")?, group: driver.group.clone() };
+            let cx = Context { caller: driver.serve("raftline")?, replica: driver.replica.clone() };
             // A program that repeats the call until there is a leader would delay a node that waits
             // for its `join`.
             let takes_claim = may_hold_data || lock(asked).found_none;
@@ -224,9 +224,9 @@ impl Unstarted {
     ) -> BoxFuture<'static, Result<()>> {
         #[cfg(feature = "archive")]
         let archive =
-            self.driver.group.archive.get().map(|archive| (archive.clone(), self.vfs.clone()));
+            self.driver.replica.archive.get().map(|archive| (archive.clone(), self.vfs.clone()));
         let node = Box::pin(async move {
-            let logger = self.driver.group.logger.clone();
+            let logger = self.driver.replica.logger.clone();
             let ended = self.run_to_end(id, addr, mode).await;
             match &ended {
                 Ok(()) => info!(logger, "ended"; "node" => id),
@@ -246,58 +246,61 @@ impl Unstarted {
 
     async fn run_to_end(self, id: NodeId, addr: Option<String>, mut mode: StartMode) -> Result<()> {
         let Self { store, driver, listen, is_known, log, vfs, asked } = self;
-        let group = driver.group.clone();
-        let _abort = AbortOnDrop(group.clone());
-        if group.phase() >= Phase::Stopping {
+        let replica = driver.replica.clone();
+        let _abort = AbortOnDrop(replica.clone());
+        if replica.phase() >= Phase::Stopping {
             return Ok(());
         }
-        group.start();
+        replica.start();
         require_runtime()?;
         let transport = &*driver.transport;
         mode.given = mode.given.into_iter().map(|addr| canonical(transport, addr)).collect();
-        let peers = listed(transport, group.config.peers.clone());
+        let peers = listed(transport, replica.config.peers.clone());
         let known = [lock(&asked).peers.clone(), peers].concat();
         let seeds = [&mode.given[..], &known].concat();
         let entering = async {
             if id == 0 {
                 return Err(opening::invalid("id", "a node id must not be 0"));
             }
-            group.metrics.get_or_init(|| driver::metrics::Metrics::register(id));
+            replica.metrics.get_or_init(|| driver::metrics::Metrics::register(id));
             let addr =
-                own_addr(transport, &group.config, (addr, listen), mode.list(&known)).await?;
+                own_addr(transport, &replica.config, (addr, listen), mode.list(&known)).await?;
             let others = seeds.iter().any(|other| *other != addr);
             let given = Given { id, store_applied: store.applied(), others };
-            let reopen = log.is_none().then(|| opening::reopen(group.clone(), vfs.clone(), given));
+            let reopen =
+                log.is_none().then(|| opening::reopen(replica.clone(), vfs.clone(), given));
             let opened = open_directory(&driver, log, vfs.clone(), given).await?;
-            group.status.send_modify(|s| s.id = id);
-            group.update_view(|view| {
+            replica.status.send_modify(|s| s.id = id);
+            replica.update_view(|view| {
                 view.addr = addr;
                 view.is_known = is_known;
-                view.may_rejoin = group.config.rejoin;
+                view.may_rejoin = replica.config.rejoin;
                 view.seeds = if zoo::has(Bug::AskedForgotten) { mode.given.clone() } else { seeds };
             });
-            group.set_identity(opened.identity, opened.membership()?);
-            let cx =
-                Context { caller: driver.serve(&format!("raftline-{id}"))?, group: group.clone() };
+            replica.set_identity(opened.identity, opened.membership()?);
+            let cx = Context {
+                caller: driver.serve(&format!("raftline-{id}"))?,
+                replica: replica.clone(),
+            };
             let (store, measured) = measure(&driver, store).await?;
             let opened = enter(&cx, opened, mode, known, reopen).await?;
             let start = make_ready(&driver, &cx, opened, vfs, (store, measured)).await?;
-            cx.caller.detach(leave::end_when_removed(group.clone()));
+            cx.caller.detach(leave::end_when_removed(replica.clone()));
             Ok(Some(start))
         };
         let entered = tokio::select! {
             biased;
-            () = group.reached(Phase::Stopping) => Ok(None),
+            () = replica.reached(Phase::Stopping) => Ok(None),
             entered = entering => entered,
         };
         let Ok(Some(start)) = entered else {
             return driver.cancel().map(|()| entered.map(drop)).await;
         };
         let Identity { cluster, boot, .. } = start.boot.identity;
-        let addr = group.view().addr.clone();
-        info!(group.logger, "starts"; "node" => id, "addr" => &addr,
+        let addr = replica.view().addr.clone();
+        info!(replica.logger, "starts"; "node" => id, "addr" => &addr,
             "cluster" => cluster.map(|(c, _)| c.to_string()), "boot" => boot);
-        tokio::join!(biased; driver.run(start), discovery::run(&group, &addr)).0
+        tokio::join!(biased; driver.run(start), discovery::run(&replica, &addr)).0
     }
 }
 
@@ -309,28 +312,28 @@ async fn open_directory(
     vfs: Arc<dyn Vfs>,
     given: Given,
 ) -> Result<Opened> {
-    let group = &driver.group;
+    let replica = &driver.replica;
     let can_retry = log.is_none();
     let mut log = log.map(|log| log.into_inner().unwrap_or_else(PoisonError::into_inner));
     let mut before: Option<String> = None;
     loop {
-        let host = group.host.clone();
+        let host = replica.host.clone();
         let lifetime = driver.lifetime.clone();
         let log = log.take();
         let vfs = vfs.clone();
         let opened = blocking(move || open(&host, log, vfs, given, Some(&lifetime))).await;
         if !(can_retry && opened.as_ref().is_err_and(|error| lacks_space(error))) {
             if let Some(before) = &before {
-                group.set_waiting(before);
+                replica.set_waiting(before);
             }
             return opened;
         }
         if before.is_none() {
-            before = Some(group.status.borrow().waiting.clone());
-            warn!(group.logger, "waiting for disk space"; "reason" => DISK_FULL);
-            group.set_waiting(DISK_FULL);
+            before = Some(replica.status.borrow().waiting.clone());
+            warn!(replica.logger, "waiting for disk space"; "reason" => DISK_FULL);
+            replica.set_waiting(DISK_FULL);
         }
-        tokio::time::sleep(group.config.election_timeout()).await;
+        tokio::time::sleep(replica.config.election_timeout()).await;
     }
 }
 
@@ -339,8 +342,8 @@ type MeasuredStore = (IdempotentStore<dyn Store>, Option<Contents>);
 
 /// Measures the contents of the Store, and reports them to the peers that ask (R48).
 async fn measure(driver: &Driver, store: IdempotentStore<dyn Store>) -> Result<MeasuredStore> {
-    let inbox = driver.group.inbox.clone();
-    let version = driver.group.config.program_version;
+    let inbox = driver.replica.inbox.clone();
+    let version = driver.replica.config.program_version;
     let (store, measured) = lend(store, driver.lifetime.clone(), move |store| {
         reentry::scope(inbox, fingerprint::measure(store, version)).boxed()
     })
@@ -362,7 +365,7 @@ async fn measure(driver: &Driver, store: IdempotentStore<dyn Store>) -> Result<M
     };
     // A failure is reported when data depends on a snapshot: in `contents`, or when one is due.
     let measured = measured.unwrap_or_default();
-    driver.group.update_view(|view| {
+    driver.replica.update_view(|view| {
         view.standing.own = own;
         view.standing.is_durable = is_durable;
         view.standing.is_measured = true;
@@ -382,23 +385,23 @@ async fn make_ready(
     let founding = opened.founding;
     let applied = store.applied();
     let lifetime = driver.lifetime.clone();
-    let group = driver.group.clone();
+    let replica = driver.replica.clone();
     let files = vfs.clone();
     // NB: `lifetime` comes last, so that if the start is cancelled, `storage` releases the
     // directory lock before the node counts as stopped.
-    let read = move || Ok((start::read(opened, applied, files, &group)?, lifetime));
+    let read = move || Ok((start::read(opened, applied, files, &replica)?, lifetime));
     let ((boot, storage, origin), lifetime) = blocking(read).await?;
-    let group = &driver.group;
-    let kept = Start::new(&boot, (&storage.dir, &storage.snapshots), directory, &group.logger);
-    let store = start::prepare(group, store, &origin, Some(kept), lifetime.clone()).await?;
+    let replica = &driver.replica;
+    let kept = Start::new(&boot, (&storage.dir, &storage.snapshots), directory, &replica.logger);
+    let store = start::prepare(replica, store, &origin, Some(kept), lifetime.clone()).await?;
     let arrival = Arrival::new(cx, &boot, &storage, vfs).await;
-    let inbox = group.inbox.clone();
+    let inbox = replica.inbox.clone();
     let (store, settled) = lend(store, lifetime, move |store| {
         reentry::scope(inbox, arrival.settle(store, measured, founding)).boxed()
     })
     .await?;
     settled?;
-    contents::report(group.clone(), storage.snapshots.clone()).await?;
+    contents::report(replica.clone(), storage.snapshots.clone()).await?;
     Ok(driver::Start { store, boot, storage, origin })
 }
 

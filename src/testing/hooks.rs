@@ -8,7 +8,7 @@ use crate::runtime::driver::resources::FREE_SPACE;
 
 /// The bytes that this node has counted against its `capture_rate`, and against its `snapshot_rate`.
 pub fn paced_bytes(node: &Mailbox) -> (usize, usize) {
-    let rates = &node.group.host.rates;
+    let rates = &node.replica.host.rates;
     (*lock(&rates.capturing.total), *lock(&rates.sending.total))
 }
 

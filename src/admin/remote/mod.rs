@@ -44,7 +44,7 @@ impl Remote {
     /// Creates the handler. `own_listener` means that the library accepts the connections, so that
     /// it knows whether they use TLS.
     pub(crate) fn new(mailbox: Mailbox, own_listener: bool) -> Self {
-        let config = &mailbox.group.config;
+        let config = &mailbox.replica.config;
         let certified = own_listener && config.tls.as_ref().is_some_and(|tls| !tls.allow_plain);
         let may_act = certified || config.admin_without_tls;
         let (download, upload, resyncs) =
@@ -55,7 +55,8 @@ impl Remote {
     async fn execute(&self, order: &[u8]) -> Result<response::Kind> {
         // The archiver is a member, and must name the cluster.
         #[cfg(feature = "archive")]
-        if let Some(reply) = self.mailbox.group.archive.get().and_then(|a| a.clone().respond(order))
+        if let Some(reply) =
+            self.mailbox.replica.archive.get().and_then(|a| a.clone().respond(order))
         {
             return reply.map(answer);
         }
@@ -73,7 +74,7 @@ impl Remote {
         }
         if !checked.only_shows() && !checked.moves_chunk() {
             let shown = String::from_utf8_lossy(order.get(..LOGGED).unwrap_or(order));
-            info!(node.group.logger, #ALWAYS, "executing a raftctl command"; "order" => ?shown.trim_end());
+            info!(node.replica.logger, #ALWAYS, "executing a raftctl command"; "order" => ?shown.trim_end());
         }
         let limit = |seconds: u32| Duration::from_secs(seconds.into());
         let reply = match command {
@@ -90,12 +91,12 @@ impl Remote {
             Command::Within(seconds, action) => Ok(self.act(action, limit(seconds)).await?.into()),
             Command::Groups(seconds, command) => {
                 let reason = "this node runs a single Raft, not Groups, or has not started yet";
-                let groups = node.group.operations().ok_or(Error::Invalid(reason.to_owned()))?;
+                let groups = node.replica.operations().ok_or(Error::Invalid(reason.to_owned()))?;
                 groups.execute(Box::new(command), limit(seconds)).await
             }
             #[cfg(feature = "archive")]
             Command::Archive(command) => {
-                node.group
+                node.replica
                     .archive
                     .get()
                     .ok_or_else(no_archive)?
@@ -110,7 +111,7 @@ impl Remote {
     }
 
     async fn relay(&self, id: NodeId, order: Bytes, limit: Duration) -> Result<response::Kind> {
-        let (node, view) = (&self.mailbox.group, self.mailbox.group.view());
+        let (node, view) = (&self.mailbox.replica, self.mailbox.replica.view());
         let member = view.membership.as_ref().and_then(|members| members.by_node(id));
         let member =
             member.ok_or_else(|| Error::Membership(format!("node {id} is not a member")))?;
@@ -132,13 +133,13 @@ impl Remote {
             Action::Transfer(to) => mailbox.transfer_leadership(to).await?,
             Action::Address(id, addr) => mailbox.update_member(id, Some(addr), None).await?,
             Action::Prefer(id, weight) => mailbox.set_leader_weight(id, weight).await?,
-            Action::RetryMigration => node.group.retry_migration(limit).await?,
+            Action::RetryMigration => node.replica.retry_migration(limit).await?,
             Action::Restore(foreign) => {
                 let restore =
                     move |file| async move { mailbox.restore_stream(file, foreign).await };
                 return Ok(json(&self.upload.begin(node, |requests| upload(restore, requests))?));
             }
-            Action::State(OnState::Compare) if node.group.is_catalogue() => {
+            Action::State(OnState::Compare) if node.replica.is_catalogue() => {
                 let reason = "this raftctl would compare only the catalogue of the groups: name a \
                     group with --group, or upgrade raftctl, which then compares all";
                 return Err(Error::Invalid(reason.to_owned()));
@@ -167,7 +168,7 @@ pub(crate) fn unknown() -> Error {
 #[async_trait]
 impl Orders for Remote {
     async fn restore(&self, step: pb::Restore) -> response::Kind {
-        super::restore::member::respond(&self.mailbox.group, step).await
+        super::restore::member::respond(&self.mailbox.replica, step).await
     }
 
     async fn carry_out(&self, order: &[u8]) -> response::Kind {

@@ -51,7 +51,7 @@ impl Transfers {
         running.retain(|(_, task)| !task.is_closed());
         running.insert(0, (id, sender));
         running.truncate(self.most);
-        node.group.host.caller().ok_or(Error::ShuttingDown)?.detach(serve(requests));
+        node.replica.host.caller().ok_or(Error::ShuttingDown)?.detach(serve(requests));
         Ok(id)
     }
 

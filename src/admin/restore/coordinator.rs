@@ -33,9 +33,9 @@ const ELECTIONS: u32 = 10;
 
 /// One attempt to restore a backup. It runs in the node's runtime.
 pub(crate) struct Restore {
-    group: Arc<ReplicaHandle>,
+    replica: Arc<ReplicaHandle>,
     membership: Membership,
-    /// The way to the members, if they are those of another group than `group`.
+    /// The way to the members, if they are those of another group than that of `replica`.
     link: Option<Arc<dyn Link>>,
     number: u64,
     /// Whether a member has refused a step for lack of disk space.
@@ -46,7 +46,7 @@ impl Restore {
     /// # Errors
     /// `Membership` if a member has no data directory yet.
     pub(crate) fn new(
-        group: Arc<ReplicaHandle>,
+        replica: Arc<ReplicaHandle>,
         membership: Membership,
         link: Option<Arc<dyn Link>>,
     ) -> Result<Self> {
@@ -57,7 +57,7 @@ impl Restore {
             )));
         }
         let number = random_number()?.max(1);
-        Ok(Self { group, membership, link, number, lacks_space: AtomicBool::new(false) })
+        Ok(Self { replica, membership, link, number, lacks_space: AtomicBool::new(false) })
     }
 
     /// Sends the backup to every member, and returns the index of the restore entry once it is
@@ -71,7 +71,7 @@ impl Restore {
         body: Chunks,
         given_up: impl Fn() -> bool + Sync,
     ) -> Result<Index> {
-        info!(self.group.logger, "sending a backup to all members"; "bytes" => meta.size);
+        info!(self.replica.logger, "sending a backup to all members"; "bytes" => meta.size);
         let mut finishes = false;
         let steps = async {
             self.ask_all(Step::Begin(meta.to_pb()), &given_up).await?;
@@ -96,8 +96,8 @@ impl Restore {
     /// Ends this membership, so that no backup that was sent to it can be restored any more (R60).
     #[cfg(feature = "groups")]
     pub(crate) async fn fence(self) -> Result<()> {
-        let group = self.group.clone();
-        let caller = group.host.caller().ok_or(Error::ShuttingDown)?;
+        let replica = self.replica.clone();
+        let caller = replica.host.caller().ok_or(Error::ShuttingDown)?;
         let ended = caller.spawn(async move { self.end_membership().await });
         ended.await.map_err(|_| Error::ShuttingDown)?
     }
@@ -113,7 +113,7 @@ impl Restore {
     /// Makes the members delete their backup files.
     async fn drop_files(&self) {
         if let Err(error) = self.end_membership().await {
-            warn!(self.group.logger, "could not make the members delete the backup file: \
+            warn!(self.replica.logger, "could not make the members delete the backup file: \
                 it stays until the next restore or membership change"; "reason" => %error);
         }
     }
@@ -135,7 +135,7 @@ impl Restore {
     /// Runs one step on every member. Steps are idempotent, so they are retried after a lost
     /// answer.
     async fn ask_all(&self, step: Step, given_up: GivenUp<'_>) -> Result<()> {
-        let (config, step) = (&self.group.config, &step);
+        let (config, step) = (&self.replica.config, &step);
         let insist = |member| async move {
             let (timeout, mut retry) = (config.request_timeout, Retry::every(config.heartbeat));
             loop {
@@ -165,7 +165,7 @@ impl Restore {
     }
 
     async fn ask_leader(&self, number: u64, given_up: GivenUp<'_>) -> Result<Index> {
-        let config = &self.group.config;
+        let config = &self.replica.config;
         let limit = config.request_timeout + config.election_timeout() * ELECTIONS;
         let mut retry = Retry::every(config.heartbeat).within(limit);
         let mut in_turn = self.membership.members.iter().cycle();
@@ -175,7 +175,7 @@ impl Restore {
             }
             let leader = match self.link {
                 Some(_) => in_turn.next(),
-                None => self.group.leader().and_then(|l| self.membership.by_node(l.id)),
+                None => self.replica.leader().and_then(|l| self.membership.by_node(l.id)),
             };
             let answer = match leader {
                 Some(leader) => self.ask(leader, Step::Commit(number)).await,
@@ -188,8 +188,8 @@ impl Restore {
     }
 
     async fn send_to(&self, peer: &Leader, request: pb::Request) -> Result<Answer> {
-        let timeout = self.group.config.request_timeout;
-        let Some(link) = &self.link else { return self.group.send(peer, request, timeout).await };
+        let timeout = self.replica.config.request_timeout;
+        let Some(link) = &self.link else { return self.replica.send(peer, request, timeout).await };
         let cluster_id = self.membership.cluster_id.to_bytes().to_vec().into();
         forward::response(
             peer,
@@ -201,9 +201,9 @@ impl Restore {
         let begins = matches!(step, Step::Begin(_));
         let (membership, number, to) = (self.membership.index, self.number, member.raft_id);
         let request = pb::Restore { membership, number, to, step: Some(step) };
-        let view = self.group.view();
+        let view = self.replica.view();
         if self.link.is_none() && view.cluster().is_some_and(|(_, me)| me == to) {
-            return match member::serve(&self.group, request).await {
+            return match member::serve(&self.replica, request).await {
                 Err(Error::DiskFull { reserve, .. }) if begins => {
                     self.lacks_space.store(true, Ordering::Relaxed);
                     Err(member::no_space(reserve))

@@ -153,7 +153,7 @@ impl Mailbox {
     /// Refuses the backup of another cluster, or of another group than the one with this full name.
     pub(crate) fn check_origin(&self, backup: &Incoming, name: &str) -> Result<()> {
         let (theirs, source) = (backup.meta.membership.cluster_id, &backup.label.name);
-        let ours = self.group.view().cluster().ok_or(Error::NoLeader)?.0;
+        let ours = self.replica.view().cluster().ok_or(Error::NoLeader)?.0;
         let handle = if name.is_empty() { "Mailbox" } else { "Kind" };
         let remedy = format!("use {handle}::restore_foreign, or raftctl restore --foreign");
         Err(Error::Invalid(match () {
@@ -180,7 +180,7 @@ impl Mailbox {
         // The leader must reach this term, and in an equal one another group may have higher tokens.
         meta.position.term =
             meta.position.term.saturating_add((backup.label.group != group).into());
-        let caller = self.group.host.caller().ok_or(Error::ShuttingDown)?;
+        let caller = self.replica.host.caller().ok_or(Error::ShuttingDown)?;
         let body = Chunks::read_ahead(backup.into_chunks().map(|chunk| chunk.map_err(unreadable)))?;
         let waits = Arc::new(());
         let watched = Arc::downgrade(&waits);
@@ -193,17 +193,17 @@ impl Mailbox {
             // Wait until every member supports the backup's protocol version. A member on an older
             // release would accept the file, and then stop when it has to restore it.
             let least = match backup.label.group {
-                _ if self.group.is_further() => GROUP_IDENTITY,
+                _ if self.replica.is_further() => GROUP_IDENTITY,
                 0 => V2,
                 // In earlier versions, a single Raft has lower tokens than a group (R61).
                 _ => TOKEN_FLOOR,
             };
             self.await_versions(least.max(backup.meta.membership.protocol), 0).await?;
             if !foreign {
-                self.check_origin(&backup, &self.group.name)?;
+                self.check_origin(&backup, &self.replica.name)?;
             }
-            if let Some(catalogue) = self.group.catalogue.as_ref().and_then(Weak::upgrade) {
-                let group = self.group.group_id;
+            if let Some(catalogue) = self.replica.catalogue.as_ref().and_then(Weak::upgrade) {
+                let group = self.replica.group_id;
                 make_sync(catalogue.adopt(group, backup.label.group, &mut backup.meta)).await?;
             }
             if foreign {
@@ -212,16 +212,16 @@ impl Mailbox {
             }
             // Read linearizably first, so that this node knows the current members.
             self.read_index().await?;
-            let membership = self.group.view().membership.clone().ok_or(Error::NoLeader)?;
+            let membership = self.replica.view().membership.clone().ok_or(Error::NoLeader)?;
             let raises_term = membership.cluster_id != backup.meta.membership.cluster_id;
-            let restore = Restore::new(self.group.clone(), membership, None)?;
-            let index = self.coordinate(restore, self.group.group_id, backup).await?;
+            let restore = Restore::new(self.replica.clone(), membership, None)?;
+            let index = self.coordinate(restore, self.replica.group_id, backup).await?;
             if raises_term {
                 // So that a later restore begins above this one (R61).
                 clock::sleep(numbering::PAUSE).await;
             }
-            if let Some(catalogue) = self.group.catalogue.as_ref().and_then(Weak::upgrade) {
-                make_sync(catalogue.keep_restored(self.group.name.to_string())).await?;
+            if let Some(catalogue) = self.replica.catalogue.as_ref().and_then(Weak::upgrade) {
+                make_sync(catalogue.keep_restored(self.replica.name.to_string())).await?;
             }
             let restored = async {
                 self.wait_for(|status| status.commit >= index).await?;

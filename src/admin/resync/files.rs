@@ -30,23 +30,23 @@ pub(super) fn chunks(reader: SnapshotReader, size: usize) -> SnapshotStream {
 
 /// Runs an operation on the snapshot directory.
 pub(super) async fn on_disk<T: Send + 'static>(
-    group: &Arc<ReplicaHandle>,
+    replica: &Arc<ReplicaHandle>,
     work: impl FnOnce(&SnapshotDir) -> Result<T, StorageError> + Send + 'static,
 ) -> Result<T> {
-    let group = group.clone();
+    let replica = replica.clone();
     blocking(move || {
         // The node waits for this lock before it releases its data directory.
-        let _running = group.staging.lock();
-        let dir = group.snapshots.get().filter(|_| group.phase() < Phase::Stopping);
+        let _running = replica.staging.lock();
+        let dir = replica.snapshots.get().filter(|_| replica.phase() < Phase::Stopping);
         Ok(work(dir.ok_or(Error::ShuttingDown)?)?)
     })
     .await
 }
 
 /// Checks that `needed` bytes are free beside the reserve of the log.
-pub(super) async fn require_space(group: &Arc<ReplicaHandle>, needed: u64) -> Result<()> {
-    let needed = needed.saturating_add(group.config.disk_reserve);
-    match on_disk(group, |dir| Ok(dir.free_space())).await? {
+pub(super) async fn require_space(replica: &Arc<ReplicaHandle>, needed: u64) -> Result<()> {
+    let needed = needed.saturating_add(replica.config.disk_reserve);
+    match on_disk(replica, |dir| Ok(dir.free_space())).await? {
         Some(free) if free < needed => Err(Error::NotReady {
             reason: format!("its disk has {free} bytes free, and needs {needed}: free some space"),
         }),
@@ -57,15 +57,15 @@ pub(super) async fn require_space(group: &Arc<ReplicaHandle>, needed: u64) -> Re
 /// A copy of a snapshot that is being written. Dropping it removes the file.
 #[derive(Debug)]
 pub(super) struct Partial {
-    group: Arc<ReplicaHandle>,
+    replica: Arc<ReplicaHandle>,
     /// None during an operation, and after one has failed.
     writer: Option<SnapshotWriter>,
 }
 
 impl Partial {
-    pub(super) async fn create(group: &Arc<ReplicaHandle>, meta: SnapshotMeta) -> Result<Self> {
-        let writer = on_disk(group, |dir| dir.receive(meta)).await?;
-        Ok(Self { group: group.clone(), writer: Some(writer) })
+    pub(super) async fn create(replica: &Arc<ReplicaHandle>, meta: SnapshotMeta) -> Result<Self> {
+        let writer = on_disk(replica, |dir| dir.receive(meta)).await?;
+        Ok(Self { replica: replica.clone(), writer: Some(writer) })
     }
 
     pub(super) async fn write(&mut self, chunk: Bytes) -> Result<()> {
@@ -90,7 +90,7 @@ impl Partial {
     ) -> Result<T> {
         let failed = || StorageError::Contract("a file was used after an error".to_owned());
         let writer = self.writer.take().ok_or_else(failed)?;
-        on_disk(&self.group, move |dir| work(dir, writer)).await
+        on_disk(&self.replica, move |dir| work(dir, writer)).await
     }
 }
 

@@ -95,15 +95,15 @@ impl Mailbox {
                 return Err(Error::Membership(format!("node {node} cannot be its own source")));
             }
             for id in source.into_iter().chain([node]) {
-                wire::member(&self.group, id)?;
+                wire::member(&self.replica, id)?;
             }
-            if let Some(catalogue) = self.group.catalogue.as_ref().and_then(Weak::upgrade)
+            if let Some(catalogue) = self.replica.catalogue.as_ref().and_then(Weak::upgrade)
                 && let Some((index, source)) =
-                    catalogue.rebuild(self.group.group_id, node, mailbox.timeout()).await?
+                    catalogue.rebuild(self.replica.group_id, node, mailbox.timeout()).await?
             {
                 return Ok(Resynced { index, source, backup: None });
             }
-            let caller = self.group.host.caller().ok_or(Error::ShuttingDown)?;
+            let caller = self.replica.host.caller().ok_or(Error::ShuttingDown)?;
             let (number, (_waits, dropped)) = (random_number()?, oneshot::channel::<()>());
             let work = async move {
                 tokio::select! {
@@ -113,7 +113,7 @@ impl Mailbox {
                 }
                 // If this does not arrive, the target ends the resync when it misses the polls.
                 if mailbox.watch().borrow().id != node {
-                    wire::send(&mailbox.group, node, number, Step::Cancel(true)).await?;
+                    wire::send(&mailbox.replica, node, number, Step::Cancel(true)).await?;
                 }
                 Err(Error::Timeout)
             };
@@ -144,7 +144,7 @@ async fn coordinate(
         response => response?,
     };
     while !response.is_done {
-        tokio::time::sleep(mailbox.group.config.heartbeat).await;
+        tokio::time::sleep(mailbox.replica.config.heartbeat).await;
         response = match wire::ask(mailbox, node, number, Step::Poll(true)).await {
             Ok(response) => response,
             Err(error @ (Error::Invalid(_) | Error::NotReady { .. })) => return Err(error),
@@ -174,7 +174,7 @@ impl Service {
     }
 
     async fn serve(&self, mailbox: &Mailbox, order: &[u8]) -> Result<Response> {
-        let Request { number, step, .. } = wire::decode_request(&mailbox.group, order)?;
+        let Request { number, step, .. } = wire::decode_request(&mailbox.replica, order)?;
         let running = || lock(&self.resync).clone().filter(|s| s.number == number);
         let offer = || lock(&self.offers).values().find(|s| s.number == number).cloned();
         match step.ok_or_else(|| Error::Invalid("unknown step of a resync: upgrade".to_owned()))? {
@@ -183,7 +183,7 @@ impl Service {
                 if resync.as_ref().is_none_or(|session| session.number != number) {
                     let source = (source != 0).then_some(source);
                     let serve = |polls| serve_resync(mailbox.clone(), source, polls);
-                    *resync = Some(Session::start(&mailbox.group, number, serve)?);
+                    *resync = Some(Session::start(&mailbox.replica, number, serve)?);
                 }
                 Ok(Response::default())
             }
@@ -199,7 +199,7 @@ impl Service {
             Step::Probe(_) => Ok(Response::default()),
             Step::Name(target) => {
                 let source = mailbox.watch().borrow().id;
-                mailbox.group.inbox.complete(Event::Resync(ResyncStep::Name { source, target }));
+                mailbox.replica.inbox.complete(Event::Resync(ResyncStep::Name { source, target }));
                 Ok(Response::default())
             }
             Step::Advance(above) => {
@@ -225,7 +225,7 @@ impl Service {
         let serve = |polls| source::serve(mailbox.clone(), open, polls);
         let mut offers = lock(&self.offers);
         offers.retain(|_, session| session.is_running());
-        offers.insert(open.node, Session::start(&mailbox.group, ticket, serve)?);
+        offers.insert(open.node, Session::start(&mailbox.replica, ticket, serve)?);
         Ok(Response::default())
     }
 }
@@ -250,7 +250,7 @@ async fn serve_resync(mailbox: Mailbox, source: Option<NodeId>, mut polls: Polls
 /// # Errors
 /// `NotReady` at the deadline of `mailbox`.
 async fn await_applied(mailbox: &Mailbox, index: Index) -> Result<()> {
-    let mut retry = Retry::every(mailbox.group.config.heartbeat).within(mailbox.timeout());
+    let mut retry = Retry::every(mailbox.replica.config.heartbeat).within(mailbox.timeout());
     loop {
         let Status { id, applied, .. } = mailbox.status().await?;
         if applied >= index {

@@ -22,7 +22,7 @@ pub(super) async fn serve(mailbox: Mailbox, open: Open, mut polls: Polls) {
         Some(Err(error)) => return polls.finish(Err(error)).await,
         Some(Ok(prepared)) => prepared,
     };
-    let pace = &mailbox.group.host.rates.sending;
+    let pace = &mailbox.replica.host.rates.sending;
     let mut body = pace.limit(files::chunks(reader, pace.chunk(CHUNK))).fuse();
     // The last chunk is kept, because its response may get lost.
     let (mut end, mut last) = (0, Bytes::new());
@@ -56,7 +56,7 @@ async fn prepare(mailbox: &Mailbox, open: Open) -> Result<(SnapshotReader, Respo
     let reader = mailbox.open_newest_snapshot(Purpose::Resync).await?;
     // The target may not know of the latest comparison yet.
     let own = mailbox.watch().borrow().id;
-    let difference = lock(&mailbox.group.replicas).difference.clone();
+    let difference = lock(&mailbox.replica.replicas).difference.clone();
     if let Some(difference) = difference.filter(|d| !open.is_named && !d.majority.contains(&own)) {
         let reason = format!("the source is not in the majority: {difference}");
         return Err(Error::NotReady { reason });

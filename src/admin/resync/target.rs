@@ -56,7 +56,7 @@ struct Target {
 /// # Errors
 /// `Unknown` if the state may have been replaced; otherwise `Invalid` or `NotReady`.
 pub(super) async fn run(mailbox: Mailbox, named: Option<NodeId>) -> Result<Resynced> {
-    let caller = mailbox.group.host.caller().ok_or(Error::ShuttingDown)?;
+    let caller = mailbox.replica.host.caller().ok_or(Error::ShuttingDown)?;
     let (_waits, cancelled) = oneshot::channel();
     let ended = caller.run(replace(mailbox, named, cancelled)).await;
     ended.ok_or_else(|| Error::unknown("the node has stopped during its resync"))?
@@ -67,8 +67,8 @@ async fn replace(
     named: Option<NodeId>,
     cancelled: oneshot::Receiver<()>,
 ) -> Result<Resynced> {
-    let (id, logger) = (mailbox.watch().borrow().id, mailbox.group.logger.clone());
-    let mailbox = Mailbox::new(mailbox.group);
+    let (id, logger) = (mailbox.watch().borrow().id, mailbox.replica.logger.clone());
+    let mailbox = Mailbox::new(mailbox.replica);
     let mut target = Target { mailbox, id, named, backup: None, cancelled: cancelled.shared() };
     let (index, source) = match target.retry().await {
         Ok(installing) => installing,
@@ -107,9 +107,9 @@ impl Target {
             if is_final || attempts == MAX_ATTEMPTS || self.is_cancelled() {
                 return Err(error);
             }
-            let group = &self.mailbox.group;
-            info!(group.logger, "a resync will be tried again"; "reason" => %error);
-            sleep(group.config.election_timeout()).await;
+            let replica = &self.mailbox.replica;
+            info!(replica.logger, "a resync will be tried again"; "reason" => %error);
+            sleep(replica.config.election_timeout()).await;
         }
     }
 
@@ -137,12 +137,12 @@ impl Target {
         }
         // This node may lag so far that it first needs the snapshot of a leader that differs.
         if let Some(source) = self.named {
-            let (group, target) = (&self.mailbox.group, self.id);
-            group.inbox.complete(Event::Resync(ResyncStep::Name { source, target }));
+            let (replica, target) = (&self.mailbox.replica, self.id);
+            replica.inbox.complete(Event::Resync(ResyncStep::Name { source, target }));
             // Release 0.3 refuses the step, and sends its snapshot anyway.
-            drop(wire::send(group, source, 0, Step::Name(target)).await?);
+            drop(wire::send(replica, source, 0, Step::Name(target)).await?);
         }
-        files::require_space(&self.mailbox.group, 0).await?;
+        files::require_space(&self.mailbox.replica, 0).await?;
         self.mailbox.resign().await?;
         // A former leader must answer its proposers before its Store is paused. The new entry also
         // makes the backup a new snapshot, not an old file of the same index.
@@ -152,8 +152,8 @@ impl Target {
 
     async fn attempt(&mut self, attempts: usize) -> Result<(Index, NodeId)> {
         self.unless_cancelled(self.step_down(attempts)).await?;
-        if self.backup.is_none() && self.mailbox.group.config.durability == Durability::Fsync {
-            let is_in_group = self.mailbox.group.is_further();
+        if self.backup.is_none() && self.mailbox.replica.config.durability == Durability::Fsync {
+            let is_in_group = self.mailbox.replica.is_further();
             let no_backup = |error| no_backup(error, is_in_group);
             let copy = async { self.copy_state().await.map_err(no_backup) };
             let (mut file, number) = (self.unless_cancelled(copy).await?, random_number()? as u32);
@@ -189,7 +189,7 @@ impl Target {
         match self.named {
             Some(source) => Ok(vec![source]),
             None => {
-                sources(lock(&self.mailbox.group.replicas).difference.as_ref(), self.id, leader)
+                sources(lock(&self.mailbox.replica.replicas).difference.as_ref(), self.id, leader)
             }
         }
     }
@@ -198,7 +198,7 @@ impl Target {
     async fn running_source(&self, attempts: usize) -> Result<NodeId> {
         let (sources, mut silent) = (self.sources()?, Vec::new());
         for &source in sources.iter().cycle().skip(attempts).take(sources.len()) {
-            let answer = wire::send(&self.mailbox.group, source, 0, Step::Probe(true)).await;
+            let answer = wire::send(&self.mailbox.replica, source, 0, Step::Probe(true)).await;
             match answer.and_then(wire::decode_result) {
                 Ok(_) => return Ok(source),
                 Err(Error::ShuttingDown) => return Err(Error::ShuttingDown),
@@ -215,19 +215,19 @@ impl Target {
 
     /// Returns an index above `above` that the leader's log has reached.
     async fn advance(&self, above: Index) -> Result<Index> {
-        let group = &self.mailbox.group;
-        let mut retry = Retry::every(group.config.heartbeat).within(self.mailbox.timeout());
+        let replica = &self.mailbox.replica;
+        let mut retry = Retry::every(replica.config.heartbeat).within(self.mailbox.timeout());
         loop {
-            let answer = match group.leader() {
+            let answer = match replica.leader() {
                 None => Err(Error::NoLeader),
                 Some(leader) if leader.id == self.id => {
                     Err(Error::NotReady { reason: "that node is the leader again".to_owned() })
                 }
-                Some(leader) => wire::send(group, leader.id, 0, Step::Advance(above)).await,
+                Some(leader) => wire::send(replica, leader.id, 0, Step::Advance(above)).await,
             };
             match answer.and_then(wire::decode_result) {
                 Ok(response) => return Ok(response.index),
-                Err(error) if group.leads() || !retry.wait().await => return Err(error),
+                Err(error) if replica.leads() || !retry.wait().await => return Err(error),
                 Err(_) => {}
             }
         }
@@ -235,11 +235,11 @@ impl Target {
 
     /// Copies a new snapshot of the Store to a temporary file.
     async fn copy_state(&self) -> Result<Partial> {
-        let (group, reader) =
-            (&self.mailbox.group, self.mailbox.open_newest_snapshot(Purpose::Resync).await?);
+        let (replica, reader) =
+            (&self.mailbox.replica, self.mailbox.open_newest_snapshot(Purpose::Resync).await?);
         // The backup, the snapshot of the source, and the copy that a database restores it into.
-        files::require_space(group, reader.file_len().saturating_mul(3)).await?;
-        let mut file = Partial::create(group, reader.meta().clone()).await?;
+        files::require_space(replica, reader.file_len().saturating_mul(3)).await?;
+        let mut file = Partial::create(replica, reader.meta().clone()).await?;
         let mut body = files::chunks(reader, CHUNK);
         let unreadable = |error: std::io::Error| Error::NotReady { reason: error.to_string() };
         while let Some(chunk) = body.try_next().await.map_err(unreadable)? {
@@ -250,22 +250,23 @@ impl Target {
 
     /// Removes the backup of a state that was not replaced, so that failures do not fill the disk.
     async fn remove_backup(&mut self) {
-        let (Some(path), group) = (self.backup.take(), &self.mailbox.group) else { return };
-        if let Err(error) = files::on_disk(group, move |dir| dir.drop_replaced_state(&path)).await {
-            warn!(group.logger, "the backup of a failed resync could not be removed";
+        let (Some(path), replica) = (self.backup.take(), &self.mailbox.replica) else { return };
+        if let Err(error) = files::on_disk(replica, move |dir| dir.drop_replaced_state(&path)).await
+        {
+            warn!(replica.logger, "the backup of a failed resync could not be removed";
                 "error" => %error);
         }
     }
 
     /// Downloads a snapshot that covers `index`, and hands it to the node. Returns its index.
     async fn download(&self, source: NodeId, ticket: u64, index: Index) -> Result<Index> {
-        let (mailbox, group) = (&self.mailbox, &self.mailbox.group);
+        let (mailbox, replica) = (&self.mailbox, &self.mailbox.replica);
         let open = Step::Open(Open { node: self.id, index, is_named: self.named.is_some() });
         let (header, record) = loop {
             let response = wire::ask(mailbox, source, ticket, open).await?;
             match response.header {
                 Some(header) => break (header, response.data),
-                None => sleep(group.config.heartbeat).await,
+                None => sleep(replica.config.heartbeat).await,
             }
         };
         let not_ready = |reason| Error::NotReady { reason };
@@ -276,10 +277,10 @@ impl Target {
         }
         let (index, size) = (meta.position.index, meta.size);
         let sessions = Box::new(sessions::recorded(record, index).map_err(not_ready)?);
-        files::require_space(group, size.saturating_mul(2)).await?;
-        info!(group.logger, "receiving the snapshot of a resync"; "from" => source,
+        files::require_space(replica, size.saturating_mul(2)).await?;
+        info!(replica.logger, "receiving the snapshot of a resync"; "from" => source,
             "index" => index, "bytes" => size);
-        let (mut file, mut offset) = (Partial::create(group, meta.clone()).await?, 0);
+        let (mut file, mut offset) = (Partial::create(replica, meta.clone()).await?, 0);
         loop {
             let chunk = wire::ask(mailbox, source, ticket, Step::Read(offset)).await?.data;
             if chunk.is_empty() {
@@ -293,13 +294,13 @@ impl Target {
             return Err(not_ready("another file of the same name is in use".to_owned()));
         }
         let install = ResyncStep::Install { ticket, source, meta: Box::new(meta), sessions };
-        group.inbox.complete(Event::Resync(install));
+        replica.inbox.complete(Event::Resync(install));
         Ok(index)
     }
 
     /// Checks that the Store can read a snapshot, because a failed restore would stop the node.
     async fn check(&self, file: &mut Partial, meta: &SnapshotMeta, source: NodeId) -> Result<()> {
-        let (reader, check) = (file.read_back().await?, self.mailbox.group.check_snapshot);
+        let (reader, check) = (file.read_back().await?, self.mailbox.replica.check_snapshot);
         if (reader.meta().size, reader.meta().crc32) != (meta.size, meta.crc32) {
             return Err(Error::NotReady { reason: "it was damaged in transit".to_owned() });
         }

@@ -51,11 +51,11 @@ struct Harvest {
 
 impl Archiver {
     fn own_id(&self) -> NodeId {
-        self.root.group.view().identity.map_or(0, |identity| identity.node_id)
+        self.root.replica.view().identity.map_or(0, |identity| identity.node_id)
     }
 
     fn members(&self) -> BTreeSet<NodeId> {
-        let view = self.root.group.view();
+        let view = self.root.replica.view();
         let members = view.membership.iter().flat_map(|m| &m.members).filter(|m| m.has_joined());
         members.map(|member| member.node_id).collect()
     }
@@ -65,11 +65,11 @@ impl Archiver {
         if to == self.own_id() {
             return self.member.answer(request);
         }
-        let peer = Leader { id: to, addr: self.root.group.view().addr_of(to) };
+        let peer = Leader { id: to, addr: self.root.replica.view().addr_of(to) };
         let order = [ORDER, &request.encode_to_vec()].concat().into();
         let reply = match self
             .root
-            .group
+            .replica
             .send(&peer, pb::Request { order, ..Default::default() }, limit)
             .await?
         {
@@ -96,7 +96,7 @@ impl Archiver {
     }
 
     pub(super) async fn poll(&mut self) {
-        let (view, notice, groups) = (self.root.group.view(), self.notice(), &self.ledger.groups);
+        let (view, notice, groups) = (self.root.replica.view(), self.notice(), &self.ledger.groups);
         let nodes = self.members();
         let is_open = |id| !self.leaders.contains_key(id) || self.orders.due.contains(id);
         let asked = groups.iter().filter(|(id, group)| group.deleted.is_none() && is_open(*id));

@@ -33,7 +33,7 @@ impl Archiver {
     /// A list costs as much as a write. So it is made before a chapter ends, after a segment that a
     /// caller waits for, and for other segments once in the time that the archive may be behind.
     pub(super) async fn check_followed(&mut self, ends_chapter: bool) -> Result<()> {
-        let patience = self.member.patience(&self.root.group);
+        let patience = self.member.patience(&self.root.replica);
         let is_due = self.answers.values().any(|answer| answer.is_awaited)
             || self.followed.checked.is_none_or(|last| last.elapsed() >= patience);
         let is_needed = ends_chapter || (is_due && self.followed.written != self.written);

@@ -78,7 +78,7 @@ pub(super) async fn run(member: &Arc<Member>, root: &Mailbox, begun: &AtomicU64)
 /// Archives the last entries of a node that has stopped, if no other node has taken over.
 pub(super) async fn finish(member: &Arc<Member>, root: &Mailbox, begun: &AtomicU64) {
     let term = begun.load(SeqCst);
-    if term == 0 || term != root.group.status.borrow().term {
+    if term == 0 || term != root.replica.status.borrow().term {
         return;
     }
     let round = async {
@@ -88,7 +88,7 @@ pub(super) async fn finish(member: &Arc<Member>, root: &Mailbox, begun: &AtomicU
         archiver.round(member.clock()).await
     };
     if let Err(error) = timeout(LAST_ROUND, round).await.unwrap_or(Err(Error::Timeout)) {
-        warn!(root.group.logger, "the last commands before the shutdown are not archived"; "error" => reason(error));
+        warn!(root.replica.logger, "the last commands before the shutdown are not archived"; "error" => reason(error));
     }
 }
 
@@ -357,15 +357,15 @@ impl Archiver {
     }
 
     fn report_loss(&mut self, loss: String) {
-        warn!(self.root.group.logger, "a part of the history cannot be restored"; "reason" => &loss);
-        self.root.group.metrics().counter(LOSSES.0, LOSSES.1).increment(1);
+        warn!(self.root.replica.logger, "a part of the history cannot be restored"; "reason" => &loss);
+        self.root.replica.metrics().counter(LOSSES.0, LOSSES.1).increment(1);
         self.loss = Some((loss, Instant::now()));
     }
 
     fn notice(&self) -> Notice {
         let worst = self.ledger.lagging.iter().min_by_key(|(_, since)| **since);
         let cause = worst.and_then(|(id, _)| self.explain_lag(*id)).unwrap_or_default();
-        let patience = self.member.patience(&self.root.group);
+        let patience = self.member.patience(&self.root.replica);
         let loss = self.loss.clone().filter(|(_, found)| found.elapsed() < patience);
         let alarm = loss.map(|(loss, _)| loss).or_else(|| self.orders.alarm());
         let (clock, latest) = (self.member.clock(), self.ledger.latest());

@@ -66,7 +66,7 @@ impl Archiver {
             // The next ledger has it, so a change of the leader neither delays nor repeats a pass.
             self.ledger.reread_at = now;
         }
-        let checks = *lock(&self.root.group.checks);
+        let checks = *lock(&self.root.replica.checks);
         let age = now.abs_diff(self.ledger.reread_at);
         let is_due = checks.scrub_every.is_some_and(|period| age >= millis(period));
         if !is_due || lock(&self.reread.running).is_some() || zoo::has(Bug::NeverRereads) {

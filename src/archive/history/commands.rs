@@ -73,7 +73,7 @@ async fn run(history: &History, task: ArchiveTask, handover: Handover) -> Result
     fn many(values: &[impl Display + Serialize]) -> String {
         json(&(Vec::from_iter(values.iter().map(ToString::to_string)).join("\n"), values))
     }
-    let former = history.mailbox.group.alarm(Kind::FormerHistory);
+    let former = history.mailbox.replica.alarm(Kind::FormerHistory);
     let note = former.filter(|_| matches!(history.source, Source::Own));
     let note = note.map(|note| format!("\nNote: {note}.")).unwrap_or_default();
     Ok(match task {

@@ -42,7 +42,7 @@ impl Reading {
         };
         let space = largest.base.size.saturating_mul(SPACE_FACTOR);
         let scratch = Scratch::new(&self.member, &largest.group.name, space).await?;
-        let reserve = self.member.root()?.group.config.disk_reserve;
+        let reserve = self.member.root()?.replica.config.disk_reserve;
         let spool = Spool::create(scratch, space.saturating_add(reserve)).await?;
         let mut chains = self.fetch_bases(&spool, &chains, &mut failed).await?;
         for number in 0..=self.current.ledger.chapters.len() {

@@ -28,7 +28,7 @@ const MAX_PAUSE: Duration = Duration::from_secs(60);
 
 /// Reports the former history until this cluster has restored something, or is no longer new.
 pub(in crate::archive) async fn watch(member: &Member, root: &Mailbox) -> Infallible {
-    let mut pause = root.group.config.election_timeout();
+    let mut pause = root.replica.config.election_timeout();
     let mut own = Current::default();
     // The chapter in which the other clusters were listed. After a late mount, a new one begins.
     let mut listed_in = None;
@@ -44,19 +44,19 @@ pub(in crate::archive) async fn watch(member: &Member, root: &Mailbox) -> Infall
         }
         if listed_in == chapter {
             if clusters.is_empty() {
-                root.group.set_alarm(Kind::FormerHistory, None);
+                root.replica.set_alarm(Kind::FormerHistory, None);
             } else if let Ok(note) = check(member, &mut own, &clusters).await {
-                root.group.set_alarm(Kind::FormerHistory, note.clone());
+                root.replica.set_alarm(Kind::FormerHistory, note.clone());
                 if note.is_none() {
                     drop(own);
                     return std::future::pending().await;
                 }
             }
         }
-        if root.group.alarm(Kind::FormerHistory).is_none() {
+        if root.replica.alarm(Kind::FormerHistory).is_none() {
             sleep(pause).await;
         } else if timeout(pause, await_restore(member, root)).await.is_ok() {
-            root.group.set_alarm(Kind::FormerHistory, None);
+            root.replica.set_alarm(Kind::FormerHistory, None);
             drop(own);
             return std::future::pending().await;
         }
@@ -71,7 +71,7 @@ async fn await_restore(member: &Member, root: &Mailbox) {
         if has_replaced || member.program.has_restored() {
             return;
         }
-        sleep(root.group.config.heartbeat).await;
+        sleep(root.replica.config.heartbeat).await;
     }
 }
 

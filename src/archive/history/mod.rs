@@ -48,7 +48,7 @@ const POLLS: Duration = Duration::from_secs(2);
 impl Mailbox {
     /// The archived history of this cluster. On the Mailbox of one of many groups, that of the group.
     pub fn history(&self) -> History {
-        let group = self.group.is_further().then(|| self.group.name.to_string());
+        let group = self.replica.is_further().then(|| self.replica.name.to_string());
         let (source, is_forced, progress) = Default::default();
         History { mailbox: self.clone(), group, source, is_forced, progress }
     }
@@ -179,7 +179,7 @@ impl History {
     async fn member(&self) -> Result<Arc<Member>> {
         self.mailbox.check_caller()?;
         let archive: Arc<dyn Any + Send + Sync> =
-            self.mailbox.group.archive.get().ok_or_else(no_archive)?.clone();
+            self.mailbox.replica.archive.get().ok_or_else(no_archive)?.clone();
         let member = archive.downcast::<Member>().map_err(|_| no_archive())?;
         member
             .root()?

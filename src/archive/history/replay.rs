@@ -69,7 +69,7 @@ impl Reading {
         if !self.options.is_forced {
             chain.check_base()?;
         }
-        let configured = self.member.root()?.group.config.program_version;
+        let configured = self.member.root()?.replica.config.program_version;
         let own = self.member.program.version(&chain.group.name)?.max(configured);
         let needed = chain.program_version;
         if own < needed {

@@ -252,7 +252,7 @@ impl Reading {
                 undo.unwrap_or_default()
             )));
         }
-        self.member.root()?.group.set_alarm(Kind::FormerHistory, None);
+        self.member.root()?.replica.set_alarm(Kind::FormerHistory, None);
         let is_sequel = first.is_some();
         Ok(Restored { states, left_out: Vec::new(), undo, is_archived, is_sequel, kept })
     }
@@ -269,7 +269,7 @@ impl Reading {
             };
             let restored = match all.chains.len() {
                 1 if all.record.is_none() => attempt().await,
-                _ => with_retries(&self.options.mailbox.group.config, attempt).await,
+                _ => with_retries(&self.options.mailbox.replica.config, attempt).await,
             };
             restored.inspect_err(|_| has_failed.store(true, SeqCst)).transpose()
         };
@@ -310,7 +310,7 @@ impl Reading {
         let root = self.member.root()?.with_timeout(self.options.mailbox.timeout());
         let mut state = self.replay(chain).await?;
         self.report(format_args!("writing a backup of {title}"));
-        state.membership.protocol = state.membership.protocol.max(root.group.view().protocol());
+        state.membership.protocol = state.membership.protocol.max(root.replica.view().protocol());
         let (index, time) = (state.index, time_at(state.time));
         // Later tokens must exceed all that this name has had, and not only those up to the point.
         let named = self.current.ledger.groups.values().filter(|group| group.name == *name);
@@ -352,7 +352,7 @@ impl Reading {
         if !self.commit(all, chain, &root, backup).await? {
             return Ok(None);
         }
-        info!(root.group.logger, "restored from the archive"; "group" => ?name, "to" => %chain.point,
+        info!(root.replica.logger, "restored from the archive"; "group" => ?name, "to" => %chain.point,
             "index" => index, "cluster" => &self.cluster);
         Ok(Some(RestoredState { group: chain.group.label(), index, time, undo: None }))
     }

@@ -36,7 +36,8 @@ impl Slot {
     /// None if no slot that `fits` is free.
     fn take(member: &Arc<Member>, fits: impl Fn(usize) -> bool) -> Result<Option<Self>> {
         let (root, vfs) = (member.root()?, member.started.get().ok_or(Error::NoLeader)?.1.clone());
-        let snapshot = root.group.snapshots.get().ok_or(Error::NoLeader)?.path(Default::default());
+        let snapshot =
+            root.replica.snapshots.get().ok_or(Error::NoLeader)?.path(Default::default());
         let mut taken = None;
         member.slots.send_if_modified(|slots| {
             taken = (0..slots.len()).find(|n| fits(*n) && !std::mem::replace(&mut slots[*n], true));
@@ -100,7 +101,7 @@ impl Scratch {
             Site { name: name.to_owned(), dir: slot.dir.join(STORE), slot: slot.number as u64 };
         member.program.delete(&site).await?;
         slot.remove_files().await?;
-        let (vfs, reserve) = (slot.vfs.clone(), root.group.config.disk_reserve);
+        let (vfs, reserve) = (slot.vfs.clone(), root.replica.config.disk_reserve);
         let files = SnapshotDir::peek(vfs.clone(), &slot.dir).with_reserve(reserve);
         let scratch = Arc::new(Self { site, files, vfs, slot: Some(slot) });
         blocking(move || {
@@ -133,7 +134,7 @@ impl Drop for Scratch {
         runtime.spawn(FutureExt::boxed(async move {
             match async { delete?.await }.await {
                 Ok(()) | Err(Error::ShuttingDown) => {}
-                Err(error) => warn!(root.group.logger, "cannot delete the data of a replay"; "error" => %error),
+                Err(error) => warn!(root.replica.logger, "cannot delete the data of a replay"; "error" => %error),
             }
         }));
     }

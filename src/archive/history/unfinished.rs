@@ -52,7 +52,7 @@ impl Drop for Attended {
         let Some(task) = self.task.take().filter(|_| self.handover.leave()) else { return };
         let Some((runtime, _)) = self.member.started.get() else { return };
         let Ok(root) = self.member.root() else { return };
-        let logger = root.group.logger.clone();
+        let logger = root.replica.logger.clone();
         runtime.spawn(task.map(move |ended| match ended {
             Ok(Restored { states, left_out, kept, .. }) => {
                 info!(logger, "a restore has finished without its caller";

@@ -76,9 +76,9 @@ impl Member {
         let _turn = self.base_turns.acquire().await;
         self.check_shared().await?;
         let replica = lock(&self.tails).all.get(&id.number).and_then(|tail| tail.replica.upgrade());
-        let replica = Mailbox::new(replica.ok_or(Error::ShuttingDown)?);
+        let mailbox = Mailbox::new(replica.ok_or(Error::ShuttingDown)?);
         let differed = lock(&self.differed).get(&id.number).copied().unwrap_or(0);
-        let reader = replica.open_base().await?;
+        let reader = mailbox.open_base().await?;
         let (Position { index, term }, size) = (reader.meta().position, reader.file_len());
         // The agreed time may be ahead of this clock.
         let agreed = lock(&self.tails).all.get(&id.number).map_or(0, |tail| tail.time);
@@ -103,8 +103,8 @@ impl Member {
             }
             parts.push(crc32);
         }
-        replica.group.check_sound()?;
-        let (mark, status) = (Mark { term, index }, replica.group.status.borrow());
+        mailbox.replica.check_sound()?;
+        let (mark, status) = (Mark { term, index }, mailbox.replica.status.borrow());
         let (node, program_version) = (status.id, status.program_version);
         Ok(Base { id, mark, time, size, parts, node, program_version, differed, ..Base::default() })
     }

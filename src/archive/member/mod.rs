@@ -75,7 +75,7 @@ impl Member {
             tails: tails::Tails::new(archive.max_backlog).into(),
             archive,
             program,
-            root: Arc::downgrade(&root.group),
+            root: Arc::downgrade(&root.replica),
             started: OnceLock::new(),
             notice: watch::Sender::default(),
             damage: Mutex::default(),
@@ -101,7 +101,7 @@ impl Member {
     }
 
     pub(super) fn cluster(&self) -> Result<String> {
-        Ok(self.root()?.group.view().cluster().ok_or(Error::NoLeader)?.0.to_string())
+        Ok(self.root()?.replica.view().cluster().ok_or(Error::NoLeader)?.0.to_string())
     }
 
     /// The folder of this node's cluster.
@@ -118,7 +118,7 @@ impl Member {
         let (task, handle) = FutureExt::remote_handle(async move {
             tokio::select! {
                 biased;
-                () = root.group.reached(Phase::Stopping) => Err(Error::ShuttingDown),
+                () = root.replica.reached(Phase::Stopping) => Err(Error::ShuttingDown),
                 result = work => result,
             }
         });
@@ -132,14 +132,14 @@ impl Member {
 
     pub(super) fn answer(self: &Arc<Self>, request: Request) -> Result<Answer> {
         let root = self.root()?;
-        let identity = root.group.view().identity.ok_or(Error::NoLeader)?;
+        let identity = root.replica.view().identity.ok_or(Error::NoLeader)?;
         if request.cluster != self.cluster()? || request.to != identity.node_id {
             return Err(wrong_receiver());
         }
         let answer = match request.kind.ok_or_else(crate::admin::remote::unknown)? {
             Kind::Poll(poll) => self.poll(poll)?,
             Kind::Fetch(fetch) => {
-                let limit = MAX_FETCH.min(root.group.config.message_size() / 2);
+                let limit = MAX_FETCH.min(root.replica.config.message_size() / 2);
                 Answer { fetched: self.fetch(fetch, limit as usize), ..Answer::default() }
             }
         };
@@ -147,7 +147,7 @@ impl Member {
             run: identity.boot,
             clock: now(),
             is_reading: Arc::strong_count(&self.readers) > 1
-                || root.group.alarm(alarm::Kind::RestoreUnfinished).is_some(),
+                || root.replica.alarm(alarm::Kind::RestoreUnfinished).is_some(),
             ..answer
         })
     }
@@ -160,7 +160,7 @@ impl Member {
 
     fn poll(self: &Arc<Self>, poll: Poll) -> Result<Answer> {
         let Poll { notice, archived, asked, orders, skew, recorded } = poll;
-        if notice.chapter.term != self.root()?.group.status.borrow().term {
+        if notice.chapter.term != self.root()?.replica.status.borrow().term {
             return Err(Error::NoLeader);
         }
         if let Some(skew) = skew {

@@ -153,7 +153,7 @@ async fn ask(call: &Call, check: &Callback, asked: ClientCall) -> Result<()> {
     };
     let verdict = timeout_at(call.deadline(0), checking).await.map_err(late)?;
     let verdict = verdict.unwrap_or_else(|panic| {
-        warn!(call.limits.mailbox.group.logger, "the callback of ServeOptions::authorize panicked";
+        warn!(call.limits.mailbox.replica.logger, "the callback of ServeOptions::authorize panicked";
             "panic" => panic_text(&*panic));
         Err("the check of permissions has failed: see the log of the node".to_owned())
     });

@@ -154,7 +154,7 @@ fn start(
     options: ServeOptions,
 ) -> Result<SocketAddr> {
     options.validate()?;
-    let replica = mailbox.group.clone();
+    let replica = mailbox.replica.clone();
     let advertised = options.advertise_addr.as_deref().map(outside::normalize).transpose();
     let advertised =
         advertised.map_err(|reason| Error::Config { field: "advertise_addr", reason })?;
@@ -206,7 +206,7 @@ async fn run(
     listener: Listener,
     options: ServeOptions,
 ) -> io::Result<()> {
-    let replica = mailbox.group.clone();
+    let replica = mailbox.replica.clone();
     let mut status = mailbox.watch();
     let id = tokio::select! {
         biased;

@@ -39,7 +39,7 @@ pub(super) struct Standard;
 
 fn health(mailbox: &Mailbox, service: &str) -> wire::HealthCheckResponse {
     let status = match service {
-        "" | CLUSTER if mailbox.ready().and(mailbox.group.check_sound()).is_ok() => {
+        "" | CLUSTER if mailbox.ready().and(mailbox.replica.check_sound()).is_ok() => {
             ServingStatus::Serving
         }
         "" | CLUSTER => ServingStatus::NotServing,

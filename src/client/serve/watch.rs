@@ -91,7 +91,7 @@ impl Watcher {
         if next.is_none() {
             self.skip_idle_entries().await?;
         }
-        self.due = Instant::now() + self.mailbox.group.config.election_timeout();
+        self.due = Instant::now() + self.mailbox.replica.config.election_timeout();
         let (mut changes, mut bytes) = (Vec::new(), 0);
         while bytes < BATCH_BYTES && self.end.is_none() {
             // Without `unconstrained`, tokio's budget would end the batch early.
@@ -114,17 +114,17 @@ impl Watcher {
     }
 
     fn check_sound(&self) -> Result<(), Failure> {
-        let (group, through) = (&self.mailbox.group, self.position.index());
-        if self.has_sent && group.retracts(through) {
-            return Err(Failure::Retracted(Missed { through }, group.status.borrow().id));
+        let (replica, through) = (&self.mailbox.replica, self.position.index());
+        if self.has_sent && replica.retracts(through) {
+            return Err(Failure::Retracted(Missed { through }, replica.status.borrow().id));
         }
-        Ok(group.check_sound()?)
+        Ok(replica.check_sound()?)
     }
 
     /// Moves the position over entries without changes. Fails if this node does not follow the
     /// cluster.
     async fn skip_idle_entries(&mut self) -> Result<()> {
-        let timeout = self.mailbox.group.config.election_timeout().max(MIN_BARRIER_TIMEOUT);
+        let timeout = self.mailbox.replica.config.election_timeout().max(MIN_BARRIER_TIMEOUT);
         let mailbox = self.mailbox.with_timeout(timeout);
         self.barrier.check_current(&mailbox).await?;
         self.position = mailbox.skip_idle_entries(self.position).await;

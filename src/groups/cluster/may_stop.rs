@@ -48,7 +48,7 @@ impl Cluster {
         let quorums = Quorums::new(&self.shared, &surveyed);
         let conf = self.shared.hub.host.view().membership.as_ref().map(|m| m.conf_state.clone());
         let conf = conf.unwrap_or_default();
-        let known = lock(&self.shared.root.group.replicas).clone();
+        let known = lock(&self.shared.root.replica.replicas).clone();
         let catalogue = self.shared.catalogue.read();
 
         let is_disputed = known.difference.is_some_and(|d| d.majority.is_empty());

@@ -64,7 +64,7 @@ impl Groups {
         kind: &str,
         machine: impl Fn(&str) -> M + Send + Sync + 'static,
     ) -> Kind<Sqlite<M>> {
-        let (open, node) = (sqlite::opener(), self.shared.root.group.fatal.clone());
+        let (open, node) = (sqlite::opener(), self.shared.root.replica.fatal.clone());
         let open = move |dir: &Path, name: &str| match open(dir, machine(name)) {
             // A node stays ready without some of its groups, so the rollout would go on.
             Err(Error::Config { field, reason }) => {

@@ -38,7 +38,7 @@ pub(crate) struct Poller {
 
 impl Poller {
     pub(in crate::groups) fn new(target: Target, after: Cursor) -> Self {
-        target.shared.hub.hosted(target.id).inspect(|hosted| hosted.group.feed.enable());
+        target.shared.hub.hosted(target.id).inspect(|hosted| hosted.replica.feed.enable());
         let (node, sources) = (target.shared.node(), Vec::new());
         let mut poller = Self { node, target, sources, reminded: Time::now() };
         poller.remind(after);

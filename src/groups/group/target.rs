@@ -35,7 +35,7 @@ impl Target {
     /// The replica on this node, unless it still waits for its first snapshot.
     pub(super) fn hosted(&self) -> Option<Arc<Hosted>> {
         let hosted = self.shared.hub.hosted(self.id)?;
-        hosted.group.view().membership.is_some().then_some(hosted)
+        hosted.replica.view().membership.is_some().then_some(hosted)
     }
 
     /// That replica, unless it differs, hangs, may miss entries for lack of space, or a move may remove
@@ -43,12 +43,12 @@ impl Target {
     pub(super) fn serving(&self) -> Option<Arc<Hosted>> {
         let stays = |hosted: &Arc<Hosted>| !hosted.is_moving.load(Ordering::Relaxed);
         let is_full = self.shared.hub.disks.is_full();
-        let keeps_up = |h: &Arc<Hosted>| !h.is_stuck() && (!is_full || h.group.leads());
-        self.hosted().filter(|h| stays(h) && keeps_up(h) && h.group.check_sound().is_ok())
+        let keeps_up = |h: &Arc<Hosted>| !h.is_stuck() && (!is_full || h.replica.leads());
+        self.hosted().filter(|h| stays(h) && keeps_up(h) && h.replica.check_sound().is_ok())
     }
 
     pub(super) fn mailbox(&self, hosted: Option<Arc<Hosted>>) -> Option<Mailbox> {
-        let mut mailbox = Mailbox::new(hosted?.group.clone());
+        let mut mailbox = Mailbox::new(hosted?.replica.clone());
         mailbox.timeout = self.timeout;
         Some(mailbox)
     }

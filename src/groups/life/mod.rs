@@ -133,10 +133,11 @@ struct Remains {
 
 impl Remains {
     fn of(running: Option<Running>) -> Self {
-        let members = running.as_ref().and_then(|r| r.group.view().membership.clone());
+        let members = running.as_ref().and_then(|r| r.replica.view().membership.clone());
         let voters =
             members.filter(|m| !m.is_joint()).map_or_else(Vec::new, |m| m.conf_state.voters);
-        let term = running.as_ref().map(|r| r.group.status.borrow().term).filter(|term| *term > 0);
+        let term =
+            running.as_ref().map(|r| r.replica.status.borrow().term).filter(|term| *term > 0);
         let closed = running.map_or(MaybeDone::Done(()), |r| maybe_done(r.close().boxed()));
         Self { voters, term, closed }
     }

@@ -95,21 +95,21 @@ async fn start_now(life: &Life, recovery: RaftId, took_backup: &mut bool) -> Res
     }
     let (host, admission) = (shared.hub.host.clone(), shared.hub.admission.for_group());
     let scope = Scope::new(config, logger::for_group(&host.logger, life.name()));
-    let mut group = ReplicaHandle::of(id.group, scope, host, admission, opener.check());
-    group.name = life.name().into();
-    group.feed = shared.root.group.feed.for_group();
-    group.catalogue = shared.hub.operations.get().cloned();
+    let mut replica = ReplicaHandle::of(id.group, scope, host, admission, opener.check());
+    replica.name = life.name().into();
+    replica.feed = shared.root.replica.feed.for_group();
+    replica.catalogue = shared.hub.operations.get().cloned();
     #[cfg(feature = "archive")]
-    group.archive.clone_from(&shared.root.group.archive);
-    let (group, store) = group.with_store(store, check_snapshot);
-    *lock(&group.checks) = life.settings()?.checks;
-    group.metrics.get_or_init(|| tally.metrics.clone());
+    replica.archive.clone_from(&shared.root.replica.archive);
+    let (replica, store) = replica.with_store(store, check_snapshot);
+    *lock(&replica.checks) = life.settings()?.checks;
+    replica.metrics.get_or_init(|| tally.metrics.clone());
     tally.counts.ledger.watch_keys(&store.oldest);
 
     let node = shared.hub.host.view().identity.ok_or(Error::ShuttingDown)?;
     let cluster = node.cluster.map(|(cluster, _)| (cluster, id.raft_id));
     let identity = Identity { cluster, boot: (node.boot << START_BITS) + life.starts, ..node };
-    let (applied, of_replica, handle) = (store.applied(), files.clone(), group.clone());
+    let (applied, of_replica, handle) = (store.applied(), files.clone(), replica.clone());
     let (last, directory) = (loaded.recovered.last_position().index, life.replica().directory);
     let read = move || read_state(&handle, of_replica, loaded, identity, applied);
     let state = if files.has_directory() { blocking(read).await } else { read() };
@@ -121,13 +121,14 @@ async fn start_now(life: &Life, recovery: RaftId, took_backup: &mut bool) -> Res
     };
     // The snapshot of the initial state has no record in the log, so it must be a real file.
     let on_disk = SnapshotDir::peek(life.settings()?.vfs.clone(), files.path());
-    let kept = || kept_state::Start::new(&boot, (files.path(), &on_disk), directory, &group.logger);
+    let kept =
+        || kept_state::Start::new(&boot, (files.path(), &on_disk), directory, &replica.logger);
     let store =
-        start::prepare(&group, store, &origin, opener.may_keep_state().then(kept), ()).await?;
-    let mailbox = Mailbox::new(group.clone());
+        start::prepare(&replica, store, &origin, opener.may_keep_state().then(kept), ()).await?;
+    let mailbox = Mailbox::new(replica.clone());
     let (service, orders) = (serve(mailbox.clone()), Box::new(Remote::new(mailbox, false)));
     let (first, counts) = (life.about.first, tally.counts.clone());
-    let placed = Placed { id, first, group, service, orders, files, counts };
+    let placed = Placed { id, first, replica, service, orders, files, counts };
     shared.hub.start(&life.place.attached, placed, Start { store, boot, storage, origin })
 }
 

@@ -39,23 +39,23 @@ impl Life {
         running: &mut Running,
         wanted: &mut watch::Receiver<Wanted>,
     ) -> Stop {
-        let group = running.group.clone();
+        let replica = running.replica.clone();
         let ended =
             |failure: Option<Error>| failure.map_or(Stop::Ended, |e| Stop::Failed(e.into()));
         let mut database = Box::pin(async {
             #[cfg(feature = "sqlite")]
             tokio::select! {
                 biased;
-                skip = group.skip_requested() => Stop::Restarts { skip },
-                never = group.database.maintain(&self.shared().migrating) => match never {},
+                skip = replica.skip_requested() => Stop::Restarts { skip },
+                never = replica.database.maintain(&self.shared().migrating) => match never {},
             }
             #[cfg(not(feature = "sqlite"))]
-            Stop::Restarts { skip: group.skip_requested().await }
+            Stop::Restarts { skip: replica.skip_requested().await }
         });
         let stop = loop {
             let placement = match wanted.borrow_and_update().clone() {
                 Wanted::Drop { .. } => break Stop::Ended,
-                Wanted::Run { recovery, .. } if recovery::is_due(&group, recovery) => {
+                Wanted::Run { recovery, .. } if recovery::is_due(&replica, recovery) => {
                     break Stop::Restarts { skip: Vec::new() };
                 }
                 Wanted::Run { placement, .. } => placement,
@@ -65,11 +65,11 @@ impl Life {
                 biased;
                 failure = running.ended() => break ended(failure),
                 stop = &mut database => break stop,
-                never = self.report(&group, placement.as_deref()) => match never {},
+                never = self.report(&replica, placement.as_deref()) => match never {},
                 changed = wanted.changed() => if changed.is_err() {
                     // The requests in flight may still finish. No caller waits for a migration.
                     drop(database);
-                    running.group.inbox.refuse_requests();
+                    running.replica.inbox.refuse_requests();
                     break ended(running.ended().await);
                 }
             }

@@ -211,5 +211,5 @@ fn begin_restore(cluster: &Cluster, group: &str, replace: Option<Consent>) -> Re
 fn replica(cluster: &Cluster, group: GroupId) -> Result<Mailbox> {
     let not_here = || Error::NotHere { name: cluster.shared.name_of(group) };
     let hosted = cluster.shared.hub.hosted(group).ok_or_else(not_here)?;
-    Ok(Mailbox::new(hosted.group.clone()))
+    Ok(Mailbox::new(hosted.replica.clone()))
 }

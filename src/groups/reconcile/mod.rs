@@ -50,7 +50,7 @@ const STARTING: &str = "the replicas of this node are starting";
 pub(super) fn prepare(shared: &Arc<GroupsState>) {
     shared.hub.census.report(census::ALL, Level::Unavailable, STARTING.to_owned());
     shared.hub.host.is_loading.store(true, Relaxed);
-    shared.root.group.start_with_alarm(Kind::GroupsUnavailable, STARTING);
+    shared.root.replica.start_with_alarm(Kind::GroupsUnavailable, STARTING);
     let operations: Arc<dyn Operations> = shared.clone();
     shared.hub.operations.get_or_init(|| Arc::downgrade(&operations));
 }
@@ -91,7 +91,7 @@ async fn watch_node(shared: &Arc<GroupsState>) -> Infallible {
         never = erasure::run(shared, settings, &dir) => never,
         never = restoring::watch(shared) => never,
         never = sweep::run(shared) => never,
-        never = shared.hub.watch_disks(&shared.root.group) => never,
+        never = shared.hub.watch_disks(&shared.root.replica) => never,
     }
 }
 

@@ -34,7 +34,7 @@ pub(super) struct CatchUp {
 
 impl CatchUp {
     pub(super) fn begin(shared: &GroupsState) -> Self {
-        shared.root.group.set_groups_behind(true);
+        shared.root.replica.set_groups_behind(true);
         Self { behind: None, progressed: Instant::now() }
     }
 
@@ -51,7 +51,7 @@ impl CatchUp {
             self.progressed = Instant::now();
         }
         let is_working = behind.iter().filter_map(|group| hub.hosted(*group)).any(|hosted| {
-            let status = hosted.group.status.borrow();
+            let status = hosted.replica.status.borrow();
             let is_busy = matches!(status.store, StoreState::Restoring | StoreState::Replaying);
             is_busy || status.receives_percent.is_some()
         });
@@ -59,7 +59,7 @@ impl CatchUp {
         if self.progressed.elapsed() >= shared.config.election_timeout() * timeouts {
             behind.clear();
         }
-        shared.root.group.set_groups_behind(!behind.is_empty());
+        shared.root.replica.set_groups_behind(!behind.is_empty());
     }
 }
 
@@ -76,7 +76,7 @@ pub(super) struct Spare {
 
 impl Spare {
     pub(super) fn watch(&mut self, shared: &GroupsState) {
-        let root = &shared.root.group;
+        let root = &shared.root.replica;
         if !root.leads() {
             *self = Self::default();
             // A new leader promises nothing before its first survey.
@@ -104,7 +104,7 @@ impl Spare {
     /// So a cluster at rest sends none.
     fn max_age(&self, shared: &GroupsState) -> Duration {
         let timeout = shared.config.election_timeout();
-        let known = lock(&shared.root.group.replicas);
+        let known = lock(&shared.root.replica.replicas);
         // A group does not notice a broken link between its followers.
         let is_unwell = known.has_unwell_groups || !known.unproven_links.is_empty();
         match self.surveyed.as_ref().filter(|last| last.nodes.iter().eq(self.heard.keys())) {

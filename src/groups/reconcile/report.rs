@@ -39,7 +39,7 @@ fn watch_loading(shared: &GroupsState, last: &mut (usize, Instant)) {
 
 pub(super) async fn run(shared: &GroupsState, settings: &Settings) -> Infallible {
     let GroupsState { hub, root, catalogue, config, .. } = shared;
-    let (of_node, grace) = (root.group.metrics().node_gauges(), config.election_timeout());
+    let (of_node, grace) = (root.replica.metrics().node_gauges(), config.election_timeout());
     let tallies = settings.kinds.keys().map(|kind| (kind.as_str(), shared.tally(kind)));
     let kinds: Vec<_> = tallies.map(|(kind, t)| (kind, t.metrics.kind_gauges(), t)).collect();
     let mut ledgers: Vec<_> =
@@ -61,7 +61,7 @@ pub(super) async fn run(shared: &GroupsState, settings: &Settings) -> Infallible
         if hub.census.take_news(grace) || version != now {
             let drafts: Vec<GroupId> = catalogue.read().drafts().map(|entry| entry.id).collect();
             let alarms = hub.census.alarms(grace, &drafts, |id| shared.name_of(id));
-            alarms.into_iter().for_each(|(kind, detail)| root.group.set_alarm(kind, detail));
+            alarms.into_iter().for_each(|(kind, detail)| root.replica.set_alarm(kind, detail));
             let unhealthy = hub.census.unhealthy(grace);
             has_many = unhealthy.len() >= MANY_UNHEALTHY;
             let mut stopped = unhealthy.clone();
@@ -76,8 +76,8 @@ pub(super) async fn run(shared: &GroupsState, settings: &Settings) -> Infallible
         let counts = &hub.counts;
         let [total, live, carried] =
             [&counts.log_bytes, &counts.live_bytes, &counts.carried_bytes].map(|n| n.load(Relaxed));
-        let is_full = root.group.alarm(Kind::StoreDiskLow).is_some();
-        of_node.show([root.group.ready().is_ok().into(), is_full.into(), total, live, carried]);
+        let is_full = root.replica.alarm(Kind::StoreDiskLow).is_some();
+        of_node.show([root.replica.ready().is_ok().into(), is_full.into(), total, live, carried]);
         for (kind, gauges, tally) in &kinds {
             let own = [&tally.counts.replicas, &tally.counts.awake, &tally.counts.leaders];
             let [replicas, awake, leaders] = own.map(|count| count.load(Relaxed));

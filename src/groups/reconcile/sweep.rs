@@ -27,7 +27,7 @@ pub(super) async fn run(shared: &GroupsState) -> Infallible {
         for entry in shared.catalogue.read().drafts() {
             if let Some(call) = shared.own_draft(entry) {
                 due.extend((!shared.drafts.is_running(call)).then_some(entry.id));
-            } else if root.group.leads() && !entry.founders.iter().any(|node| hub.hears(*node)) {
+            } else if root.replica.leads() && !entry.founders.iter().any(|node| hub.hears(*node)) {
                 let since = before.get(&entry.id).copied().unwrap_or_else(Instant::now);
                 silent_since.insert(entry.id, since);
                 due.extend((since.elapsed() >= patience).then_some(entry.id));

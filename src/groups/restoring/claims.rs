@@ -79,7 +79,7 @@ impl Record {
     pub(super) async fn try_fence(&self, id: u64) {
         let fenced = timeout(self.root.timeout() / 2, Box::pin(self.fence(id))).await;
         if let Err(error) = fenced.unwrap_or(Err(Error::Timeout)) {
-            warn!(self.root.group.logger, "a stopped restore may still replace a group that it has \
+            warn!(self.root.replica.logger, "a stopped restore may still replace a group that it has \
                 begun"; "reason" => %error);
         }
     }

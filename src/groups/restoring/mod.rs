@@ -42,7 +42,7 @@ pub(super) struct Record {
 impl Record {
     /// Whether every member can apply the commands of the record.
     pub(super) fn is_supported(&self) -> bool {
-        self.root.group.view().protocol() >= RESTORE_RECORDS
+        self.root.replica.view().protocol() >= RESTORE_RECORDS
     }
 
     /// Reads the unfinished restore linearizably.
@@ -177,7 +177,7 @@ impl Run {
         let cause = cause.chars().take(MAX_CAUSE).collect();
         let stop = RestoreStop { node: self.record.shared.node(), cause };
         if let Err(error) = self.record.step(self.id, Step::Stop(stop)).await {
-            debug!(self.record.root.group.logger, "the end of a restore is not recorded yet";
+            debug!(self.record.root.replica.logger, "the end of a restore is not recorded yet";
                 "reason" => %error);
         }
     }
@@ -197,14 +197,14 @@ pub(super) async fn watch(shared: &Arc<GroupsState>) -> Infallible {
         let mut versions = shared.catalogue.watch();
         loop {
             let detail = shared.catalogue.read().unfinished_restore().map(|r| record.describe(r));
-            shared.root.group.set_alarm(Kind::RestoreUnfinished, detail);
+            shared.root.replica.set_alarm(Kind::RestoreUnfinished, detail);
             // The text also depends on which nodes are heard.
             _ = timeout(pause, versions.changed()).await;
         }
     };
     let work = async {
         if let Err(error) = shared.staging_folder().await {
-            warn!(shared.root.group.logger, "cannot remove the files of an earlier restore";
+            warn!(shared.root.replica.logger, "cannot remove the files of an earlier restore";
                 "error" => %error);
         }
         loop {
@@ -233,7 +233,7 @@ async fn take_part(record: &Record) {
     let cause = match batch {
         Some(batch) => Box::pin(uploads::restore(&run, batch)).await.unwrap_or_default(),
         None => {
-            let node = shared.root.group.status.borrow().id;
+            let node = shared.root.replica.status.borrow().id;
             format!("node {node} has restarted, or has lost the quorum, while it ran the restore")
         }
     };

@@ -25,7 +25,7 @@ fn is_unkept(replica: &ReplicaHandle, status: &Status) -> bool {
 
 /// Tests the suspicion in this row with a new snapshot.
 pub(super) async fn probe(shared: &GroupsState, group: GroupId, row: &mut Row) {
-    let Some(replica) = shared.hub.hosted(group).map(|hosted| hosted.group.clone()) else {
+    let Some(replica) = shared.hub.hosted(group).map(|hosted| hosted.replica.clone()) else {
         row.is_probing = true;
         return;
     };

@@ -146,9 +146,9 @@ pub(super) async fn answer(shared: &GroupsState, question: Bytes) -> Result<Byte
             (row.last_term, row.last_index) = (last.term, last.index);
         }
         if let Some(hosted) = hub.hosted(group).filter(|_| question.lists_members) {
-            row.refuses_backups = !hosted.group.staging.store_takes_it;
+            row.refuses_backups = !hosted.replica.staging.store_takes_it;
             row.membership =
-                hosted.group.view().membership.iter().flat_map(|m| m.encode()).collect();
+                hosted.replica.view().membership.iter().flat_map(|m| m.encode()).collect();
         }
         if row.is_damaged && row.replica == question.probes {
             damage::probe(shared, group, &mut row).await;
@@ -156,12 +156,12 @@ pub(super) async fn answer(shared: &GroupsState, question: Bytes) -> Result<Byte
         if question.retries {
             shared.retry(group, &question.skip);
             if let Some(hosted) = hub.hosted(group) {
-                row.has_failed |= hosted.group.retry(&question.skip);
+                row.has_failed |= hosted.replica.retry(&question.skip);
             }
         }
         if let Some(hosted) = hub.hosted(group).filter(|_| question.releases != 0) {
             let release = ResyncStep::Release { replica: question.releases };
-            hosted.group.inbox.complete(Event::Resync(release));
+            hosted.replica.inbox.complete(Event::Resync(release));
         }
         report.rows.insert(group, row);
     }
@@ -214,12 +214,12 @@ fn row(shared: &GroupsState, group: GroupId, grace: Duration) -> Option<Row> {
         return Some(Row { is_unready: !has_failed, is_stuck, ..row });
     };
     let is_behind = shared.hub.census.is_behind(group);
-    let cause = row.cause + &hosted.group.database_details();
-    let known = lock(&hosted.group.replicas).clone();
-    let conf = hosted.group.view().membership.as_ref().map(|m| m.conf_state.clone());
-    let (conf, status) = (conf.unwrap_or_default(), hosted.group.status.borrow());
+    let cause = row.cause + &hosted.replica.database_details();
+    let known = lock(&hosted.replica.replicas).clone();
+    let conf = hosted.replica.view().membership.as_ref().map(|m| m.conf_state.clone());
+    let (conf, status) = (conf.unwrap_or_default(), hosted.replica.status.borrow());
     let Row { is_behind, is_stuck, lagging, .. } = progress(&status, is_behind);
-    let alarms = hosted.group.alarms(&status);
+    let alarms = hosted.replica.alarms(&status);
     let withheld = alarms.iter().find(|alarm| alarm.kind == AlarmKind::SnapshotWithheld);
     Some(Row {
         cause,
@@ -234,7 +234,7 @@ fn row(shared: &GroupsState, group: GroupId, grace: Duration) -> Option<Row> {
         last_index: status.last_index,
         is_unready: conf.voters.is_empty()
             || matches!(status.store, StoreState::Restoring | StoreState::Hanging),
-        is_damaged: damage::is_suspected(&hosted.group, &status),
+        is_damaged: damage::is_suspected(&hosted.replica, &status),
         is_disputed: known.difference.is_some_and(|difference| difference.majority.is_empty()),
         differing: known.minority,
         compared_at: known.compared_at,
@@ -247,7 +247,7 @@ fn row(shared: &GroupsState, group: GroupId, grace: Duration) -> Option<Row> {
 }
 
 fn catalogue_row(shared: &GroupsState) -> Row {
-    let root = &shared.root.group;
+    let root = &shared.root.replica;
     let is_behind = lock(&root.replicas).is_catching_up;
     progress(&root.status.borrow(), is_behind)
 }

@@ -46,7 +46,7 @@ pub(in crate::groups) fn limit_spare(shared: &GroupsState, surveyed: &Surveyed) 
     let quorums = Quorums::new(shared, surveyed);
     let spare = |entry: &Entry| entry.is_visible().then(|| quorums.of_group(entry).spare());
     let least = shared.catalogue.read().entries().filter_map(spare).min();
-    shared.root.group.set_groups_spare(least);
+    shared.root.replica.set_groups_spare(least);
 }
 
 /// A survey, and what the pulses have shown since.

@@ -101,7 +101,7 @@ impl Mailbox {
     /// `Membership` when it is the last voter, or when a majority of the voters that are left is
     /// not reachable: the cluster would be lost.
     pub async fn remove(&self, node_id: NodeId) -> Result<()> {
-        if self.group.view().identity.is_some_and(|i| i.node_id == node_id) {
+        if self.replica.view().identity.is_some_and(|i| i.node_id == node_id) {
             return self.leave().await;
         }
         self.vacated(node_id).await?.change(Change::Remove { node_id }).await
@@ -120,7 +120,7 @@ impl Mailbox {
     /// reachable.
     pub async fn replace(&self, old: NodeId, new: NodeId) -> Result<()> {
         // A replacement that will be refused must not move any replica.
-        let is_member = self.group.view().membership.iter().any(|m| m.by_node(new).is_some());
+        let is_member = self.replica.view().membership.iter().any(|m| m.by_node(new).is_some());
         let rest = if is_member && old != new { self.vacated(old).await? } else { self.clone() };
         rest.change(Change::Replace { old, new }).await
     }
@@ -182,25 +182,25 @@ impl Mailbox {
     /// `Membership` when it is the last voter; otherwise the leader's error. The node then keeps
     /// running.
     pub async fn leave(&self) -> Result<()> {
-        if self.group.is_further() {
+        if self.replica.is_further() {
             let reason = "the catalogue chooses the members of a group: call leave on the Mailbox \
                 of the node, or Cluster::move_replica";
             return Err(Error::Membership(reason.to_owned()));
         }
         // A node that is stopping cannot learn of its removal, so wait only one heartbeat interval.
-        let stopped = self.group.phase() >= Phase::Stopping;
-        let identity = self.group.view().identity;
+        let stopped = self.replica.phase() >= Phase::Stopping;
+        let identity = self.replica.view().identity;
         let most = match identity {
-            _ if stopped => self.group.config.heartbeat,
+            _ if stopped => self.replica.config.heartbeat,
             Some(own) => self.vacated(own.node_id).await?.timeout,
             None => self.timeout,
         };
-        clock::with_timers(leave::leave(&self.group, most.min(self.timeout))).await
+        clock::with_timers(leave::leave(&self.replica, most.min(self.timeout))).await
     }
 
     /// Moves the replicas of many groups off a node. Returns a handle with the rest of the timeout.
     async fn vacated(&self, node_id: NodeId) -> Result<Self> {
-        let Some(groups) = self.group.operations() else { return Ok(self.clone()) };
+        let Some(groups) = self.replica.operations() else { return Ok(self.clone()) };
         let began = clock::Time::now();
         groups.vacate(node_id, self.timeout).await?;
         Ok(self.with_timeout(self.timeout.saturating_sub(began.elapsed())))
@@ -217,13 +217,13 @@ impl Mailbox {
         mut on_progress: impl FnMut(Progress) + Send,
     ) -> Result<()> {
         changes::check(&change)?;
-        let mut call = ChangeCall::new(self.group.host.normalize_addr(change)?);
-        let pause = self.group.config.heartbeat.max(MIN_PAUSE);
+        let mut call = ChangeCall::new(self.replica.host.normalize_addr(change)?);
+        let pause = self.replica.config.heartbeat.max(MIN_PAUSE);
         let mut retry = Retry::on_any_executor(pause).within(self.timeout);
         let mut timeout = self.timeout;
         while let Some(change) = call.request().cloned() {
             let event = |reply| Event::Change { change, reply };
-            let answer = self.explain(self.group.ask(timeout, event).await);
+            let answer = self.explain(self.replica.ask(timeout, event).await);
             if let Some(result) = call.on_answer(answer.map(|a| a.progress), &mut on_progress) {
                 return result;
             }
@@ -238,9 +238,9 @@ impl Mailbox {
     /// Polls whether a change is in effect, after its answer was lost. That happens, for example,
     /// if the change removes the leader.
     async fn poll_until_in_effect(&self, call: &ChangeCall, mut retry: Retry) -> bool {
-        while self.group.phase() < Phase::Stopping {
+        while self.replica.phase() < Phase::Stopping {
             let is_current = self.with_timeout(retry.remaining()).read_index().await.is_ok();
-            let view = self.group.view();
+            let view = self.replica.view();
             if is_current && view.membership.as_ref().is_some_and(|m| call.is_in_effect(m)) {
                 return true;
             }
@@ -250,9 +250,9 @@ impl Mailbox {
         }
         // A removed node keeps running until a quorum knows of its removal, so every membership
         // change that it has applied by then is in effect.
-        let view = self.group.view();
+        let view = self.replica.view();
         view.membership.as_ref().zip(view.cluster()).is_some_and(|(m, (_, me))| {
-            self.group.host.was_removed() && m.was_removed(me) && call.is_in_effect(m)
+            self.replica.host.was_removed() && m.was_removed(me) && call.is_in_effect(m)
         })
     }
 }

@@ -9,7 +9,7 @@ use crate::config::Config;
 use crate::consensus::node::event::{Applied, Changed};
 use crate::error::Outcome;
 use crate::runtime::driver::replica_handle::ReplicaHandle;
-use crate::runtime::driver::tests::{group, membership};
+use crate::runtime::driver::tests::{membership, replica};
 use crate::types::Membership;
 
 /// Nothing here takes so long.
@@ -19,12 +19,12 @@ const LONG: Duration = Duration::from_secs(3600);
 type Says = fn() -> Result<Progress>;
 
 /// A leader that gives these answers, one after the other; forever the last.
-async fn answer(group: Arc<ReplicaHandle>, answers: Vec<Says>) {
+async fn answer(replica: Arc<ReplicaHandle>, answers: Vec<Says>) {
     let mut answers = answers.iter().chain(answers.last().into_iter().cycle());
     let mut added = false;
     loop {
-        group.inbox.turn(tokio::time::sleep(LONG), false).await;
-        for event in group.posted().requests {
+        replica.inbox.turn(tokio::time::sleep(LONG), false).await;
+        for event in replica.posted().requests {
             let (change, reply) = match event {
                 Event::Change { change, reply } => (change, reply),
                 Event::Read(read) => {
@@ -67,10 +67,10 @@ enum Call {
 }
 
 async fn outcome(call: Call, answers: &[Says]) -> Result<()> {
-    let group = group(Config::default());
-    group.update_view(|view| view.membership = Some(members()));
-    let mailbox = Mailbox::new(group.clone()).with_timeout(Duration::from_secs(2));
-    let leader = tokio::spawn(answer(group, answers.to_vec()));
+    let replica = replica(Config::default());
+    replica.update_view(|view| view.membership = Some(members()));
+    let mailbox = Mailbox::new(replica.clone()).with_timeout(Duration::from_secs(2));
+    let leader = tokio::spawn(answer(replica, answers.to_vec()));
     let told = match call {
         Call::Add => mailbox.add_voter(4, "n4:1").await,
         Call::Replace => mailbox.replace(1, 4).await,
@@ -102,9 +102,9 @@ async fn what_was_lost_sight_of_stays_unknown_whatever_is_answered_later() {
 
 #[tokio::test]
 async fn no_deadline_is_too_late() {
-    let group = group(Config::default());
-    group.update_view(|view| view.membership = Some(members()));
-    let mailbox = Mailbox::new(group).with_timeout(Duration::MAX);
+    let replica = replica(Config::default());
+    replica.update_view(|view| view.membership = Some(members()));
+    let mailbox = Mailbox::new(replica).with_timeout(Duration::MAX);
     assert!(mailbox.propose_many(["a"]).now_or_never().is_none());
     assert!(mailbox.query(Vec::new()).now_or_never().is_none());
     assert!(mailbox.add_voter(4, "n4:1").now_or_never().is_none());
@@ -182,9 +182,9 @@ fn what_holds_is_told_from_what_does_not() {
 /// As many proposals as may be wait, and nobody has been answered.
 #[tokio::test(start_paused = true)]
 async fn load_keeps_nobody_from_asking_for_the_status_or_a_change() {
-    let group = group(Config { max_pending_requests: 1, ..Config::default() });
-    group.status.send_modify(|s| s.role = crate::status::Role::Leader);
-    let mailbox = Mailbox::new(group);
+    let replica = replica(Config { max_pending_requests: 1, ..Config::default() });
+    replica.status.send_modify(|s| s.role = crate::status::Role::Leader);
+    let mailbox = Mailbox::new(replica);
     let waiting = mailbox.submit("a command".into()).expect("it is the first");
     let refused = mailbox.propose("another").await.expect_err("there is no place");
     assert!(matches!(refused, Error::Overloaded { .. }), "{refused}");

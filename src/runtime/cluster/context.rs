@@ -11,13 +11,13 @@ use crate::types::{Identity, Membership};
 /// and the client for its own requests. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Context {
-    pub(crate) group: Arc<ReplicaHandle>,
+    pub(crate) replica: Arc<ReplicaHandle>,
     pub(crate) caller: Caller,
 }
 
 impl Context {
     pub(super) fn host(&self) -> &Arc<Host> {
-        &self.group.host
+        &self.replica.host
     }
 
     /// The address that this node advertises.

@@ -81,41 +81,41 @@ fn misses(status: &Status) -> bool {
 
 /// Announces this node's address and searches for missing members, once per election timeout.
 /// Returns when the node stops.
-pub(crate) async fn run(group: &Arc<ReplicaHandle>, addr: &str) {
-    let period = group.config.election_timeout();
+pub(crate) async fn run(replica: &Arc<ReplicaHandle>, addr: &str) {
+    let period = replica.config.election_timeout();
     let mut pace = interval_at(Instant::now() + period, period);
     pace.set_missed_tick_behavior(MissedTickBehavior::Skip);
     tokio::select! {
         biased;
-        () = group.reached(Phase::Stopping) => {}
-        () = run_at(group, addr, pace) => {}
+        () = replica.reached(Phase::Stopping) => {}
+        () = run_at(replica, addr, pace) => {}
     }
 }
 
-async fn run_at(group: &Arc<ReplicaHandle>, addr: &str, mut pace: Interval) {
+async fn run_at(replica: &Arc<ReplicaHandle>, addr: &str, mut pace: Interval) {
     let mut search = Search::default();
     // Announce only once, so that an address that an operator sets later is not overwritten.
     let mut announced = zoo::has(Bug::MoveUnannounced);
     let mut last_error = None;
     loop {
         let begun = Instant::now();
-        let view = group.view();
-        let due = search.is_due(&group.status.borrow());
+        let view = replica.view();
+        let due = search.is_due(&replica.status.borrow());
         if !announced && moved(&view, addr).is_none() {
-            let recorded = is_recorded(group, &view, addr).await;
-            announced = recorded && moved(&group.view(), addr).is_none();
+            let recorded = is_recorded(replica, &view, addr).await;
+            announced = recorded && moved(&replica.view(), addr).is_none();
         }
-        let moved = moved(&group.view(), addr).filter(|_| !announced);
+        let moved = moved(&replica.view(), addr).filter(|_| !announced);
         if due || moved.is_some() {
-            let answers = probe_addresses(group, &view, addr).await;
+            let answers = probe_addresses(replica, &view, addr).await;
             if let Some(identity) = moved {
                 let is_original =
                     |info| view.cluster().is_some_and(|(_, me)| view.is_twin(me, addr, info));
                 if let Some((at, _)) = answers.iter().find(|(_, info)| is_original(info)) {
-                    return group.fatal.report(is_a_copy(identity, at));
+                    return replica.fatal.report(is_a_copy(identity, at));
                 }
-                let result = announce(group, identity, addr, &answers).await;
-                let (logger, error) = (&group.logger, result.err().map(|e| e.to_string()));
+                let result = announce(replica, identity, addr, &answers).await;
+                let (logger, error) = (&replica.logger, result.err().map(|e| e.to_string()));
                 match &error {
                     None => info!(logger, "announced a new address"; "addr" => addr),
                     Some(_) if error == last_error => {}
@@ -137,16 +137,16 @@ async fn run_at(group: &Arc<ReplicaHandle>, addr: &str, mut pace: Interval) {
 ///
 /// # Errors
 /// That this node runs on a copy, and what to do.
-pub(super) async fn refuse_copy(group: &ReplicaHandle) -> Result<()> {
-    let view = group.view();
+pub(super) async fn refuse_copy(replica: &ReplicaHandle) -> Result<()> {
+    let view = replica.view();
     let Some((identity, (cluster, me))) = view.identity.zip(view.cluster()) else { return Ok(()) };
     let member = view.membership.as_ref().and_then(|m| m.by_raft(me));
-    let Some((member, caller)) = member.zip(group.host.caller()) else { return Ok(()) };
+    let Some((member, caller)) = member.zip(replica.host.caller()) else { return Ok(()) };
     // Only one process can listen at an address, but a copy of the settings advertises it, too.
-    if member.addr == view.addr && group.config.advertise_addr.is_none() {
+    if member.addr == view.addr && replica.config.advertise_addr.is_none() {
         return Ok(());
     }
-    let limit = group.config.election_timeout() / 2;
+    let limit = replica.config.election_timeout() / 2;
     let addrs = BTreeSet::from([member.addr.clone()]);
     // The limit also covers a slow resolver. The other members then ask the same question.
     let answers = tokio::time::timeout(limit, ask(&caller, cluster, &addrs, limit)).await;
@@ -168,17 +168,17 @@ fn is_a_copy(Identity { node_id, .. }: Identity, original: &str) -> Error {
 }
 
 /// Whether the leader has recorded this address. The local membership may be out of date.
-async fn is_recorded(group: &Arc<ReplicaHandle>, view: &View, addr: &str) -> bool {
-    if group.leads() {
-        let status = group.status.borrow();
+async fn is_recorded(replica: &Arc<ReplicaHandle>, view: &View, addr: &str) -> bool {
+    if replica.leads() {
+        let status = replica.status.borrow();
         return status.applied >= status.commit;
     }
     let (Some(caller), Some(leader), Some((_, me))) =
-        (group.host.caller(), group.leader(), view.cluster())
+        (replica.host.caller(), replica.leader(), view.cluster())
     else {
         return false;
     };
-    let answers = caller.infos(&[leader.addr], group.config.election_timeout()).await;
+    let answers = caller.infos(&[leader.addr], replica.config.election_timeout()).await;
     let leads = |info: &&InfoAnswer| info.leader_id == info.node_id;
     let recorded =
         answers.iter().map(|(_, info)| info).find(leads).and_then(|info| info.membership.as_ref());
@@ -187,28 +187,28 @@ async fn is_recorded(group: &Arc<ReplicaHandle>, view: &View, addr: &str) -> boo
 }
 
 /// Probes all known addresses, and records where members answered.
-async fn probe_addresses(group: &Arc<ReplicaHandle>, view: &View, addr: &str) -> Answers {
+async fn probe_addresses(replica: &Arc<ReplicaHandle>, view: &View, addr: &str) -> Answers {
     let Some((cluster, me)) = view.cluster() else { return Vec::new() };
-    let Some(caller) = group.host.caller() else { return Vec::new() };
-    let timeout = group.config.election_timeout() / 2;
+    let Some(caller) = replica.host.caller() else { return Vec::new() };
+    let timeout = replica.config.election_timeout() / 2;
     let known = known(view, addr);
     let mut answers = ask(&caller, cluster, &known, timeout).await;
     let named = named(&answers, |at| at != addr && !known.contains(at));
     answers.extend(ask(&caller, cluster, &named, timeout).await);
 
-    let boot_counters = group.host.boot_counters();
+    let boot_counters = replica.host.boot_counters();
     let runs = |info: &InfoAnswer| boot_counters.check(info.raft_id, info.boot, &info.addr).is_ok();
     let running = || answers.iter().filter(|(_, info)| info.raft_id != me && runs(info));
-    if !group.host.was_removed() && running().any(|(_, info)| removes(info, me)) {
+    if !replica.host.was_removed() && running().any(|(_, info)| removes(info, me)) {
         // The leader may not know this node's address, so no peer would report the removal in a
         // handshake.
-        info!(group.logger, "this node was removed from the cluster");
-        group.note_removal();
-        group.host.departure.notify_one();
+        info!(replica.logger, "this node was removed from the cluster");
+        replica.note_removal();
+        replica.host.departure.notify_one();
     }
     let there = running().map(|(at, info)| (info.raft_id, at.clone())).collect();
     let mut news = false;
-    group.update_view(|View { membership, addresses, generation, .. }| {
+    replica.update_view(|View { membership, addresses, generation, .. }| {
         // Discard the answers if the view has changed meanwhile: a peer's handshake may have
         // reported a newer address.
         let same = *generation == view.generation;
@@ -220,9 +220,9 @@ async fn probe_addresses(group: &Arc<ReplicaHandle>, view: &View, addr: &str) ->
     });
     drop(boot_counters);
     if news {
-        info!(group.logger, "the discovered addresses of members have changed";
-            "places" => group.view().addresses.beside().collect::<Vec<_>>().join(" "));
-        group.host.set_peers(&caller);
+        info!(replica.logger, "the discovered addresses of members have changed";
+            "places" => replica.view().addresses.beside().collect::<Vec<_>>().join(" "));
+        replica.host.set_peers(&caller);
     }
     answers
 }
@@ -286,18 +286,18 @@ fn moved(view: &View, addr: &str) -> Option<Identity> {
 /// Asks the leader to record `addr` as this node's address in the membership. Succeeds once the
 /// leader reports the change as committed or as pending.
 async fn announce(
-    group: &Arc<ReplicaHandle>,
+    replica: &Arc<ReplicaHandle>,
     Identity { node_id, incarnation, cluster, boot }: Identity,
     addr: &str,
     answers: &Answers,
 ) -> Result<()> {
     let change = Change::Announce { node_id, incarnation, addr: addr.to_owned() };
-    let timeout = group.config.election_timeout();
-    if group.leads() {
-        group.ask(timeout, |reply| Event::Change { change, reply }).await?;
+    let timeout = replica.config.election_timeout();
+    if replica.leads() {
+        replica.ask(timeout, |reply| Event::Change { change, reply }).await?;
         return Ok(());
     }
-    let Some(caller) = group.host.caller() else { return Err(Error::ShuttingDown) };
+    let Some(caller) = replica.host.caller() else { return Err(Error::ShuttingDown) };
     let cluster = cluster.map(|(id, _)| id);
     // A partitioned member may name an old leader, so try each one.
     let leaders: BTreeSet<&String> = answers.iter().map(|(_, info)| &info.leader_addr).collect();
@@ -372,29 +372,29 @@ mod tests {
 
     /// The leader, as [`view`] has it, at n1:1.
     fn leader() -> Arc<ReplicaHandle> {
-        let group = Arc::new(ReplicaHandle::for_tests(Config::default()));
+        let replica = Arc::new(ReplicaHandle::for_tests(Config::default()));
         let Member { node_id, incarnation, .. } = Member::numbered(1);
         let cluster = Some((ClusterId::from_u128(9), 1));
         let identity = Some(Identity { node_id, incarnation, cluster, boot: 1 });
-        group.update_view(|now| *now = View { identity, ..view() });
+        replica.update_view(|now| *now = View { identity, ..view() });
         let status = Status { role: Role::Leader, leader_id: 1, ..Status::default() };
-        group.status.send_replace(status);
-        group
+        replica.status.send_replace(status);
+        replica
     }
 
-    fn is_recorded_at(group: &ReplicaHandle, addr: &str) {
-        group.update_view(|view| {
+    fn is_recorded_at(replica: &ReplicaHandle, addr: &str) {
+        replica.update_view(|view| {
             addr.clone_into(&mut view.membership.as_mut().unwrap().members[0].addr);
         });
     }
 
     /// The address that it asks to have recorded within a minute.
-    async fn announced_addr(group: &Arc<ReplicaHandle>) -> Option<String> {
+    async fn announced_addr(replica: &Arc<ReplicaHandle>) -> Option<String> {
         let mut taken = Input::default();
         let asked = async {
             loop {
-                group.inbox.turn(tokio::time::sleep(Duration::from_secs(3600)), false).await;
-                group.inbox.take(&mut taken);
+                replica.inbox.turn(tokio::time::sleep(Duration::from_secs(3600)), false).await;
+                replica.inbox.take(&mut taken);
                 if let Some(Event::Change { change: Change::Announce { addr, .. }, .. }) =
                     taken.requests.drain(..).next()
                 {
@@ -407,26 +407,26 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn an_address_that_a_person_records_is_not_taken_back() {
-        let group = leader();
-        let keeps = group.clone();
+        let replica = leader();
+        let keeps = replica.clone();
         let keeps = tokio::spawn(async move { run_at(&keeps, "n1:1", pace()).await });
-        assert_eq!(announced_addr(&group).await, None, "it is where the membership has it");
-        is_recorded_at(&group, "n1:9");
-        assert_eq!(announced_addr(&group).await, None);
+        assert_eq!(announced_addr(&replica).await, None, "it is where the membership has it");
+        is_recorded_at(&replica, "n1:9");
+        assert_eq!(announced_addr(&replica).await, None);
         keeps.abort();
     }
 
     #[tokio::test(start_paused = true)]
     async fn an_older_move_that_is_applied_late_is_put_right() {
-        let group = leader();
+        let replica = leader();
         // It holds more than it has applied.
-        group.status.send_modify(|s| s.commit = 7);
-        let keeps = group.clone();
+        replica.status.send_modify(|s| s.commit = 7);
+        let keeps = replica.clone();
         let keeps = tokio::spawn(async move { run_at(&keeps, "n1:1", pace()).await });
-        assert_eq!(announced_addr(&group).await, None);
-        is_recorded_at(&group, "n1:9");
-        group.status.send_modify(|s| s.applied = 7);
-        assert_eq!(announced_addr(&group).await.as_deref(), Some("n1:1"));
+        assert_eq!(announced_addr(&replica).await, None);
+        is_recorded_at(&replica, "n1:9");
+        replica.status.send_modify(|s| s.applied = 7);
+        assert_eq!(announced_addr(&replica).await.as_deref(), Some("n1:1"));
         keeps.abort();
     }
 

@@ -178,7 +178,7 @@ async fn resume(
     if opened.membership()?.is_none() {
         cx.announce_peers(opened.identity, join::find_membership(cx, known, own).await);
     }
-    discovery::refuse_copy(&cx.group).await?;
+    discovery::refuse_copy(&cx.replica).await?;
     let other = Watch::new(cx, origin(cx, &opened), known).hold_start(reopen.is_some()).await;
     let Some((other, reopen)) = other.zip(reopen) else { return Ok(opened) };
     warn!(logger, "this node gives up the cluster that it has bootstrapped, which holds no write, \

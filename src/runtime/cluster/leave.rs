@@ -28,29 +28,29 @@ use crate::runtime::host::{Host, Phase};
 use crate::types::{Identity, Member, Membership, NodeId, RaftId};
 
 /// Leaves the cluster and ends the node.
-pub(crate) fn leave(group: &Arc<ReplicaHandle>, timeout: Duration) -> BoxFuture<'_, Result<()>> {
+pub(crate) fn leave(replica: &Arc<ReplicaHandle>, timeout: Duration) -> BoxFuture<'_, Result<()>> {
     Box::pin(async move {
         let deadline = Instant::now() + timeout;
-        group.host.begin_leaving();
-        if let Err(e) = remove_self(group, deadline).await {
+        replica.host.begin_leaving();
+        if let Err(e) = remove_self(replica, deadline).await {
             // If the outcome is unknown, stay in the leaving state: the removal may still take
             // effect, and must then not be reported as a failure.
             if !e.outcome_unknown() {
-                group.host.end_leaving();
+                replica.host.end_leaving();
             }
             return Err(e);
         }
-        let until = deadline.max(Instant::now() + group.config.election_timeout() * 4);
-        if timeout_at(until, linger(&group.host)).await.is_err() {
+        let until = deadline.max(Instant::now() + replica.config.election_timeout() * 4);
+        if timeout_at(until, linger(&replica.host)).await.is_err() {
             return Err(Error::unknown(
                 "this node was removed, but no quorum of the voters knows that yet; it keeps \
                  running until one does",
             ));
         }
-        group.enter(Phase::Stopping);
+        replica.enter(Phase::Stopping);
         // The node ends only after its Store has, so a call from the Store must not wait for it.
-        if !reentry::is_store(&group.inbox) {
-            group.reached(Phase::Ended).await;
+        if !reentry::is_store(&replica.inbox) {
+            replica.reached(Phase::Ended).await;
         }
         Ok(())
     })
@@ -58,28 +58,28 @@ pub(crate) fn leave(group: &Arc<ReplicaHandle>, timeout: Duration) -> BoxFuture<
 
 /// Waits until this node learns of its own removal, and ends it once the others know too: a voter
 /// that has not applied the removal may need this node's vote to elect a leader.
-pub(crate) async fn end_when_removed(group: Arc<ReplicaHandle>) {
-    group.host.departure.notified().await;
-    linger(&group.host).await;
+pub(crate) async fn end_when_removed(replica: Arc<ReplicaHandle>) {
+    replica.host.departure.notified().await;
+    linger(&replica.host).await;
     // A shutdown that began meanwhile is not reported as a failure.
-    if group.phase() < Phase::Stopping {
-        group.end_removed();
+    if replica.phase() < Phase::Stopping {
+        replica.end_removed();
     }
 }
 
-async fn remove_self(group: &Arc<ReplicaHandle>, deadline: Instant) -> Result<()> {
+async fn remove_self(replica: &Arc<ReplicaHandle>, deadline: Instant) -> Result<()> {
     // A new leader may refuse the change until it has heard from all voters.
-    let warm_up = group.config.election_timeout() * 2;
+    let warm_up = replica.config.election_timeout() * 2;
     let limit = deadline.saturating_duration_since(Instant::now());
-    let mut retry = Retry::every(group.config.heartbeat).within(limit);
+    let mut retry = Retry::every(replica.config.heartbeat).within(limit);
     let mut last = Error::Timeout;
     let mut lost = None;
     while Instant::now() < deadline {
         // A peer has reported the removal.
-        if group.host.was_removed() {
+        if replica.host.was_removed() {
             return Ok(());
         }
-        let view = group.view();
+        let view = replica.view();
         let (Some(identity), Some(membership)) = (view.identity, view.membership.as_ref()) else {
             if retry.wait().await {
                 continue;
@@ -91,12 +91,12 @@ async fn remove_self(group: &Arc<ReplicaHandle>, deadline: Instant) -> Result<()
                 "the last voter cannot leave: the cluster would be gone. Shut it down instead";
             return Err(lost.unwrap_or_else(|| Error::Membership(reason.to_owned())));
         }
-        match step(group, &identity, membership, deadline).await {
+        match step(replica, &identity, membership, deadline).await {
             Ok(true) => return Ok(()),
             Ok(false) => continue,
-            Err(_) if group.host.was_removed() => return Ok(()),
+            Err(_) if replica.host.was_removed() => return Ok(()),
             Err(e) if e.outcome_unknown() => {
-                if timeout_at(deadline, is_removed_elsewhere(&group.host)).await == Ok(true) {
+                if timeout_at(deadline, is_removed_elsewhere(&replica.host)).await == Ok(true) {
                     return Ok(());
                 }
                 lost = Some(e);
@@ -114,7 +114,7 @@ async fn remove_self(group: &Arc<ReplicaHandle>, deadline: Instant) -> Result<()
 
 /// Makes one attempt to leave the cluster. Returns true once this node is no longer a member.
 async fn step(
-    group: &Arc<ReplicaHandle>,
+    replica: &Arc<ReplicaHandle>,
     identity: &Identity,
     membership: &Membership,
     deadline: Instant,
@@ -124,12 +124,12 @@ async fn step(
         return Ok(true);
     }
     let left = deadline.saturating_duration_since(Instant::now());
-    if group.leads() {
-        let handed = group.ask(left, |reply| Event::HandOver { reply }).await;
+    if replica.leads() {
+        let handed = replica.ask(left, |reply| Event::HandOver { reply }).await;
         // The removal was not requested yet, so its outcome is known even if that of the leadership
         // transfer is not.
         handed.map_err(|e| if e.outcome_unknown() { Error::Timeout } else { e })?;
-        let mut watch = group.status.subscribe();
+        let mut watch = replica.status.subscribe();
         let handed = watch.wait_for(|s| s.leader_id != 0 && s.leader_id != identity.node_id);
         let _ = timeout_at(deadline, handed).await;
         return Ok(false);
@@ -137,7 +137,7 @@ async fn step(
     // Identify this node by its incarnation, because another directory may have replaced it.
     let (node_id, incarnation) = (identity.node_id, identity.incarnation);
     let change = Change::Leave { node_id, incarnation };
-    group.ask(left, |reply| Event::Change { change, reply }).await?;
+    replica.ask(left, |reply| Event::Change { change, reply }).await?;
     Ok(true)
 }
 
@@ -287,9 +287,9 @@ mod tests {
     use crate::types::{ClusterId, ConfState, Incarnation};
 
     fn member_of_two() -> Arc<ReplicaHandle> {
-        let group = Arc::new(ReplicaHandle::for_tests(Config::default()));
+        let replica = Arc::new(ReplicaHandle::for_tests(Config::default()));
         let cluster_id = ClusterId::from_u128(9);
-        group.update_view(|view| {
+        replica.update_view(|view| {
             *view = View {
                 identity: Some(Identity {
                     node_id: 1,
@@ -308,16 +308,16 @@ mod tests {
                 ..View::default()
             }
         });
-        group
+        replica
     }
 
     /// Answers what is asked for: the first with `first`, the rest with `NoLeader`.
-    async fn answer(group: Arc<ReplicaHandle>, first: Error) {
+    async fn answer(replica: Arc<ReplicaHandle>, first: Error) {
         let mut first = Some(first);
         let mut taken = Input::default();
         loop {
-            group.inbox.turn(sleep(Duration::from_secs(3600)), false).await;
-            group.inbox.take(&mut taken);
+            replica.inbox.turn(sleep(Duration::from_secs(3600)), false).await;
+            replica.inbox.take(&mut taken);
             for event in taken.requests.drain(..) {
                 let error = first.take().unwrap_or(Error::NoLeader);
                 match event {
@@ -364,8 +364,8 @@ mod tests {
 
     #[test]
     fn who_must_know_is_told_by_the_newest_membership() {
-        let group = member_of_two();
-        let membership = group.view().membership.clone().unwrap();
+        let replica = member_of_two();
+        let membership = replica.view().membership.clone().unwrap();
         let none = BTreeSet::new();
         assert!(!Awareness::of(&membership, 1, &none).is_enough(true), "node 2 may need its vote");
         let told = BTreeSet::from([2]);
@@ -379,8 +379,8 @@ mod tests {
 
     #[test]
     fn both_halves_of_a_joint_configuration_must_know() {
-        let group = member_of_two();
-        let mut joint = group.view().membership.clone().unwrap();
+        let replica = member_of_two();
+        let mut joint = replica.view().membership.clone().unwrap();
         let third = Member { node_id: 3, raft_id: 3, ..joint.members[1].clone() };
         let fourth = Member { node_id: 4, raft_id: 4, ..joint.members[1].clone() };
         joint.members.extend([third, fourth]);
@@ -398,15 +398,15 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_removal_that_may_still_happen_is_not_denied_by_what_is_heard_after_it() {
         for (first, unknown) in [(Error::unknown("lost"), true), (Error::NoLeader, false)] {
-            let group = member_of_two();
-            let leader = tokio::spawn(answer(group.clone(), first));
+            let replica = member_of_two();
+            let leader = tokio::spawn(answer(replica.clone(), first));
             let (begun, timeout) = (Instant::now(), Duration::from_millis(950));
-            let error = leave(&group, timeout).await.unwrap_err();
+            let error = leave(&replica, timeout).await.unwrap_err();
             assert!(begun.elapsed() < timeout + Duration::from_millis(10), "no longer than that");
             leader.abort();
             assert_eq!(error.outcome_unknown(), unknown, "{error}");
             assert_eq!(
-                group.host.is_leaving(),
+                replica.host.is_leaving(),
                 unknown,
                 "its end is a failure unless it was asked"
             );
@@ -416,25 +416,25 @@ mod tests {
     /// Leadership may still go to another, and yet nobody was asked to remove this node.
     #[tokio::test(start_paused = true)]
     async fn a_leader_that_could_not_hand_over_was_not_asked_to_go() {
-        let group = member_of_two();
-        group.status.send_modify(|s| s.role = crate::status::Role::Leader);
-        let leader = tokio::spawn(answer(group.clone(), Error::unknown("it may still")));
-        let error = leave(&group, Duration::from_secs(1)).await.unwrap_err();
+        let replica = member_of_two();
+        replica.status.send_modify(|s| s.role = crate::status::Role::Leader);
+        let leader = tokio::spawn(answer(replica.clone(), Error::unknown("it may still")));
+        let error = leave(&replica, Duration::from_secs(1)).await.unwrap_err();
         leader.abort();
-        assert!(!error.outcome_unknown() && !group.host.is_leaving(), "{error}");
+        assert!(!error.outcome_unknown() && !replica.host.is_leaving(), "{error}");
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_leave_that_fails_does_not_speak_for_another() {
-        let group = member_of_two();
+        let replica = member_of_two();
         let other = tokio::spawn({
-            let group = group.clone();
-            async move { leave(&group, Duration::from_secs(60)).await }
+            let replica = replica.clone();
+            async move { leave(&replica, Duration::from_secs(60)).await }
         });
         tokio::task::yield_now().await;
-        let leader = tokio::spawn(answer(group.clone(), Error::NoLeader));
-        leave(&group, Duration::from_secs(1)).await.unwrap_err();
-        assert!(group.host.is_leaving(), "the other one may still succeed");
+        let leader = tokio::spawn(answer(replica.clone(), Error::NoLeader));
+        leave(&replica, Duration::from_secs(1)).await.unwrap_err();
+        assert!(replica.host.is_leaving(), "the other one may still succeed");
         leader.abort();
         other.abort();
     }

@@ -30,7 +30,7 @@ pub(super) async fn enter_again(
 ) -> Result<Opened> {
     let reason = "this node was removed from its cluster, and asks to join again (Config::rejoin)";
     info!(cx.host().logger, "{}", reason);
-    cx.group.set_waiting(reason);
+    cx.replica.set_waiting(reason);
     let incarnation = Incarnation::random().map_err(random_failed)?;
     let new = Identity { incarnation, boot: 0, ..opened.identity };
     let joined = join::join(cx, &new, cluster, through).await?;

@@ -56,7 +56,7 @@ impl HostThread {
     ) -> Result<Self> {
         let (launch, launches) = oneshot::channel();
         let (end, ended) = oneshot::channel();
-        let host = lifetime.group.host.clone();
+        let host = lifetime.replica.host.clone();
         let state = HostState {
             host: host.clone(),
             transport,
@@ -170,7 +170,7 @@ impl HostState {
             contain(&self.host, "event loop", launch.main).await;
         }
         self.host.enter(Phase::Stopping);
-        self.lifetime.group.inbox.close();
+        self.lifetime.replica.inbox.close();
         self.host.set_caller(None);
         let transport = &self.transport;
         let close = async {

@@ -94,7 +94,7 @@ impl Drop for AbortOnDrop {
 
 /// The parts of a node that serve peers, also before the node starts.
 pub(crate) struct Driver {
-    pub(crate) group: Arc<ReplicaHandle>,
+    pub(crate) replica: Arc<ReplicaHandle>,
     pub(crate) transport: Arc<dyn Transport>,
     handler: Arc<PeerHandler>,
     pub(crate) lifetime: Arc<Lifetime>,
@@ -117,13 +117,14 @@ impl Drop for Driver {
 
 impl Driver {
     pub(crate) fn new(
-        group: Arc<ReplicaHandle>,
+        replica: Arc<ReplicaHandle>,
         transport: Arc<dyn Transport>,
         handler: PeerHandler,
     ) -> Self {
-        let (handler, lifetime) = (Arc::new(handler), Arc::new(Lifetime { group: group.clone() }));
+        let (handler, lifetime) =
+            (Arc::new(handler), Arc::new(Lifetime { replica: replica.clone() }));
         Self {
-            group,
+            replica,
             transport,
             handler,
             lifetime,
@@ -139,11 +140,11 @@ impl Driver {
             let (transport, handler) = (self.transport.clone(), self.handler.clone());
             let (holds, released) = mpsc::channel();
             // A host in the user's runtime may need the very thread that would wait for it.
-            *lock(&self.released) = self.group.config.own_thread.then_some(released);
+            *lock(&self.released) = self.replica.config.own_thread.then_some(released);
             *thread =
                 Some(HostThread::start(name, transport, handler, self.lifetime.clone(), holds)?);
         }
-        self.group.host.caller().ok_or(Error::ShuttingDown)
+        self.replica.host.caller().ok_or(Error::ShuttingDown)
     }
 
     /// Stops the host of a node that has not started, and waits for it.
@@ -158,8 +159,8 @@ impl Driver {
     /// The error that stopped it. A requested shutdown or leave is not an error.
     pub(crate) async fn run(&self, start: Start) -> Result<()> {
         let Some(thread) = lock(&self.thread).take() else { return Err(Error::ShuttingDown) };
-        let (group, host) = (&self.group, &self.group.host);
-        let _abort = AbortOnDrop(group.clone());
+        let (replica, host) = (&self.replica, &self.replica.host);
+        let _abort = AbortOnDrop(replica.clone());
         let oldest_key = start.store.oldest.clone();
         let (launched, applying, log) = match self.launch(start) {
             Ok(parts) => parts,
@@ -168,8 +169,8 @@ impl Driver {
         let ended = thread.run(launched);
         let result = self.watch(&log, &oldest_key).await;
         match &result {
-            Ok(()) => drain(group).await,
-            Err(_) => group.abort(),
+            Ok(()) => drain(replica).await,
+            Err(_) => replica.abort(),
         }
         if timeout(shutdown_timeout(host), ended).await.is_err() {
             warn!(
@@ -181,7 +182,7 @@ impl Driver {
             warn!(host.logger, "shutting down without waiting for the Store, which is blocked");
         }
         // The program may exit next. A client that does not read in time loses its responses.
-        let _ = timeout(CLIENT_LINGER, group.serving.closed()).await;
+        let _ = timeout(CLIENT_LINGER, replica.serving.closed()).await;
         // Also report a failure during the shutdown.
         match result.and_then(|()| host.fatal.wait().now_or_never().map_or(Ok(()), Err)) {
             Err(Error::Removed { .. }) if host.is_leaving() => Ok(()),
@@ -194,26 +195,26 @@ impl Driver {
         #[cfg(feature = "groups")]
         let dir = start.storage.dir.clone();
         let Start { store, boot, storage: Storage { log, snapshots, .. }, origin } = start;
-        let (group, transport) = (&self.group, self.transport.clone());
-        let window = log.reads_back().then_some(WINDOW.max(group.config.snapshot_trailing_bytes));
-        let node = parts::node(group, (boot, &store, &origin), window, |_| ())?;
-        let disk = StoreDisk::of(&store, &snapshots, group.config.disk_reserve);
-        let monitor = Monitor::new(group.clone(), snapshots.clone(), disk.clone());
-        let log = Arc::new(LogQueue::new(log, group.clone(), Some(monitor)));
+        let (replica, transport) = (&self.replica, self.transport.clone());
+        let window = log.reads_back().then_some(WINDOW.max(replica.config.snapshot_trailing_bytes));
+        let node = parts::node(replica, (boot, &store, &origin), window, |_| ())?;
+        let disk = StoreDisk::of(&store, &snapshots, replica.config.disk_reserve);
+        let monitor = Monitor::new(replica.clone(), snapshots.clone(), disk.clone());
+        let log = Arc::new(LogQueue::new(log, replica.clone(), Some(monitor)));
         let log_thread = log_writer::spawn(log.clone())
             .map_err(|e| Error::Internal { part: "log writer", reason: e.to_string() })?;
         // If the supervisor is dropped, nothing awaits the apply task. This channel lets the host
         // wait for it anyway.
         let (holds, store_gone) = mpsc::channel();
         let link = link::direct(transport.clone());
-        let parts = Parts::new(group, (snapshots, disk), link, Turns::new(0, 0));
+        let parts = Parts::new(replica, (snapshots, disk), link, Turns::new(0, 0));
         let applying = parts.apply.start(store, origin, holds.clone());
         let held = holds.clone();
         let applying = tokio::spawn(applying.map(move |store| drop((store, held))).boxed());
         self.handler.snapshots.get_or_init(|| parts.snapshotter.clone());
         #[cfg(feature = "groups")]
         let others = multi_raft_io::turn::Others::attach(
-            group,
+            replica,
             (&transport, &log),
             dir,
             window.is_some(),
@@ -232,7 +233,7 @@ impl Driver {
 
     /// Runs the periodic checks until a fatal error or a request to stop.
     async fn watch(&self, log: &LogQueue, oldest_key: &OldestKey) -> Result<()> {
-        let period = self.group.config.election_timeout();
+        let period = self.replica.config.election_timeout();
         // Both intervals share their phase, so that the user's runtime wakes up once for both.
         let start = Instant::now() + period;
         let pace = || {
@@ -242,17 +243,17 @@ impl Driver {
         };
         let migrations = async {
             #[cfg(feature = "sqlite")]
-            return self.group.database.maintain(&tokio::sync::Mutex::default()).await;
+            return self.replica.database.maintain(&tokio::sync::Mutex::default()).await;
             #[cfg(not(feature = "sqlite"))]
             std::future::pending::<Infallible>().await
         };
         tokio::select! {
             biased;
-            error = self.group.fatal.wait() => Err(error),
-            () = self.group.reached(Phase::Stopping) => Ok(()),
+            error = self.replica.fatal.wait() => Err(error),
+            () = self.replica.reached(Phase::Stopping) => Ok(()),
             never = self.monitor(log, oldest_key, pace()) => match never {},
             never = migrations => match never {},
-            never = reachability::watch(&self.group, pace()) => match never {},
+            never = reachability::watch(&self.replica, pace()) => match never {},
         }
     }
 
@@ -265,31 +266,31 @@ impl Driver {
         oldest_key: &OldestKey,
         mut pace: Interval,
     ) -> Infallible {
-        let Self { group, transport, .. } = self;
+        let Self { replica, transport, .. } = self;
         let mut reported = false;
-        let mut gauges = metrics::gauges::Gauges::new(group.metrics());
+        let mut gauges = metrics::gauges::Gauges::new(replica.metrics());
         loop {
             pace.tick().await;
             let notice = transport.notice().unwrap_or_default();
-            group.host.set_tls_status(notice, transport.plain_is_unneeded());
-            group.refresh_status();
-            group.staging.expire();
-            let hangs = log.is_stuck_inline(group.config.heartbeat);
+            replica.host.set_tls_status(notice, transport.plain_is_unneeded());
+            replica.refresh_status();
+            replica.staging.expire();
+            let hangs = log.is_stuck_inline(replica.config.heartbeat);
             if hangs != reported {
                 reported = hangs;
-                group.set_status(|status| status.disk_stalled = hangs);
+                replica.set_status(|status| status.disk_stalled = hangs);
             }
             // Copy the status, so that its lock is not held while the metrics recorder runs, which
             // could block the event loop.
-            let status = group.status.borrow().clone();
-            let level = group.health(Audience::Program).level;
+            let status = replica.status.borrow().clone();
+            let level = replica.health(Audience::Program).level;
             gauges.show(
                 &status,
                 level,
-                group.admission.in_flight(),
+                replica.admission.in_flight(),
                 oldest_key.age(SystemTime::now()),
             );
-            let replicas = lock(&group.replicas).clone();
+            let replicas = lock(&replica.replicas).clone();
             gauges.show_replicas(&status, &replicas);
         }
     }
@@ -297,21 +298,21 @@ impl Driver {
 
 /// Begins a graceful shutdown: refuses new requests, transfers leadership, and finishes the
 /// requests that are still awaited.
-async fn drain(group: &Arc<ReplicaHandle>) {
-    group.inbox.refuse_requests();
+async fn drain(replica: &Arc<ReplicaHandle>) {
+    replica.inbox.refuse_requests();
     #[cfg(feature = "groups")]
-    if let Some(further) = group.further.get() {
+    if let Some(further) = replica.further.get() {
         further.hand_over().await;
     }
-    let voters = group.view().membership.as_ref().map_or(0, |m| m.conf_state.voters.len());
-    if group.leads() && voters > 1 {
+    let voters = replica.view().membership.as_ref().map_or(0, |m| m.conf_state.voters.len());
+    if replica.leads() && voters > 1 {
         let (reply, waiter) = reply(None);
-        group.inbox.complete(Event::HandOver { reply });
-        if let Err(e) = waiter.wait(group.config.election_timeout() * 2).await {
-            warn!(group.logger, "leadership could not be handed over"; "reason" => %e);
+        replica.inbox.complete(Event::HandOver { reply });
+        if let Err(e) = waiter.wait(replica.config.election_timeout() * 2).await {
+            warn!(replica.logger, "leadership could not be handed over"; "reason" => %e);
         }
     }
-    group.inbox.stop(Stop::Drain);
+    replica.inbox.stop(Stop::Drain);
 }
 
 /// How long the shutdown waits for each component. One that hangs is then abandoned.

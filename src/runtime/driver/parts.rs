@@ -40,34 +40,34 @@ pub(crate) struct Start {
 /// # Errors
 /// If its state is inconsistent, or too new for this program.
 pub(super) fn node(
-    group: &ReplicaHandle,
+    replica: &ReplicaHandle,
     (boot, store, origin): (Boot, &IdempotentStore<dyn Store>, &Origin),
     window: Option<u64>,
     adapt: impl FnOnce(&mut Node),
 ) -> Result<Node> {
-    let mut config = Config::clone(&group.config);
+    let mut config = Config::clone(&replica.config);
     config.skip_apply.extend(notes::skipped(&origin.found));
-    let seed = config.seed.map_or_else(random_number, |seed| Ok(seed ^ group.group_id))?;
-    let node = catch_unwind(AssertUnwindSafe(|| Node::new(&config, boot, seed, &group.logger)));
+    let seed = config.seed.map_or_else(random_number, |seed| Ok(seed ^ replica.group_id))?;
+    let node = catch_unwind(AssertUnwindSafe(|| Node::new(&config, boot, seed, &replica.logger)));
     let mut node =
         node.map_err(|e| Error::Internal { part: "node", reason: panic_text(&*e) })??;
     adapt(&mut node);
     node.set_frees_space(store.frees_space());
     #[cfg(feature = "groups")]
-    if group.is_catalogue() {
+    if replica.is_catalogue() {
         node.set_catalogue();
     }
     let mut program = digest::program(config.program_version, store);
     program.resumes &= !matches!(origin.undo, Undo::Kept(_));
     node.set_past(undo::build(), &origin.replies, !matches!(origin.undo, Undo::None));
-    Ok(node.with_window(window).with_link_probes().with_checks(*lock(&group.checks), program))
+    Ok(node.with_window(window).with_link_probes().with_checks(*lock(&replica.checks), program))
 }
 
 /// What carries out the effects of a replica. Dropping it ends the apply task after the jobs that
 /// it has.
 #[derive(Debug)]
 pub(super) struct Parts {
-    pub(super) group: Arc<ReplicaHandle>,
+    pub(super) replica: Arc<ReplicaHandle>,
     pub(super) apply: Arc<Applier>,
     pub(super) snapshotter: Arc<Snapshotter>,
     forwarder: Forwarder,
@@ -78,17 +78,17 @@ pub(super) struct Parts {
 
 impl Parts {
     pub(super) fn new(
-        group: &Arc<ReplicaHandle>,
+        replica: &Arc<ReplicaHandle>,
         (snapshots, disk): (SnapshotDir, StoreDisk),
         link: Arc<dyn Link>,
         turns: Arc<Turns>,
     ) -> Self {
-        group.snapshots.get_or_init(|| snapshots.clone());
+        replica.snapshots.get_or_init(|| snapshots.clone());
         Self {
-            group: group.clone(),
-            apply: Applier::new(group.clone(), snapshots.clone(), disk),
-            snapshotter: Snapshotter::new(group.clone(), snapshots, link.clone(), turns),
-            forwarder: Forwarder { group: group.clone(), link },
+            replica: replica.clone(),
+            apply: Applier::new(replica.clone(), snapshots.clone(), disk),
+            snapshotter: Snapshotter::new(replica.clone(), snapshots, link.clone(), turns),
+            forwarder: Forwarder { replica: replica.clone(), link },
             scrubber: Scrubber::default(),
             files: None,
         }
@@ -99,33 +99,33 @@ impl Parts {
     /// # Errors
     /// The error that stops the replica.
     pub(super) fn carry_out(&mut self, effect: Effect, log: &LogQueue) -> Result<()> {
-        let group = &self.group;
+        let replica = &self.replica;
         match effect {
             Effect::SendSnapshot { to, message } => self.snapshotter.send(to, *message),
             Effect::Compact { through, keep_snapshot } => {
-                lock(&group.failures.log).on_compaction(through.index);
+                lock(&replica.failures.log).on_compaction(through.index);
                 self.retain_snapshots(keep_snapshot);
             }
-            Effect::Decided(decision) => lock(&group.failures.log).decisions.record(decision),
+            Effect::Decided(decision) => lock(&replica.failures.log).decisions.record(decision),
             Effect::DropSnapshots(obsolete) => self.remove_snapshots(obsolete),
-            Effect::Scrub(order) => self.scrubber.carry_out(order, group, log),
+            Effect::Scrub(order) => self.scrubber.carry_out(order, replica, log),
             Effect::Forward { leader, work } => {
-                self.forwarder.forward(&group.view().reach(leader), work);
+                self.forwarder.forward(&replica.view().reach(leader), work);
             }
             Effect::SetPeers(membership) => {
-                lock(&group.failures.log).on_membership(&membership);
-                group.update_view(|view| {
+                lock(&replica.failures.log).on_membership(&membership);
+                replica.update_view(|view| {
                     view.generation += 1;
                     view.addresses.prune(&membership);
                     view.membership = Some(*membership);
                 });
             }
-            Effect::Publish(condition) => group.publish(*condition),
+            Effect::Publish(condition) => replica.publish(*condition),
             Effect::PublishReplicas(replicas) => {
-                group.feed.hold(replicas.is_isolated);
+                replica.feed.hold(replicas.is_isolated);
                 #[cfg(feature = "archive")]
-                group.report_wrong_state(&replicas);
-                *lock(&group.replicas) = *replicas;
+                replica.report_wrong_state(&replicas);
+                *lock(&replica.replicas) = *replicas;
             }
             Effect::Compared(reply, comparison) => reply.send(Ok(*comparison)),
             Effect::Fatal(error) => return Err(error),

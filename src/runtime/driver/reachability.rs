@@ -33,49 +33,49 @@ pub(crate) fn failure_period(host: &Host) -> Duration {
 }
 
 /// Probes periodically, and raises or clears the `CallsFail` alarm.
-pub(super) async fn watch(group: &ReplicaHandle, mut pace: Interval) -> Infallible {
+pub(super) async fn watch(replica: &ReplicaHandle, mut pace: Interval) -> Infallible {
     let (mut links, mut rounds) = (Links::default(), 0);
     loop {
         pace.tick().await;
         rounds = (rounds + 1) % QUIET_TIMEOUTS;
-        if rounds == 0 || group.calls.has_failures() {
-            probe(group).await;
+        if rounds == 0 || replica.calls.has_failures() {
+            probe(replica).await;
         }
-        let (now, period) = (Instant::now(), failure_period(&group.host));
-        group.set_alarm(Kind::CallsFail, group.calls.failure(now, period));
-        let calls_fail = group.calls.probe_fails(Path::Forward, period);
+        let (now, period) = (Instant::now(), failure_period(&replica.host));
+        replica.set_alarm(Kind::CallsFail, replica.calls.failure(now, period));
+        let calls_fail = replica.calls.probe_fails(Path::Forward, period);
         let of_groups = [Kind::GroupsDegraded, Kind::GroupsAtRisk, Kind::GroupsUnavailable];
-        let has_unwell_groups = of_groups.into_iter().any(|kind| group.alarm(kind).is_some());
+        let has_unwell_groups = of_groups.into_iter().any(|kind| replica.alarm(kind).is_some());
         let found =
-            Links { calls_fail, has_unwell_groups, unreached: group.host.reports().unreached() };
+            Links { calls_fail, has_unwell_groups, unreached: replica.host.reports().unreached() };
         if found != links {
             links = found;
-            group.inbox.complete(Event::Links(links.clone()));
+            replica.inbox.complete(Event::Links(links.clone()));
         }
     }
 }
 
 /// Probes forwarding and reads once each, unless the leader changes meanwhile.
-async fn probe(group: &ReplicaHandle) {
-    let mut status = group.status.subscribe();
+async fn probe(replica: &ReplicaHandle) {
+    let mut status = replica.status.subscribe();
     let (own, leader_id, term) = {
         let now = status.borrow();
         (now.id, now.leader_id, now.term)
     };
-    group.calls.follow(term, leader_id == own, failure_period(&group.host));
-    let Some(leader) = group.leader() else { return };
+    replica.calls.follow(term, leader_id == own, failure_period(&replica.host));
+    let Some(leader) = replica.leader() else { return };
     let forwards = async {
         if leader.id != own {
-            try_path(group, Path::Forward, forward(&group.host, &leader)).await;
+            try_path(replica, Path::Forward, forward(&replica.host, &leader)).await;
         }
     };
     let reads = async {
         // Probe reads only if the Store is current. A read would make a starting node restore a
         // snapshot that is about to be replaced.
-        if group.status.borrow().store == StoreState::Current {
-            try_path(group, Path::Read, read(group)).await;
+        if replica.status.borrow().store == StoreState::Current {
+            try_path(replica, Path::Read, read(replica)).await;
         } else {
-            group.calls.succeeded(Path::Read);
+            replica.calls.succeeded(Path::Read);
         }
     };
     let changed = |s: &Status| (s.leader_id, s.term) != (leader_id, term);
@@ -87,13 +87,13 @@ async fn probe(group: &ReplicaHandle) {
 }
 
 async fn try_path(
-    group: &ReplicaHandle,
+    replica: &ReplicaHandle,
     path: Path,
     call: impl Future<Output = Result<(), String>>,
 ) {
-    if !group.calls.take_success(path) {
+    if !replica.calls.take_success(path) {
         let began = Instant::now();
-        group.calls.probed(path, began, call.await);
+        replica.calls.probed(path, began, call.await);
     }
 }
 
@@ -112,9 +112,9 @@ async fn forward(host: &Host, Leader { id, addr }: &Leader) -> Result<(), String
 }
 
 /// Does a linearizable read without a query. It takes no permit, so it also works under overload.
-async fn read(group: &ReplicaHandle) -> Result<(), String> {
+async fn read(replica: &ReplicaHandle) -> Result<(), String> {
     let ((reply, waiter), freshness) = (reply(None), Freshness::Linearizable);
-    group.inbox.request(Event::Read(Read { query: None, freshness, reply }));
-    let read = waiter.wait(failure_period(&group.host)).await;
+    replica.inbox.request(Event::Read(Read { query: None, freshness, reply }));
+    let read = waiter.wait(failure_period(&replica.host)).await;
     read.map(drop).map_err(|error| format!("linearizable reads fail: {error}"))
 }

@@ -135,15 +135,19 @@ impl StoreDisk {
 /// Reports free space and file descriptors to the node and to its health status.
 #[derive(Debug)]
 pub(crate) struct Monitor {
-    group: Arc<ReplicaHandle>,
+    replica: Arc<ReplicaHandle>,
     snapshots: SnapshotDir,
     store: StoreDisk,
     reported: Mutex<Resources>,
 }
 
 impl Monitor {
-    pub(crate) fn new(group: Arc<ReplicaHandle>, snapshots: SnapshotDir, store: StoreDisk) -> Self {
-        Self { group, snapshots, store, reported: Mutex::default() }
+    pub(crate) fn new(
+        replica: Arc<ReplicaHandle>,
+        snapshots: SnapshotDir,
+        store: StoreDisk,
+    ) -> Self {
+        Self { replica, snapshots, store, reported: Mutex::default() }
     }
 
     /// Whether a Store needs disk space, too.
@@ -153,7 +157,7 @@ impl Monitor {
 
     /// Measures the disks. `files` is the error of a call that found no free file descriptor.
     pub(super) fn report(&self, files: Option<String>) {
-        let (logger, inbox) = (&self.group.logger, &self.group.inbox);
+        let (logger, inbox) = (&self.replica.logger, &self.replica.inbox);
         let mut reported = lock(&self.reported);
         let (disk_free, store) = (self.snapshots.free_space(), self.store.room());
         let resources = Resources { disk_free, store, out_of_files: files.is_some() };
@@ -171,9 +175,9 @@ impl Monitor {
                 }
                 None => info!(logger, "the process has free file descriptors again"),
             }
-            self.group.set_alarm(Kind::OutOfFiles, files);
+            self.replica.set_alarm(Kind::OutOfFiles, files);
         }
-        let wait = lock(&self.group.failures.wait).clone().map(|(_, reason)| reason);
-        self.group.set_alarm(Kind::StoreDiskFull, wait.or_else(|| self.store.lack()));
+        let wait = lock(&self.replica.failures.wait).clone().map(|(_, reason)| reason);
+        self.replica.set_alarm(Kind::StoreDiskFull, wait.or_else(|| self.store.lack()));
     }
 }

@@ -40,17 +40,17 @@ pub(super) struct Scrubber {
 
 impl Scrubber {
     /// Never blocks; must be called in the node's runtime.
-    pub(super) fn carry_out(&mut self, order: Order, group: &Arc<ReplicaHandle>, log: &LogQueue) {
-        let Some(dir) = group.snapshots.get().cloned() else { return };
-        let group = group.clone();
+    pub(super) fn carry_out(&mut self, order: Order, replica: &Arc<ReplicaHandle>, log: &LogQueue) {
+        let Some(dir) = replica.snapshots.get().cloned() else { return };
+        let replica = replica.clone();
         match order {
             Order::Verify(pass) => {
-                let rate = lock(&group.checks).scrub_bytes_per_second();
-                let reading = Reading { group, dir, rate, bytes: 0, complete: true };
+                let rate = lock(&replica.checks).scrub_bytes_per_second();
+                let reading = Reading { replica, dir, rate, bytes: 0, complete: true };
                 self.pass = Some(tasks::spawn(reading.run(pass, log.file_checks())));
             }
             Order::RepairLog(file) => log.repair(file),
-            Order::ConfirmDeleted(position) => _ = tasks::spawn(confirm(group, dir, position)),
+            Order::ConfirmDeleted(position) => _ = tasks::spawn(confirm(replica, dir, position)),
         }
     }
 }
@@ -62,7 +62,7 @@ impl Drop for Scrubber {
 }
 
 /// Reports whether the file of a snapshot is gone.
-async fn confirm(group: Arc<ReplicaHandle>, dir: SnapshotDir, position: Position) {
+async fn confirm(replica: Arc<ReplicaHandle>, dir: SnapshotDir, position: Position) {
     let remains = tasks::blocking(move || dir.remains(position).map_err(|e| e.to_string()));
     let state = match remains.await.and_then(|remains| remains) {
         Ok(false) => Repair::Done,
@@ -70,12 +70,12 @@ async fn confirm(group: Arc<ReplicaHandle>, dir: SnapshotDir, position: Position
         Err(reason) => Repair::Blocked(reason),
     };
     let file = FileId::Snapshot(position);
-    group.inbox.complete(Event::Scrub(Report::Repair { file, state }));
+    replica.inbox.complete(Event::Scrub(Report::Repair { file, state }));
 }
 
 /// One pass over the files.
 struct Reading {
-    group: Arc<ReplicaHandle>,
+    replica: Arc<ReplicaHandle>,
     dir: SnapshotDir,
     /// In bytes per second; 0: no limit.
     rate: u64,
@@ -90,34 +90,34 @@ impl Reading {
         self.verify(pass, log).await;
         #[cfg(feature = "groups")]
         self.verify_further_groups().await;
-        info!(self.group.logger, "files verified"; "bytes" => self.bytes,
+        info!(self.replica.logger, "files verified"; "bytes" => self.bytes,
             "complete" => self.complete);
         self.finish();
     }
 
     fn finish(&self) {
-        self.group.inbox.complete(Event::Scrub(Report::Finished { complete: self.complete }));
+        self.replica.inbox.complete(Event::Scrub(Report::Finished { complete: self.complete }));
     }
 
     #[cfg(feature = "groups")]
     async fn verify_further_groups(&mut self) {
-        let mut replicas = self.group.further.get().map_or_else(Vec::new, |all| all.replicas());
+        let mut replicas = self.replica.further.get().map_or_else(Vec::new, |all| all.replicas());
         // Each start begins elsewhere, because the node may never run as long as a pass takes.
-        let boot = self.group.view().identity.map_or(0, |identity| identity.boot);
+        let boot = self.replica.view().identity.map_or(0, |identity| identity.boot);
         let first = crate::types::digest::mix(boot, 1) % replicas.len().max(1) as u64;
         replicas.rotate_left(first as usize);
-        for replica in replicas {
-            let Some(group) = replica.upgrade() else { continue };
+        for weak in replicas {
+            let Some(replica) = weak.upgrade() else { continue };
             // A replica without a directory has its snapshot in the log.
-            let dir = group.snapshots.get().filter(|dir| !dir.is_in_memory());
+            let dir = replica.snapshots.get().filter(|dir| !dir.is_in_memory());
             let Some(dir) = dir.cloned() else { continue };
             let (reply, pass) = crate::call::reply::reply(None);
-            group.inbox.complete(Event::Scrub(Report::Reached(reply)));
-            let mut reading = Self { group, dir, ..*self };
+            replica.inbox.complete(Event::Scrub(Report::Reached(reply)));
+            let mut reading = Self { replica, dir, ..*self };
             let pass = tokio::select! {
                 biased;
-                () = reading.group.reached(Phase::Stopping) => continue,
-                pass = pass.wait(self.group.config.request_timeout) => pass,
+                () = reading.replica.reached(Phase::Stopping) => continue,
+                pass = pass.wait(self.replica.config.request_timeout) => pass,
             };
             match pass {
                 Ok(pass) => reading.verify(pass, Vec::new()).await,
@@ -187,17 +187,17 @@ impl Reading {
 
     fn report(&mut self, file: FileId, error: &StorageError) {
         let Some((missing, what)) = damage(error) else { return self.skip(&error.to_string()) };
-        self.group.inbox.complete(Event::Scrub(Report::Damaged { file, missing, what }));
+        self.replica.inbox.complete(Event::Scrub(Report::Damaged { file, missing, what }));
     }
 
     fn skip(&mut self, reason: &str) {
         // The files of a replica that is moved or deleted go away.
-        if self.group.phase() >= Phase::Stopping {
+        if self.replica.phase() >= Phase::Stopping {
             return;
         }
         // One line for each pass: without file descriptors, every file fails.
         if std::mem::replace(&mut self.complete, false) {
-            warn!(self.group.logger, "a file could not be verified; it will be tried again";
+            warn!(self.replica.logger, "a file could not be verified; it will be tried again";
                 "error" => reason);
         }
     }

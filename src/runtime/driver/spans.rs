@@ -11,26 +11,26 @@ use crate::types::{NodeId, RaftId};
 const TARGET: &str = "raftline::proposal";
 
 /// Covers a proposal from the mailbox call to its reply. A child of the caller's span.
-pub(crate) fn propose(group: &ReplicaHandle) -> Span {
+pub(crate) fn propose(replica: &ReplicaHandle) -> Span {
     // With the feature `log` of `tracing`, a disabled span would compute its fields, too.
     if !enabled!(target: TARGET, Level::TRACE) {
         return Span::none();
     }
-    let leader = || group.status.borrow().leader_id;
-    trace_span!(target: TARGET, "propose", node = own_id(group), leader = leader())
+    let leader = || replica.status.borrow().leader_id;
+    trace_span!(target: TARGET, "propose", node = own_id(replica), leader = leader())
 }
 
 /// On the leader, covers the time from the arrival of a follower's commands to their answers.
-pub(crate) fn lead(group: &ReplicaHandle, origin: RaftId) -> Span {
+pub(crate) fn lead(replica: &ReplicaHandle, origin: RaftId) -> Span {
     if !enabled!(target: TARGET, Level::TRACE) {
         return Span::none();
     }
-    let from = || Some(group.view().membership.as_ref()?.by_raft(origin)?.node_id);
-    trace_span!(target: TARGET, "lead", node = own_id(group), from = from())
+    let from = || Some(replica.view().membership.as_ref()?.by_raft(origin)?.node_id);
+    trace_span!(target: TARGET, "lead", node = own_id(replica), from = from())
 }
 
-fn own_id(group: &ReplicaHandle) -> NodeId {
-    group.status.borrow().id
+fn own_id(replica: &ReplicaHandle) -> NodeId {
+    replica.status.borrow().id
 }
 
 /// Records the result. The index links the spans of the follower and the leader.

@@ -52,7 +52,7 @@ impl ReplicaHandle {
     }
 }
 
-pub(crate) fn group(config: Config) -> Arc<ReplicaHandle> {
+pub(crate) fn replica(config: Config) -> Arc<ReplicaHandle> {
     Arc::new(ReplicaHandle::for_tests(config))
 }
 

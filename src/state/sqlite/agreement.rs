@@ -45,25 +45,25 @@ impl Answer {
 }
 
 /// Asks all other members at once, and returns their ids and their answers.
-pub(super) async fn poll(group: &ReplicaHandle) -> (Vec<NodeId>, Vec<Answer>) {
-    let view = group.view();
+pub(super) async fn poll(replica: &ReplicaHandle) -> (Vec<NodeId>, Vec<Answer>) {
+    let view = replica.view();
     let own = view.identity.map_or(0, |identity| identity.node_id);
     let members = view.membership.iter().flat_map(|membership| &membership.members);
     let (nodes, asked): (Vec<_>, Vec<_>) = members
         .filter(|m| m.node_id != own && m.has_joined())
-        .map(|m| (m.node_id, ask(group, m)))
+        .map(|m| (m.node_id, ask(replica, m)))
         .unzip();
     (nodes, join_all(asked).await)
 }
 
-async fn ask(group: &ReplicaHandle, member: &Member) -> Answer {
+async fn ask(replica: &ReplicaHandle, member: &Member) -> Answer {
     let request = pb::Request {
         kind: Some(request::Kind::Info(pb::Info {})),
         order: [KNOWN_MIGRATIONS, &member.raft_id.to_le_bytes()].concat().into(),
         ..pb::Request::default()
     };
-    let to = group.view().reach(Leader { id: member.node_id, addr: member.addr.clone() });
-    match group.send(&to, request, group.config.election_timeout()).await {
+    let to = replica.view().reach(Leader { id: member.node_id, addr: member.addr.clone() });
+    match replica.send(&to, request, replica.config.election_timeout()).await {
         Ok(response::Kind::Proposed(mut answer)) => {
             match answer.outcomes.pop().and_then(|o| o.kind) {
                 Some(outcome::Kind::Reply(digests)) => Answer::Digests(digests),
@@ -71,7 +71,7 @@ async fn ask(group: &ReplicaHandle, member: &Member) -> Answer {
             }
         }
         Ok(response::Kind::Info(info)) if info.raft_id == member.raft_id => {
-            let status = group.status.borrow();
+            let status = replica.status.borrow();
             let listed = status.members.iter().rfind(|m| m.id == member.node_id);
             Answer::Version(
                 listed.and_then(|m| m.program_version).unwrap_or(status.program_version),

@@ -83,11 +83,11 @@ impl Schema for Progress {
 
     async fn maintain(&self, turn: &tokio::sync::Mutex<()>) -> Infallible {
         let Ok(mailbox) = self.mailbox() else { return std::future::pending().await };
-        let (group, mut status) = (&mailbox.group, mailbox.watch());
-        let migrator = || Migrator::new(self, mailbox, group.config.request_timeout);
+        let (replica, mut status) = (&mailbox.replica, mailbox.watch());
+        let migrator = || Migrator::new(self, mailbox, replica.config.request_timeout);
         loop {
             let has_leader = status.borrow_and_update().has_leader();
-            let may_propose = if group.is_further() { group.leads() } else { has_leader };
+            let may_propose = if replica.is_further() { replica.leads() } else { has_leader };
             // An empty database waits for its first call.
             if !may_propose || self.count() == 0 || !migrator().is_due(Ask::Again) {
                 // The sender lives in `group`, so the wait cannot fail.
@@ -96,11 +96,11 @@ impl Schema for Progress {
             }
             let _turn = turn.lock().await;
             if let Err(error) = migrator().run(Ask::Again).await {
-                slog::debug!(group.logger, "the schema is not migrated yet"; "reason" => %error);
+                slog::debug!(replica.logger, "the schema is not migrated yet"; "reason" => %error);
             }
             if migrator().is_due(Ask::Again) {
                 // The turn is kept, so a node asks once per heartbeat however many groups wait.
-                clock::sleep(group.config.heartbeat).await;
+                clock::sleep(replica.config.heartbeat).await;
             }
         }
     }
@@ -206,7 +206,7 @@ impl<'a> Migrator<'a> {
 
     /// How many migrations all members know, if that is more than the state has had.
     async fn confirmed(&self) -> Result<Option<usize>> {
-        let (agreed, poll) = (self.agreed(), agreement::poll(&self.mailbox.group));
+        let (agreed, poll) = (self.agreed(), agreement::poll(&self.mailbox.replica));
         let answers = clock::timeout(self.bounded().timeout(), poll).await;
         let (nodes, answers) = answers.ok_or_else(|| self.unconfirmed())?;
         let (count, own) = (self.common(&answers), self.progress.digests());
@@ -224,7 +224,7 @@ impl<'a> Migrator<'a> {
     fn common(&self, answers: &[Answer]) -> usize {
         let (Self { progress, mailbox, .. }, (agreed, allowed)) = (self, self.agreed());
         let (known, digests, done) = (progress.enabled(), progress.digests(), progress.count());
-        let own = mailbox.group.config.program_version;
+        let own = mailbox.replica.config.program_version;
         let undone = done..progress.highest();
         let is_disputed = answers.iter().any(|answer| answer.contradicts(&digests, undone.clone()));
         let count = Agreement { known, digests, done, own, agreed, allowed }.count(answers);
@@ -233,12 +233,12 @@ impl<'a> Migrator<'a> {
     }
 
     fn agreed(&self) -> (u32, Allowed) {
-        (self.mailbox.program_version(), self.mailbox.group.allowed_migrations())
+        (self.mailbox.program_version(), self.mailbox.replica.allowed_migrations())
     }
 
     /// Proposes the first `count` migrations. This node has applied the log up to `index`.
     async fn propose(&self, count: usize, index: Index) -> Result<()> {
-        let (before, protocol) = (self.progress.count(), self.mailbox.group.view().protocol());
+        let (before, protocol) = (self.progress.count(), self.mailbox.replica.view().protocol());
         let mut migrations =
             up_to(self.progress.enabled().get(..count).unwrap_or_default(), u32::MAX);
         // A replica refuses a list that does not begin with what it has run.
@@ -271,7 +271,7 @@ impl<'a> Migrator<'a> {
 
     /// Waits before the members are asked again.
     async fn pause(&self) -> Result<()> {
-        let time = self.bounded().timeout().min(self.mailbox.group.config.heartbeat);
+        let time = self.bounded().timeout().min(self.mailbox.replica.config.heartbeat);
         match self.mailbox.with_timeout(time).wait_for(|_| false).await {
             Err(Error::Timeout) if Time::now() < self.deadline => Ok(()),
             Err(Error::Timeout) => Err(self.unconfirmed()),
@@ -295,7 +295,7 @@ impl<'a> Migrator<'a> {
     /// A new cluster agrees on its program version shortly after its start, unless a member is
     /// silent. Only the calls of the first election timeout wait for that.
     async fn await_agreement(&self) -> Result<()> {
-        let patience = self.mailbox.group.config.election_timeout();
+        let patience = self.mailbox.replica.config.election_timeout();
         let end = *self.progress.patience.get_or_init(|| Time::now() + patience);
         let left = end.min(self.deadline).saturating_duration_since(Time::now());
         match self.mailbox.with_timeout(left).wait_for(|status| status.program_version > 0).await {

@@ -358,6 +358,6 @@ impl<M: StateMachine, C: Codec> Handle<Sqlite<M>, C> {
     pub async fn retry_migration(&self) -> Result<()> {
         self.mailbox().check_caller()?;
         self.pool()?;
-        self.mailbox().group.retry_migration(self.mailbox().timeout()).await
+        self.mailbox().replica.retry_migration(self.mailbox().timeout()).await
     }
 }

@@ -65,7 +65,7 @@ pub(super) struct Failure {
 impl Progress {
     pub(super) fn attach(self: &Arc<Self>, mailbox: &Mailbox) {
         if self.mailbox.set(mailbox.clone()).is_ok() {
-            mailbox.group.database.attach(Arc::<Self>::downgrade(self), self.calls.clone());
+            mailbox.replica.database.attach(Arc::<Self>::downgrade(self), self.calls.clone());
             self.change(|_| ());
         }
     }
@@ -84,7 +84,7 @@ impl Progress {
 
     /// The migrations of the program, up to its `Config::program_version`.
     pub(super) fn enabled(&self) -> Migrations {
-        let own = self.mailbox.get().map_or(0, |mailbox| mailbox.group.config.program_version);
+        let own = self.mailbox.get().map_or(0, |mailbox| mailbox.replica.config.program_version);
         let known = self.known.get().copied().unwrap_or_default();
         known.split_at(known.partition_point(|(version, _)| *version <= own)).0
     }
@@ -158,20 +158,20 @@ impl Progress {
         let mut failure = lock(&self.failure);
         let result = change(&mut failure);
         *lock(&self.unconfirmed_at) = None;
-        let Some(Mailbox { group, .. }) = self.mailbox.get() else { return result };
+        let Some(Mailbox { replica, .. }) = self.mailbox.get() else { return result };
         let conflict = lock(&self.conflict).map(|node| {
             format!("node {node} has another text for a pending migration: deploy one program")
         });
-        group.set_alarm(
+        replica.set_alarm(
             Kind::MigrationFailed,
             conflict.or(failure.as_ref().map(|f| f.reason.clone())),
         );
         let refuses = self.count() == 0 && failure.as_ref().is_some_and(|f| f.protocol > 0);
-        group.set_alarm(Kind::NoSchema, refuses.then(|| "the database has no tables".to_owned()));
+        replica.set_alarm(Kind::NoSchema, refuses.then(|| "the database has no tables".to_owned()));
         let version = |(version, _): &(u32, &str)| *version;
-        group.inbox.complete(Event::Database(Database {
+        replica.inbox.complete(Event::Database(Database {
             // SQLite belongs to the node, so group 0 reports it once for all.
-            sqlite: if group.is_further() { 0 } else { super::version() },
+            sqlite: if replica.is_further() { 0 } else { super::version() },
             schema: self.enabled().iter().take(self.count()).next_back().map_or(0, version),
             pending: self.pending().first().map(version),
         }));
@@ -180,20 +180,20 @@ impl Progress {
 
     pub(super) fn log_failed_vacuum(&self, reason: &str) {
         if let Some(mailbox) = self.mailbox.get() {
-            slog::warn!(mailbox.group.logger, "cannot shrink the database yet"; "reason" => reason);
+            slog::warn!(mailbox.replica.logger, "cannot shrink the database yet"; "reason" => reason);
         }
     }
 
     pub(super) fn log_migration(&self, before: u32, version: u32) {
         if let Some(mailbox) = self.mailbox.get() {
-            slog::info!(mailbox.group.logger, "the schema was migrated";
+            slog::info!(mailbox.replica.logger, "the schema was migrated";
                 "version" => version, "before" => before);
         }
     }
 
     /// Fails if the next migration has failed under the rules that the cluster uses now.
     pub(super) fn check(&self) -> Result<()> {
-        let rules = self.mailbox()?.group.view().protocol().min(DATABASE_RULES);
+        let rules = self.mailbox()?.replica.view().protocol().min(DATABASE_RULES);
         match &*lock(&self.failure) {
             Some(Failure { protocol, .. }) if *protocol < rules => Ok(()),
             Some(Failure { has_room: Some(has_room), .. }) if has_room() => Ok(()),

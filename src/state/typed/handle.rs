@@ -102,10 +102,10 @@ impl<M: Replicated, C: Codec> Handle<M, C> {
     pub(crate) fn checked(&self, command: Encoded) -> Result<bytes::Bytes> {
         let Self { mailbox, .. } = self;
         // The check of a bare `Machine` decodes the command, as its encoding has just done.
-        if mailbox.group.store_type == Some(TypeId::of::<Machine<M, C>>()) {
+        if mailbox.replica.store_type == Some(TypeId::of::<Machine<M, C>>()) {
             return Ok(command.for_log(mailbox));
         }
-        let command = match mailbox.group.key_tracking {
+        let command = match mailbox.replica.key_tracking {
             KeyTracking::Store => command.for_log(mailbox),
             // A Store that wraps the `Machine` may compare a retry with the bytes of release 0.3.0.
             _ => command.unpacked(),
@@ -159,7 +159,7 @@ impl<M: StateMachine, C: Codec> Handle<M, C> {
         let least = self.mailbox.read_index().await?;
         self.await_apply().await?;
         let (result, index) = self.with_state(|state| {
-            let _loan = self.mailbox.group.loans.to_program(self.mailbox.timeout());
+            let _loan = self.mailbox.replica.loans.to_program(self.mailbox.timeout());
             inspect(state)
         })?;
         Ok((result, index.max(least)))
@@ -198,7 +198,7 @@ impl<M: StateMachine, C: Codec> Handle<M, C> {
         if matches!(self.shared.state.lock.try_read(), Err(TryLockError::WouldBlock)) {
             self.mailbox.check_caller()?;
         }
-        self.mailbox.group.check_not_isolated()?;
+        self.mailbox.replica.check_not_isolated()?;
         Ok(inspect(&self.shared.read().map_err(|_| Error::ShuttingDown)?.machine))
     }
 }

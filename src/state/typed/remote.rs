@@ -28,7 +28,7 @@ impl Encoded {
 
     /// The bytes for the log of this node's cluster.
     pub(crate) fn for_log(self, node: &Mailbox) -> Bytes {
-        let is_too_new = self.is_packed && node.group.view().protocol() < PACKED_BYTES;
+        let is_too_new = self.is_packed && node.replica.view().protocol() < PACKED_BYTES;
         if is_too_new { self.unpacked() } else { self.bytes }
     }
 

@@ -120,7 +120,7 @@ impl<M: Queries> Queryable for M {
     ) -> Result<(M::Answer, Index)> {
         handle.await_apply().await?;
         let mailbox = &handle.mailbox;
-        answer(handle, query, || mailbox.group.loans.to_program(mailbox.timeout()))
+        answer(handle, query, || mailbox.replica.loans.to_program(mailbox.timeout()))
     }
 
     #[cfg(feature = "client")]
@@ -134,7 +134,7 @@ impl<M: Queries> Queryable for M {
         // The channel holds the loan until this call ends, at the latest at its deadline.
         let (lend, _loan) = tokio::sync::oneshot::channel();
         on_blocking_thread(move || {
-            let lend = || drop(lend.send(handle.mailbox.group.loans.to_client()));
+            let lend = || drop(lend.send(handle.mailbox.replica.loans.to_client()));
             let (answer, index) = answer(&handle, query, lend)?;
             Ok((encode(answer)?, index))
         })

@@ -198,7 +198,7 @@ pub(super) fn ours() -> pb::Hello {
 }
 
 fn handler(role: Role) -> PeerHandler {
-    let group = Arc::new(ReplicaHandle::for_tests(Config::default()));
+    let replica = Arc::new(ReplicaHandle::for_tests(Config::default()));
     let identity = Identity {
         node_id: 1,
         incarnation: Incarnation::from_u128(1),
@@ -206,10 +206,10 @@ fn handler(role: Role) -> PeerHandler {
         boot: 4,
     };
     let conf_state = ConfState { voters: vec![1, 2, 3], ..ConfState::default() };
-    group.update_view(|view| {
+    replica.update_view(|view| {
         view.identity = Some(identity);
         view.membership = Some(membership_of(3, conf_state, ""));
     });
-    group.status.send_modify(|s| s.role = role);
-    PeerHandler::new(group)
+    replica.status.send_modify(|s| s.role = role);
+    PeerHandler::new(replica)
 }

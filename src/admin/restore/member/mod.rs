@@ -26,9 +26,9 @@ pub(crate) fn takeover(config: &Config) -> Duration {
 }
 
 /// Executes one step, and returns the response for the node that coordinates the restore.
-pub(crate) async fn respond(group: &Arc<ReplicaHandle>, request: pb::Restore) -> Answer {
+pub(crate) async fn respond(replica: &Arc<ReplicaHandle>, request: pb::Restore) -> Answer {
     let begins = matches!(request.step, Some(Step::Begin(_)));
-    match serve(group, request).await {
+    match serve(replica, request).await {
         Ok(index) => Answer::Done(pb::Done { index, waits: None }),
         // A coordinator on release 0.2 recognizes a full disk by the code and text of `no_space`,
         // and ignores the field `disk`.
@@ -36,7 +36,7 @@ pub(crate) async fn respond(group: &Arc<ReplicaHandle>, request: pb::Restore) ->
             let disk = Some(pb::DiskFull { node, free, reserve });
             Answer::Refused(pb::Refused { disk, ..outcomes::refuse(&no_space(reserve), None) })
         }
-        Err(error) => Answer::Refused(outcomes::refuse(&error, group.leader())),
+        Err(error) => Answer::Refused(outcomes::refuse(&error, replica.leader())),
     }
 }
 
@@ -51,28 +51,28 @@ pub(crate) fn no_space(needed: u64) -> Error {
 /// `Membership` or `DiskFull` if this node refuses the backup; `Invalid` if its Store cannot read
 /// it. `WrongCluster` if the step is meant for another member. `Overloaded`: repeat the step later.
 /// Any other is the leader's answer.
-pub(crate) async fn serve(group: &Arc<ReplicaHandle>, request: pb::Restore) -> Result<Index> {
+pub(crate) async fn serve(replica: &Arc<ReplicaHandle>, request: pb::Restore) -> Result<Index> {
     let pb::Restore { membership, number, to, step } = request;
     let refuse = |reason: &str| Err(Error::Membership(reason.to_owned()));
-    if group.view().cluster().is_none_or(|(_, me)| me != to) {
+    if replica.view().cluster().is_none_or(|(_, me)| me != to) {
         return Err(wrong_receiver());
     }
     let Some(step) = step else {
         return refuse("that node does not support this step of a restore: upgrade it");
     };
     if let Step::Commit(number) = step {
-        return commit(group, BackupId { membership, number }).await;
+        return commit(replica, BackupId { membership, number }).await;
     }
-    if !group.takes_backups() {
+    if !replica.takes_backups() {
         return refuse(
             "its Store does not support restoring a backup into a running cluster: see \
              Store::restores_at_any_index",
         );
     }
-    let Some(dir) = group.snapshots.get().cloned() else {
+    let Some(dir) = replica.snapshots.get().cloned() else {
         return refuse("that node has not started yet");
     };
-    let (backup, held) = (BackupId { membership, number }, group.clone());
+    let (backup, held) = (BackupId { membership, number }, replica.clone());
     let (begins, finishes) = (matches!(step, Step::Begin(_)), matches!(step, Step::Finish(_)));
     let finished = blocking(move || {
         let mut state = held.staging.lock();
@@ -90,13 +90,13 @@ pub(crate) async fn serve(group: &Arc<ReplicaHandle>, request: pb::Restore) -> R
     });
     let finished = finished.await?;
     // A further group has no monitor that would remove the file of a sender which has crashed.
-    if begins && group.is_further() {
-        let group = group.clone();
+    if begins && replica.is_further() {
+        let replica = replica.clone();
         tasks::spawn(async move {
             tokio::select! {
                 biased;
-                () = group.reached(Phase::Stopping) => {}
-                () = group.staging.watch() => {}
+                () = replica.reached(Phase::Stopping) => {}
+                () = replica.staging.watch() => {}
             }
         });
     }
@@ -104,9 +104,9 @@ pub(crate) async fn serve(group: &Arc<ReplicaHandle>, request: pb::Restore) -> R
         // Wait for the Store's check of the backup for only half the request timeout, so that the
         // response arrives before the coordinator gives up.
         Some(Finished { trial, .. }) => {
-            let passed = trial.passed(group.config.request_timeout / 2).await;
+            let passed = trial.passed(replica.config.request_timeout / 2).await;
             // A change of the members removes the file, maybe before the Store has read it.
-            let is_void = group.view().membership.as_ref().is_some_and(|m| m.index > membership);
+            let is_void = replica.view().membership.as_ref().is_some_and(|m| m.index > membership);
             if passed.is_err() && is_void {
                 return refuse(LATE);
             }
@@ -118,8 +118,8 @@ pub(crate) async fn serve(group: &Arc<ReplicaHandle>, request: pb::Restore) -> R
 
 /// Checks that twice the backup's size is free. The backup file is kept until the restored state is
 /// on disk too: as a snapshot, or in the Store's database beside the old state.
-fn check_space(group: &ReplicaHandle, dir: &SnapshotDir, size: u64) -> Result<()> {
-    let (node, reserve) = (group.status.borrow().id, size.saturating_mul(2));
+fn check_space(replica: &ReplicaHandle, dir: &SnapshotDir, size: u64) -> Result<()> {
+    let (node, reserve) = (replica.status.borrow().id, size.saturating_mul(2));
     match dir.free_space() {
         Some(free) if free < reserve => Err(Error::DiskFull { node, free, reserve }),
         _ => Ok(()),
@@ -127,10 +127,10 @@ fn check_space(group: &ReplicaHandle, dir: &SnapshotDir, size: u64) -> Result<()
 }
 
 /// Appends the log entry that restores this backup, if this node is the leader.
-async fn commit(group: &Arc<ReplicaHandle>, backup: BackupId) -> Result<Index> {
-    let timeout = group.config.request_timeout;
+async fn commit(replica: &Arc<ReplicaHandle>, backup: BackupId) -> Result<Index> {
+    let timeout = replica.config.request_timeout;
     if backup.names_a_file() {
-        let held = group.clone();
+        let held = replica.clone();
         let finished = blocking(move || Ok(held.staging.lock().finished.clone())).await?;
         let Some(Finished { trial, term, .. }) = finished.filter(|f| f.backup == backup) else {
             let reason =
@@ -138,12 +138,12 @@ async fn commit(group: &Arc<ReplicaHandle>, backup: BackupId) -> Result<Index> {
             return Err(Error::Membership(reason.to_owned()));
         };
         trial.passed(timeout / 2).await?;
-        if group.status.borrow().term < term {
-            group.inbox.complete(Event::RaiseTerm { term });
+        if replica.status.borrow().term < term {
+            replica.inbox.complete(Event::RaiseTerm { term });
             return Err(Error::NotLeader { leader: None });
         }
     }
-    Ok(group.ask(timeout, |reply| Event::ReplaceState { backup, reply }).await?.index)
+    Ok(replica.ask(timeout, |reply| Event::ReplaceState { backup, reply }).await?.index)
 }
 
 #[cfg(test)]

@@ -26,11 +26,11 @@ impl Rig {
     }
 
     fn checking(config: Config, check: fn(&mut Snapshot) -> Result<()>) -> Self {
-        let (mut group, (disk, snapshots)) =
+        let (mut replica, (disk, snapshots)) =
             (ReplicaHandle::for_tests(config), FakeDisk::with_snapshots());
-        (group.staging.store_takes_it, group.check_snapshot) = (true, check);
-        group.snapshots.set(snapshots).unwrap();
-        Self(group.joined(membership(5, &[1])), disk)
+        (replica.staging.store_takes_it, replica.check_snapshot) = (true, check);
+        replica.snapshots.set(snapshots).unwrap();
+        Self(replica.joined(membership(5, &[1])), disk)
     }
 
     /// Gives the steps to `serve` until it refuses one, and returns its error as text. Returns ""

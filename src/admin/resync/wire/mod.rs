@@ -34,10 +34,10 @@ const PROMPT: Duration = Duration::from_secs(3);
 ///
 /// # Errors
 /// `Membership` if this node id is not in the membership, or that member has not joined yet.
-pub(super) fn member(group: &ReplicaHandle, node: NodeId) -> Result<Member> {
-    let view = group.view();
+pub(super) fn member(replica: &ReplicaHandle, node: NodeId) -> Result<Member> {
+    let view = replica.view();
     let member = view.membership.as_ref().and_then(|m| m.by_node(node));
-    let lack = if group.is_further() {
+    let lack = if replica.is_further() {
         "has no replica of this group"
     } else {
         "is not a member, or has not joined"
@@ -57,10 +57,10 @@ pub(super) async fn ask(
     number: u64,
     step: Step,
 ) -> Result<Response> {
-    let mut retry = Retry::every(mailbox.group.config.heartbeat).within(mailbox.timeout());
+    let mut retry = Retry::every(mailbox.replica.config.heartbeat).within(mailbox.timeout());
     let mut may_have_arrived = false;
     loop {
-        let reason = match send(&mailbox.group, node, number, step).await {
+        let reason = match send(&mailbox.replica, node, number, step).await {
             Ok(answer) => return decode_result(answer),
             Err(error @ Error::Unreachable { .. }) if !may_have_arrived => match retry.wait().await
             {
@@ -79,33 +79,33 @@ pub(super) async fn ask(
 
 /// Sends a step to a member once.
 pub(super) async fn send(
-    group: &ReplicaHandle,
+    replica: &ReplicaHandle,
     node: NodeId,
     number: u64,
     step: Step,
 ) -> Result<Answer> {
-    let (Member { raft_id, addr, .. }, view) = (member(group, node)?, group.view());
+    let (Member { raft_id, addr, .. }, view) = (member(replica, node)?, replica.view());
     let (cluster, _) = view.cluster().ok_or(Error::NoLeader)?;
     let cluster = Bytes::copy_from_slice(&cluster.to_bytes());
     let request = Request { cluster, to: raft_id, number, step: Some(step) };
     let order = [ORDER, &request.encode_to_vec()].concat().into();
     let request = pb::Request { order, ..pb::Request::default() };
-    let config = &group.config;
+    let config = &replica.config;
     let timeout = match step {
         Step::Probe(_) | Step::Cancel(_) => config.request_timeout.min(PROMPT),
         _ => config.request_timeout,
     };
-    group.send(&view.reach(Leader { id: node, addr }), request, timeout).await
+    replica.send(&view.reach(Leader { id: node, addr }), request, timeout).await
 }
 
 /// Decodes an order, and checks that it is meant for this member.
-pub(super) fn decode_request(group: &ReplicaHandle, order: &[u8]) -> Result<Request> {
+pub(super) fn decode_request(replica: &ReplicaHandle, order: &[u8]) -> Result<Request> {
     let request = Request::decode(order.strip_prefix(ORDER).unwrap_or_default())
         .map_err(|error| Error::Invalid(format!("a step of a resync does not decode: {error}")))?;
     let is_ours = |(cluster, me): (crate::types::ClusterId, u64)| {
         request.cluster[..] == cluster.to_bytes() && request.to == me
     };
-    if !group.view().cluster().is_some_and(is_ours) {
+    if !replica.view().cluster().is_some_and(is_ours) {
         return Err(wrong_receiver());
     }
     Ok(request)
@@ -171,13 +171,13 @@ pub(super) struct Session {
 impl Session {
     /// Starts the task in the node's runtime.
     pub(super) fn start<F: Future<Output = ()> + Send + 'static>(
-        group: &ReplicaHandle,
+        replica: &ReplicaHandle,
         number: u64,
         serve: impl FnOnce(Polls) -> F,
     ) -> Result<Self> {
         let (polls, receiver) = mpsc::channel(1);
-        let idle = IDLE + 2 * group.config.request_timeout;
-        group.host.caller().ok_or(Error::ShuttingDown)?.detach(serve(Polls { receiver, idle }));
+        let idle = IDLE + 2 * replica.config.request_timeout;
+        replica.host.caller().ok_or(Error::ShuttingDown)?.detach(serve(Polls { receiver, idle }));
         Ok(Self { number, polls })
     }
 

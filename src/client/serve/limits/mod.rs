@@ -144,18 +144,18 @@ impl Limits {
     }
 
     fn max_calls(&self) -> usize {
-        self.options.max_calls.min(self.share(self.mailbox.group.config.max_pending_requests))
+        self.options.max_calls.min(self.share(self.mailbox.replica.config.max_pending_requests))
     }
 
     fn max_request_bytes(&self) -> usize {
-        let share = self.share(self.mailbox.group.config.max_uncommitted_size);
+        let share = self.share(self.mailbox.replica.config.max_uncommitted_size);
         self.options.max_request_bytes.min(share)
     }
 
     fn note(&self, limit: Limit, bound: usize) {
         self.metrics.refused(limit);
         let Some(suppressed) = lock(&self.throttle).admit() else { return };
-        warn!(self.mailbox.group.logger, "refusing clients at a limit of ServeOptions";
+        warn!(self.mailbox.replica.logger, "refusing clients at a limit of ServeOptions";
             "limit" => limit.name(), "bound" => bound, "left_out_before" => suppressed);
     }
 
@@ -267,7 +267,7 @@ impl Call {
 
     /// Ends a stream at the gRPC deadline, or when the node begins to shut down.
     pub(super) fn bound<T: Send + 'static>(&self, responses: BoxStream<T>) -> BoxStream<T> {
-        let (replica, deadline) = (self.limits.mailbox.group.clone(), self.terms.grpc_deadline);
+        let (replica, deadline) = (self.limits.mailbox.replica.clone(), self.terms.grpc_deadline);
         let mut responses = responses.take_until(Box::pin(async move {
             let stopping = replica.reached(Phase::Stopping);
             match deadline {

@@ -97,7 +97,7 @@ impl Call {
 
     async fn slots(&self, count: usize) -> Option<SemaphorePermit<'_>> {
         let (Self { limits, peer, .. }, now) = (self, self.terms.began);
-        if limits.mailbox.group.host.has_lone_forward.swap(false, Relaxed) {
+        if limits.mailbox.replica.host.has_lone_forward.swap(false, Relaxed) {
             limits.last_light.note(now, 0);
         }
         let count = count.min(limits.options.max_paced_calls) as u32;

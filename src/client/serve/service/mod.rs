@@ -100,7 +100,7 @@ impl Service {
 impl Served {
     /// Fails unless this node belongs to the `expected` cluster, or to any if that is empty.
     fn check_cluster(&self, expected: &str) -> Result<()> {
-        let status = self.mailbox.group.status.borrow();
+        let status = self.mailbox.replica.status.borrow();
         if status.cluster_id.is_empty() || status.removed {
             return Err(Error::NotReady { reason: status.health.clone() });
         }
@@ -151,7 +151,7 @@ impl Served {
             return Ok(wire::ProposeResponse { reply: format(data.into()), index });
         }
         let typed = self.state.one()?;
-        self.mailbox.group.check_sound()?;
+        self.mailbox.replica.check_sound()?;
         // Until every member runs the client's version, this node may misread the command.
         self.await_versions((0, request.required_version), deadline).await?;
         let command = transcode(&request.command, call, |command| typed.transcode(command))?;
@@ -197,13 +197,13 @@ impl Served {
             return Ok(wire::QueryResponse { answer: call.answer(format(data.into()))?, index });
         }
         let typed = self.state.one()?;
-        self.mailbox.group.check_sound()?;
+        self.mailbox.replica.check_sound()?;
         // A client cannot tell this wait from a slow query, so it would not try another node.
         let is_stuck = |status: &crate::status::Status| {
             let hangs = status.store == crate::status::StoreState::Hanging;
             hangs && status.has_leader() && !status.is_leader()
         };
-        if consistency != Consistency::Stale && is_stuck(&self.mailbox.group.status.borrow()) {
+        if consistency != Consistency::Stale && is_stuck(&self.mailbox.replica.status.borrow()) {
             let reason = "the Store of this node hangs; ask another node".to_owned();
             return Err(Error::NotReady { reason }.into());
         }
@@ -216,7 +216,7 @@ impl Served {
         };
         let turn = timeout_at(deadline, call.turn()).await.map_err(|_| Error::Timeout)??;
         // A state in memory knows only the index of its last command, not that of a snapshot.
-        let least = least.max(self.mailbox.group.status.borrow().applied);
+        let least = least.max(self.mailbox.replica.status.borrow().applied);
         call.check_room(0)?;
         let answering = AssertUnwindSafe(typed.answer(&request.query, turn)).catch_unwind();
         let answered = timeout_at(deadline, answering).await.map_err(|_| Error::Timeout)?;
@@ -330,7 +330,7 @@ impl Cluster for Service {
         admit(request, Operation::Describe, |_| (None, None)).await.map_err(Failure::from)?;
         let Served { mailbox, limits, addresses, .. } = &*self.0;
         self.0.check_cluster("").map_err(Failure::from)?;
-        let (replica, status) = (&mailbox.group, &mailbox.group.status);
+        let (replica, status) = (&mailbox.replica, &mailbox.replica.status);
         let (cluster_id, leader_id, index) = {
             let status = status.borrow();
             (status.cluster_id.clone(), status.leader_id, status.applied)

@@ -390,7 +390,7 @@ impl Bootstrap<'_> {
     async fn commit(self, record: Membership, how: &'static str) -> Result<End> {
         let Self { mut opened, cx, .. } = self;
         let members: Vec<String> = record.members.iter().map(|m| m.addr.clone()).collect();
-        cx.group.set_waiting("");
+        cx.replica.set_waiting("");
         info!(cx.host().logger, "{} a cluster together with others", how;
             "cluster" => %record.cluster_id, "members" => members.join(" "));
         if let Some(source) = peer::proposer(&record).filter(|_| voters::has_source(&record)) {
@@ -427,7 +427,7 @@ impl Bootstrap<'_> {
             } else {
                 info!(self.cx.host().logger, "no cluster yet"; "reason" => &text);
             }
-            self.cx.group.set_waiting(&text);
+            self.cx.replica.set_waiting(&text);
             self.reported = Some((text, now));
         }
         news

@@ -60,14 +60,14 @@ pub(super) async fn no_leader(cx: &Context, target: &str) -> Option<Attempt> {
 
 /// Logs a warning if this node has joined and then receives nothing: it can reach the leader, but
 /// probably the leader cannot reach it.
-pub(super) async fn warn_without_snapshot(group: Arc<ReplicaHandle>) {
-    let overdue = group.config.election_timeout() * SNAPSHOT_OVERDUE;
-    if timeout(overdue, group.reached(Phase::Stopping)).await.is_ok() {
+pub(super) async fn warn_without_snapshot(replica: Arc<ReplicaHandle>) {
+    let overdue = replica.config.election_timeout() * SNAPSHOT_OVERDUE;
+    if timeout(overdue, replica.reached(Phase::Stopping)).await.is_ok() {
         return;
     }
-    let status = group.status.borrow().clone();
+    let status = replica.status.borrow().clone();
     if status.role == Role::Starting && status.receives_percent.is_none() {
-        warn!(group.logger, "joined the cluster, but no snapshot has arrived";
-            "addr" => &group.view().addr, "remedy" => NO_FIRST_SNAPSHOT);
+        warn!(replica.logger, "joined the cluster, but no snapshot has arrived";
+            "addr" => &replica.view().addr, "remedy" => NO_FIRST_SNAPSHOT);
     }
 }

@@ -103,7 +103,7 @@ pub(super) async fn find_membership(
     addrs: &[String],
     cluster: ClusterId,
 ) -> Membership {
-    let (Context { group, caller }, mut retry) = (cx, Retry::with_backoff());
+    let (Context { replica, caller }, mut retry) = (cx, Retry::with_backoff());
     loop {
         let membership_in = |info: &pb::InfoAnswer| {
             let membership = Membership::from_pb(info.membership.clone()?).ok();
@@ -112,7 +112,7 @@ pub(super) async fn find_membership(
         let answers =
             caller.infos_until(addrs, INFO_TIMEOUT, &|info| membership_in(info).is_some()).await;
         if let Some(membership) = answers.iter().find_map(|(_, info)| membership_in(info)) {
-            group.set_waiting("");
+            replica.set_waiting("");
             return membership;
         }
         let reason = format!(
@@ -120,9 +120,9 @@ pub(super) async fn find_membership(
              member of that cluster answers at {}. Give the address of one that runs",
             addrs.join(", ")
         );
-        if group.status.borrow().waiting != reason {
-            warn!(group.logger, "waiting for a member of the cluster"; "reason" => &reason);
-            group.set_waiting(&reason);
+        if replica.status.borrow().waiting != reason {
+            warn!(replica.logger, "waiting for a member of the cluster"; "reason" => &reason);
+            replica.set_waiting(&reason);
         }
         retry.wait().await;
     }
@@ -241,7 +241,7 @@ pub(super) async fn join_unless_gone(
 ) -> Result<Option<Joined>> {
     let (logger, first) = (&cx.host().logger, through.first().map_or("", String::as_str));
     info!(logger, "discovered a cluster, and asks to join"; "through" => first);
-    cx.group.set_waiting(&format!("joins the cluster through {first}"));
+    cx.replica.set_waiting(&format!("joins the cluster through {first}"));
     let known = cx.others(through.iter().chain(known));
     // The empty nodes that list this one follow it.
     cx.host().update_view(|view| view.entering.joins = through);
@@ -292,22 +292,22 @@ impl Attempts {
         cx: &Context,
         (first, target, answer): Finished,
     ) -> Result<Option<Joined>> {
-        let group = &cx.group;
+        let replica = &cx.replica;
         self.open.remove(&first);
         let no_leader = matches!(answer, Ok(Attempt::NoLeader(_)));
         let reason = match answer {
             Ok(Attempt::Joined(joined)) => {
-                info!(group.logger, "joined the cluster"; "through" => target,
+                info!(replica.logger, "joined the cluster"; "through" => target,
                     "cluster" => %joined.1.cluster_id);
-                group.set_waiting("");
-                tasks::spawn(advice::warn_without_snapshot(group.clone()));
+                replica.set_waiting("");
+                tasks::spawn(advice::warn_without_snapshot(replica.clone()));
                 return Ok(Some(joined));
             }
             Ok(Attempt::Hint(_)) => return Ok(None),
             Ok(Attempt::Later(reason) | Attempt::NoLeader(reason)) => reason,
             Err(e @ Error::Membership(_)) => {
                 let since = *self.refused_since.get_or_insert_with(Instant::now);
-                if since.elapsed() >= group.config.election_timeout() * FINAL_REFUSAL {
+                if since.elapsed() >= replica.config.election_timeout() * FINAL_REFUSAL {
                     return Err(e);
                 }
                 e.to_string()
@@ -316,12 +316,12 @@ impl Attempts {
         };
         let current = (no_leader, format!("cannot join through {target} yet: {reason}"));
         if self.reasons.insert(first, current.clone()).as_ref() != Some(&current) {
-            warn!(group.logger, "cannot join yet"; "peer" => &target, "reason" => &reason);
+            warn!(replica.logger, "cannot join yet"; "peer" => &target, "reason" => &reason);
         }
         // Prefer to report "no leader": it explains more than an address that is down or has no
         // cluster.
         let shown = self.reasons.values().find(|(no_leader, _)| *no_leader).unwrap_or(&current);
-        group.set_waiting(&shown.1);
+        replica.set_waiting(&shown.1);
         Ok(None)
     }
 }

@@ -67,11 +67,11 @@ impl Watch {
     /// Blocks the start of a node that resumes alone, while there is a conflict. If it `may_join`,
     /// returns a cluster that has it as a member instead.
     pub(super) async fn hold_start(&self, may_join: bool) -> Option<ClusterId> {
-        let group = &self.cx.group;
+        let replica = &self.cx.replica;
         let limit = if self.origin == Origin::Restored { INFO_TIMEOUT } else { RESTART_TIMEOUT };
         let probe =
             |addr: String| async move { self.probe(&addr, &mut BTreeSet::new(), limit).await };
-        while is_alone(&group.view()) {
+        while is_alone(&replica.view()) {
             let round = join_all(self.listed.iter().cloned().map(probe));
             if self.origin == Origin::Restored || may_join {
                 round.await;
@@ -85,7 +85,8 @@ impl Watch {
                 self.publish(&LiteMap::new());
                 return Some(conflict.cluster);
             }
-            group.set_waiting("this node does not start while another cluster is on its peer list");
+            replica
+                .set_waiting("this node does not start while another cluster is on its peer list");
             sleep(INTERVAL).await;
         }
         None
@@ -183,7 +184,7 @@ impl Watch {
                 directory";
                 "addr" => addr, "own" => %own, "other" => %theirs);
         }
-        self.cx.group.refresh_status();
+        self.cx.replica.refresh_status();
     }
 
     /// Records the answers of a listed address. Returns whether it has a conflict.
@@ -218,22 +219,24 @@ impl Watch {
 
     /// Raises the alarms for these findings, and clears the others.
     fn publish(&self, findings: &LiteMap<String, Finding>) {
-        let group = &self.cx.group;
-        let served = match group.status.borrow().role {
+        let replica = &self.cx.replica;
+        let served = match replica.status.borrow().role {
             Role::Starting => "",
             _ => "; this node has been in service, so it may hold new writes",
         };
         let conflicts = || findings.values().filter_map(|found| found.conflict.as_ref());
         let describe = |conflict: &Conflict| format!("{}{served}", conflict.detail);
-        group.host.set_refusal(conflicts().next().map(describe));
+        replica.host.set_refusal(conflicts().next().map(describe));
         for kind in [Kind::RestoredAlone, Kind::MemberElsewhere, Kind::CopyRuns] {
-            group.set_alarm(kind, conflicts().find(|conflict| conflict.kind == kind).map(describe));
+            replica
+                .set_alarm(kind, conflicts().find(|conflict| conflict.kind == kind).map(describe));
         }
         // A silent address may be mistyped, and hide a cluster.
-        let is_only_member = group.view().membership.as_ref().is_some_and(|m| m.members.len() == 1);
+        let is_only_member =
+            replica.view().membership.as_ref().is_some_and(|m| m.members.len() == 1);
         let silent = findings.iter().filter(|(_, found)| found.is_silent && is_only_member);
         let silent: Vec<&str> = silent.map(|(addr, _)| addr.as_str()).collect();
         let detail = format!("this node is the only member; no answer from {}", silent.join(", "));
-        group.set_alarm(Kind::PeersSilent, (!silent.is_empty()).then_some(detail));
+        replica.set_alarm(Kind::PeersSilent, (!silent.is_empty()).then_some(detail));
     }
 }

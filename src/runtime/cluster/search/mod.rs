@@ -127,7 +127,7 @@ pub(super) async fn run(
     let mut search =
         Search { cx, me, learned, answers, failures, waiting: (Instant::now(), false) };
     let ended = search.run().await;
-    cx.group.set_waiting("");
+    cx.replica.set_waiting("");
     if matches!(ended, Ok(Outcome::Lead)) {
         search.warn_of_unseen();
     } else {
@@ -273,10 +273,10 @@ impl Search<'_> {
     /// Reports why this node waits, and returns the pause before the next round.
     fn wait(&mut self, reason: &str, claims: bool) -> Duration {
         self.set_claim(claims);
-        let group = &self.cx.group;
-        if group.status.borrow().waiting != reason {
-            info!(group.logger, "no cluster yet"; "reason" => reason);
-            group.set_waiting(reason);
+        let replica = &self.cx.replica;
+        if replica.status.borrow().waiting != reason {
+            info!(replica.logger, "no cluster yet"; "reason" => reason);
+            replica.set_waiting(reason);
             self.waiting = (Instant::now(), false);
         }
         let (since, has_warned) = &mut self.waiting;
@@ -284,7 +284,7 @@ impl Search<'_> {
             return PAUSE;
         }
         if !std::mem::replace(has_warned, true) {
-            warn!(group.logger, "no cluster yet"; "reason" => reason);
+            warn!(replica.logger, "no cluster yet"; "reason" => reason);
         }
         LONG_PAUSE
     }

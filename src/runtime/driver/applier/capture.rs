@@ -41,7 +41,7 @@ const STALL: Duration = Duration::from_secs(600);
 #[derive(Debug)]
 struct Pending {
     position: Position,
-    group: Arc<ReplicaHandle>,
+    replica: Arc<ReplicaHandle>,
     /// The written snapshot, or the reason for the failure.
     written: Result<SnapshotMeta, String>,
     /// Its turn among the snapshots of the node. So a view that hangs loses it after [`STALL`].
@@ -51,14 +51,14 @@ struct Pending {
 impl Drop for Pending {
     fn drop(&mut self) {
         let Position { index, term } = self.position;
-        self.group.inbox.complete(match self.written.clone() {
+        self.replica.inbox.complete(match self.written.clone() {
             Ok(meta) => {
-                info!(self.group.logger, "snapshot taken"; "index" => index, "term" => term,
+                info!(self.replica.logger, "snapshot taken"; "index" => index, "term" => term,
                     "bytes" => meta.size);
                 Event::SnapshotBuilt { meta: Box::new(meta) }
             }
             Err(reason) => {
-                warn!(self.group.logger, "the snapshot could not be written; it will be tried again";
+                warn!(self.replica.logger, "the snapshot could not be written; it will be tried again";
                     "index" => index, "error" => &reason);
                 Event::SnapshotFailed { reason }
             }
@@ -97,12 +97,12 @@ impl SnapshotSlot {
     pub(crate) fn acquire(
         self: &Arc<Self>,
         position: Position,
-        group: &Arc<ReplicaHandle>,
+        replica: &Arc<ReplicaHandle>,
         turn: OwnedSemaphorePermit,
     ) -> Option<SlotGuard> {
         let pending = |reason: &str| Pending {
             position,
-            group: group.clone(),
+            replica: replica.clone(),
             written: Err(reason.to_owned()),
             _turn: turn,
         };
@@ -169,23 +169,25 @@ impl SlotGuard {
         dir: &SnapshotDir,
         membership: Membership,
         capture: Capture,
-        group: &ReplicaHandle,
+        replica: &ReplicaHandle,
     ) {
         let Some(position) = lock(&self.0.state).pending.as_ref().map(|p| p.position) else {
             return;
         };
-        info!(group.logger, "writing a snapshot"; "index" => position.index);
+        info!(replica.logger, "writing a snapshot"; "index" => position.index);
         let write = || {
             let is_checked = capture.is_checked();
             let writer =
                 write_view(dir, position, membership, capture, |len| self.0.throttle(len))?;
             if !is_checked {
-                self.check(&writer, group)?;
+                self.check(&writer, replica)?;
             }
             Ok(writer.finish()?)
         };
         let written = catch_unwind(AssertUnwindSafe(write));
-        group.capture_failed.store(!matches!(written, Ok(Ok(_) | Err(Error::Storage(_)))), Relaxed);
+        replica
+            .capture_failed
+            .store(!matches!(written, Ok(Ok(_) | Err(Error::Storage(_)))), Relaxed);
         let written = match written {
             Ok(written) => written.map_err(reason_of),
             Err(panic) => Err(panicked("the Store's view", &*panic)),
@@ -196,11 +198,11 @@ impl SlotGuard {
     }
 
     /// Has the Store verify the snapshot file before it is finished.
-    fn check(&self, writer: &SnapshotWriter, group: &ReplicaHandle) -> Result<()> {
+    fn check(&self, writer: &SnapshotWriter, replica: &ReplicaHandle) -> Result<()> {
         let reader = writer.read_back()?;
         let SnapshotMeta { position, size, .. } = *reader.meta();
         let body = Watched { body: reader.into_body(), slot: self.0.clone() };
-        (group.check_snapshot)(&mut Snapshot::new(position.index, size, body)).or_else(|error| {
+        (replica.check_snapshot)(&mut Snapshot::new(position.index, size, body)).or_else(|error| {
             // A fault of the disk must not count as damage of the Store.
             writer.read_back()?.verify()?;
             let reason = format!("the Store cannot read its own snapshot: {}", reason_of(error));

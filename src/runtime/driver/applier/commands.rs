@@ -81,7 +81,7 @@ impl<S: Store> Task<S> {
     /// Applies one batch from the front of `entries`, and returns how many entries are done.
     async fn apply_batch(&mut self, entries: &mut [Committed]) -> Result<usize> {
         let mut batch =
-            Batch::new(entries, &self.skips.whole, self.applied, self.shared.group.group_id)?;
+            Batch::new(entries, &self.skips.whole, self.applied, self.shared.replica.group_id)?;
         let first = entries.first().map_or(batch.last, |first| first.index);
         let split =
             resumes(&*self.store) || self.suspects.splits(first) || self.skips.is_on_trial(first);
@@ -106,10 +106,10 @@ impl<S: Store> Task<S> {
         let count = unapplied.map_or(counts.len(), |at| entries.partition_point(|e| e.index < at));
         let has_digests = !answers.is_empty() && !matches!(ended, Ended::Failed(_));
         #[cfg(feature = "archive")]
-        if let Some(archive) = self.shared.group.archiving() {
+        if let Some(archive) = self.shared.replica.archiving() {
             // The digests of a split entry may cover only a part of it.
             let digests = if has_digests && !split { of_last_batch(&*self.store) } else { &[] };
-            archive.applied(self.shared.group.group_id, &entries[..count], &self.skips, digests);
+            archive.applied(self.shared.replica.group_id, &entries[..count], &self.skips, digests);
         }
         if count > 0 {
             self.end_wait();
@@ -117,7 +117,7 @@ impl<S: Store> Task<S> {
         answer(entries, &counts, answers, &self.skips.whole, unapplied);
         if let Ended::Failed(failed) = ended {
             let Failure { first, last, .. } = failed.failure;
-            self.shared.group.inbox.complete(Event::StoreFailed { first, last });
+            self.shared.replica.inbox.complete(Event::StoreFailed { first, last });
             let remedy = self.note_failure(failed.failure).await;
             return Err(failed.into_error(remedy));
         }
@@ -130,7 +130,7 @@ impl<S: Store> Task<S> {
         self.report_deadline()?;
         let digests = if has_digests { of_last_batch(&*self.store) } else { &[] };
         let whole = digests.partition_point(|(index, _)| *index <= applied);
-        self.shared.group.inbox.applied(applied, &digests[..whole]);
+        self.shared.replica.inbox.applied(applied, &digests[..whole]);
         self.yield_if_busy().await;
         Ok(count)
     }
@@ -172,11 +172,11 @@ impl<S: Store> Task<S> {
         }
         let store = Arc::get_mut(&mut self.store).ok_or_else(still_shared)?;
         let call = AssertUnwindSafe(async { store.apply_commands(batch).await }).catch_unwind();
-        let Applier { group, slow_calls, .. } = &*self.shared;
+        let Applier { replica, slow_calls, .. } = &*self.shared;
         let begin = Instant::now();
         let mut answers = slow_calls.watch("apply", first, batch.len(), call).await;
-        group.metrics().apply.record(begin.elapsed());
-        group.metrics().history.applied(batch.len());
+        replica.metrics().apply.record(begin.elapsed());
+        replica.metrics().history.applied(batch.len());
         #[cfg(feature = "sqlite")]
         self.shared.settle_hang()?;
         if let Ok(answers) = &mut answers

@@ -54,26 +54,26 @@ impl Drop for Latest {
 impl<S: Store> Task<S> {
     pub(super) async fn digest(&mut self, round: RoundId, may_decline: bool) {
         let is_slow = self.is_slow_to_read();
-        if is_slow && may_decline && self.shared.group.snapshot_handover.load(Ordering::Relaxed) {
+        if is_slow && may_decline && self.shared.replica.snapshot_handover.load(Ordering::Relaxed) {
             let digested = Digested::Declined;
-            return self.shared.group.inbox.complete(Event::Digested { round, digested });
+            return self.shared.replica.inbox.complete(Event::Digested { round, digested });
         }
         // The view must be of this index, so commands wait meanwhile.
         let turn = OptionFuture::from(self.view_turns().map(Semaphore::acquire_owned));
         let Some(turn) = clock::timeout(MAX_WAIT, turn).await else {
             // A busy node is no fault of this replica.
             let digested = Digested::Superseded;
-            return self.shared.group.inbox.complete(Event::Digested { round, digested });
+            return self.shared.replica.inbox.complete(Event::Digested { round, digested });
         };
         let view = match self.view(round, is_slow).await {
             Ok(view) => view,
             Err(digested) => {
-                return self.shared.group.inbox.complete(Event::Digested { round, digested });
+                return self.shared.replica.inbox.complete(Event::Digested { round, digested });
             }
         };
         let (number, latest) = (self.digests.cancel(), self.digests.0.clone());
-        let pace = Pace::new(lock(&self.shared.group.checks).compare_bytes_per_second());
-        self.in_background(move |_, group| {
+        let pace = Pace::new(lock(&self.shared.replica.checks).compare_bytes_per_second());
+        self.in_background(move |_, replica| {
             let is_cancelled = || latest.load(Ordering::Relaxed) != number;
             let rest = |bytes| {
                 std::thread::sleep(pace.rest(bytes));
@@ -86,7 +86,7 @@ impl<S: Store> Task<S> {
                 Err(panic) => Digested::Failed(panicked("the Store's view", &*panic)),
             };
             drop(turn);
-            group.inbox.complete(Event::Digested { round, digested });
+            replica.inbox.complete(Event::Digested { round, digested });
         });
     }
 
@@ -101,7 +101,7 @@ impl<S: Store> Task<S> {
         }
         let shared = self.shared.clone();
         let is_outdated = move || {
-            let has_newer_term = shared.group.status.borrow().term > round.term;
+            let has_newer_term = shared.replica.status.borrow().term > round.term;
             is_slow && (has_newer_term || shared.queue.is_closed())
         };
         let is_cancelled = Box::new(is_outdated.clone());

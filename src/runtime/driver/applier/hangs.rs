@@ -33,11 +33,15 @@ pub(super) struct Hangs {
 
 impl Applier {
     fn patience(&self) -> Duration {
-        self.group.config.election_timeout().max(LEAST_PATIENCE)
+        self.replica.config.election_timeout().max(LEAST_PATIENCE)
     }
 
     fn hanging(&self) -> Option<Call> {
-        self.group.database.calls()?.running().filter(|call| call.began.elapsed() > self.patience())
+        self.replica
+            .database
+            .calls()?
+            .running()
+            .filter(|call| call.began.elapsed() > self.patience())
     }
 
     /// Never blocks; must be called in the node's runtime.
@@ -55,7 +59,7 @@ impl Applier {
 
     /// The replica stops, so it does not wait for a call that hangs.
     pub(super) fn interrupt_hang(&self) {
-        if let Some(calls) = self.group.database.calls() {
+        if let Some(calls) = self.replica.database.calls() {
             calls.stop(self.patience());
         }
     }
@@ -65,7 +69,7 @@ impl Applier {
     /// # Errors
     /// `ShuttingDown` if the batch was interrupted.
     pub(super) fn settle_hang(&self) -> Result<()> {
-        let Some(calls) = self.group.database.calls() else { return Ok(()) };
+        let Some(calls) = self.replica.database.calls() else { return Ok(()) };
         self.report_hang();
         calls.check()
     }
@@ -82,10 +86,10 @@ impl Applier {
         if let Some(notes) = self.hangs.notes.get().filter(|_| add != remove)
             && let Err(error) = notes.change(add.as_slice(), remove.as_slice())
         {
-            warn!(self.group.logger, "cannot record in the data directory which command hangs, \
+            warn!(self.replica.logger, "cannot record in the data directory which command hangs, \
                 so this node may not count towards the quorum for a skip"; "error" => %error);
         }
-        self.group.set_alarm(Kind::CommandHangs, hanging.map(|call| self.describe(call)));
+        self.replica.set_alarm(Kind::CommandHangs, hanging.map(|call| self.describe(call)));
     }
 
     fn describe(&self, call: Call) -> String {
@@ -93,7 +97,7 @@ impl Applier {
             return "wake or next_wake has not returned. If it is endless, start a fixed program"
                 .to_owned();
         };
-        let way = match self.group.is_further() {
+        let way = match self.replica.is_further() {
             true => format!("run `raftctl retry --group KIND/NAME --skip {index}`"),
             false => format!("restart every node with {index} in Config::skip_apply"),
         };

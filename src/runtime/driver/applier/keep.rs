@@ -29,7 +29,7 @@ impl<S: Store> Task<S> {
                 self.shared.slow_calls.watch("capture", position.index, 0, call).await
             }
         };
-        self.in_background(move |dir, group| {
+        self.in_background(move |dir, replica| {
             let write = |capture: Result<_>| {
                 let writer = write_view(dir, position, membership, capture?, |_| Ok(()))?;
                 Ok(dir.keep_replaced_state(writer, random_number()? as u32)?)
@@ -37,21 +37,21 @@ impl<S: Store> Task<S> {
             let kept =
                 captured.and_then(|capture| catch_unwind(AssertUnwindSafe(|| write(capture))));
             let is_damaged = has_space && !matches!(kept, Ok(Ok(_) | Err(Error::Storage(_))));
-            group.unkept_at.store(if is_damaged { position.index } else { 0 }, Relaxed);
+            replica.unkept_at.store(if is_damaged { position.index } else { 0 }, Relaxed);
             let panic = |panic: Box<_>| Err(panicked("capture", &*panic));
-            report(group, kept.map_or_else(panic, |kept: Result<_>| kept.map_err(reason_of)));
+            report(replica, kept.map_or_else(panic, |kept: Result<_>| kept.map_err(reason_of)));
         });
     }
 }
 
-fn report(group: &ReplicaHandle, kept: Result<PathBuf, String>) {
+fn report(replica: &ReplicaHandle, kept: Result<PathBuf, String>) {
     match &kept {
-        Ok(path) => warn!(group.logger, "this replica differs from its leader, and needs a \
+        Ok(path) => warn!(replica.logger, "this replica differs from its leader, and needs a \
             snapshot; its own state is kept as a backup"; "backup" => %path.display()),
-        Err(reason) => error!(group.logger, "this replica differs from its leader, and takes no \
+        Err(reason) => error!(replica.logger, "this replica differs from its leader, and takes no \
             snapshot until its own state is kept as a backup: fix the cause, or replace the node. \
             In a group, `raftctl resync` rebuilds the replica without a backup";
             "error" => reason),
     }
-    group.inbox.complete(Event::Kept(kept.is_ok()));
+    replica.inbox.complete(Event::Kept(kept.is_ok()));
 }

@@ -124,7 +124,7 @@ impl Origin {
 /// What the apply task shares with the event loop. It is independent of the Store's type.
 #[derive(Debug)]
 pub(crate) struct Applier {
-    group: Arc<ReplicaHandle>,
+    replica: Arc<ReplicaHandle>,
     snapshots: SnapshotDir,
     disk: StoreDisk,
     queue: StoreQueue,
@@ -140,15 +140,15 @@ pub(crate) struct Applier {
 
 impl Applier {
     pub(crate) fn new(
-        group: Arc<ReplicaHandle>,
+        replica: Arc<ReplicaHandle>,
         snapshots: SnapshotDir,
         disk: StoreDisk,
     ) -> Arc<Self> {
-        let config = &group.config;
-        let slow_calls = SlowCallMonitor::new(config.slow_apply, group.logger.clone());
-        let slot = Arc::new(SnapshotSlot::new(group.host.rates.capturing.clone()));
+        let config = &replica.config;
+        let slow_calls = SlowCallMonitor::new(config.slow_apply, replica.logger.clone());
+        let slot = Arc::new(SnapshotSlot::new(replica.host.rates.capturing.clone()));
         Arc::new(Self {
-            group,
+            replica,
             snapshots,
             disk,
             queue: StoreQueue::default(),
@@ -174,7 +174,7 @@ impl Applier {
     ) -> JoinHandle<Option<S>> {
         let blocks = store.blocks();
         let task = self.task(store, origin, holds.clone());
-        if blocks { thread::spawn(task, &self.group.fatal, holds) } else { tokio::spawn(task) }
+        if blocks { thread::spawn(task, &self.replica.fatal, holds) } else { tokio::spawn(task) }
     }
 
     fn task<S: Store>(
@@ -184,18 +184,18 @@ impl Applier {
         holds: mpsc::Sender<()>,
     ) -> BoxFuture<'static, Option<S>> {
         let Origin { applied, last, notes, found, held, undo, .. } = origin;
-        let group = &self.group;
+        let replica = &self.replica;
         // With many groups, the notes of a replay would cost each replica a directory and a sync.
         let suspects = match Suspects::new(&found, last) {
-            suspects if group.is_further() => suspects.without_replay_notes(),
+            suspects if replica.is_further() => suspects.without_replay_notes(),
             suspects => suspects,
         };
         #[cfg(feature = "sqlite")]
         self.hangs.notes.get_or_init(|| notes.clone());
         #[cfg(feature = "archive")]
-        if let Some(archive) = group.archiving() {
-            let program = crate::store::digest::program(group.config.program_version, &store);
-            archive.started(group, last, program.id);
+        if let Some(archive) = replica.archiving() {
+            let program = crate::store::digest::program(replica.config.program_version, &store);
+            archive.started(replica, last, program.id);
         }
         // Created outside the task, so that it also reports a runtime that never polls the task.
         let exit = ExitGuard { applier: self.clone(), finished: false };
@@ -206,7 +206,7 @@ impl Applier {
             blocks,
             applied,
             deadline: None,
-            skips: Skips::new(&group.config.skip_apply, &found, held),
+            skips: Skips::new(&replica.config.skip_apply, &found, held),
             suspects,
             undo,
             space: shortage::Space::default(),
@@ -219,20 +219,20 @@ impl Applier {
             shared: self.clone(),
             _holds: holds,
         };
-        reentry::scope(self.group.inbox.clone(), supervise(task, exit)).boxed()
+        reentry::scope(self.replica.inbox.clone(), supervise(task, exit)).boxed()
     }
 
     /// Queues jobs. After the task has ended they are dropped, which fails their callers. If a job
     /// supersedes a restore, returns the index below which snapshot files can be deleted.
     pub(crate) fn push(&self, jobs: impl IntoIterator<Item = Job>) -> Option<Index> {
-        self.queue.push(jobs).finish(|event| self.group.inbox.complete(event))
+        self.queue.push(jobs).finish(|event| self.replica.inbox.complete(event))
     }
 
     /// As [`Applier::push`], but also returns the waker of the task, which the caller must wake.
     #[cfg(feature = "groups")]
     pub(crate) fn push_quietly(&self, job: Job) -> (Option<Index>, Option<std::task::Waker>) {
         let (superseded, waker) = self.queue.push_quietly([job]);
-        (superseded.finish(|event| self.group.inbox.complete(event)), waker)
+        (superseded.finish(|event| self.replica.inbox.complete(event)), waker)
     }
 
     /// An empty list for the entries of a later apply.
@@ -248,8 +248,8 @@ impl Applier {
             self.queue.waits_since().filter(|_| !self.is_pooled.load(Ordering::Relaxed));
         self.slow_calls.check_progress(waits_since);
         self.slot.check_progress();
-        if self.group.loans.is_in_time(|| self.slow_calls.elapsed().unwrap_or(Duration::MAX)) {
-            self.group.inbox.complete(Event::StoreLent);
+        if self.replica.loans.is_in_time(|| self.slow_calls.elapsed().unwrap_or(Duration::MAX)) {
+            self.replica.inbox.complete(Event::StoreLent);
         }
         #[cfg(feature = "sqlite")]
         self.check_hang();
@@ -273,7 +273,7 @@ struct ExitGuard {
 
 impl Drop for ExitGuard {
     fn drop(&mut self) {
-        let Applier { group, queue, slot, .. } = &*self.applier;
+        let Applier { replica, queue, slot, .. } = &*self.applier;
         if !self.finished {
             let reason = if std::thread::panicking() {
                 "it panicked"
@@ -281,7 +281,7 @@ impl Drop for ExitGuard {
                 "the runtime that the node was started in was shut down while the node was \
                  running; shut the node down first"
             };
-            group.fatal.report(Error::Internal { part: "applier", reason: reason.to_owned() });
+            replica.fatal.report(Error::Internal { part: "applier", reason: reason.to_owned() });
         }
         drop(queue.close_and_clear());
         slot.cancel("the node has ended");
@@ -289,7 +289,7 @@ impl Drop for ExitGuard {
 }
 
 async fn supervise<S: Store>(mut task: Task<S>, mut exit: ExitGuard) -> Option<S> {
-    let fatal = exit.applier.group.fatal.clone();
+    let fatal = exit.applier.replica.fatal.clone();
     let ran = match task.run().await {
         // The node was stopped while it waited for space or a verdict, or while SQL hung.
         Ok(()) | Err(Error::ShuttingDown) => Ok(()),
@@ -373,7 +373,7 @@ impl<S: Store> Task<S> {
     fn report_deadline(&mut self) -> Result<()> {
         let deadline = wake::deadline(&*self.store, self.applied)?;
         if std::mem::replace(&mut self.deadline, deadline) != deadline {
-            self.shared.group.inbox.deadline(deadline);
+            self.shared.replica.inbox.deadline(deadline);
         }
         Ok(())
     }

@@ -52,7 +52,7 @@ impl Applier {
         match pool.task() {
             Ok(task) => tokio::spawn(task.run(work.boxed()).boxed()),
             Err(error) => {
-                self.group.fatal.report(internal(error));
+                self.replica.fatal.report(internal(error));
                 tokio::spawn(async move { drop(work) }.boxed())
             }
         }

@@ -34,7 +34,7 @@ impl<S: Store> Task<S> {
         };
         let store = self.store.clone();
         let call = AssertUnwindSafe(async move { store.query(&query).await }).catch_unwind();
-        let mut call = Box::pin(reentry::scope(self.shared.group.inbox.clone(), call));
+        let mut call = Box::pin(reentry::scope(self.shared.replica.inbox.clone(), call));
         // A no-op waker is enough: the next poll registers the real one.
         let mut context = std::task::Context::from_waker(std::task::Waker::noop());
         if let Poll::Ready(answer) = call.as_mut().poll(&mut context) {
@@ -42,7 +42,7 @@ impl<S: Store> Task<S> {
         }
         let shared = self.shared.clone();
         let query = async move {
-            let limit = shared.group.config.request_timeout;
+            let limit = shared.replica.config.request_timeout;
             match clock::timeout(limit, call).await {
                 Some(answer) => send_query_answer(reply, index, answer),
                 None => {

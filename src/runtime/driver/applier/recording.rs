@@ -23,7 +23,7 @@ impl<S: Store> Task<S> {
     pub(super) fn report_interrupted(&self) {
         for note in &self.suspects.notes {
             if let Note::Applying { first, last } = *note {
-                warn!(self.shared.group.logger, "the process last exited while the Store was applying these entries, so they \
+                warn!(self.shared.replica.logger, "the process last exited while the Store was applying these entries, so they \
                     are now applied one at a time. If the process aborts at the same entry at each start, fix the Store";
                     "first" => first, "last" => last);
             }
@@ -49,7 +49,7 @@ impl<S: Store> Task<S> {
         }
         let notes = self.notes.clone();
         if let Err(error) = on_disk(move || notes.change(&[], &settled)).await {
-            warn!(self.shared.group.logger, "cannot remove an obsolete marker file from the data directory. The next \
+            warn!(self.shared.replica.logger, "cannot remove an obsolete marker file from the data directory. The next \
                 start may wait for the other members before it applies some entries"; "error" => %error);
         }
     }
@@ -58,7 +58,7 @@ impl<S: Store> Task<S> {
     /// or None if the operator may skip the entry (`Config::skip_apply`).
     pub(super) async fn note_failure(&mut self, mut failure: Failure) -> Option<&'static str> {
         let (notes, low) =
-            (self.notes.clone(), self.shared.group.config.disk_reserve.max(LOW_SPACE));
+            (self.notes.clone(), self.shared.replica.config.disk_reserve.max(LOW_SPACE));
         if matches!(on_disk(move || Ok(notes.free_space())).await, Ok(Some(free)) if free < low) {
             failure.cause = Cause::Resource;
         }
@@ -85,7 +85,7 @@ impl<S: Store> Task<S> {
         if let Err(error) = written.await
             && self.note_warnings.admit().is_some()
         {
-            warn!(self.shared.group.logger, "cannot record in the data directory which entries the Store is applying. The \
+            warn!(self.shared.replica.logger, "cannot record in the data directory which entries the Store is applying. The \
                 node continues, but if the Store fails, the next start may not be able to name the entry"; "error" => %error);
         }
     }

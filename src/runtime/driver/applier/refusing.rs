@@ -25,24 +25,25 @@ use crate::store::{Command, Store};
 use crate::types::{Index, NodeId, RaftId};
 
 /// Asks the other members at this entry, and passes a decision to the leader among the present ones.
-async fn poll(group: &ReplicaHandle, index: Index, proposed: Option<Decision>) -> Situation {
-    let view = group.view();
+async fn poll(replica: &ReplicaHandle, index: Index, proposed: Option<Decision>) -> Situation {
+    let view = replica.view();
     let Some((membership, (_, own))) = view.membership.as_ref().zip(view.cluster()) else {
         return Situation::default();
     };
     if let Some(decision) = proposed {
-        group.propose_decision(decision);
+        replica.propose_decision(decision);
     }
     let asked =
         Vec::from_iter(membership.members.iter().filter(|m| m.raft_id != own && m.has_joined()));
-    let timeout = group.config.election_timeout();
-    let questions: Vec<_> = asked.iter().map(|m| ask(group, m, index, proposed, timeout)).collect();
+    let timeout = replica.config.election_timeout();
+    let questions: Vec<_> =
+        asked.iter().map(|m| ask(replica, m, index, proposed, timeout)).collect();
     let answers = join_all(questions).await;
     let answer = |(id, node): (RaftId, NodeId)| {
         let found = asked.iter().zip(&answers).find(|(member, _)| member.raft_id == id);
         (node, found.and_then(|(_, answer)| answer.clone()))
     };
-    let members = lock(&group.failures.log).members_at(index);
+    let members = lock(&replica.failures.log).members_at(index);
     let knows_members = members.is_some();
     let members = members.unwrap_or_else(|| asked.iter().map(|m| (m.raft_id, m.node_id)).collect());
     let others = members.into_iter().filter(|(id, _)| *id != own).map(answer).collect();
@@ -86,7 +87,7 @@ impl<S: Store> Task<S> {
         if let Err(error) = self.note_lack(index, lack).await
             && self.note_warnings.admit().is_some()
         {
-            warn!(self.shared.group.logger, "cannot record in the data directory that an entry does not fit"; "error" => %error);
+            warn!(self.shared.replica.logger, "cannot record in the data directory that an entry does not fit"; "error" => %error);
         }
         self.skips.refusals.set_lack(index, lack);
         self.publish_skips();
@@ -108,10 +109,10 @@ impl<S: Store> Task<S> {
         let refused = self.negotiate(index, protocol < REFUSALS).await?;
         self.end_overtaking().await;
         if let Some(position) = refused {
-            let compacted = lock(&self.shared.group.failures.log).compacted.min(self.applied);
+            let compacted = lock(&self.shared.replica.failures.log).compacted.min(self.applied);
             let obsolete = self.skips.refusals.take_compacted(compacted);
             self.write_notes(vec![Note::Refused { index, position }], obsolete).await?;
-            warn!(self.shared.group.logger, "a command fits on the disk of no replica, and is refused";
+            warn!(self.shared.replica.logger, "a command fits on the disk of no replica, and is refused";
                 "index" => index, "command" => name_of(command_at(position)));
         }
         self.skips.refusals.resume(index, refused);
@@ -124,7 +125,7 @@ impl<S: Store> Task<S> {
         let shared = self.shared.clone();
         let mut proposed = None;
         while !shared.queue.covers(index) {
-            let asking = Box::pin(poll(&shared.group, index, proposed));
+            let asking = Box::pin(poll(&shared.replica, index, proposed));
             let mut situation = self.reading_during(asking).await?;
             situation.is_old = is_old;
             let gains_reserve = self.space.obligatory < index
@@ -133,7 +134,7 @@ impl<S: Store> Task<S> {
             let step = self.skips.refusals.step(
                 index,
                 &situation,
-                &lock(&shared.group.failures.log).decisions,
+                &lock(&shared.replica.failures.log).decisions,
             );
             let why = match step {
                 Step::Resume(refused) => {
@@ -168,7 +169,7 @@ impl<S: Store> Task<S> {
 
     /// Gives the callers of refused commands their error, and reports a withheld migration.
     pub(super) fn explain_withheld(&self, batch: &[Command<'_>], answers: &mut Answers) {
-        let reserve = self.shared.group.config.disk_reserve;
+        let reserve = self.shared.replica.config.disk_reserve;
         for (command, answer) in batch.iter().zip(answers) {
             if command.handling == Handling::Refused {
                 *answer = Err(Error::DiskFull { node: 0, free: self.shared.free_space(), reserve });
@@ -183,7 +184,7 @@ impl<S: Store> Task<S> {
     /// Each attempt at a migration delays all writes, so the next one needs a quarter more space.
     #[cfg(feature = "sqlite")]
     fn report_to_schema(&self, command: &Command<'_>) {
-        let Some(schema) = self.shared.group.database.schema() else { return };
+        let Some(schema) = self.shared.replica.database.schema() else { return };
         if command.handling == Handling::Skipped {
             return schema.on_withheld(command, None);
         }

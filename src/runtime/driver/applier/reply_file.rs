@@ -29,7 +29,7 @@ impl<S: Store> Task<S> {
             match notes.save_replies(digests, (snapshot > *trimmed).then_some(snapshot)) {
                 Ok(()) => *trimmed = snapshot,
                 Err(error) => {
-                    debug!(shared.group.logger, "cannot save reply digests"; "error" => %error);
+                    debug!(shared.replica.logger, "cannot save reply digests"; "error" => %error);
                 }
             }
         });

@@ -82,7 +82,7 @@ impl Applier {
 
     /// The shortage of an attempt that has failed after this time.
     pub(super) fn shortage_after(&self, took: Duration, needed: u64) -> Shortage {
-        let pause = took * PAUSE_FACTOR + self.group.config.election_timeout() * PAUSE_TIMEOUTS;
+        let pause = took * PAUSE_FACTOR + self.replica.config.election_timeout() * PAUSE_TIMEOUTS;
         let retry_at = Some(Instant::now() + pause);
         Shortage { expected: 0, needed, free: self.free_space(), retry_at }
     }
@@ -133,7 +133,7 @@ impl<S: Store> Task<S> {
 
     /// The pause between two checks. It is short while a refusal may be on its way.
     pub(super) async fn pause(&mut self) -> Result<()> {
-        let heartbeat = self.shared.group.config.heartbeat;
+        let heartbeat = self.shared.replica.config.heartbeat;
         let time =
             if self.space.reported.is_overdue { RETRY.max(heartbeat) } else { heartbeat / 4 };
         self.reading_during(Box::pin(clock::sleep(time))).await
@@ -164,7 +164,7 @@ impl<S: Store> Task<S> {
     }
 
     fn fail_deferred(&mut self) {
-        let Some((_, reason)) = lock(&self.shared.group.failures.wait).clone() else { return };
+        let Some((_, reason)) = lock(&self.shared.replica.failures.wait).clone() else { return };
         for read in self.space.deferred.drain(..) {
             read.reply.send(Err(Error::NotReady { reason: reason.clone() }));
         }
@@ -172,13 +172,13 @@ impl<S: Store> Task<S> {
 
     /// Reports the wait to the node, and after an election timeout also to the health and to readers.
     pub(super) fn report_wait(&mut self, index: Index, has_reported: bool, cause: &str) {
-        let Applier { group, disk, .. } = &*self.shared;
+        let Applier { replica, disk, .. } = &*self.shared;
         let since = *self.space.since.get_or_insert_with(Instant::now);
-        let is_overdue = since.elapsed() >= group.config.election_timeout();
+        let is_overdue = since.elapsed() >= replica.config.election_timeout();
         if is_overdue {
             let reason = format!("{}. {cause}", disk.describe(self.space.shortage.needed));
-            *lock(&group.failures.wait) = Some((index, reason.clone()));
-            group.set_alarm(Kind::StoreDiskFull, Some(reason));
+            *lock(&replica.failures.wait) = Some((index, reason.clone()));
+            replica.set_alarm(Kind::StoreDiskFull, Some(reason));
             self.fail_deferred();
         }
         self.set_wait(StoreWait { has_reported, is_overdue });
@@ -190,14 +190,14 @@ impl<S: Store> Task<S> {
             return;
         }
         self.set_wait(StoreWait::default());
-        if lock(&self.shared.group.failures.wait).take().is_some() {
-            self.shared.group.set_alarm(Kind::StoreDiskFull, None);
+        if lock(&self.shared.replica.failures.wait).take().is_some() {
+            self.shared.replica.set_alarm(Kind::StoreDiskFull, None);
         }
     }
 
     fn set_wait(&mut self, wait: StoreWait) {
         if mem::replace(&mut self.space.reported, wait) != wait {
-            self.shared.group.inbox.complete(Event::StoreWaits(wait));
+            self.shared.replica.inbox.complete(Event::StoreWaits(wait));
         }
     }
 }

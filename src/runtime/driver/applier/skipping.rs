@@ -37,19 +37,19 @@ const PATIENCE: u32 = 3;
 
 /// Answers the question of a member. None if the order is something else, or the node has not
 /// started yet.
-pub(crate) fn answer(group: &ReplicaHandle, order: &[u8]) -> Option<response::Kind> {
+pub(crate) fn answer(replica: &ReplicaHandle, order: &[u8]) -> Option<response::Kind> {
     let (index, to) = order.strip_prefix(QUESTION)?.split_first_chunk()?;
     let (to, proposed) = to.split_first_chunk()?;
-    let (index, (_, me)) = (Index::from_le_bytes(*index), group.view().cluster()?);
+    let (index, (_, me)) = (Index::from_le_bytes(*index), replica.view().cluster()?);
     if *to != me.to_le_bytes() {
         return Some(response::Kind::Refused(outcomes::refuse(&wrong_receiver(), None)));
     }
     if let Some(decision) = Decision::decode(proposed) {
-        group.propose_decision(decision);
+        replica.propose_decision(decision);
     }
     // The index is read first: a skip is published before the Store moves past its entry.
-    let applied = group.status.borrow().applied;
-    let standing = lock(&group.failures.skips).as_ref()?.standing(index, applied);
+    let applied = replica.status.borrow().applied;
+    let standing = lock(&replica.failures.skips).as_ref()?.standing(index, applied);
     let outcome =
         pb::Outcome { index, kind: Some(outcome::Kind::Reply(standing.encode_to_vec().into())) };
     Some(response::Kind::Proposed(pb::Proposed { outcomes: vec![outcome] }))
@@ -57,7 +57,7 @@ pub(crate) fn answer(group: &ReplicaHandle, order: &[u8]) -> Option<response::Ki
 
 /// None if the member does not answer, or runs an older release.
 pub(super) async fn ask(
-    group: &ReplicaHandle,
+    replica: &ReplicaHandle,
     member: &Member,
     index: Index,
     proposed: Option<Decision>,
@@ -66,17 +66,17 @@ pub(super) async fn ask(
     let to = member.raft_id.to_le_bytes();
     let proposed = proposed.map(Decision::encode).unwrap_or_default();
     let order = Bytes::from([QUESTION, &index.to_le_bytes(), &to, &proposed].concat());
-    let member = group.view().reach(Leader { id: member.node_id, addr: member.addr.clone() });
+    let member = replica.view().reach(Leader { id: member.node_id, addr: member.addr.clone() });
     let request = pb::Request { order, ..pb::Request::default() };
-    let answer = group.send(&member, request, timeout).await;
+    let answer = replica.send(&member, request, timeout).await;
     let response::Kind::Proposed(mut answer) = answer.ok()? else { return None };
     let outcome::Kind::Reply(standing) = answer.outcomes.pop()?.kind? else { return None };
     Standing::decode(standing).ok()
 }
 
 /// Asks all other members at once.
-async fn poll(group: &ReplicaHandle, skips: &Skips, index: Index, is_patient: bool) -> Poll {
-    let view = group.view();
+async fn poll(replica: &ReplicaHandle, skips: &Skips, index: Index, is_patient: bool) -> Poll {
+    let view = replica.view();
     let own = view.identity.map_or(0, |identity| identity.node_id);
     let Some(membership) = &view.membership else {
         return Poll { own, voters: vec![own], ..Poll::default() };
@@ -87,10 +87,10 @@ async fn poll(group: &ReplicaHandle, skips: &Skips, index: Index, is_patient: bo
         membership.members.iter().filter(|m| m.node_id != own && m.has_joined()).collect();
     // A member that is down must not delay each entry of a batch by an election timeout.
     let timeout = |other: &Member| match skips.awaits(index, other.node_id) {
-        true => group.config.election_timeout(),
-        false => group.config.heartbeat,
+        true => replica.config.election_timeout(),
+        false => replica.config.heartbeat,
     };
-    let asked: Vec<_> = others.iter().map(|m| ask(group, m, index, None, timeout(m))).collect();
+    let asked: Vec<_> = others.iter().map(|m| ask(replica, m, index, None, timeout(m))).collect();
     let mut poll = Poll { own, voters, ..Poll::default() };
     for (other, answer) in others.iter().zip(join_all(asked).await) {
         match answer {
@@ -115,7 +115,7 @@ pub(super) fn name_of(position: u32) -> String {
 impl<S: Store> Task<S> {
     /// Lets the node answer questions with the current state of `self.skips`.
     pub(super) fn publish_skips(&self) {
-        *lock(&self.shared.group.failures.skips) = Some(self.skips.clone());
+        *lock(&self.shared.replica.failures.skips) = Some(self.skips.clone());
     }
 
     /// Decides which commands of the next entry are skipped, and records them. Returns false if a
@@ -126,7 +126,7 @@ impl<S: Store> Task<S> {
     /// is skipped then; `ShuttingDown` if the node stops before the verdict.
     pub(super) async fn settle(&mut self, index: Index, is_whole: bool) -> Result<bool> {
         let verdict = self.verdict(index, is_whole).await;
-        self.shared.group.set_alarm(Kind::CommandHangs, None);
+        self.shared.replica.set_alarm(Kind::CommandHangs, None);
         let Some(positions) = verdict? else { return Ok(false) };
         let new = &positions - &self.skips.recorded(index);
         let note = |position: &u32| match is_whole {
@@ -145,7 +145,7 @@ impl<S: Store> Task<S> {
         }
         for position in positions {
             let command = name_of(position);
-            warn!(self.shared.group.logger, "a command is skipped by Config::skip_apply, now and at every later start";
+            warn!(self.shared.replica.logger, "a command is skipped by Config::skip_apply, now and at every later start";
                 "index" => index, "command" => command);
         }
         Ok(true)
@@ -155,11 +155,11 @@ impl<S: Store> Task<S> {
         if let Some(positions) = self.skips.settled(index) {
             return Ok(Some(positions));
         }
-        let Applier { group, queue, .. } = &*self.shared;
-        let config = &group.config;
+        let Applier { replica, queue, .. } = &*self.shared;
+        let config = &replica.config;
         let (deadline, mut logged) = (Instant::now() + config.election_timeout() * PATIENCE, None);
         while !queue.covers(index) {
-            let poll = poll(group, &self.skips, index, Instant::now() < deadline).await;
+            let poll = poll(replica, &self.skips, index, Instant::now() < deadline).await;
             let reason = match self.skips.decide(index, is_whole, &poll)? {
                 Verdict::Skip(positions) => {
                     self.skips.learn(index, &poll);
@@ -169,11 +169,11 @@ impl<S: Store> Task<S> {
                 Verdict::Wait(reason) => reason,
             };
             if logged.as_ref() != Some(&reason) {
-                warn!(group.logger, "waiting for the other members before an entry in Config::skip_apply is skipped. Start \
+                warn!(replica.logger, "waiting for the other members before an entry in Config::skip_apply is skipped. Start \
                     every member with the setting"; "index" => index, "reason" => &reason);
                 let has_hung = self.skips.standing(index, 0).has_hung;
                 let detail = has_hung.then(|| format!("the skip of entry {index} waits: {reason}"));
-                group.set_alarm(Kind::CommandHangs, detail);
+                replica.set_alarm(Kind::CommandHangs, detail);
                 logged = Some(reason);
             }
             sleep(config.heartbeat).await;

@@ -81,7 +81,7 @@ impl Undo {
 impl<S: Store> Task<S> {
     /// Restores the copy of an earlier run.
     pub(super) async fn rewind(&mut self, index: Index) -> Result<()> {
-        info!(self.shared.group.logger, "undoing the replay of the last run"; "index" => index);
+        info!(self.shared.replica.logger, "undoing the replay of the last run"; "index" => index);
         let open = move |dir: &SnapshotDir| dir.open_undo(index);
         match self.restore(index, open, Snapshot::of_replica).await? {
             Restored::Whole(_) | Restored::Superseded => Ok(()),
@@ -98,14 +98,14 @@ impl<S: Store> Task<S> {
         let Undo::Due { through, membership } = std::mem::take(&mut self.undo) else {
             return Ok(());
         };
-        let group = &self.shared.group;
-        let accepted = lock(&group.checks).accept_changed_replay;
-        let has_consent = accepted >= Some(group.config.program_version);
+        let replica = &self.shared.replica;
+        let accepted = lock(&replica.checks).accept_changed_replay;
+        let has_consent = accepted >= Some(replica.config.program_version);
         if next > through || has_consent || !self.store.replies_are_comparable() {
             return Ok(());
         }
         let index = next.saturating_sub(1);
-        info!(group.logger, "copying the database before it replays the entries of another program";
+        info!(replica.logger, "copying the database before it replays the entries of another program";
             "index" => index);
         while !self.shared.queue.covers(next) {
             let begin = Instant::now();
@@ -137,10 +137,10 @@ impl<S: Store> Task<S> {
     /// A copy that fails is reported and retried, like any snapshot.
     async fn pause_after_failure(&mut self, reason: String) -> Result<()> {
         self.end_wait();
-        let group = &self.shared.group;
-        warn!(group.logger, "the replay waits for a copy of the database"; "error" => &reason);
-        group.inbox.complete(Event::SnapshotFailed { reason });
-        let pause = group.config.election_timeout() * RETRY_TIMEOUTS;
+        let replica = &self.shared.replica;
+        warn!(replica.logger, "the replay waits for a copy of the database"; "error" => &reason);
+        replica.inbox.complete(Event::SnapshotFailed { reason });
+        let pause = replica.config.election_timeout() * RETRY_TIMEOUTS;
         self.shared.queue.begin_overtaking();
         self.reading_during(Box::pin(clock::sleep(pause))).await?;
         self.end_overtaking().await;
@@ -150,7 +150,7 @@ impl<S: Store> Task<S> {
     async fn write_undo(&self, index: Index, membership: Membership) -> Result<()> {
         let shared = self.shared.clone();
         let turns = self.view_turns();
-        let turns = turns.unwrap_or_else(|| shared.group.host.rates.capture_turns.clone());
+        let turns = turns.unwrap_or_else(|| shared.replica.host.rates.capture_turns.clone());
         let _turn = turns.acquire().await;
         // A database may need disk space even to create a view.
         if shared.disk.lack().is_some() {

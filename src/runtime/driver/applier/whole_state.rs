@@ -48,15 +48,15 @@ impl<S: Store> Task<S> {
         may_decline: bool,
     ) {
         self.applied = self.applied.max(position.index);
-        let Applier { group, disk, slot, slow_calls, .. } = &*self.shared;
+        let Applier { replica, disk, slot, slow_calls, .. } = &*self.shared;
         let ticket = lock(&slot.ticket).take();
         let is_slow = self.is_slow_to_read();
-        if is_slow && may_decline && group.snapshot_handover.load(Ordering::Relaxed) {
-            return group.inbox.complete(Event::CaptureDeclined);
+        if is_slow && may_decline && replica.snapshot_handover.load(Ordering::Relaxed) {
+            return replica.inbox.complete(Event::CaptureDeclined);
         }
-        let turns = self.view_turns().unwrap_or_else(|| group.host.rates.capture_turns.clone());
+        let turns = self.view_turns().unwrap_or_else(|| replica.host.rates.capture_turns.clone());
         let Some(turn) = Ticket::redeem(ticket, &turns) else { return self.await_turn(turns) };
-        let Some(guard) = slot.acquire(position, group, turn) else { return };
+        let Some(guard) = slot.acquire(position, replica, turn) else { return };
         // A database may need disk space even to create a view.
         if let Some(reason) = disk.lack() {
             return slot.cancel(&reason);
@@ -64,14 +64,14 @@ impl<S: Store> Task<S> {
         let call = self.read_state(is_slow, |store| store.capture());
         let reason = match slow_calls.watch("capture", position.index, 0, call).await {
             Ok(Ok(capture)) => {
-                return self.in_background(move |dir, group| {
-                    guard.write(dir, membership, capture, group);
+                return self.in_background(move |dir, replica| {
+                    guard.write(dir, membership, capture, replica);
                 });
             }
             Ok(Err(error)) => reason_of(error),
             Err(panic) => panicked("capture", &*panic),
         };
-        group.capture_failed.store(true, Ordering::Relaxed);
+        replica.capture_failed.store(true, Ordering::Relaxed);
         slot.cancel(&format!("the Store failed to capture its state: {reason}"));
     }
 
@@ -84,8 +84,8 @@ impl<S: Store> Task<S> {
     /// node then orders the capture again, at its current position.
     fn await_turn(&mut self, turns: Arc<Semaphore>) {
         while self.writes.try_join_next().is_some() {}
-        let Applier { group, slot, .. } = &*self.shared;
-        let inbox = group.inbox.clone();
+        let Applier { replica, slot, .. } = &*self.shared;
+        let inbox = replica.inbox.clone();
         let (ticket, wait) = Ticket::queue(turns, move || inbox.complete(Event::CaptureTurn));
         *lock(&slot.ticket) = Some(ticket);
         self.writes.spawn(wait.boxed());
@@ -120,8 +120,8 @@ impl<S: Store> Task<S> {
                 self.expire_undo().await?;
                 self.report_sync(position);
             }
-            Ok(false) => self.shared.group.inbox.complete(Event::SyncDeclined),
-            Err(reason) => self.shared.group.inbox.complete(Event::SnapshotFailed { reason }),
+            Ok(false) => self.shared.replica.inbox.complete(Event::SyncDeclined),
+            Err(reason) => self.shared.replica.inbox.complete(Event::SnapshotFailed { reason }),
         }
         Ok(())
     }
@@ -147,23 +147,23 @@ impl<S: Store> Task<S> {
     }
 
     fn report_sync(&mut self, position: Position) {
-        self.in_background(move |dir, group| match dir.mark_in_store() {
-            Ok(()) => group.inbox.complete(Event::Synced { position }),
+        self.in_background(move |dir, replica| match dir.mark_in_store() {
+            Ok(()) => replica.inbox.complete(Event::Synced { position }),
             Err(error) => {
-                warn!(group.logger, "the log cannot be compacted; it will be tried again"; "error" => %error);
-                group.inbox.complete(Event::SnapshotFailed { reason: error.to_string() });
+                warn!(replica.logger, "the log cannot be compacted; it will be tried again"; "error" => %error);
+                replica.inbox.complete(Event::SnapshotFailed { reason: error.to_string() });
             }
         });
     }
 
     pub(super) fn drop_backups(&mut self, below: Index) {
-        let remove = move |dir: &SnapshotDir, group: &ReplicaHandle| {
+        let remove = move |dir: &SnapshotDir, replica: &ReplicaHandle| {
             if let Err(error) = dir.drop_backups(below) {
-                warn!(group.logger, "old backups could not be removed; the next start tries again"; "error" => %error);
+                warn!(replica.logger, "old backups could not be removed; the next start tries again"; "error" => %error);
             }
         };
         match self.shared.snapshots.is_in_memory() {
-            true => remove(&self.shared.snapshots, &self.shared.group),
+            true => remove(&self.shared.snapshots, &self.shared.replica),
             false => self.in_background(remove),
         }
     }
@@ -175,7 +175,7 @@ impl<S: Store> Task<S> {
     ) {
         while self.writes.try_join_next().is_some() {}
         let shared = self.shared.clone();
-        tasks::spawn_blocking(&mut self.writes, move || work(&shared.snapshots, &shared.group));
+        tasks::spawn_blocking(&mut self.writes, move || work(&shared.snapshots, &shared.replica));
     }
 
     pub(super) async fn install(&mut self, meta: SnapshotMeta) -> Result<()> {
@@ -186,13 +186,13 @@ impl<S: Store> Task<S> {
         let open = move |dir: &SnapshotDir| dir.open_snapshot(position)?.verified();
         match self.restore(index, open, Snapshot::of_replica).await? {
             Restored::Whole(size) => {
-                info!(self.shared.group.logger, "snapshot restored"; "index" => index,
+                info!(self.shared.replica.logger, "snapshot restored"; "index" => index,
                     "term" => term, "bytes" => size);
                 #[cfg(feature = "archive")]
-                if let Some(archive) = self.shared.group.archiving() {
-                    archive.installed(self.shared.group.group_id, position);
+                if let Some(archive) = self.shared.replica.archiving() {
+                    archive.installed(self.shared.replica.group_id, position);
                 }
-                self.shared.group.inbox.complete(Event::Installed { index });
+                self.shared.replica.inbox.complete(Event::Installed { index });
             }
             Restored::Superseded => {}
             Restored::Failed(failed) => return Err(failed.of_snapshot()),
@@ -205,12 +205,12 @@ impl<S: Store> Task<S> {
             return Ok(());
         }
         #[cfg(feature = "archive")]
-        if let Some(archive) = self.shared.group.archiving() {
-            archive.replaced(self.shared.group.group_id, index);
+        if let Some(archive) = self.shared.replica.archiving() {
+            archive.replaced(self.shared.replica.group_id, index);
         }
         self.note_call(index, index).await;
         if self.skips.whole.contains(&index) {
-            warn!(self.shared.group.logger, "Config::skip_apply skips the restore of a backup, so the \
+            warn!(self.shared.replica.logger, "Config::skip_apply skips the restore of a backup, so the \
                 old state stays. Any node that has already restored the backup now has a different \
                 state: delete that node's data directory and Store"; "index" => index);
         } else {
@@ -229,10 +229,10 @@ impl<S: Store> Task<S> {
                 }
             };
             check_backup_index(index, self.store.applied())?;
-            info!(self.shared.group.logger, "the state was replaced by a backup"; "index" => index, "bytes" => size);
+            info!(self.shared.replica.logger, "the state was replaced by a backup"; "index" => index, "bytes" => size);
         }
         self.applied = index;
-        self.shared.group.inbox.applied(index, &[]);
+        self.shared.replica.inbox.applied(index, &[]);
         self.note_success().await;
         Ok(())
     }
@@ -300,7 +300,7 @@ impl<S: Store> Task<S> {
         self.applied = index;
         self.report_deadline()?;
         let dropped = self.store.internals().and_then(|internals| internals.dropped_fields());
-        self.shared.group.set_alarm(Kind::FieldsDropped, dropped);
+        self.shared.replica.set_alarm(Kind::FieldsDropped, dropped);
         Ok(Ok(Restored::Whole(size)))
     }
 }

@@ -54,7 +54,7 @@ pub(crate) struct EventLoop {
     started: Instant,
     /// The longest time for which the user's runtime may keep the loop waiting without a warning.
     patience: Duration,
-    group: Arc<ReplicaHandle>,
+    handle: Arc<ReplicaHandle>,
     ports: Ports,
     /// The replicas of the further groups. None on a node with one group.
     #[cfg(feature = "groups")]
@@ -72,13 +72,13 @@ pub(crate) struct EventLoop {
 
 impl EventLoop {
     pub(crate) fn new(node: Node, ports: Ports) -> Self {
-        let group = ports.parts.group.clone();
+        let handle = ports.parts.replica.clone();
         Self {
-            replica: Replica::new(node, &group.config),
+            replica: Replica::new(node, &handle.config),
             started: Instant::now(),
-            patience: group.config.election_timeout() / 4,
-            observer: Observer::new(group.metrics()),
-            group,
+            patience: handle.config.election_timeout() / 4,
+            observer: Observer::new(handle.metrics()),
+            handle,
             ports,
             #[cfg(feature = "groups")]
             others: None,
@@ -103,12 +103,12 @@ impl EventLoop {
         drop(self.others.take());
         self.jobs.extend(self.replica.last_jobs());
         self.wake_store();
-        let end = end.map_err(|error| self.group.fatal.report(error));
+        let end = end.map_err(|error| self.handle.fatal.report(error));
         // Snapshot transfers must end before the directory lock is released.
         self.ports.parts.snapshotter.close().await;
-        let group = self.group.clone();
+        let handle = self.handle.clone();
         // If closing the staging area fails, the next start removes the partial backup.
-        let _ = tasks::blocking(move || group.staging.close()).await;
+        let _ = tasks::blocking(move || handle.staging.close()).await;
         if end == Ok(Stop::Drain) {
             self.ports.log.close(Close::Seal);
         }
@@ -116,7 +116,7 @@ impl EventLoop {
 
     /// Runs turns until the replica stops.
     async fn turns(&mut self) -> Result<Stop, Error> {
-        let mut timer = Timer::new(self.started, self.group.config.own_thread);
+        let mut timer = Timer::new(self.started, self.handle.config.own_thread);
         let mut uptime = self.started.elapsed();
         loop {
             let mut now = read_clock(uptime);
@@ -136,17 +136,17 @@ impl EventLoop {
                 wrote_log = true;
             }
             if self.replica.node().has_replayed() {
-                self.group.inbox.end_replay();
+                self.handle.inbox.end_replay();
             }
             // Answering a request does not wake the loop, so a graceful stop notices that the last
             // one has finished only at the replica's next deadline.
-            let has_callers = self.group.admission.has_callers();
+            let has_callers = self.handle.admission.has_callers();
             uptime = self.started.elapsed();
             if self.replica.is_drained(uptime, has_callers) {
                 return Ok(Stop::Drain);
             }
             uptime = self.wait(&mut timer, uptime).await;
-            self.group.inbox.take(&mut self.input);
+            self.handle.inbox.take(&mut self.input);
             if self.input.stop == Some(Stop::Now) {
                 return self.announce_failure(now).map(|()| Stop::Now);
             }
@@ -188,7 +188,7 @@ impl EventLoop {
         if let Some(number) = self.discarded.take() {
             completions.push(Event::Persisted { number });
         } else {
-            self.group.inbox.take_completions(completions);
+            self.handle.inbox.take_completions(completions);
             completions.iter().for_each(|event| self.observer.completed(event));
         }
         self.replica.complete(now, completions, &mut self.effects);
@@ -216,13 +216,13 @@ impl EventLoop {
         // If a tick is due already, the loop first yields, so that the transport can read waiting
         // messages before the tick triggers an election (H15).
         let busy = until <= now;
-        let is_crowded = self.group.admission.in_flight().0 > 1;
-        self.group.inbox.turn(poll_fn(|cx| timer.poll(until, cx)), busy).await;
-        if self.group.config.own_thread {
+        let is_crowded = self.handle.admission.in_flight().0 > 1;
+        self.handle.inbox.turn(poll_fn(|cx| timer.poll(until, cx)), busy).await;
+        if self.handle.config.own_thread {
             return self.started.elapsed();
         }
         if is_crowded && !busy {
-            self.group.inbox.gather().await;
+            self.handle.inbox.gather().await;
         }
         let resumed = self.started.elapsed();
         self.warn_if_late(resumed.saturating_sub(until.max(now)));
@@ -232,7 +232,7 @@ impl EventLoop {
     /// Warns if the user's runtime resumed the loop much later than it was due.
     fn warn_if_late(&self, late: Duration) {
         if late > self.patience {
-            warn!(self.group.logger, "the runtime was blocked or the process was paused, so heartbeats stopped: move \
+            warn!(self.handle.logger, "the runtime was blocked or the process was paused, so heartbeats stopped: move \
                 code that blocks to spawn_blocking, or set Config::own_thread to true"; "elapsed" => ?late);
         }
     }
@@ -246,7 +246,7 @@ impl EventLoop {
         let sent = std::mem::take(&mut self.sent);
         let has_log = !self.ports.log.is_void;
         if sent && (!self.jobs.is_empty() || (has_log && self.ports.log.is_asleep())) {
-            let due = (!self.group.config.own_thread).then(Instant::now);
+            let due = (!self.handle.config.own_thread).then(Instant::now);
             tasks::give_way().await;
             if let Some(due) = due {
                 self.warn_if_late(due.elapsed());
@@ -261,7 +261,8 @@ impl EventLoop {
             return Ok(false);
         }
         // A thread of the caller's runtime must not wait for a disk.
-        let may_wait = self.group.config.own_thread && !sent && !self.replica.node().leads_others();
+        let may_wait =
+            self.handle.config.own_thread && !sent && !self.replica.node().leads_others();
         let wrote = self.ports.log.write_inline(may_wait)?;
         if !wrote {
             self.ports.log.wake();
@@ -317,13 +318,13 @@ impl EventLoop {
 
     /// The members of group 0 are the nodes.
     fn set_peers(&self) {
-        let view = self.group.view();
+        let view = self.handle.view();
         if view
             .cluster()
             .zip(view.membership.as_ref())
             .is_some_and(|((_, me), m)| m.was_removed(me))
         {
-            self.group.host.departure.notify_one();
+            self.handle.host.departure.notify_one();
         }
         if let Some(peers) = view.peers() {
             self.ports.transport.set_peers(peers);

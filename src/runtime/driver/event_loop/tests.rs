@@ -10,7 +10,7 @@ use crate::config::Config;
 use crate::consensus::node::event::Event;
 use crate::runtime::driver::applier::tests::{new_notes, origin};
 use crate::runtime::driver::data_dir::{BOOTSTRAP, Storage};
-use crate::runtime::driver::tests::{FakeTransport, bootstrap_record, group, opened};
+use crate::runtime::driver::tests::{FakeTransport, bootstrap_record, opened, replica};
 use crate::storage::log::memory::MemoryLog;
 use crate::storage::snapshot::fake_disk::FakeDisk;
 use crate::types::Message;
@@ -61,13 +61,13 @@ fn node(ReplicaHandle { host, .. }: &ReplicaHandle) -> (Node, Storage) {
 }
 
 /// Runs the loop of that node without a log thread, so it writes the log itself.
-fn run(group: &Arc<ReplicaHandle>, transport: Arc<FakeTransport>) -> JoinHandle<()> {
-    let (node, Storage { log, snapshots, .. }) = node(group);
+fn run(replica: &Arc<ReplicaHandle>, transport: Arc<FakeTransport>) -> JoinHandle<()> {
+    let (node, Storage { log, snapshots, .. }) = node(replica);
     let link = super::super::replica_handle::link::direct(transport.clone());
     let turns = super::super::snapshot_transfer::Turns::new(0, 0);
-    let parts = Parts::new(group, (snapshots, Default::default()), link, turns);
+    let parts = Parts::new(replica, (snapshots, Default::default()), link, turns);
     parts.apply.start((), origin(0, &new_notes()), std::sync::mpsc::channel().0);
-    let log = Arc::new(LogQueue::new(log, group.clone(), None));
+    let log = Arc::new(LogQueue::new(log, replica.clone(), None));
     tokio::spawn(EventLoop::new(node, Ports { transport, log, parts }).run())
 }
 
@@ -75,18 +75,18 @@ fn run(group: &Arc<ReplicaHandle>, transport: Arc<FakeTransport>) -> JoinHandle<
 /// campaign a tick too early, in step with others.
 #[tokio::test(start_paused = true)]
 async fn a_tick_that_waited_for_a_message_is_no_part_of_the_silence_after_it() {
-    let group = group(Config { heartbeat: MS * 100, ..Config::default() });
-    let patience = patience(node(&group).0);
+    let replica = replica(Config { heartbeat: MS * 100, ..Config::default() });
+    let patience = patience(node(&replica).0);
     let (start, transport) = (Instant::now(), Arc::new(FakeTransport::default()));
-    let running = run(&group, transport.clone());
+    let running = run(&replica, transport.clone());
     // Half a period after its ticks.
     for n in 0..HEARTBEATS {
         sleep_until(start + MS * (n * 100 + 50)).await;
-        group.inbox.deliver(2, &mut vec![heartbeat()]);
+        replica.inbox.deliver(2, &mut vec![heartbeat()]);
     }
     let due = MS * 100 * (HEARTBEATS - 1 + patience);
     sleep_until(start + due + MS * 50).await;
-    group.inbox.stop(Stop::Now);
+    replica.inbox.stop(Stop::Now);
     running.await.unwrap();
     let sent = transport.sent.lock().unwrap();
     let asked =
@@ -99,13 +99,13 @@ async fn a_tick_that_waited_for_a_message_is_no_part_of_the_silence_after_it() {
 /// however rare the ticks are.
 #[tokio::test(start_paused = true)]
 async fn a_drain_ends_in_time_between_two_ticks() {
-    let group = group(Config { heartbeat: Duration::from_secs(3600), ..Config::default() });
-    let _permit = group.admission.admit(1).unwrap();
+    let replica = replica(Config { heartbeat: Duration::from_secs(3600), ..Config::default() });
+    let _permit = replica.admission.admit(1).unwrap();
     let start = Instant::now();
-    let running = run(&group, Arc::default());
-    group.inbox.stop(Stop::Drain);
+    let running = run(&replica, Arc::default());
+    replica.inbox.stop(Stop::Drain);
     running.await.unwrap();
     let took = start.elapsed();
-    let most = group.config.request_timeout;
+    let most = replica.config.request_timeout;
     assert!(took >= most && took < most + MS * 10, "{took:?}");
 }

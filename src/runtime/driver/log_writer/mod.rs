@@ -171,7 +171,7 @@ pub(crate) struct LogQueue {
     pub(super) is_void: bool,
     /// In the simulator the event loop does every write, and the log thread only closes the log.
     inline_only: bool,
-    group: Arc<ReplicaHandle>,
+    replica: Arc<ReplicaHandle>,
     monitor: Option<Monitor>,
     /// None once the log thread has ended.
     writer: Mutex<Option<Writer>>,
@@ -182,10 +182,10 @@ impl LogQueue {
     /// disks and the file descriptors.
     pub(crate) fn new(
         mut log: Box<dyn LogStorage>,
-        group: Arc<ReplicaHandle>,
+        replica: Arc<ReplicaHandle>,
         monitor: Option<Monitor>,
     ) -> Self {
-        let config = &group.config;
+        let config = &replica.config;
         let has_store = monitor.as_ref().is_some_and(Monitor::watches_store);
         if has_store {
             log.leave_free(config.disk_reserve);
@@ -203,10 +203,10 @@ impl LogQueue {
         });
         // Even a quick disk can stall, and a thread of the caller's runtime must not wait for it.
         let local = log.is_local() && (config.own_thread || config.durability != Durability::Fsync);
-        let writer = Mutex::new(Some(Writer::new(log, group.inbox.clone())));
+        let writer = Mutex::new(Some(Writer::new(log, replica.inbox.clone())));
         let inline_only = system::is_simulated();
         let wake = Condvar::new();
-        Self { state, wake, local, in_memory, is_void, inline_only, group, monitor, writer }
+        Self { state, wake, local, in_memory, is_void, inline_only, replica, monitor, writer }
     }
 
     /// Queues a batch. After [`LogQueue::wake`] and the sync, `Persisted` follows with its number
@@ -300,9 +300,10 @@ impl LogQueue {
             let mut writer = self.writer();
             let Some(writer) = writer.as_mut() else { return Ok(()) };
             contained(|| {
-                let timing = &self.group.metrics().log_write;
+                let timing = &self.replica.metrics().log_write;
                 let took = writer.write(&mut jobs)?.inspect(|took| timing.record(*took));
-                let found = is_due.then(|| room(&mut *writer.log, &self.group.host)).transpose()?;
+                let found =
+                    is_due.then(|| room(&mut *writer.log, &self.replica.host)).transpose()?;
                 Ok((took, found, writer.spare.take()))
             })
         };
@@ -340,7 +341,7 @@ impl LogQueue {
             state.writing = true;
             state.gauge.taken();
         }
-        let host = &self.group.host;
+        let host = &self.replica.host;
         let found =
             contained(|| self.writer().as_mut().map_or(Ok(None), |w| room(&mut *w.log, host)));
         let mut state = self.lock();
@@ -368,7 +369,7 @@ impl LogQueue {
 
     fn report(&self, room: Option<FreeSpace>) {
         let Some(room) = room else { return };
-        self.group.inbox.complete(Event::FreeSpace(room));
+        self.replica.inbox.complete(Event::FreeSpace(room));
         if room.is_low() {
             // Space is low: wake the log thread, so that it polls more often from now on.
             self.wake.notify_one();
@@ -440,7 +441,7 @@ fn volume(entries: &[Entry], cost: usize) -> u64 {
 /// If the thread cannot be spawned.
 pub(crate) fn spawn(queue: Arc<LogQueue>) -> std::io::Result<JoinHandle<()>> {
     #[cfg(any(test, feature = "internal"))]
-    if queue.inline_only && queue.group.config.disk_reserve > 0 {
+    if queue.inline_only && queue.replica.config.disk_reserve > 0 {
         tokio::spawn(poll_simulated(Arc::downgrade(&queue)));
     }
     tasks::service_thread("raftline-log", move || {
@@ -451,7 +452,7 @@ pub(crate) fn spawn(queue: Arc<LogQueue>) -> std::io::Result<JoinHandle<()>> {
             Ok(())
         });
         if let Err(error) = ran.and(gone) {
-            queue.group.fatal.report(error);
+            queue.replica.fatal.report(error);
         }
     })
 }
@@ -462,7 +463,7 @@ async fn poll_simulated(queue: std::sync::Weak<LogQueue>) {
     loop {
         tokio::time::sleep(gauge::BUSY_INTERVAL).await;
         let Some(queue) = queue.upgrade().filter(|q| q.lock().close.is_none()) else { return };
-        queue.poll_space().unwrap_or_else(|error| queue.group.fatal.report(error));
+        queue.poll_space().unwrap_or_else(|error| queue.replica.fatal.report(error));
     }
 }
 

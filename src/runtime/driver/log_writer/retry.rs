@@ -20,7 +20,7 @@ impl LogQueue {
             drop(state);
             if is_first {
                 slog::warn!(
-                    self.group.logger,
+                    self.replica.logger,
                     "the log waits, because its disk is full: free some space"
                 );
             }

@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::*;
 use crate::config::Config;
-use crate::runtime::driver::tests::group;
+use crate::runtime::driver::tests::replica;
 use crate::storage::log::memory::MemoryLog;
 use crate::storage::log::{LogBatch, MAX_WRITE_BYTES, Recovered, SnapshotRecord};
 use crate::types::{Entry, Identity};
@@ -72,11 +72,11 @@ struct World {
 impl World {
     /// With a reserve of 0, free space is not reported.
     fn new(disk_reserve: u64) -> (Self, Arc<LogQueue>) {
-        let group = group(Config { disk_reserve, ..Config::default() });
+        let replica = replica(Config { disk_reserve, ..Config::default() });
         let (calls, room) = Default::default();
         let log =
             Told { log: MemoryLog::new(), calls: Arc::clone(&calls), room: Arc::clone(&room) };
-        let queue = Arc::new(LogQueue::new(Box::new(log), group, None));
+        let queue = Arc::new(LogQueue::new(Box::new(log), replica, None));
         (Self { queue: queue.clone(), calls, room }, queue)
     }
 
@@ -84,7 +84,7 @@ impl World {
     fn close(self, how: Close) -> (Vec<String>, Vec<u64>) {
         self.queue.close(how);
         spawn(self.queue.clone()).unwrap().join().unwrap();
-        assert!(!self.queue.group.fatal.is_reported());
+        assert!(!self.queue.replica.fatal.is_reported());
         (self.calls.lock().unwrap().clone(), self.persisted())
     }
 
@@ -94,7 +94,7 @@ impl World {
             Event::Persisted { number } => number,
             other => panic!("{other:?}"),
         };
-        self.queue.group.posted().completions.into_iter().map(number).collect()
+        self.queue.replica.posted().completions.into_iter().map(number).collect()
     }
 }
 
@@ -203,7 +203,7 @@ fn an_abandoned_log_is_neither_written_nor_sealed() {
 fn wait_for_room(world: &World, wanted: impl Fn(FreeSpace) -> bool) {
     let start = Instant::now();
     let is_wanted = |event: &Event| matches!(event, Event::FreeSpace(room) if wanted(*room));
-    while !world.queue.group.posted().completions.iter().any(is_wanted) {
+    while !world.queue.replica.posted().completions.iter().any(is_wanted) {
         assert!(start.elapsed() < Duration::from_secs(60), "it was not reported");
         std::thread::yield_now();
     }

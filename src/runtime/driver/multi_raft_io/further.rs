@@ -42,7 +42,7 @@ impl Further for Hub {
 
     fn replicas(&self) -> Vec<Weak<ReplicaHandle>> {
         let hosted = self.hosted.read().unwrap_or_else(PoisonError::into_inner);
-        hosted.values().map(|hosted| Arc::downgrade(&hosted.group)).collect()
+        hosted.values().map(|hosted| Arc::downgrade(&hosted.replica)).collect()
     }
 
     fn operations(&self) -> Option<Arc<dyn Operations>> {

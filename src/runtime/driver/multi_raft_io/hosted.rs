@@ -62,7 +62,7 @@ pub(crate) trait Service: Any + Send + Sync {
 
 /// A replica that runs on this node, as callers and peers see it.
 pub(crate) struct Hosted {
-    pub(crate) group: Arc<ReplicaHandle>,
+    pub(crate) replica: Arc<ReplicaHandle>,
     pub(crate) service: Box<dyn Service>,
     pub(crate) raft_id: RaftId,
     /// A move adds or removes it, so the calls of this node go to the leader directly.
@@ -73,7 +73,7 @@ pub(crate) struct Hosted {
 impl Hosted {
     /// Whether its Store hangs while another replica leads, which can serve its callers.
     pub(crate) fn is_stuck(&self) -> bool {
-        let status = self.group.status.borrow();
+        let status = self.replica.status.borrow();
         status.store == StoreState::Hanging && status.has_leader() && !status.is_leader()
     }
 
@@ -116,7 +116,7 @@ pub(crate) struct Placed {
     pub(crate) id: ReplicaId,
     /// The voter that campaigns first.
     pub(crate) first: RaftId,
-    pub(crate) group: Arc<ReplicaHandle>,
+    pub(crate) replica: Arc<ReplicaHandle>,
     pub(crate) service: Box<dyn Service>,
     pub(crate) orders: Box<dyn Orders>,
     pub(crate) files: Arc<Files>,
@@ -127,7 +127,7 @@ pub(crate) struct Placed {
 pub(crate) struct Running {
     hub: Arc<Hub>,
     id: ReplicaId,
-    pub(crate) group: Arc<ReplicaHandle>,
+    pub(crate) replica: Arc<ReplicaHandle>,
     snapshotter: Arc<Snapshotter>,
     /// Ends when the Store has been dropped. None after that.
     applying: Option<JoinHandle<()>>,
@@ -148,40 +148,40 @@ impl Hub {
     pub(crate) fn start(
         self: &Arc<Self>,
         attached: &Attached,
-        Placed { id, first, group, service, orders, files, counts }: Placed,
+        Placed { id, first, replica, service, orders, files, counts }: Placed,
         Start { store, boot, storage: Storage { snapshots, .. }, origin }: Start,
     ) -> Result<Running> {
-        let lifetime = Lifetime { group: group.clone() };
+        let lifetime = Lifetime { replica: replica.clone() };
         self.host.caller().ok_or(Error::ShuttingDown)?;
-        group.set_identity(boot.identity, boot.membership.clone());
+        replica.set_identity(boot.identity, boot.membership.clone());
         let (window, host) = (attached.reads_back.then_some(WINDOW), |node: &mut Node| {
             node.set_hosted(first, id.group)
         });
-        let node = parts::node(&group, (boot, &store, &origin), window, host)?;
-        let replica = Replica::new(node, &group.config);
+        let node = parts::node(&replica, (boot, &store, &origin), window, host)?;
+        let core = Replica::new(node, &replica.config);
 
         let lane = self.lane(attached, id);
-        *lock(&group.lane) = Some(lane.clone());
-        let disk = StoreDisk::of(&store, &snapshots, group.config.disk_reserve);
+        *lock(&replica.lane) = Some(lane.clone());
+        let disk = StoreDisk::of(&store, &snapshots, replica.config.disk_reserve);
         let volume = self.disks.add(id.group, &disk);
         self.host.has_databases.fetch_or(disk.is_watched(), Ordering::Relaxed);
-        let mut parts = Parts::new(&group, (snapshots, disk), lane, self.turns.clone());
+        let mut parts = Parts::new(&replica, (snapshots, disk), lane, self.turns.clone());
         parts.files = Some(files.clone());
         let applying = parts.apply.start_in(&self.stores, store, origin, attached.holds.clone());
         let (mut handler, snapshotter) =
-            (PeerHandler::new(group.clone()), parts.snapshotter.clone());
+            (PeerHandler::new(replica.clone()), parts.snapshotter.clone());
         handler.snapshots.get_or_init(|| snapshotter.clone());
         handler.orders = Some(orders);
-        group.start();
+        replica.start();
 
-        let _stopper = Stopper(group.clone());
-        let launch = Launch { id, replica, _stopper, parts, files, counts };
+        let _stopper = Stopper(replica.clone());
+        let launch = Launch { id, replica: core, _stopper, parts, files, counts };
         self.order(Order::Start(Box::new(launch), volume));
         let (raft_id, is_moving) = (id.raft_id, AtomicBool::new(false));
-        let hosted = Hosted { group: group.clone(), service, raft_id, is_moving, handler };
+        let hosted = Hosted { replica: replica.clone(), service, raft_id, is_moving, handler };
         self.hosted.write().unwrap_or_else(PoisonError::into_inner).insert(id.group, hosted.into());
         let (hub, applying) = (self.clone(), Some(applying));
-        Ok(Running { hub, id, group, snapshotter, applying, _lifetime: lifetime })
+        Ok(Running { hub, id, replica, snapshotter, applying, _lifetime: lifetime })
     }
 }
 
@@ -191,7 +191,7 @@ impl Running {
     /// # Cancel safety
     /// Nothing is lost when the future is dropped.
     pub(crate) async fn ended(&mut self) -> Option<Error> {
-        let fatal = &self.group.fatal;
+        let fatal = &self.replica.fatal;
         if let Some(applying) = &mut self.applying {
             tokio::select! {
                 biased;
@@ -215,10 +215,10 @@ impl Running {
     /// After [`Running::stop`], waits until the Store is dropped and no file is being written.
     pub(crate) async fn close(mut self) {
         self.snapshotter.close().await;
-        if self.group.staging.is_busy() {
-            let group = self.group.clone();
+        if self.replica.staging.is_busy() {
+            let replica = self.replica.clone();
             // The lock ends with the last operation of a resync.
-            let _ = tasks::blocking(move || drop(group.staging.lock())).await;
+            let _ = tasks::blocking(move || drop(replica.staging.lock())).await;
         }
         if let Some(applying) = self.applying.take() {
             // The apply task reports its own panic.
@@ -239,6 +239,6 @@ impl Drop for Running {
     fn drop(&mut self) {
         self.hide();
         self.hub.disks.remove(self.id.group);
-        lock(&self.group.lane).take();
+        lock(&self.replica.lane).take();
     }
 }

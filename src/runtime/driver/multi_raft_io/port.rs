@@ -67,7 +67,7 @@ impl ReplicaPort {
     }
 
     fn count(&self, input: &Input) {
-        input.completions.iter().for_each(|event| self.parts.group.metrics().completed(event));
+        input.completions.iter().for_each(|event| self.parts.replica.metrics().completed(event));
     }
 
     fn read_log(&self, from: Index) {
@@ -76,7 +76,7 @@ impl ReplicaPort {
             drop(give.send(log.read_back_of(id, from)));
             Ok(())
         })));
-        let (hub, inbox) = (self.hub.clone(), self.parts.group.inbox.clone());
+        let (hub, inbox) = (self.hub.clone(), self.parts.replica.inbox.clone());
         tasks::spawn(async move {
             // Both fail only when the node stops.
             let (Ok(read), Ok(_turn)) = (prepared.await, hub.reads.acquire().await) else { return };
@@ -89,17 +89,17 @@ impl ReplicaPort {
 
 impl Port for ReplicaPort {
     fn collect(&mut self, empty: &mut Input) {
-        self.parts.group.inbox.take_and_arm(empty, &self.bell);
+        self.parts.replica.inbox.take_and_arm(empty, &self.bell);
         self.count(empty);
     }
 
     fn collect_completions(&mut self, empty: &mut Input) {
-        self.parts.group.inbox.drain_completions(&mut empty.completions);
+        self.parts.replica.inbox.drain_completions(&mut empty.completions);
         self.count(empty);
     }
 
     fn small_snapshot(&self, position: Position) -> Option<Bytes> {
-        self.files.in_memory(&self.parts.group.snapshots.get()?.path(position))
+        self.files.in_memory(&self.parts.replica.snapshots.get()?.path(position))
     }
 
     fn carry_out(&mut self, effect: Effect) {
@@ -113,7 +113,7 @@ impl Port for ReplicaPort {
             effect => {
                 self.counted.take_if(|_| matches!(effect, Effect::Publish(_)));
                 if let Err(error) = self.parts.carry_out(effect, &self.log) {
-                    self.parts.group.fatal.report(error);
+                    self.parts.replica.fatal.report(error);
                 }
             }
         }
@@ -121,16 +121,16 @@ impl Port for ReplicaPort {
 
     fn stepped(&mut self, node: &Node, ticked: bool) {
         if node.has_replayed() {
-            self.parts.group.inbox.end_replay();
+            self.parts.replica.inbox.end_replay();
         }
-        let metrics = self.parts.group.metrics();
+        let metrics = self.parts.replica.metrics();
         self.share.stepped(metrics, node);
         let is_catching_up = node.is_catching_up();
         if self.counted.replace(is_catching_up) != Some(is_catching_up) {
-            let status = self.parts.group.status.borrow();
-            let alarms = self.parts.group.alarms(&status);
+            let status = self.parts.replica.status.borrow();
+            let alarms = self.parts.replica.alarms(&status);
             self.hub.census.on_status(self.id.group, &status, &alarms, is_catching_up);
-            let known = lock(&self.parts.group.replicas);
+            let known = lock(&self.parts.replica.replicas);
             self.share.published(metrics, &status, &known, node);
             // A leader that differs must not act on its state while it hands over (R49).
             self.seat
@@ -143,7 +143,7 @@ impl Port for ReplicaPort {
     }
 
     fn shrink(&mut self) {
-        self.parts.group.inbox.shrink();
+        self.parts.replica.inbox.shrink();
         drop(self.parts.apply.spare());
     }
 

@@ -457,15 +457,15 @@ impl fmt::Debug for ReplicaHandle {
 /// Held by all components of a node. Dropping the last reference enters [`Phase::Ended`].
 #[derive(Debug)]
 pub(crate) struct Lifetime {
-    pub(super) group: Arc<ReplicaHandle>,
+    pub(super) replica: Arc<ReplicaHandle>,
 }
 
 impl Drop for Lifetime {
     fn drop(&mut self) {
-        self.group.inbox.close();
-        self.group.set_status(|s| {
+        self.replica.inbox.close();
+        self.replica.set_status(|s| {
             (s.role, s.leader_id, s.leader_addr) = (Role::Stopped, 0, String::new())
         });
-        self.group.enter(Phase::Ended);
+        self.replica.enter(Phase::Ended);
     }
 }

@@ -66,7 +66,7 @@ impl Turns {
 
 #[derive(Debug)]
 pub(crate) struct Snapshotter {
-    group: Arc<ReplicaHandle>,
+    replica: Arc<ReplicaHandle>,
     snapshots: SnapshotDir,
     link: Arc<dyn Link>,
     turns: Arc<Turns>,
@@ -81,21 +81,24 @@ pub(crate) struct Snapshotter {
 impl Snapshotter {
     /// Its transfers take `turns` with those of other groups.
     pub(crate) fn new(
-        group: Arc<ReplicaHandle>,
+        replica: Arc<ReplicaHandle>,
         snapshots: SnapshotDir,
         link: Arc<dyn Link>,
         turns: Arc<Turns>,
     ) -> Arc<Self> {
         let ((in_use, incoming, tasks), expiry) = (Default::default(), Once::new());
-        Arc::new(Self { group, snapshots, link, turns, in_use, incoming, expiry, tasks })
+        Arc::new(Self { replica, snapshots, link, turns, in_use, incoming, expiry, tasks })
     }
 
     /// Streams a `MsgSnapshot` and the file it names to a peer, then posts `SnapshotSent`. Never
     /// blocks; must be called in the node's runtime.
     pub(crate) fn send(self: &Arc<Self>, to: RaftId, message: Message) {
         let Some(meta) = message.snapshot.as_deref() else {
-            warn!(self.group.logger, "dropped a snapshot message that names no snapshot");
-            return self.group.inbox.complete(Event::SnapshotSent { to, how: Transferred::Broken });
+            warn!(self.replica.logger, "dropped a snapshot message that names no snapshot");
+            return self
+                .replica
+                .inbox
+                .complete(Event::SnapshotSent { to, how: Transferred::Broken });
         };
         lock(&self.in_use).push(meta.position.index);
         let (snapshotter, node, position) = (self.clone(), node_of(meta, to), meta.position);
@@ -128,25 +131,25 @@ impl Snapshotter {
         let offset = message.resume.offset;
         let (transfer, displaced) = lock(&self.incoming.receiver).accept(from, message)?;
         let slot =
-            Slot { incoming: self.incoming.clone(), inbox: self.group.inbox.clone(), transfer };
+            Slot { incoming: self.incoming.clone(), inbox: self.replica.inbox.clone(), transfer };
         self.expiry.call_once(|| drop(self.tasks().spawn(self.incoming.clone().expire().boxed())));
         let SnapshotMeta { position, size, .. } = slot.transfer.meta;
         let sender = node_of(&slot.transfer.meta, from);
         let is_long = size >= 100 * CHUNK as u64;
         let body = with_progress(body, offset, size, |percent| {
             if is_long && percent.is_multiple_of(10) {
-                info!(self.group.logger, "receiving snapshot"; "from" => sender, "percent" => percent);
+                info!(self.replica.logger, "receiving snapshot"; "from" => sender, "percent" => percent);
             }
-            self.group.inbox.complete(Event::SnapshotReceiving { from, percent: Some(percent) });
+            self.replica.inbox.complete(Event::SnapshotReceiving { from, percent: Some(percent) });
         });
         let stored = slot.store(self.snapshots.clone(), displaced, body).await;
         let message = stored.inspect_err(|refusal| {
-            warn!(self.group.logger, "failed to receive a snapshot"; "from" => sender,
+            warn!(self.replica.logger, "failed to receive a snapshot"; "from" => sender,
                 "index" => position.index, "error" => %refusal);
         })?;
-        info!(self.group.logger, "snapshot received"; "from" => sender,
+        info!(self.replica.logger, "snapshot received"; "from" => sender,
             "index" => position.index, "term" => position.term, "bytes" => size);
-        if self.group.inbox.deliver(from, &mut vec![message]) {
+        if self.replica.inbox.deliver(from, &mut vec![message]) {
             Ok(())
         } else {
             Err(Refusal::Busy("the receiver's message queue is full".to_owned()))
@@ -165,7 +168,7 @@ impl Snapshotter {
         move || {
             let needed = |index| kept.contains(&index) || lock(&this.in_use).contains(&index);
             if let Err(error) = removal.run(keep, spare, needed) {
-                warn!(this.group.logger, "old snapshots could not be removed; they will be tried again";
+                warn!(this.replica.logger, "old snapshots could not be removed; they will be tried again";
                     "below" => keep, "error" => %error);
             }
         }
@@ -217,26 +220,26 @@ struct Sending {
 
 impl Drop for Sending {
     fn drop(&mut self) {
-        let Snapshotter { group, in_use, .. } = &*self.snapshotter;
+        let Snapshotter { replica, in_use, .. } = &*self.snapshotter;
         lock(in_use).extract_if(.., |index| *index == self.position.index).next();
-        group.inbox.complete(Event::SnapshotSent { to: self.to, how: self.how });
+        replica.inbox.complete(Event::SnapshotSent { to: self.to, how: self.how });
     }
 }
 
 impl Sending {
     async fn run(mut self, message: Message) {
-        let Snapshotter { group, snapshots, turns, .. } = &*self.snapshotter;
+        let Snapshotter { replica, snapshots, turns, .. } = &*self.snapshotter;
         // Fails only if the semaphore is closed, which never happens.
         let Ok(_turn) = turns.of(&message).acquire().await else { return };
         let reading = Arc::new(Reading::default());
         match self.send(message, &reading).await {
             Ok(bytes) => {
-                info!(group.logger, "snapshot sent"; "to" => self.node,
+                info!(replica.logger, "snapshot sent"; "to" => self.node,
                     "index" => self.position.index, "term" => self.position.term, "bytes" => bytes);
                 self.how = Transferred::Arrived;
             }
             Err(reason) => {
-                warn!(group.logger, "snapshot not sent; it will be retried"; "to" => self.node,
+                warn!(replica.logger, "snapshot not sent; it will be retried"; "to" => self.node,
                     "index" => self.position.index, "error" => reason);
                 self.how = reading.failure.get().copied().unwrap_or(self.how);
                 if let Transferred::Unreadable(position) = self.how {
@@ -249,8 +252,8 @@ impl Sending {
 
     /// Returns how many bytes it has sent.
     async fn send(&self, mut message: Message, reading: &Arc<Reading>) -> Result<u64, String> {
-        let Snapshotter { group, snapshots, link, .. } = &*self.snapshotter;
-        let pace = &group.host.rates.sending;
+        let Snapshotter { replica, snapshots, link, .. } = &*self.snapshotter;
+        let pace = &replica.host.rates.sending;
         let (snapshots, position, to) = (snapshots.clone(), self.position, self.to);
         let opened = blocking(move || snapshots.open_numbered(position)).await?;
         let (mut reader, file) = opened.map_err(|e| reading.fail(position, &e))?;
@@ -259,12 +262,12 @@ impl Sending {
             if transfer::offer(&mut message, reader.meta(), file, chunk as u64) {
                 let held = link.snapshot_held(to, file).await?;
                 if transfer::resume(&mut message, held) {
-                    info!(group.logger, "resuming snapshot"; "to" => self.node,
+                    info!(replica.logger, "resuming snapshot"; "to" => self.node,
                         "index" => position.index, "offset" => held.bytes);
                     reader.skip(held.bytes, held.crc32);
                 }
             }
-            let (offset, inbox) = (message.resume.offset, group.inbox.clone());
+            let (offset, inbox) = (message.resume.offset, replica.inbox.clone());
             let report = move |percent| inbox.complete(Event::SnapshotProgress { to, percent });
             let body = pace.limit(body_of(reader, chunk, reading.clone()));
             let body = with_progress(body, offset, size, report).boxed();

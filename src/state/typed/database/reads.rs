@@ -105,7 +105,7 @@ impl<R: Readers> Pool<R> {
         }
         // Otherwise a group that is only read would stay healthy.
         if let (Err(Error::Fatal(why)), Some(mailbox)) = (&opened, read.and(self.mailbox.get())) {
-            mailbox.group.fatal.report(Error::fatal(why.to_string()));
+            mailbox.replica.fatal.report(Error::fatal(why.to_string()));
         }
         opened?;
         Ok(Some(lease))
@@ -174,7 +174,7 @@ impl<R: Readers> Pool<R> {
         let mut reason = lock(&self.refused_wake);
         *reason = refusal.map(|reason| reason.chars().take(MAX_REASON).collect());
         if let Some(mailbox) = self.mailbox.get() {
-            mailbox.group.set_alarm(Kind::WakeRefused, reason.clone());
+            mailbox.replica.set_alarm(Kind::WakeRefused, reason.clone());
         }
     }
 }
@@ -228,7 +228,7 @@ impl<T: Backend, C: Codec> Reader<T, C> {
     pub fn handle(&self, mailbox: Mailbox) -> Handle<T, C> {
         if let Some(pool) = self.link.upgrade() {
             pool.mailbox.get_or_init(|| mailbox.clone());
-            mailbox.group.set_alarm(Kind::WakeRefused, lock(&pool.refused_wake).clone());
+            mailbox.replica.set_alarm(Kind::WakeRefused, lock(&pool.refused_wake).clone());
             pool.readers.attach(&mailbox);
         }
         Handle { mailbox, shared: Machine::holding(T::new(self.link.clone())) }
@@ -307,7 +307,7 @@ impl<T, C: Codec> Handle<T, C> {
     where
         T: Backend,
     {
-        self.mailbox.group.check_not_isolated()?;
+        self.mailbox.replica.check_not_isolated()?;
         let queue = self.pool()?.queue(|| Turns::new(MAX_READS, None)).clone();
         queue.run(limit, |pool, (view, _)| read(&pool.readers, view)).await
     }

@@ -23,8 +23,8 @@ pub(crate) async fn propose_first(mailbox: &Mailbox, payload: &[u8], index: Inde
     let key = [RESERVED, &index.to_be_bytes()].concat();
     let data =
         envelope::with_key(&key, 0, &[RESERVED, payload].concat()).map_err(Error::Invalid)?;
-    let (reply, waiter) = mailbox.group.admit_command(&data)?;
+    let (reply, waiter) = mailbox.replica.admit_command(&data)?;
     let proposal = Proposal { data, keyed: true, reply, again: Again::Allowed };
-    mailbox.group.inbox.request(Event::Propose(proposal));
+    mailbox.replica.inbox.request(Event::Propose(proposal));
     mailbox.explain(waiter.wait(left).await).map(drop)
 }

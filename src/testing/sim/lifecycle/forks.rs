@@ -125,7 +125,8 @@ impl World {
             copies.push(copy);
         }
         observe(|| {
-            let views = self.machines.values().filter_map(Machine::mailbox).map(|m| m.group.view());
+            let views =
+                self.machines.values().filter_map(Machine::mailbox).map(|m| m.replica.view());
             let mut peers = views.filter_map(|view| view.peers()).flat_map(|peers| peers.others);
             assert!(!peers.any(|peer| list.contains(&peer.addr)), "L10: a copy displaces a member");
         })

@@ -52,7 +52,7 @@ async fn a_rejection_is_an_answer_and_counts_as_applied() {
 async fn an_entry_that_was_skipped_whole_is_rejected_without_asking_the_store() {
     let (store, notes) = (Scripted::default(), new_notes());
     notes.add(Note::Skipped(3)).unwrap();
-    let rig = Rig::from(origin(1, &notes), store.clone(), group(Config::default()));
+    let rig = Rig::from(origin(1, &notes), store.clone(), replica(Config::default()));
     let (a, poison, b) =
         (rig.apply(2, &["a"]), rig.apply(3, &["panic", "x"]), rig.apply(4, &["b"]));
     for waiter in poison {
@@ -76,7 +76,7 @@ async fn a_panic_or_fatal_error_ends_the_node_and_names_the_index() {
         assert_eq!(answers(a).await, [(2, "a=1".into())]);
         assert_unknown(bad.into_iter().chain(c)).await;
         assert!(matches!(read.wait(LONG).await.unwrap_err(), Error::ShuttingDown));
-        let posted = rig.applier.group.posted().completions;
+        let posted = rig.applier.replica.posted().completions;
         let is_failure = matches!(posted[..], [Event::StoreFailed { first: 7, .. }]);
         assert!(is_failure, "the batch does not count as applied: {posted:?}");
         let error = rig.fatal().await;

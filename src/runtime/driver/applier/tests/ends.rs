@@ -51,15 +51,15 @@ impl Drain for Warnings {
     }
 }
 
-fn logged_group(config: Config) -> (Arc<ReplicaHandle>, Warnings) {
+fn logged_replica(config: Config) -> (Arc<ReplicaHandle>, Warnings) {
     let warnings = Warnings::default();
     let host = crate::runtime::host::Host::new(config, Logger::root(warnings.clone(), o!()));
     (Arc::new(ReplicaHandle::new(host, |_| Ok(()))), warnings)
 }
 
 fn logged(config: Config) -> (Rig, Warnings) {
-    let (group, warnings) = logged_group(config);
-    (Rig::from(origin(1, &new_notes()), Scripted::default(), group), warnings)
+    let (replica, warnings) = logged_replica(config);
+    (Rig::from(origin(1, &new_notes()), Scripted::default(), replica), warnings)
 }
 
 #[tokio::test(start_paused = true)]
@@ -84,12 +84,12 @@ async fn a_slow_store_is_warned_about_but_not_over_and_over() {
 
 #[tokio::test(start_paused = true)]
 async fn a_wait_for_free_space_is_not_blamed_on_the_runtime() {
-    let (group, warnings) = logged_group(Config::default());
+    let (replica, warnings) = logged_replica(Config::default());
     let (disk, snapshots) = FakeDisk::with_snapshots();
     disk.set_capacity(Some(0));
     let store = Scripted { applied: Some(1), ..Scripted::default() };
     let watched = StoreDisk::of(&store, &snapshots, 1 << 20);
-    let applier = Applier::new(group, snapshots, watched);
+    let applier = Applier::new(replica, snapshots, watched);
     let task = applier.start(store, origin(1, &new_notes()), mpsc::channel().0);
     let rig = Rig { applier, task, disk, events: Vec::new() };
     let _first = rig.apply(2, &["a"]);
@@ -100,7 +100,7 @@ async fn a_wait_for_free_space_is_not_blamed_on_the_runtime() {
     assert_eq!(*warnings.0.lock().unwrap(), ["this node is unavailable"]);
     rig.disk.set_capacity(None);
     assert_eq!(answers(second).await, [(3, "b=2".into())]);
-    assert_eq!(*rig.applier.group.failures.wait.lock().unwrap(), None);
+    assert_eq!(*rig.applier.replica.failures.wait.lock().unwrap(), None);
 }
 
 /// Nobody polls the apply task: its runtime is blocked.

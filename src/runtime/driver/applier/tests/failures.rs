@@ -86,7 +86,7 @@ async fn run(notes: &Notes, last: Index, skip_apply: &[Index], commands: &[&str]
     let store = Box::new(Durable::new(database.clone()).unwrap());
     let store = IdempotentStore::new(store, Arc::default());
     let config = Config { skip_apply: skip_apply.to_vec(), ..Config::default() };
-    let rig = Rig::from(Origin { last, ..origin(1, notes) }, store, group(config));
+    let rig = Rig::from(Origin { last, ..origin(1, notes) }, store, replica(config));
     let entries = commands
         .iter()
         .zip(2..)
@@ -212,9 +212,9 @@ async fn r35_a_database_with_a_part_of_an_entry_is_not_captured_and_applies_no_c
 #[tokio::test(flavor = "multi_thread")]
 async fn r20_a_snapshot_that_the_store_cannot_read_leaves_no_file() {
     let store = Durable::new(Database::default()).unwrap();
-    let mut group = ReplicaHandle::for_tests(Config::default());
-    group.check_snapshot = snapshot_check(&store);
-    let mut rig = Rig::from(origin(1, &new_notes()), store, Arc::new(group));
+    let mut replica = ReplicaHandle::for_tests(Config::default());
+    replica.check_snapshot = snapshot_check(&store);
+    let mut rig = Rig::from(origin(1, &new_notes()), store, Arc::new(replica));
     rig.capture(1);
     let reason = views::reason(rig.event().await);
     assert!(reason.ends_with("no use for state"), "{reason}");

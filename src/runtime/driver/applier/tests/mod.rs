@@ -29,7 +29,7 @@ use crate::consensus::node::event::{Event, Freshness};
 use crate::consensus::replica::batch::MAX_BATCH;
 use crate::consensus::replica::transfer::tests::at;
 use crate::error::StorageError;
-use crate::runtime::driver::tests::{group, membership};
+use crate::runtime::driver::tests::{membership, replica};
 use crate::runtime::driver::wait_for::wait_for;
 use crate::runtime::host::fatal::FatalSink;
 use crate::storage::snapshot::fake_disk::{Failing, FakeDisk};
@@ -165,18 +165,18 @@ impl<S: Store> Rig<S> {
     }
 
     fn with(store: S, config: Config) -> Self {
-        Self::from(origin(1, &new_notes()), store, group(config))
+        Self::from(origin(1, &new_notes()), store, replica(config))
     }
 
-    fn from(origin: Origin, store: S, group: Arc<ReplicaHandle>) -> Self {
+    fn from(origin: Origin, store: S, replica: Arc<ReplicaHandle>) -> Self {
         let (disk, snapshots) = FakeDisk::with_snapshots();
-        let applier = Applier::new(group, snapshots, StoreDisk::default());
+        let applier = Applier::new(replica, snapshots, StoreDisk::default());
         let task = applier.start(store, origin, mpsc::channel().0);
         Self { applier, task, disk, events: Vec::new() }
     }
 
     fn sink(&self) -> &FatalSink {
-        &self.applier.group.fatal
+        &self.applier.replica.fatal
     }
 
     /// Waits until the task has taken all jobs.
@@ -221,7 +221,8 @@ impl<S: Store> Rig<S> {
     /// The next completion, in order.
     async fn event(&mut self) -> Event {
         if self.events.is_empty() {
-            let posted = || Some(self.applier.group.posted().completions).filter(|c| !c.is_empty());
+            let posted =
+                || Some(self.applier.replica.posted().completions).filter(|c| !c.is_empty());
             self.events = wait_for("a completion", posted).await;
         }
         self.events.remove(0)

@@ -93,7 +93,7 @@ async fn r57_an_undo_copy_that_does_not_fit_waits_for_space() {
     let store = Scripted { state: vec!["old".to_owned()], ..Scripted::default() };
     let undo = Undo::Due { through: 2, membership: Box::new(membership(1, &[1])) };
     let origin = Origin { undo, ..origin(1, &new_notes()) };
-    let rig = Rig::from(origin, store.clone(), group(Config::default()));
+    let rig = Rig::from(origin, store.clone(), replica(Config::default()));
     rig.disk.set_capacity(Some(0));
     let replayed = rig.apply(2, &["a"]);
     let (reply, read) = reply(None);
@@ -111,7 +111,7 @@ async fn r57_an_undo_copy_that_does_not_fit_waits_for_space() {
 #[tokio::test]
 async fn r57_a_restored_undo_copy_stays_while_the_store_has_not_synced() {
     let origin = Origin { undo: Undo::Kept(1), ..origin(1, &new_notes()) };
-    let rig = Rig::from(origin, Scripted::default(), group(Config::default()));
+    let rig = Rig::from(origin, Scripted::default(), replica(Config::default()));
     let dir = rig.applier.snapshots.clone();
     let mut writer = dir.create(at(1), membership(1, &[1])).unwrap();
     writer.write(b"old").unwrap();

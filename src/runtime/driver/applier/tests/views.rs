@@ -298,8 +298,8 @@ fn a_store_that_blocks_outlives_no_node_whose_runtime_was_dropped() {
     let store = Viewed { blocks: true, ..Viewed::default() };
     let dropped = store.places.dropped.clone();
     let (holds, gone) = mpsc::channel();
-    let (group, (_, snapshots)) = (group(Config::default()), FakeDisk::with_snapshots());
-    let applier = Applier::new(group, snapshots, StoreDisk::default());
+    let (replica, (_, snapshots)) = (replica(Config::default()), FakeDisk::with_snapshots());
+    let applier = Applier::new(replica, snapshots, StoreDisk::default());
     let task = {
         let _inside = users.enter();
         applier.start(store, origin(1, &new_notes()), holds)

@@ -237,7 +237,7 @@ async fn answer(hub: &Hub, group: GroupId, node: RaftId, call: Call) -> Result<F
     // An empty replica takes only a snapshot, and a removed one nothing. Callers must not wait.
     let is_transfer = matches!(call, Call::Snapshot(..) | Call::AskHeld { .. });
     let serves = |hosted: &Arc<Hosted>| {
-        let members = &hosted.group.view().membership;
+        let members = &hosted.replica.view().membership;
         is_transfer || members.as_ref().is_some_and(|m| !m.was_removed(hosted.raft_id))
     };
     let hosted = hub.hosted(group).filter(serves).ok_or_else(no_replica)?;
@@ -246,7 +246,7 @@ async fn answer(hub: &Hub, group: GroupId, node: RaftId, call: Call) -> Result<F
             if let (Some(Gate { program, patience }), Some(Kind::Propose(propose))) =
                 (gate, &request.kind)
             {
-                let limit = patience.unwrap_or(hosted.group.config.request_timeout);
+                let limit = patience.unwrap_or(hosted.replica.config.request_timeout);
                 match hosted.service.await_program(program, !propose.keyed.is_empty(), limit).await
                 {
                     Err(failed @ Error::Invalid(_)) => {
@@ -278,7 +278,7 @@ async fn answer(hub: &Hub, group: GroupId, node: RaftId, call: Call) -> Result<F
 }
 
 async fn changes(hub: &Hub, hosted: &Hosted, after: Cursor) -> Result<Bytes, Refusal> {
-    let retracts = || hosted.group.retracts(after.index());
+    let retracts = || hosted.replica.retracts(after.index());
     if retracts() {
         return Ok(encode_changes(Polled::Retracted));
     }
@@ -307,10 +307,12 @@ impl Hosted {
         query: Option<Bytes>,
         freshness: Freshness,
     ) -> Result<Applied, Error> {
-        self.group.check_sound()?;
+        self.replica.check_sound()?;
         match query {
             Some(query) => self.service.query(query.into(), freshness).await,
-            None => self.group.read(None, freshness)?.wait(self.group.config.request_timeout).await,
+            None => {
+                self.replica.read(None, freshness)?.wait(self.replica.config.request_timeout).await
+            }
         }
     }
 }

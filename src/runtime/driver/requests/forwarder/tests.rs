@@ -11,11 +11,14 @@ use crate::types::sessions::{Sender, SessionId};
 
 /// The leader never responds. If it is cut off, it does not even accept a connection.
 fn setup(cut_off: bool) -> (Arc<ReplicaHandle>, Forwarder) {
-    let group = ReplicaHandle::for_tests(Config::default()).joined(membership(1, &[1, 2]));
+    let replica = ReplicaHandle::for_tests(Config::default()).joined(membership(1, &[1, 2]));
     let transport = Arc::new(FakeTransport::new(if cut_off { Wire::Hangs } else { Wire::Takes }));
     (
-        group.clone(),
-        Forwarder { group, link: crate::runtime::driver::replica_handle::link::direct(transport) },
+        replica.clone(),
+        Forwarder {
+            replica,
+            link: crate::runtime::driver::replica_handle::link::direct(transport),
+        },
     )
 }
 
@@ -34,7 +37,7 @@ const SECOND: Duration = Duration::from_secs(1);
 #[tokio::test(start_paused = true)]
 async fn commands_that_wait_for_a_silent_leader_come_back_when_another_one_leads() {
     for cut_off in [false, true] {
-        let (group, forwarder) = setup(cut_off);
+        let (replica, forwarder) = setup(cut_off);
         let session = SessionId { origin: 1, start: 2, token: 3 };
         let ((mut numbered, _a), (mut plain, _b)) = (proposal(b"a"), proposal(b"b"));
         plain.again = Again::Allowed;
@@ -42,9 +45,10 @@ async fn commands_that_wait_for_a_silent_leader_come_back_when_another_one_leads
         forwarder.forward(&leader(), Forward::Propose(vec![plain, numbered]));
         // The command without a number comes back only if it was never sent.
         for (leader_id, count) in [(2, 0), (0, 0), (3, 1 + usize::from(cut_off))] {
-            group.status.send_modify(|s| s.leader_id = leader_id);
+            replica.status.send_modify(|s| s.leader_id = leader_id);
             tokio::time::sleep(SECOND).await;
-            let back: Vec<_> = group.posted().retries.into_iter().flat_map(|r| r.events).collect();
+            let back: Vec<_> =
+                replica.posted().retries.into_iter().flat_map(|r| r.events).collect();
             assert_eq!(back.len(), count, "leader {leader_id}, cut off: {cut_off}");
             let fits =
                 |e: &Event| matches!(e, Event::Propose(p) if p.reply.is_in_doubt() != cut_off);

@@ -13,28 +13,28 @@ impl PeerHandler {
     /// Answers `Info`, whose `order` may introduce the sender.
     pub(super) async fn info(&self, order: &[u8]) -> pb::InfoAnswer {
         let Some(from) = Introduction::read(order) else { return self.describe(false) };
-        let lists_sender = self.group.view().seeds.contains(&from.addr);
+        let lists_sender = self.replica.view().seeds.contains(&from.addr);
         // NB: the sender is recorded before the view is read. So either it sees this node's claim,
         // or this node asks it after claiming (R47).
-        self.group.host.meet(from);
-        self.group.refresh_status();
-        let founder = self.group.host.bootstrap.ask(pb::Found::default()).await;
+        self.replica.host.meet(from);
+        self.replica.refresh_status();
+        let founder = self.replica.host.bootstrap.ask(pb::Found::default()).await;
         founder.unwrap_or_else(|| self.describe(lists_sender))
     }
 
     /// Answers a peer's request to bootstrap a cluster. If no bootstrap with other nodes is in
     /// progress here, the answer is that of `Info`.
     pub(super) async fn found(&self, found: pb::Found) -> pb::InfoAnswer {
-        self.group.host.bootstrap.ask(found).await.unwrap_or_else(|| self.describe(false))
+        self.replica.host.bootstrap.ask(found).await.unwrap_or_else(|| self.describe(false))
     }
 
     fn describe(&self, lists_sender: bool) -> pb::InfoAnswer {
-        let view = self.group.view();
+        let view = self.replica.view();
         let (node_id, entering) = (view.identity.map_or(0, |i| i.node_id), &view.entering);
         let boot = view.identity.map_or(entering.may_hold_data.into(), |i| i.boot);
         let listed = view.seeds.len() + entering.joins.len();
-        let is_learner = !self.group.config.auto_promote;
-        let has_forked = self.group.alarm(Kind::MemberElsewhere).is_some();
+        let is_learner = !self.replica.config.auto_promote;
+        let has_forked = self.replica.alarm(Kind::MemberElsewhere).is_some();
         let reason =
             Standing { is_learner, has_forked, listed, lists_sender, ..view.standing }.to_string();
         let info =
@@ -46,7 +46,7 @@ impl PeerHandler {
             return pb::InfoAnswer { leader_id, leader_addr, places, ..info };
         };
         let (leader_id, leader_addr) =
-            self.group.leader().map(|leader| (leader.id, leader.addr)).unwrap_or_default();
+            self.replica.leader().map(|leader| (leader.id, leader.addr)).unwrap_or_default();
         pb::InfoAnswer {
             cluster_id: Bytes::copy_from_slice(&cluster.to_bytes()),
             leader_id,

@@ -63,39 +63,39 @@ pub(crate) trait Orders: Send + Sync {
 
 /// The [`Handler`] that a node gives to its transport.
 pub(crate) struct PeerHandler {
-    group: Arc<ReplicaHandle>,
+    replica: Arc<ReplicaHandle>,
     /// None until the snapshot directory is open.
     pub(crate) snapshots: OnceLock<Arc<Snapshotter>>,
     pub(crate) orders: Option<Box<dyn Orders>>,
 }
 
 impl PeerHandler {
-    pub(crate) fn new(group: Arc<ReplicaHandle>) -> Self {
-        Self { group, snapshots: OnceLock::new(), orders: None }
+    pub(crate) fn new(replica: Arc<ReplicaHandle>) -> Self {
+        Self { replica, snapshots: OnceLock::new(), orders: None }
     }
 
     /// Posts a request of a peer and waits for its answer.
     async fn ask<T>(&self, event: impl FnOnce(Reply<T>) -> Event) -> Result<T> {
-        self.group.ask(self.group.config.request_timeout, event).await
+        self.replica.ask(self.replica.config.request_timeout, event).await
     }
 
     async fn join(&self, join: pb::Join) -> Result<Answer> {
-        let (spoken, used) = (protocol::or_oldest(join.protocol), self.group.view().protocol());
+        let (spoken, used) = (protocol::or_oldest(join.protocol), self.replica.view().protocol());
         if spoken < used {
             return Err(Error::Membership(protocol::too_old(spoken, used)));
         }
-        let program = self.group.status.borrow().program_version;
+        let program = self.replica.status.borrow().program_version;
         if join.program < program {
             return Err(Error::Membership(versions::too_old(join.program, program).to_string()));
         }
-        let change = self.group.host.normalize_addr(changes::from_join(join)?)?;
+        let change = self.replica.host.normalize_addr(changes::from_join(join)?)?;
         let Change::Join { node_id, incarnation, addr, .. } = change.clone() else {
             return Err(Error::Membership("a request to join of an unknown kind".to_owned()));
         };
         let joined = self.ask(|reply| Event::Change { change, reply }).await;
         // A refusal would be final, but the address is free once that member has recorded its move.
         if let (Err(Error::Membership(_)), Some(moved)) =
-            (&joined, self.group.view().moved_from(&addr).filter(|id| *id != node_id))
+            (&joined, self.replica.view().moved_from(&addr).filter(|id| *id != node_id))
         {
             let reason = format!("node {moved} has left {addr}, and has not recorded that yet");
             return Err(Error::NotReady { reason });
@@ -114,8 +114,8 @@ impl PeerHandler {
 
     async fn change(&self, change: pb::Change) -> Result<Answer> {
         let boot = change.boot;
-        let change = self.group.host.normalize_addr(changes::from_pb(change)?)?;
-        moves::check_change(&self.group, &change, boot).await?;
+        let change = self.replica.host.normalize_addr(changes::from_pb(change)?)?;
+        moves::check_change(&self.replica, &change, boot).await?;
         let changed = self.ask(|reply| Event::Change { change, reply }).await?;
         Ok(Answer::Done(changes::done(&changed)))
     }
@@ -123,14 +123,14 @@ impl PeerHandler {
     async fn compare(&self, millis: &[u8]) -> Result<Answer> {
         let millis = std::str::from_utf8(millis).ok().and_then(|millis| millis.parse().ok());
         let timeout = Duration::from_millis(millis.unwrap_or(0)).min(LONGEST_TIMEOUT);
-        let comparison = self.group.ask(timeout, |reply| Event::Compare { reply }).await?;
+        let comparison = self.replica.ask(timeout, |reply| Event::Compare { reply }).await?;
         let report = Applied { index: comparison.index, data: wire::encode(comparison) };
         Ok(Answer::Proposed(pb::Proposed { outcomes: vec![outcomes::outcome(Ok(report), None)] }))
     }
 
     /// Checks the raft group and the cluster id of a request.
     fn check_request(&self, request: &pb::Request, view: &View) -> Result<()> {
-        let expected = if caller::enters(request) { self.group.host.mark() } else { 0 };
+        let expected = if caller::enters(request) { self.replica.host.mark() } else { 0 };
         if request.group != expected {
             return Err(Error::WrongCluster(match (request.group, expected) {
                 (MANY_GROUPS, 0) | (0, MANY_GROUPS) => "one of the two nodes is a Raft, and the \
@@ -154,14 +154,14 @@ impl PeerHandler {
     }
 
     async fn answer(&self, request: pb::Request) -> Result<Answer> {
-        self.check_request(&request, &self.group.view())?;
+        self.check_request(&request, &self.replica.view())?;
         if request.order == RESET_TIME && !request.cluster_id.is_empty() {
             let Applied { index, .. } = self.ask(|reply| Event::ResetTime { reply }).await?;
             return Ok(Answer::Done(pb::Done { index, waits: None }));
         }
         if request.order == CLIENT_ADDR {
-            let node_id = self.group.view().identity.map_or(0, |i| i.node_id);
-            let addr = self.group.client_addr();
+            let node_id = self.replica.view().identity.map_or(0, |i| i.node_id);
+            let addr = self.replica.client_addr();
             return Ok(Answer::Info(pb::InfoAnswer { node_id, addr, ..pb::InfoAnswer::default() }));
         }
         if let Some(millis) = request.order.strip_prefix(COMPARE.as_bytes())
@@ -170,13 +170,13 @@ impl PeerHandler {
             return self.compare(millis).await;
         }
         if !request.cluster_id.is_empty()
-            && let Some(standing) = skipping::answer(&self.group, &request.order)
+            && let Some(standing) = skipping::answer(&self.replica, &request.order)
         {
             return Ok(standing);
         }
         #[cfg(feature = "sqlite")]
         if !request.cluster_id.is_empty()
-            && let Some(known) = self.group.known_migrations(&request.order)
+            && let Some(known) = self.replica.known_migrations(&request.order)
         {
             return Ok(known);
         }
@@ -193,7 +193,7 @@ impl PeerHandler {
         match kind {
             Kind::Info(_) => Ok(Answer::Info(self.info(&request.order).await)),
             Kind::Found(found) => Ok(Answer::Info(self.found(*found).await)),
-            _ if !self.group.leads() => Err(Error::NotLeader { leader: self.group.hint() }),
+            _ if !self.replica.leads() => Err(Error::NotLeader { leader: self.replica.hint() }),
             Kind::Join(join) => self.join(join).await,
             Kind::Propose(propose) => Ok(self.propose(propose).await),
             Kind::Change(change) => self.change(change).await,
@@ -208,18 +208,18 @@ impl PeerHandler {
 #[async_trait]
 impl Handler for PeerHandler {
     fn admit(&self, hello: &pb::Hello) -> Result<pb::Hello, Refusal> {
-        let view = self.group.view();
+        let view = self.replica.view();
         let back = validate_hello(&view, hello).inspect_err(|refusal| {
             if matches!(refusal, Refusal::Cluster { .. } | Refusal::Busy(_)) {
-                self.group.host.reports().called(hello);
+                self.replica.host.reports().called(hello);
             }
         })?;
-        moves::admit(&self.group, hello)?;
+        moves::admit(&self.replica, hello)?;
         Ok(back)
     }
 
     fn hello(&self, peers: &Peers, to: &Peer) -> pb::Hello {
-        pb::Hello { protocol: self.group.view().protocol(), ..peers.hello(to) }
+        pb::Hello { protocol: self.replica.view().protocol(), ..peers.hello(to) }
     }
 
     fn messages(&self, from: RaftId, mut messages: Vec<Message>) {
@@ -228,34 +228,34 @@ impl Handler for PeerHandler {
 
     fn drain_messages(&self, from: RaftId, messages: &mut Vec<Message>) {
         // Raft resends the messages that the size limit drops.
-        let _ = self.group.inbox.deliver(from, messages);
+        let _ = self.replica.inbox.deliver(from, messages);
     }
 
     fn unreachable(&self, peer: RaftId) {
-        self.group.inbox.complete(Event::Unreachable { peer });
+        self.replica.inbox.complete(Event::Unreachable { peer });
     }
 
     fn exited(&self, peer: RaftId) {
         // A request is handled after the waiting messages, which would restore the leader (R13).
-        self.group.inbox.request(Event::PeerExited { peer });
+        self.replica.inbox.request(Event::PeerExited { peer });
     }
 
     fn connected(&self, peer: RaftId, failure: Option<String>) {
-        let host = &self.group.host;
+        let host = &self.replica.host;
         if host.reports().connected(&host.view(), peer, failure) {
-            self.group.set_status(|status| self.group.complete(status));
+            self.replica.set_status(|status| self.replica.complete(status));
         }
     }
 
     fn refused(&self, peer: RaftId, refusal: Refusal) {
-        let view = self.group.view();
+        let view = self.replica.view();
         let node = view.membership.as_ref().and_then(|m| m.by_raft(peer)).map(|m| m.node_id);
         let Refusal::Removed(_) = refusal else {
-            let news = self.group.host.reports().refused(&view, peer, &refusal);
+            let news = self.replica.host.reports().refused(&view, peer, &refusal);
             // Do not warn if this node refused its own connection. That happens after it has lost
             // its data directory, while its old identity is still a member at the same address.
             if news && node != view.identity.map(|own| own.node_id) {
-                warn!(self.group.logger, "a peer turns this node away";
+                warn!(self.replica.logger, "a peer turns this node away";
                     "peer" => node.unwrap_or(0), "reason" => %refusal);
             }
             return self.unreachable(peer);
@@ -263,9 +263,9 @@ impl Handler for PeerHandler {
         // The peer says that this node was removed. That is final: the peer is a member of our
         // cluster, and raft ids are never reused.
         if view.cluster().is_some() {
-            info!(self.group.logger, "this node was removed from the cluster"; "told_by" => node);
-            self.group.note_removal();
-            self.group.host.departure.notify_one();
+            info!(self.replica.logger, "this node was removed from the cluster"; "told_by" => node);
+            self.replica.note_removal();
+            self.replica.host.departure.notify_one();
         }
     }
 
@@ -277,7 +277,7 @@ impl Handler for PeerHandler {
     ) -> Result<(), Refusal> {
         #[cfg(feature = "groups")]
         if let Some(further) =
-            self.group.further.get().filter(|_| !message.inner.context.is_empty())
+            self.replica.further.get().filter(|_| !message.inner.context.is_empty())
         {
             return further.receive_stream(from, message, body).await;
         }
@@ -293,7 +293,7 @@ impl Handler for PeerHandler {
 
     async fn call(&self, request: pb::Request) -> pb::Response {
         let answer = self.answer(request).await;
-        answer.map_or_else(|e| outcomes::refused(&e, self.group.hint()), outcomes::respond)
+        answer.map_or_else(|e| outcomes::refused(&e, self.replica.hint()), outcomes::respond)
     }
 }
 

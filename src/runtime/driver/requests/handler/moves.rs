@@ -21,35 +21,39 @@ use crate::types::{Incarnation, NodeId, RaftId};
 ///
 /// # Errors
 /// `Sender` for a copy. `Busy` while the old address is asked, in the background.
-pub(super) fn admit(group: &Arc<ReplicaHandle>, hello: &pb::Hello) -> Result<(), Refusal> {
-    let old = old_addr(group, hello.from, hello.from_boot, &hello.from_addr);
-    let Some((old, caller)) = old.map_err(Refusal::Sender)?.zip(group.host.caller()) else {
-        return record(group, hello);
+pub(super) fn admit(replica: &Arc<ReplicaHandle>, hello: &pb::Hello) -> Result<(), Refusal> {
+    let old = old_addr(replica, hello.from, hello.from_boot, &hello.from_addr);
+    let Some((old, caller)) = old.map_err(Refusal::Sender)?.zip(replica.host.caller()) else {
+        return record(replica, hello);
     };
-    let last = group.host.boot_counters().begin_inquiry(hello.from);
+    let last = replica.host.boot_counters().begin_inquiry(hello.from);
     let refusal = match last.has_answered {
         true => Refusal::Sender(is_a_copy(hello.from_node, &old, &hello.from_addr)),
         false => Refusal::Busy(format!("checking that the sender has left {old}")),
     };
     if !last.is_running {
-        caller.detach(inquire(group.clone(), hello.clone(), old));
+        caller.detach(inquire(replica.clone(), hello.clone(), old));
     }
     Err(refusal)
 }
 
-async fn inquire(group: Arc<ReplicaHandle>, hello: pb::Hello, old: String) {
-    let has_answered = group.host.answers_at(hello.from, &old, &hello.from_addr).await;
+async fn inquire(replica: Arc<ReplicaHandle>, hello: pb::Hello, old: String) {
+    let has_answered = replica.host.answers_at(hello.from, &old, &hello.from_addr).await;
     if !has_answered {
         // If this is refused, so is the next hello of that peer.
-        let _ = record(&group, &hello);
+        let _ = record(&replica, &hello);
     }
-    group.host.boot_counters().end_inquiry(hello.from, has_answered);
+    replica.host.boot_counters().end_inquiry(hello.from, has_answered);
 }
 
 /// Refuses the new address of a member if it comes from a copy of its data directory.
-pub(super) async fn check_change(group: &ReplicaHandle, change: &Change, boot: u64) -> Result<()> {
+pub(super) async fn check_change(
+    replica: &ReplicaHandle,
+    change: &Change,
+    boot: u64,
+) -> Result<()> {
     let Change::Announce { node_id, incarnation, addr } = change else { return Ok(()) };
-    let view = group.view();
+    let view = replica.view();
     let refusal = |old: &str| Err(Error::Membership(is_a_copy(*node_id, old, addr)));
     // A node records no boot counter for itself, and it knows its own address.
     if view.identity.is_some_and(|own| own.incarnation == *incarnation) && *addr != view.addr {
@@ -57,8 +61,8 @@ pub(super) async fn check_change(group: &ReplicaHandle, change: &Change, boot: u
     }
     let member = view.membership.as_ref().and_then(|m| m.by_incarnation(*node_id, *incarnation));
     let Some(member) = member.filter(|_| boot != 0) else { return Ok(()) };
-    match old_addr(group, member.raft_id, boot, addr).map_err(Error::Membership)? {
-        Some(old) if group.host.answers_at(member.raft_id, &old, addr).await => refusal(&old),
+    match old_addr(replica, member.raft_id, boot, addr).map_err(Error::Membership)? {
+        Some(old) if replica.host.answers_at(member.raft_id, &old, addr).await => refusal(&old),
         Some(_) | None => Ok(()),
     }
 }
@@ -68,17 +72,17 @@ pub(super) async fn check_change(group: &ReplicaHandle, change: &Change, boot: u
 /// # Errors
 /// Why its boot counter is that of a copy.
 fn old_addr(
-    group: &ReplicaHandle,
+    replica: &ReplicaHandle,
     from: RaftId,
     boot: u64,
     addr: &str,
 ) -> Result<Option<String>, String> {
-    let boot_counters = group.host.boot_counters();
+    let boot_counters = replica.host.boot_counters();
     boot_counters.check(from, boot, addr)?;
     if addr.is_empty() || boot_counters.has_addr(from, addr) || zoo::has(Bug::CopyDisplaces) {
         return Ok(None);
     }
-    let view = group.view();
+    let view = replica.view();
     let member = view.membership.as_ref().and_then(|m| m.by_raft(from));
     let old = member.filter(|m| m.has_joined()).map(|member| view.addresses.addr(member));
     Ok(old.filter(|old| *old != addr).map(str::to_owned))
@@ -91,34 +95,34 @@ fn is_a_copy(node_id: NodeId, original: &str, copy: &str) -> String {
     )
 }
 
-fn record(group: &ReplicaHandle, hello: &pb::Hello) -> Result<(), Refusal> {
+fn record(replica: &ReplicaHandle, hello: &pb::Hello) -> Result<(), Refusal> {
     let pb::Hello { from, from_boot, from_addr, .. } = hello;
     // Held until the address is recorded, so that an older hello cannot overwrite it.
-    let mut boot_counters = group.host.boot_counters();
-    let view = group.view();
+    let mut boot_counters = replica.host.boot_counters();
+    let view = replica.view();
     if let Some(fresh) =
         boot_counters.record(view.membership.as_ref(), *from, *from_boot, from_addr)?
     {
-        note_address(group, hello, fresh);
+        note_address(replica, hello, fresh);
         if fresh {
-            group.inbox.complete(Event::PeerStarted { peer: *from });
+            replica.inbox.complete(Event::PeerStarted { peer: *from });
         }
     }
     Ok(())
 }
 
 /// Records a peer's advertised address, which is used while the membership lags behind.
-fn note_address(group: &ReplicaHandle, hello: &pb::Hello, fresh: bool) {
+fn note_address(replica: &ReplicaHandle, hello: &pb::Hello, fresh: bool) {
     let Some(incarnation) = Incarnation::from_slice(&hello.from_incarnation) else { return };
     if !hello.from_addr.is_empty() && changes::check_addr(&hello.from_addr).is_err() {
         return;
     }
-    let view = group.view();
+    let view = replica.view();
     let peer = sender_of(hello, incarnation);
     let mut news = false;
     // The address is usually unchanged, so try it on a copy first to avoid the write lock.
     if fresh || view.addresses.clone().heard(view.membership.as_ref(), peer.clone(), fresh) {
-        group.update_view(|view| {
+        replica.update_view(|view| {
             view.generation += u64::from(fresh);
             news = view.addresses.heard(view.membership.as_ref(), peer, fresh);
         });
@@ -126,9 +130,9 @@ fn note_address(group: &ReplicaHandle, hello: &pb::Hello, fresh: bool) {
     if !news {
         return;
     }
-    info!(group.logger, "learned the address of a peer"; "peer" => hello.from_node,
+    info!(replica.logger, "learned the address of a peer"; "peer" => hello.from_node,
         "addr" => &hello.from_addr);
-    if let Some(caller) = group.host.caller() {
-        group.host.set_peers(&caller);
+    if let Some(caller) = replica.host.caller() {
+        replica.host.set_peers(&caller);
     }
 }

@@ -24,12 +24,12 @@ impl PeerHandler {
             return Answer::Proposed(pb::Proposed::default());
         }
         if waiters.len() == 1 {
-            self.group.host.has_lone_forward.store(true, Ordering::Relaxed);
+            self.replica.host.has_lone_forward.store(true, Ordering::Relaxed);
         }
-        self.group.inbox.request(Event::ProposeAll(proposals));
-        let deadline = Instant::now() + self.group.config.request_timeout;
+        self.replica.inbox.request(Event::ProposeAll(proposals));
+        let deadline = Instant::now() + self.replica.config.request_timeout;
         let mut outcomes = Vec::with_capacity(waiters.len());
-        let span = spans::lead(&self.group, origin);
+        let span = spans::lead(&self.replica, origin);
         // The last command is answered last, so this task wakes up once and needs one timer.
         for waiter in waiters.into_iter().rev() {
             let result = async {
@@ -41,17 +41,17 @@ impl PeerHandler {
             }
             .await;
             spans::ended(&span, &result);
-            let hint = if result.is_ok() { None } else { self.group.hint() };
+            let hint = if result.is_ok() { None } else { self.replica.hint() };
             outcomes.push(outcomes::outcome(result, hint));
         }
         outcomes.reverse();
-        outcomes::proposed(outcomes, self.group.config.message_size())
+        outcomes::proposed(outcomes, self.replica.config.message_size())
     }
 
     fn admit_command(&self, data: &[u8], keyed: bool) -> Result<(Reply<Applied>, Waiter<Applied>)> {
         if keyed {
-            self.group.key_tracking.check()?;
+            self.replica.key_tracking.check()?;
         }
-        self.group.admit_command(data)
+        self.replica.admit_command(data)
     }
 }

@@ -8,7 +8,7 @@ use crate::runtime::host::boot_counters::MAX_SENDERS;
 use crate::types::Member;
 
 fn view() -> View {
-    View::clone(&handler().group.view())
+    View::clone(&handler().replica.view())
 }
 
 /// The bytes of a cluster id or an incarnation.
@@ -75,7 +75,7 @@ fn room_is_made_for_newcomers_where_removed_members_were_heard() {
     }
     let next = pb::Hello { from: last, from_node: last, ..hello() };
     assert!(matches!(handler.admit(&next), Err(Refusal::Busy(_))), "all of them may be members");
-    handler.group.update_view(|view| view.membership.as_mut().unwrap().next_raft_id = last);
+    handler.replica.update_view(|view| view.membership.as_mut().unwrap().next_raft_id = last);
     handler.admit(&next).unwrap();
     handler.admit(&pb::Hello { from: last + 1, from_node: 7, ..hello() }).unwrap();
 }
@@ -94,7 +94,7 @@ fn a_copy_of_a_directory_that_runs_beside_it_is_refused_by_its_address() {
 fn what_a_copy_of_a_directory_announces_is_not_recorded() {
     let handler = handler();
     let check = |change: &Change, boot| {
-        futures::executor::block_on(moves::check_change(&handler.group, change, boot))
+        futures::executor::block_on(moves::check_change(&handler.replica, change, boot))
     };
     let said = |addr: &str, boot| {
         let Member { node_id, incarnation, .. } = Member::numbered(2);
@@ -111,14 +111,14 @@ fn what_a_copy_of_a_directory_announces_is_not_recorded() {
     let Member { node_id, incarnation, .. } = Member::numbered(1);
     let own = |addr: String| check(&Change::Announce { node_id, incarnation, addr }, 9);
     assert!(own("n9:1".to_owned()).is_err(), "a copy of the leader's own directory");
-    own(handler.group.view().addr.clone()).unwrap();
+    own(handler.replica.view().addr.clone()).unwrap();
 }
 
 #[test]
 fn a_peer_that_moved_is_reached_where_its_newest_start_says() {
     let handler = handler();
     let reached = || {
-        let peers = handler.group.view().peers().unwrap();
+        let peers = handler.replica.view().peers().unwrap();
         peers.others.into_iter().map(|p| (p.raft_id, p.addr)).collect::<Vec<_>>()
     };
     let moved = pb::Hello { from_boot: 2, from_addr: "n2:9".to_owned(), ..hello() };
@@ -163,7 +163,7 @@ async fn requests_of_strangers_other_clusters_and_to_followers_are_refused() {
 #[tokio::test]
 async fn a_refusal_names_the_leader_where_it_is_reached() {
     let handler = handler();
-    let status = &handler.group.status;
+    let status = &handler.replica.status;
     let leads =
         |addr: &str| status.send_modify(|s| (s.leader_id, s.leader_addr) = (2, addr.into()));
     let named = async || {
@@ -188,7 +188,7 @@ async fn peers_take_permits_like_everybody() {
         ..Config::default()
     };
     let handler = handler_with(config);
-    handler.group.status.send_modify(|s| s.role = crate::status::Role::Leader);
+    handler.replica.status.send_modify(|s| s.role = crate::status::Role::Leader);
     let commands = vec![Bytes::from_static(b"a"), Bytes::from_static(b"b")];
     let kind = Some(Kind::Propose(pb::Propose { commands, ..Default::default() }));
     let Answer::Proposed(p) = call(&handler, id(9), kind).await else { panic!("not proposed") };
@@ -236,15 +236,15 @@ async fn whoever_is_turned_away_is_told_the_remedy() {
 #[test]
 fn a_member_that_is_still_expected_here_is_let_in_and_spoken_to() {
     let handler = handler();
-    handler.group.update_view(|view| {
+    handler.replica.update_view(|view| {
         view.membership.as_mut().unwrap().members[1].incarnation = Incarnation::from_u128(0);
     });
-    assert_eq!(handler.group.view().peers().unwrap().others, []);
+    assert_eq!(handler.replica.view().peers().unwrap().others, []);
     let other = pb::Hello { from_node: 3, ..hello() };
     let text = handler.admit(&other).unwrap_err().to_string();
     assert!(text.contains("lists the sender as node 2"), "{text}");
     handler.admit(&hello()).unwrap();
-    let others = handler.group.view().peers().unwrap().others;
+    let others = handler.replica.view().peers().unwrap().others;
     assert_eq!(others[0].incarnation, Incarnation::from_u128(2));
 }
 

@@ -10,7 +10,7 @@ use super::*;
 use crate::config::Config;
 use crate::consensus::replica::input::Input;
 use crate::consensus::replica::transfer::tests::{at, message, meta_of};
-use crate::runtime::driver::tests::{FakeTransport, Wire, group, membership};
+use crate::runtime::driver::tests::{FakeTransport, Wire, membership, replica};
 use crate::runtime::driver::wait_for::wait_for;
 use crate::storage::snapshot::fake_disk::{Failing, FakeDisk};
 use crate::types::eraftpb;
@@ -31,9 +31,9 @@ impl Rig {
 
     fn with(transport: FakeTransport, snapshot_rate: u64) -> Self {
         let ((disk, snapshots), transport) = (FakeDisk::with_snapshots(), Arc::new(transport));
-        let group = group(Config { snapshot_rate, ..Config::default() });
+        let replica = replica(Config { snapshot_rate, ..Config::default() });
         let snapshotter = Snapshotter::new(
-            group,
+            replica,
             snapshots.clone(),
             super::super::replica_handle::link::direct(transport.clone()),
             Turns::new(0, 0),
@@ -46,7 +46,7 @@ impl Rig {
     }
 
     fn take(&self) -> Input {
-        self.snapshotter.group.posted()
+        self.snapshotter.replica.posted()
     }
 
     /// Sends a snapshot to raft id 3, and returns the outcome.

@@ -87,13 +87,13 @@ impl World {
         let shared = groups.iter().filter(leads).filter(|group| self.replicas(**group).len() > 1);
         let led: Vec<_> =
             shared.filter_map(|g| self.machines[&id].process.as_ref()?.hub.hosted(*g)).collect();
-        let terms: Vec<_> = led.iter().map(|hosted| hosted.group.status.borrow().term).collect();
+        let terms: Vec<_> = led.iter().map(|hosted| hosted.replica.status.borrow().term).collect();
         self.shut_down(id);
         while self.machines[&id].process.is_some() {
             self.tick(50).await;
         }
         for (hosted, term) in led.iter().zip(terms) {
-            let has_successor = hosted.group.status.borrow().term > term;
+            let has_successor = hosted.replica.status.borrow().term > term;
             assert!(has_successor, "G11: node {id} has stopped as a leader{}", self.describe());
         }
     }

@@ -91,7 +91,7 @@ impl Machine {
         let program = self.release.map(|release| release.register(&mut node)).unwrap_or_default();
         let cluster = node.cluster();
         let (journals, root) = (node.typed("journal", Journal::new), node.mailbox());
-        let hub = Hub::of(&root.group).expect("a node of Groups has a hub");
+        let hub = Hub::of(&root.replica).expect("a node of Groups has a hub");
         let (task, result) = tasks::with_result(node.start(id, setup.founders.clone()));
         let task = tasks::spawn(task);
         self.process = Some(Process {
@@ -131,12 +131,12 @@ impl Machine {
     /// The membership that the replica of this group has durably applied, if one runs here.
     pub(super) fn members(&self, group: GroupId) -> Option<(RaftId, Membership)> {
         let hosted = self.process.as_ref()?.hub.hosted(group)?;
-        Some((hosted.raft_id, hosted.group.view().membership.clone()?))
+        Some((hosted.raft_id, hosted.replica.view().membership.clone()?))
     }
 
     /// The status of the replica of this group, if one runs here. Asking wakes nothing.
     pub(super) fn replica(&self, group: GroupId) -> Option<Status> {
         let hosted = self.process.as_ref()?.hub.hosted(group)?;
-        Some(hosted.group.status.borrow().clone())
+        Some(hosted.replica.status.borrow().clone())
     }
 }

@@ -133,7 +133,7 @@ impl World {
     /// It surveys the nodes, which ends the silence.
     async fn check_plan(&self) -> Result<(), String> {
         let mut processes = self.machines.values().filter_map(|machine| machine.process.as_ref());
-        let planner = processes.find(|process| process.root.group.leads());
+        let planner = processes.find(|process| process.root.replica.leads());
         let plan =
             planner.ok_or("G5: no planner")?.cluster.plan().await.map_err(|e| e.to_string())?;
         let waits = plan.waiting.iter().any(|reason| !reason.contains("no node can take"));

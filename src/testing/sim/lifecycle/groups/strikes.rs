@@ -213,7 +213,7 @@ impl World {
         };
         self.note("failed replicas", id);
         let hosted = self.machines[&id].process.as_ref().and_then(|p| p.hub.hosted(group));
-        hosted.iter().for_each(|h| h.group.fatal.report(Error::fatal("as planned")));
+        hosted.iter().for_each(|h| h.replica.fatal.report(Error::fatal("as planned")));
         drop(hosted);
         let mut others = placement.clone();
         let own = Placement::from_iter(others.remove_entry(&group));

@@ -68,7 +68,7 @@ fn taints(voters: &Voters) -> Vec<Taint> {
 impl Flawed {
     pub(super) fn difference(&self, group: GroupId, node: NodeId) -> Option<Difference> {
         let hosted = self.world.machines.get(&node)?.process.as_ref()?.hub.hosted(group)?;
-        lock(&hosted.group.replicas).difference.clone()
+        lock(&hosted.replica.replicas).difference.clone()
     }
 
     /// The voters that know of a difference.

@@ -75,7 +75,7 @@ impl Flawed {
 
     fn mailbox(&self, group: GroupId, node: NodeId) -> Option<Mailbox> {
         let hosted = self.world.machines[&node].process.as_ref()?.hub.hosted(group)?;
-        Some(Mailbox::new(hosted.group.clone()))
+        Some(Mailbox::new(hosted.replica.clone()))
     }
 
     /// Rebuilds a voter that has failed, if the group has a quorum without it.

@@ -49,7 +49,7 @@ impl Tenants {
         let earlier = std::mem::replace(&mut self.roots, running);
         self.world.tick(longest).await;
         let (program, protocol) = &mut self.agreed;
-        for status in earlier.iter().chain(&self.roots).map(|root| root.group.status.borrow()) {
+        for status in earlier.iter().chain(&self.roots).map(|root| root.replica.status.borrow()) {
             *program = status.program_version.max(*program);
             *protocol = status.protocol.max(*protocol);
         }
@@ -59,7 +59,7 @@ impl Tenants {
             lock(&self.world.ledger).of(group, name);
             assert!(all.has_new_kind || kind_of(name) != NEW_KIND, "T7: {name} exists too early");
             for hosted in self.processes().filter_map(|process| process.hub.hosted(group)) {
-                let status = hosted.group.status.borrow();
+                let status = hosted.replica.status.borrow();
                 assert!(status.program_version <= program, "T6: the program of {name} is ahead");
                 assert!(status.protocol <= protocol, "T6: the protocol of {name} is ahead");
             }

@@ -22,7 +22,7 @@ impl Run {
     /// Notes the times that the health of the nodes calls restorable.
     pub(super) fn note_claims(&mut self) {
         let claims =
-            Vec::from_iter(self.roots().map(|root| root.group.restorable_until.load(Relaxed)));
+            Vec::from_iter(self.roots().map(|root| root.replica.restorable_until.load(Relaxed)));
         let times = claims.into_iter().map(|ms| SystemTime::UNIX_EPOCH + Duration::from_millis(ms));
         self.claims.extend(times.filter(|time| *time >= self.since));
     }

@@ -164,9 +164,9 @@ impl Run {
 
     /// Whether the leader rereads the archive often enough for a run to see it.
     fn rereads(&self) -> bool {
-        let leaders = self.roots().filter(|root| root.group.leads());
+        let leaders = self.roots().filter(|root| root.replica.leads());
         leaders
-            .filter_map(|root| lock(&root.group.checks).scrub_every)
+            .filter_map(|root| lock(&root.replica.checks).scrub_every)
             .any(|period| period <= REREAD)
     }
 
@@ -342,7 +342,7 @@ impl Run {
     }
 
     fn alarms(&self, kind: Kind) -> Vec<Option<String>> {
-        self.roots().map(|root| root.group.alarm(kind)).collect()
+        self.roots().map(|root| root.replica.alarm(kind)).collect()
     }
 
     /// A4 and A5, and A8 for a group that is created during the outage.
