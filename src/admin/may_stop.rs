@@ -89,11 +89,11 @@ impl Mailbox {
         let replica = &self.replica;
         let stop =
             if replica.config.durability == Durability::Volatile { Stop::Wipe } else { stop };
-        let of_further = || replica.catalogue.as_ref().and_then(Weak::upgrade);
-        if let Some(groups) = replica.operations().or_else(of_further) {
+        let of_hosted = || replica.catalogue.as_ref().and_then(Weak::upgrade);
+        if let Some(groups) = replica.operations().or_else(of_hosted) {
             return groups.check_stop(node, stop, self.timeout()).await;
         }
-        let is_single = !replica.is_catalogue() && !replica.is_further();
+        let is_single = !replica.is_catalogue() && !replica.is_hosted();
         let Some(leader) = replica.leader().filter(|_| is_single) else {
             return refuse("this node is starting or reaches no leader: see `raftctl status`");
         };

@@ -73,7 +73,7 @@ pub(super) struct GroupsState {
     /// The handle of group 0.
     pub(super) root: Mailbox,
     pub(super) catalogue: Arc<LocalCatalogue>,
-    /// The settings of each further group.
+    /// The settings of each hosted group.
     pub(super) config: Arc<Config>,
     /// None until the node starts.
     pub(super) settings: OnceLock<Settings>,

@@ -193,7 +193,7 @@ impl Mailbox {
             // Wait until every member supports the backup's protocol version. A member on an older
             // release would accept the file, and then stop when it has to restore it.
             let least = match backup.label.group {
-                _ if self.replica.is_further() => GROUP_IDENTITY,
+                _ if self.replica.is_hosted() => GROUP_IDENTITY,
                 0 => V2,
                 // In earlier versions, a single Raft has lower tokens than a group (R61).
                 _ => TOKEN_FLOOR,

@@ -153,7 +153,7 @@ impl Target {
     async fn attempt(&mut self, attempts: usize) -> Result<(Index, NodeId)> {
         self.unless_cancelled(self.step_down(attempts)).await?;
         if self.backup.is_none() && self.mailbox.replica.config.durability == Durability::Fsync {
-            let is_in_group = self.mailbox.replica.is_further();
+            let is_in_group = self.mailbox.replica.is_hosted();
             let no_backup = |error| no_backup(error, is_in_group);
             let copy = async { self.copy_state().await.map_err(no_backup) };
             let (mut file, number) = (self.unless_cancelled(copy).await?, random_number()? as u32);

@@ -48,7 +48,7 @@ const POLLS: Duration = Duration::from_secs(2);
 impl Mailbox {
     /// The archived history of this cluster. On the Mailbox of one of many groups, that of the group.
     pub fn history(&self) -> History {
-        let group = self.replica.is_further().then(|| self.replica.name.to_string());
+        let group = self.replica.is_hosted().then(|| self.replica.name.to_string());
         let (source, is_forced, progress) = Default::default();
         History { mailbox: self.clone(), group, source, is_forced, progress }
     }

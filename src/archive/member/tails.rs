@@ -142,7 +142,7 @@ impl Tails {
                 None => self.unfit.pop_first(),
             };
         };
-        let owner = match replica.is_further() {
+        let owner = match replica.is_hosted() {
             true => format!("the group {:?}", replica.name.to_string()),
             false => format!("node {}", replica.status.borrow().id),
         };

@@ -8,7 +8,7 @@ use crate::types::{Index, Member, Membership, RaftId};
 pub(super) struct Hosting {
     /// The voter that campaigns first, and the number that orders the others.
     pub(super) order: Option<(RaftId, u64)>,
-    /// Whether the writes of the further groups are stalled. The own batches cannot show that: they
+    /// Whether the writes of the hosted groups are stalled. The own batches cannot show that: they
     /// wait behind others, and group 0 seldom has any.
     pub(super) disk_stalled: bool,
     /// The part of `Config::max_apply_lag` that all replicas use together, in bytes.

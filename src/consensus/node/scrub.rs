@@ -8,7 +8,7 @@
 //!   then treats as urgent.
 //! - A staged backup is deleted when its entry is compacted, which is urgent anyway (R27).
 //!
-//! A further group has no schedule: the pass of group 0 reads its files, and only damage wakes it.
+//! A hosted group has no schedule: the pass of group 0 reads its files, and only damage wakes it.
 //!
 //! Invariants:
 //! - At most one pass runs at a time, and at most one repair for each file.
@@ -187,7 +187,7 @@ impl Scrub {
     fn repair(&mut self, core: &mut Core, snapshots: &mut Snapshots) {
         let repaired = self.findings.extract_if(.., |f| f.is_repaired(core, snapshots));
         for finding in repaired.collect::<Vec<_>>() {
-            // The operator waits for this line, and a further group logs its info as debug.
+            // The operator waits for this line, and a hosted group logs its info as debug.
             match core.hosting.is_hosted() {
                 true => slog::warn!(core.logger, "{}", REPLACED; "damage" => &finding.what),
                 false => slog::info!(core.logger, "{}", REPLACED; "damage" => &finding.what),

@@ -38,7 +38,7 @@ pub(crate) struct Pass {
 /// What the driver reports.
 #[derive(Debug)]
 pub(crate) enum Report {
-    /// The pass of group 0 has reached this further group, and asks for its files.
+    /// The pass of group 0 has reached this hosted group, and asks for its files.
     #[cfg(feature = "groups")]
     Reached(Reply<Pass>),
     /// `what` names the path and the damage. A `missing` file may have been deleted on purpose.

@@ -19,7 +19,7 @@ use crate::consensus::multi_raft::catalogue::records::{Duty, NodeRecord};
 use crate::consensus::multi_raft::node_of;
 use crate::consensus::node::event::Change;
 use crate::error::Result;
-use crate::runtime::driver::replica_handle::further::{Objection, Operations};
+use crate::runtime::driver::replica_handle::hosted_groups::{Objection, Operations};
 use crate::status::quorum::Stop;
 use crate::storage::log::shared::GroupId;
 use crate::types::{Index, Member, Membership, NodeId, SnapshotMeta};

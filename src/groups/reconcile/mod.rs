@@ -32,7 +32,7 @@ use crate::error::{Error, Result};
 use crate::offline;
 use crate::runtime::driver::data_dir::{BOOTSTRAP, bootstrap_batch};
 use crate::runtime::driver::multi_raft_io::census;
-use crate::runtime::driver::replica_handle::further::Operations;
+use crate::runtime::driver::replica_handle::hosted_groups::Operations;
 use crate::runtime::driver::shutdown_timeout;
 use crate::runtime::host::Phase;
 use crate::status::Level;

@@ -182,7 +182,7 @@ impl Mailbox {
     /// `Membership` when it is the last voter; otherwise the leader's error. The node then keeps
     /// running.
     pub async fn leave(&self) -> Result<()> {
-        if self.replica.is_further() {
+        if self.replica.is_hosted() {
             let reason = "the catalogue chooses the members of a group: call leave on the Mailbox \
                 of the node, or Cluster::move_replica";
             return Err(Error::Membership(reason.to_owned()));

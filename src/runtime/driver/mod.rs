@@ -213,7 +213,7 @@ impl Driver {
         let applying = tokio::spawn(applying.map(move |store| drop((store, held))).boxed());
         self.handler.snapshots.get_or_init(|| parts.snapshotter.clone());
         #[cfg(feature = "groups")]
-        let others = multi_raft_io::turn::Others::attach(
+        let hosted = multi_raft_io::turn::HostedReplicas::attach(
             replica,
             (&transport, &log),
             dir,
@@ -224,7 +224,7 @@ impl Driver {
         let main = Box::pin(async move {
             let event_loop = EventLoop::new(node, ports);
             #[cfg(feature = "groups")]
-            let event_loop = event_loop.with_others(others);
+            let event_loop = event_loop.with_hosted(hosted);
             event_loop.run().await;
             Ok(())
         });
@@ -301,8 +301,8 @@ impl Driver {
 async fn drain(replica: &Arc<ReplicaHandle>) {
     replica.inbox.refuse_requests();
     #[cfg(feature = "groups")]
-    if let Some(further) = replica.further.get() {
-        further.hand_over().await;
+    if let Some(hosted_groups) = replica.hosted_groups.get() {
+        hosted_groups.hand_over().await;
     }
     let voters = replica.view().membership.as_ref().map_or(0, |m| m.conf_state.voters.len());
     if replica.leads() && voters > 1 {

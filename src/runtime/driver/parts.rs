@@ -72,7 +72,7 @@ pub(super) struct Parts {
     pub(super) snapshotter: Arc<Snapshotter>,
     forwarder: Forwarder,
     scrubber: Scrubber,
-    /// Of a further group: its files, which are in memory while they are small.
+    /// Of a hosted group: its files, which are in memory while they are small.
     pub(super) files: Option<Arc<dyn Vfs>>,
 }
 

@@ -3,7 +3,7 @@
 //! [`crate::consensus::node::scrub`] decides when, and what to do about damage. Invariants:
 //! - A task exists only during a pass. It holds one chunk at a time, and no open file between two
 //!   reads. Dropping the [`Scrubber`] ends it.
-//! - The pass of group 0 covers the further groups, one at a time, so the rate holds for the node.
+//! - The pass of group 0 covers the hosted groups, one at a time, so the rate holds for the node.
 //! - Every pass ends with `Report::Finished`.
 //! - A file is reported only if two reads in a row have found damage. An error that says nothing
 //!   about the contents, such as a lack of file descriptors, is no damage.
@@ -89,7 +89,7 @@ impl Reading {
         let Ok(log) = log.await else { return };
         self.verify(pass, log).await;
         #[cfg(feature = "groups")]
-        self.verify_further_groups().await;
+        self.verify_hosted_groups().await;
         info!(self.replica.logger, "files verified"; "bytes" => self.bytes,
             "complete" => self.complete);
         self.finish();
@@ -100,8 +100,9 @@ impl Reading {
     }
 
     #[cfg(feature = "groups")]
-    async fn verify_further_groups(&mut self) {
-        let mut replicas = self.replica.further.get().map_or_else(Vec::new, |all| all.replicas());
+    async fn verify_hosted_groups(&mut self) {
+        let mut replicas =
+            self.replica.hosted_groups.get().map_or_else(Vec::new, |all| all.replicas());
         // Each start begins elsewhere, because the node may never run as long as a pass takes.
         let boot = self.replica.view().identity.map_or(0, |identity| identity.boot);
         let first = crate::types::digest::mix(boot, 1) % replicas.len().max(1) as u64;

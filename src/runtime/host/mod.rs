@@ -54,7 +54,7 @@ pub(crate) struct Host {
     pub(crate) has_groups: AtomicBool,
     /// Whether one of those groups has had its state in a database on this node.
     pub(crate) has_databases: AtomicBool,
-    /// Whether it is still loading the replicas of its further groups.
+    /// Whether it is still loading the replicas of its hosted groups.
     pub(crate) is_loading: AtomicBool,
     pub(crate) rates: pace::Rates,
     /// Why no replica of this node may serve calls (R56).

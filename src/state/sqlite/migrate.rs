@@ -87,7 +87,7 @@ impl Schema for Progress {
         let migrator = || Migrator::new(self, mailbox, replica.config.request_timeout);
         loop {
             let has_leader = status.borrow_and_update().has_leader();
-            let may_propose = if replica.is_further() { replica.leads() } else { has_leader };
+            let may_propose = if replica.is_hosted() { replica.leads() } else { has_leader };
             // An empty database waits for its first call.
             if !may_propose || self.count() == 0 || !migrator().is_due(Ask::Again) {
                 // The sender lives in `group`, so the wait cannot fail.

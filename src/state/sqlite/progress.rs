@@ -171,7 +171,7 @@ impl Progress {
         let version = |(version, _): &(u32, &str)| *version;
         replica.inbox.complete(Event::Database(Database {
             // SQLite belongs to the node, so group 0 reports it once for all.
-            sqlite: if replica.is_further() { 0 } else { super::version() },
+            sqlite: if replica.is_hosted() { 0 } else { super::version() },
             schema: self.enabled().iter().take(self.count()).next_back().map_or(0, version),
             pending: self.pending().first().map(version),
         }));

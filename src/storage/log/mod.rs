@@ -268,7 +268,7 @@ pub trait LogStorage: fmt::Debug + Send + 'static {
         false
     }
 
-    /// The part of this log that serves further groups. None if it holds only one group.
+    /// The part of this log that serves hosted groups. None if it holds only one group.
     #[cfg(feature = "groups")]
     #[doc(hidden)]
     fn shared(&mut self) -> Option<Shared<'_>> {

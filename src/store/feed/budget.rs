@@ -33,7 +33,7 @@ pub(super) struct Share {
 }
 
 impl Feed {
-    /// The feed of a further group on the node whose group 0 has this one.
+    /// The feed of a hosted group on the node whose group 0 has this one.
     pub(crate) fn for_group(&self) -> Arc<Self> {
         let budget = self.share.budget().clone().into();
         Arc::new_cyclic(|own| Self {

@@ -89,8 +89,8 @@ pub(crate) async fn serve(replica: &Arc<ReplicaHandle>, request: pb::Restore) ->
         Ok(state.finished.clone())
     });
     let finished = finished.await?;
-    // A further group has no monitor that would remove the file of a sender which has crashed.
-    if begins && replica.is_further() {
+    // A hosted group has no monitor that would remove the file of a sender which has crashed.
+    if begins && replica.is_hosted() {
         let replica = replica.clone();
         tasks::spawn(async move {
             tokio::select! {

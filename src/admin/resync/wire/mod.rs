@@ -37,7 +37,7 @@ const PROMPT: Duration = Duration::from_secs(3);
 pub(super) fn member(replica: &ReplicaHandle, node: NodeId) -> Result<Member> {
     let view = replica.view();
     let member = view.membership.as_ref().and_then(|m| m.by_node(node));
-    let lack = if replica.is_further() {
+    let lack = if replica.is_hosted() {
         "has no replica of this group"
     } else {
         "is not a member, or has not joined"

@@ -97,7 +97,7 @@ impl Applier {
             return "wake or next_wake has not returned. If it is endless, start a fixed program"
                 .to_owned();
         };
-        let way = match self.replica.is_further() {
+        let way = match self.replica.is_hosted() {
             true => format!("run `raftctl retry --group KIND/NAME --skip {index}`"),
             false => format!("restart every node with {index} in Config::skip_apply"),
         };

@@ -187,7 +187,7 @@ impl Applier {
         let replica = &self.replica;
         // With many groups, the notes of a replay would cost each replica a directory and a sync.
         let suspects = match Suspects::new(&found, last) {
-            suspects if replica.is_further() => suspects.without_replay_notes(),
+            suspects if replica.is_hosted() => suspects.without_replay_notes(),
             suspects => suspects,
         };
         #[cfg(feature = "sqlite")]

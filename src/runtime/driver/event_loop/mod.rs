@@ -18,7 +18,7 @@ use tokio::time::Instant;
 use super::log_writer::{Close, LogQueue};
 use super::metrics::observer::Observer;
 #[cfg(feature = "groups")]
-use super::multi_raft_io::turn::Others;
+use super::multi_raft_io::turn::HostedReplicas;
 use super::parts::Parts;
 use super::replica_handle::ReplicaHandle;
 use crate::base::system;
@@ -56,9 +56,9 @@ pub(crate) struct EventLoop {
     patience: Duration,
     handle: Arc<ReplicaHandle>,
     ports: Ports,
-    /// The replicas of the further groups. None on a node with one group.
+    /// The replicas of the hosted groups. None on a node with one group.
     #[cfg(feature = "groups")]
-    others: Option<Box<Others>>,
+    hosted: Option<Box<HostedReplicas>>,
     observer: Observer,
     input: Input,
     effects: Vec<Effect>,
@@ -81,7 +81,7 @@ impl EventLoop {
             handle,
             ports,
             #[cfg(feature = "groups")]
-            others: None,
+            hosted: None,
             input: Input::default(),
             effects: Vec::new(),
             jobs: Vec::new(),
@@ -91,8 +91,8 @@ impl EventLoop {
     }
 
     #[cfg(feature = "groups")]
-    pub(crate) fn with_others(mut self, others: Option<Box<Others>>) -> Self {
-        self.others = others;
+    pub(crate) fn with_hosted(mut self, hosted: Option<Box<HostedReplicas>>) -> Self {
+        self.hosted = hosted;
         self
     }
 
@@ -100,7 +100,7 @@ impl EventLoop {
     pub(crate) async fn run(mut self) {
         let end = self.turns().await;
         #[cfg(feature = "groups")]
-        drop(self.others.take());
+        drop(self.hosted.take());
         self.jobs.extend(self.replica.last_jobs());
         self.wake_store();
         let end = end.map_err(|error| self.handle.fatal.report(error));
@@ -125,7 +125,7 @@ impl EventLoop {
             while self.discarded.is_some() || self.start_work(wrote_log).await? {
                 // The write may concern any group, so it takes a whole turn to report it.
                 #[cfg(feature = "groups")]
-                if self.others.is_some() {
+                if self.hosted.is_some() {
                     self.wake_store();
                     break;
                 }
@@ -165,8 +165,8 @@ impl EventLoop {
 
     fn step(&mut self, now: Now) -> Result<(), Error> {
         #[cfg(feature = "groups")]
-        if let Some(others) = &mut self.others {
-            others.take_input(now, &mut self.input, self.replica.node_mut());
+        if let Some(hosted) = &mut self.hosted {
+            hosted.take_input(now, &mut self.input, self.replica.node_mut());
         }
         self.input.completions.iter().for_each(|event| self.observer.completed(event));
         self.input.messages.iter().for_each(|(from, message)| self.observer.heard(*from, message));
@@ -175,8 +175,8 @@ impl EventLoop {
         }
         self.carry_out_effects()?;
         #[cfg(feature = "groups")]
-        if let Some(others) = &mut self.others {
-            self.sent |= others.step(now);
+        if let Some(hosted) = &mut self.hosted {
+            self.sent |= hosted.step(now);
         }
         Ok(())
     }
@@ -212,7 +212,7 @@ impl EventLoop {
     async fn wait(&mut self, timer: &mut Timer, now: Uptime) -> Uptime {
         let until = self.replica.deadline();
         #[cfg(feature = "groups")]
-        let until = self.others.as_ref().map_or(until, |others| until.min(others.deadline()));
+        let until = self.hosted.as_ref().map_or(until, |hosted| until.min(hosted.deadline()));
         // If a tick is due already, the loop first yields, so that the transport can read waiting
         // messages before the tick triggers an election (H15).
         let busy = until <= now;
@@ -256,7 +256,7 @@ impl EventLoop {
             self.wake_store();
         }
         #[cfg(feature = "groups")]
-        self.others.iter().for_each(|others| others.wake_stores());
+        self.hosted.iter().for_each(|hosted| hosted.wake_stores());
         if !has_log {
             return Ok(false);
         }

@@ -1,4 +1,4 @@
-//! The jobs of the log that belong to further groups. Their records share the write and the sync of
+//! The jobs of the log that belong to hosted groups. Their records share the write and the sync of
 //! whatever else is queued.
 
 use std::fmt;

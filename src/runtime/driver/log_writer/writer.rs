@@ -28,7 +28,7 @@ pub(super) struct Writer {
     last: Option<u64>,
     /// The list of entries of a batch that is written.
     pub(super) spare: Spare<Entry>,
-    /// The part of the next write that belongs to further groups.
+    /// The part of the next write that belongs to hosted groups.
     #[cfg(feature = "groups")]
     shared: super::shared::Part,
 }

@@ -1,4 +1,4 @@
-//! Measures the disks that the Stores of the further groups write to (R19).
+//! Measures the disks that the Stores of the hosted groups write to (R19).
 //!
 //! Thousands of Stores share a few volumes, so a poll measures each volume once. It runs on neither
 //! the node's thread nor the log's, because a lost mount may block it.

@@ -1,4 +1,4 @@
-//! Builds the parts of one replica of a further group, starts it, and stops it.
+//! Builds the parts of one replica of a hosted group, starts it, and stops it.
 
 use std::any::Any;
 use std::fmt;
@@ -111,7 +111,7 @@ pub(super) struct Launch {
     pub(super) counts: Arc<KindCounts>,
 }
 
-/// What the replica of a further group needs beside its [`Start`].
+/// What the replica of a hosted group needs beside its [`Start`].
 pub(crate) struct Placed {
     pub(crate) id: ReplicaId,
     /// The voter that campaigns first.

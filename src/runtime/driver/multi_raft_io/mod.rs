@@ -1,4 +1,4 @@
-//! The IO of a node's further groups (R42). They share the event loop, the log's thread and the
+//! The IO of a node's hosted groups (R42). They share the event loop, the log's thread and the
 //! connections with group 0.
 //!
 //! Each replica has the same handle and the same [`Parts`](super::parts::Parts) as that of group 0.
@@ -11,8 +11,8 @@ pub(crate) mod calls;
 pub(crate) mod census;
 pub(crate) mod disks;
 pub(crate) mod files;
-mod further;
 pub(crate) mod hosted;
+mod hosted_groups;
 mod lane;
 mod port;
 pub(crate) mod turn;
@@ -32,7 +32,7 @@ use super::inbox::Inbox;
 use super::log_writer::shared::Job;
 use super::metrics::groups::Counts;
 use super::replica_handle::ReplicaHandle;
-use super::replica_handle::further::Operations;
+use super::replica_handle::hosted_groups::Operations;
 use super::snapshot_transfer::Turns;
 use crate::base::lock::lock;
 use crate::call::reply::admission::Admission;
@@ -50,7 +50,7 @@ use hosted::{Hosted, Launch};
 
 /// How much larger than the messages of its groups those of a node may be, in bytes.
 pub(crate) const BUNDLE_OVERHEAD: u64 = 64 << 10;
-/// The most small snapshots that the further groups of a node send at a time.
+/// The most small snapshots that the hosted groups of a node send at a time.
 const MAX_SMALL_TRANSFERS: usize = 32;
 /// The most reads of evicted entries at a time. Each needs a thread.
 const MAX_READS: usize = 4;
@@ -110,7 +110,7 @@ pub(crate) struct Hub {
     pub(crate) census: census::Census,
     pub(crate) counts: Counts,
     pub(crate) disks: disks::Disks,
-    /// The turns of all further groups to send a snapshot.
+    /// The turns of all hosted groups to send a snapshot.
     turns: Arc<Turns>,
     reads: Semaphore,
     /// The threads of the Stores that block.
@@ -150,14 +150,14 @@ impl Hub {
             stores: Pool::new(root.config.slow_apply),
             stores_to_wake: Mutex::default(),
         });
-        root.further.get_or_init(|| hub.clone());
+        root.hosted_groups.get_or_init(|| hub.clone());
         hub
     }
 
     /// The hub whose group 0 this is. None on a node with one group.
     pub(crate) fn of(root: &ReplicaHandle) -> Option<Arc<Self>> {
-        let further: Arc<dyn Any + Send + Sync> = root.further.get()?.clone();
-        further.downcast().ok()
+        let hosted_groups: Arc<dyn Any + Send + Sync> = root.hosted_groups.get()?.clone();
+        hosted_groups.downcast().ok()
     }
 
     /// Waits until the event loop runs.

@@ -1,4 +1,4 @@
-//! The part of a turn of the event loop that belongs to the further groups.
+//! The part of a turn of the event loop that belongs to the hosted groups.
 
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -23,15 +23,15 @@ use crate::error::Error;
 use crate::runtime::driver::log_writer::LogQueue;
 use crate::runtime::driver::log_writer::shared::Job;
 use crate::runtime::driver::replica_handle::ReplicaHandle;
-use crate::runtime::driver::replica_handle::further::Further;
-use crate::runtime::driver::replica_handle::further::Objection;
+use crate::runtime::driver::replica_handle::hosted_groups::HostedGroups;
+use crate::runtime::driver::replica_handle::hosted_groups::Objection;
 use crate::storage::log::shared::ReplicaId;
 use crate::transport::Transport;
 use crate::types::RaftId;
 
 /// The replicas of all groups but group 0, and what carries out their effects. Dropping it stops
 /// them, and fails their callers.
-pub(crate) struct Others {
+pub(crate) struct HostedReplicas {
     multi: MultiRaft,
     /// The raft id of this node in group 0.
     node: RaftId,
@@ -58,7 +58,7 @@ struct Carrying {
     rewritten: Mutex<Option<(ReplicaId, u64)>>,
 }
 
-impl Others {
+impl HostedReplicas {
     /// None unless `root` is the group 0 of a node with many groups.
     pub(in crate::runtime::driver) fn attach(
         root: &ReplicaHandle,
@@ -279,7 +279,7 @@ impl Others {
     }
 }
 
-impl Drop for Others {
+impl Drop for HostedReplicas {
     fn drop(&mut self) {
         self.wake_stores();
         self.hub.attached.send_replace(None);

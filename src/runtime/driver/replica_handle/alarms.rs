@@ -127,7 +127,7 @@ impl ReplicaHandle {
             let detail = "with Durability::Volatile, a voter that restarts loses its state, and \
                 cannot rejoin without a quorum of the others";
             Some((Kind::VolatileNoQuorum, detail))
-        } else if self.is_further() {
+        } else if self.is_hosted() {
             let detail = "this group takes no write without a quorum of its replicas";
             Some((Kind::GroupNoQuorum, detail))
         } else {

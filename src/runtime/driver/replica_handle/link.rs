@@ -13,7 +13,7 @@ use crate::types::{Message, RaftId};
 
 pub(crate) type Sent<'a, T> = BoxFuture<'a, Result<T, TransportError>>;
 
-/// The methods are those of [`Transport`]. Group 0 routes by address, a further group by node id.
+/// The methods are those of [`Transport`]. Group 0 routes by address, a hosted group by node id.
 pub(crate) trait Link: Debug + Send + Sync {
     fn reach<'a>(&'a self, to: &'a Leader, limit: Duration) -> Sent<'a, ()>;
 

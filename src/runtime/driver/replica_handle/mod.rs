@@ -10,7 +10,7 @@ pub(crate) mod archiving;
 #[cfg(feature = "sqlite")]
 pub(crate) mod database;
 mod failures;
-pub(crate) mod further;
+pub(crate) mod hosted_groups;
 mod idempotency;
 pub(crate) mod link;
 pub(crate) mod loans;
@@ -61,12 +61,12 @@ pub(crate) struct ReplicaHandle {
     scope: Arc<Scope>,
     /// 0: the only group of a `Raft`, or the catalogue.
     pub(crate) group_id: u64,
-    /// How a further group reaches its members, while it runs.
+    /// How a hosted group reaches its members, while it runs.
     pub(crate) lane: Mutex<Option<Arc<dyn link::Link>>>,
     pub(crate) inbox: Arc<Inbox>,
     pub(crate) admission: Admission,
     pub(crate) check: Check,
-    /// The type of the user's Store. None in a further group.
+    /// The type of the user's Store. None in a hosted group.
     pub(crate) store_type: Option<std::any::TypeId>,
     pub(crate) loans: loans::Loans,
     /// `Store::check_snapshot` of the user's Store.
@@ -99,15 +99,15 @@ pub(crate) struct ReplicaHandle {
     pub(crate) restorable_until: AtomicU64,
     #[cfg(feature = "sqlite")]
     pub(crate) database: database::Database,
-    /// In a further group: its kind and name.
+    /// In a hosted group: its kind and name.
     pub(crate) name: Box<str>,
     /// The metric handles. None until the node knows its id.
     pub(crate) metrics: OnceLock<Metrics>,
     /// In group 0 of a node with many groups: the way to the others.
     #[cfg(feature = "groups")]
-    pub(crate) further: OnceLock<Arc<dyn further::Further>>,
-    /// In a further group: what the catalogue can do for it.
-    pub(crate) catalogue: Option<Weak<dyn further::Operations>>,
+    pub(crate) hosted_groups: OnceLock<Arc<dyn hosted_groups::HostedGroups>>,
+    /// In a hosted group: what the catalogue can do for it.
+    pub(crate) catalogue: Option<Weak<dyn hosted_groups::Operations>>,
 }
 
 impl ReplicaHandle {
@@ -159,7 +159,7 @@ impl ReplicaHandle {
             name: Box::default(),
             metrics: OnceLock::new(),
             #[cfg(feature = "groups")]
-            further: OnceLock::new(),
+            hosted_groups: OnceLock::new(),
             catalogue: None,
         }
     }
@@ -185,12 +185,12 @@ impl ReplicaHandle {
     }
 
     /// Whether this is one of many groups, other than their catalogue.
-    pub(crate) fn is_further(&self) -> bool {
+    pub(crate) fn is_hosted(&self) -> bool {
         self.group_id != 0
     }
 
     pub(crate) fn is_catalogue(&self) -> bool {
-        !self.is_further() && self.host.has_groups.load(Ordering::Relaxed)
+        !self.is_hosted() && self.host.has_groups.load(Ordering::Relaxed)
     }
 
     /// A group on a host of its own, without a log output or checks of a Store.
@@ -215,19 +215,19 @@ impl ReplicaHandle {
         known.map(|leader| self.view().reach(leader))
     }
 
-    /// The leader as a refusal names it. Release 0.3 routes the requests of a further group by the
+    /// The leader as a refusal names it. Release 0.3 routes the requests of a hosted group by the
     /// text that its membership stores.
     pub(crate) fn hint(&self) -> Option<Leader> {
         let mut leader = self.leader()?;
-        if self.is_further() {
+        if self.is_hosted() {
             leader.addr.clone_from(&self.view().membership.as_ref()?.by_node(leader.id)?.addr);
         }
         Some(leader)
     }
 
-    /// Gives a member of a further group the address of its node: its membership has none.
+    /// Gives a member of a hosted group the address of its node: its membership has none.
     pub(crate) fn locate(&self, node: NodeId, addr: &mut String) {
-        if self.is_further() {
+        if self.is_hosted() {
             *addr = self.host.view().addr_of(node);
         }
     }
@@ -302,7 +302,7 @@ impl ReplicaHandle {
 
     /// Adds what the host knows. Group 0 reports the connections and the certificate for all.
     pub(crate) fn complete(&self, status: &mut Status) {
-        if !self.is_further() {
+        if !self.is_hosted() {
             return self.host.complete(status);
         }
         self.locate(status.leader_id, &mut status.leader_addr);
@@ -371,7 +371,7 @@ impl ReplicaHandle {
         let caller = self.host.caller().ok_or(Error::ShuttingDown)?;
         let view = self.view();
         let cluster = view.cluster().map(|(cluster, _)| cluster);
-        if self.is_further() {
+        if self.is_hosted() {
             let lane = lock(&self.lane).clone().ok_or(Error::ShuttingDown)?;
             let cluster_id = cluster.map(|id| id.to_bytes().to_vec()).unwrap_or_default().into();
             let (request, mut to) = (pb::Request { cluster_id, ..request }, to.clone());

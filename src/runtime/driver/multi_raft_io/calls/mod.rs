@@ -26,7 +26,7 @@ use crate::consensus::multi_raft::node_of;
 use crate::consensus::node::event::{Applied, Freshness};
 use crate::consensus::replica::outcomes;
 use crate::error::Error;
-use crate::runtime::driver::replica_handle::further::Further;
+use crate::runtime::driver::replica_handle::hosted_groups::HostedGroups;
 use crate::storage::log::shared::GroupId;
 use crate::store::cursor::Cursor;
 use crate::store::feed::{ChangesError, Missed};

@@ -105,7 +105,7 @@ impl Database {
 
 impl ReplicaHandle {
     pub(crate) fn allowed_migrations(&self) -> Allowed {
-        let initial = if self.is_further() { Allowed::UpTo(0) } else { Allowed::Confirmed };
+        let initial = if self.is_hosted() { Allowed::UpTo(0) } else { Allowed::Confirmed };
         lock(&self.database.allowed).unwrap_or(initial)
     }
 

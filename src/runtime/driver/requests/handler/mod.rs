@@ -276,10 +276,10 @@ impl Handler for PeerHandler {
         body: SnapshotStream,
     ) -> Result<(), Refusal> {
         #[cfg(feature = "groups")]
-        if let Some(further) =
-            self.replica.further.get().filter(|_| !message.inner.context.is_empty())
+        if let Some(hosted_groups) =
+            self.replica.hosted_groups.get().filter(|_| !message.inner.context.is_empty())
         {
-            return further.receive_stream(from, message, body).await;
+            return hosted_groups.receive_stream(from, message, body).await;
         }
         match self.snapshots.get() {
             Some(snapshots) => snapshots.receive(from, message, body).await,

@@ -1,4 +1,4 @@
-//! What group 0 asks of the further groups.
+//! What group 0 asks of the hosted groups.
 
 use std::sync::{Arc, PoisonError, Weak};
 
@@ -9,7 +9,7 @@ use tokio::time::timeout;
 use super::calls::no_replica;
 use super::{Hub, Order};
 use crate::runtime::driver::replica_handle::ReplicaHandle;
-use crate::runtime::driver::replica_handle::further::{Further, Operations};
+use crate::runtime::driver::replica_handle::hosted_groups::{HostedGroups, Operations};
 use crate::transport::{Refusal, SnapshotStream};
 use crate::types::{Message, RaftId};
 
@@ -17,7 +17,7 @@ use crate::types::{Message, RaftId};
 const HANDOVER_TIMEOUTS: u32 = 5;
 
 #[async_trait]
-impl Further for Hub {
+impl HostedGroups for Hub {
     async fn receive_stream(
         &self,
         node: RaftId,

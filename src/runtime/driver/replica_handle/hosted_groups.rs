@@ -1,4 +1,4 @@
-//! The further groups of a node, as its group 0 sees them. A `Raft` has none.
+//! The hosted groups of a node, as its group 0 sees them. A `Raft` has none.
 
 use std::any::Any;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ use crate::{
 /// Their driver.
 #[cfg(feature = "groups")]
 #[async_trait]
-pub(crate) trait Further: Any + std::fmt::Debug + Send + Sync {
+pub(crate) trait HostedGroups: Any + std::fmt::Debug + Send + Sync {
     /// Receives the large snapshot of one of them from this node.
     ///
     /// # Errors
@@ -107,8 +107,8 @@ impl ReplicaHandle {
     /// None unless this is the group 0 of a running node with many groups.
     pub(crate) fn operations(&self) -> Option<Arc<dyn Operations>> {
         #[cfg(feature = "groups")]
-        if let Some(further) = self.further.get() {
-            return further.operations();
+        if let Some(hosted_groups) = self.hosted_groups.get() {
+            return hosted_groups.operations();
         }
         None
     }
