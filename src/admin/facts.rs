@@ -4,6 +4,7 @@
 use serde::Serialize;
 
 use crate::status::Level;
+pub use crate::types::selection::Selection;
 use crate::types::{Index, NodeId};
 
 /// One node.
@@ -29,20 +30,6 @@ pub struct NodeStatus {
     pub awake: u64,
     /// The groups that it leads now.
     pub leaders: u64,
-}
-
-/// Which groups `Cluster::groups` returns.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum Selection {
-    /// All, by kind and name.
-    All,
-    /// Those that are not healthy, by kind and name.
-    Unhealthy,
-    /// Those with a move in progress, by kind and name.
-    Moving,
-    /// Those with the most entries per second first. Each node counts its 50 busiest.
-    Busiest,
 }
 
 /// One group.

@@ -81,8 +81,8 @@ impl Mailbox {
             let leader = leader.filter(|leader| leader.id != own);
             let leader = async { self.view_of(leader?, Command::View).await };
             let groups = async {
-                let (groups, summary) = (self.replica.operations()?, Box::new(OnGroups::Summary));
-                groups.execute(summary, GROUPS_TIMEOUT).await.ok().map(Verbatim)
+                let groups = self.replica.operations()?;
+                groups.execute(OnGroups::Summary, GROUPS_TIMEOUT).await.ok().map(Verbatim)
             };
             let (leader, others, groups) = tokio::join!(leader, join_all(others), groups);
             let leader = if leader.is_some() { leader } else { self.view_as_leader().await };

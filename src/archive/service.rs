@@ -90,8 +90,8 @@ impl Archiving for Member {
         Some(request.and_then(|request| Ok(self.answer(request)?.encode_to_vec().into())))
     }
 
-    async fn execute(self: Arc<Self>, command: Box<dyn std::any::Any + Send>) -> Result<Bytes> {
-        commands::execute(&self, *command.downcast::<OnArchive>().map_err(|_| unknown())?).await
+    async fn execute(self: Arc<Self>, command: OnArchive) -> Result<Bytes> {
+        commands::execute(&self, command).await
     }
 
     async fn beside(

@@ -6,11 +6,14 @@
 //! messages and votes use raft ids.
 
 mod addr;
+#[doc(hidden)]
+pub(crate) mod commands;
 pub(crate) mod digest;
 pub(crate) mod fields;
 mod membership;
 pub(crate) mod metadata;
 pub(crate) mod preview;
+pub(crate) mod selection;
 pub(crate) mod sessions;
 pub(crate) mod spare;
 

@@ -18,7 +18,7 @@ from spelling import Spelling, Uncovered, angled, tagged
 UNSTABLE = {"Freeze", "StructuralPartialEq", "TrivialClone", "UnsafeUnpin"}
 # rustdoc lists the types of these files, although they are private or only exported as `#[doc(hidden)]`.
 HIDDEN = (
-    "src/base/zoo.rs", "src/admin/wire/commands.rs", "src/admin/wire/answers.rs", "src/testing/hooks.rs",
+    "src/base/zoo.rs", "src/admin/wire/commands.rs", "src/types/commands.rs", "src/admin/wire/answers.rs", "src/testing/hooks.rs",
     "proto/grpc.health.v1.rs", "proto/raftline.internal.rs", "proto/raftline.internal.groups.rs",
 )
 # It also lists these items and their members, which are hidden or have no public path.

@@ -92,17 +92,11 @@ impl Remote {
             Command::Groups(seconds, command) => {
                 let reason = "this node runs a single Raft, not Groups, or has not started yet";
                 let groups = node.replica.operations().ok_or(Error::Invalid(reason.to_owned()))?;
-                groups.execute(Box::new(command), limit(seconds)).await
+                groups.execute(command, limit(seconds)).await
             }
             #[cfg(feature = "archive")]
             Command::Archive(command) => {
-                node.replica
-                    .archive
-                    .get()
-                    .ok_or_else(no_archive)?
-                    .clone()
-                    .execute(Box::new(command))
-                    .await
+                node.replica.archive.get().ok_or_else(no_archive)?.clone().execute(command).await
             }
             #[cfg(not(feature = "archive"))]
             Command::Archive(_) => Err(no_archive()),

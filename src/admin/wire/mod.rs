@@ -6,16 +6,15 @@
 //! values of an enum.
 
 mod answers;
-mod commands;
 #[cfg(test)]
 mod tests;
 
 pub use super::facts::{GroupStatus, NodeStatus, ReplicaState, ReplicaStatus, Selection};
-pub use answers::{Absent, Compared, LastRestore, Overview, Page, Replicas, Summary, View};
-pub use commands::{
+pub use crate::types::commands::{
     Action, ArchiveTask, Command, NOT_UNDERSTOOD, Name, OnArchive, OnGroups, OnRestore, OnState,
     PROGRESS, RESULT,
 };
+pub use answers::{Absent, Compared, LastRestore, Overview, Page, Replicas, Summary, View};
 
 /// Quotes a name for a POSIX shell. Operators paste remedies, and a name may come from any client.
 pub fn quoted(name: &str) -> String {

@@ -2,7 +2,6 @@
 
 mod commands;
 
-use std::any::Any;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,7 +12,6 @@ use super::cluster::Cluster;
 use super::restoring::Record;
 use super::shared::GroupsState;
 use super::{names, survey};
-use crate::admin::remote::unknown;
 use crate::admin::wire::OnGroups;
 use crate::consensus::multi_raft::catalogue::records::{Duty, NodeRecord};
 use crate::consensus::multi_raft::node_of;
@@ -45,13 +43,8 @@ impl Operations for GroupsState {
         Record { root: self.root.clone(), shared: self }.keep(name).await
     }
 
-    async fn execute(
-        self: Arc<Self>,
-        command: Box<dyn Any + Send>,
-        limit: Duration,
-    ) -> Result<Bytes> {
-        let command = command.downcast::<OnGroups>().map_err(|_| unknown())?;
-        commands::execute(&Cluster::new(self).with_timeout(limit), *command).await
+    async fn execute(self: Arc<Self>, command: OnGroups, limit: Duration) -> Result<Bytes> {
+        commands::execute(&Cluster::new(self).with_timeout(limit), command).await
     }
 
     async fn rebuild(

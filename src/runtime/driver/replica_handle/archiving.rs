@@ -14,6 +14,7 @@ use crate::consensus::replica::skip::Skips;
 use crate::error::Result;
 use crate::status::comparison::Replicas;
 use crate::storage::vfs::Vfs;
+use crate::types::commands::OnArchive;
 use crate::types::digest::ReplyDigest;
 use crate::types::{Index, Position};
 
@@ -43,8 +44,8 @@ pub(crate) trait Archiving: Any + Send + Sync {
     /// Answers the archiver. None if this order is not from it.
     fn respond(self: Arc<Self>, order: &[u8]) -> Option<Result<Bytes>>;
 
-    /// Executes an `admin::wire::OnArchive`.
-    async fn execute(self: Arc<Self>, command: Box<dyn Any + Send>) -> Result<Bytes>;
+    /// Executes a `raftctl` command about the archive.
+    async fn execute(self: Arc<Self>, command: OnArchive) -> Result<Bytes>;
 
     /// Runs the node, and the archiver beside it.
     async fn beside(

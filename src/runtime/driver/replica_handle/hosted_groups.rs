@@ -1,5 +1,6 @@
 //! The hosted groups of a node, as its group 0 sees them. A `Raft` has none.
 
+#[cfg(feature = "groups")]
 use std::any::Any;
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,6 +11,7 @@ use bytes::Bytes;
 use super::ReplicaHandle;
 use crate::error::Result;
 use crate::status::quorum::Stop;
+use crate::types::commands::OnGroups;
 use crate::types::{Index, NodeId, SnapshotMeta};
 #[cfg(feature = "groups")]
 use crate::{
@@ -58,13 +60,8 @@ pub(crate) trait Operations: Send + Sync {
     /// Makes an unfinished restore of many groups leave this one, which was restored alone (R60).
     async fn keep_restored(self: Arc<Self>, name: String) -> Result<()>;
 
-    /// Executes a `raftctl` command about groups. It is an `admin::wire::OnGroups`, which the
-    /// driver cannot import either.
-    async fn execute(
-        self: Arc<Self>,
-        command: Box<dyn Any + Send>,
-        limit: Duration,
-    ) -> Result<Bytes>;
+    /// Executes a `raftctl` command about groups.
+    async fn execute(self: Arc<Self>, command: OnGroups, limit: Duration) -> Result<Bytes>;
 
     /// Replaces the replica of a group on a node by a new one, if it has failed or is damaged. Returns
     /// the index and the node of the state that the new one has restored; None if the replica works.

@@ -8,7 +8,7 @@ use std::str::{FromStr, Split};
 
 use bytes::Bytes;
 
-use crate::admin::facts::Selection;
+use crate::types::selection::Selection;
 use crate::types::{Index, NodeId};
 
 /// The maximum length of the line of a command, in bytes. A longer one is not understood.
@@ -56,11 +56,11 @@ macro_rules! commands {
 commands! {
     /// A request to a node.
     enum Command {
-        /// Answers with the [`View`](super::View) of the node if it leads, otherwise with null.
+        /// Answers with the [`View`](crate::admin::wire::View) of the node if it leads, otherwise with null.
         View = "view",
         /// Answers with its view if it has a problem, otherwise with null.
         Trouble = "trouble",
-        /// Answers with an [`Overview`](super::Overview).
+        /// Answers with an [`Overview`](crate::admin::wire::Overview).
         Overview = "overview",
         /// Answers with the reason why the node must not stop, as plain text; empty if it may. With
         /// `led`, the receiver must be the leader, and does not pass the question on.
@@ -104,7 +104,7 @@ commands! {
 
     /// A command about a restore of many groups.
     enum OnRestore {
-        /// Answers with [`LastRestore`](super::LastRestore).
+        /// Answers with [`LastRestore`](crate::admin::wire::LastRestore).
         Last = "last",
         IsDone(group: Name) = "is-done",
         /// Answers with the id for a restore, or with null if the cluster cannot record one yet.
@@ -144,7 +144,7 @@ commands! {
 
     /// A command about the state of a Raft or a group.
     enum OnState {
-        /// Answers with [`Compared`](super::Compared).
+        /// Answers with [`Compared`](crate::admin::wire::Compared).
         Compare = "compare",
         /// Answers with [`Resynced`](crate::Resynced).
         Resync(id: NodeId, from: Option<NodeId>) = "resync",
@@ -157,11 +157,11 @@ commands! {
 
     /// A command for a node with many groups. The answer to a change is true.
     enum OnGroups {
-        /// Answers with a [`Summary`](super::Summary).
+        /// Answers with a [`Summary`](crate::admin::wire::Summary).
         Summary = "summary",
-        /// Answers with a [`Page`](super::Page).
+        /// Answers with a [`Page`](crate::admin::wire::Page).
         List(which: Selection, limit: u64, after: Name) = "list",
-        /// Answers with a [`GroupStatus`](super::GroupStatus).
+        /// Answers with a [`GroupStatus`](crate::admin::wire::GroupStatus).
         Group(group: Name) = "group",
         Plan = "plan",
         /// Lists the groups that only the logs of the nodes know.
