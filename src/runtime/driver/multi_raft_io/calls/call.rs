@@ -85,8 +85,8 @@ impl Call {
             }
             Self::Snapshot(message, body) => (0, Frame::Snapshot(message), body),
             Self::AskHeld { from, file } => (from, Frame::AskHeld(file), Bytes::new()),
-            Self::Relay(to, call) => (to, Frame::End, call),
-            Self::Cancel(id) => (id, Frame::Held(Default::default()), Bytes::new()),
+            Self::Relay(to, call) => (to, relay_frame(), call),
+            Self::Cancel(id) => (id, cancel_frame(), Bytes::new()),
         };
         join(number, frame, &bytes)
     }
@@ -113,11 +113,30 @@ impl Call {
             }
             (Frame::Snapshot(message), _) => Self::Snapshot(message, bytes),
             (Frame::AskHeld(file), from) => Self::AskHeld { from, file },
-            (Frame::End, to) if !bytes.is_empty() => Self::Relay(to, bytes),
-            (Frame::Held(_), id) => Self::Cancel(id),
+            (frame, to) if is_relay(&frame) && !bytes.is_empty() => Self::Relay(to, bytes),
+            (frame, id) if is_cancel(&frame) => Self::Cancel(id),
             _ => return Err(unknown_kind()),
         })
     }
+}
+
+// `Frame` is released and exhaustive, so a relay and a cancellation have no variants. They reuse
+// the encodings of two answers, which no other request has.
+
+fn relay_frame() -> Frame {
+    Frame::End
+}
+
+fn is_relay(frame: &Frame) -> bool {
+    matches!(frame, Frame::End)
+}
+
+fn cancel_frame() -> Frame {
+    Frame::Held(Default::default())
+}
+
+fn is_cancel(frame: &Frame) -> bool {
+    matches!(frame, Frame::Held(_))
 }
 
 pub(super) fn join(number: u64, frame: Frame, bytes: &[u8]) -> Bytes {
