@@ -15,7 +15,7 @@ use crate::consensus::replica::batch::{Answers, Batch, Failed, MAX_BATCH, answer
 use crate::consensus::replica::job_queue::skip_covered;
 use crate::consensus::replica::skip::{self, BY_COMMAND};
 use crate::consensus::replica::suspects::Failure;
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::storage::log::FreeSpace;
 use crate::store::digest::of_last_batch;
 use crate::store::skipping::resumes;
@@ -29,6 +29,24 @@ enum Ended {
     /// The entries from this index on have not fitted, and are tried again.
     NoSpace(Index),
     Failed(Failed),
+}
+
+impl Ended {
+    fn first_unapplied(&self) -> Option<Index> {
+        match self {
+            Self::Applied => None,
+            Self::NoSpace(index) => Some(*index),
+            Self::Failed(failed) => Some(failed.failure.first),
+        }
+    }
+}
+
+/// How a batch differs from the plain case, in which all of these are false.
+struct Marks {
+    #[cfg(feature = "archive")]
+    is_split: bool,
+    has_refused: bool,
+    has_skipped: bool,
 }
 
 impl<S: Store> Task<S> {
@@ -80,59 +98,93 @@ impl<S: Store> Task<S> {
 
     /// Applies one batch from the front of `entries`, and returns how many entries are done.
     async fn apply_batch(&mut self, entries: &mut [Committed]) -> Result<usize> {
-        let mut batch =
-            Batch::new(entries, &self.skips.whole, self.applied, self.shared.replica.group_id)?;
+        // 1. Decode the commands.
+        let group = self.shared.replica.group_id;
+        let mut batch = Batch::new(entries, &self.skips.whole, self.applied, group)?;
         let first = entries.first().map_or(batch.last, |first| first.index);
-        let split =
-            resumes(&*self.store) || self.suspects.splits(first) || self.skips.is_on_trial(first);
-        let refused = self.skips.refusals.refused(first);
-        let skipped = self.skips.recorded(first);
-        batch.mark(&skipped, split);
-        batch.refuse(&refused);
+        let marks = self.mark_exceptions(&mut batch, first);
+        // The braces move the whole batch, so its borrow of `entries` ends with `proposals`.
         let Batch { mut proposals, counts, last, bytes } = { batch };
         self.set_room(first, &mut proposals);
+
+        // 2. Call the Store. The note comes first, because the call may end the process.
         self.note_call(first, last).await;
         let (mut answers, ended) = self.call_store(&proposals, bytes).await?;
-        if !refused.is_empty() || !skipped.is_empty() {
+        if marks.has_refused || marks.has_skipped {
             self.explain_withheld(&proposals, &mut answers);
         }
         self.work += proposals.len();
         drop(proposals);
-        let unapplied = match &ended {
-            Ended::Applied => None,
-            Ended::NoSpace(index) => Some(*index),
-            Ended::Failed(failed) => Some(failed.failure.first),
-        };
+
+        // 3. Answer the proposers. Even after a failure, the entries before it are applied.
+        let unapplied = ended.first_unapplied();
         let count = unapplied.map_or(counts.len(), |at| entries.partition_point(|e| e.index < at));
         let has_digests = !answers.is_empty() && !matches!(ended, Ended::Failed(_));
         #[cfg(feature = "archive")]
-        if let Some(archive) = self.shared.replica.archiving() {
-            // The digests of a split entry may cover only a part of it.
-            let digests = if has_digests && !split { of_last_batch(&*self.store) } else { &[] };
-            archive.applied(self.shared.replica.group_id, &entries[..count], &self.skips, digests);
-        }
+        self.archive_applied(&entries[..count], has_digests, &marks);
         if count > 0 {
             self.end_wait();
         }
         answer(entries, &counts, answers, &self.skips.whole, unapplied);
         if let Ended::Failed(failed) = ended {
-            let Failure { first, last, .. } = failed.failure;
-            self.shared.replica.inbox.complete(Event::StoreFailed { first, last });
-            let remedy = self.note_failure(failed.failure).await;
-            return Err(failed.into_error(remedy));
+            return Err(self.report_failed_batch(failed).await);
         }
+
+        // 4. Report the progress to the node.
         let Some(&Committed { index: applied, .. }) = entries[..count].last() else { return Ok(0) };
         self.applied = applied;
-        if self.skips.is_on_trial(first) && refused.is_empty() {
+        if self.skips.is_on_trial(first) && !marks.has_refused {
+            // The entry is listed for a skip, but the Store can apply it.
             self.note_success().await;
             return Err(skip::needless(first));
         }
-        self.report_deadline()?;
-        let digests = if has_digests { of_last_batch(&*self.store) } else { &[] };
-        let whole = digests.partition_point(|(index, _)| *index <= applied);
-        self.shared.replica.inbox.applied(applied, &digests[..whole]);
+        self.report_applied(has_digests)?;
         self.yield_if_busy().await;
         Ok(count)
+    }
+
+    /// Marks the commands of the entry `first` that are skipped, refused, or applied one by one.
+    fn mark_exceptions(&self, batch: &mut Batch<'_>, first: Index) -> Marks {
+        let is_split =
+            resumes(&*self.store) || self.suspects.splits(first) || self.skips.is_on_trial(first);
+        let refused = self.skips.refusals.refused(first);
+        let skipped = self.skips.recorded(first);
+        batch.mark(&skipped, is_split);
+        batch.refuse(&refused);
+        Marks {
+            #[cfg(feature = "archive")]
+            is_split,
+            has_refused: !refused.is_empty(),
+            has_skipped: !skipped.is_empty(),
+        }
+    }
+
+    /// Call it before the proposers are answered.
+    #[cfg(feature = "archive")]
+    fn archive_applied(&self, entries: &[Committed], has_digests: bool, marks: &Marks) {
+        let replica = &self.shared.replica;
+        let Some(archive) = replica.archiving() else { return };
+        // The digests of a split entry may cover only a part of it.
+        let digests =
+            if has_digests && !marks.is_split { of_last_batch(&*self.store) } else { &[] };
+        archive.applied(replica.group_id, entries, &self.skips, digests);
+    }
+
+    /// Returns the error that ends the task.
+    async fn report_failed_batch(&mut self, failed: Failed) -> Error {
+        let Failure { first, last, .. } = failed.failure;
+        self.shared.replica.inbox.complete(Event::StoreFailed { first, last });
+        let remedy = self.note_failure(failed.failure).await;
+        failed.into_error(remedy)
+    }
+
+    fn report_applied(&mut self, has_digests: bool) -> Result<()> {
+        self.report_deadline()?;
+        let digests = if has_digests { of_last_batch(&*self.store) } else { &[] };
+        // A batch that ran out of space may have digests of an entry that is tried again.
+        let whole = digests.partition_point(|(index, _)| *index <= self.applied);
+        self.shared.replica.inbox.applied(self.applied, &digests[..whole]);
+        Ok(())
     }
 
     fn frees_space(&self, command: &Command<'_>) -> bool {
