@@ -61,7 +61,8 @@ impl Mailbox {
         &self,
         after: Cursor,
     ) -> impl Stream<Item = Result<Record, Missed>> + Send + Unpin + use<> {
-        let (mut changes, mailbox) = (self.follow(after).fuse(), self.clone());
+        let mut changes = self.follow(after).fuse();
+        let mailbox = self.clone();
         #[cfg(feature = "groups")]
         let is_foreign = after.is_foreign_to(self.replica.group_id);
         let after = after.index();
@@ -125,7 +126,8 @@ impl Mailbox {
         use crate::error::Error;
         use futures::FutureExt;
 
-        let (mut records, wait) = (self.records(after), self.replica.config.election_timeout());
+        let mut records = self.records(after);
+        let wait = self.replica.config.election_timeout();
         let Some(first) = clock::timeout(wait, records.next()).await else {
             if !self.replica.status.borrow().has_leader() {
                 return Err(Error::NoLeader.into());
@@ -134,8 +136,9 @@ impl Mailbox {
             return Ok(batch::Batch { changes: Vec::new(), position });
         };
         let first = first.ok_or(Error::ShuttingDown)??;
-        let (mut position, mut bytes, mut changes) =
-            (first.position, first.size(), vec![first.into()]);
+        let mut position = first.position;
+        let mut bytes = first.size();
+        let mut changes = vec![first.into()];
         while let Some(Some(Ok(record))) = records.next().now_or_never() {
             bytes += record.size();
             if bytes > batch::BATCH_BYTES {
@@ -153,7 +156,8 @@ impl Mailbox {
     #[cfg(any(feature = "client", feature = "groups"))]
     pub(crate) async fn skip_idle_entries(&self, position: Cursor) -> Cursor {
         // Read before the feed, which then holds every change up to this index.
-        let (applied, mut after) = (self.replica.status.borrow().applied, position);
+        let applied = self.replica.status.borrow().applied;
+        let mut after = position;
         while applied > position.index() {
             match self.replica.feed.has_changes(after) {
                 Ok(false) => return self.cursor(applied),

@@ -45,7 +45,8 @@ impl Mailbox {
     /// Submits a prefix of `commands` to the node as one event: as many as its limits admit.
     /// Returns a waiter or an error for each, and at least one.
     fn post_in_order(&self, commands: &[Bytes]) -> Vec<Result<Waiter<Applied>>> {
-        let (mut proposals, mut waiters) = (Vec::new(), Vec::new());
+        let mut proposals = Vec::new();
+        let mut waiters = Vec::new();
         for data in commands {
             match self.check(data).and_then(|()| self.admit(data)) {
                 Ok((reply, waiter)) => {

@@ -143,7 +143,8 @@ impl Alarms {
 
     fn wake(&self, now: Instant) {
         let mut state = self.lock();
-        let (mut due, mut until) = (Vec::new(), None::<Instant>);
+        let mut due = Vec::new();
+        let mut until = None::<Instant>;
         for (_, (at, waker)) in &mut state.waiting {
             match *at <= now {
                 true => due.extend(waker.take()),

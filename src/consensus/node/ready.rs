@@ -49,7 +49,8 @@ impl Node {
             core.persist_hard_state();
         }
         let mut rd = core.raw.ready();
-        let (number, ready) = (core.pipeline.next_number(), rd.number());
+        let number = core.pipeline.next_number();
+        let ready = rd.number();
         let mut batch = LogBatch::default();
         let mut install = None;
         if !rd.snapshot().is_empty() {
@@ -72,10 +73,13 @@ impl Node {
             core.raw.mut_store().append(&mut entries);
             core.spare_proposed.put(entries);
         }
-        let (leader_messages, persisted) = (rd.take_messages(), rd.take_persisted_messages());
-        let (committed, read_states) = (rd.take_committed_entries(), rd.take_read_states());
+        let leader_messages = rd.take_messages();
+        let persisted = rd.take_persisted_messages();
+        let committed = rd.take_committed_entries();
+        let read_states = rd.take_read_states();
         core.raw.advance_append_async(rd);
-        let (leader_messages, mut messages) = (wrap(core, leader_messages), wrap(core, persisted));
+        let leader_messages = wrap(core, leader_messages);
+        let mut messages = wrap(core, persisted);
         if zoo::has(Bug::CountUnsynced) {
             core.raw.on_persist_ready(ready);
         }
@@ -167,7 +171,8 @@ impl Node {
         let mut items = core.spares.committed.take();
         items.reserve(committed.len());
         for entry in committed.iter().map(Entry::from) {
-            let (index, term) = (entry.index, entry.term);
+            let index = entry.index;
+            let term = entry.term;
             if comparer.is_due(index - 1) {
                 queue_commands(core, &mut items);
                 comparer.digest_at(core, index - 1);

@@ -195,7 +195,8 @@ impl Failed {
         cause: Cause,
         reason: String,
     ) -> Self {
-        let (command, position) = (&entry[at], at as u32 + 1);
+        let command = &entry[at];
+        let position = at as u32 + 1;
         let Context { index, protocol, .. } = command.context;
         let mut reason = format!("{reason} ({})", describe(command, position, entry.len()));
         if protocol < BY_COMMAND && entry.len() > 1 {
@@ -250,7 +251,8 @@ pub(crate) fn examine(
     };
     let fatal = answers.iter().position(|a| !matches!(a, Ok(_) | Err(Error::Rejected(_))));
     let fatal = fatal.filter(|_| !zoo::has(Bug::StoreErrorIgnored));
-    let (given, asked) = (answers.len(), proposals.len());
+    let given = answers.len();
+    let asked = proposals.len();
     if let Some(at) = fatal.filter(|at| *at < asked)
         && let Some(Err(error)) = answers.split_off(at).into_iter().next()
     {

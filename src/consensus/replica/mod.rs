@@ -197,7 +197,8 @@ impl Replica {
         if self.retries.is_empty() {
             return;
         }
-        let (is_stopping, leader) = (self.drain_deadline.is_some(), self.node.leader());
+        let is_stopping = self.drain_deadline.is_some();
+        let leader = self.node.leader();
         self.retry(|retry| is_stopping || leader.as_ref().is_some_and(|l| l.id != retry.tried));
     }
 

@@ -132,7 +132,8 @@ impl Inbox {
     /// Yields for as long as other tasks keep adding requests. tokio runs a woken task right after
     /// the one that woke it, so without this each batch would hold a single request.
     pub(crate) async fn gather(&self) {
-        let (mut seen, began) = (0, Instant::now());
+        let mut seen = 0;
+        let began = Instant::now();
         for _ in 0..GATHERINGS {
             let count = lock(&self.state).input.requests.len();
             if mem::replace(&mut seen, count) == count || began.elapsed() > GATHER_FOR {

@@ -75,7 +75,9 @@ pub(super) struct Packed {
 
 impl Proposals {
     pub(super) fn new(session: SessionId) -> Self {
-        let (queue, parked, waiting) = (VecDeque::new(), Vec::new(), BTreeMap::new());
+        let queue = VecDeque::new();
+        let parked = Vec::new();
+        let waiting = BTreeMap::new();
         Self {
             queue,
             parked,

@@ -35,7 +35,8 @@ pub(in crate::consensus::node) struct Own {
 
 impl Own {
     pub(in crate::consensus::node) fn new(session: SessionId) -> Self {
-        let (open, appended) = (BTreeMap::new(), BTreeSet::new());
+        let open = BTreeMap::new();
+        let appended = BTreeSet::new();
         Self { session, next: 1, open, appended, ended: false }
     }
 

@@ -149,7 +149,8 @@ impl SnapshotSlot {
 
     /// Blocks until the rate limit allows `bytes` more. Fails if the snapshot is cancelled.
     fn throttle(&self, bytes: usize) -> io::Result<()> {
-        let (state, rest) = (lock(&self.state), self.pace.rest(bytes));
+        let state = lock(&self.state);
+        let rest = self.pace.rest(bytes);
         let rested =
             self.cancelled.wait_timeout_while(state, rest, |state| state.pending.is_some());
         let (mut state, _) = rested.unwrap_or_else(PoisonError::into_inner);

@@ -71,7 +71,8 @@ impl<S: Store> Task<S> {
                 return self.shared.replica.inbox.complete(Event::Digested { round, digested });
             }
         };
-        let (number, latest) = (self.digests.cancel(), self.digests.0.clone());
+        let number = self.digests.cancel();
+        let latest = self.digests.0.clone();
         let pace = Pace::new(lock(&self.shared.replica.checks).compare_bytes_per_second());
         self.in_background(move |_, replica| {
             let is_cancelled = || latest.load(Ordering::Relaxed) != number;

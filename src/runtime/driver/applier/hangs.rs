@@ -82,7 +82,8 @@ impl Applier {
         if before == hanging {
             return;
         }
-        let (add, remove) = (hanging.and_then(note), before.and_then(note));
+        let add = hanging.and_then(note);
+        let remove = before.and_then(note);
         if let Some(notes) = self.hangs.notes.get().filter(|_| add != remove)
             && let Err(error) = notes.change(add.as_slice(), remove.as_slice())
         {

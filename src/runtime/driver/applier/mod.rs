@@ -102,7 +102,8 @@ impl Origin {
         undo: Undo,
         skip_apply: &[Index],
     ) -> Result<Self> {
-        let (applied, found) = (boot.store_applied.unwrap_or(0), notes.read()?);
+        let applied = boot.store_applied.unwrap_or(0);
+        let found = notes.read()?;
         let last = boot.entries.last().map_or(boot.compacted.index, |entry| entry.index);
         let snapshot = boot.snapshot.as_ref().map_or(0, |(record, _)| record.position.index);
         let is_current = boot.store_applied.is_some() && !matches!(undo, Undo::Kept(_));

@@ -82,7 +82,8 @@ impl Pool {
 
     /// Adds a task of the current runtime. Fails if the pool has no thread, and can start none.
     fn task(self: &Arc<Self>) -> io::Result<Arc<Task>> {
-        let (runtime, mut state) = (Handle::current(), lock(&self.state));
+        let runtime = Handle::current();
+        let mut state = lock(&self.state);
         if state.threads == 0 {
             self.add_thread(&mut state)?;
         }
@@ -109,7 +110,8 @@ impl Pool {
 
     /// Waits until a task may be polled. None if this thread should end.
     fn take(self: &Arc<Self>) -> Option<(Arc<Task>, Work, Instant)> {
-        let (idle_since, mut state) = (Instant::now(), lock(&self.state));
+        let idle_since = Instant::now();
+        let mut state = lock(&self.state);
         loop {
             let is_spare = state.threads > state.polls.len() + 1 && idle_since.elapsed() >= LINGER;
             if state.ready.is_empty() && (state.tasks == 0 || is_spare) {
@@ -171,7 +173,8 @@ impl Task {
         *lock(&self.stage) = Stage::Polled;
         let poll = || {
             // The thread is in no runtime, so the work may block, and call `Handle::block_on`.
-            let (_runtime, waker) = (self.runtime.enter(), Waker::from(self.clone()));
+            let _runtime = self.runtime.enter();
+            let waker = Waker::from(self.clone());
             work.poll_unpin(&mut Context::from_waker(&waker)).is_pending().then_some(work)
         };
         // The apply task reports its own panic.
@@ -225,7 +228,8 @@ mod tests {
         let pool = Pool::new(slow);
         let [entered, released] = [(); 2].map(|()| Arc::new(Semaphore::new(0)));
         let block = |_| {
-            let (entered, released) = (entered.clone(), released.clone());
+            let entered = entered.clone();
+            let released = released.clone();
             spawn(&pool, async move {
                 entered.add_permits(1);
                 drop(Handle::current().block_on(released.acquire()));

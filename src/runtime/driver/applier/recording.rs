@@ -57,8 +57,8 @@ impl<S: Store> Task<S> {
     /// Records a failure of the Store for the next run. Returns the advice for the error message,
     /// or None if the operator may skip the entry (`Config::skip_apply`).
     pub(super) async fn note_failure(&mut self, mut failure: Failure) -> Option<&'static str> {
-        let (notes, low) =
-            (self.notes.clone(), self.shared.replica.config.disk_reserve.max(LOW_SPACE));
+        let notes = self.notes.clone();
+        let low = self.shared.replica.config.disk_reserve.max(LOW_SPACE);
         if matches!(on_disk(move || Ok(notes.free_space())).await, Ok(Some(free)) if free < low) {
             failure.cause = Cause::Resource;
         }

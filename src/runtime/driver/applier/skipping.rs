@@ -40,7 +40,8 @@ const PATIENCE: u32 = 3;
 pub(crate) fn answer(replica: &ReplicaHandle, order: &[u8]) -> Option<response::Kind> {
     let (index, to) = order.strip_prefix(QUESTION)?.split_first_chunk()?;
     let (to, proposed) = to.split_first_chunk()?;
-    let (index, (_, me)) = (Index::from_le_bytes(*index), replica.view().cluster()?);
+    let index = Index::from_le_bytes(*index);
+    let (_, me) = replica.view().cluster()?;
     if *to != me.to_le_bytes() {
         return Some(response::Kind::Refused(outcomes::refuse(&wrong_receiver(), None)));
     }
@@ -157,7 +158,8 @@ impl<S: Store> Task<S> {
         }
         let Applier { replica, queue, .. } = &*self.shared;
         let config = &replica.config;
-        let (deadline, mut logged) = (Instant::now() + config.election_timeout() * PATIENCE, None);
+        let deadline = Instant::now() + config.election_timeout() * PATIENCE;
+        let mut logged = None;
         while !queue.covers(index) {
             let poll = poll(replica, &self.skips, index, Instant::now() < deadline).await;
             let reason = match self.skips.decide(index, is_whole, &poll)? {

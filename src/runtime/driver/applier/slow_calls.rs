@@ -88,7 +88,8 @@ impl SlowCallMonitor {
             call.warn_after *= 2;
             let what = "the Store is still busy with one call, and nothing else is applied \
                 meanwhile: check what is blocking it";
-            let (call, suppressed) = (*call, state.busy.admit());
+            let call = *call;
+            let suppressed = state.busy.admit();
             drop(state);
             self.warn(what, call, suppressed);
         }

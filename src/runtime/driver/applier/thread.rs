@@ -76,7 +76,8 @@ pub(crate) async fn lend<S: Store, T: Send + 'static>(
     }
     .boxed();
     let (store, result, _) = if blocks {
-        let (runtime, (give, done)) = (Handle::current(), oneshot::channel());
+        let runtime = Handle::current();
+        let (give, done) = oneshot::channel();
         // If the caller has gone away, the Store is dropped on that thread.
         let call = move || drop(give.send(wait_for(&runtime, lent)));
         tasks::thread("raftline-store", call).map_err(internal)?;

@@ -193,7 +193,8 @@ impl LogQueue {
             monitor.iter().for_each(|monitor| monitor.report(None));
         }
         let gauge = Gauge::new(config.disk_reserve, has_store);
-        let (in_memory, is_void) = (log.is_in_memory(), log.is_void());
+        let in_memory = log.is_in_memory();
+        let is_void = log.is_void();
         let state = Mutex::new(State {
             took: SLOW,
             in_memory,
@@ -215,8 +216,8 @@ impl LogQueue {
         let batch = batch.into();
         let cost = cost(&batch);
         let mut state = self.lock();
-        let (room, spare) =
-            (state.gauge.queued(volume(&batch.entries, cost)), state.spare_entries.take());
+        let room = state.gauge.queued(volume(&batch.entries, cost));
+        let spare = state.spare_entries.take();
         state.push(Job::Append { number, batch, cost }, cost);
         drop(state);
         self.report(room);

@@ -97,7 +97,8 @@ impl Writer {
 
     /// Reads entries back on another thread, so that no write waits for the read.
     fn read(&mut self, from: Index) {
-        let (read, inbox) = (self.log.read_back(from), self.inbox.clone());
+        let read = self.log.read_back(from);
+        let inbox = self.inbox.clone();
         let work = move || {
             let entries = read.map_or(Ok(Vec::new()), contained);
             inbox.complete(Event::LogRead(from, entries.map_err(|error| error.to_string())));

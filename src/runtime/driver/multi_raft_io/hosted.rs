@@ -154,9 +154,8 @@ impl Hub {
         let lifetime = Lifetime { replica: replica.clone() };
         self.host.caller().ok_or(Error::ShuttingDown)?;
         replica.set_identity(boot.identity, boot.membership.clone());
-        let (window, host) = (attached.reads_back.then_some(WINDOW), |node: &mut Node| {
-            node.set_hosted(first, id.group)
-        });
+        let window = attached.reads_back.then_some(WINDOW);
+        let host = |node: &mut Node| node.set_hosted(first, id.group);
         let node = parts::node(&replica, (boot, &store, &origin), window, host)?;
         let core = Replica::new(node, &replica.config);
 
@@ -168,8 +167,8 @@ impl Hub {
         let mut parts = Parts::new(&replica, (snapshots, disk), lane, self.turns.clone());
         parts.files = Some(files.clone());
         let applying = parts.apply.start_in(&self.stores, store, origin, attached.holds.clone());
-        let (mut handler, snapshotter) =
-            (PeerHandler::new(replica.clone()), parts.snapshotter.clone());
+        let mut handler = PeerHandler::new(replica.clone());
+        let snapshotter = parts.snapshotter.clone();
         handler.snapshots.get_or_init(|| snapshotter.clone());
         handler.orders = Some(orders);
         replica.start();
@@ -177,10 +176,12 @@ impl Hub {
         let _stopper = Stopper(replica.clone());
         let launch = Launch { id, replica: core, _stopper, parts, files, counts };
         self.order(Order::Start(Box::new(launch), volume));
-        let (raft_id, is_moving) = (id.raft_id, AtomicBool::new(false));
+        let raft_id = id.raft_id;
+        let is_moving = AtomicBool::new(false);
         let hosted = Hosted { replica: replica.clone(), service, raft_id, is_moving, handler };
         self.hosted.write().unwrap_or_else(PoisonError::into_inner).insert(id.group, hosted.into());
-        let (hub, applying) = (self.clone(), Some(applying));
+        let hub = self.clone();
+        let applying = Some(applying);
         Ok(Running { hub, id, replica, snapshotter, applying, _lifetime: lifetime })
     }
 }

@@ -90,7 +90,9 @@ impl Link for Lane {
     }
 
     fn send_snapshot(&self, mut message: Message, body: SnapshotStream) -> Sent<'_, ()> {
-        let (from, to, node) = (message.from(), message.to(), node_of(message.to()));
+        let from = message.from();
+        let to = message.to();
+        let node = node_of(message.to());
         if message.snapshot.as_ref().is_some_and(|meta| meta.size <= MAX_SMALL_SNAPSHOT as u64) {
             return Box::pin(async move {
                 let chunks: Vec<_> = body.try_collect().await.map_err(|error| lost(node, error))?;

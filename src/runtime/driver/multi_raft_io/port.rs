@@ -61,7 +61,9 @@ impl ReplicaPort {
     ) -> (ReplicaId, Replica, Self) {
         let bell = Arc::new(Bell { hub: hub.clone(), group: id.group }).into();
         let seat = Seat::new(counts.tenures.clone(), id.group);
-        let (hub, log, share) = (hub.clone(), log.clone(), Share::new(counts, id.group));
+        let hub = hub.clone();
+        let log = log.clone();
+        let share = Share::new(counts, id.group);
         let counted = None;
         (id, replica, Self { id, _stopper, parts, files, bell, hub, log, counted, share, seat })
     }
@@ -71,12 +73,14 @@ impl ReplicaPort {
     }
 
     fn read_log(&self, from: Index) {
-        let (id, (give, prepared)) = (self.id, oneshot::channel());
+        let id = self.id;
+        let (give, prepared) = oneshot::channel();
         self.log.push_shared(Job::Run(Box::new(move |log| {
             drop(give.send(log.read_back_of(id, from)));
             Ok(())
         })));
-        let (hub, inbox) = (self.hub.clone(), self.parts.replica.inbox.clone());
+        let hub = self.hub.clone();
+        let inbox = self.parts.replica.inbox.clone();
         tasks::spawn(async move {
             // Both fail only when the node stops.
             let (Ok(read), Ok(_turn)) = (prepared.await, hub.reads.acquire().await) else { return };

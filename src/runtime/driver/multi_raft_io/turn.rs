@@ -67,13 +67,15 @@ impl HostedReplicas {
         reads_back: bool,
         holds: &mpsc::Sender<()>,
     ) -> Option<Box<Self>> {
-        let (hub, identity) = (Hub::of(root)?, root.view().identity?);
+        let hub = Hub::of(root)?;
+        let identity = root.view().identity?;
         let (_, node) = identity.cluster?;
         // The simulator has few groups, and must overload a node with them.
         let calls_per_turn = if system::is_simulated() { 1 } else { CALLS_PER_TURN };
         let multi = MultiRaft::new(&root.config, node, identity.boot, calls_per_turn);
         *hub.heard.write().unwrap_or_else(PoisonError::into_inner) = vec![(node, Readiness::Ready)];
-        let (transport, holds) = (transport.clone(), holds.clone());
+        let transport = transport.clone();
+        let holds = holds.clone();
         let attached = Attached { dir, transport: transport.clone(), reads_back, holds };
         hub.attached.send_replace(Some(attached));
         let (posted, out, carries, ticks, handed_over) = Default::default();
@@ -144,7 +146,8 @@ impl HostedReplicas {
     /// Why this change of group 0 would lose replicas, if it would.
     fn objection(&self, event: &Event, root: &Node) -> Option<Objection> {
         let Event::Change { change, .. } = event else { return None };
-        let (view, operations) = (self.hub.host.view(), self.hub.operations()?);
+        let view = self.hub.host.view();
+        let operations = self.hub.operations()?;
         let members = view.membership.as_ref()?;
         let loses_a_directory = match change {
             Change::Join { node_id, incarnation, .. } => members
@@ -260,12 +263,14 @@ impl HostedReplicas {
 
     /// Lets the log carry although nothing is written, and reads its size.
     fn carry(&self) {
-        let (hub, carries) = (self.hub.clone(), self.carries.clone());
+        let hub = self.hub.clone();
+        let carries = self.carries.clone();
         let segment = hub.host.config.log_segment_size;
         self.log.push_shared(Job::Run(Box::new(move |log| {
             carries.is_queued.store(false, Ordering::Relaxed);
             carries.is_due.store(log.carry()?, Ordering::Relaxed);
-            let (usage, counts) = (log.usage(), &hub.counts);
+            let usage = log.usage();
+            let counts = &hub.counts;
             counts.log_bytes.store(usage.total, Ordering::Relaxed);
             counts.live_bytes.store(usage.live, Ordering::Relaxed);
             counts.carried_bytes.store(usage.carried, Ordering::Relaxed);

@@ -349,7 +349,8 @@ impl ReplicaHandle {
     /// # Errors
     /// `TooLarge`, or those of [`ReplicaHandle::read`].
     pub(crate) fn admit_command(&self, data: &[u8]) -> Result<(Reply<Applied>, Waiter<Applied>)> {
-        let (size, limit) = (data.len() as u64, self.config.max_entry_size);
+        let size = data.len() as u64;
+        let limit = self.config.max_entry_size;
         if size > limit { Err(Error::TooLarge { size, limit }) } else { self.admit(size) }
     }
 
@@ -374,7 +375,8 @@ impl ReplicaHandle {
         if self.is_hosted() {
             let lane = lock(&self.lane).clone().ok_or(Error::ShuttingDown)?;
             let cluster_id = cluster.map(|id| id.to_bytes().to_vec()).unwrap_or_default().into();
-            let (request, mut to) = (pb::Request { cluster_id, ..request }, to.clone());
+            let request = pb::Request { cluster_id, ..request };
+            let mut to = to.clone();
             self.locate(to.id, &mut to.addr);
             let call = caller.spawn(async move {
                 forward::response(&to, lane.call(&to, request, timeout).await)

@@ -145,7 +145,8 @@ impl<'a> Attempts<'a> {
         let hub = self.hub;
         let addr = || format!("the node with raft id {node}");
         let queried = call.can_be_cancelled(group).then_some(group);
-        let ((give, response), body) = (oneshot::channel(), call.encode());
+        let (give, response) = oneshot::channel();
+        let body = call.encode();
         let id = {
             let mut calls = lock(&hub.calls);
             // Under the lock, so that the news of a silent node finds this request.
@@ -194,7 +195,8 @@ pub(super) fn receive(hub: &Arc<Hub>, node: RaftId, group: GroupId, rpc: Rpc) {
                 return drop(lock(&hub.calls).queries.remove(&(node, query)));
             }
             let is_query = call.as_ref().is_ok_and(|call| call.can_be_cancelled(group));
-            let (query, hub) = (is_query.then(|| hub.clone()), hub.clone());
+            let query = is_query.then(|| hub.clone());
+            let hub = hub.clone();
             let respond = async move {
                 let may_write = matches!(call, Ok(Call::Request(..) | Call::Relay(..)));
                 let response = match call {

@@ -48,7 +48,8 @@ impl Forwarder {
             } else {
                 Err(Error::NoLeader)
             };
-            let (view, limit) = (self.replica.view(), self.replica.config.max_entry_size);
+            let view = self.replica.view();
+            let limit = self.replica.config.max_entry_size;
             match forwarding.finish(response, view.membership.as_ref(), limit) {
                 Next::Done => return,
                 Next::Send(next) => forwarding = next,

@@ -30,7 +30,8 @@ impl PeerHandler {
 
     fn describe(&self, lists_sender: bool) -> pb::InfoAnswer {
         let view = self.replica.view();
-        let (node_id, entering) = (view.identity.map_or(0, |i| i.node_id), &view.entering);
+        let node_id = view.identity.map_or(0, |i| i.node_id);
+        let entering = &view.entering;
         let boot = view.identity.map_or(entering.may_hold_data.into(), |i| i.boot);
         let listed = view.seeds.len() + entering.joins.len();
         let is_learner = !self.replica.config.auto_promote;

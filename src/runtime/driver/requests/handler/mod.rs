@@ -80,7 +80,8 @@ impl PeerHandler {
     }
 
     async fn join(&self, join: pb::Join) -> Result<Answer> {
-        let (spoken, used) = (protocol::or_oldest(join.protocol), self.replica.view().protocol());
+        let spoken = protocol::or_oldest(join.protocol);
+        let used = self.replica.view().protocol();
         if spoken < used {
             return Err(Error::Membership(protocol::too_old(spoken, used)));
         }
