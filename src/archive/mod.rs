@@ -25,10 +25,11 @@ use crate::raft::Raft;
 use crate::store::Store;
 use destination::{Destination, Objects};
 pub use history::History;
-pub use history::gaps::Gap;
 pub use history::past::{Past, PastStore};
 pub use history::rehearse::Rehearsed;
-pub use history::reports::{ArchivedCommand, Range, RangeEnd, Restored, RestoredState, Verified};
+pub use history::reports::{
+    ArchivedCommand, Gap, Range, RangeEnd, Restored, RestoredState, Verified,
+};
 pub use point::Point;
 
 /// The range of [`Archive::interval`].

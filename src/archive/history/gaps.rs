@@ -1,36 +1,12 @@
 //! Lists the times that cannot be restored although their group existed (R59).
 
-use std::fmt;
-use std::time::SystemTime;
-
 use serde::Serialize;
 
-use super::reports::{Range, as_text, heading};
+use super::reports::{Gap, Range};
 use super::{History, Reading};
 use crate::archive::format::{Group, Ledger};
 use crate::archive::point::{Point, time_at};
 use crate::error::Result;
-
-/// Times that cannot be restored, because commands were not archived or no base was finished yet.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-#[non_exhaustive]
-pub struct Gap {
-    /// With many groups, `KIND/NAME`.
-    pub group: Option<String>,
-    /// The first time.
-    #[serde(serialize_with = "as_text")]
-    pub from: SystemTime,
-    /// The last time.
-    #[serde(serialize_with = "as_text")]
-    pub to: SystemTime,
-}
-
-impl fmt::Display for Gap {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let group = heading(self.group.as_ref());
-        write!(f, "{group}GAP from {} to {}", Point::Time(self.from), Point::Time(self.to))
-    }
-}
 
 #[derive(Default, Serialize)]
 pub(super) struct Outline {

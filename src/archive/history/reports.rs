@@ -6,12 +6,11 @@ use std::time::SystemTime;
 
 use serde::{Serialize, Serializer};
 
-use super::gaps::Gap;
 use crate::admin::wire::quoted;
 use crate::archive::point::Point;
 use crate::types::Index;
 
-pub(super) fn as_text<S: Serializer>(time: &SystemTime, serializer: S) -> Result<S::Ok, S::Error> {
+fn as_text<S: Serializer>(time: &SystemTime, serializer: S) -> Result<S::Ok, S::Error> {
     serializer.serialize_str(&Point::Time(*time).to_string())
 }
 
@@ -84,6 +83,27 @@ impl fmt::Display for Range {
         let doubt = if self.is_suspect { " (may be damaged: run `raftctl verify`)" } else { "" };
         write!(f, "{}{}{doubt}{end}", heading(self.group.as_ref()), self.extent())?;
         self.undo.map_or(Ok(()), |undo| write!(f, " (for this state: {undo})"))
+    }
+}
+
+/// Times that cannot be restored, because commands were not archived or no base was finished yet.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct Gap {
+    /// With many groups, `KIND/NAME`.
+    pub group: Option<String>,
+    /// The first time.
+    #[serde(serialize_with = "as_text")]
+    pub from: SystemTime,
+    /// The last time.
+    #[serde(serialize_with = "as_text")]
+    pub to: SystemTime,
+}
+
+impl fmt::Display for Gap {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let group = heading(self.group.as_ref());
+        write!(f, "{group}GAP from {} to {}", Point::Time(self.from), Point::Time(self.to))
     }
 }
 
