@@ -8,7 +8,7 @@ use async_trait::async_trait;
 
 use super::factory::Replica;
 use super::kind::Untyped;
-use super::restore::unfit_groups;
+use super::restoring::replicas::unfit_groups;
 use super::restoring::{Record, Run, is_done};
 use super::shared::GroupsState;
 use super::staged::Consent;

@@ -16,6 +16,7 @@ use super::drafts::{Backup, Founding, unreadable};
 use super::group::{Group, Target};
 use super::kind::{Kind, Untyped, not_ready};
 use super::names;
+use super::restoring::replicas::members;
 use super::restoring::{Record, Run};
 use super::shared::GroupsState;
 use super::staged::{Consent, Staged};
@@ -27,12 +28,9 @@ use crate::base::internal::groups::RestoreClaim;
 use crate::base::protocol::{GROUP_IDENTITY, RESTORE_RECORDS};
 use crate::base::zoo::{self, Bug};
 use crate::call::reply::clock::Time;
-use crate::consensus::multi_raft::catalogue::Catalogue;
 use crate::consensus::multi_raft::catalogue::records::{Command, Entry, Refill};
-use crate::consensus::multi_raft::node_of;
-use crate::consensus::multi_raft::pulses::Readiness;
 use crate::error::{Error, Result, StorageError};
-use crate::mailbox::{Consistency, Mailbox};
+use crate::mailbox::Consistency;
 use crate::offline::STREAM;
 use crate::storage::log::shared::ReplicaId;
 use crate::storage::snapshot::sequential::BackupReader;
@@ -41,9 +39,6 @@ use crate::types::Membership;
 
 /// The Stores may take this many times as long to restore a backup as to receive and check it.
 const RESTORE_FACTOR: u32 = 4;
-
-/// The most groups in one question to the nodes.
-const MAX_SURVEYED: usize = 256;
 
 impl<T> Kind<T> {
     /// Replaces the state of a group or a shard by a backup of it. **Every write since the backup is
@@ -324,102 +319,4 @@ impl GroupsState {
         let dir = self.hub.attached().await.dir;
         Ok((vfs.clone(), self.restores.folder(vfs, &dir).await?))
     }
-}
-
-/// Fails unless every replica of those of these groups that exist can take a backup (R60).
-pub(super) async fn check_replicas(
-    shared: &GroupsState,
-    root: &Mailbox,
-    groups: &[String],
-    drop_failed: bool,
-) -> Result<()> {
-    let failed = unfit_groups(shared, root, groups, drop_failed).await?;
-    let Some((name, why)) = failed.first() else { return Ok(()) };
-    Err(not_ready(format!(
-        "{} of {} groups cannot be restored now, such as {name:?}: {why}. Nothing was replaced",
-        failed.len(),
-        groups.len()
-    )))
-}
-
-/// Those of these groups with a replica that cannot take a backup, each with the reason.
-pub(super) async fn unfit_groups(
-    shared: &GroupsState,
-    root: &Mailbox,
-    groups: &[String],
-    drop_failed: bool,
-) -> Result<Vec<(String, String)>> {
-    root.await_versions(GROUP_IDENTITY, 0).await?;
-    root.read_index().await?;
-    let find = |group: &String| {
-        let (kind, name) = names::split(group).ok()?;
-        shared.catalogue.read().find(kind, name).filter(|entry| entry.is_visible()).cloned()
-    };
-    let entries: Vec<Entry> = groups.iter().filter_map(find).collect();
-    let mut failed = Vec::new();
-    for entries in entries.chunks(MAX_SURVEYED) {
-        let groups = entries.iter().map(|entry| entry.id).collect();
-        let question = Question { groups, lists_members: true, ..Question::default() };
-        let reports = survey::ask(shared, &question, root.timeout()).await;
-        let catalogue = shared.catalogue.read();
-        for entry in entries {
-            let is_full = |id: &_| shared.hub.readiness(node_of(*id)) == Some(Readiness::Full);
-            let full = entry.replicas.iter().copied().find(is_full);
-            let why = match (members(&catalogue, entry, &reports, drop_failed), full) {
-                (Err(Error::NotReady { reason }), _) => reason,
-                (Err(error), _) => return Err(error),
-                (Ok(_), Some(id)) => {
-                    format!("free disk space on node {}", catalogue.node_id_of(id))
-                }
-                (Ok(_), None) => continue,
-            };
-            failed.push((names::full(&entry.kind, &entry.name), why));
-        }
-    }
-    Ok(failed)
-}
-
-/// The newest membership that a replica knows. None if no replica has a state, or can get one.
-pub(super) fn members(
-    catalogue: &Catalogue,
-    entry: &Entry,
-    reports: &Reports,
-    drop_failed: bool,
-) -> Result<Option<Membership>> {
-    let (mut known, mut failed) = (Vec::new(), None);
-    for id in entry.replicas.iter().copied().filter(|id| catalogue.is_member(*id)) {
-        let row = reports.get(&node_of(id)).and_then(|report| report.rows.get(&entry.id));
-        let node = catalogue.node_id_of(id);
-        let Some(row) = row.filter(|row| [row.replica, row.failed].contains(&id)) else {
-            return Err(not_ready(format!(
-                "every replica needs the backup, and the one on node {node} does not run: start that \
-                 node, or `raftctl drain {node}`. If it is lost, `raftctl remove {node} --force`"
-            )));
-        };
-        if row.refuses_backups {
-            return Err(not_ready(format!(
-                "its Store on node {node} does not support restoring a backup into a running \
-                 cluster: see Store::restores_at_any_index"
-            )));
-        }
-        // Its data may be intact, and it may run again. That of an earlier refill never had any.
-        let is_unfilled = entry.replicas == [id] && entry.refill.is_some() && entry.awaits(id);
-        failed = failed.or((row.has_failed && !is_unfilled).then_some(node));
-        if !row.membership.is_empty() {
-            known.push(Membership::decode(row.membership.clone().into()).map_err(Error::fatal)?);
-        }
-    }
-    if let Some(node) = failed.filter(|_| !(drop_failed && known.is_empty())) {
-        let group = quoted(&names::full(&entry.kind, &entry.name));
-        return Err(not_ready(format!(
-            "every replica needs the backup, and the one on node {node} has failed: `raftctl status \
-             --group {group}` shows how to repair it. If all are beyond repair, `raftctl restore --replace \
-             --drop-failed` replaces them"
-        )));
-    }
-    let newest = known.into_iter().max_by_key(|members| members.index);
-    if newest.as_ref().is_some_and(|members| members.protocol < GROUP_IDENTITY) {
-        return Err(not_ready("the group has not changed to protocol version 4 yet: try again"));
-    }
-    Ok(newest)
 }

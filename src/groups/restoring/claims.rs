@@ -8,6 +8,7 @@
 use slog::warn;
 use tokio::time::timeout;
 
+use super::replicas::members;
 use super::{Record, Run};
 use crate::base::internal::groups::RestoreClaim;
 use crate::base::internal::groups::restore_step::Step;
@@ -17,7 +18,6 @@ use crate::error::{Error, Result};
 use crate::groups::group::Target;
 use crate::groups::kind::{Untyped, not_ready};
 use crate::groups::names;
-use crate::groups::restore::members;
 use crate::mailbox::Consistency;
 use crate::types::Membership;
 

@@ -6,6 +6,7 @@
 //! - A restore that has stopped never continues by itself, because clients have written since.
 
 mod claims;
+pub(super) mod replicas;
 pub(super) mod uploads;
 
 use std::convert::Infallible;

@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use futures::{StreamExt, stream};
 
+use super::replicas::check_replicas;
 use super::{Record, Run, is_done};
 use crate::admin::chunks::on_thread;
 use crate::admin::overview::json;
@@ -25,7 +26,6 @@ use crate::call::reply::clock::Time;
 use crate::error::Result;
 use crate::groups::drafts::{Backup, unreadable};
 use crate::groups::kind::{Untyped, not_ready};
-use crate::groups::restore::check_replicas;
 use crate::groups::shared::GroupsState;
 use crate::groups::staged::{Batch, Consent, Staged};
 use crate::offline::STREAM;
