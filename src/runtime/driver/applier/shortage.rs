@@ -158,7 +158,10 @@ impl<S: Store> Task<S> {
                     Freshness::Linearizable => false,
                 });
             self.space.deferred.extend(later);
-            self.fail_deferred();
+            // If space is back, the cause is out of date, and the next check decides.
+            if !shared.has_room(self.space.shortage) {
+                self.fail_deferred();
+            }
             self.query(possible).await;
         }
     }
