@@ -89,9 +89,11 @@ fn r19_a_member_that_stays_down_keeps_half_of_the_reserve() {
 #[test]
 fn r19_reads_name_the_end_at_which_a_snapshot_does_not_fit() {
     let mut c = databases(Cluster::compacting(2));
+    let end = c.core(3).last_index();
     c.crash(3);
-    write(&mut c, 10);
     c.at(1).store.captures_fail = true;
+    write(&mut c, 10);
+    assert!(c.core(1).compacted() > end);
     c.start(3).unwrap();
     c.tick_all(10);
     assert_read_at_3_fails(&mut c, "the leader cannot write to its disk (injected failure)");
