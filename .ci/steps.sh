@@ -3,9 +3,9 @@
 
 # shellcheck disable=SC2034 # .ci/run reads it.
 declare -A lanes=(
-  [quick]='format scripts main-job build tests clients lints'
+  [quick]='format scripts build kv-cluster tests clients lints'
   [faults]='optimised clusters found operations statefulset gate growth full-disks released-builds upgrades simulations guard'
-  [matrix]='dependencies alerts workflows released-programs generated features docs lowest oldest-sqlite dependent platforms s3 more-seeds short-simulations short-chaos'
+  [matrix]='main-job dependencies alerts workflows released-programs generated features docs lowest oldest-sqlite dependent platforms s3 more-seeds short-simulations short-chaos'
   [long]='shared-runtime all-sqlites fuzzers wine'
 )
 
@@ -13,7 +13,7 @@ declare -A lanes=(
 # its profile, so no step of that profile begins while one runs in the background.
 schedule_quick() {
   beside format scripts
-  run main-job build clients
+  run build kv-cluster clients
   await
   # The lints come last, because they can use both cores up to their end.
   beside lints
@@ -23,7 +23,7 @@ schedule_quick() {
 
 schedule_full() {
   beside optimised platforms
-  run format scripts dependencies alerts workflows main-job build clients short-chaos tests
+  run format scripts dependencies alerts workflows main-job build kv-cluster clients short-chaos tests
   run short-simulations lints more-seeds released-programs generated features docs lowest oldest-sqlite
   run dependent s3 released-builds
   await
@@ -79,6 +79,9 @@ step_main_job() {
 }
 
 step_build() { cargo test --locked --no-run; }
+
+# The program of `main-job`, from the build of the tests.
+step_kv_cluster() { cargo run --locked --example kv -- cluster; }
 
 step_tests() { cargo test --locked --no-fail-fast; }
 
