@@ -7,6 +7,7 @@
 use super::Cluster;
 use super::views::row_of;
 use crate::call::reply::clock;
+use crate::call::retry::Retry;
 use crate::consensus::multi_raft::catalogue::records::{Command, Entry, Order, Plan};
 use crate::consensus::multi_raft::node_of;
 use crate::error::{Error, Result};
@@ -15,6 +16,9 @@ use crate::groups::survey::{self, Question, Reports};
 use crate::storage::log::shared::GroupId;
 use crate::types::{Index, NodeId, RaftId};
 
+/// A resync is refused if its target has missed this many surveys, an election timeout apart.
+const MAX_SURVEYS: usize = 5;
+
 impl Cluster {
     /// As `Operations::rebuild`.
     pub(in crate::groups) async fn rebuild(
@@ -22,8 +26,7 @@ impl Cluster {
         group: GroupId,
         node: NodeId,
     ) -> Result<Option<(Index, NodeId)>> {
-        let (entry, reports) = self.look_at(group).await?;
-        let own = self.shared.catalogue.read().node(node).and_then(|n| entry.replica_on(n.raft_id));
+        let (entry, reports, own) = self.await_report(group, node).await?;
         let Some((old, row)) = own.and_then(|id| Some((id, row_of(&reports, &entry, id)?))) else {
             return Ok(None);
         };
@@ -33,6 +36,32 @@ impl Cluster {
         self.check_others(&entry, &reports, old)?;
         self.remove_replica(group, old).await?;
         self.add_replica(group, node_of(old), entry.next_raft_id()).await.map(Some)
+    }
+
+    /// As [`Self::look_at`], once the replica on this node has reported, with its id if there is one.
+    /// Silence must not count as health: an ordinary resync would wait in vain for a damaged replica.
+    async fn await_report(
+        &self,
+        group: GroupId,
+        node: NodeId,
+    ) -> Result<(Entry, Reports, Option<RaftId>)> {
+        let pause = self.shared.config.election_timeout();
+        let mut retry = Retry::on_any_executor(pause).within(self.timeout);
+        for _ in 0..MAX_SURVEYS {
+            let (entry, reports) = self.look_at(group).await?;
+            let host = self.shared.catalogue.read().node(node).map(|record| record.raft_id);
+            let own = host.and_then(|host| entry.replica_on(host));
+            if own.is_none_or(|id| row_of(&reports, &entry, id).is_some()) {
+                return Ok((entry, reports, own));
+            }
+            if !retry.wait().await {
+                break;
+            }
+        }
+        Err(not_ready(format!(
+            "node {node} does not report on its replica. Nothing was changed: start the node, and \
+             try again"
+        )))
     }
 
     /// Whether the Store of a replica that seems damaged fails at a new snapshot, too.

@@ -154,6 +154,7 @@ async fn r49_a_replica_that_needs_a_snapshot_and_cannot_keep_its_state_is_rebuil
     // The log is kept for a member that is active.
     let is_silent = |s: &Status| s.members.iter().any(|m| m.reachable == Some(false));
     select_all(nodes.iter().map(|node| Box::pin(node.running.until(is_silent)))).await;
+    assert_fails(group.mailbox().unwrap().resync(3).await, "node 3 does not report on its replica");
     let behind = group.mailbox().unwrap().read_index().await.unwrap() + 2;
     for node in &nodes {
         let replica = node.counters.open("a").await.unwrap().mailbox().unwrap();
