@@ -296,6 +296,11 @@ impl Archiver {
         let group = self.ledger.groups.get(&id)?;
         let why = match (self.lag(id, group)?, self.silent.first_key_value()) {
             (Lag::Entries, _) => "has commands that are not archived yet".to_owned(),
+            // An archiver begins again after an error, and knows no leaders before its first poll.
+            (Lag::Leader, None) if self.answers.is_empty() => {
+                "waits for the archiver: the health of the cluster's leader has the cause"
+                    .to_owned()
+            }
             (Lag::Leader, None) => "has no leader".to_owned(),
             (Lag::Leader, Some((node, error))) => {
                 format!("has no leader that answers the archiver. Node {node}: {error}")

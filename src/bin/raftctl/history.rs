@@ -4,7 +4,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use raftline::BoxError;
-use raftline::admin_wire::{ArchiveTask, Command, OnArchive, PROGRESS, RESULT};
+use raftline::admin_wire::{
+    ArchiveTask, Command, LastRestore, OnArchive, OnGroups, OnRestore, PROGRESS, RESULT,
+};
 use raftline::archive::{Archive, Point};
 use serde_json::{Value, json};
 
@@ -23,6 +25,18 @@ pub(crate) struct Source {
     /// Use the history of this cluster, if the archive has several others.
     #[arg(long, value_name = "ID")]
     pub(crate) cluster: Option<String>,
+}
+
+impl Source {
+    /// What follows a point in a sentence.
+    fn describe(&self) -> String {
+        let other = " in the history of the OTHER cluster in the archive (see `raftctl history`)";
+        match &self.cluster {
+            Some(id) => format!(" in the history of cluster {}", plain(id)),
+            None if self.foreign => other.to_owned(),
+            None => String::new(),
+        }
+    }
 }
 
 #[derive(Debug, clap::Args)]
@@ -84,9 +98,15 @@ pub(crate) async fn restore(
     let node = target.connect().await?;
     let all = if node.has_groups() { "ALL groups" } else { "the state" };
     let (what, cluster) = (scope.group.map_or(all.to_owned(), plain), plain(node.cluster()));
+    if !yes && !matches!(task, ArchiveTask::Restore(_)) {
+        check_unfinished(&node).await?;
+    }
+    let source = scope.source.describe();
     let loss = match &task {
         ArchiveTask::Restore(to) => {
-            format!("set {what} of cluster {cluster} back to {to}, and undo every later write")
+            format!(
+                "set {what} of cluster {cluster} back to {to}{source}, and undo every later write"
+            )
         }
         ArchiveTask::Undo => {
             "undo the unfinished restore, and every later write to the replaced groups".to_owned()
@@ -127,6 +147,16 @@ pub(crate) async fn restore(
         code: if output.facts["left_out"] == json!([]) { 0 } else { NEEDS_ATTENTION },
         ..output
     })
+}
+
+/// Fails if there is nothing to resume or undo. If that is unknown, the node decides later.
+async fn check_unfinished(node: &Connection) -> Result<(), BoxError> {
+    let last = node.on_groups::<LastRestore>(OnGroups::Restoring(OnRestore::Last));
+    if !node.has_groups() || last.await.is_ok_and(|last| last.left == 0) {
+        let advice = "`raftctl history` shows the point that undoes a finished one";
+        return Err(format!("no restore of many groups is unfinished. {advice}").into());
+    }
+    Ok(())
 }
 
 fn unknown(cause: &str, advice: &str) -> BoxError {

@@ -279,7 +279,9 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
         code: "restore-unfinished",
         level: Level::Degraded,
         summary: "a restore has not done all its groups",
-        remedy: "wait while it runs; otherwise remove the cause, and resume or undo it. `raftctl \
+        remedy: "keep clients away: a group that is not restored yet may be missing, and the restore \
+            or its resume replaces what is written to it meanwhile. Wait while it runs; otherwise \
+            remove the cause, and resume or undo it. `raftctl \
             restore --abandon` halts it, and leaves the groups as they are: docs/recovery.md",
         command: None,
     },

@@ -201,7 +201,9 @@ async fn r60_half_a_restore_is_undone_or_abandoned() {
         scene.ctl(&format!("restore {flag} --yes"), 0).await;
         assert_eq!(scene.read("early").await, text);
         scene.until_finished().await;
-        assert_contains(scene.ctl("restore --resume --yes", 1).await, &["no restore"]);
+        for line in ["restore --resume", "restore --resume --yes"] {
+            assert_contains(scene.ctl(line, 1).await, &["no restore"]);
+        }
     }
 }
 
