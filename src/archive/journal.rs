@@ -15,6 +15,7 @@ pub(crate) struct Plan {
     /// The first later `Span.undo` undoes it. None if it has begun without an archive.
     pub(crate) undo_after: Option<u64>,
     /// Whether it undoes the restore that it follows, and so inherits `Unfinished::kept`.
+    #[cfg_attr(not(feature = "groups"), expect(dead_code, reason = "only the catalogue reads it"))]
     pub(crate) is_undo: bool,
 }
 
