@@ -54,7 +54,8 @@ pub(crate) enum Command {
         /// Rebuild this point of the archive in a spare Store, and compare. It replaces nothing.
         #[arg(long, value_name = "POINT", conflicts_with = "backup")]
         #[arg(num_args = 0..=1, default_missing_value = "latest")]
-        rehearse: Option<raftline::archive::Point>,
+        // Not a `Point`, because `examples/admin` builds without the feature `archive`.
+        rehearse: Option<String>,
         /// Use the history of the other cluster in the archive.
         #[arg(long, conflicts_with = "backup")]
         foreign: bool,

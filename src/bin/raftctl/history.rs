@@ -167,9 +167,11 @@ fn unknown(cause: &str, advice: &str) -> BoxError {
 pub(crate) async fn verify(
     target: &Target,
     scope: Scope<'_>,
-    rehearse: Option<Point>,
+    rehearse: Option<String>,
 ) -> Result<Output, BoxError> {
-    let task = rehearse.map_or(ArchiveTask::Verify, |to| ArchiveTask::Rehearse(to.to_string()));
+    let point = rehearse.map(|text| text.parse::<Point>()).transpose();
+    let point = point.map_err(|error| Usage(format!("--rehearse: {error}")))?;
+    let task = point.map_or(ArchiveTask::Verify, |to| ArchiveTask::Rehearse(to.to_string()));
     let output = run(&target.connect().await?, scope, task).await?;
     Ok(Output { code: (output.facts["problems"] != json!([])).into(), ..output })
 }
