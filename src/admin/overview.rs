@@ -69,7 +69,8 @@ impl Mailbox {
     /// The [`Overview`] as JSON.
     pub(crate) fn overview<'a>(&'a self, words: &'a [(String, String)]) -> BoxFuture<'a, String> {
         Box::pin(async move {
-            let (view, leader) = (self.replica.view(), self.replica.leader());
+            let view = self.replica.view();
+            let leader = self.replica.leader();
             let own = view.identity.map_or(0, |identity| identity.node_id);
             // Ask the other followers only if there is a leader. Without one, every member would
             // report the same problem.

@@ -105,7 +105,8 @@ impl Remote {
     }
 
     async fn relay(&self, id: NodeId, order: Bytes, limit: Duration) -> Result<response::Kind> {
-        let (node, view) = (&self.mailbox.replica, self.mailbox.replica.view());
+        let node = &self.mailbox.replica;
+        let view = self.mailbox.replica.view();
         let member = view.membership.as_ref().and_then(|members| members.by_node(id));
         let member =
             member.ok_or_else(|| Error::Membership(format!("node {id} is not a member")))?;

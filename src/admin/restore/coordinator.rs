@@ -135,7 +135,8 @@ impl Restore {
     /// Runs one step on every member. Steps are idempotent, so they are retried after a lost
     /// answer.
     async fn ask_all(&self, step: Step, given_up: GivenUp<'_>) -> Result<()> {
-        let (config, step) = (&self.replica.config, &step);
+        let config = &self.replica.config;
+        let step = &step;
         let insist = |member| async move {
             let (timeout, mut retry) = (config.request_timeout, Retry::every(config.heartbeat));
             loop {

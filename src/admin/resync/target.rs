@@ -67,7 +67,8 @@ async fn replace(
     named: Option<NodeId>,
     cancelled: oneshot::Receiver<()>,
 ) -> Result<Resynced> {
-    let (id, logger) = (mailbox.watch().borrow().id, mailbox.replica.logger.clone());
+    let id = mailbox.watch().borrow().id;
+    let logger = mailbox.replica.logger.clone();
     let mailbox = Mailbox::new(mailbox.replica);
     let mut target = Target { mailbox, id, named, backup: None, cancelled: cancelled.shared() };
     let (index, source) = match target.retry().await {

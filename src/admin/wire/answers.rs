@@ -9,7 +9,7 @@ use crate::status::Status;
 use crate::status::comparison::{Difference, LeftOut};
 use crate::types::{Index, NodeId};
 
-/// The last restore of many groups. All fields are 0 if there is none.
+/// The last restore of many groups. All fields have their defaults if no restore is recorded.
 #[derive(Debug, Default, Serialize)]
 #[cfg_attr(feature = "cli", derive(serde::Deserialize), serde(default))]
 pub struct LastRestore {

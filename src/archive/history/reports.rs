@@ -229,7 +229,7 @@ pub struct Verified {
     /// The id of the cluster.
     pub cluster: String,
     /// The newest time that is in a range of every group that existed then, and at which no restore
-    /// was unfinished. `UNIX_EPOCH` if there is none, as before the first base.
+    /// was unfinished. `UNIX_EPOCH` if no time is restorable, as before the first base.
     #[serde(serialize_with = "as_text")]
     pub newest: SystemTime,
     /// How much was read.

@@ -72,7 +72,8 @@ pub(crate) async fn serve(replica: &Arc<ReplicaHandle>, request: pb::Restore) ->
     let Some(dir) = replica.snapshots.get().cloned() else {
         return refuse("that node has not started yet");
     };
-    let (backup, held) = (BackupId { membership, number }, replica.clone());
+    let backup = BackupId { membership, number };
+    let held = replica.clone();
     let (begins, finishes) = (matches!(step, Step::Begin(_)), matches!(step, Step::Finish(_)));
     let finished = blocking(move || {
         let mut state = held.staging.lock();
@@ -119,7 +120,8 @@ pub(crate) async fn serve(replica: &Arc<ReplicaHandle>, request: pb::Restore) ->
 /// Checks that twice the backup's size is free. The backup file is kept until the restored state is
 /// on disk too: as a snapshot, or in the Store's database beside the old state.
 fn check_space(replica: &ReplicaHandle, dir: &SnapshotDir, size: u64) -> Result<()> {
-    let (node, reserve) = (replica.status.borrow().id, size.saturating_mul(2));
+    let node = replica.status.borrow().id;
+    let reserve = size.saturating_mul(2);
     match dir.free_space() {
         Some(free) if free < reserve => Err(Error::DiskFull { node, free, reserve }),
         _ => Ok(()),
