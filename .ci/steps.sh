@@ -244,14 +244,14 @@ step_features() {
   local clippy=(cargo clippy --locked -p raftline) feature
   "${clippy[@]}" --no-default-features -- -D warnings
   "${clippy[@]}" --features testing -- -D warnings
-  for feature in sqlite redb client groups s3; do
+  for feature in sqlite redb client groups s3 service; do
     "${clippy[@]}" --no-default-features --features "$feature" -- -D warnings
   done
   # As in the packaged crate: an example that needs more than the default features must require them.
   "${clippy[@]}" --all-targets -- -D warnings
 }
 
-step_docs() { RUSTDOCFLAGS='-D warnings' cargo doc --locked --no-deps -p raftline --features archive,client,groups,redb,sqlite; }
+step_docs() { RUSTDOCFLAGS='-D warnings' cargo doc --locked --no-deps -p raftline --features archive,client,groups,redb,service,sqlite; }
 
 # Without the patch, as in a dependent program.
 step_lowest() { env -u PROTOC cargo check --locked --manifest-path .ci/lowest/Cargo.toml --target-dir "$target/lowest"; }
