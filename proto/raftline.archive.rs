@@ -284,7 +284,7 @@ pub struct Ledger {
 pub struct Notice {
     #[prost(message, required, tag = "1")]
     pub chapter: Id,
-    /// The newest time that can be restored in all groups.
+    /// Up to this time, the archive has the commands of all groups. It advances in an idle cluster too.
     #[prost(uint64, tag = "2")]
     pub newest: u64,
     /// The time of the last segment.
@@ -305,6 +305,9 @@ pub struct Notice {
     /// As in an answer, of any member.
     #[prost(string, optional, tag = "8")]
     pub unfit_store: ::core::option::Option<::prost::alloc::string::String>,
+    /// `newest` as of the last segment or ledger. Only that time outlasts this archiver.
+    #[prost(uint64, optional, tag = "9")]
+    pub restorable: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Poll {

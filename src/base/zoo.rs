@@ -278,6 +278,7 @@ bugs! {
     KindUnagreed "kind-unagreed" "R51" Tenants(200), "the first group of a kind is created before all nodes have that kind";
     LackIgnored "lack-ignored" "R51" Tenants(500), "a node gets replicas of a kind that it lacks";
     NeverRereads "never-rereads" "R59" Archive(300), "the archiver never rereads what a restore needs";
+    IdleTimeClaimed "idle-time-claimed" "R59" Archive(300), "health calls a time restorable that the destination does not record";
     OriginUnchecked "origin-unchecked" "R52" Tenants(200), "a group is restored from the backup of another name";
     HalfRestoreSilent "half-restore-silent" "R60" Archive(500), "a restore of all groups stops halfway, and no node reports that";
     FullNodeChosen "full-node-chosen" "R45" Tenants(1000), "a new group gets a replica on a full disk";

@@ -20,7 +20,8 @@ pub struct HealthReport {
     pub summary: String,
     /// What is wrong. At [`Level::Healthy`] these are only suggestions.
     pub problems: Vec<Finding>,
-    /// With an archive, the newest time that it can restore, in milliseconds since 1970.
+    /// With an archive, the newest time that it can restore, in milliseconds since 1970. In an idle
+    /// cluster it is up to 15 minutes old, and has the same state as the present.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub restorable_until_ms: Option<u64>,
 }

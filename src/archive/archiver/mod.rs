@@ -32,6 +32,7 @@ use super::member::Member;
 use super::point::{Point, millis};
 use super::reader::Current;
 use crate::base::lock::lock;
+use crate::base::zoo::{self, Bug};
 use crate::error::{Error, Result};
 use crate::mailbox::Mailbox;
 use crate::types::{NodeId, Term};
@@ -119,6 +120,10 @@ struct Archiver {
     number: u64,
     /// The time of the last segment.
     written: u64,
+    /// The time of the last segment that recorded a change.
+    idle_since: u64,
+    /// As in [`Notice`].
+    restorable: u64,
     followed: copies::Followed,
     changes: roster::Changes,
     /// If it has begun by making room: the cutoff of that, until the first poll.
@@ -164,6 +169,8 @@ impl Archiver {
             objects,
             term,
             written: ledger.time,
+            idle_since: member.clock(),
+            restorable: 0,
             ledger,
             contents,
             segments,
@@ -269,13 +276,22 @@ impl Archiver {
             || segment.restoring.as_ref() != self.ledger.restoring()
             || !lagging.keys().eq(self.ledger.lagging.keys());
         let size: usize = data.iter().map(Bytes::len).sum();
-        if has_news || is_awaited {
+        if has_news {
+            self.idle_since = time;
+        }
+        // Only a segment makes a time restorable. An idle cluster doubles the pause between them.
+        let is_due = time.abs_diff(self.written) >= self.written.saturating_sub(self.idle_since);
+        let is_written = has_news || is_awaited || is_due;
+        if is_written {
             let frame = format::frame(&segment);
             self.contents.add(self.segments, pieces, frame.len() as u64);
             self.put(self.ledger.id.segment(self.segments), [vec![frame], data].concat()).await?;
             (self.segments, self.written) = (self.segments + 1, time);
         }
         self.ledger.finish(&segment);
+        if is_written || zoo::has(Bug::IdleTimeClaimed) {
+            self.restorable = self.newest();
+        }
         if !deleted.is_empty() {
             lock(&self.tenure.roster).forget(&self.ledger);
         }
@@ -353,7 +369,15 @@ impl Archiver {
         let ledger = Ledger { id: next, ..self.ledger.clone() };
         self.put(next.ledger(), vec![format::frame(&ledger)]).await?;
         self.ledger = ledger;
+        self.restorable = self.newest();
         Ok(())
+    }
+
+    /// The time up to which all groups are archived. In a gap it is 0, and the members keep the time
+    /// that they know. A base in the future has its own alarm.
+    fn newest(&self) -> u64 {
+        let is_in_gap = self.ledger.ends_before_base(self.member.clock() + millis(MAX_PAUSE));
+        if is_in_gap { 0 } else { self.ledger.newest() }
     }
 
     fn report_loss(&mut self, loss: String) {
@@ -379,11 +403,10 @@ impl Archiver {
         let latest = latest.map_or(0, |(time, _)| time);
         let chapter = self.ledger.id;
         let written = self.written;
-        // With 0, the members keep the time that they know. A base in the future has its own alarm.
-        let is_in_gap = self.ledger.ends_before_base(clock + millis(MAX_PAUSE));
-        let newest = if is_in_gap { 0 } else { self.ledger.newest() };
+        let newest = self.newest();
+        let restorable = Some(self.restorable);
         let clock = if self.answers.is_empty() { 0 } else { clock };
-        Notice { chapter, newest, written, cause, alarm, clock, latest, unfit_store }
+        Notice { chapter, newest, written, cause, alarm, clock, latest, unfit_store, restorable }
     }
 }
 

@@ -1,7 +1,9 @@
 //! Reports the state of the archive in the health and the metrics of a node.
 //!
-//! Invariant: the alarm follows from the age of the newest restorable time. So an archiver that
-//! hangs, or does not run at all, raises it too.
+//! Invariants:
+//! - The alarm follows from the time up to which all commands are archived. So an archiver that
+//!   hangs, or does not run at all, raises it too.
+//! - Health calls a time restorable only once the destination records it (R59).
 
 use std::convert::Infallible;
 use std::sync::Mutex;
@@ -40,7 +42,7 @@ impl Member {
             let (gauge, began) = (|name, help| root.metrics().gauge(name, help), Instant::now());
             let until = gauge(
                 "raftline_archive_restorable_timestamp_seconds",
-                "The newest time that the archive can restore",
+                "The time up to which the archive has all commands",
             );
             let backlog = gauge(
                 "raftline_archive_backlog_bytes",
@@ -50,10 +52,15 @@ impl Member {
                 "raftline_archive_fails",
                 "1 if the archive is behind, damaged, or has a new gap",
             );
+            let mut newest = 0;
             loop {
-                let problem = self.problem(root, began.elapsed()).or_else(|| lock(&own).clone());
+                // A new archiver begins at the last segment, which is old if the cluster is idle.
+                newest = self.notice.borrow().newest.max(newest).min(self.clock());
+                self.publish_restorable(root);
+                let problem = self.problem(root, newest, began.elapsed());
+                let problem = problem.or_else(|| lock(&own).clone());
                 let problem = problem.or_else(|| self.unfit_store());
-                until.set(root.restorable_until.load(Relaxed) as f64 / 1000.0);
+                until.set(newest as f64 / 1000.0);
                 backlog.set(lock(&self.tails).bytes as f64);
                 fails.set(u8::from(problem.is_some()));
                 root.set_alarm(Kind::ArchiveFails, problem);
@@ -67,19 +74,24 @@ impl Member {
         }
     }
 
-    fn problem(&self, root: &ReplicaHandle, uptime: Duration) -> Option<String> {
-        let (notice, now) = (self.notice.borrow().clone(), self.clock());
-        // A new archiver begins at the last segment, which is old if the cluster is idle.
-        let newest = root.restorable_until.load(Relaxed).max(notice.newest).min(now);
-        root.restorable_until.store(newest, Relaxed);
-        if (now - newest).min(millis(uptime)) <= millis(self.patience(root)) {
+    fn publish_restorable(&self, root: &ReplicaHandle) {
+        let notice = self.notice.borrow();
+        // An archiver of 0.4 does not send it.
+        let restorable = notice.restorable.unwrap_or(notice.newest.min(notice.written));
+        let known = root.restorable_until.load(Relaxed);
+        root.restorable_until.store(known.max(restorable).min(self.clock()), Relaxed);
+    }
+
+    fn problem(&self, root: &ReplicaHandle, newest: u64, uptime: Duration) -> Option<String> {
+        let notice = self.notice.borrow().clone();
+        if self.clock().saturating_sub(newest).min(millis(uptime)) <= millis(self.patience(root)) {
             return Some(notice.alarm).filter(|alarm| !alarm.is_empty());
         }
         let unknown = "the leader does not archive, see its health";
         let cause = if notice.cause.is_empty() { unknown } else { &notice.cause };
-        Some(match newest {
+        Some(match root.restorable_until.load(Relaxed) {
             0 => format!("no restorable time is known: {cause}"),
-            _ => format!("the newest restorable time is {}: {cause}", Point::at(newest)),
+            time => format!("the newest restorable time is {}: {cause}", Point::at(time)),
         })
     }
 }

@@ -8,7 +8,7 @@ use tokio::time::sleep;
 use super::super::account::{Account, OLD_NAMES, kind_of};
 use super::flaky::Spoilt;
 use super::{REREAD, Run, now};
-use crate::archive::Point;
+use crate::archive::{Archive, Point};
 use crate::base::lock::lock;
 
 /// The resolution of the archive's times.
@@ -25,6 +25,15 @@ impl Run {
             Vec::from_iter(self.roots().map(|root| root.replica.restorable_until.load(Relaxed)));
         let times = claims.into_iter().map(|ms| SystemTime::UNIX_EPOCH + Duration::from_millis(ms));
         self.claims.extend(times.filter(|time| *time >= self.since));
+    }
+
+    /// A7. The destination alone must have each time, because the cluster may be lost now.
+    pub(super) async fn check_claims_are_stored(&mut self) {
+        self.note_claims();
+        let claimed = *self.claims.last().expect("A7: a time is called restorable");
+        let stored = Archive::at(self.destination.clone(), self.keep).verify(drop).await;
+        let is_stored = stored.iter().flatten().any(|stored| claimed <= stored.newest);
+        assert!(is_stored, "A7: health names {claimed:?}, and the destination has {stored:?}");
     }
 
     /// A7 and A10.

@@ -367,7 +367,7 @@ impl Run {
             let is_idle =
                 self.keep == SHORT_KEEP || self.destination.requests.load(Relaxed) == allowed;
             if is_idle && self.alarms(Kind::ArchiveFails).iter().all(Option::is_none) {
-                return;
+                return self.check_claims_are_stored().await;
             }
         }
         panic!("A5: the archive does not come to rest: {:?}", self.alarms(Kind::ArchiveFails));
