@@ -22,6 +22,15 @@ pub struct DescribeResponse {
     /// the most commands in a ProposeBatch; 0: this node lacks that method
     #[prost(uint32, tag = "7")]
     pub max_batch: u32,
+    /// the same for QueryBatch
+    #[prost(uint32, tag = "8")]
+    pub max_query_batch: u32,
+    /// the same for ProposeChain
+    #[prost(uint32, tag = "9")]
+    pub max_chain: u32,
+    /// of all calls in progress on this node; 0: unknown
+    #[prost(uint64, tag = "10")]
+    pub max_request_bytes: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Member {
@@ -36,6 +45,9 @@ pub struct ProposeRequest {
     #[prost(bytes = "bytes", tag = "1")]
     pub command: ::prost::bytes::Bytes,
     /// 1 to 1024 bytes. Use a new random key for each command, and the same one for all its attempts.
+    /// A key for the attempts of one call should have 19 bytes: ff c1 00, the low 32 bits of the Unix
+    /// time in milliseconds (big-endian), and 12 random bytes. Such keys evict no others, and are cheap
+    /// for a database.
     #[prost(bytes = "bytes", tag = "2")]
     pub key: ::prost::bytes::Bytes,
     /// An index that the cluster returned before the first attempt; the same for all attempts. The
@@ -96,7 +108,7 @@ pub mod outcome {
         Refusal(super::Refusal),
     }
 }
-/// The status with which Propose would have failed.
+/// The status with which Propose or Query would have failed.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Refusal {
     #[prost(int32, tag = "1")]
@@ -128,6 +140,43 @@ pub struct QueryResponse {
     /// The answer shows the state at this index; a watch can begin there.
     #[prost(uint64, tag = "2")]
     pub index: u64,
+}
+/// The messages of QueryBatch keep the field numbers and types of those of ProposeBatch, so that a
+/// client can use one implementation for both.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct QueryBatchRequest {
+    /// QueryRequests, each after its length as a varint
+    #[prost(bytes = "bytes", tag = "1")]
+    pub requests: ::prost::bytes::Bytes,
+    #[prost(string, tag = "2")]
+    pub cluster_id: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct QueryBatchResponse {
+    /// the first response has none, and confirms the request
+    #[prost(message, repeated, tag = "1")]
+    pub outcomes: ::prost::alloc::vec::Vec<QueryOutcome>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct QueryOutcome {
+    /// of the query in its batch, from 0
+    #[prost(uint32, tag = "1")]
+    pub position: u32,
+    #[prost(oneof = "query_outcome::Result", tags = "2, 3, 4")]
+    pub result: ::core::option::Option<query_outcome::Result>,
+}
+/// Nested message and enum types in `QueryOutcome`.
+pub mod query_outcome {
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Result {
+        #[prost(message, tag = "2")]
+        Response(super::QueryResponse),
+        #[prost(message, tag = "3")]
+        Refusal(super::Refusal),
+        /// The next bytes of a large answer; its response has the rest. Other outcomes can come between.
+        #[prost(bytes, tag = "4")]
+        Part(::prost::bytes::Bytes),
+    }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct WatchRequest {
@@ -197,6 +246,30 @@ pub struct Group {
     /// never used again, so no call reaches a later group with the same name
     #[prost(uint64, tag = "3")]
     pub id: u64,
+    /// set by FindGroup if no quorum has confirmed the id; ignored in requests
+    #[prost(message, optional, tag = "4")]
+    pub lookup: ::core::option::Option<Lookup>,
+}
+/// When a node has looked a name up in its own catalogue. A client only passes it back.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Lookup {
+    /// random for each start of the node
+    #[prost(fixed64, tag = "1")]
+    pub service: u64,
+    /// how many deletions had been announced to it
+    #[prost(uint64, tag = "2")]
+    pub notices: u64,
+}
+/// An unconfirmed group that has failed with NO_SUCH_GROUP before it has answered any call.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Gone {
+    #[prost(uint64, tag = "1")]
+    pub id: u64,
+    #[prost(message, optional, tag = "2")]
+    pub lookup: ::core::option::Option<Lookup>,
+    /// from the lookup to the start of the failed call
+    #[prost(uint64, tag = "3")]
+    pub age_ms: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FindGroupRequest {
@@ -206,6 +279,12 @@ pub struct FindGroupRequest {
     pub cluster_id: ::prost::alloc::string::String,
     #[prost(uint64, tag = "7")]
     pub timeout_ms: u64,
+    /// With open: the node may answer without a quorum. If it was cut off, that group may be deleted.
+    #[prost(bool, tag = "8")]
+    pub unconfirmed: bool,
+    /// Repeats such a lookup if it was out of date. NO_SUCH_GROUP if the group was deleted after it.
+    #[prost(message, optional, tag = "9")]
+    pub gone: ::core::option::Option<Gone>,
     #[prost(oneof = "find_group_request::Find", tags = "2, 3, 4, 5")]
     pub find: ::core::option::Option<find_group_request::Find>,
 }
@@ -259,6 +338,9 @@ pub struct GroupRequest {
     pub cluster_id: ::prost::alloc::string::String,
     #[prost(uint64, tag = "3")]
     pub timeout_ms: u64,
+    /// ReadIndex: the index that any replica has applied will do
+    #[prost(bool, tag = "4")]
+    pub stale: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DeleteGroupResponse {}
@@ -531,6 +613,32 @@ pub mod cluster_client {
                 .insert(GrpcMethod::new("raftline.client.v1.Cluster", "ProposeBatch"));
             self.inner.server_streaming(req, path, codec).await
         }
+        /// As ProposeBatch, for commands of one group whose keys form a chain. The replicas refuse a command
+        /// with KEY_EXPIRED unless the one before it was applied. UNIMPLEMENTED if they cannot ensure that.
+        pub async fn propose_chain(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ProposeBatchRequest>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::ProposeBatchResponse>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftline.client.v1.Cluster/ProposeChain",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftline.client.v1.Cluster", "ProposeChain"));
+            self.inner.server_streaming(req, path, codec).await
+        }
         /// Answers a query from the state of this node.
         pub async fn query(
             &mut self,
@@ -552,6 +660,31 @@ pub mod cluster_client {
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftline.client.v1.Cluster", "Query"));
             self.inner.unary(req, path, codec).await
+        }
+        /// As ProposeBatch, for queries.
+        pub async fn query_batch(
+            &mut self,
+            request: impl tonic::IntoRequest<super::QueryBatchRequest>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::QueryBatchResponse>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftline.client.v1.Cluster/QueryBatch",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftline.client.v1.Cluster", "QueryBatch"));
+            self.inner.server_streaming(req, path, codec).await
         }
         /// Streams what is applied after a position. After an error, resume on any member.
         pub async fn watch(
@@ -719,11 +852,37 @@ pub mod cluster_server {
             tonic::Response<Self::ProposeBatchStream>,
             tonic::Status,
         >;
+        /// Server streaming response type for the ProposeChain method.
+        type ProposeChainStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::ProposeBatchResponse, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// As ProposeBatch, for commands of one group whose keys form a chain. The replicas refuse a command
+        /// with KEY_EXPIRED unless the one before it was applied. UNIMPLEMENTED if they cannot ensure that.
+        async fn propose_chain(
+            &self,
+            request: tonic::Request<super::ProposeBatchRequest>,
+        ) -> std::result::Result<
+            tonic::Response<Self::ProposeChainStream>,
+            tonic::Status,
+        >;
         /// Answers a query from the state of this node.
         async fn query(
             &self,
             request: tonic::Request<super::QueryRequest>,
         ) -> std::result::Result<tonic::Response<super::QueryResponse>, tonic::Status>;
+        /// Server streaming response type for the QueryBatch method.
+        type QueryBatchStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::QueryBatchResponse, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// As ProposeBatch, for queries.
+        async fn query_batch(
+            &self,
+            request: tonic::Request<super::QueryBatchRequest>,
+        ) -> std::result::Result<tonic::Response<Self::QueryBatchStream>, tonic::Status>;
         /// Server streaming response type for the Watch method.
         type WatchStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::WatchResponse, tonic::Status>,
@@ -975,6 +1134,52 @@ pub mod cluster_server {
                     };
                     Box::pin(fut)
                 }
+                "/raftline.client.v1.Cluster/ProposeChain" => {
+                    #[allow(non_camel_case_types)]
+                    struct ProposeChainSvc<T: Cluster>(pub Arc<T>);
+                    impl<
+                        T: Cluster,
+                    > tonic::server::ServerStreamingService<super::ProposeBatchRequest>
+                    for ProposeChainSvc<T> {
+                        type Response = super::ProposeBatchResponse;
+                        type ResponseStream = T::ProposeChainStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ProposeBatchRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Cluster>::propose_chain(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ProposeChainSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.server_streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
                 "/raftline.client.v1.Cluster/Query" => {
                     #[allow(non_camel_case_types)]
                     struct QuerySvc<T: Cluster>(pub Arc<T>);
@@ -1014,6 +1219,52 @@ pub mod cluster_server {
                                 max_encoding_message_size,
                             );
                         let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/raftline.client.v1.Cluster/QueryBatch" => {
+                    #[allow(non_camel_case_types)]
+                    struct QueryBatchSvc<T: Cluster>(pub Arc<T>);
+                    impl<
+                        T: Cluster,
+                    > tonic::server::ServerStreamingService<super::QueryBatchRequest>
+                    for QueryBatchSvc<T> {
+                        type Response = super::QueryBatchResponse;
+                        type ResponseStream = T::QueryBatchStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::QueryBatchRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Cluster>::query_batch(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = QueryBatchSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.server_streaming(method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)

@@ -9,7 +9,7 @@ use crate::error::Error;
 use crate::store::feed::Missed;
 
 fn group() -> Option<Group> {
-    Some(Group { kind: "k".into(), name: "n".into(), id: BIG })
+    Some(Group { kind: "k".into(), name: "n".into(), id: BIG, lookup: None })
 }
 
 /// gRPC derives the path of a call from these lines.
@@ -42,6 +42,9 @@ fn the_services_have_the_released_calls() {
 fn proposals_and_queries_have_the_released_bytes() {
     let described = DescribeResponse {
         max_batch: 0,
+        max_query_batch: 0,
+        max_chain: 0,
+        max_request_bytes: 0,
         cluster_id: "c".into(),
         leader_id: 2,
         members: vec![Member { id: BIG, addr: "a".into() }],
@@ -110,6 +113,8 @@ fn calls_about_groups_have_the_released_bytes() {
         find: Some(find),
         cluster_id: "c".into(),
         timeout_ms: 7,
+        unconfirmed: false,
+        gone: None,
     };
     let released = "\
         0b0a016b12016732016338070b0a016b1a016f32016338070e0a016b22040801100232016338070b0a016b2a\
@@ -121,7 +126,7 @@ fn calls_about_groups_have_the_released_bytes() {
     assert_messages(&[ListGroupsResponse { names: vec!["a".into(), "b".into()] }], released);
     let released = "140a0d0a016b12016e188080808080201201631803";
     assert_messages(
-        &[GroupRequest { group: group(), cluster_id: "c".into(), timeout_ms: 3 }],
+        &[GroupRequest { group: group(), cluster_id: "c".into(), timeout_ms: 3, stale: false }],
         released,
     );
     assert_messages(&[ReadIndexResponse { index: BIG }], "0708808080808020");

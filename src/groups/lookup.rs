@@ -53,6 +53,18 @@ impl Notices {
     }
 
     pub(super) fn has_outlived(&self, group: GroupId, lookup: &Lookup) -> bool {
-        lock(&self.confirmed).iter().any(|(id, notice)| *id == group && *notice >= lookup.notices)
+        self.has_outlived_notices(group, lookup.notices)
+    }
+
+    /// Whether the group still existed when this node had got more than this many notices.
+    pub(super) fn has_outlived_notices(&self, group: GroupId, notices: u64) -> bool {
+        lock(&self.confirmed).iter().any(|(id, notice)| *id == group && *notice >= notices)
+    }
+
+    /// The number of notices before a lookup, which a client keeps in its place. None if the
+    /// deletion of the group was announced, so that the lookup is probably stale.
+    #[cfg(feature = "client")]
+    pub(super) fn unannounced(&self, group: GroupId, lookup: &Lookup) -> Option<u64> {
+        (!self.has_outlived_notices(group, 0)).then_some(lookup.notices)
     }
 }
