@@ -7,8 +7,9 @@ use raftline::NodeId;
 use serde::Serialize;
 use serde_json::Value;
 use support::process::Process;
-use support::{certificates, ports, programs};
+use support::{certificates, ports};
 
+use crate::distance::{Distance, Link};
 use crate::node::Command;
 
 /// The flag that enables TLS between the nodes.
@@ -24,6 +25,8 @@ pub(crate) struct Cluster {
     pub(crate) nodes: Vec<Proc>,
     pub(crate) dir: tempfile::TempDir,
     flags: Vec<String>,
+    distance: Distance,
+    links: Vec<Link>,
 }
 
 pub(crate) fn free_addr() -> String {
@@ -123,20 +126,23 @@ pub(crate) fn proc_field(text: &str, name: &str) -> u64 {
 impl Cluster {
     /// Starts a cluster of three voters.
     pub(crate) fn start(flags: &[&str]) -> Self {
-        Self::of(3, flags)
+        Self::of(3, flags, Distance::default())
     }
 
     /// Starts a cluster of `nodes` voters.
-    pub(crate) fn of(nodes: u64, flags: &[&str]) -> Self {
+    pub(crate) fn of(nodes: u64, flags: &[&str], distance: Distance) -> Self {
         let dir = tempfile::tempdir_in(data_root()).unwrap();
         if flags.contains(&TLS) {
             certificates::certificates(&dir.path().join("tls"), "127.0.0.1");
         }
         let flags = flags.iter().map(ToString::to_string).collect();
-        let mut cluster = Self { nodes: Vec::new(), dir, flags };
+        let mut cluster = Self { nodes: Vec::new(), dir, flags, distance, links: Vec::new() };
         for id in 1..=nodes {
-            let via = cluster.nodes.first().map(|n: &Proc| n.addr.clone());
-            let node = cluster.spawn(id, free_addr(), via);
+            let via = cluster.links.first().map(|link| link.addr.clone());
+            let addr = free_addr();
+            let link = Link::open(&addr, distance.rtt).unwrap();
+            let node = cluster.spawn_with(id, addr, via, &["--advertise", &link.addr]);
+            cluster.links.push(link);
             cluster.nodes.push(node);
             cluster.wait("every node votes", |s| {
                 let members = s["members"].as_array().unwrap();
@@ -168,7 +174,8 @@ impl Cluster {
         flags: &[&str],
     ) -> Proc {
         let dir: PathBuf = self.dir.path().join(id.to_string());
-        let mut process = programs::this();
+        let program = std::env::current_exe().unwrap();
+        let mut process = self.distance.command(program, self.dir.path()).unwrap();
         process.args(["node", "--id", &id.to_string(), "--addr", &addr]);
         process.arg("--dir").arg(dir).args(self.flags.iter().filter(|flag| **flag != TLS));
         process.args(flags);

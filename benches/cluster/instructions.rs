@@ -50,13 +50,28 @@ impl Store for Forgetful {
 ///
 /// The profiles stay in `dir`, for `callgrind_annotate`: `SUBCOMMAND.2`, `SUBCOMMAND.4`, and so on.
 pub(crate) fn count<const N: usize>(dir: &Path, subcommand: &str) -> Option<[u64; N]> {
+    count_in(&std::env::current_exe().unwrap(), dir, subcommand)
+}
+
+/// Prints the instructions of lone calls as ratios to those of the program `other`.
+pub(crate) fn compare(other: &Path) {
+    let dir = crate::control::data_root();
+    let theirs = count_in::<2>(other, &dir, "lone-calls").expect("valgrind is not installed");
+    let ours = count::<2>(&dir, "lone-calls").unwrap();
+    for (at, what) in ["write", "read"].into_iter().enumerate() {
+        let ratio = ours[at] as f64 / theirs[at] as f64;
+        println!("instructions of a lone {what}: {ratio:.3} ({} to {})", ours[at], theirs[at]);
+    }
+}
+
+fn count_in<const N: usize>(program: &Path, dir: &Path, subcommand: &str) -> Option<[u64; N]> {
     let mut valgrind = Command::new("valgrind");
     valgrind.args(["--tool=callgrind", "--quiet", "--dump-before=*instructions::end_profile*"]);
     valgrind.arg(format!("--callgrind-out-file={}", dir.join(subcommand).display()));
     let profiles = std::array::from_fn(|n| dir.join(format!("{subcommand}.{}", 2 * n + 2)));
     // The profile of an earlier run must not stand in for a missing one.
     profiles.iter().for_each(|profile| drop(std::fs::remove_file(profile)));
-    match valgrind.arg(std::env::current_exe().unwrap()).arg(subcommand).status() {
+    match valgrind.arg(program).arg(subcommand).status() {
         Err(error) if error.kind() == ErrorKind::NotFound => return None,
         status => assert!(status.unwrap().success(), "the run under valgrind has failed"),
     }

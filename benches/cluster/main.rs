@@ -6,6 +6,7 @@
 //! cargo bench --bench cluster -- load --memory --on follower --payload 1024
 //! cargo bench --bench cluster -- load --batch 256         # 256 proposals a call
 //! cargo bench --bench cluster -- load --tls               # TLS between the nodes
+//! cargo bench --bench cluster -- load --on follower --rtt-ms 80 --sync-ms 2 --rate 5000
 //! cargo bench --bench cluster -- failover --kills 20
 //! cargo bench --bench cluster -- idle
 //! cargo bench --bench cluster -- join                     # 100 MB, and 1,000,000 entries
@@ -26,7 +27,7 @@
 //! cargo bench --bench cluster -- guard                    # regression check
 //! ```
 //!
-//! Clients are closed loops inside the process of the node that they call. `load` also measures the
+//! The clients run inside the process of the node that they call. `load` also measures the
 //! limits of the machine in the same run: the p50 of fdatasync with three files at once, and the
 //! round trip of a bidirectional tonic stream between two processes. Compare ratios, not absolute
 //! figures: all processes share the machine.
@@ -36,6 +37,8 @@ mod ceilings;
 mod control;
 mod database;
 mod digests;
+#[path = "../distance/mod.rs"]
+mod distance;
 mod echo;
 mod groups;
 mod guard;
@@ -67,7 +70,7 @@ struct Args {
 
 #[derive(Subcommand)]
 enum What {
-    /// Closed-loop clients: operations per second and latencies.
+    /// Measures operations per second and latencies.
     Load(scenarios::LoadArgs),
     /// Kills the leader repeatedly, and measures the time until the next successful write.
     Failover {
@@ -138,6 +141,12 @@ enum What {
     GroupsNode(groups::node::NodeArgs),
     /// Regression check: fails if the per-operation costs under load exceed their bounds.
     Guard,
+    /// Compares the instructions of a lone write and read with another build. Needs valgrind.
+    Instructions {
+        /// This benchmark's program, built from another commit with the same settings.
+        #[arg(long)]
+        against: std::path::PathBuf,
+    },
     #[command(hide = true)]
     LoneCalls,
     #[command(hide = true)]
@@ -191,6 +200,7 @@ fn main() {
                 std::process::exit(1);
             }
         }
+        What::Instructions { against } => instructions::compare(&against),
         What::LoneCalls => instructions::lone_calls(),
         What::TypedCalls => paths::typed_calls(),
         What::Node(args) => node::run(args),

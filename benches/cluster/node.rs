@@ -59,9 +59,12 @@ pub(crate) struct NodeArgs {
     jobs: bool,
     #[arg(long, default_value_t = 0)]
     snapshot_rate: u64,
-    /// The address that a joining node advertises, if it differs from the listen address.
+    /// The address that the node advertises, if it differs from the listen address.
     #[arg(long)]
     advertise: Option<String>,
+    /// Calls end at the default timeout. Otherwise they get 30 s, so that long pauses are measured.
+    #[arg(long)]
+    default_timeout: bool,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -183,8 +186,11 @@ async fn serve(
         snapshot_rate: args.snapshot_rate,
         capture_rate: args.snapshot_rate,
         program_version: if args.sqlite { database::VERSION } else { 0 },
-        request_timeout: Duration::from_secs(30),
         ..Config::default()
+    };
+    let config = match args.default_timeout {
+        true => config,
+        false => Config { request_timeout: Duration::from_secs(30), ..config },
     };
     // The clients write gigabytes during a long transfer, and the leader must keep twice as much.
     let config = match args.redb || args.sqlite || args.jobs {
@@ -199,12 +205,11 @@ async fn serve(
     let mut options = GrpcOptions::from(&config);
     options.bare_lanes = !args.grpc_lanes;
     let transport = Arc::new(GrpcTransport::bind(args.addr.parse().unwrap(), options).unwrap());
-    let raft = Raft::with_transport(transport, &args.addr, store, logger, config).unwrap();
+    let addr = args.advertise.unwrap_or(args.addr);
+    let raft = Raft::with_transport(transport, &addr, store, logger, config).unwrap();
     let mailbox = raft.mailbox();
     let ended = match args.via {
-        Some(via) => {
-            tokio::spawn(raft.join(args.id, args.advertise.unwrap_or(args.addr), None, via))
-        }
+        Some(via) => tokio::spawn(raft.join(args.id, addr, None, via)),
         None => tokio::spawn(raft.lead(args.id)),
     };
     tokio::spawn(async move {

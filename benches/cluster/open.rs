@@ -1,7 +1,10 @@
 //! Open-loop clients: calls start at a fixed rate, whether or not earlier ones have returned.
+//!
+//! No wait is omitted: a latency counts from the time at which its call was due, and the last calls
+//! are awaited. It therefore includes up to a [`STEP`] of the timer.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::Poll;
 use std::time::{Duration, Instant};
 
@@ -28,27 +31,23 @@ pub(crate) async fn run(mailbox: &Mailbox, cell: &Cell) -> Outcome {
     let end = begin + Duration::from_millis(cell.run_ms);
     let per_second = (0..=cell.run_ms / 1000).map(|_| AtomicU64::new(0)).collect();
     let seen = Arc::new(Seen { per_second, ..Seen::default() });
-    let over = Arc::new(AtomicBool::new(false));
     let (started, mut offered, mut key) = (Instant::now(), 0u64, 1u64);
     let mut steps = tokio::time::interval(STEP);
     while Instant::now() < end {
         steps.tick().await;
         let due = (started.elapsed().as_secs_f64() * cell.rate as f64) as u64;
-        for _ in offered..due {
+        for n in offered..due {
             key =
                 key.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-            let (mailbox, command) = (mailbox.clone(), command((key >> 33) % KEYS, cell.payload));
-            let before = Instant::now();
-            let mut call = Box::pin(async move { mailbox.propose(command).await.map(|_| ()) });
+            let due_at = started + Duration::from_secs_f64((n + 1) as f64 / cell.rate as f64);
+            let is_read = n % 100 < cell.reads;
+            let mut call =
+                Box::pin(call(mailbox.clone(), is_read, (key >> 33) % KEYS, cell.payload));
             // Poll once before spawning. A task for every refused call would overload the runtime
             // instead of the node.
             let at_once = futures::poll!(call.as_mut());
-            let (seen, over) = (seen.clone(), over.clone());
-            let note = move |result| {
-                if !over.load(Ordering::Relaxed) {
-                    seen.note(result, before, begin);
-                }
-            };
+            let seen = seen.clone();
+            let note = move |result| seen.note(result, due_at, begin);
             match at_once {
                 Poll::Ready(result) => note(result),
                 Poll::Pending => drop(tokio::spawn(async move { note(call.await) })),
@@ -56,8 +55,11 @@ pub(crate) async fn run(mailbox: &Mailbox, cell: &Cell) -> Outcome {
         }
         offered = due;
     }
-    over.store(true, Ordering::Relaxed);
     let spent = started.elapsed().as_secs_f64();
+    // Each open call holds a reference, and ends at its timeout at the latest.
+    while Arc::strong_count(&seen) > 1 {
+        steps.tick().await;
+    }
     let full_seconds = seen.per_second.iter().take((cell.run_ms / 1000) as usize);
     let per_second: Vec<u64> = full_seconds.map(|n| n.load(Ordering::Relaxed)).collect();
     let ops = per_second.iter().sum::<u64>();
@@ -77,8 +79,15 @@ pub(crate) async fn run(mailbox: &Mailbox, cell: &Cell) -> Outcome {
     }
 }
 
+async fn call(mailbox: Mailbox, is_read: bool, key: u64, payload: usize) -> Result<(), Error> {
+    match is_read {
+        true => mailbox.query(key.to_le_bytes().to_vec()).await.map(drop),
+        false => mailbox.propose(command(key, payload)).await.map(drop),
+    }
+}
+
 impl Seen {
-    fn note(&self, result: Result<(), Error>, before: Instant, begin: Instant) {
+    fn note(&self, result: Result<(), Error>, due: Instant, begin: Instant) {
         let now = Instant::now();
         // Throughput counts calls that end after the warm-up; latency only those that start after
         // it.
@@ -88,10 +97,10 @@ impl Seen {
         {
             n.fetch_add(1, Ordering::Relaxed);
         }
-        if before < begin {
+        if due < begin {
             return;
         }
-        let us = (now - before).as_micros() as u64;
+        let us = (now - due).as_micros() as u64;
         match result {
             Ok(()) => self.accepted.add(us),
             Err(Error::Overloaded { .. }) => {

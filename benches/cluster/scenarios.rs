@@ -6,6 +6,7 @@ use raftline::Config;
 
 use crate::ceilings;
 use crate::control::{Cluster, TLS, free_addr};
+use crate::distance::Distance;
 use crate::load::{Cell, Outcome};
 use crate::node::Command;
 
@@ -27,8 +28,10 @@ pub(crate) struct LoadArgs {
     #[arg(long, default_value_t = 1)]
     batch: usize,
     /// Starts this many calls per second (open loop), instead of using closed-loop clients.
-    #[arg(long, default_value_t = 0)]
+    #[arg(long, default_value_t = 0, conflicts_with_all = ["clients", "batch"])]
     rate: u64,
+    #[command(flatten)]
+    distance: Distance,
     /// Number of nodes, all voters.
     #[arg(long, default_value_t = 3)]
     nodes: u64,
@@ -65,6 +68,7 @@ impl LoadArgs {
     /// The flags for the nodes.
     fn flags(&self) -> Vec<&'static str> {
         chosen(&[
+            (true, "--default-timeout"),
             (self.memory, "--memory"),
             (self.tls, TLS),
             (self.metrics, "--metrics"),
@@ -88,13 +92,14 @@ pub(crate) fn load(args: &LoadArgs) {
         "ceilings: fdatasync p50 {sync} us (three files at once); stream round trip p50 {rtt} us \
          in the clients' kind of runtime, {bare} us on bare current-thread runtimes"
     );
-    let mut cluster = Cluster::of(args.nodes, &args.flags());
+    let mut cluster = Cluster::of(args.nodes, &args.flags(), args.distance);
     let leader = cluster.leader();
     let asked = if args.on == "leader" { leader } else { (leader + 1) % cluster.nodes.len() };
     println!(
         "clients      ops/s    p50us    p99us  p99.9us    maxus errors  cpu us/op (asked, others)  peak MiB"
     );
-    for &clients in &args.clients {
+    let rows = if args.rate > 0 { vec![0] } else { args.clients.clone() };
+    for clients in rows {
         let cell = Cell {
             clients,
             payload: args.payload.max(8),
@@ -114,36 +119,35 @@ pub(crate) fn load(args: &LoadArgs) {
         let per_op: Vec<String> =
             order(asked, spent.len()).map(|i| format!("{:.1}", spent[i] * 1e6 / total)).collect();
         let peak = cluster.nodes.iter().map(|n| n.peak_mib()).fold(0.0, f64::max);
-        println!(
-            "{clients:>7} {:>10.0} {:>8} {:>8} {:>8} {:>8} {:>6}  {}  {peak:.0}",
-            o.ops_s,
-            o.p50_us,
-            o.p99_us,
-            o.p999_us,
-            o.max_us,
-            o.errors,
-            per_op.join(" ")
-        );
-        if args.rate > 0 {
-            println!(
-                "        offered {:.0}/s, refused {} with p99 {} us",
-                o.offered_s, o.refusals, o.refusal_p99_us
-            );
-        }
-        if !o.first_error.is_empty() {
-            println!("        first error: {}", o.first_error);
-        }
+        print_row(&cell, &o, &per_op.join(" "), peak);
         if !args.memory && !args.reads {
             let (own, bare) = (tail([o.p50_us, o.p99_us]), tail(bare_syncs));
             println!("        tail: cluster {own}; bare loop of syncs {bare}");
         }
         if clients == 1 && !args.reads && args.mixed == 0 {
-            let floor = f64::from(sync + rtt);
+            let added = args.distance.rtt + args.distance.sync;
+            let floor = f64::from(sync + rtt) + added.as_secs_f64() * 1e6;
             println!(
                 "        one client: p50 is {:.2} x (fsync + round trip)",
                 f64::from(o.p50_us) / floor
             );
         }
+    }
+}
+
+fn print_row(cell: &Cell, o: &Outcome, cpu_per_op: &str, peak_mib: f64) {
+    println!(
+        "{:>7} {:>10.0} {:>8} {:>8} {:>8} {:>8} {:>6}  {cpu_per_op}  {peak_mib:.0}",
+        cell.clients, o.ops_s, o.p50_us, o.p99_us, o.p999_us, o.max_us, o.errors
+    );
+    if cell.rate > 0 {
+        println!(
+            "        offered {:.0}/s, refused {} with p99 {} us",
+            o.offered_s, o.refusals, o.refusal_p99_us
+        );
+    }
+    if !o.first_error.is_empty() {
+        println!("        first error: {}", o.first_error);
     }
 }
 
@@ -157,7 +161,7 @@ fn order(first: usize, of: usize) -> impl Iterator<Item = usize> {
 
 pub(crate) fn failover(kills: usize) {
     let timeout = Config::default().election_timeout().as_secs_f64() * 1e3;
-    let mut cluster = Cluster::start(&[]);
+    let mut cluster = Cluster::start(&["--default-timeout"]);
     let mut times = Vec::new();
     for n in 1..=kills {
         let leader = cluster.leader();
