@@ -5,15 +5,16 @@ use std::net::TcpListener;
 use std::path::Path;
 use std::process::{Child, ChildStdin, ChildStdout, Command as Process, Stdio};
 use std::sync::mpsc::{self, Receiver};
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use peers::Result;
 use peers::results::Measured;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use tempfile::TempDir;
 
+use crate::distance::{Distance, Link};
 use crate::load::Load;
-use crate::node::{Command, OUTSIDE, View};
+use crate::node::{Command, OUTSIDE, Seen, View};
 use crate::table;
 use crate::variants::{Variant, etcd};
 
@@ -26,6 +27,25 @@ const ANSWER: Duration = Duration::from_secs(20);
 /// Timeout for the followers to apply all writes of a load.
 const CATCH_UP: Duration = Duration::from_secs(30);
 const POLL: Duration = Duration::from_millis(50);
+
+/// How a cluster differs from one on plain loopback.
+#[derive(Clone, Copy, Default)]
+pub struct Layout {
+    pub distance: Distance,
+    /// Added to each round trip between a client's process and a node.
+    pub client_rtt: Duration,
+    /// Further flags of [`Setup`](crate::node::Setup).
+    pub flags: &'static [&'static str],
+}
+
+/// Where a load runs: in the process of a node, or in a client's process that calls the node.
+#[derive(Clone, Copy)]
+pub enum Caller {
+    Leader,
+    Follower,
+    ClientOfLeader,
+    ClientOfFollower,
+}
 
 /// A child process that is killed when dropped.
 pub struct Killed(pub Child);
@@ -49,11 +69,14 @@ pub struct Cluster {
     nodes: Vec<Node>,
     /// The etcd server processes. For that variant, `nodes` holds only the client.
     servers: Vec<Killed>,
-    /// The process of raftline's `Client`.
-    client: Option<Node>,
+    /// The process of raftline's `Client`, and the id of the node that it calls.
+    client: Option<(u64, Node)>,
     variant: Variant,
+    layout: Layout,
     addrs: Vec<String>,
     api_addrs: Vec<String>,
+    links: Vec<Link>,
+    api_links: Vec<Link>,
     dir: TempDir,
 }
 
@@ -69,6 +92,14 @@ pub fn data_dir() -> Result<TempDir> {
     let exe = std::env::current_exe()?;
     let beside = exe.parent().unwrap_or(Path::new("."));
     Ok(tempfile::Builder::new().prefix("peers-data-").tempdir_in(beside)?)
+}
+
+fn open_links(addrs: &[String], rtt: Duration) -> std::io::Result<Vec<Link>> {
+    addrs.iter().map(|addr| Link::open(addr, rtt)).collect()
+}
+
+fn addrs_of(links: &[Link]) -> Vec<String> {
+    links.iter().map(|link| link.addr.clone()).collect()
 }
 
 /// Forwards the responses of a node. Skips lines that are not JSON, which libraries may print.
@@ -108,7 +139,10 @@ impl Node {
 
 impl Cluster {
     /// Starts a cluster, and waits until every node reports three voters and the same leader.
-    pub fn start(variant: Variant) -> Result<Self> {
+    pub fn start(variant: Variant, layout: Layout) -> Result<Self> {
+        if !layout.distance.rtt.is_zero() && !variant.uses_links() {
+            return Err("only raftline and etcd take a round-trip time".into());
+        }
         let mut addrs = free_addrs(2 * NODES)?;
         let (api_addrs, dir) = (addrs.split_off(NODES as usize), data_dir()?);
         let mut cluster = Self {
@@ -116,6 +150,9 @@ impl Cluster {
             servers: Vec::new(),
             client: None,
             variant,
+            layout,
+            links: open_links(&addrs, layout.distance.rtt)?,
+            api_links: open_links(&api_addrs, layout.client_rtt)?,
             addrs,
             api_addrs,
             dir,
@@ -132,26 +169,47 @@ impl Cluster {
             }
         }
         cluster.leader_of(NODES as usize)?;
-        if variant == Variant::RaftlineClient {
-            cluster.client = Some(cluster.node(OUTSIDE)?);
-        }
         Ok(cluster)
     }
 
     fn node(&self, id: u64) -> Result<Node> {
+        Node::start(self.process(id)?)
+    }
+
+    fn client_of(&self, id: u64) -> Result<Node> {
+        let mut process = self.process(OUTSIDE)?;
+        process.args(["--first", &id.to_string()]);
+        let mut client = Node::start(process)?;
+        // The answer shows that the process has started.
+        client.view()?;
+        Ok(client)
+    }
+
+    fn process(&self, id: u64) -> Result<Process> {
         let dir = self.dir.path().join(id.to_string());
         std::fs::create_dir_all(&dir)?;
-        let mut process = Process::new(std::env::current_exe()?);
+        let mut process =
+            self.layout.distance.command(std::env::current_exe()?, self.dir.path())?;
         process.args(["node", &self.variant.to_string(), "--id", &id.to_string()]);
         process.args(["--addrs", &self.addrs.join(","), "--api-addrs", &self.api_addrs.join(",")]);
-        process.arg("--dir").arg(dir);
+        process.args(["--links", &addrs_of(&self.links).join(",")]);
+        process.args(["--api-links", &addrs_of(&self.api_links).join(",")]);
+        process.arg("--dir").arg(dir).args(self.layout.flags);
         // hiqlite's nodes join over HTTP, and would use a proxy that the environment names.
         process.env("NO_PROXY", "127.0.0.1");
-        Node::start(process)
+        Ok(process)
     }
 
     fn server(&self, id: u64) -> Result<Killed> {
-        etcd::server(id, &self.addrs, &self.api_addrs, self.dir.path())
+        let program = self.layout.distance.command("etcd", self.dir.path())?;
+        etcd::server(
+            program,
+            id,
+            &self.addrs,
+            &addrs_of(&self.links),
+            &self.api_addrs,
+            self.dir.path(),
+        )
     }
 
     /// Waits until all nodes agree on a leader and see `voters` voters. Returns leader and term.
@@ -171,9 +229,8 @@ impl Cluster {
         }
     }
 
-    /// Runs a load in the process of the leader, unless the variant has another. Also returns whether
-    /// an election happened meanwhile.
-    pub fn load(&mut self, load: &Load) -> Result<(Measured, bool)> {
+    /// Runs a load. Also returns whether an election happened meanwhile.
+    pub fn load(&mut self, caller: Caller, load: &Load) -> Result<(Measured, bool)> {
         let before = self.leader_of(NODES as usize)?;
         let leader = before.0 as usize - 1;
         let holders: Vec<&Killed> = match self.servers.is_empty() {
@@ -182,32 +239,66 @@ impl Cluster {
         };
         let mut pids: Vec<u32> = holders.iter().map(|process| process.0.id()).collect();
         pids.rotate_left(leader);
-        let node = match self.variant {
-            Variant::Etcd => self.nodes.first_mut(),
-            Variant::RaftlineClient => self.client.as_mut(),
-            Variant::RaftlineFollower => self.nodes.get_mut((leader + 1) % NODES as usize),
-            _ => self.nodes.get_mut(leader),
+        let id = match caller {
+            Caller::Leader | Caller::ClientOfLeader => before.0,
+            Caller::Follower | Caller::ClientOfFollower => before.0 % NODES + 1,
+        };
+        let node = match caller {
+            _ if self.variant == Variant::Etcd => self.nodes.first_mut(),
+            Caller::Leader | Caller::Follower => self.nodes.get_mut(id as usize - 1),
+            Caller::ClientOfLeader | Caller::ClientOfFollower => {
+                if self.client.as_ref().is_none_or(|(called, _)| *called != id) {
+                    self.client = Some((id, self.client_of(id)?));
+                }
+                self.client.as_mut().map(|(_, client)| client)
+            }
         };
         let node = node.ok_or("a leader that is no node")?;
         if !pids.contains(&node.process.0.id()) {
             pids.push(node.process.0.id());
         }
         let patience = ANSWER + load.warmup + load.window;
-        let measured = node.ask(&Command::Load(Load { pids, ..load.clone() }), patience)?;
+        let measured = node.ask(&Command::Load(id, Load { pids, ..load.clone() }), patience)?;
         Ok((measured, self.leader_of(NODES as usize)? != before))
     }
 
-    /// Runs a load while another `Client` runs `other`. Returns the results of both.
+    /// Runs a load in a `Client` while a new one runs `other`. Returns the results of both.
     pub fn load_beside(&mut self, load: &Load, other: &Load) -> Result<(Measured, Measured)> {
-        let (mut client, patience) = (self.node(OUTSIDE)?, ANSWER + other.warmup + other.window);
-        let command = Command::Load(other.clone());
+        let (leader, _) = self.leader_of(NODES as usize)?;
+        let mut client = self.client_of(leader)?;
+        let patience = ANSWER + other.warmup + other.window;
+        let command = Command::Load(leader, other.clone());
         let other = std::thread::spawn(move || client.ask(&command, patience));
-        Ok((self.load(load)?.0, other.join().map_err(|_| "a thread has panicked")??))
+        let (measured, _) = self.load(Caller::ClientOfLeader, load)?;
+        Ok((measured, other.join().map_err(|_| "a thread has panicked")??))
     }
 
-    /// The address at which the first node serves clients.
-    pub fn first_api_addr(&self) -> &str {
-        &self.api_addrs[0]
+    /// Runs a load on the leader. Returns how much later a watcher on a follower has received each
+    /// change than one on the leader.
+    pub fn watcher_lags_ms(&mut self, load: &Load) -> Result<Vec<f64>> {
+        let (id, _) = self.leader_of(NODES as usize)?;
+        let leader = id as usize - 1;
+        let follower = (id % NODES) as usize;
+        for at in [leader, follower] {
+            self.nodes[at].ask::<IgnoredAny>(&Command::Watch, ANSWER)?;
+        }
+        self.load(Caller::Leader, load)?;
+        let first: Seen = self.nodes[leader].ask(&Command::Seen, ANSWER)?;
+        let second: Seen = self.nodes[follower].ask(&Command::Seen, ANSWER)?;
+        if first.times.len() != second.times.len() {
+            return Err("the watchers have received different numbers of changes".into());
+        }
+        let lag = |(first, second): (SystemTime, SystemTime)| match second.duration_since(first) {
+            Ok(behind) => behind.as_secs_f64() * 1e3,
+            Err(ahead) => ahead.duration().as_secs_f64() * -1e3,
+        };
+        Ok(first.times.into_iter().zip(second.times).map(lag).collect())
+    }
+
+    /// The address at which the leader serves clients.
+    pub fn leader_api_addr(&mut self) -> Result<String> {
+        let (leader, _) = self.leader_of(NODES as usize)?;
+        Ok(self.api_addrs[leader as usize - 1].clone())
     }
 
     /// Waits until the table of every replica holds the writes that were acknowledged so far.

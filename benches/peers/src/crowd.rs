@@ -10,7 +10,7 @@ use tokio::net::TcpStream;
 use tokio::task::JoinHandle;
 use tonic::codegen::http;
 
-use crate::cluster::Cluster;
+use crate::cluster::{Caller, Cluster, Layout};
 use crate::load::Load;
 use crate::variants::Variant;
 
@@ -50,23 +50,23 @@ async fn stall(addr: &str) -> Result<JoinHandle<()>> {
     Ok(tokio::spawn(async move { drop((connection.await, response)) }))
 }
 
-/// All callers begin at the first node.
+/// All callers begin at the leader.
 pub fn run(args: &CrowdArgs) -> Result<()> {
     println!("{}\n", Machine::look());
     let (runtime, window) = (tokio::runtime::Runtime::new()?, Duration::from_secs(args.seconds));
     // The watchers fill their buffers during the warm-up.
-    let (warmup, pids) = (Duration::from_secs(2), Vec::new());
-    let lone = Load { op: Op::Put, clients: 1, payload: 128, warmup, window, pids };
+    let lone = Load { warmup: Duration::from_secs(2), window, ..Load::default() };
+    let layout = Layout { flags: &["--many-watchers"], ..Layout::default() };
     let row = |m: &Measured| {
         let Measured { p50_us, p99_us, errors, peak_mib, .. } = m;
         format!("p50 {p50_us} us, p99 {p99_us} us, {errors} errors, peak MiB {peak_mib:.0?}")
     };
     for op in [Op::Put, Op::Get] {
-        let mut cluster = Cluster::start(Variant::RaftlineClient)?;
-        let (alone, _) = cluster.load(&lone)?;
+        let mut cluster = Cluster::start(Variant::RaftlineClient, layout)?;
+        let (alone, _) = cluster.load(Caller::ClientOfLeader, &lone)?;
         println!("lone writes: {}", row(&alone));
-        let watchers =
-            (0..args.watchers).map(|_| runtime.block_on(stall(cluster.first_api_addr())));
+        let addr = cluster.leader_api_addr()?;
+        let watchers = (0..args.watchers).map(|_| runtime.block_on(stall(&addr)));
         let watchers = watchers.collect::<Result<Vec<_>>>()?;
         let (crowded, flood) =
             cluster.load_beside(&lone, &Load { op, clients: args.flood, ..lone.clone() })?;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use peers::Result;
 use peers::machine::Machine;
 
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, Layout};
 use crate::variants::Variant;
 
 /// Pause before each kill, in which the node that was killed last catches up.
@@ -43,7 +43,7 @@ pub fn run(args: &FailoverArgs) -> Result<()> {
 }
 
 fn measure(variant: Variant, args: &FailoverArgs) -> Result<Vec<Duration>> {
-    let mut cluster = Cluster::start(variant)?;
+    let mut cluster = Cluster::start(variant, Layout::default())?;
     let kill = |_| {
         std::thread::sleep(SETTLE);
         cluster.fail_over()

@@ -5,6 +5,8 @@ use std::sync::{Arc, PoisonError, RwLock};
 
 /// Number of distinct keys.
 pub const KEYS: u64 = 100_000;
+/// With so few, a `StateMachine` stays below the size at which a snapshot moves the leadership.
+pub const FEW_KEYS: u64 = 1000;
 /// Bytes of a key.
 pub const KEY: usize = 8;
 

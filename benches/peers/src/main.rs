@@ -5,6 +5,8 @@
 //! cargo run --release -- run                  # writes, on every available variant
 //! cargo run --release -- run --reads          # linearizable reads, too
 //! cargo run --release -- run --only raftline-memory,openraft --clients 64,256 --seconds 2
+//! cargo run --release -- zones                # three distances, beside etcd
+//! cargo run --release -- ratios               # each path against its goal
 //! cargo run --release -- failover             # kills leaders, and times the first write
 //! cargo run --release -- ceilings             # only the upper bounds of the machine
 //! ```
@@ -14,6 +16,8 @@
 mod ceilings;
 mod cluster;
 mod crowd;
+#[path = "../../distance/mod.rs"]
+mod distance;
 mod failover;
 mod histogram;
 mod kv;
@@ -21,6 +25,7 @@ mod load;
 mod node;
 mod procfs;
 mod profile;
+mod ratios;
 mod report;
 mod run;
 mod table;
@@ -31,6 +36,7 @@ mod variants;
     allow(dead_code, reason = "each of the two uses a part")
 )]
 mod wire;
+mod zones;
 
 use clap::{Parser, Subcommand};
 use peers::Result;
@@ -46,6 +52,10 @@ struct Args {
 enum What {
     /// Benchmarks every variant, and prints a comparison.
     Run(run::RunArgs),
+    /// Measures latencies in one zone, three zones and three regions, beside etcd.
+    Zones(zones::ZonesArgs),
+    /// Measures what a follower, a `Client` and distance cost, in pairs of runs.
+    Ratios(ratios::RatiosArgs),
     /// Kills the leader repeatedly, and prints the times to the first write.
     Failover(failover::FailoverArgs),
     /// Measures how much stalled watchers and a flooding client delay another `Client`.
@@ -63,6 +73,8 @@ enum What {
 fn main() -> Result<()> {
     match Args::parse().what {
         What::Run(args) => run::run(&args),
+        What::Zones(args) => zones::run(&args),
+        What::Ratios(args) => ratios::run(&args),
         What::Failover(args) => failover::run(&args),
         What::Crowd(args) => crowd::run(&args),
         What::Ceilings(amount) => run::ceilings(&amount),

@@ -3,11 +3,14 @@
 
 use std::io::Write as _;
 use std::path::PathBuf;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
+use futures::StreamExt;
+use futures::stream::BoxStream;
 use peers::Result;
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncBufReadExt, BufReader};
+use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
 use crate::kv;
@@ -39,15 +42,38 @@ pub struct Setup {
     /// A second address of each node, for the variants that serve clients on a port of their own.
     #[arg(long, value_delimiter = ',')]
     pub api_addrs: Vec<String>,
+    /// Where the nodes reach each other: `addrs`, or proxies in front of them.
+    #[arg(long, value_delimiter = ',')]
+    pub links: Vec<String>,
+    /// The same for `api_addrs`.
+    #[arg(long, value_delimiter = ',')]
+    pub api_links: Vec<String>,
     /// The data directory.
     #[arg(long)]
     pub dir: PathBuf,
+    /// The node at which a `Client` begins.
+    #[arg(long, default_value_t = 1)]
+    pub first: u64,
+    /// A node with a table serves clients.
+    #[arg(long)]
+    pub serve_clients: bool,
+    /// Raises the limits of watchers and connections.
+    #[arg(long)]
+    pub many_watchers: bool,
+    /// Connections from etcd's client to each server, used round-robin.
+    #[arg(long, default_value_t = 4)]
+    pub etcd_connections: usize,
 }
 
 impl Setup {
     /// This node's own address.
     pub fn addr(&self) -> &str {
-        self.addrs.get(self.id as usize - 1).map_or("", String::as_str)
+        self.own(&self.addrs)
+    }
+
+    /// This node's entry in a list of addresses.
+    pub fn own<'a>(&self, addrs: &'a [String]) -> &'a str {
+        addrs.get(self.id as usize - 1).map_or("", String::as_str)
     }
 
     /// The id and address of every node.
@@ -70,13 +96,23 @@ pub struct View {
     pub voters: usize,
 }
 
+/// When a watcher has received each change. All processes share this clock.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Seen {
+    pub times: Vec<SystemTime>,
+}
+
 /// A request from the controlling process to a node.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Command {
     /// Answered with a [`View`].
     View,
-    /// Answered with a [`Measured`](peers::results::Measured).
-    Load(Load),
+    /// Calls the node with this id. Answered with a [`Measured`](peers::results::Measured).
+    Load(u64, Load),
+    /// Starts a watcher. Answered with an empty object.
+    Watch,
+    /// Answered with what the watcher has [`Seen`] since the last such command.
+    Seen,
     /// Answered with an [`Audit`].
     Audit,
     /// Writes through the node with this id until a write succeeds. Answered with an empty object.
@@ -99,6 +135,11 @@ pub trait Peer: Clone + Send + Sync + 'static {
         async { Err("this variant has no table to verify".into()) }
     }
 
+    /// Yields an item for each later change of the local replica.
+    fn watch(&self) -> impl Future<Output = Result<BoxStream<'static, ()>>> + Send {
+        async { Err("this variant is not watched".into()) }
+    }
+
     /// Sends requests to this node until the next `view`. Only for a client outside the cluster.
     fn direct_to(&self, _id: u64) {}
 }
@@ -112,13 +153,26 @@ pub fn run(setup: Setup) -> Result<()> {
 /// Executes commands until stdin closes, which means that the parent process is gone.
 pub async fn serve<P: Peer>(peer: P) -> Result<()> {
     let mut lines = BufReader::new(tokio::io::stdin()).lines();
+    let (watcher, mut seen) = mpsc::unbounded_channel::<SystemTime>();
     while let Some(line) = lines.next_line().await? {
         let answer = match serde_json::from_str(&line)? {
             Command::View => {
                 let view = tokio::time::timeout(PATIENCE, peer.view()).await;
                 serde_json::to_string(&view.ok().and_then(Result::ok).unwrap_or_default())?
             }
-            Command::Load(load) => serde_json::to_string(&load::run(&peer, &load).await)?,
+            Command::Load(id, load) => {
+                peer.direct_to(id);
+                serde_json::to_string(&load::run(&peer, &load).await?)?
+            }
+            Command::Watch => {
+                let changes = peer.watch().await?;
+                tokio::spawn(note_times(changes, watcher.clone()));
+                "{}".to_owned()
+            }
+            Command::Seen => {
+                let times = std::iter::from_fn(|| seen.try_recv().ok()).collect();
+                serde_json::to_string(&Seen { times })?
+            }
             Command::Audit => serde_json::to_string(&peer.audit().await?)?,
             Command::Write(id) => {
                 peer.direct_to(id);
@@ -131,6 +185,12 @@ pub async fn serve<P: Peer>(peer: P) -> Result<()> {
         out.flush()?;
     }
     std::process::exit(0)
+}
+
+async fn note_times(mut changes: BoxStream<'static, ()>, times: mpsc::UnboundedSender<SystemTime>) {
+    while changes.next().await.is_some() {
+        let _ = times.send(SystemTime::now());
+    }
 }
 
 /// Starts a write every [`RETRY`], until one succeeds. Attempts overlap, because one that was

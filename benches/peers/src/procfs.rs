@@ -1,4 +1,4 @@
-//! Processor time and memory of processes, from /proc.
+//! Processor time, writes and memory of processes, from /proc.
 
 use std::fs;
 
@@ -13,6 +13,14 @@ pub fn cpu_seconds(pid: u32) -> f64 {
     let fields: Vec<&str> = rest.split(' ').collect();
     let ticks = |at: usize| fields.get(at).and_then(|f| f.parse::<f64>().ok()).unwrap_or_default();
     (ticks(11) + ticks(12)) / TICKS
+}
+
+/// The bytes passed to write calls so far.
+pub fn written_bytes(pid: u32) -> f64 {
+    let io = fs::read_to_string(format!("/proc/{pid}/io")).unwrap_or_default();
+    io.lines()
+        .find_map(|line| line.strip_prefix("wchar: ")?.parse::<f64>().ok())
+        .unwrap_or_default()
 }
 
 /// Peak resident memory in MiB since the last `forget_peak`.

@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use peers::results::{CeilingRow, Ceilings, Cell, Op};
+use peers::results::{CeilingRow, Ceilings, Cell, Measured, Op};
 
 use crate::run::Found;
 use crate::variants::Variant;
@@ -33,17 +33,16 @@ pub fn row(cell: &Cell) -> String {
         joined(&m.cpu_us_per_op, 1),
         joined(&m.peak_mib, 0),
     );
-    for remark in remarks(cell) {
+    for remark in remarks(&cell.measured, cell.elected) {
         let _ = write!(line, "\n    {remark}");
     }
     line
 }
 
 /// Warnings that make the figures of a cell unreliable.
-fn remarks(cell: &Cell) -> Vec<String> {
-    let m = &cell.measured;
+pub fn remarks(m: &Measured, elected: bool) -> Vec<String> {
     let mut remarks = Vec::new();
-    if cell.elected {
+    if elected {
         remarks.push("ELECTED: leader or term changed meanwhile".to_owned());
     }
     if m.late_ms > LATE_MS {
@@ -239,7 +238,7 @@ fn notes(found: &Found) -> String {
         );
     }
     for cell in &found.cells {
-        for remark in remarks(cell) {
+        for remark in remarks(&cell.measured, cell.elected) {
             let _ =
                 writeln!(out, "{} {}, {} clients: {remark}", cell.variant, cell.op, cell.clients);
         }

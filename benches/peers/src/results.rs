@@ -52,6 +52,9 @@ pub struct Measured {
     /// CPU time of each process, in microseconds per operation. The leader comes first, and a
     /// separate client process, if any, last.
     pub cpu_us_per_op: Vec<f64>,
+    /// Bytes that each process has passed to write calls, per operation, in that order.
+    #[serde(default)]
+    pub written_bytes_per_op: Vec<f64>,
     /// Peak resident memory in MiB, of each process, in that order.
     pub peak_mib: Vec<f64>,
 }

@@ -9,7 +9,9 @@ use peers::machine::Machine;
 use peers::results::{self, Ceilings, Cell, Line, Op};
 
 use crate::ceilings;
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, Layout};
+use crate::distance::Distance;
+use crate::kv::KEYS;
 use crate::load::Load;
 use crate::profile::Profile;
 use crate::report;
@@ -43,6 +45,14 @@ fn seconds(text: &str) -> std::result::Result<f64, String> {
 pub struct RunArgs {
     #[command(flatten)]
     amount: Amount,
+    #[command(flatten)]
+    distance: Distance,
+    /// Calls that arrive each second at random times, in place of clients that wait for answers.
+    #[arg(long, conflicts_with = "clients", value_parser = clap::value_parser!(u32).range(1..))]
+    rate: Option<u32>,
+    /// Number of distinct keys.
+    #[arg(long, default_value_t = KEYS, value_parser = clap::value_parser!(u64).range(1..))]
+    keys: u64,
     /// Unmeasured warm-up before each cell, in seconds.
     #[arg(long, default_value_t = 1.0, value_parser = seconds)]
     warmup: f64,
@@ -58,6 +68,16 @@ pub struct RunArgs {
     /// Where results are appended as JSON lines, for `plot`.
     #[arg(long, default_value = concat!(env!("CARGO_MANIFEST_DIR"), "/target/peers.jsonl"))]
     out: PathBuf,
+}
+
+impl RunArgs {
+    /// The numbers of clients. An open loop counts as one client.
+    fn clients(&self) -> &[usize] {
+        match self.rate {
+            Some(_) => &[1],
+            None => &self.amount.clients,
+        }
+    }
 }
 
 /// The results of a run.
@@ -88,7 +108,7 @@ pub fn run(args: &RunArgs) -> Result<()> {
     results::append(&args.out, &Line::Machine(machine.clone()))?;
     let amount = &args.amount;
     let window = Duration::from_secs_f64(amount.seconds).min(CEILING);
-    let ceilings = ceilings::measure(&amount.clients, amount.payload, window)?;
+    let ceilings = ceilings::measure(args.clients(), amount.payload, window)?;
     results::append(&args.out, &Line::Ceilings(ceilings.clone()))?;
     let mut found = Found { ceilings, ..Found::default() };
     for &variant in Variant::value_variants() {
@@ -104,7 +124,10 @@ pub fn run(args: &RunArgs) -> Result<()> {
             }
         }
     }
-    println!("\n{machine}\n\n{}", report::table(&amount.clients, &found));
+    // The table compares rates, which an open loop fixes.
+    if args.rate.is_none() {
+        println!("\n{machine}\n\n{}", report::table(&amount.clients, &found));
+    }
     println!("results: {}", args.out.display());
     Ok(())
 }
@@ -112,7 +135,8 @@ pub fn run(args: &RunArgs) -> Result<()> {
 /// One cluster of a variant under every load. A variant that fails does not end the run.
 fn measure(args: &RunArgs, variant: Variant, title: &str, found: &mut Found) -> Result<()> {
     println!("\n{variant} ({title})\n{}", report::HEAD);
-    let mut cluster = match Cluster::start(variant) {
+    let layout = Layout { distance: args.distance, ..Layout::default() };
+    let mut cluster = match Cluster::start(variant, layout) {
         Ok(cluster) => cluster,
         Err(why) => {
             println!("FAILED to start: {why}");
@@ -122,7 +146,7 @@ fn measure(args: &RunArgs, variant: Variant, title: &str, found: &mut Found) -> 
     };
     let reads = args.reads && variant.reads();
     let ops = [Op::Put].into_iter().chain(reads.then_some(Op::Get));
-    for (op, &clients) in ops.flat_map(|op| args.amount.clients.iter().map(move |n| (op, n))) {
+    for (op, &clients) in ops.flat_map(|op| args.clients().iter().map(move |n| (op, n))) {
         match cell(args, variant, title, &mut cluster, op, clients) {
             Ok((cell, profile)) => {
                 print!("{}\n{profile}", report::row(&cell));
@@ -155,9 +179,11 @@ fn cell(
 ) -> Result<(Cell, String)> {
     let Amount { payload, seconds, .. } = args.amount;
     let (warmup, window) = (Duration::from_secs_f64(args.warmup), Duration::from_secs_f64(seconds));
-    let load = Load { op, clients, payload, warmup, window, pids: Vec::new() };
+    let rate = args.rate.unwrap_or(0);
+    let load =
+        Load { op, clients, rate, keys: args.keys, payload, warmup, window, ..Load::default() };
     let profile = args.profile.then(|| Profile::begin(&load)).transpose()?;
-    let (measured, elected) = cluster.load(&load)?;
+    let (measured, elected) = cluster.load(variant.caller(), &load)?;
     let profile = profile.map(|p| p.end(measured.ops_s)).transpose()?.unwrap_or_default();
     if variant.has_table() {
         cluster.verify()?;

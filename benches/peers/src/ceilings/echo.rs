@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use peers::Result;
-use peers::results::{Measured, Op};
+use peers::results::Measured;
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::{mpsc, oneshot};
 use tonic::Request;
@@ -102,11 +102,10 @@ pub fn measure(clients: usize, payload: usize, window: Duration) -> Result<Measu
     let mut server = Command::new(std::env::current_exe()?);
     let server = Killed(server.args(["echo", &addr]).spawn()?);
     let pids = vec![std::process::id(), server.0.id()];
-    let warmup = Duration::from_millis(300);
-    let load = Load { op: Op::Put, clients, payload, warmup, window, pids };
+    let load = Load { clients, payload, window, pids, ..Load::default() };
     runtime()?.block_on(async {
         // Spawn it, because `block_on` would run it outside the worker threads.
-        let run = async move { Ok(load::run(&Stream::open(&addr).await?, &load).await) };
+        let run = async move { load::run(&Stream::open(&addr).await?, &load).await };
         tokio::spawn(run).await?
     })
 }

@@ -19,8 +19,6 @@ use crate::cluster::Killed;
 use crate::kv;
 use crate::node::{Peer, Setup, View};
 
-/// Number of connections from the client to each server, used round-robin.
-const CONNECTIONS: usize = 4;
 /// Delay between connection attempts while the servers start.
 const PAUSE: Duration = Duration::from_millis(200);
 const TRIES: u32 = 100;
@@ -87,18 +85,25 @@ pub fn version() -> Result<String> {
     Ok(version.ok_or("`etcd --version` does not say its version")?.trim().to_owned())
 }
 
-/// Starts or restarts a server. `addrs` are the peer addresses of all, `clients` their client
-/// addresses.
-pub fn server(id: u64, addrs: &[String], clients: &[String], dir: &Path) -> Result<Killed> {
+/// Starts or restarts a server. `addrs` are the peer addresses of all, `links` where the peers
+/// reach them, and `clients` their client addresses.
+pub fn server(
+    mut server: Command,
+    id: u64,
+    addrs: &[String],
+    links: &[String],
+    clients: &[String],
+    dir: &Path,
+) -> Result<Killed> {
     let url = |addr: &String| format!("http://{addr}");
-    let all: Vec<_> = (1..).zip(addrs).map(|(id, addr)| format!("n{id}={}", url(addr))).collect();
+    let all: Vec<_> = (1..).zip(links).map(|(id, addr)| format!("n{id}={}", url(addr))).collect();
     let (addr, client) = addrs.iter().zip(clients).nth(id as usize - 1).ok_or("no such server")?;
-    let mut server = Command::new("etcd");
+    let link = links.get(id as usize - 1).ok_or("no such server")?;
     server.args(["--name", &format!("n{id}"), "--initial-cluster", &all.join(",")]);
     server.arg("--data-dir").arg(dir.join(format!("etcd-{id}")));
     server.args(["--initial-cluster-state", "new", "--log-level", "error"]);
     server.args(["--listen-peer-urls", &url(addr)]);
-    server.args(["--initial-advertise-peer-urls", &url(addr)]);
+    server.args(["--initial-advertise-peer-urls", &url(link)]);
     server.args(["--listen-client-urls", &url(client)]);
     server.args(["--advertise-client-urls", &url(client)]);
     server.stdout(Stdio::null()).stderr(Stdio::null());
@@ -126,9 +131,9 @@ async fn connect(addr: &str) -> Result<Channel> {
 
 pub async fn start(setup: &Setup) -> Result<Node> {
     let mut servers = Vec::new();
-    for addr in &setup.api_addrs {
+    for addr in &setup.api_links {
         let mut channels = Vec::new();
-        for _ in 0..CONNECTIONS {
+        for _ in 0..setup.etcd_connections {
             channels.push(connect(addr).await?);
         }
         servers.push(channels);
@@ -151,7 +156,7 @@ impl Node {
     fn to_leader(&self) -> Result<&Channel> {
         let server = self.servers.get(self.leader.load(Ordering::Relaxed)).ok_or("no leader")?;
         let turn = self.turn.fetch_add(1, Ordering::Relaxed);
-        Ok(server.get(turn % CONNECTIONS).ok_or("no connection")?)
+        Ok(server.get(turn % server.len()).ok_or("no connection")?)
     }
 }
 

@@ -18,6 +18,7 @@ use std::fmt;
 use clap::ValueEnum;
 use peers::Result;
 
+use crate::cluster::Caller;
 use crate::node::{OUTSIDE, Setup, serve};
 
 /// An implementation and its configuration.
@@ -89,9 +90,9 @@ fn locked(package: &str) -> &'static str {
 }
 
 impl Variant {
-    /// The cargo feature that it needs, if this program was built without it.
-    fn missing_feature(self) -> Option<&'static str> {
-        let (feature, is_built) = match self {
+    /// The cargo feature that it needs, and whether this program was built with it.
+    fn feature(self) -> Option<(&'static str, bool)> {
+        Some(match self {
             Self::Hiqlite | Self::HiqliteDefault | Self::HiqliteTuned => {
                 ("hiqlite", cfg!(feature = "hiqlite"))
             }
@@ -108,13 +109,12 @@ impl Variant {
             | Self::RaftlineClient
             | Self::RaftlineSqlite
             | Self::Etcd => return None,
-        };
-        (!is_built).then_some(feature)
+        })
     }
 
     /// Name, version and kind, for the table. An error if the variant is not available.
     pub fn title(self) -> Result<String> {
-        if let Some(feature) = self.missing_feature() {
+        if let Some((feature, false)) = self.feature() {
             return Err(format!("build with `--features {feature}` to measure it").into());
         }
         Ok(match self {
@@ -180,6 +180,20 @@ impl Variant {
         )
     }
 
+    /// Where its clients run.
+    pub fn caller(self) -> Caller {
+        match self {
+            Self::RaftlineFollower => Caller::Follower,
+            Self::RaftlineClient | Self::Etcd => Caller::ClientOfLeader,
+            _ => Caller::Leader,
+        }
+    }
+
+    /// Whether its nodes reach each other at [`Setup::links`].
+    pub fn uses_links(self) -> bool {
+        self.feature().is_none()
+    }
+
     /// Whether its nodes must join one at a time.
     pub fn one_by_one(self) -> bool {
         self == Self::Rmqtt
@@ -199,6 +213,9 @@ pub async fn run(setup: Setup) -> Result<()> {
             serve(raftline::typed::start::<serde_bytes::ByteBuf>(&setup)?).await
         }
         Variant::RaftlineVec => serve(raftline::typed::start::<Vec<u8>>(&setup)?).await,
+        Variant::RaftlineSqlite if setup.id == OUTSIDE => {
+            serve(raftline::sqlite::client(&setup)?).await
+        }
         Variant::RaftlineSqlite => serve(raftline::sqlite::start(&setup)?).await,
         #[cfg(feature = "hiqlite")]
         Variant::Hiqlite | Variant::HiqliteDefault | Variant::HiqliteTuned => {

@@ -8,7 +8,7 @@ use super::typed::{Map, Put};
 use crate::node::{Peer, Setup, View};
 
 pub fn start(setup: &Setup) -> Result<Client<Map<ByteBuf>>> {
-    Ok(Client::new(&setup.api_addrs, None)?)
+    Ok(Client::new(super::client_addrs(setup), None)?)
 }
 
 impl Peer for Client<Map<ByteBuf>> {

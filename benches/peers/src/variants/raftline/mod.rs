@@ -1,13 +1,11 @@
-//! raftline, through its `Mailbox`, with default settings except for a longer request timeout.
+//! raftline, through its `Mailbox`, with default settings.
 
 pub mod client;
 pub mod sqlite;
 pub mod typed;
 
-use std::time::Duration;
-
 use peers::Result;
-use raftline::{Config, Durability, Mailbox, Raft, Store, async_trait};
+use raftline::{Config, Durability, Mailbox, Raft, ServeOptions, Store, async_trait};
 
 use super::Variant;
 use crate::kv::{self, Kv};
@@ -55,9 +53,26 @@ fn config(setup: &Setup) -> Config {
         data_dir: Some(setup.dir.join("data")),
         durability,
         own_thread: setup.variant != Variant::RaftlineShared,
-        request_timeout: Duration::from_secs(30),
+        advertise_addr: Some(setup.own(&setup.links).to_owned()),
         ..Config::default()
     }
+}
+
+fn serve_options(setup: &Setup) -> ServeOptions {
+    let mut options = ServeOptions::default();
+    options.advertise_addr = Some(setup.own(&setup.api_links).to_owned());
+    if setup.many_watchers {
+        options.max_watchers = 10_000;
+        options.max_connections = 10_100;
+    }
+    options
+}
+
+/// The addresses for a `Client`, which stays with the first one that answers.
+fn client_addrs(setup: &Setup) -> Vec<String> {
+    let mut addrs = setup.api_links.clone();
+    addrs.rotate_left(setup.first as usize - 1);
+    addrs
 }
 
 fn logger() -> slog::Logger {
@@ -66,7 +81,7 @@ fn logger() -> slog::Logger {
 
 /// Runs the node in the background. The process exits if the node stops.
 fn spawn<S: Store + Send + Sync + 'static>(setup: &Setup, raft: Raft<S>) {
-    let (id, node) = (setup.id, raft.start(setup.id, setup.addrs.clone()));
+    let (id, node) = (setup.id, raft.start(setup.id, setup.links.clone()));
     tokio::spawn(async move {
         let ended = node.await;
         eprintln!("raftline node {id} ended: {ended:?}");

@@ -1,9 +1,9 @@
 //! raftline with its state in SQLite: each command is one upsert.
 
 use peers::Result;
-use raftline::sqlite::{Sqlite, StateMachine, Transaction};
+use raftline::sqlite::{Queries, Sqlite, StateMachine, Transaction};
 use raftline::typed::Handle;
-use raftline::{Context, Raft};
+use raftline::{Client, Context, Raft};
 use rusqlite::{OptionalExtension, Row};
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
@@ -12,10 +12,10 @@ use crate::kv;
 use crate::node::{Peer, Setup, View};
 use crate::table::{self, Audit, Ledger, Sums};
 
-struct Table;
+pub struct Table;
 
 #[derive(Serialize, Deserialize)]
-struct Put {
+pub struct Put {
     key: i64,
     value: ByteBuf,
 }
@@ -31,6 +31,21 @@ impl StateMachine for Table {
     }
 }
 
+impl Queries for Table {
+    type Query = i64;
+    type Answer = ByteBuf;
+
+    fn query(&self, tx: &Transaction<'_>, key: i64) -> raftline::Result<ByteBuf> {
+        Ok(ByteBuf::from(select(tx, key)?))
+    }
+}
+
+fn select(tx: &Transaction<'_>, key: i64) -> raftline::Result<Vec<u8>> {
+    let mut select = tx.prepare_cached(table::SELECT)?;
+    let value: Option<Vec<u8>> = select.query_row([key], |row| row.get(0)).optional()?;
+    Ok(value.unwrap_or_default())
+}
+
 #[derive(Clone)]
 pub struct Node {
     handle: Handle<Sqlite<Table>>,
@@ -39,6 +54,9 @@ pub struct Node {
 
 pub fn start(setup: &Setup) -> Result<Node> {
     let (raft, handle) = Raft::sqlite(setup.addr(), Table, super::logger(), super::config(setup))?;
+    if setup.serve_clients {
+        handle.serve_clients(setup.own(&setup.api_addrs), super::serve_options(setup))?;
+    }
     super::spawn(setup, raft);
     Ok(Node { handle, ledger: Ledger::default() })
 }
@@ -58,11 +76,7 @@ impl Peer for Node {
 
     async fn get(&self, key: u64) -> Result<Vec<u8>> {
         let key = i64::try_from(key)?;
-        let read = self.handle.read(move |tx| {
-            let mut select = tx.prepare_cached(table::SELECT)?;
-            Ok(select.query_row([key], |row| row.get(0)).optional()?)
-        });
-        Ok(read.await?.unwrap_or_default())
+        Ok(self.handle.read(move |tx| select(tx, key)).await?)
     }
 
     async fn view(&self) -> Result<View> {
@@ -72,5 +86,27 @@ impl Peer for Node {
     async fn audit(&self) -> Result<Audit> {
         let stored = self.handle.peek(|tx| Ok(tx.query_row(table::SUMS, [], sums)?)).await?;
         Ok(self.ledger.audit(stored))
+    }
+}
+
+pub fn client(setup: &Setup) -> Result<Client<Sqlite<Table>>> {
+    Ok(Client::new(super::client_addrs(setup), None)?)
+}
+
+impl Peer for Client<Sqlite<Table>> {
+    async fn put(&self, command: Vec<u8>) -> Result<()> {
+        let (key, value) = kv::parts(&command);
+        let put = Put { key: i64::try_from(key)?, value: ByteBuf::from(value) };
+        self.propose(put).await?;
+        Ok(())
+    }
+
+    async fn get(&self, key: u64) -> Result<Vec<u8>> {
+        let key = i64::try_from(key)?;
+        Ok(self.query(key).await?.into_vec())
+    }
+
+    async fn view(&self) -> Result<View> {
+        Err("a client has no view: ask a node".into())
     }
 }

@@ -2,9 +2,11 @@
 
 use std::collections::HashMap;
 
+use futures::StreamExt;
+use futures::stream::BoxStream;
 use peers::Result;
 use raftline::typed::Handle;
-use raftline::{Context, Queries, Raft, ServeOptions, StateMachine};
+use raftline::{Context, Queries, Raft, StateMachine};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -72,14 +74,9 @@ pub fn start<V: Value>(setup: &Setup) -> Result<Node<V>> {
     let (raft, map) =
         Raft::typed(setup.addr(), Map(HashMap::new()), super::logger(), super::config(setup))?;
     if setup.variant == Variant::RaftlineClient {
-        let addr = setup.api_addrs.get(setup.id as usize - 1).ok_or("no address for clients")?;
-        let mut options = ServeOptions::default();
-        // For `crowd`.
-        (options.max_watchers, options.max_connections) = (10_000, 10_100);
-        map.serve_clients(addr, options)?;
+        map.serve_clients(setup.own(&setup.api_addrs), super::serve_options(setup))?;
     }
-    // Otherwise each snapshot would change the role of the node that the clients call.
-    super::spawn(setup, raft.with_snapshot_handover(false));
+    super::spawn(setup, raft);
     Ok(Node(map))
 }
 
@@ -91,6 +88,12 @@ impl<V: Value> Peer for Node<V> {
     async fn get(&self, key: u64) -> Result<Vec<u8>> {
         let value = self.0.read(|map| map.0.get(&key).map(|value| value.as_ref().to_vec()));
         Ok(value.await?.unwrap_or_default())
+    }
+
+    async fn watch(&self) -> Result<BoxStream<'static, ()>> {
+        self.0.mailbox().keep_changes();
+        let index = self.0.mailbox().read_index().await?;
+        Ok(self.0.changes(index).map(drop).boxed())
     }
 
     async fn view(&self) -> Result<View> {
