@@ -71,7 +71,7 @@ pub struct Origin {
 
 impl fmt::Debug for Origin {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Origin").field("keys", &self.keys.keys().len()).finish_non_exhaustive()
+        f.debug_struct("Origin").field("keys", &self.keys.keys().count()).finish_non_exhaustive()
     }
 }
 

@@ -27,6 +27,10 @@ pub(crate) const TURNS_AND_REPLAYS: u32 = 5;
 /// The first protocol version in which typed commands are compared, and snapshots hold their digests.
 pub(crate) const COMMAND_DIGESTS: u32 = 5;
 
+/// The first protocol version in which the keys that clients generate evict no others, and can form
+/// chains (R65).
+pub(crate) const GENERATED_KEYS: u32 = 5;
+
 /// The first protocol version whose commands can be refused for lack of space (R58), and whose wakes
 /// can be skipped (R35).
 pub(crate) const REFUSALS: u32 = 5;

@@ -2,6 +2,7 @@
 //!
 //! Invariant: what it evicts depends only on the log, so every replica caches the same keys.
 
+use std::collections::hash_map::Entry;
 use std::collections::{HashMap, VecDeque};
 use std::hash::Hasher;
 use std::time::{Duration, SystemTime};
@@ -9,6 +10,7 @@ use std::time::{Duration, SystemTime};
 use bytes::Bytes;
 use sha2::{Digest as _, Sha256};
 
+use super::generated::{FIRST_GENERATED, GENERATED, PROGRAM, queue_for, queue_of, required_key};
 use super::horizon::{Horizon, KEY_FORGOTTEN, key_index};
 use super::record::{Blob, Kept};
 use super::section;
@@ -21,9 +23,9 @@ use crate::types::Index;
 
 /// Lifetime of a key, in agreed time. Documented in docs/guarantees.md.
 pub(crate) const KEY_TTL: Duration = Duration::from_secs(24 * 3600);
-/// Above this many keys, the oldest are evicted early. Documented in docs/guarantees.md.
+/// Above this many keys in a queue, its oldest are evicted early. Documented in docs/guarantees.md.
 pub(crate) const MAX_KEYS: usize = 500_000;
-/// Above this total size, the oldest replies are evicted; their keys stay. Documented in
+/// Above this total size in a queue, its oldest replies are evicted; their keys stay. Documented in
 /// docs/guarantees.md.
 pub(crate) const MAX_REPLY_BYTES: u64 = 64 << 20;
 /// From this protocol version on, large keys and replies no longer evict small ones. All replicas
@@ -41,14 +43,18 @@ pub(super) const MAX_KEY_BYTES: u64 = 64 << 20;
 pub(crate) const KEY_REUSED: &str = "this idempotency key came before with another command, which was applied. \
     If that command was yours, read the state; otherwise use a new key";
 
-/// The cached keys and their replies, oldest first. Records are numbered consecutively from
-/// `first`.
+/// In a snapshot, this bit of its index marks a key in the queue of generated keys.
+const IN_GENERATED: Index = 1 << 63;
+
+/// For each queue, the numbers of the keys that are new in a batch, in order, with their positions
+/// in it.
+pub(super) type NewKeys = [Vec<(u64, usize)>; 2];
+
+/// Keys and their replies, oldest first. Records are numbered consecutively from `first`.
 #[derive(Debug, Default)]
-pub(super) struct IdempotencyCache {
+pub(super) struct Queue {
     pub(super) first: u64,
     pub(super) kept: VecDeque<Kept>,
-    pub(super) horizon: Horizon,
-    pub(super) by_key: HashMap<Blob, u64>,
     pub(super) key_bytes: u64,
     /// Total size of the cached replies.
     pub(super) bytes: u64,
@@ -56,100 +62,9 @@ pub(super) struct IdempotencyCache {
     large_bytes: u64,
     /// Eviction cursor: the replies of records below this number are evicted or small.
     dropped: u64,
-    /// Whether a retry may have other bytes than the first command with its key.
-    pub(super) ignores_payload: bool,
-    pub(super) comparison: Comparison,
 }
 
-impl IdempotencyCache {
-    pub(super) fn new(ignores_payload: bool) -> Self {
-        Self { ignores_payload, ..Self::default() }
-    }
-
-    /// The inverse of [`Self::records`].
-    pub(super) fn restored(records: Vec<pb::Kept>, ignores_payload: bool) -> Self {
-        let mut cache = Self::new(ignores_payload);
-        let last = records.iter().rfind(|kept| is_horizon(kept)).cloned().unwrap_or_default();
-        cache.horizon = Horizon(last.check);
-        let indices =
-            if let Some(Answer::Reply(bytes)) = last.answer { bytes } else { Bytes::new() };
-        let mut indices = indices.as_chunks().0.iter().copied().map(Index::from_le_bytes);
-        let digests = records.iter().rev().filter(|kept| is_horizon(kept)).nth(1).cloned();
-        for kept in records.into_iter().filter(|kept| !is_horizon(kept)) {
-            cache.push(Kept::decode(kept, indices.next().unwrap_or(0)));
-        }
-        if let Some(digests) = digests {
-            cache.comparison = values::restore(digests, &mut cache.kept);
-        }
-        cache
-    }
-
-    /// Sets how typed commands are compared, and forgets the digests of any other program.
-    pub(super) fn set_comparison(&mut self, comparison: Comparison) {
-        if comparison.id != self.comparison.id {
-            self.kept.iter_mut().for_each(|kept| kept.digest = None);
-        }
-        self.comparison = comparison;
-    }
-
-    /// A copy with only the keys at these positions, counted from the oldest.
-    #[cfg(feature = "groups")]
-    pub(super) fn select(&self, positions: &[usize]) -> Self {
-        let mut part = Self {
-            horizon: self.horizon,
-            comparison: self.comparison,
-            ..Self::new(self.ignores_payload)
-        };
-        for kept in positions.iter().filter_map(|position| self.kept.get(*position)) {
-            part.push(kept.clone());
-        }
-        part
-    }
-
-    /// The records for a snapshot. `pb::Kept` is public and can get no field, so the horizon and the
-    /// indices follow in a record without a key, unless all are 0 and no digests precede it.
-    pub(super) fn records(&self) -> impl Iterator<Item = pb::Kept> + use<> {
-        let digests = self.comparison.record(&self.kept);
-        let is_needed =
-            digests.is_some() || self.horizon.0 > 0 || self.kept.iter().any(|kept| kept.index > 0);
-        let horizon = is_needed.then(|| {
-            let indices: Vec<_> = self.kept.iter().map(|kept| kept.index.to_le_bytes()).collect();
-            let answer = Some(Answer::Reply(indices.into_flattened().into()));
-            pb::Kept { check: self.horizon.0, answer, ..pb::Kept::default() }
-        });
-        self.kept.clone().into_iter().map(|kept| kept.encode()).chain(digests).chain(horizon)
-    }
-
-    /// Evicts the keys that have expired at the time of `command`. Call it for every entry, not
-    /// once per batch: the agreed time can be set back, and replicas batch differently.
-    pub(super) fn expire(&mut self, command: &Command<'_>) {
-        let Some(newest) = self.kept.back() else { return };
-        let now = millis(command);
-        if newest.time > now && command.context.protocol >= V3 {
-            for kept in self.kept.iter_mut().rev().take_while(|kept| kept.time > now) {
-                kept.time = now;
-            }
-        }
-        let oldest = now.saturating_sub(KEY_TTL.as_millis() as u64);
-        while self.kept.front().is_some_and(|kept| kept.time < oldest) {
-            self.evict_oldest(command);
-        }
-        if self.kept.len() < self.kept.capacity() / 8 {
-            self.kept.shrink_to_fit();
-            self.by_key.shrink_to_fit();
-        }
-    }
-
-    fn evict_oldest(&mut self, command: &Command<'_>) {
-        if let Some(kept) = self.kept.pop_front() {
-            self.horizon = self.horizon.past(kept.index, command);
-            self.release(kept.reply_size());
-            self.key_bytes -= kept.key.len() as u64;
-            self.by_key.remove(&kept.key);
-            self.first += 1;
-        }
-    }
-
+impl Queue {
     fn hold(&mut self, size: u64) {
         self.bytes += size;
         self.large_bytes += large(size);
@@ -160,21 +75,33 @@ impl IdempotencyCache {
         self.large_bytes -= large(size);
     }
 
-    fn push(&mut self, kept: Kept) -> u64 {
-        let number = self.first + self.kept.len() as u64;
+    fn next_number(&self) -> u64 {
+        self.first + self.kept.len() as u64
+    }
+
+    fn push(&mut self, kept: Kept) {
         self.hold(kept.reply_size());
         self.key_bytes += kept.key.len() as u64;
-        self.by_key.insert(kept.key.clone(), number);
         self.kept.push_back(kept);
-        number
+    }
+
+    fn pop(&mut self) -> Option<Kept> {
+        let kept = self.kept.pop_front()?;
+        self.release(kept.reply_size());
+        self.key_bytes -= kept.key.len() as u64;
+        self.first += 1;
+        Some(kept)
+    }
+
+    fn is_over_limit(&self, protocol: u32) -> bool {
+        self.kept.len() > MAX_KEYS || (protocol < V3 && self.key_bytes > MAX_KEY_BYTES)
     }
 
     fn at(&mut self, number: u64) -> Option<&mut Kept> {
         self.kept.get_mut(usize::try_from(number.checked_sub(self.first)?).ok()?)
     }
 
-    /// Stores the reply in the record that [`Self::classify`] created for its key.
-    pub(super) fn record_reply(&mut self, number: u64, reply: &Result<Vec<u8>>, protocol: u32) {
+    fn record_reply(&mut self, number: u64, reply: &Result<Vec<u8>>, protocol: u32) {
         let answer = match reply {
             Ok(reply) => Blob::new(reply),
             Err(Error::Rejected(reason)) => Blob::new(reason.as_bytes()),
@@ -203,36 +130,202 @@ impl IdempotencyCache {
             }
         }
     }
+}
+
+/// The cached keys and their replies.
+#[derive(Debug)]
+pub(super) struct IdempotencyCache {
+    /// At [`PROGRAM`] and [`GENERATED`].
+    pub(super) queues: [Queue; 2],
+    pub(super) horizon: Horizon,
+    pub(super) by_key: HashMap<Blob, u64>,
+    /// Whether a retry may have other bytes than the first command with its key.
+    pub(super) ignores_payload: bool,
+    pub(super) comparison: Comparison,
+}
+
+impl Default for IdempotencyCache {
+    fn default() -> Self {
+        Self {
+            queues: [0, FIRST_GENERATED].map(|first| Queue { first, ..Queue::default() }),
+            horizon: Horizon::default(),
+            by_key: HashMap::new(),
+            ignores_payload: false,
+            comparison: Comparison::default(),
+        }
+    }
+}
+
+impl IdempotencyCache {
+    pub(super) fn new(ignores_payload: bool) -> Self {
+        Self { ignores_payload, ..Self::default() }
+    }
+
+    /// The inverse of [`Self::records`].
+    pub(super) fn restored(records: Vec<pb::Kept>, ignores_payload: bool) -> Self {
+        let mut cache = Self::new(ignores_payload);
+        let last = records.iter().rfind(|kept| is_horizon(kept)).cloned().unwrap_or_default();
+        cache.horizon = Horizon(last.check);
+        let indices =
+            if let Some(Answer::Reply(bytes)) = last.answer { bytes } else { Bytes::new() };
+        let mut indices = indices.as_chunks().0.iter().copied().map(Index::from_le_bytes);
+        let digests = records.iter().rev().filter(|kept| is_horizon(kept)).nth(1).cloned();
+        for kept in records.into_iter().filter(|kept| !is_horizon(kept)) {
+            let index = indices.next().unwrap_or(0);
+            let queue = if index & IN_GENERATED == 0 { PROGRAM } else { GENERATED };
+            cache.push(queue, Kept::decode(kept, index & !IN_GENERATED));
+        }
+        if let Some(digests) = digests {
+            cache.comparison = values::restore(digests, &mut cache.queues[PROGRAM].kept);
+        }
+        cache
+    }
+
+    /// Sets how typed commands are compared, and forgets the digests of any other program.
+    pub(super) fn set_comparison(&mut self, comparison: Comparison) {
+        if comparison.id != self.comparison.id {
+            self.queues[PROGRAM].kept.iter_mut().for_each(|kept| kept.digest = None);
+        }
+        self.comparison = comparison;
+    }
+
+    /// The total size of the keys and the replies.
+    pub(super) fn bytes(&self) -> u64 {
+        self.queues.iter().map(|queue| queue.key_bytes + queue.bytes).sum()
+    }
+
+    /// A copy with only the keys at these positions in [`Self::records`].
+    #[cfg(feature = "groups")]
+    pub(super) fn select(&self, positions: &[usize]) -> Self {
+        let mut part = Self {
+            horizon: self.horizon,
+            comparison: self.comparison,
+            ..Self::new(self.ignores_payload)
+        };
+        for &position in positions {
+            let (queue, at) = match position.checked_sub(self.queues[PROGRAM].kept.len()) {
+                None => (PROGRAM, position),
+                Some(at) => (GENERATED, at),
+            };
+            if let Some(kept) = self.queues[queue].kept.get(at) {
+                part.push(queue, kept.clone());
+            }
+        }
+        part
+    }
+
+    /// The records for a snapshot. `pb::Kept` is public and can get no field, so the horizon and the
+    /// indices follow in a record without a key, unless all are 0 and no digests precede it.
+    pub(super) fn records(&self) -> impl Iterator<Item = pb::Kept> + use<> {
+        let program = &self.queues[PROGRAM].kept;
+        let generated = &self.queues[GENERATED].kept;
+        let marked = generated.iter().map(|kept| kept.index | IN_GENERATED);
+        let indices = program.iter().map(|kept| kept.index).chain(marked);
+        // Generated keys have no digests.
+        let digests = self.comparison.record(program);
+        let is_needed =
+            digests.is_some() || self.horizon.0 > 0 || indices.clone().any(|index| index > 0);
+        let horizon = is_needed.then(|| {
+            let indices: Vec<_> = indices.map(Index::to_le_bytes).collect();
+            let answer = Some(Answer::Reply(indices.into_flattened().into()));
+            pb::Kept { check: self.horizon.0, answer, ..pb::Kept::default() }
+        });
+        let copies = [program.clone(), generated.clone()];
+        copies.into_iter().flatten().map(|kept| kept.encode()).chain(digests).chain(horizon)
+    }
+
+    /// Evicts the keys that have expired at the time of `command`. Call it for every entry, not
+    /// once per batch: the agreed time can be set back, and replicas batch differently.
+    pub(super) fn expire(&mut self, command: &Command<'_>) {
+        let now = millis(command);
+        let oldest = now.saturating_sub(KEY_TTL.as_millis() as u64);
+        for queue in [PROGRAM, GENERATED] {
+            if command.context.protocol >= V3 {
+                let from_newest = self.queues[queue].kept.iter_mut().rev();
+                from_newest.take_while(|kept| kept.time > now).for_each(|kept| kept.time = now);
+            }
+            while self.queues[queue].kept.front().is_some_and(|kept| kept.time < oldest) {
+                self.evict_oldest(queue, command);
+            }
+            let kept = &mut self.queues[queue].kept;
+            if kept.len() < kept.capacity() / 8 {
+                kept.shrink_to_fit();
+            }
+        }
+        if self.by_key.len() < self.by_key.capacity() / 8 {
+            self.by_key.shrink_to_fit();
+        }
+    }
+
+    fn evict_oldest(&mut self, queue: usize, command: &Command<'_>) {
+        if let Some(kept) = self.queues[queue].pop() {
+            self.horizon = self.horizon.past(kept.index, command);
+            self.by_key.remove(&kept.key);
+        }
+    }
+
+    fn push(&mut self, queue: usize, kept: Kept) {
+        self.by_key.insert(kept.key.clone(), self.queues[queue].next_number());
+        self.queues[queue].push(kept);
+    }
+
+    fn at(&mut self, number: u64) -> Option<&mut Kept> {
+        self.queues[queue_of(number)].at(number)
+    }
+
+    /// Stores the reply in the record that [`Self::classify`] created for its key.
+    pub(super) fn record_reply(&mut self, number: u64, reply: &Result<Vec<u8>>, protocol: u32) {
+        self.queues[queue_of(number)].record_reply(number, reply, protocol);
+    }
+
+    /// The form in which a key is cached, or will be. A long key is cached as it is or as a hash,
+    /// depending on the protocol version of the entry that first had it.
+    fn stored_key(&self, key: &[u8], protocol: u32) -> Blob {
+        let plain = Blob::new(key);
+        if key.len() <= SMALL_BYTES || self.by_key.contains_key(&plain) {
+            return plain;
+        }
+        let hash = Blob::new(&hashed(key));
+        if protocol >= V3 || self.by_key.contains_key(&hash) { hash } else { plain }
+    }
 
     /// Decides whether a command is new or a duplicate, and records its key if it is new.
-    /// `new_in_batch` has the record number of each key first seen in this batch, in order, with its
-    /// position in it.
     pub(super) fn classify(
         &mut self,
         command: &Command<'_>,
         key: &[u8],
-        new_in_batch: &[(u64, usize)],
+        new_in_batch: &NewKeys,
     ) -> Source {
-        let (time, protocol) = (millis(command), command.context.protocol);
-        let check = (!self.ignores_payload || protocol < V4).then(|| fingerprint(command.data));
-        let (check, ignores_payload) = (check.unwrap_or(ANY_COMMAND), self.ignores_payload);
-        // A long key may be cached as it is or as a hash, depending on the protocol version of the
-        // entry that first had it, so look up both.
-        let hashed = (key.len() > SMALL_BYTES).then(|| hashed(key));
-        let known = self.by_key.get(key).or_else(|| self.by_key.get(hashed.as_deref()?));
-        let Some(&number) = known else {
-            if self.horizon.refuses(command) {
+        let protocol = command.context.protocol;
+        let ignores_payload = self.ignores_payload;
+        let check =
+            if ignores_payload && protocol >= V4 { ANY_COMMAND } else { fingerprint(command.data) };
+        let is_early =
+            required_key(command).is_some_and(|key| !self.by_key.contains_key(&Blob::new(&key)));
+        let stored = self.stored_key(key, protocol);
+        let number = match self.by_key.entry(stored) {
+            Entry::Occupied(known) => *known.get(),
+            Entry::Vacant(_) if is_early || self.horizon.refuses(command) => {
                 return Source::Cached(Err(Error::rejected(KEY_FORGOTTEN)));
             }
-            let key = Blob::new(hashed.as_deref().filter(|_| protocol >= V3).unwrap_or(key));
-            let (index, answer) = (key_index(command), None);
-            let digest = self.comparison.digest(command);
-            let number =
-                self.push(Kept { key, time, check, digest, index, answer, is_rejected: false });
-            while self.kept.len() > MAX_KEYS || (protocol < V3 && self.key_bytes > MAX_KEY_BYTES) {
-                self.evict_oldest(command);
+            Entry::Vacant(new) => {
+                let queue = queue_for(key, protocol);
+                let number = self.queues[queue].next_number();
+                self.queues[queue].push(Kept {
+                    key: new.key().clone(),
+                    time: millis(command),
+                    check,
+                    digest: self.comparison.digest(command),
+                    index: key_index(command),
+                    answer: None,
+                    is_rejected: false,
+                });
+                new.insert(number);
+                while self.queues[queue].is_over_limit(protocol) {
+                    self.evict_oldest(queue, command);
+                }
+                return Source::Store(Some(number));
             }
-            return Source::Store(Some(number));
         };
         let comparison = self.comparison;
         let is_retry = self.at(number).is_some_and(|kept| match ignores_payload {
@@ -242,6 +335,7 @@ impl IdempotencyCache {
         if !is_retry {
             return Source::Cached(Err(Error::rejected(KEY_REUSED)));
         }
+        let new_in_batch = &new_in_batch[queue_of(number)];
         // Copy the reply now: a later command of the batch may evict the record.
         let same = new_in_batch.binary_search_by_key(&number, |(number, _)| *number);
         same.map_or_else(
@@ -264,7 +358,7 @@ pub(super) fn is_horizon(kept: &pb::Kept) -> bool {
     kept.key.is_empty()
 }
 
-/// How much a reply of this size adds to [`IdempotencyCache::large_bytes`].
+/// How much a reply of this size adds to [`Queue::large_bytes`].
 fn large(size: u64) -> u64 {
     if size > SMALL_BYTES as u64 { size } else { 0 }
 }

@@ -6,7 +6,7 @@ use super::cache::{IdempotencyCache, is_horizon};
 use super::section::{self, MAGIC};
 use crate::store::stream::BoxError;
 
-/// Keys with their replies, numbered from the oldest.
+/// Keys with their replies, numbered in the order of the snapshot.
 #[derive(Debug, Default)]
 pub(crate) struct Carried(IdempotencyCache);
 
@@ -26,8 +26,9 @@ impl Carried {
     }
 
     /// Each key, or None if only its hash is stored.
-    pub(crate) fn keys(&self) -> impl ExactSizeIterator<Item = Option<&[u8]>> {
-        self.0.kept.iter().map(|kept| Some(&kept.key[..]).filter(|key| !key.starts_with(&MAGIC)))
+    pub(crate) fn keys(&self) -> impl Iterator<Item = Option<&[u8]>> {
+        let all = self.0.queues.iter().flat_map(|queue| &queue.kept);
+        all.map(|kept| Some(&kept.key[..]).filter(|key| !key.starts_with(&MAGIC)))
     }
 
     /// Begins a snapshot with the keys of these numbers, which must ascend.

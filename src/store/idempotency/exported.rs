@@ -1,6 +1,7 @@
 //! The idempotency keys of a state in memory, on their way into a database.
 
 use super::cache::{IdempotencyCache, SMALL_BYTES, hashed};
+use super::generated::{GENERATED, PROGRAM};
 use super::horizon::Horizon;
 use super::record::Kept;
 use super::section;
@@ -22,12 +23,15 @@ pub(crate) struct Exported {
     pub(crate) outcome: Option<Result<Vec<u8>, String>>,
 }
 
-/// Reads the keys of a snapshot, oldest first. The state remains to be read.
+/// Reads the keys of a snapshot, in the order of their eviction. The state remains to be read.
 pub(crate) fn read(snapshot: &mut Snapshot) -> Result<(Vec<Exported>, Horizon)> {
     let (records, bytes) = snapshot.read_here(section::read)?;
     snapshot.exclude_prefix(bytes);
     let cache = IdempotencyCache::restored(records, true);
-    Ok((cache.kept.iter().map(export).collect(), cache.horizon))
+    // A converted backup has one queue, as its protocol version requires. With the generated keys in
+    // front, they evict no others (R65).
+    let all = cache.queues[GENERATED].kept.iter().chain(&cache.queues[PROGRAM].kept);
+    Ok((all.map(export).collect(), cache.horizon))
 }
 
 fn export(kept: &Kept) -> Exported {

@@ -10,6 +10,7 @@ pub(crate) mod cache;
 pub(crate) mod carried;
 #[cfg(any(feature = "redb", feature = "sqlite"))]
 pub(crate) mod exported;
+pub(crate) mod generated;
 pub(crate) mod horizon;
 mod record;
 mod section;
@@ -31,7 +32,8 @@ use super::wake::Journal;
 use super::{Command, SnapshotCheck, Store, panic_text};
 use crate::error::{Error, Result};
 use crate::types::{Incarnation, Index};
-use cache::{IdempotencyCache, Source, is_horizon};
+use cache::{IdempotencyCache, NewKeys, Source, is_horizon};
+use generated::{PROGRAM, queue_of};
 use section::{EscapeMagic, read, scan, write};
 use values::Comparison;
 
@@ -40,9 +42,6 @@ const ANSWERS_UNUSABLE: &str = "the snapshot contains cached replies for idempot
     and convert its backup with sqlite::convert or redb::convert. For another database, wait until \
     a day has passed since the last command with a key, apply another command, and call \
     Mailbox::snapshot_now on every node";
-
-/// How the keys begin that a `Client` generates. They are never reused for another command.
-pub(crate) const GENERATED_KEY: [u8; 3] = [0xff, 0xc1, 0];
 
 const NOT_TYPED: &str = "Run the program that wrote the entry, and pass its typed state to Raft \
     without a wrapper. Before you change to a Store of bytes, call Mailbox::snapshot_now on every \
@@ -66,7 +65,7 @@ pub(crate) struct IdempotentStore<S: ?Sized> {
     pub(crate) oldest: Arc<OldestKey>,
 }
 
-/// The oldest remembered key.
+/// The oldest remembered key of the program.
 #[derive(Debug, Default)]
 pub(crate) struct OldestKey {
     /// The agreed time of the key, in milliseconds since 1970. 0 if the cache is empty.
@@ -204,7 +203,7 @@ impl<S: Store + ?Sized> IdempotentStore<S> {
     /// Publishes the time of the oldest key, and whether the Store has turned out to persist its
     /// own state.
     fn refresh(&self) {
-        let keys = &self.cache.kept;
+        let keys = &self.cache.queues[PROGRAM].kept;
         self.oldest.is_full.store(keys.len() >= cache::MAX_KEYS, Ordering::Relaxed);
         self.oldest.millis.store(keys.front().map_or(0, |kept| kept.time), Ordering::Relaxed);
         if self.in_memory.load(Ordering::Relaxed) && self.store.applied().is_some() {
@@ -220,7 +219,7 @@ impl<S: Store + ?Sized> IdempotentStore<S> {
     ) -> Vec<Result<Vec<u8>>> {
         let mut sources = Vec::with_capacity(batch.len());
         let mut firsts = Vec::with_capacity(batch.len());
-        let mut new_in_batch = Vec::with_capacity(batch.len());
+        let mut new_in_batch = NewKeys::default();
         for (position, command) in batch.iter().enumerate() {
             self.cache.expire(command);
             let source = match command.key {
@@ -230,7 +229,9 @@ impl<S: Store + ?Sized> IdempotentStore<S> {
             match source {
                 Source::Store(number) => {
                     firsts.push(Command { key: None, ..*command });
-                    new_in_batch.extend(number.map(|number| (number, position)));
+                    if let Some(number) = number {
+                        new_in_batch[queue_of(number)].push((number, position));
+                    }
                 }
                 Source::Cached(_) | Source::SameBatch(_) => repeated.push(position),
             }
@@ -297,7 +298,7 @@ impl<S: Store + ?Sized> Store for IdempotentStore<S> {
                 remedy: "Start a version of the program whose Store::remembers_answers returns true",
             })],
         };
-        if keyed.is_none() && !self.cache.kept.is_empty() {
+        if keyed.is_none() && !self.cache.by_key.is_empty() {
             let entries = batch.chunk_by(|a, b| a.context.index == b.context.index);
             entries.filter_map(<[_]>::first).for_each(|command| self.cache.expire(command));
         }
@@ -321,7 +322,7 @@ impl<S: Store + ?Sized> Store for IdempotentStore<S> {
         if kept.peek().is_none() {
             return Ok(without_keys(capture));
         }
-        Ok(capture.wrap(self.cache.bytes + self.cache.key_bytes, move |capture, out| {
+        Ok(capture.wrap(self.cache.bytes(), move |capture, out| {
             write(&mut kept, out)?;
             capture.write_to(out)
         }))

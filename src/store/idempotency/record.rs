@@ -1,7 +1,6 @@
 //! A remembered key with its reply. Each command of a `Client` has one, so it allocates nothing if
 //! both are short.
 
-use std::borrow::Borrow;
 use std::hash::{Hash, Hasher};
 use std::num::NonZeroU32;
 use std::ops::Deref;
@@ -42,15 +41,10 @@ impl Deref for Blob {
     }
 }
 
-impl Borrow<[u8]> for Blob {
-    fn borrow(&self) -> &[u8] {
-        self
-    }
-}
-
 impl Hash for Blob {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
-        (**self).hash(hasher);
+        // A blob is hashed alone, so it needs no length in front.
+        hasher.write(self);
     }
 }
 

@@ -1,10 +1,13 @@
 use std::io::Cursor;
 
 use super::cache::*;
+use super::generated::GENERATED;
 use super::section::MAGIC;
 use super::*;
 use crate::base::rng::Rng;
+use crate::consensus::node::envelope;
 use crate::store::Context;
+use crate::types::generated_key::{chained, key_at};
 
 /// Appends each command to its state, and replies with the new length.
 #[derive(Debug, Default)]
@@ -88,7 +91,7 @@ async fn any_state_comes_back() {
         one(&mut store, "k", "!", 1).await;
         let again = restored(&captured(&store).await).await;
         assert_eq!(again.store.0, [state, b"!"].concat());
-        assert_eq!(again.cache.bytes, store.cache.bytes);
+        assert_eq!(again.cache.bytes(), store.cache.bytes());
     }
 }
 
@@ -112,24 +115,41 @@ fn large_answers_are_dropped_and_their_keys_stay() {
     for number in 0..100_u64 {
         assert!(!is_known(&mut cache, &number.to_le_bytes(), V3));
         cache.record_reply(number, &Ok(vec![7; 1 << 20]), V3);
-        assert!(cache.bytes <= MAX_REPLY_BYTES);
+        assert!(cache.queues[PROGRAM].bytes <= MAX_REPLY_BYTES);
     }
     let command = Command::new(b"x", at(1, 1));
     for key in 0..100_u64 {
-        let source = cache.classify(&command, &key.to_le_bytes(), &[]);
+        let source = cache.classify(&command, &key.to_le_bytes(), &NewKeys::default());
         assert!(matches!(source, Source::Cached(answer) if answer.is_ok() == (key >= 36)), "{key}");
     }
 }
 
 #[test]
-fn only_the_last_keys_are_remembered() {
+fn r65_only_the_last_generated_keys_are_remembered_and_they_evict_no_others() {
     let mut cache = IdempotencyCache::default();
-    assert!(!(0..MAX_KEYS + 10).any(|key| is_known(&mut cache, &key.to_le_bytes(), V3)));
-    assert_eq!((cache.kept.len(), cache.by_key.len()), (MAX_KEYS, MAX_KEYS));
-    assert_eq!(
-        [10, 9].map(|key| is_known(&mut cache, &usize::to_le_bytes(key), V3)),
-        [true, false]
-    );
+    let key = |number: usize| key_at(number as u32, [0; 12]);
+    assert!(!is_known(&mut cache, b"order", 5));
+    assert!(!(0..MAX_KEYS + 10).any(|number| is_known(&mut cache, &key(number), 5)));
+    assert_eq!((cache.queues[GENERATED].kept.len(), cache.by_key.len()), (MAX_KEYS, MAX_KEYS + 1));
+    assert_eq!([10, 9].map(|number| is_known(&mut cache, &key(number), 5)), [true, false]);
+    assert!(is_known(&mut cache, b"order", 5));
+}
+
+#[test]
+fn r65_a_generated_key_keeps_its_queue_through_versions_and_snapshots() {
+    let key = key_at(1, [0; 12]);
+    for (first, retry, queue) in [(4, 5, PROGRAM), (5, 4, GENERATED)] {
+        let mut cache = IdempotencyCache::default();
+        assert!(!is_known(&mut cache, &key, first));
+        let mut cache = IdempotencyCache::restored(cache.records().collect(), false);
+        assert!(is_known(&mut cache, &key, retry));
+        assert_eq!(cache.queues[queue].kept.front().map(|kept| kept.index), Some(0));
+    }
+}
+
+#[test]
+fn generated_keys_sort_by_their_time() {
+    assert!(key_at(255, [0xff; 12]) < key_at(256, [0; 12]));
 }
 
 #[test]
@@ -137,11 +157,11 @@ fn r39_a_key_that_newer_ones_evict_moves_the_horizon() {
     let mut cache = IdempotencyCache::default();
     let attempt = |cache: &mut IdempotencyCache, since| {
         let command = Command { since, ..Command::new(b"x", at(5, 1)) };
-        matches!(cache.classify(&command, b"key", &[]), Source::Store(_))
+        matches!(cache.classify(&command, b"key", &NewKeys::default()), Source::Store(_))
     };
     assert!(attempt(&mut cache, 4));
     for key in 0..MAX_KEYS {
-        cache.classify(&Command::new(b"x", at(5, 1)), &key.to_le_bytes(), &[]);
+        cache.classify(&Command::new(b"x", at(5, 1)), &key.to_le_bytes(), &NewKeys::default());
     }
     assert_eq!([4, 5].map(|since| attempt(&mut cache, since)), [false, true]);
 }
@@ -152,15 +172,17 @@ async fn batches_make_no_difference() {
     let seed = 0x0a5e;
     let mut rng = Rng::new(seed);
     let bytes = Vec::from_iter(0..=u8::MAX);
+    let keys = Vec::from_iter((0..10_u8).flat_map(|n| [vec![n], key_at(0, [n; 12]).to_vec()]));
     let command = |index| {
-        let key = rng.one_in(2).then(|| &bytes[rng.below(20) as usize..][..1]);
+        let key = rng.one_in(2).then(|| &keys[rng.below(20) as usize][..]);
         // A key usually comes with the same command.
         let data = key
             .filter(|_| !rng.one_in(10))
             .unwrap_or_else(|| &bytes[rng.below(256) as usize..][..1]);
         // Some attempts are older than the horizon.
         let since = Index::saturating_sub(index, rng.below(200));
-        Command { key, since, ..Command::new(data, at(index, index / 4)) }
+        let context = Context { protocol: 4 + rng.below(2) as u32, ..at(index, index / 4) };
+        Command { key, since, ..Command::new(data, context) }
     };
     let commands = Vec::from_iter((1..400).map(command));
     let mut expected = None;
@@ -223,7 +245,7 @@ fn long_key(number: u64) -> Vec<u8> {
 
 fn is_known(cache: &mut IdempotencyCache, key: &[u8], protocol: u32) -> bool {
     let command = Command::new(b"x", Context { protocol, ..at(1, 1) });
-    matches!(cache.classify(&command, key, &[]), Source::Cached(_))
+    matches!(cache.classify(&command, key, &NewKeys::default()), Source::Cached(_))
 }
 
 #[test]
@@ -233,11 +255,14 @@ fn long_keys_push_others_out_only_while_release_0_2_may_be_a_member() {
     for number in 0..=fit {
         assert!(!is_known(&mut cache, &long_key(number), 2));
     }
-    assert_eq!(cache.first, 1);
+    assert_eq!(cache.queues[PROGRAM].first, 1);
     for number in fit + 1..fit + 10 {
         assert!(!is_known(&mut cache, &long_key(number), 3));
     }
-    assert_eq!((cache.first, cache.key_bytes), (1, MAX_KEY_BYTES + 9 * 48));
+    assert_eq!(
+        (cache.queues[PROGRAM].first, cache.queues[PROGRAM].key_bytes),
+        (1, MAX_KEY_BYTES + 9 * 48)
+    );
     for (number, protocol) in [(1, 3), (fit + 1, 3), (fit + 1, 2)] {
         assert!(is_known(&mut cache, &long_key(number), protocol), "{number} {protocol}");
     }
@@ -296,5 +321,29 @@ async fn expired_keys_free_their_memory() {
         one(&mut store, &key.to_string(), "", 100).await;
     }
     one(&mut store, "late", "", 200).await;
-    assert!(store.cache.kept.capacity() + store.cache.by_key.capacity() < 100);
+    assert!(store.cache.queues[PROGRAM].kept.capacity() + store.cache.by_key.capacity() < 100);
+}
+
+#[tokio::test]
+async fn r65_a_chain_is_applied_only_in_order_from_version_5_on() {
+    let links = [(1, "b"), (0, "a"), (3, "c"), (1, "b"), (2, "no"), (3, "c"), (1, "b")];
+    let links = links.map(|(position, data)| (chained(&key_at(0, [0; 12]), position), data));
+    for (protocol, expected) in [(4, b"bac"), (5, b"abc")] {
+        let context = Context { protocol, ..at(2, 1) };
+        let batch = links.each_ref().map(|(key, data)| Command {
+            since: 1,
+            ..Command::new(data.as_bytes(), context).with_key(key)
+        });
+        let mut store = holding(b"");
+        store.apply_commands(&batch).await;
+        assert_eq!(store.store.0, expected);
+    }
+}
+
+#[test]
+fn r65_only_the_first_command_of_a_chain_enters_an_entry_below_version_5() {
+    for (position, protocol, is_accepted) in [(0, 4, true), (1, 4, false), (1, 5, true)] {
+        let command = envelope::with_key(&chained(&key_at(0, [0; 12]), position), 1, b"").unwrap();
+        assert_eq!(envelope::accepts_keyed(&command, protocol), is_accepted);
+    }
 }

@@ -16,6 +16,7 @@ use crate::consensus::node::event::{Again, Applied, Event, Freshness, Proposal, 
 use crate::error::{Error, Outcome, Result};
 use crate::store::{Command, Context};
 use crate::testing::text::{shown, shown_command};
+use crate::types::generated_key::key_at;
 use crate::types::{Index, NodeId};
 
 /// A long deadline. It is longer than the time that a healed cluster may need to converge.
@@ -237,6 +238,9 @@ impl World {
             return again.clone();
         }
         let key = match self.subject.mixed {
+            true if self.clients.count.is_multiple_of(2) => {
+                key_at(self.clients.count as u32, [0; 12]).to_vec()
+            }
             true => self.clients.count.to_le_bytes().to_vec(),
             false => format!("key-{}", self.clients.count).into_bytes(),
         };

@@ -148,8 +148,8 @@ async fn a_delete_may_use_the_reserve<T: Table>() {
 
 async fn a_refusal_settles_all_attempts_of_a_client<T: Table>() {
     let mut site = Site::<T>::new(1).await;
-    // The keys that a `Client` generates begin like this.
-    let key = b"\xff\xc1\0call";
+    // The keys that a `Client` generates have this prefix and length.
+    let key = b"\xff\xc1\0sixteen of bytes";
     for (free, replays) in [(TIGHT, false), (AMPLE, false), (AMPLE, true)] {
         site.set_free(free);
         if replays {

@@ -25,10 +25,10 @@ mod notes;
 use bytes::Bytes;
 
 use crate::base::pb;
-use crate::base::protocol::{self, KEY_HORIZON, REFUSALS, Release, VITALS, WAKES};
+use crate::base::protocol::{self, GENERATED_KEYS, KEY_HORIZON, REFUSALS, Release, VITALS, WAKES};
 use crate::types::fields::Part as _;
 use crate::types::spare::Spare;
-use crate::types::{BackupId, Index, sessions};
+use crate::types::{BackupId, Index, generated_key, sessions};
 pub(super) use blocks::Blocks;
 
 const COMMANDS: u8 = 1;
@@ -186,6 +186,14 @@ pub(crate) fn split_key(command: &[u8]) -> Option<(&[u8], Index, &[u8])> {
 /// Whether a command with a key has a `since` that an entry of this protocol version cannot hold.
 pub(crate) fn is_too_new(command: &[u8], protocol: u32) -> bool {
     protocol < KEY_HORIZON && split_key(command).is_some_and(|(_, since, _)| since > 0)
+}
+
+/// Whether a new entry of this protocol version can take a command with a key. Below
+/// [`GENERATED_KEYS`], replicas would apply the commands of a chain in any order (R65).
+pub(crate) fn accepts_keyed(command: &[u8], protocol: u32) -> bool {
+    let previous =
+        || split_key(command).and_then(|(key, since, _)| generated_key::previous(key, since));
+    !is_too_new(command, protocol) && (protocol >= GENERATED_KEYS || previous().is_none())
 }
 
 fn length_of(bytes: usize) -> u32 {

@@ -39,8 +39,9 @@ impl Proposals {
         // A command that needs protocol version 2 (sessions, keys) can arrive before this node has
         // applied the upgrade, and is refused. Commands of local callers wait in `parked` instead.
         let needs_v2 = origin.is_some() || (proposal.keyed && proposal.again == Again::Never);
-        // So can one that needs version 3. A local caller has waited for that.
-        let is_too_new = proposal.keyed && envelope::is_too_new(&proposal.data, core.protocol());
+        // So can one that needs a later version. A local caller has waited for that.
+        let is_too_new =
+            proposal.keyed && !envelope::accepts_keyed(&proposal.data, core.protocol());
         if is_too_new || (needs_v2 && core.protocol() < V2) {
             return proposal.reply.send(Err(Error::NotLeader { leader: None }));
         }

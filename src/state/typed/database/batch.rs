@@ -16,13 +16,13 @@ use crate::state::typed::codec::encode_reply;
 use crate::state::typed::{Codec, decode_command, lost_reply, wake};
 use crate::store::digest::ReplyDigests;
 use crate::store::durable::Mark;
-use crate::store::idempotency::GENERATED_KEY;
 use crate::store::skipping::{FITS_NOWHERE, UNDER_KEY, WAKE};
 use crate::store::space::{OutOfSpace, Room};
 use crate::store::wake::Journal;
 use crate::store::{Command, Context, panic_text};
 use crate::types::Index;
 use crate::types::digest::mix_bytes;
+use crate::types::generated_key;
 
 /// What the layer knows about the last commit.
 #[derive(Clone, Default)]
@@ -316,7 +316,7 @@ impl Progress {
 
 /// What the members refuse if this command fits nowhere. A caller's own key stays unused.
 fn position_to_refuse(command: &Command<'_>) -> u32 {
-    let is_generated = command.key.is_some_and(|key| key.starts_with(&GENERATED_KEY));
+    let is_generated = command.key.is_some_and(generated_key::is_generated);
     command.context.offset | if is_generated && !command.is_refused { UNDER_KEY } else { 0 }
 }
 

@@ -17,6 +17,7 @@ use crate::base::protocol::COMMAND_DIGESTS;
 use crate::store::Command;
 use crate::store::digest::CommandHasher;
 use crate::store::skipping::Handling;
+use crate::types::generated_key::is_generated;
 
 /// How commands are compared. By default they are not.
 #[derive(Clone, Copy, Debug, Default)]
@@ -34,7 +35,7 @@ impl Comparison {
     /// The digest to store with the key. 32 bits fit into the padding of a [`Kept`].
     pub(super) fn digest(&self, command: &Command<'_>) -> Option<NonZeroU32> {
         let hash = self.hasher?.digest;
-        if command.key.is_some_and(|key| key.starts_with(&super::GENERATED_KEY)) {
+        if command.key.is_some_and(is_generated) {
             return None;
         }
         // A command may have been skipped because decoding it hangs.

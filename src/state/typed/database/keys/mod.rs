@@ -1,7 +1,7 @@
 //! Idempotency keys and their replies, in the records of a database. The limits are those of a
 //! state in memory.
 //!
-//! Keys are numbered in the order of their first use. The records are:
+//! The keys of each queue (R65) are numbered in the order of their first use. The records are:
 //! - [`HEAD`]: a [`Head`];
 //! - [`BY_KEY`] and a key: its number, and the fingerprint of its command;
 //! - [`BY_NUMBER`] and a number: the agreed time, the [`key_index`] and the key;
@@ -25,6 +25,9 @@ use crate::store::idempotency::cache::{
     KEY_REUSED, KEY_TTL, MAX_KEYS, MAX_REPLY_BYTES, SMALL_BYTES, fingerprint, hashed,
 };
 use crate::store::idempotency::exported::Exported;
+use crate::store::idempotency::generated::{
+    FIRST_GENERATED, GENERATED, PROGRAM, queue_for, queue_of, required_key,
+};
 use crate::store::idempotency::horizon::{Horizon, KEY_FORGOTTEN, key_index};
 use crate::types::Index;
 
@@ -52,13 +55,53 @@ pub(crate) fn hash_record(
     }
 }
 
-/// The bounds and totals of the stored keys. Times are in milliseconds since 1970.
-#[derive(Clone, Copy, Debug, Default)]
+/// The queue of the program's keys, the horizon, and the queue of generated keys once that is used.
+#[derive(Clone, Copy, Debug)]
 struct Head {
+    /// At [`PROGRAM`] and [`GENERATED`].
+    queues: [Queue; 2],
+    /// Covers the keys that were removed from either queue.
+    horizon: Horizon,
+}
+
+impl Head {
+    fn new(horizon: Horizon) -> Self {
+        let queue = |first| Queue { first, next: first, ..Queue::default() };
+        Self { queues: [0, FIRST_GENERATED].map(queue), horizon }
+    }
+
+    fn load(records: &mut impl Records) -> Result<Self> {
+        records.record(&[HEAD])?.map_or(Ok(Self::new(Horizon(0))), |bytes| Self::decode(&bytes))
+    }
+
+    fn decode(bytes: &[u8]) -> Result<Self> {
+        let (program, rest) = Queue::split(bytes)?;
+        let (horizon, rest) = split_number(rest)?;
+        let mut head = Self::new(Horizon(horizon));
+        head.queues[PROGRAM] = program;
+        if !rest.is_empty() {
+            head.queues[GENERATED] = Queue::split(rest)?.0;
+        }
+        Ok(head)
+    }
+
+    fn encode(mut self) -> Vec<u8> {
+        let mut numbers = self.queues[PROGRAM].fields().map(|field| *field).to_vec();
+        numbers.push(self.horizon.0);
+        if self.queues[GENERATED].next > FIRST_GENERATED {
+            numbers.extend(self.queues[GENERATED].fields().map(|field| *field));
+        }
+        numbers.into_iter().flat_map(u64::to_be_bytes).collect()
+    }
+}
+
+/// The bounds and totals of a queue of keys. Times are in milliseconds since 1970.
+#[derive(Clone, Copy, Debug, Default)]
+struct Queue {
     /// The number of the oldest key.
     first: u64,
     next: u64,
-    /// The time of the newest key.
+    /// The time of the newest key in either queue.
     newest: u64,
     /// The agreed time was set back to `reset_time` before the key with this number. Older keys
     /// count from that time.
@@ -68,26 +111,30 @@ struct Head {
     large_bytes: u64,
     /// The replies below this number are evicted or small.
     evicted: u64,
-    /// Covers the keys below `first`.
-    horizon: Horizon,
+    /// A time at which the oldest key had not expired. It saves a lookup, and is not stored.
+    valid_at: Option<u64>,
 }
 
-impl Head {
-    fn fields(&mut self) -> [&mut u64; 8] {
-        let Self { first, next, newest, reset_before, reset_time, large_bytes, evicted, horizon } =
-            self;
-        [first, next, newest, reset_before, reset_time, large_bytes, evicted, &mut horizon.0]
+impl Queue {
+    fn fields(&mut self) -> [&mut u64; 7] {
+        let Self { first, next, newest, reset_before, reset_time, large_bytes, evicted, .. } = self;
+        [first, next, newest, reset_before, reset_time, large_bytes, evicted]
     }
 
-    fn load(records: &mut impl Records) -> Result<Self> {
-        let mut head = Self::default();
-        if let Some(bytes) = records.record(&[HEAD])? {
-            let mut rest = bytes.as_slice();
-            for field in head.fields() {
-                (*field, rest) = split_number(rest)?;
-            }
+    fn split(mut bytes: &[u8]) -> Result<(Self, &[u8])> {
+        let mut queue = Self::default();
+        for field in queue.fields() {
+            (*field, bytes) = split_number(bytes)?;
         }
-        Ok(head)
+        Ok((queue, bytes))
+    }
+
+    fn set_time(&mut self, time: u64) {
+        if time < self.newest {
+            self.reset_before = self.next;
+            self.reset_time = time;
+        }
+        self.newest = time;
     }
 
     /// The key with this number, its index, and whether it has expired at `now`.
@@ -114,15 +161,13 @@ impl Head {
         index: Index,
     ) -> Result<u64> {
         let number = self.next;
-        if time < self.newest {
-            (self.reset_before, self.reset_time) = (number, time);
-        }
+        self.set_time(time);
         let first = [number, fingerprint].map(u64::to_be_bytes);
         records.set_record(&by_key(key), first.as_flattened())?;
         let applied = [time, index].map(u64::to_be_bytes);
         records
             .set_record(&numbered(BY_NUMBER, number), &[applied.as_flattened(), key].concat())?;
-        (self.next, self.newest) = (number + 1, time);
+        self.next += 1;
         Ok(number)
     }
 
@@ -141,10 +186,22 @@ impl Head {
     }
 
     /// Removes the oldest keys if they have expired, or are too many.
-    fn expire(&mut self, records: &mut impl Records, command: &Command<'_>) -> Result<()> {
+    fn expire(
+        &mut self,
+        records: &mut impl Records,
+        command: &Command<'_>,
+        horizon: &mut Horizon,
+    ) -> Result<()> {
+        let now = millis(command);
+        if self.valid_at == Some(now) && self.next - self.first <= MAX_KEYS as u64 {
+            return Ok(());
+        }
+        self.valid_at = None;
+        self.set_time(now);
         for number in (self.first..self.next).take(EXPIRE_STEP) {
-            let (key, index, has_expired) = self.key(records, number, millis(command))?;
+            let (key, index, has_expired) = self.key(records, number, now)?;
             if !has_expired && self.next - number <= MAX_KEYS as u64 {
+                self.valid_at = Some(now);
                 break;
             }
             // A key that came again after it had expired has a newer number.
@@ -154,7 +211,7 @@ impl Head {
             records.remove_record(&numbered(BY_NUMBER, number))?;
             self.remove_outcome(records, number, 0)?;
             self.first += 1;
-            self.horizon = self.horizon.past(index, command);
+            *horizon = horizon.past(index, command);
         }
         Ok(())
     }
@@ -214,7 +271,8 @@ impl Keys {
         let Some((number, first)) = find(records, &key)? else {
             return self.refusal(records, command, 0);
         };
-        if let (_, index, true) = self.head(records)?.key(records, number, millis(command))? {
+        let queue = &self.head(records)?.queues[queue_of(number)];
+        if let (_, index, true) = queue.key(records, number, millis(command))? {
             return self.refusal(records, command, index);
         }
         if records.repeats_are_equal() && first != fingerprint(command.data) {
@@ -230,8 +288,8 @@ impl Keys {
         }
     }
 
-    /// Refuses a command whose key may be forgotten (R39). `expired` is the index of its key if that
-    /// has expired and is not removed yet, otherwise 0.
+    /// Refuses a command whose key may be forgotten (R39), or that is early (R65). `expired` is the
+    /// index of its key if that has expired and is not removed yet, otherwise 0.
     fn refusal(
         &self,
         records: &mut impl Records,
@@ -239,7 +297,8 @@ impl Keys {
         expired: Index,
     ) -> Result<Option<Outcome>> {
         let head = self.head.map_or_else(|| Head::load(records), Ok)?;
-        let is_refused = head.horizon.past(expired, command).refuses(command);
+        let is_refused =
+            head.horizon.past(expired, command).refuses(command) || is_early(records, command)?;
         Ok(is_refused.then(|| Err(KEY_FORGOTTEN.to_owned())))
     }
 
@@ -255,11 +314,16 @@ impl Keys {
             return Ok(());
         }
         let head = self.head(records)?;
+        let own = queue_for(&key, command.context.protocol);
+        let queue = &mut head.queues[own];
         let check = fingerprint(command.data);
-        let number = head.push(records, &key, millis(command), check, key_index(command))?;
-        head.set_outcome(records, number, outcome)?;
-        head.expire(records, command)?;
-        head.evict_replies(records)
+        let number = queue.push(records, &key, millis(command), check, key_index(command))?;
+        queue.set_outcome(records, number, outcome)?;
+        // The other queue may never get a new key again.
+        for queue in head.queues.iter_mut().filter(|queue| queue.first < queue.next) {
+            queue.expire(records, command, &mut head.horizon)?;
+        }
+        head.queues[own].evict_replies(records)
     }
 
     /// Stores the keys of a state in memory in a database that has none.
@@ -268,19 +332,27 @@ impl Keys {
         keys: Vec<Exported>,
         horizon: Horizon,
     ) -> Result<()> {
-        let mut head = Head { horizon, ..Head::default() };
+        let mut head = Head::new(horizon);
+        let queue = &mut head.queues[PROGRAM];
         for Exported { key, time, fingerprint, index, outcome } in keys {
-            let number = head.push(records, &key, time, fingerprint, index)?;
-            outcome.map_or(Ok(()), |outcome| head.set_outcome(records, number, &outcome))?;
+            let number = queue.push(records, &key, time, fingerprint, index)?;
+            outcome.map_or(Ok(()), |outcome| queue.set_outcome(records, number, &outcome))?;
         }
         Self { head: Some(head) }.save(records)
     }
 
     /// Call it before the commit.
     pub(super) fn save(self, records: &mut impl Records) -> Result<()> {
-        let Some(mut head) = self.head else { return Ok(()) };
-        records.set_record(&[HEAD], head.fields().map(|field| field.to_be_bytes()).as_flattened())
+        let Some(head) = self.head else { return Ok(()) };
+        records.set_record(&[HEAD], &head.encode())
     }
+}
+
+/// Whether a command has come without the one before it in its chain.
+fn is_early(records: &mut impl Records, command: &Command<'_>) -> Result<bool> {
+    let Some(key) = required_key(command) else { return Ok(false) };
+    let previous = Command { key: Some(&key[..]), ..*command };
+    Ok(find(records, &key)?.is_none() && records.recall_elsewhere(&previous)?.is_none())
 }
 
 fn stored_key<'a>(command: &Command<'a>) -> Option<Cow<'a, [u8]>> {
@@ -309,7 +381,7 @@ fn split_number(bytes: &[u8]) -> Result<(u64, &[u8])> {
     Ok((u64::from_be_bytes(*number), rest))
 }
 
-/// How much a stored outcome adds to [`Head::large_bytes`].
+/// How much a stored outcome adds to [`Queue::large_bytes`].
 fn large(outcome: &[u8]) -> u64 {
     let size = outcome.len().saturating_sub(1);
     if size > SMALL_BYTES { size as u64 } else { 0 }

@@ -1,7 +1,9 @@
 use std::collections::BTreeMap;
 
 use super::*;
+use crate::base::rng::Rng;
 use crate::store::Context;
+use crate::types::generated_key::{chained, key_at};
 
 #[derive(Default)]
 struct Memory(BTreeMap<Vec<u8>, Vec<u8>>);
@@ -55,8 +57,88 @@ fn the_oldest_key_is_evicted_when_there_are_too_many() {
     let mut records = Memory::default();
     records.remember("a", 1);
     records.remember("b", 2);
-    let head = Head { next: MAX_KEYS as u64, ..Head::load(&mut records).unwrap() };
+    let mut head = Head::load(&mut records).unwrap();
+    head.queues[PROGRAM].next = MAX_KEYS as u64;
     Keys { head: Some(head) }.save(&mut records).unwrap();
     records.remember("c", 3);
     assert_eq!(["a", "b", "c"].map(|key| records.recall(key)), [None, Some(Ok(2)), Some(Ok(3))]);
+}
+
+/// An attempt in entry 5, of a call that began after entry 4.
+fn attempt(key: &[u8], protocol: u32) -> Command<'_> {
+    let context = Context { protocol, ..Context::at(5, 1, 0) };
+    Command { since: 4, ..Command::new(&[], context).with_key(key) }
+}
+
+/// Applies one transaction, and returns what was recalled for each command.
+fn apply(records: &mut Memory, batch: &[Command<'_>]) -> Vec<Option<Outcome>> {
+    let mut keys = Keys::default();
+    let mut recalled = Vec::new();
+    for command in batch {
+        let known = keys.recall(records, command).unwrap();
+        if known.is_none() {
+            keys.remember(records, command, &Ok(Vec::new())).unwrap();
+        }
+        recalled.push(known);
+    }
+    keys.save(records).unwrap();
+    recalled
+}
+
+#[test]
+fn r65_generated_keys_evict_only_each_other() {
+    let mut records = Memory::default();
+    let [old, a, b, c] = [0, 1, 2, 3].map(|millis| key_at(millis, [0; 12]));
+    apply(&mut records, &[attempt(b"order", 4), attempt(&old, 4)]);
+    assert_eq!(records.0[&vec![HEAD]].len(), 64, "the head is that of release 0.4");
+    apply(&mut records, &[attempt(&a, 5), attempt(&b, 5)]);
+    let mut head = Head::load(&mut records).unwrap();
+    head.queues[GENERATED].next = FIRST_GENERATED + MAX_KEYS as u64;
+    Keys { head: Some(head) }.save(&mut records).unwrap();
+    apply(&mut records, &[attempt(&c, 5)]);
+
+    let retries = [attempt(b"order", 5), attempt(&old, 5), attempt(&b, 4), attempt(&c, 5)];
+    assert_eq!(apply(&mut records, &retries), vec![Some(Ok(Vec::new())); 4]);
+    assert_eq!(apply(&mut records, &[attempt(&a, 5)]), [Some(Err(KEY_FORGOTTEN.to_owned()))]);
+}
+
+#[test]
+fn r65_a_new_key_removes_the_expired_ones_of_both_queues() {
+    let mut records = Memory::default();
+    let key = key_at(0, [0; 12]);
+    let mut late = attempt(&key, 5);
+    late.context.time += 2 * KEY_TTL;
+    apply(&mut records, &[attempt(b"order", 5), late]);
+    assert!(!records.0.contains_key(&by_key(b"order")));
+}
+
+#[test]
+fn transactions_make_no_difference_while_the_time_jumps() {
+    let seed = 0x0a5e;
+    let mut rng = Rng::new(seed);
+    let keys = Vec::from_iter((0..20_u8).flat_map(|n| [vec![n], key_at(0, [n; 12]).to_vec()]));
+    let mut log = Vec::new();
+    for index in 1..100_u64 {
+        let hours = 3 * index + rng.below(30);
+        let protocol = 4 + rng.below(2) as u32;
+        let context = Context { protocol, ..Context::at(index, 1, hours * 3_600_000) };
+        for _ in 0..4 {
+            log.push(Command::new(&[], context).with_key(&keys[rng.below(40) as usize]));
+        }
+    }
+    let [alone, together] = [1, 37].map(|size| {
+        let mut records = Memory::default();
+        let recalled: Vec<_> =
+            log.chunks(size).flat_map(|batch| apply(&mut records, batch)).collect();
+        (recalled, records.0)
+    });
+    assert_eq!(alone, together, "seed {seed}");
+}
+
+#[test]
+fn r65_a_database_applies_a_chain_only_in_order() {
+    let keys = [0, 2, 1, 2, 2].map(|position| chained(&key_at(0, [0; 12]), position));
+    let recalled = apply(&mut Memory::default(), &keys.each_ref().map(|key| attempt(key, 5)));
+    let refused = Some(Err(KEY_FORGOTTEN.to_owned()));
+    assert_eq!(recalled, [None, refused, None, None, Some(Ok(Vec::new()))]);
 }
