@@ -41,12 +41,28 @@ pub(super) fn is_plainly_shallow(bytes: &[u8]) -> bool {
     if bytes.len() > u8::MAX.into() {
         return false;
     }
-    let (mut heads, mut marks) = (0_u8, 0_u8);
-    for byte in bytes {
-        heads += u8::from((byte & 0xe0 == 0x80) | (byte & 0xfc == 0xdc));
-        marks += u8::from(*byte == 0xc1);
+    let Some(last) = bytes.last_chunk::<SHALLOW>() else {
+        return !bytes.contains(&0xc1);
+    };
+    // The heads in each column, as one vector. A prefix or a suffix counts as too many.
+    let mut heads = [0_u8; SHALLOW];
+    let (rows, rest) = bytes.as_chunks::<SHALLOW>();
+    for row in rows {
+        count_heads(&mut heads, row);
     }
-    marks == 0 && usize::from(heads) <= SHALLOW
+    if !rest.is_empty() {
+        // An overlapping row is faster than single bytes, and can only overestimate the depth.
+        count_heads(&mut heads, last);
+    }
+    usize::from(heads.iter().map(|count| u16::from(*count)).sum::<u16>()) <= SHALLOW
+}
+
+#[inline(always)]
+fn count_heads(heads: &mut [u8; SHALLOW], row: &[u8; SHALLOW]) {
+    for (count, byte) in heads.iter_mut().zip(row) {
+        *count += u8::from((byte & 0xe0 == 0x80) | (byte & 0xfc == 0xdc));
+        *count |= u8::from(*byte == 0xc1) << 7;
+    }
 }
 
 /// Returns the depth of the first value in `bytes`, measured without recursion, and the bytes after

@@ -11,7 +11,7 @@ mod explain;
 mod packed;
 mod path;
 
-use std::any::TypeId;
+use std::any::{TypeId, type_name};
 use std::cell::Cell;
 
 use rmp_serde::{Deserializer, Serializer};
@@ -33,6 +33,8 @@ pub(super) use packed::unpack;
 /// MessagePack value begins with this byte.
 const LATER_FORMAT: u8 = 0xc1;
 const READABLE: u8 = 2;
+/// `()` in MessagePack.
+const NIL: u8 = 0xc0;
 /// What precedes the MessagePack value in format 2.
 pub(super) const READABLE_PREFIX: [u8; 2] = [LATER_FORMAT, READABLE];
 /// The protocol version from which every member reads format 2.
@@ -128,6 +130,7 @@ impl Call {
     };
 
     /// Runs `work` with these options.
+    #[inline]
     fn run<R>(self, work: impl FnOnce() -> R) -> R {
         struct Restore(Call);
         impl Drop for Restore {
@@ -436,6 +439,10 @@ pub(super) fn encode_reply<T: Serialize + DeserializeOwned, C: Codec>(
     reply: &T,
     protocol: u32,
 ) -> (Result<Vec<u8>, String>, u64) {
+    // A common reply, whose bytes are known. The compiler decides this condition.
+    if type_name::<T>() == type_name::<()>() && TypeId::of::<C>() == TypeId::of::<MessagePack>() {
+        return (Ok(buffers::copy(&[NIL])), reply_digest(reply));
+    }
     let encoded = match Unchecked::new::<T, C>(Subject::Message, reply) {
         Ok(encoded) => encoded,
         Err(reason) => return (Err(reason), reply_digest(reply)),

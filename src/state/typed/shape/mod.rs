@@ -206,6 +206,7 @@ impl<'a> Walk<'a> {
     }
 
     /// The walk of the state, if this value is stored in it.
+    #[inline]
     fn stored(self) -> Option<&'a StateWalk<'a>> {
         self.found.state.filter(|_| self.origin == Origin::Stored)
     }
@@ -327,6 +328,7 @@ impl<'a> Serializer for Walk<'a> {
         Ok(if self.found.returns_byte { value.into() } else { number(BYTE, value.into()) })
     }
 
+    #[inline]
     fn serialize_str(self, value: &str) -> Result<u64, Error> {
         self.text(15, value.as_bytes())
     }
@@ -342,6 +344,7 @@ impl<'a> Serializer for Walk<'a> {
         Ok(self.nil(17))
     }
 
+    #[inline]
     fn serialize_unit(self) -> Result<u64, Error> {
         Ok(self.nil(18))
     }

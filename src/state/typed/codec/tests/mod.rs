@@ -219,3 +219,20 @@ fn no_value_beyond_the_shallow_depth_is_taken_for_shallow() {
         assert!(is_shallow(depth::SHALLOW) && !is_shallow(depth::SHALLOW + 1) && !is_shallow(256));
     }
 }
+
+#[test]
+fn a_prefix_or_a_suffix_is_seen_at_any_place_of_a_short_value() {
+    for length in 1..50 {
+        for at in 0..length {
+            let mut bytes = vec![0; length];
+            bytes[at] = LATER_FORMAT;
+            assert!(!depth::is_plainly_shallow(&bytes), "{at} of {length}");
+        }
+    }
+}
+
+#[test]
+fn a_unit_reply_has_the_bytes_and_the_digest_of_the_general_path() {
+    let general = encode_reply::<_, MessagePack>(&Box::new(()), NEWEST);
+    assert_eq!(encode_reply::<_, MessagePack>(&(), NEWEST), general);
+}
