@@ -21,9 +21,9 @@ use crate::mailbox::Mailbox;
 use crate::runtime::driver::multi_raft_io::calls::LONGEST_QUERY;
 use crate::runtime::driver::multi_raft_io::hosted::Service;
 use crate::runtime::driver::replica_handle::Check;
-#[cfg(feature = "client")]
-use crate::state::typed::remote;
 use crate::state::typed::remote::{decode_value, encode_value};
+#[cfg(feature = "client")]
+use crate::state::typed::served::ValueTypes;
 use crate::state::typed::{Handle, Machine, MessagePack, Queries, Queryable};
 use crate::store::cursor::Cursor;
 use crate::store::feed::ChangesError;
@@ -131,16 +131,10 @@ pub(super) trait Opener: Send + Sync {
     /// Checks a backup without opening a Store.
     fn check_backup(&self) -> SnapshotCheck;
 
-    /// Encodes the command of a client for the log.
+    /// The types of its commands, queries and changes.
     #[cfg(feature = "client")]
-    fn transcode(&self, command: &[u8]) -> Result<remote::Encoded> {
-        Ok(remote::Encoded::plain(command))
-    }
-
-    /// Whether its values are those of the default codec.
-    #[cfg(feature = "client")]
-    fn is_typed(&self) -> bool {
-        false
+    fn types(&self) -> ValueTypes {
+        ValueTypes::bytes()
     }
 
     /// Why none of its Stores can work, although they may not have noticed.
@@ -210,13 +204,8 @@ impl<M: Queries, F: Fn(&str) -> M + Send + Sync> Opener for Typed<M, F> {
     }
 
     #[cfg(feature = "client")]
-    fn transcode(&self, command: &[u8]) -> Result<remote::Encoded> {
-        remote::transcode::<M, MessagePack>(command)
-    }
-
-    #[cfg(feature = "client")]
-    fn is_typed(&self) -> bool {
-        true
+    fn types(&self) -> ValueTypes {
+        ValueTypes::of::<M, MessagePack>()
     }
 
     fn may_keep_state(&self) -> bool {

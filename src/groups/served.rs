@@ -14,6 +14,7 @@ use crate::call::reply::clock::{self, Time};
 use crate::error::{Error, Result};
 use crate::mailbox::{Answer, Consistency};
 use crate::state::typed::remote::Encoded;
+use crate::state::typed::served::ValueTypes;
 use crate::storage::log::shared::GroupId;
 use crate::store::cursor::Cursor;
 use crate::types::Index;
@@ -49,13 +50,8 @@ impl ServedKind {
         self.kind.kind.shared.config.program_version.max(self.opener.program_version())
     }
 
-    /// Decodes the command of a client, and encodes it for the log. It may panic.
-    pub(crate) fn transcode(&self, command: &[u8]) -> Result<Encoded> {
-        self.opener.transcode(command)
-    }
-
-    pub(crate) fn is_typed(&self) -> bool {
-        self.opener.is_typed()
+    pub(crate) fn types(&self) -> ValueTypes {
+        self.opener.types()
     }
 
     pub(crate) fn no_such_group(&self, name: &str) -> Error {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::StreamExt;
 use futures::future::join_all;
 use raftline::groups::{Kind, Raw, Replica, StoreFactory};
 use raftline::testing::advance_wall_clock;
@@ -414,6 +415,34 @@ async fn the_program_keeps_a_client_from_the_groups_of_others() {
         assert_eq!(raw.delete_group(request).await.is_err(), name == "other");
     }
     assert_eq!(nodes[0].lists.list().await.unwrap(), ["other", "own"]);
+}
+
+#[tokio::test]
+async fn r66_each_kind_has_the_callbacks_for_its_types() {
+    let mut setup = Setup::of(1, 1);
+    setup.options = ServeOptions::default()
+        .authorize_commands(|_, _: &mut u64| Err("no numbers".to_owned()))
+        .authorize_queries(|_, _: &mut ()| Err("no lists".to_owned()))
+        .authorize_commands(|call, command: &mut Vec<u8>| {
+            command.extend(call.group.as_ref().unwrap().bytes());
+            Ok(())
+        })
+        .filter_changes(|_, change: &raftline::Change| change.command.starts_with(b"shown"));
+    let nodes = setup.start().await;
+    let client = client_of(&nodes[0].addr);
+    let list = client.kind::<List>("list").open("a").await.unwrap();
+    assert_fails(list.propose(1).await, "permission denied: no numbers");
+    assert_fails(list.query(()).await, "permission denied: no lists");
+
+    let journal = client.kind::<Raw>("journal").open("b").await.unwrap();
+    journal.propose("first in ").await.unwrap();
+    let start = journal.query_with("0", raftline::Consistency::Linearizable).await.unwrap().index;
+    for command in ["hidden in ", "shown in "] {
+        journal.propose_once(command, command).await.unwrap();
+    }
+    assert_eq!(journal.query("0").await.unwrap(), b"first in b");
+    let change = within_limit(journal.changes(start).next()).await.unwrap().unwrap();
+    assert_eq!((change.command, change.key), (b"shown in b".to_vec(), None));
 }
 
 #[tokio::test]

@@ -5,19 +5,27 @@
 use std::fmt;
 use std::panic::{AssertUnwindSafe, RefUnwindSafe, UnwindSafe};
 use std::sync::Arc;
+use std::time::Duration;
 
-use futures::FutureExt;
 use futures::future::BoxFuture;
+use futures::{FutureExt, StreamExt, stream};
 use slog::warn;
-use tokio::time::timeout_at;
-use tonic::Request;
+use tokio::time::{Instant, timeout_at};
+use tonic::codegen::BoxStream;
 use tonic::metadata::MetadataMap;
+use tonic::{Request, Status};
 
 use super::ServeOptions;
-use super::limits::Call;
+use super::limits::{Call, Limits};
+use crate::client::failure::Failure;
 use crate::error::{Error, Result};
 use crate::store::panic_text;
 use crate::transport::grpc::outside::ClientIdentity;
+
+/// An open watch is authorized again after this long.
+const RECHECK_INTERVAL: Duration = Duration::from_secs(10);
+/// It ends if that takes longer. Both together stay below the 15 s that the manual promises.
+const RECHECK_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// What a client asks for, in a [`ClientCall`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -45,11 +53,11 @@ pub enum ClientOperation {
     Reflect,
 }
 
-/// A call that the callback of [`ServeOptions::authorize`] admits or refuses.
+/// A call and its caller, for [`ServeOptions::authorize`] and the other callbacks.
 #[derive(Clone)]
 #[non_exhaustive]
 pub struct ClientCall {
-    /// The names in the verified certificate of the connection. `None` without TLS.
+    /// The names in the verified certificate or secret of the connection. `None` without TLS.
     pub identity: Option<Arc<ClientIdentity>>,
     /// The gRPC metadata, as the client has sent it.
     pub metadata: MetadataMap,
@@ -59,6 +67,17 @@ pub struct ClientCall {
     pub kind: Option<String>,
     /// The name of its group, if any. That of a shard is like `#3-of-16`.
     pub group: Option<String>,
+}
+
+impl ClientCall {
+    /// The verified name of the caller: that of its secret, or the common name of its certificate.
+    /// `None` without TLS, or unless the certificate has exactly one.
+    pub fn name(&self) -> Option<&str> {
+        match self.identity.as_ref()?.common_names.as_slice() {
+            [name] => Some(name),
+            _ => None,
+        }
+    }
 }
 
 /// Omits the metadata, which may hold secrets.
@@ -73,32 +92,41 @@ impl fmt::Debug for ClientCall {
     }
 }
 
-type Callback = dyn Fn(ClientCall) -> BoxFuture<'static, Result<(), String>> + Send + Sync;
+pub(super) type Authorize =
+    dyn Fn(ClientCall) -> BoxFuture<'static, Result<(), String>> + Send + Sync;
 
-/// The callback, with the traits that [`ServeOptions`] has.
-#[derive(Clone)]
-pub(super) struct Authorizer(Arc<Callback>);
+/// A callback, with the traits that [`ServeOptions`] has.
+pub(super) struct Callback<F: ?Sized>(pub(super) Arc<F>);
 
-impl fmt::Debug for Authorizer {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Authorizer")
+impl<F: ?Sized> Clone for Callback<F> {
+    fn clone(&self) -> Self {
+        Self(self.0.clone())
     }
 }
 
-impl PartialEq for Authorizer {
+impl<F: ?Sized> fmt::Debug for Callback<F> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Callback")
+    }
+}
+
+impl<F: ?Sized> PartialEq for Callback<F> {
     fn eq(&self, other: &Self) -> bool {
         Arc::ptr_eq(&self.0, &other.0)
     }
 }
 
-impl Eq for Authorizer {}
-impl UnwindSafe for Authorizer {}
-impl RefUnwindSafe for Authorizer {}
+impl<F: ?Sized> Eq for Callback<F> {}
+impl<F: ?Sized> UnwindSafe for Callback<F> {}
+impl<F: ?Sized> RefUnwindSafe for Callback<F> {}
 
 impl ServeOptions {
     /// Has `check` admit each call before anything is read, proposed or created. If it returns an
-    /// error, the client gets `PERMISSION_DENIED` with that text. A panic also refuses the call. A
-    /// stream is checked once, when it begins.
+    /// error, the client gets `PERMISSION_DENIED` with that text. A panic also refuses the call.
+    ///
+    /// An open watch is checked again every 10 s, with the metadata that it began with. If that
+    /// fails or takes 4 s, it ends with `UNAVAILABLE`. A `Client` then resumes it with its current
+    /// metadata, and reports `PermissionDenied` only if that is refused too.
     ///
     /// It runs on the thread for clients, concurrently, until the gRPC deadline or else for
     /// `Config::request_timeout`. It may await, but must not block. A `Client` leaves a node that
@@ -108,7 +136,8 @@ impl ServeOptions {
     where
         F: Future<Output = Result<(), String>> + Send + 'static,
     {
-        self.authorizer = Some(Authorizer(Arc::new(move |call| check(call).boxed())));
+        let check: Arc<Authorize> = Arc::new(move |call: ClientCall| check(call).boxed());
+        self.authorizer = Some(Callback(check));
         self
     }
 }
@@ -134,31 +163,118 @@ pub(super) fn split<R>(request: Request<R>) -> Result<(MetadataMap, R, Arc<Call>
     Ok((metadata, message, call))
 }
 
-/// Fails unless the program admits the call.
+/// Fails unless the program admits the call. Keeps the caller for the later callbacks.
 pub(super) async fn authorize(
     call: &Call,
     operation: ClientOperation,
     asked: impl FnOnce() -> (MetadataMap, Named),
 ) -> Result<()> {
-    let Some(Authorizer(check)) = &call.limits.options.authorizer else { return Ok(()) };
-    let ((metadata, (kind, group)), identity) = (asked(), call.peer.identity.clone());
+    let options = &call.limits.options;
+    if options.authorizer.is_none() && options.callbacks.is_empty() {
+        return Ok(());
+    }
+    let (metadata, (kind, group)) = asked();
+    let identity = call.peer.identity.clone();
+    let caller = call
+        .caller
+        .get_or_init(|| Arc::new(ClientCall { identity, metadata, operation, kind, group }));
     // Boxed, so that it does not enlarge the future of every call.
-    Box::pin(ask(call, &**check, ClientCall { identity, metadata, operation, kind, group })).await
+    Box::pin(ask(&call.limits, caller, call.deadline(0))).await
 }
 
-async fn ask(call: &Call, check: &Callback, asked: ClientCall) -> Result<()> {
-    let checking = AssertUnwindSafe(async { check(asked).await }).catch_unwind();
+async fn ask(limits: &Limits, caller: &ClientCall, deadline: Instant) -> Result<()> {
+    let Some(Callback(check)) = &limits.options.authorizer else { return Ok(()) };
+    let checking = AssertUnwindSafe(async { check(caller.clone()).await }).catch_unwind();
     let late = |_| Error::NotReady {
         reason: "the callback of ServeOptions::authorize has not returned in time".to_owned(),
     };
-    let verdict = timeout_at(call.deadline(0), checking).await.map_err(late)?;
-    let verdict = verdict.unwrap_or_else(|panic| {
-        warn!(call.limits.mailbox.replica.logger, "the callback of ServeOptions::authorize panicked";
+    verdict(limits, timeout_at(deadline, checking).await.map_err(late)?)
+}
+
+/// Turns the error or the panic of a callback into a refusal.
+pub(super) fn verdict<T>(
+    limits: &Limits,
+    returned: std::thread::Result<Result<T, String>>,
+) -> Result<T> {
+    let verdict = returned.unwrap_or_else(|panic| {
+        warn!(limits.mailbox.replica.logger, "a callback of ServeOptions panicked";
             "panic" => panic_text(&*panic));
         Err("the check of permissions has failed: see the log of the node".to_owned())
     });
     if verdict.is_err() {
-        call.limits.metrics.denied.increment(1);
+        limits.metrics.denied.increment(1);
     }
     verdict.map_err(Error::PermissionDenied)
+}
+
+/// Ends a watch once the program no longer admits its caller (R66).
+pub(super) fn while_admitted<T: Send + 'static>(
+    call: &Call,
+    responses: BoxStream<T>,
+) -> BoxStream<T> {
+    let Some(caller) = call.caller.get().cloned() else { return responses };
+    let limits = call.limits.clone();
+    rechecked(responses, call.terms.began, move || {
+        let limits = limits.clone();
+        let caller = caller.clone();
+        async move { ask(&limits, &caller, Instant::now() + RECHECK_TIMEOUT).await }.boxed()
+    })
+}
+
+/// Sends nothing while a check is due, so a client gains nothing by pausing its stream.
+fn rechecked<T: Send + 'static>(
+    responses: BoxStream<T>,
+    checked: Instant,
+    check: impl Fn() -> BoxFuture<'static, Result<()>> + Send + 'static,
+) -> BoxStream<T> {
+    let state = (responses, checked, check);
+    Box::pin(stream::try_unfold(state, |(mut responses, mut checked, check)| async move {
+        loop {
+            let next = timeout_at(checked + RECHECK_INTERVAL, responses.next()).await;
+            if checked.elapsed() >= RECHECK_INTERVAL {
+                checked = Instant::now();
+                let checking = check();
+                checking.await.map_err(expired)?;
+            }
+            if let Ok(next) = next {
+                return Ok(next.transpose()?.map(|next| (next, (responses, checked, check))));
+            }
+        }
+    }))
+}
+
+/// The client may have renewed its token, so this is an error after which every release resumes.
+fn expired(cause: Error) -> Status {
+    let reason = format!("resume the watch with current credentials: {cause}");
+    Failure::from(Error::NotReady { reason }).into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn refuse() -> BoxFuture<'static, Result<()>> {
+        std::future::ready(Err(Error::PermissionDenied("revoked".to_owned()))).boxed()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn r66_an_idle_watch_of_a_refused_caller_ends_so_that_it_resumes() {
+        let began = Instant::now();
+        let mut watch = rechecked::<()>(Box::pin(stream::pending()), began, refuse);
+        let limit = began + Duration::from_secs(15) - RECHECK_TIMEOUT;
+        let end = timeout_at(limit, watch.next()).await.unwrap().unwrap().unwrap_err();
+        assert!(matches!(Failure::of(&end), Some(Failure::Error(Error::NotReady { .. }))));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn r66_a_paused_watch_continues_only_if_its_caller_is_still_admitted() {
+        for is_admitted in [true, false] {
+            let check = move || if is_admitted { async { Ok(()) }.boxed() } else { refuse() };
+            let responses = stream::iter([1, 2]).map(Ok);
+            let mut watch = rechecked::<u8>(Box::pin(responses), Instant::now(), check);
+            assert_eq!(watch.next().await.unwrap().ok(), Some(1));
+            tokio::time::advance(RECHECK_INTERVAL).await;
+            assert_eq!(watch.next().await.unwrap().ok(), is_admitted.then_some(2));
+        }
+    }
 }

@@ -14,15 +14,15 @@ use tokio::time::{Instant, timeout_at};
 use tonic::codegen::BoxStream;
 
 use super::limits::Call;
-use super::service::transcode;
 use super::state::{Kinds, State};
-use super::{ServeOptions, start, watch};
+use super::{ServeOptions, callbacks, start, watch};
 use crate::client::failure::Failure;
 use crate::client::wire::{self, find_group_request::Find};
 use crate::error::{Error, Result};
 use crate::groups::Groups;
 use crate::groups::served::{ServedGroup, ServedKind};
 use crate::mailbox::{Answer, Consistency};
+use crate::state::typed::served::ValueTypes;
 use crate::store::cursor::Cursor;
 use crate::store::idempotency::horizon::KEY_FORGOTTEN;
 use crate::types::Index;
@@ -47,10 +47,11 @@ impl Groups {
         options: ServeOptions,
     ) -> Result<SocketAddr> {
         let served = |kind: K| Ok((kind.as_ref().to_owned(), self.served(kind.as_ref())?));
-        let (kinds, mailbox) =
-            (kinds.into_iter().map(served).collect::<Result<_>>()?, self.mailbox());
+        let kinds: BTreeMap<String, ServedKind> =
+            kinds.into_iter().map(served).collect::<Result<_>>()?;
+        options.check_callbacks(&kinds.values().map(ServedKind::types).collect::<Vec<_>>())?;
         let state = State::Many(Box::new(Offered { kinds }));
-        start(mailbox, state, &listen.to_string(), options)
+        start(self.mailbox(), state, &listen.to_string(), options)
     }
 }
 
@@ -59,14 +60,17 @@ struct Offered {
 }
 
 impl Offered {
-    fn kind(&self, name: &str, deadline: Instant) -> Result<ServedKind> {
-        let kind = self.kinds.get(name).ok_or_else(|| {
+    fn offered(&self, name: &str) -> Result<&ServedKind> {
+        self.kinds.get(name).ok_or_else(|| {
             Error::Invalid(format!(
                 "correct the kind, or pass it to Groups::serve_clients on every node: this node \
                  does not serve {name:?}"
             ))
-        })?;
-        Ok(kind.within(deadline.saturating_duration_since(Instant::now())))
+        })
+    }
+
+    fn kind(&self, name: &str, deadline: Instant) -> Result<ServedKind> {
+        Ok(self.offered(name)?.within(deadline.saturating_duration_since(Instant::now())))
     }
 
     async fn group(&self, group: &wire::Group, deadline: Instant) -> Result<ServedGroup> {
@@ -76,8 +80,8 @@ impl Offered {
 
 #[async_trait]
 impl Kinds for Offered {
-    fn is_message_pack(&self, kind: &str) -> bool {
-        self.kinds.get(kind).is_some_and(ServedKind::is_typed)
+    fn types(&self, kind: &str) -> Result<ValueTypes> {
+        self.offered(kind).map(ServedKind::types)
     }
 
     async fn find(&self, kind: String, find: Find, deadline: Instant) -> Result<wire::Group> {
@@ -139,7 +143,7 @@ impl Kinds for Offered {
             );
             return Err(Error::NotReady { reason }.into());
         }
-        let mut command = transcode(&request.command, call, |command| kind.transcode(command))?;
+        let mut command = callbacks::command(call, &kind.types(), &request.command)?;
         command.program = command.program.max(required);
         let served = self.group(group, deadline).await?;
         // The client of a paused process may have given up long ago.

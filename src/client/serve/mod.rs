@@ -4,6 +4,7 @@
 mod access;
 mod addresses;
 mod barrier;
+mod callbacks;
 #[cfg(feature = "groups")]
 mod groups;
 mod headers;
@@ -29,6 +30,7 @@ use crate::error::{Error, Result};
 use crate::mailbox::Mailbox;
 use crate::runtime::driver::shutdown_timeout;
 use crate::runtime::host::Phase;
+use crate::state::typed::served::ValueTypes;
 use crate::state::typed::{Codec, Handle, Queryable};
 use crate::store::panic_text;
 use crate::transport::grpc::GrpcOptions;
@@ -80,7 +82,8 @@ pub struct ServeOptions {
     /// A connection without calls is closed after one to two times this duration. So is one that
     /// leaves a large response unread for this long. Default 60 s.
     pub idle_timeout: Duration,
-    authorizer: Option<access::Authorizer>,
+    authorizer: Option<access::Callback<access::Authorize>>,
+    callbacks: Vec<callbacks::TypedCallback>,
 }
 
 impl Default for ServeOptions {
@@ -97,6 +100,7 @@ impl Default for ServeOptions {
             handshake_timeout: Duration::from_secs(5),
             idle_timeout: Duration::from_secs(60),
             authorizer: None,
+            callbacks: Vec::new(),
         }
     }
 }
@@ -131,17 +135,20 @@ impl<M: Queryable, C: Codec> Handle<M, C> {
     /// every node, before the start. Needs no runtime.
     ///
     /// Clients can make every call that [`ServeOptions::authorize`] admits. With `Config::tls`
-    /// they need a certificate from [`Tls::client_ca`](crate::Tls::client_ca).
+    /// they need a secret for clients, or a certificate from
+    /// [`Tls::client_ca`](crate::Tls::client_ca).
     /// See `docs/clients.md`.
     ///
     /// # Errors
     /// `Listen` if the address cannot be bound. `Config` if an option is out of range, the node has
-    /// TLS without `client_ca`, or it serves clients already.
+    /// TLS with neither a secret nor `client_ca`, a callback takes a type that the state does not
+    /// have, or the node serves clients already.
     pub fn serve_clients(
         &self,
         listen: impl ToString,
         options: ServeOptions,
     ) -> Result<SocketAddr> {
+        options.check_callbacks(&[ValueTypes::of::<M, C>()])?;
         let handle = self.for_clients();
         start(handle.mailbox().clone(), State::One(Box::new(handle)), &listen.to_string(), options)
     }

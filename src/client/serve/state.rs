@@ -1,7 +1,5 @@
 //! What a node runs, as the service calls it: one typed state, or kinds of groups.
 
-use std::any::TypeId;
-
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::future::BoxFuture;
@@ -14,16 +12,14 @@ use crate::client::wire::{self, find_group_request::Find};
 use crate::error::{Error, Result};
 use crate::mailbox::{Answer, Consistency};
 use crate::state::typed::remote::{self, Encoded};
-use crate::state::typed::{Codec, Handle, MessagePack, Queryable};
+use crate::state::typed::served::ValueTypes;
+use crate::state::typed::{Codec, Handle, Queryable};
 use crate::store::cursor::Cursor;
 use crate::types::Index;
 
 /// The operations that depend on the types of the state.
 pub(super) trait Typed: Send + Sync {
-    fn is_message_pack(&self) -> bool;
-
-    /// Decodes the command of a client, and encodes it for the log.
-    fn transcode(&self, command: &[u8]) -> Result<Encoded>;
+    fn types(&self) -> ValueTypes;
 
     /// Returns the bytes of a command for the log, if the Store accepts them.
     fn checked(&self, command: Encoded) -> Result<Bytes>;
@@ -36,12 +32,8 @@ pub(super) trait Typed: Send + Sync {
 }
 
 impl<M: Queryable, C: Codec> Typed for Handle<M, C> {
-    fn is_message_pack(&self) -> bool {
-        TypeId::of::<C>() == TypeId::of::<MessagePack>()
-    }
-
-    fn transcode(&self, command: &[u8]) -> Result<Encoded> {
-        remote::transcode::<M, C>(command)
+    fn types(&self) -> ValueTypes {
+        ValueTypes::of::<M, C>()
     }
 
     fn checked(&self, command: Encoded) -> Result<Bytes> {
@@ -72,7 +64,7 @@ impl<M: Queryable, C: Codec> Typed for Handle<M, C> {
 /// The calls of a node with many groups. Each ends by its deadline.
 #[async_trait]
 pub(super) trait Kinds: Send + Sync {
-    fn is_message_pack(&self, kind: &str) -> bool;
+    fn types(&self, kind: &str) -> Result<ValueTypes>;
 
     async fn find(&self, kind: String, find: Find, deadline: Instant) -> Result<wire::Group>;
 
@@ -121,14 +113,18 @@ const MANY_GROUPS: &str = "this cluster runs many groups, and serves only calls 
 impl State {
     /// Returns the conversion of values to the format that this client reads.
     pub(super) fn format(&self, call: &Call, group: Option<&wire::Group>) -> fn(Bytes) -> Bytes {
-        let is_message_pack = || match self {
-            Self::One(typed) => typed.is_message_pack(),
-            Self::Many(kinds) => group.is_some_and(|group| kinds.is_message_pack(&group.kind)),
-        };
-        if call.terms.wants_plain && is_message_pack() {
+        if call.terms.wants_plain && self.types(group).is_ok_and(|types| types.is_message_pack) {
             remote::plain
         } else {
             std::convert::identity
+        }
+    }
+
+    /// The types of the state that a request names.
+    pub(super) fn types(&self, group: Option<&wire::Group>) -> Result<ValueTypes> {
+        match group {
+            Some(group) => self.many()?.types(&group.kind),
+            None => Ok(self.one()?.types()),
         }
     }
 

@@ -20,6 +20,8 @@ use crate::state::redb::{self, Redb};
 #[cfg(feature = "sqlite")]
 use crate::state::sqlite::{self, Sqlite};
 use crate::state::typed::database::{Answering, Budget, Database, open_within};
+#[cfg(feature = "client")]
+use crate::state::typed::{MessagePack, served::ValueTypes};
 use crate::storage::vfs::max_open_files;
 use crate::store::SnapshotCheck;
 use crate::store::Store;
@@ -116,13 +118,8 @@ impl<T: Answering> Opener for OwnFile<T> {
     }
 
     #[cfg(feature = "client")]
-    fn transcode(&self, command: &[u8]) -> Result<crate::state::typed::remote::Encoded> {
-        crate::state::typed::remote::transcode::<T, crate::state::typed::MessagePack>(command)
-    }
-
-    #[cfg(feature = "client")]
-    fn is_typed(&self) -> bool {
-        true
+    fn types(&self) -> ValueTypes {
+        ValueTypes::of::<T, MessagePack>()
     }
 
     fn may_keep_state(&self) -> bool {

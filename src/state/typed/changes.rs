@@ -31,7 +31,7 @@ pub struct Change<M: Replicated> {
 impl<M: Replicated> Change<M> {
     /// # Errors
     /// If the command does not decode.
-    fn decode<C: Codec>(record: Record) -> Result<Self, String> {
+    pub(super) fn decode<C: Codec>(record: Record) -> Result<Self, String> {
         let Record { change, is_wake, position } = record;
         let command = (!is_wake).then(|| decode_stored::<_, C>(&change.command)).transpose()?;
         let reply = change.answer.and_then(|reply| {

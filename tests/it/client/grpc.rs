@@ -193,6 +193,45 @@ async fn only_rust_clients_get_the_prefix_of_format_2() {
 }
 
 #[tokio::test]
+async fn r66_the_program_sees_the_caller_with_each_command_query_and_change() {
+    fn user(call: &raftline::ClientCall) -> u64 {
+        call.metadata.get("user").unwrap().to_str().unwrap().parse().unwrap()
+    }
+    let options = ServeOptions::default()
+        .authorize_commands(|call, number: &mut u64| {
+            *number += user(call);
+            if *number < 100 { Ok(()) } else { Err("too large".to_owned()) }
+        })
+        .authorize_queries(|call, query: &mut Query| {
+            *query = Query::Zeros(user(call) as usize);
+            Ok(())
+        })
+        .filter_changes(|call, change: &Change<List>| change.command.unwrap() % 10 == user(call));
+    let node = Node::alone(volatile(), options).await;
+    let client = client_of(&node.addr);
+    // Without the metadata, the callback panics.
+    assert_err!(client.propose(10).await, Error::PermissionDenied(_));
+
+    client.set_metadata("user", "1").unwrap();
+    let (_, start) = client.query_with(Query::All, Consistency::Linearizable).await.unwrap();
+    let replies = join_all([100, 100, 10].map(|number| client.propose(number))).await;
+    assert!(matches!(replies[..], [Err(_), Err(Error::PermissionDenied(_)), Ok(1)]));
+    client.set_metadata("user", "2").unwrap();
+    for _ in 0..2 {
+        assert_eq!(client.propose_once("key", 20).await.unwrap(), 2);
+    }
+    assert_eq!(node.list().await, [11, 22]);
+    for answer in join_all((0..100).map(|_| client.query(Query::All))).await {
+        assert_eq!(answer.unwrap(), [0, 0]);
+    }
+    let change = within_limit(client.changes(start).next()).await.unwrap().unwrap();
+    assert_eq!((change.command, change.key), (Some(22), None));
+
+    let mistaken = ServeOptions::default().authorize_commands(|_, _: &mut Query| Ok(()));
+    assert_fails(node.handle.serve_clients(ANY_PORT, mistaken), "would never run");
+}
+
+#[tokio::test]
 async fn a_refused_call_changes_nothing_and_is_not_retried() {
     static ASKED: Mutex<Vec<Operation>> = Mutex::new(Vec::new());
     let options = ServeOptions::default().authorize(|call| async move {

@@ -27,7 +27,7 @@ use tonic::codegen::{BoxStream, http::HeaderMap};
 use tonic::{Code, Status};
 
 use super::metrics::{Limit, Metrics};
-use super::{ServeOptions, headers};
+use super::{ClientCall, ServeOptions, headers};
 use crate::base::lock::lock;
 use crate::base::logger::Throttle;
 use crate::client::failure::Failure;
@@ -194,7 +194,8 @@ impl Limits {
     fn admit(self: &Arc<Self>, peer: Arc<Peer>, terms: Terms) -> Result<Call> {
         let [own, all] = [&peer.calls, &self.calls].map(|calls| calls.fetch_add(1, Relaxed));
         let (count, bytes, group) = (AtomicUsize::new(1), AtomicUsize::new(0), OnceLock::new());
-        let call = Call { limits: self.clone(), peer, terms, count, bytes, group };
+        let caller = OnceLock::new();
+        let call = Call { limits: self.clone(), peer, terms, caller, count, bytes, group };
         if all >= terms.max_calls || exceeds_share(own, all, terms.max_calls) {
             return Err(self.overloaded(Limit::Calls, terms.max_calls));
         }
@@ -233,6 +234,8 @@ pub(super) struct Call {
     pub(super) limits: Arc<Limits>,
     pub(super) peer: Arc<Peer>,
     pub(super) terms: Terms,
+    /// Set when the call is authorized, if the program has any callback.
+    pub(super) caller: OnceLock<Arc<ClientCall>>,
     /// 1 while it counts as a call, then 0.
     count: AtomicUsize,
     bytes: AtomicUsize,

@@ -9,7 +9,7 @@
 mod batch;
 
 use std::hash::{BuildHasher, RandomState};
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
 use async_trait::async_trait;
@@ -19,9 +19,10 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 use tonic::codegen::BoxStream;
 use tonic::{Request, Response, Status};
 
-use super::access::{ClientOperation as Operation, Named, admit};
+use super::access::{ClientOperation as Operation, Named, admit, while_admitted};
 use super::addresses::Addresses;
 use super::barrier::Barrier;
+use super::callbacks::{self, panicked};
 use super::limits::pacing::REQUEST_SLOTS;
 use super::limits::{Call, Limits};
 use super::metrics::Method;
@@ -32,9 +33,7 @@ use crate::client::wire::find_group_request::Find;
 use crate::client::wire::{self, cluster_server::Cluster, watch_request::After};
 use crate::error::{Error, Outcome, Result};
 use crate::mailbox::{Answer, Consistency, Mailbox};
-use crate::state::typed::remote::Encoded;
 use crate::store::idempotency::horizon::KEY_FORGOTTEN;
-use crate::store::panic_text;
 use crate::types::Index;
 
 pub(super) struct Service(Arc<Served>);
@@ -154,7 +153,7 @@ impl Served {
         self.mailbox.replica.check_sound()?;
         // Until every member runs the client's version, this node may misread the command.
         self.await_versions((0, request.required_version), deadline).await?;
-        let command = transcode(&request.command, call, |command| typed.transcode(command))?;
+        let command = callbacks::command(call, &typed.types(), &request.command)?;
         self.await_versions((command.protocol, command.program), deadline).await?;
         // After the gate, so that a command follows the migration that it needs.
         self.migrate(deadline).await?;
@@ -185,13 +184,15 @@ impl Served {
     ) -> Result<wire::QueryResponse, Failure> {
         let deadline = self.begin(call, &request.cluster_id, request.timeout_ms)?;
         let format = self.state.format(call, request.group.as_ref());
+        let types = self.state.types(request.group.as_ref())?;
+        let query = callbacks::query(call, &types, request.query)?;
         let consistency = match request.at_least {
             None => Consistency::Linearizable,
             Some(0) => Consistency::Stale,
             Some(index) => Consistency::AtLeast(index),
         };
         if let Some(group) = &request.group {
-            let query = (request.query, consistency);
+            let query = (query, consistency);
             let answered = self.kinds_for(group, call)?.query(group, query, deadline);
             let Answer { data, index } = answered.await?;
             return Ok(wire::QueryResponse { answer: call.answer(format(data.into()))?, index });
@@ -218,7 +219,7 @@ impl Served {
         // A state in memory knows only the index of its last command, not that of a snapshot.
         let least = least.max(self.mailbox.replica.status.borrow().applied);
         call.check_room(0)?;
-        let answering = AssertUnwindSafe(typed.answer(&request.query, turn)).catch_unwind();
+        let answering = AssertUnwindSafe(typed.answer(&query, turn)).catch_unwind();
         let answered = timeout_at(deadline, answering).await.map_err(|_| Error::Timeout)?;
         let (answer, index) =
             answered.map_err(|panic| panicked("query", &*panic))?.map_err(|error| {
@@ -252,9 +253,7 @@ impl Served {
         call: &Call,
     ) -> Result<BoxStream<wire::WatchResponse>> {
         self.check_cluster(&request.cluster_id)?;
-        if request.group.is_none() {
-            self.state.one()?;
-        }
+        let types = self.state.types(request.group.as_ref())?;
         let after = match request.after {
             Some(After::Index(index)) => index.into(),
             Some(After::Position(position)) => position.parse()?,
@@ -269,6 +268,7 @@ impl Served {
             None => watch::start(self.mailbox.clone(), call, self.barrier.clone(), after)?,
         };
         let format = self.state.format(call, request.group.as_ref());
+        let responses = while_admitted(call, callbacks::filtered(call, types, responses));
         Ok(call.bound(Box::pin(responses.map_ok(move |mut response| {
             for change in &mut response.changes {
                 change.command = change.command.take().map(format);
@@ -299,23 +299,8 @@ fn sought(request: &wire::FindGroupRequest) -> Named {
     (Some(request.kind.clone()), name)
 }
 
-/// Encodes the command of a client for the log, and counts the bytes that it gains.
-pub(super) fn transcode(
-    sent: &[u8],
-    call: &Call,
-    encode: impl FnOnce(&[u8]) -> Result<Encoded>,
-) -> Result<Encoded> {
-    let encoded = catch_unwind(AssertUnwindSafe(|| encode(sent)));
-    let command = encoded.map_err(|panic| panicked("command", &*panic))??;
-    call.charge(command.bytes.len().saturating_sub(sent.len())).map(|()| command)
-}
-
 fn required<T>(field: Option<T>, name: &str) -> Result<T> {
     field.ok_or_else(|| Error::Invalid(format!("the request lacks its field `{name}`")))
-}
-
-fn panicked(what: &str, panic: &(dyn std::any::Any + Send)) -> Error {
-    Error::Invalid(format!("the program panicked at the {what}: {}", panic_text(panic)))
 }
 
 #[async_trait]

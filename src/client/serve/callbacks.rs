@@ -1,0 +1,236 @@
+//! Shows the program the commands, queries and changes of each client, in its own types (R66).
+//!
+//! Invariants:
+//! - The state gets the value that the callbacks have left, never the bytes of the client.
+//! - A callback that could never run is an error, because the program relies on it.
+
+use std::any::{Any, TypeId, type_name};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures::StreamExt;
+use tonic::Status;
+use tonic::codegen::BoxStream;
+
+use super::ServeOptions;
+use super::access::{Callback, ClientCall, verdict};
+use super::limits::{Call, Limits};
+use crate::client::failure::Failure;
+use crate::client::wire;
+use crate::error::{Error, Result};
+use crate::state::typed::remote::Encoded;
+use crate::state::typed::served::ValueTypes;
+use crate::store::feed::Record;
+use crate::store::panic_text;
+
+/// What a callback gets.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Subject {
+    Command,
+    Query,
+    Change,
+}
+
+impl Subject {
+    fn type_in(self, types: &ValueTypes) -> TypeId {
+        match self {
+            Self::Command => types.command,
+            Self::Query => types.query,
+            Self::Change => types.change,
+        }
+    }
+
+    fn method(self) -> &'static str {
+        match self {
+            Self::Command => "authorize_commands",
+            Self::Query => "authorize_queries",
+            Self::Change => "filter_changes",
+        }
+    }
+}
+
+/// An error refuses the call, and false hides a change. A value of another type passes.
+type Check = dyn Fn(&ClientCall, &mut dyn Any) -> Result<bool, String> + Send + Sync;
+
+/// A callback for the values of one type.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct TypedCallback {
+    subject: Subject,
+    value_type: TypeId,
+    type_name: &'static str,
+    check: Callback<Check>,
+}
+
+impl ServeOptions {
+    /// Has `check` see each command of a client before it is proposed, once
+    /// [`authorize`](Self::authorize) has admitted the call. It may change the command, for example
+    /// to record the caller. An error or a panic refuses it with `PERMISSION_DENIED`.
+    ///
+    /// `T` is the `Command` of the state, or `Vec<u8>` for Stores of bytes. `serve_clients` fails if
+    /// it serves no such state. With many groups, `check` runs for every kind with that type and for
+    /// no other, so call this once for each type. Callbacks for the same type run in order.
+    ///
+    /// It runs on the thread for clients, and must not block. It runs again for each retry, perhaps
+    /// on another node, and the first attempt that is applied counts. Make the same change each
+    /// time: a state that compares the commands under a key rejects a retry with another timestamp.
+    /// All callers share the idempotency keys, so one that knows a key can get its reply.
+    ///
+    /// ```
+    /// # enum Command { Heartbeat { from: String }, Delete }
+    /// let options = raftline::ServeOptions::default().authorize_commands(|call, command: &mut Command| {
+    ///     let name = call.name().ok_or("the client has no name")?;
+    ///     match command {
+    ///         Command::Heartbeat { from } => *from = name.to_owned(),
+    ///         Command::Delete if name == "admin" => {}
+    ///         Command::Delete => return Err(format!("{name} may not delete")),
+    ///     }
+    ///     Ok(())
+    /// });
+    /// ```
+    #[must_use]
+    pub fn authorize_commands<T: 'static>(
+        self,
+        check: impl Fn(&ClientCall, &mut T) -> Result<(), String> + Send + Sync + 'static,
+    ) -> Self {
+        self.with_callback::<T>(Subject::Command, move |call, command| {
+            check(call, command).map(|()| true)
+        })
+    }
+
+    /// As [`authorize_commands`](Self::authorize_commands), for the `Query` of the state.
+    #[must_use]
+    pub fn authorize_queries<T: 'static>(
+        self,
+        check: impl Fn(&ClientCall, &mut T) -> Result<(), String> + Send + Sync + 'static,
+    ) -> Self {
+        self.with_callback::<T>(Subject::Query, move |call, query| {
+            check(call, query).map(|()| true)
+        })
+    }
+
+    /// Sends a watcher only the changes for which `keep` returns true, and those without their
+    /// idempotency keys. A panic ends the watch with `PERMISSION_DENIED`.
+    ///
+    /// `T` is [`typed::Change<M>`](crate::typed::Change), or [`Change`](crate::Change) for Stores of
+    /// bytes. It selects the states as in [`authorize_commands`](Self::authorize_commands). `keep`
+    /// runs on the thread for clients, for each watcher and change, and must not block. Positions
+    /// still advance over hidden changes, so a watcher can tell that something was applied.
+    #[must_use]
+    pub fn filter_changes<T: 'static>(
+        self,
+        keep: impl Fn(&ClientCall, &T) -> bool + Send + Sync + 'static,
+    ) -> Self {
+        self.with_callback::<T>(Subject::Change, move |call, change| Ok(keep(call, change)))
+    }
+
+    fn with_callback<T: 'static>(
+        mut self,
+        subject: Subject,
+        check: impl Fn(&ClientCall, &mut T) -> Result<bool, String> + Send + Sync + 'static,
+    ) -> Self {
+        let check: Arc<Check> = Arc::new(move |call: &ClientCall, value: &mut dyn Any| {
+            value.downcast_mut::<T>().map_or(Ok(true), |value| check(call, value))
+        });
+        self.callbacks.push(TypedCallback {
+            subject,
+            value_type: TypeId::of::<T>(),
+            type_name: type_name::<T>(),
+            check: Callback(check),
+        });
+        self
+    }
+
+    /// Fails if a callback takes a type that none of these states has.
+    pub(super) fn check_callbacks(&self, served: &[ValueTypes]) -> Result<()> {
+        for callback in &self.callbacks {
+            if !served.iter().any(|types| callback.subject.type_in(types) == callback.value_type) {
+                let reason = format!(
+                    "no served state has the type {} here, so the callback would never run: \
+                     correct the type of its second parameter",
+                    callback.type_name
+                );
+                return Err(Error::Config { field: callback.subject.method(), reason });
+            }
+        }
+        Ok(())
+    }
+
+    fn has_callback(&self, subject: Subject, types: &ValueTypes) -> bool {
+        let wanted = (subject, subject.type_in(types));
+        self.callbacks.iter().any(|callback| (callback.subject, callback.value_type) == wanted)
+    }
+}
+
+/// Encodes the command of a client for the log, and counts the bytes that it gains.
+pub(super) fn command(call: &Call, types: &ValueTypes, sent: &[u8]) -> Result<Encoded> {
+    let inspect = |value: &mut dyn Any| {
+        run(&call.limits, call.caller.get(), Subject::Command, value).map(drop)
+    };
+    let command = contained("command", || (types.transcode_command)(sent, &inspect))?;
+    call.charge(command.bytes.len().saturating_sub(sent.len()))?;
+    Ok(command)
+}
+
+/// Returns the query that the state is to answer.
+pub(super) fn query(call: &Call, types: &ValueTypes, sent: Bytes) -> Result<Bytes> {
+    if !call.limits.options.has_callback(Subject::Query, types) {
+        return Ok(sent);
+    }
+    let inspect =
+        |value: &mut dyn Any| run(&call.limits, call.caller.get(), Subject::Query, value).map(drop);
+    let query = contained("query", || (types.transcode_query)(&sent, &inspect))?;
+    call.charge(query.len().saturating_sub(sent.len()))?;
+    Ok(query.into())
+}
+
+/// Removes from a watch what its caller must not see.
+pub(super) fn filtered(
+    call: &Call,
+    types: ValueTypes,
+    responses: BoxStream<wire::WatchResponse>,
+) -> BoxStream<wire::WatchResponse> {
+    if !call.limits.options.has_callback(Subject::Change, &types) {
+        return responses;
+    }
+    let limits = call.limits.clone();
+    let caller = call.caller.get().cloned();
+    Box::pin(responses.map(move |response| -> Result<wire::WatchResponse, Status> {
+        let mut response = response?;
+        let filter = |value: &mut dyn Any| run(&limits, caller.as_ref(), Subject::Change, value);
+        for change in std::mem::take(&mut response.changes) {
+            let is_kept = || (types.filter_change)(Record::try_from(change.clone())?, &filter);
+            if contained("change", is_kept).map_err(Failure::from)? {
+                // With the key of another caller, a client could get that caller's reply.
+                response.changes.push(wire::Change { key: None, ..change });
+            }
+        }
+        Ok(response)
+    }))
+}
+
+/// Runs the callbacks on a value. Returns false if one of them hides it.
+fn run(
+    limits: &Limits,
+    caller: Option<&Arc<ClientCall>>,
+    subject: Subject,
+    value: &mut dyn Any,
+) -> Result<bool> {
+    for callback in limits.options.callbacks.iter().filter(|callback| callback.subject == subject) {
+        let caller = caller.ok_or_else(|| super::internal("invariant: the call is authorized"))?;
+        let returned = catch_unwind(AssertUnwindSafe(|| (callback.check.0)(caller, &mut *value)));
+        if !verdict(limits, returned)? {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
+/// Runs the program's codec.
+fn contained<T>(what: &str, work: impl FnOnce() -> Result<T>) -> Result<T> {
+    catch_unwind(AssertUnwindSafe(work)).map_err(|panic| panicked(what, &*panic))?
+}
+
+pub(super) fn panicked(what: &str, panic: &(dyn Any + Send)) -> Error {
+    Error::Invalid(format!("the program panicked at the {what}: {}", panic_text(panic)))
+}

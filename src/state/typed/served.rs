@@ -1,0 +1,78 @@
+//! The types of a state, for the service for clients, which is compiled without them.
+
+use std::any::{Any, TypeId};
+
+use super::remote::{Encoded, decode_value, encode_command, encode_value};
+use super::{Change, Codec, MessagePack, Queryable};
+use crate::error::{Error, Result};
+use crate::store::feed::Record;
+
+/// Gets a decoded command or query, and may change or refuse it.
+type Inspect<'a> = &'a dyn Fn(&mut dyn Any) -> Result<()>;
+/// Gets a decoded change, and returns whether to keep it.
+type Filter<'a> = &'a dyn Fn(&mut dyn Any) -> Result<bool>;
+
+/// How to decode the values of one state. The functions run the program's code, so they may panic.
+#[derive(Clone, Copy)]
+pub(crate) struct ValueTypes {
+    pub(crate) is_message_pack: bool,
+    pub(crate) command: TypeId,
+    pub(crate) query: TypeId,
+    pub(crate) change: TypeId,
+    /// Decodes the command of a client, has it inspected, and encodes it for the log.
+    pub(crate) transcode_command: fn(&[u8], Inspect<'_>) -> Result<Encoded>,
+    /// The same for a query.
+    pub(crate) transcode_query: fn(&[u8], Inspect<'_>) -> Result<Vec<u8>>,
+    pub(crate) filter_change: fn(Record, Filter<'_>) -> Result<bool>,
+}
+
+impl ValueTypes {
+    pub(crate) fn of<M: Queryable, C: Codec>() -> Self {
+        Self {
+            is_message_pack: TypeId::of::<C>() == TypeId::of::<MessagePack>(),
+            command: TypeId::of::<M::Command>(),
+            query: TypeId::of::<M::Query>(),
+            change: TypeId::of::<Change<M>>(),
+            transcode_command: |bytes, inspect| {
+                let mut command = decode_value::<M::Command, C>("command", bytes)?;
+                inspect(&mut command)?;
+                encode_command::<M, C>(command)
+            },
+            transcode_query: |bytes, inspect| {
+                let mut query = decode_value::<M::Query, C>("query", bytes)?;
+                inspect(&mut query)?;
+                encode_value::<M::Query, C>("query", query)
+            },
+            filter_change: |record, filter| {
+                let mut change = Change::<M>::decode::<C>(record).map_err(undecodable)?;
+                filter(&mut change)
+            },
+        }
+    }
+
+    /// Those of a Store of bytes.
+    #[cfg(feature = "groups")]
+    pub(crate) fn bytes() -> Self {
+        fn inspected(bytes: &[u8], inspect: Inspect<'_>) -> Result<Vec<u8>> {
+            let mut bytes = bytes.to_vec();
+            inspect(&mut bytes)?;
+            Ok(bytes)
+        }
+        Self {
+            is_message_pack: false,
+            command: TypeId::of::<Vec<u8>>(),
+            query: TypeId::of::<Vec<u8>>(),
+            change: TypeId::of::<crate::store::feed::Change>(),
+            transcode_command: |bytes, inspect| inspected(bytes, inspect).map(Encoded::plain),
+            transcode_query: inspected,
+            filter_change: |mut record, filter| filter(&mut record.change),
+        }
+    }
+}
+
+/// A node without a replica may run an older program than the group, so another node may succeed.
+fn undecodable(reason: String) -> Error {
+    // The reason may quote a value that the filter would hide from the client.
+    tracing::warn!(target: "raftline", %reason, "a change cannot be decoded for filter_changes");
+    Error::NotReady { reason: "the program of this node cannot decode a change".to_owned() }
+}
