@@ -6,8 +6,10 @@
 //! Invariants:
 //! - Only one thread at a time runs tasks.
 //! - A job stops the tasks for at most two [`CHECK`]s, and after a long one the next jobs do not.
+//! - Nor does it delay the jobs behind it for longer: they go to the blocking pool.
 
 use std::cell::RefCell;
+use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -25,7 +27,8 @@ use crate::base::lock::lock;
 const CHECK: Duration = Duration::from_millis(2);
 /// A job of this duration delays the tasks no more than a request does.
 const SHORT: Duration = Duration::from_micros(100);
-/// After a longer one, jobs go to the blocking pool for this many times the excess.
+/// After a longer one, jobs go to the blocking pool for this many times the excess that the
+/// credit does not cover.
 const PAUSE_FACTOR: u32 = 20;
 /// The longest such pause.
 const MAX_PAUSE: Duration = Duration::from_secs(1);
@@ -46,14 +49,32 @@ struct Relay {
 struct State {
     /// The runtime and its main future, while no thread runs them.
     parked: Option<(Runtime, BoxFuture<'static, ()>)>,
-    next: Option<Job>,
-    /// Makes the active thread look at `next`.
+    /// Bounded by the turns of the queries.
+    queue: VecDeque<Job>,
+    /// Makes the active thread look at `queue`.
     waker: Option<Waker>,
-    /// From when on a job is accepted. None while one is queued or running.
+    /// From when on a job is accepted. None while one is running.
     accepts_from: Option<Instant>,
+    /// What recent jobs have left of [`SHORT`], up to one [`CHECK`]. So a short job whose thread
+    /// was preempted causes no pause.
+    credit: Duration,
     jobs: u64,
     is_standby_asleep: bool,
     has_ended: bool,
+}
+
+impl State {
+    fn accepts_jobs(&self) -> bool {
+        self.accepts_from.is_some_and(|from| from <= Instant::now())
+    }
+
+    fn end_job(&mut self, began: Instant, ended: Instant) {
+        let allowed = self.credit + SHORT;
+        let taken = ended - began;
+        self.credit = allowed.saturating_sub(taken).min(CHECK);
+        let pause = taken.saturating_sub(allowed) * PAUSE_FACTOR;
+        self.accepts_from = Some(ended + pause.min(MAX_PAUSE));
+    }
 }
 
 /// Runs `main`, which must not panic, in a new runtime on threads with this name.
@@ -83,9 +104,9 @@ pub(crate) fn run<T: Send + 'static>(
 fn submit(job: Job) {
     if let Some(relay) = CURRENT.with_borrow(Clone::clone)
         && let state = &mut *lock(&relay.state)
-        && state.accepts_from.take_if(|from| *from <= Instant::now()).is_some()
+        && state.accepts_jobs()
     {
-        state.next = Some(job);
+        state.queue.push_back(job);
         return state.waker.take().into_iter().for_each(Waker::wake);
     }
     drop(super::blocking(job));
@@ -103,11 +124,16 @@ impl Relay {
             drop(state);
             let job = runtime.block_on(poll_fn(|cx| {
                 let mut state = lock(&self.state);
-                if let Some(job) = state.next.take() {
-                    return Poll::Ready(Some(job));
+                if !state.queue.is_empty() && state.accepts_jobs() {
+                    state.accepts_from = None;
+                    return Poll::Ready(state.queue.pop_front());
                 }
                 state.waker = Some(cx.waker().clone());
+                let behind_a_long_job: Vec<Job> = state.queue.drain(..).collect();
                 drop(state);
+                for job in behind_a_long_job {
+                    drop(super::blocking(job));
+                }
                 main.as_mut().poll(cx).map(|()| None)
             }));
             let Some(job) = job else {
@@ -126,8 +152,7 @@ impl Relay {
             job();
             let now = Instant::now();
             state = lock(&self.state);
-            state.accepts_from =
-                Some(now + MAX_PAUSE.min((now - began).saturating_sub(SHORT) * PAUSE_FACTOR));
+            state.end_job(began, now);
         }
     }
 
@@ -158,8 +183,9 @@ fn a_job_runs_on_the_active_thread_and_the_other_takes_over() -> io::Result<()> 
         let (first, (release, released)) = (current().id(), channel());
         let (begin, begun) = oneshot::channel();
         let job = run(move || (begin.send(current().id()), released.recv()));
+        let behind = run(|| ());
         let (of_job, second) = (begun.await, current().id());
-        let has_ended = release.send(()).is_ok() && job.await.is_ok();
+        let has_ended = behind.await.is_ok() && release.send(()).is_ok() && job.await.is_ok();
         _ = report.send([of_job == Ok(first), second != first, has_ended]);
     };
     start("relay", Box::pin(main))?;
