@@ -90,6 +90,22 @@ impl ServedKind {
         }
     }
 
+    /// What a client keeps of the local lookup of a handle (R50). None if it must be confirmed.
+    pub(crate) fn notices_before(&self, group: &Group<Raw>) -> Option<u64> {
+        let target = &group.target;
+        target.shared.notices.unannounced(target.id, target.lookup.as_deref()?)
+    }
+
+    /// Whether a group is known to have existed after such a lookup.
+    pub(crate) fn has_outlived(&self, id: GroupId, notices: u64) -> bool {
+        self.kind.kind.shared.notices.has_outlived_notices(id, notices)
+    }
+
+    /// For how long such a lookup may be repeated.
+    pub(crate) fn lookup_lifetime(&self) -> Duration {
+        self.kind.kind.shared.config.request_timeout
+    }
+
     /// Looks a name up linearizably. Its group may be being deleted already.
     pub(crate) async fn find_to_delete(&self, name: &str) -> Result<Option<GroupId>> {
         self.kind.kind.find_to_delete(name).await
@@ -126,7 +142,7 @@ impl ServedGroup {
         self.0.propose(Some((key, since)), command).await
     }
 
-    /// Answers a query. Without one, it returns only the index of a linearizable read.
+    /// Answers a query. Without one, it returns only an index.
     pub(crate) async fn read(
         &self,
         query: Option<Bytes>,

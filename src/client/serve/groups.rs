@@ -7,6 +7,7 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -14,6 +15,7 @@ use tokio::time::{Instant, timeout_at};
 use tonic::codegen::BoxStream;
 
 use super::limits::Call;
+use super::service::required;
 use super::state::{Kinds, State};
 use super::{ServeOptions, callbacks, start, watch};
 use crate::client::failure::Failure;
@@ -50,13 +52,16 @@ impl Groups {
         let kinds: BTreeMap<String, ServedKind> =
             kinds.into_iter().map(served).collect::<Result<_>>()?;
         options.check_callbacks(&kinds.values().map(ServedKind::types).collect::<Vec<_>>())?;
-        let state = State::Many(Box::new(Offered { kinds }));
+        let service = crate::base::system::random().map_err(super::internal)?;
+        let state = State::Many(Box::new(Offered { kinds, service }));
         start(self.mailbox(), state, &listen.to_string(), options)
     }
 }
 
 struct Offered {
     kinds: BTreeMap<String, ServedKind>,
+    /// Random, so that the lookup of another node or an earlier start is recognised.
+    service: u64,
 }
 
 impl Offered {
@@ -73,6 +78,24 @@ impl Offered {
         Ok(self.offered(name)?.within(deadline.saturating_duration_since(Instant::now())))
     }
 
+    /// Fails unless a client may repeat an unconfirmed lookup whose group is gone. Otherwise its
+    /// handle would revive a name that was deleted after the lookup (R50).
+    fn check_was_stale(&self, kind: &ServedKind, name: &str, gone: &wire::Gone) -> Result<()> {
+        if Duration::from_millis(gone.age_ms) > kind.lookup_lifetime() {
+            return Err(kind.no_such_group(name));
+        }
+        let Some(lookup) = gone.lookup.as_ref().filter(|lookup| lookup.service == self.service)
+        else {
+            let reason = "the group was deleted, and only the node that has opened it knows \
+                whether that was before the open: open it again";
+            return Err(Error::NotReady { reason: reason.to_owned() });
+        };
+        if kind.has_outlived(gone.id, lookup.notices) {
+            return Err(kind.no_such_group(name));
+        }
+        Ok(())
+    }
+
     async fn group(&self, group: &wire::Group, deadline: Instant) -> Result<ServedGroup> {
         self.kind(&group.kind, deadline)?.group(&group.name, group.id).await
     }
@@ -84,8 +107,18 @@ impl Kinds for Offered {
         self.offered(kind).map(ServedKind::types)
     }
 
-    async fn find(&self, kind: String, find: Find, deadline: Instant) -> Result<wire::Group> {
+    async fn find(
+        &self,
+        request: wire::FindGroupRequest,
+        deadline: Instant,
+    ) -> Result<wire::Group> {
+        let wire::FindGroupRequest { kind, find, unconfirmed, gone, .. } = request;
+        let find = required(find, "find")?;
         let served = self.kind(&kind, deadline)?;
+        if let (Some(gone), Find::Open(name) | Find::Get(name)) = (&gone, &find) {
+            self.check_was_stale(&served, name, gone)?;
+        }
+        let may_skip_quorum = unconfirmed && gone.is_none() && matches!(find, Find::Open(_));
         let found = match find {
             Find::Open(name) => served.kind.open(&name).await,
             Find::Shard(shard) => served.shard(shard.number, shard.count).await,
@@ -95,9 +128,16 @@ impl Kinds for Offered {
             Find::ToDelete(name) => {
                 let id = served.find_to_delete(&name).await?;
                 let id = id.ok_or_else(|| served.no_such_group(&name))?;
-                return Ok(wire::Group { kind, name, id });
+                return Ok(wire::Group { kind, name, id, lookup: None });
             }
         };
+        if may_skip_quorum
+            && let Ok(group) = &found
+            && let Some(notices) = served.notices_before(group)
+        {
+            let lookup = Some(wire::Lookup { service: self.service, notices });
+            return Ok(wire::Group { kind, name: group.name().to_owned(), id: group.id(), lookup });
+        }
         let confirmed = async {
             let group = found?;
             Ok((group.name().to_owned(), served.confirmed(&group).await?))
@@ -107,7 +147,7 @@ impl Kinds for Offered {
             Error::NotReady { reason: reason.to_owned() }
         };
         match timeout_at(deadline, confirmed).await.map_err(late)? {
-            Ok((name, id)) => Ok(wire::Group { kind, name, id }),
+            Ok((name, id)) => Ok(wire::Group { kind, name, id, lookup: None }),
             // Too many groups, or another number of shards: no retry helps.
             Err(Error::Config { reason, .. }) => Err(Error::Invalid(reason)),
             Err(error) => Err(error),
@@ -122,8 +162,13 @@ impl Kinds for Offered {
         self.kind(&group.kind, deadline)?.delete(&group.name, group.id).await
     }
 
-    async fn read_index(&self, group: &wire::Group, deadline: Instant) -> Result<Index> {
-        Ok(self.group(group, deadline).await?.read(None, Consistency::Linearizable).await?.index)
+    async fn read_index(
+        &self,
+        group: &wire::Group,
+        consistency: Consistency,
+        deadline: Instant,
+    ) -> Result<Index> {
+        Ok(self.group(group, deadline).await?.read(None, consistency).await?.index)
     }
 
     async fn propose(
@@ -152,7 +197,8 @@ impl Kinds for Offered {
         }
         match served.propose(&request.key, request.since, command).await {
             Err(Error::Rejected(reason)) if reason == KEY_FORGOTTEN => {
-                Err(Failure::KeyExpired(self.read_index(group, deadline).await?))
+                let index = self.read_index(group, Consistency::Linearizable, deadline).await?;
+                Err(Failure::KeyExpired(index))
             }
             result => Ok(result?),
         }

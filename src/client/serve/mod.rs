@@ -60,9 +60,7 @@ pub struct ServeOptions {
     /// Further calls fail with `Overloaded`. The clients of all members together also get at most
     /// half of `Config::max_pending_requests`. Default 1024.
     pub max_calls: usize,
-    /// While the node has callers with few calls, a connection with more than 32 runs only about this
-    /// many at once, and its others wait. A higher value favours its throughput over their latency.
-    /// A call outside a batch counts as three. Default 16.
+    /// Has no effect: the node serves connections with few calls first, and slows none down.
     pub max_paced_calls: usize,
     /// Further streams of changes fail with `Overloaded`. Default 256.
     pub max_watchers: usize,
@@ -111,7 +109,6 @@ impl ServeOptions {
         for (field, value, least, unit) in [
             ("max_connections", self.max_connections, 1, ""),
             ("max_calls", self.max_calls, 1, ""),
-            ("max_paced_calls", self.max_paced_calls, 1, ""),
             ("max_watchers", self.max_watchers, 0, ""),
             ("max_message_size", self.max_message_size, MIN_MESSAGE_SIZE, " bytes"),
             ("max_request_bytes", self.max_request_bytes, 1, " bytes"),

@@ -63,7 +63,7 @@ impl Responder for Routes {
     type Peer = Arc<Peer>;
 
     fn connect(&self, identity: Option<ClientIdentity>) -> Arc<Peer> {
-        Arc::new(Peer::new(identity, &self.limits.options))
+        Arc::new(Peer::new(identity))
     }
 
     fn respond(

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use futures::{TryStreamExt, stream};
+use futures::{StreamExt, TryStreamExt, stream};
+use tokio::sync::mpsc;
 use tokio::time::sleep;
 use tonic::codegen::BoxStream;
 use tonic::{Code, Request, Response, Status, Streaming};
@@ -98,6 +99,7 @@ impl wire::server_reflection_server::ServerReflection for Standard {
         &self,
         request: Request<Streaming<wire::ServerReflectionRequest>>,
     ) -> Result<Response<Self::ServerReflectionInfoStream>, Status> {
+        let request = request.map(read_ahead);
         let admitted = admit(request, ClientOperation::Reflect, |_| (None, None)).await;
         let (requests, call) = admitted.map_err(Failure::from)?;
         let responses = requests.map_ok(|request| wire::ServerReflectionResponse {
@@ -112,6 +114,35 @@ impl wire::server_reflection_server::ServerReflection for Standard {
         });
         Ok(Response::new(call.bound(Box::pin(responses))))
     }
+}
+
+/// Reads requests as they arrive. In the window of HTTP/2 they would count against no limit.
+fn read_ahead(
+    mut requests: Streaming<wire::ServerReflectionRequest>,
+) -> BoxStream<wire::ServerReflectionRequest> {
+    /// With this many unanswered requests, the stream fails.
+    const MAX_UNANSWERED: usize = 64;
+
+    let (queue, mut queued) =
+        mpsc::channel::<Result<wire::ServerReflectionRequest, Status>>(MAX_UNANSWERED);
+    tokio::spawn(async move {
+        loop {
+            let next = tokio::select! {
+                biased;
+                () = queue.closed() => None,
+                next = requests.next() => next,
+            };
+            let Some(mut request) = next else { return };
+            if queue.capacity() == 1 {
+                request = Err(Status::resource_exhausted("read the earlier responses first"));
+            }
+            let is_last = request.is_err();
+            if queue.try_send(request).is_err() || is_last {
+                return;
+            }
+        }
+    });
+    Box::pin(stream::poll_fn(move |cx| queued.poll_recv(cx)))
 }
 
 fn reflect(request: &MessageRequest) -> Option<MessageResponse> {

@@ -8,7 +8,7 @@ use tonic::codegen::BoxStream;
 
 use super::limits::{Call, Turn};
 use crate::client::failure::Failure;
-use crate::client::wire::{self, find_group_request::Find};
+use crate::client::wire;
 use crate::error::{Error, Result};
 use crate::mailbox::{Answer, Consistency};
 use crate::state::typed::remote::{self, Encoded};
@@ -66,13 +66,19 @@ impl<M: Queryable, C: Codec> Typed for Handle<M, C> {
 pub(super) trait Kinds: Send + Sync {
     fn types(&self, kind: &str) -> Result<ValueTypes>;
 
-    async fn find(&self, kind: String, find: Find, deadline: Instant) -> Result<wire::Group>;
+    async fn find(&self, request: wire::FindGroupRequest, deadline: Instant)
+    -> Result<wire::Group>;
 
     async fn list(&self, kind: &str, deadline: Instant) -> Result<Vec<String>>;
 
     async fn delete(&self, group: &wire::Group, deadline: Instant) -> Result<()>;
 
-    async fn read_index(&self, group: &wire::Group, deadline: Instant) -> Result<Index>;
+    async fn read_index(
+        &self,
+        group: &wire::Group,
+        consistency: Consistency,
+        deadline: Instant,
+    ) -> Result<Index>;
 
     async fn propose(
         &self,

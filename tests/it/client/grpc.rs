@@ -193,6 +193,28 @@ async fn only_rust_clients_get_the_prefix_of_format_2() {
 }
 
 #[tokio::test]
+async fn r39_each_query_of_a_batch_has_its_own_outcome_and_a_large_one_comes_in_parts() {
+    use wire::query_outcome::Result::{Part, Refusal, Response};
+
+    let node = Node::alone(volatile(), ServeOptions::default()).await;
+    let waiting =
+        wire::QueryRequest { at_least: Some(1 << 40), timeout_ms: 60_000, ..ask(&Query::All) };
+    let requests = [waiting, ask(&Query::Zeros(100_000)), ask(&Query::Panic), ask(&Query::All)];
+    let requests =
+        requests.iter().flat_map(prost::Message::encode_length_delimited_to_vec).collect();
+    let batch = wire::QueryBatchRequest { requests, ..Default::default() };
+    let responses = connect(&node.addr).await.query_batch(batch).await.unwrap().into_inner();
+    let all = responses.flat_map(|response| futures::stream::iter(response.unwrap().outcomes));
+    let all = all.map(|outcome| (outcome.position, outcome.result.unwrap()));
+    let mut first: Vec<_> = within_limit(all.take(4).collect()).await;
+    first.sort_by_key(|(position, _)| *position);
+    assert!(matches!(
+        first[..],
+        [(1, Part(_)), (1, Response(_)), (2, Refusal(_)), (3, Response(_))]
+    ));
+}
+
+#[tokio::test]
 async fn r66_the_program_sees_the_caller_with_each_command_query_and_change() {
     fn user(call: &raftline::ClientCall) -> u64 {
         call.metadata.get("user").unwrap().to_str().unwrap().parse().unwrap()

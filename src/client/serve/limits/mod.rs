@@ -6,11 +6,11 @@
 //!   query ends with its cancellation.
 //! - One connection holds at most three times what is still free, so it leaves room for others.
 //! - A request that exceeds a limit is refused. It waits only for the turn of a query, and
-//!   while its connection is paced.
+//!   for its round.
 //! - The calls of one group among many hold no more than is still free, so half at most. A group
 //!   that is hot or hangs then refuses only its own callers.
 
-pub(super) mod pacing;
+pub(super) mod order;
 pub(super) mod responses;
 
 use std::collections::BTreeMap;
@@ -68,7 +68,9 @@ pub(super) struct Peer {
     response_bytes: AtomicUsize,
     /// The number of the sweep after which it has last taken a full part of a large response.
     read_at: AtomicU64,
-    pace: pacing::Pace,
+    pub(super) rounds: order::Rounds,
+    /// Held by a chain until its commands have begun, so that the next part of it follows them.
+    pub(super) chains: tokio::sync::Mutex<()>,
     queries: Arc<Semaphore>,
     pub(super) health_streams: Arc<Semaphore>,
     /// Each of its watchers holds a clone.
@@ -76,7 +78,7 @@ pub(super) struct Peer {
 }
 
 impl Peer {
-    pub(super) fn new(identity: Option<ClientIdentity>, options: &ServeOptions) -> Self {
+    pub(super) fn new(identity: Option<ClientIdentity>) -> Self {
         let (calls, request_bytes, responses, response_bytes, watchers) = Default::default();
         let (identity, queries) = (identity.map(Arc::new), Semaphore::new(MAX_PEER_QUERIES).into());
         Self {
@@ -86,7 +88,8 @@ impl Peer {
             responses,
             response_bytes,
             read_at: AtomicU64::new(0),
-            pace: pacing::Pace::new(options.max_paced_calls),
+            rounds: order::Rounds::default(),
+            chains: tokio::sync::Mutex::default(),
             queries,
             health_streams: Semaphore::new(MAX_HEALTH_STREAMS).into(),
             watchers,
@@ -111,7 +114,6 @@ pub(super) struct Limits {
     calls: AtomicUsize,
     request_bytes: AtomicUsize,
     responses: Responses,
-    last_light: pacing::LastLight,
     queries: Arc<Semaphore>,
     /// The calls and the bytes of each group that has any.
     groups: Mutex<BTreeMap<u64, [usize; 2]>>,
@@ -130,7 +132,6 @@ impl Limits {
             calls: AtomicUsize::new(0),
             request_bytes: AtomicUsize::new(0),
             responses: Responses::default(),
-            last_light: Default::default(),
             queries: Arc::new(Semaphore::new(MAX_QUERIES)),
             groups: Mutex::default(),
             options,
@@ -244,7 +245,7 @@ pub(super) struct Call {
 }
 
 impl Call {
-    /// Admits one command of a batch, as a call with this many bytes.
+    /// Admits one request of a batch, as a call with this many bytes.
     pub(super) fn admit_part(&self, bytes: usize) -> Result<Self> {
         let part = self.limits.admit(self.peer.clone(), self.terms)?;
         part.charge(bytes).map(|()| part)

@@ -28,9 +28,9 @@ use crate::error::Result;
 use crate::transport::grpc::outside::InUse;
 
 /// A smaller response counts as this many bytes, for its stream and its buffer.
-const SMALL_RESPONSE: usize = 16 << 10;
+pub(in crate::client::serve) const SMALL_RESPONSE: usize = 16 << 10;
 /// A larger response is written in parts of this size, which show that the client reads.
-const PART: usize = 64 << 10;
+pub(in crate::client::serve) const PART: usize = 64 << 10;
 /// A stream pauses with this many unwritten parts. With one, trailers would need their own write.
 const MAX_PARTS: usize = 2;
 /// A connection with fewer unread responses can make calls, however large those are.
@@ -113,10 +113,15 @@ impl Call {
     }
 
     /// Counts a response of this size that its stream has not taken yet.
-    pub(in crate::client::serve) fn count_unread(&self, size: usize) -> impl Send + use<> {
-        Stream::new(self.limits.clone(), self.peer.clone(), None)
-            .charge(Bytes::new(), size.max(SMALL_RESPONSE))
+    pub(in crate::client::serve) fn count_unread(&self, size: usize) -> Unread {
+        let stream = Stream::new(self.limits.clone(), self.peer.clone(), None);
+        Unread { _charge: stream.charge(Bytes::new(), size.max(SMALL_RESPONSE)) }
     }
+}
+
+/// Counts a response until it is dropped.
+pub(in crate::client::serve) struct Unread {
+    _charge: Unsent,
 }
 
 /// The unwritten responses of one call.

@@ -1,115 +1,308 @@
-//! Serves `ProposeBatch`.
+//! Serves `ProposeBatch`, `ProposeChain` and `QueryBatch`.
 //!
-//! Invariant: each command is authorized, counted against the limits and answered as if it had come
-//! alone. So a slow or refused one affects no other.
+//! Invariant: each call is authorized, counted against the limits and answered as if it had come
+//! alone. So a slow or refused one affects no other, except in a chain.
 
 use std::mem::take;
 use std::sync::Arc;
+use std::task::Poll;
 
-use futures::stream::{self, FuturesUnordered, StreamExt};
+use futures::future::join_all;
+use futures::stream::{self, StreamExt};
 use prost::Message;
-use tokio::sync::mpsc;
+use tokio::sync::OnceCell;
+use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 use tokio::time::sleep_until;
-use tonic::Request;
 use tonic::codegen::BoxStream;
 use tonic::metadata::MetadataMap;
+use tonic::{Request, Status};
 
 use super::{Served, named};
+use crate::base::protocol::GENERATED_KEYS;
 use crate::client::failure::Failure;
 use crate::client::serve::access::{ClientOperation, authorize, split};
 use crate::client::serve::limits::Call;
+use crate::client::serve::limits::responses::{PART, SMALL_RESPONSE, Unread};
 use crate::client::serve::metrics::Method;
-use crate::client::wire::{self, outcome};
+use crate::client::wire::{self, outcome, query_outcome};
 use crate::error::{Error, Result};
+use crate::types::Index;
 
-/// A batch with more commands is refused, because it would keep the thread from other clients.
+/// A batch with more calls is refused, because it would keep the thread from other clients.
 pub(super) const MAX_BATCH: usize = 256;
 /// A response ends with the outcome that brings it to this many bytes.
 const RESPONSE_BYTES: usize = 256 << 10;
 
-type Admitted = (wire::ProposeRequest, Result<Call>);
+/// A request of a batch, and its call unless that was refused.
+type Admitted<R> = (R, Result<Call>);
+
+/// The order in which the commands of a batch are proposed.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Order {
+    Any,
+    /// That of their arrival. The replicas enforce it; keeping it here only saves retries.
+    Chain,
+}
+
+/// What the calls of one batch share. `O` is the type of their outcomes.
+struct Batch<O> {
+    served: Arc<Served>,
+    metadata: MetadataMap,
+    /// That of the whole request.
+    call: Arc<Call>,
+    responses: UnboundedSender<(Vec<O>, Unread)>,
+}
 
 /// Runs the commands in a task, so that they keep their share of the limits if the client cancels.
-pub(super) fn start(
+pub(super) fn propose(
     served: Arc<Served>,
     request: Request<wire::ProposeBatchRequest>,
-) -> Result<BoxStream<wire::ProposeBatchResponse>> {
-    let (metadata, batch, call) = split(request)?;
-    // The text names nothing, because the client is not authorized yet.
-    served.check_cluster(&batch.cluster_id).map_err(|error| match error {
-        Error::WrongCluster(_) => Error::WrongCluster("correct the address".to_owned()),
-        _ => Error::NotReady { reason: "this node is no member of a cluster".to_owned() },
-    })?;
-    let (requests, (respond, mut responses)) =
-        (decode(&batch.requests)?, mpsc::unbounded_channel());
-    call.release();
-    let admit = |(request, size)| (request, call.admit_part(size));
-    let admitted: Vec<Admitted> = requests.into_iter().map(admit).collect();
+    order: Order,
+) -> Result<BoxStream<wire::ProposeBatchResponse>, Status> {
+    let (metadata, request, call) = split(request).map_err(Failure::from)?;
+    let (responses, mut unread) = unbounded_channel();
+    let batch = Batch::<wire::Outcome> { served, metadata, call, responses };
+    let commands: Vec<Admitted<wire::ProposeRequest>> =
+        batch.admit(&request.cluster_id, &request.requests).map_err(Failure::from)?;
+    if order == Order::Chain && !batch.are_chains_enforced(&commands) {
+        return Err(Status::unimplemented("a chain needs a typed state, and protocol version 5"));
+    }
     tokio::spawn(async move {
-        let run = |(position, admitted)| propose(&served, &metadata, position, admitted);
-        let commands: FuturesUnordered<_> = (0..).zip(admitted).map(run).collect();
-        let (mut commands, mut in_doubt) = (commands.ready_chunks(MAX_BATCH), Vec::new());
-        while let Some(ended) = commands.next().await {
-            let (mut outcomes, mut size) = (Vec::with_capacity(ended.len()), 0);
-            for (left, (outcome, doubted)) in (0..ended.len()).rev().zip(ended) {
-                size += outcome.encoded_len();
-                outcomes.push(outcome);
-                in_doubt.extend(doubted);
-                if left == 0 || size >= RESPONSE_BYTES {
-                    let response = wire::ProposeBatchResponse { outcomes: take(&mut outcomes) };
-                    // An error means that the client has cancelled the call.
-                    let _ = respond.send((response, call.count_unread(take(&mut size))));
-                }
-            }
-        }
-        drop(respond);
+        let in_doubt = batch.propose_all(commands, order).await;
+        let expiry = batch.call.terms.began + batch.served.mailbox.timeout();
+        drop(batch);
         // As after a single command.
         if !in_doubt.is_empty() {
-            sleep_until(call.terms.began + served.mailbox.timeout()).await;
+            sleep_until(expiry).await;
         }
     });
-    let outcomes = stream::poll_fn(move |cx| responses.poll_recv(cx)).map(|(response, _)| response);
-    Ok(Box::pin(stream::iter([Default::default()]).chain(outcomes).map(Ok)))
+    let responses = stream::poll_fn(move |cx| unread.poll_recv(cx))
+        .map(|(outcomes, _)| wire::ProposeBatchResponse { outcomes });
+    Ok(Box::pin(stream::iter([wire::ProposeBatchResponse::default()]).chain(responses).map(Ok)))
+}
+
+/// Runs the queries in a task, so that they do not keep their turns while the stream is paused.
+pub(super) fn query(
+    served: Arc<Served>,
+    request: Request<wire::QueryBatchRequest>,
+) -> Result<BoxStream<wire::QueryBatchResponse>> {
+    let (metadata, request, call) = split(request)?;
+    let (responses, mut unread) = unbounded_channel();
+    let (parts, mut unread_parts) = unbounded_channel();
+    let batch = Batch::<wire::QueryOutcome> { served, metadata, call, responses };
+    let queries = batch.admit(&request.cluster_id, &request.requests)?;
+    tokio::spawn(async move {
+        tokio::select! {
+            biased;
+            () = parts.closed() => {}
+            () = batch.answer_all(queries, &parts) => {}
+        }
+    });
+    // Small outcomes overtake the parts of large ones.
+    let outcomes = stream::poll_fn(move |cx| match unread.poll_recv(cx) {
+        Poll::Ready(Some((outcomes, _))) => Poll::Ready(Some(outcomes)),
+        Poll::Ready(None) => unread_parts.poll_recv(cx).map(|part| part.map(|part| vec![part])),
+        Poll::Pending => match unread_parts.poll_recv(cx) {
+            Poll::Ready(Some(part)) => Poll::Ready(Some(vec![part])),
+            Poll::Ready(None) | Poll::Pending => Poll::Pending,
+        },
+    });
+    let responses = outcomes.map(|outcomes| wire::QueryBatchResponse { outcomes });
+    Ok(Box::pin(stream::iter([wire::QueryBatchResponse::default()]).chain(responses).map(Ok)))
+}
+
+impl<O: Message> Batch<O> {
+    /// Counts each request in place of the batch.
+    fn admit<R: Message + Default>(
+        &self,
+        cluster_id: &str,
+        requests: &[u8],
+    ) -> Result<Vec<Admitted<R>>> {
+        // The text names nothing, because the client is not authorized yet.
+        self.served.check_cluster(cluster_id).map_err(|error| match error {
+            Error::WrongCluster(_) => Error::WrongCluster("correct the address".to_owned()),
+            _ => Error::NotReady { reason: "this node is no member of a cluster".to_owned() },
+        })?;
+        let requests = decode::<R>(requests)?;
+        self.call.release();
+        Ok(requests
+            .into_iter()
+            .map(|(request, size)| (request, self.call.admit_part(size)))
+            .collect())
+    }
+
+    async fn authorize(
+        &self,
+        call: Result<Call>,
+        operation: ClientOperation,
+        group: Option<&wire::Group>,
+    ) -> Result<Call> {
+        let call = call?;
+        authorize(&call, operation, || (self.metadata.clone(), named(group))).await?;
+        Ok(call)
+    }
+
+    fn respond(&self, ended: Vec<O>) {
+        let mut outcomes = Vec::with_capacity(ended.len());
+        let mut size = 0;
+        for (left, outcome) in (0..ended.len()).rev().zip(ended) {
+            size += outcome.encoded_len();
+            outcomes.push(outcome);
+            if left == 0 || size >= RESPONSE_BYTES {
+                let unread = self.call.count_unread(take(&mut size));
+                // An error means that the client has cancelled the call.
+                let _ = self.responses.send((take(&mut outcomes), unread));
+            }
+        }
+    }
+}
+
+impl Batch<wire::Outcome> {
+    /// A Store of bytes may keep its keys itself, and then knows no chains (R65).
+    fn are_chains_enforced(&self, commands: &[Admitted<wire::ProposeRequest>]) -> bool {
+        let Served { mailbox, state, .. } = &*self.served;
+        let protocol = mailbox.replica.status.borrow().protocol;
+        let mut groups = commands.iter().filter_map(|(request, _)| request.group.as_ref());
+        // Every typed kind has the default codec.
+        let has_bytes =
+            groups.any(|group| state.types(Some(group)).is_ok_and(|types| !types.is_message_pack));
+        protocol >= GENERATED_KEYS && !has_bytes
+    }
+
+    /// Returns the calls whose outcome is unknown.
+    async fn propose_all(
+        &self,
+        mut commands: Vec<Admitted<wire::ProposeRequest>>,
+        order: Order,
+    ) -> Vec<Call> {
+        let peer = &self.call.peer;
+        let chain = match order {
+            Order::Any => None,
+            Order::Chain => Some(peer.chains.lock().await),
+        };
+        // The program may take a different time for each command.
+        if order == Order::Chain {
+            let checks: Vec<_> =
+                commands.into_iter().map(|command| self.authorized(command)).collect();
+            commands = join_all(checks).await;
+        }
+        // Boxed, because these futures are large, and would be copied at each move.
+        let calls: Vec<_> = (0..)
+            .zip(commands)
+            .map(|(position, command)| Box::pin(self.propose_one(position, command, order)))
+            .collect();
+        let mut running = peer.rounds.begin(calls).await;
+        drop(chain);
+        let mut in_doubt = Vec::new();
+        while let Some(ended) = running.next_outcomes().await {
+            let mut outcomes = Vec::with_capacity(ended.len());
+            for (outcome, doubted) in ended {
+                outcomes.push(outcome);
+                in_doubt.extend(doubted);
+            }
+            self.respond(outcomes);
+        }
+        in_doubt
+    }
+
+    async fn authorized(
+        &self,
+        (request, call): Admitted<wire::ProposeRequest>,
+    ) -> Admitted<wire::ProposeRequest> {
+        let call = self.authorize(call, ClientOperation::Propose, request.group.as_ref()).await;
+        (request, call)
+    }
+
+    /// Also returns the call of a command whose outcome is unknown.
+    async fn propose_one(
+        &self,
+        position: u32,
+        command: Admitted<wire::ProposeRequest>,
+        order: Order,
+    ) -> (wire::Outcome, Option<Call>) {
+        let (request, call) = match order {
+            Order::Any => self.authorized(command).await,
+            Order::Chain => command,
+        };
+        let (result, in_doubt) = match call {
+            Ok(call) => {
+                let result = self.served.propose(&request, &call).await;
+                self.served.limits.metrics.ended(Method::Propose, result.is_err());
+                let is_unknown = matches!(result, Err(Failure::Error(Error::Unknown { .. })));
+                (result, is_unknown.then_some(call))
+            }
+            Err(error) => (Err(Failure::from(error)), None),
+        };
+        let result = Some(match result {
+            Ok(response) => outcome::Result::Response(response),
+            Err(failure) => outcome::Result::Refusal(failure.into()),
+        });
+        (wire::Outcome { position, result }, in_doubt)
+    }
+}
+
+impl Batch<wire::QueryOutcome> {
+    async fn answer_all(
+        &self,
+        queries: Vec<Admitted<wire::QueryRequest>>,
+        parts: &UnboundedSender<wire::QueryOutcome>,
+    ) {
+        let barrier = OnceCell::new();
+        let calls: Vec<_> = (0..)
+            .zip(queries)
+            .map(|(position, query)| Box::pin(self.answer_one(position, query, &barrier, parts)))
+            .collect();
+        let mut running = self.call.peer.rounds.begin(calls).await;
+        while let Some(ended) = running.next_outcomes().await {
+            self.respond(ended.into_iter().flatten().collect());
+        }
+    }
+
+    /// None if the answer is large, and has gone to `parts`.
+    async fn answer_one(
+        &self,
+        position: u32,
+        (request, call): Admitted<wire::QueryRequest>,
+        barrier: &OnceCell<Index>,
+        parts: &UnboundedSender<wire::QueryOutcome>,
+    ) -> Option<wire::QueryOutcome> {
+        let call = self.authorize(call, ClientOperation::Query, request.group.as_ref()).await;
+        let result = match call {
+            Ok(call) => {
+                let result = self.served.query(request, &call, Some(barrier)).await;
+                self.served.limits.metrics.ended(Method::Query, result.is_err());
+                result
+            }
+            Err(error) => Err(Failure::from(error)),
+        };
+        let outcome = |result| wire::QueryOutcome { position, result: Some(result) };
+        match result {
+            // Such an answer counts as unread by itself, until its last part is dropped.
+            Ok(mut response) if response.answer.len() > SMALL_RESPONSE => {
+                while response.answer.len() > PART {
+                    let part = response.answer.split_to(PART);
+                    parts.send(outcome(query_outcome::Result::Part(part))).ok()?;
+                }
+                parts.send(outcome(query_outcome::Result::Response(response))).ok()?;
+                None
+            }
+            Ok(response) => Some(outcome(query_outcome::Result::Response(response))),
+            Err(failure) => Some(outcome(query_outcome::Result::Refusal(failure.into()))),
+        }
+    }
 }
 
 /// Returns each request with its size. It is a copy, which does not keep the rest of the batch.
-fn decode(mut bytes: &[u8]) -> Result<Vec<(wire::ProposeRequest, usize)>> {
+fn decode<R: Message + Default>(mut bytes: &[u8]) -> Result<Vec<(R, usize)>> {
     let mut requests = Vec::new();
     while !bytes.is_empty() {
         if requests.len() == MAX_BATCH {
-            return Err(Error::Invalid(format!("a batch has at most {MAX_BATCH} commands")));
+            return Err(Error::Invalid(format!("a batch has at most {MAX_BATCH} calls")));
         }
         let before = bytes.len();
-        let request = wire::ProposeRequest::decode_length_delimited(&mut bytes)
+        let request = R::decode_length_delimited(&mut bytes)
             .map_err(|error| Error::Invalid(format!("the batch is malformed: {error}")))?;
         requests.push((request, before - bytes.len()));
     }
     Ok(requests)
-}
-
-/// Also returns the call of a command whose outcome is unknown.
-async fn propose(
-    served: &Served,
-    metadata: &MetadataMap,
-    position: u32,
-    (request, call): Admitted,
-) -> (wire::Outcome, Option<Call>) {
-    let mut in_doubt = None;
-    let result = async {
-        let (call, asked) = (call?, || (metadata.clone(), named(request.group.as_ref())));
-        let run = || async {
-            authorize(&call, ClientOperation::Propose, asked).await?;
-            let result = served.propose(&request, &call).await;
-            served.limits.metrics.ended(Method::Propose, result.is_err());
-            result
-        };
-        let result = call.paced(1, run).await;
-        in_doubt = matches!(result, Err(Failure::Error(Error::Unknown { .. }))).then_some(call);
-        result
-    };
-    let result = Some(match result.await {
-        Ok(response) => outcome::Result::Response(response),
-        Err(failure) => outcome::Result::Refusal(failure.into()),
-    });
-    (wire::Outcome { position, result }, in_doubt)
 }

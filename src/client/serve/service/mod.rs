@@ -7,13 +7,13 @@
 //!   it, whether its key may be forgotten.
 
 mod batch;
+mod query;
 
 use std::hash::{BuildHasher, RandomState};
-use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use futures::{FutureExt, TryStreamExt};
+use futures::TryStreamExt;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep_until, timeout_at};
 use tonic::codegen::BoxStream;
@@ -22,8 +22,7 @@ use tonic::{Request, Response, Status};
 use super::access::{ClientOperation as Operation, Named, admit, while_admitted};
 use super::addresses::Addresses;
 use super::barrier::Barrier;
-use super::callbacks::{self, panicked};
-use super::limits::pacing::REQUEST_SLOTS;
+use super::callbacks;
 use super::limits::{Call, Limits};
 use super::metrics::Method;
 use super::state::{Kinds, State};
@@ -35,6 +34,7 @@ use crate::error::{Error, Outcome, Result};
 use crate::mailbox::{Answer, Consistency, Mailbox};
 use crate::store::idempotency::horizon::KEY_FORGOTTEN;
 use crate::types::Index;
+use batch::Order;
 
 pub(super) struct Service(Arc<Served>);
 
@@ -72,9 +72,10 @@ impl Service {
         let (request, call) = admitted.map_err(Failure::from)?;
         let (served, (mut respond, response)) = (self.0.clone(), oneshot::channel());
         tokio::spawn(async move {
+            call.give_way().await;
             let result = tokio::select! {
                 biased;
-                result = call.paced(REQUEST_SLOTS, || work(served.clone(), request, call.clone())) => result,
+                result = work(served.clone(), request, call.clone()) => result,
                 // A query whose client has gone must not keep its turn from others.
                 () = respond.closed(), if matches!(method, Method::Query) => {
                     Err(Error::Timeout.into())
@@ -177,63 +178,6 @@ impl Served {
         }
     }
 
-    async fn query(
-        &self,
-        request: wire::QueryRequest,
-        call: &Call,
-    ) -> Result<wire::QueryResponse, Failure> {
-        let deadline = self.begin(call, &request.cluster_id, request.timeout_ms)?;
-        let format = self.state.format(call, request.group.as_ref());
-        let types = self.state.types(request.group.as_ref())?;
-        let query = callbacks::query(call, &types, request.query)?;
-        let consistency = match request.at_least {
-            None => Consistency::Linearizable,
-            Some(0) => Consistency::Stale,
-            Some(index) => Consistency::AtLeast(index),
-        };
-        if let Some(group) = &request.group {
-            let query = (query, consistency);
-            let answered = self.kinds_for(group, call)?.query(group, query, deadline);
-            let Answer { data, index } = answered.await?;
-            return Ok(wire::QueryResponse { answer: call.answer(format(data.into()))?, index });
-        }
-        let typed = self.state.one()?;
-        self.mailbox.replica.check_sound()?;
-        // A client cannot tell this wait from a slow query, so it would not try another node.
-        let is_stuck = |status: &crate::status::Status| {
-            let hangs = status.store == crate::status::StoreState::Hanging;
-            hangs && status.has_leader() && !status.is_leader()
-        };
-        if consistency != Consistency::Stale && is_stuck(&self.mailbox.replica.status.borrow()) {
-            let reason = "the Store of this node hangs; ask another node".to_owned();
-            return Err(Error::NotReady { reason }.into());
-        }
-        let least = if consistency == Consistency::Linearizable {
-            let index = self.read_index(deadline).await?;
-            self.migrate(deadline).await?;
-            index
-        } else {
-            self.until(deadline).read(None, consistency.into()).await?.index
-        };
-        let turn = timeout_at(deadline, call.turn()).await.map_err(|_| Error::Timeout)??;
-        // A state in memory knows only the index of its last command, not that of a snapshot.
-        let least = least.max(self.mailbox.replica.status.borrow().applied);
-        call.check_room(0)?;
-        let answering = AssertUnwindSafe(typed.answer(&query, turn)).catch_unwind();
-        let answered = timeout_at(deadline, answering).await.map_err(|_| Error::Timeout)?;
-        let (answer, index) =
-            answered.map_err(|panic| panicked("query", &*panic))?.map_err(|error| {
-                match error.outcome() {
-                    Outcome::Applied => Failure::Applied(error, least),
-                    Outcome::NotApplied | Outcome::Unknown => Failure::Error(error),
-                }
-            })?;
-        Ok(wire::QueryResponse {
-            answer: call.answer(format(answer.into()))?,
-            index: index.max(least),
-        })
-    }
-
     /// Counts a call for its group.
     fn kinds_for(&self, group: &wire::Group, call: &Call) -> Result<&dyn Kinds> {
         let kinds = self.state.many()?;
@@ -299,13 +243,15 @@ fn sought(request: &wire::FindGroupRequest) -> Named {
     (Some(request.kind.clone()), name)
 }
 
-fn required<T>(field: Option<T>, name: &str) -> Result<T> {
+pub(super) fn required<T>(field: Option<T>, name: &str) -> Result<T> {
     field.ok_or_else(|| Error::Invalid(format!("the request lacks its field `{name}`")))
 }
 
 #[async_trait]
 impl Cluster for Service {
     type ProposeBatchStream = BoxStream<wire::ProposeBatchResponse>;
+    type ProposeChainStream = BoxStream<wire::ProposeBatchResponse>;
+    type QueryBatchStream = BoxStream<wire::QueryBatchResponse>;
     type WatchStream = BoxStream<wire::WatchResponse>;
 
     async fn describe(
@@ -327,6 +273,8 @@ impl Cluster for Service {
             index,
             max_message_size: limits.options.max_message_size as u64,
             max_batch: batch::MAX_BATCH as u32,
+            max_query_batch: batch::MAX_BATCH as u32,
+            max_chain: batch::MAX_BATCH as u32,
             interval_ms: replica.config.election_timeout().as_millis() as u64,
         }))
     }
@@ -346,7 +294,21 @@ impl Cluster for Service {
         &self,
         request: Request<wire::ProposeBatchRequest>,
     ) -> Result<Response<Self::ProposeBatchStream>, Status> {
-        Ok(Response::new(batch::start(self.0.clone(), request).map_err(Failure::from)?))
+        batch::propose(self.0.clone(), request, Order::Any).map(Response::new)
+    }
+
+    async fn propose_chain(
+        &self,
+        request: Request<wire::ProposeBatchRequest>,
+    ) -> Result<Response<Self::ProposeChainStream>, Status> {
+        batch::propose(self.0.clone(), request, Order::Chain).map(Response::new)
+    }
+
+    async fn query_batch(
+        &self,
+        request: Request<wire::QueryBatchRequest>,
+    ) -> Result<Response<Self::QueryBatchStream>, Status> {
+        Ok(Response::new(batch::query(self.0.clone(), request).map_err(Failure::from)?))
     }
 
     async fn query(
@@ -354,7 +316,7 @@ impl Cluster for Service {
         request: Request<wire::QueryRequest>,
     ) -> Result<Response<wire::QueryResponse>, Status> {
         let work = |served: Arc<Served>, request, call: Arc<Call>| async move {
-            served.query(request, &call).await
+            served.query(request, &call, None).await
         };
         let admitted = admit(request, Operation::Query, |r| named(r.group.as_ref())).await;
         self.run(Method::Query, admitted, work).await
@@ -377,8 +339,7 @@ impl Cluster for Service {
     ) -> Result<Response<wire::Group>, Status> {
         let work = |served: Arc<Served>, request: wire::FindGroupRequest, call: Arc<Call>| async move {
             let deadline = served.begin(&call, &request.cluster_id, request.timeout_ms)?;
-            let find = required(request.find, "find")?;
-            Ok(served.state.many()?.find(request.kind, find, deadline).await?)
+            Ok(served.state.many()?.find(request, deadline).await?)
         };
         let operation = match request.get_ref().find {
             Some(Find::Open(_) | Find::Shard(_)) => Operation::OpenGroup,
@@ -424,7 +385,10 @@ impl Cluster for Service {
         let work = |served: Arc<Served>, request: wire::GroupRequest, call: Arc<Call>| async move {
             let deadline = served.begin(&call, &request.cluster_id, request.timeout_ms)?;
             let group = required(request.group, "group")?;
-            let index = served.kinds_for(&group, &call)?.read_index(&group, deadline).await?;
+            let consistency =
+                if request.stale { Consistency::Stale } else { Consistency::Linearizable };
+            let kinds = served.kinds_for(&group, &call)?;
+            let index = kinds.read_index(&group, consistency, deadline).await?;
             Ok(wire::ReadIndexResponse { index })
         };
         let admitted = admit(request, Operation::FindGroup, |r| named(r.group.as_ref())).await;

@@ -1,0 +1,126 @@
+//! Serves the connections with few calls first.
+//!
+//! In each *round*, the thread for clients polls its sockets and runs the tasks that are ready.
+//!
+//! Invariants:
+//! - A connection begins only a slice of its calls in each round, in the order of their arrival.
+//! - To begin, a call waits neither for a timer nor for the outcome of another. So no capacity lies
+//!   idle.
+
+use std::future::poll_fn;
+use std::mem::take;
+use std::sync::atomic::Ordering::Relaxed;
+use std::task::Poll;
+
+use futures::stream::{FuturesUnordered, StreamExt};
+use tokio::sync::Semaphore;
+use tokio::task::{unconstrained, yield_now};
+
+use super::Call;
+
+/// A connection begins this many calls of batches in a round. The others wait for the next.
+const SLICE: u32 = 32;
+/// A request of its own costs about as much as this many calls in a batch.
+const REQUEST_COST: u32 = 4;
+
+/// The calls of a connection that wait for their round.
+#[derive(Debug)]
+pub(in crate::client::serve) struct Rounds(Semaphore);
+
+impl Default for Rounds {
+    fn default() -> Self {
+        Self(Semaphore::new(SLICE as usize))
+    }
+}
+
+impl Rounds {
+    /// Polls each call of a batch once, in order, and before those of any later batch.
+    pub(in crate::client::serve) async fn begin<F, T>(&self, calls: Vec<F>) -> Running<F, T>
+    where
+        F: Future<Output = T>,
+    {
+        let _whole_rounds = self.0.acquire_many(SLICE).await;
+        let mut running = Running { calls: FuturesUnordered::new(), ended: Vec::new() };
+        let mut waiting = calls.into_iter();
+        while !waiting.as_slice().is_empty() {
+            running.calls.extend(waiting.by_ref().take(SLICE as usize));
+            running.poll_woken().await;
+            yield_now().await;
+        }
+        running
+    }
+}
+
+impl Call {
+    /// Waits for the round of a single request, if its connection has many calls.
+    pub(in crate::client::serve) async fn give_way(&self) {
+        if self.peer.calls.load(Relaxed) > SLICE as usize {
+            let _part_of_round = self.peer.rounds.0.acquire_many(REQUEST_COST).await;
+            yield_now().await;
+        }
+    }
+}
+
+/// The calls of a batch that have begun.
+pub(in crate::client::serve) struct Running<F, T> {
+    calls: FuturesUnordered<F>,
+    ended: Vec<T>,
+}
+
+impl<F: Future<Output = T>, T> Running<F, T> {
+    /// Waits for outcomes, and gathers more for as long as each round brings some, because a
+    /// response costs more than a call. None after the last.
+    pub(in crate::client::serve) async fn next_outcomes(&mut self) -> Option<Vec<T>> {
+        if self.ended.is_empty() {
+            let first = unconstrained(self.calls.next()).await?;
+            self.ended.push(first);
+        }
+        self.poll_woken().await;
+        let mut gathered = 0;
+        while self.ended.len() > gathered && !self.calls.is_empty() {
+            gathered = self.ended.len();
+            yield_now().await;
+            self.poll_woken().await;
+        }
+        Some(take(&mut self.ended))
+    }
+
+    /// Never waits. With tokio's budget, calls would be suspended and then resumed out of order.
+    async fn poll_woken(&mut self) {
+        let polling = poll_fn(|cx| {
+            while let Poll::Ready(Some(outcome)) = self.calls.poll_next_unpin(cx) {
+                self.ended.push(outcome);
+            }
+            Poll::Ready(())
+        });
+        unconstrained(polling).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::RefCell;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn r39_a_light_connection_overtakes_a_busy_one_whose_calls_keep_their_order() {
+        const LIGHT: u32 = 1000;
+        let begun = &RefCell::new(Vec::new());
+        // No call ever ends, so none waits for an outcome.
+        let call = |number: u32| async move {
+            begun.borrow_mut().push(number);
+            std::future::pending::<()>().await;
+        };
+        let busy = Rounds::default();
+        let light = Rounds::default();
+        futures::future::join3(
+            busy.begin((0..100).map(call).collect()),
+            busy.begin((100..200).map(call).collect()),
+            light.begin(vec![call(LIGHT)]),
+        )
+        .await;
+        let expected: Vec<u32> = (0..SLICE).chain([LIGHT]).chain(SLICE..200).collect();
+        assert_eq!(begun.take(), expected);
+    }
+}

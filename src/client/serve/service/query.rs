@@ -1,0 +1,93 @@
+//! Answers a query, which may be one of a batch.
+
+use std::panic::AssertUnwindSafe;
+
+use futures::FutureExt;
+use tokio::sync::OnceCell;
+use tokio::time::{Instant, timeout_at};
+
+use super::Served;
+use crate::client::failure::Failure;
+use crate::client::serve::callbacks::{self, panicked};
+use crate::client::serve::limits::Call;
+use crate::client::wire;
+use crate::error::{Error, Outcome, Result};
+use crate::mailbox::{Answer, Consistency};
+use crate::types::Index;
+
+impl Served {
+    /// The queries of a batch share a read `barrier`, because all have arrived before it begins.
+    pub(super) async fn query(
+        &self,
+        request: wire::QueryRequest,
+        call: &Call,
+        barrier: Option<&OnceCell<Index>>,
+    ) -> Result<wire::QueryResponse, Failure> {
+        let deadline = self.begin(call, &request.cluster_id, request.timeout_ms)?;
+        let format = self.state.format(call, request.group.as_ref());
+        let types = self.state.types(request.group.as_ref())?;
+        let query = callbacks::query(call, &types, request.query)?;
+        let consistency = match request.at_least {
+            None => Consistency::Linearizable,
+            Some(0) => Consistency::Stale,
+            Some(index) => Consistency::AtLeast(index),
+        };
+        if let Some(group) = &request.group {
+            let query = (query, consistency);
+            let answered = self.kinds_for(group, call)?.query(group, query, deadline);
+            let Answer { data, index } = answered.await?;
+            return Ok(wire::QueryResponse { answer: call.answer(format(data.into()))?, index });
+        }
+        let typed = self.state.one()?;
+        self.mailbox.replica.check_sound()?;
+        // A client cannot tell this wait from a slow query, so it would not try another node.
+        let is_stuck = |status: &crate::status::Status| {
+            let hangs = status.store == crate::status::StoreState::Hanging;
+            hangs && status.has_leader() && !status.is_leader()
+        };
+        if consistency != Consistency::Stale && is_stuck(&self.mailbox.replica.status.borrow()) {
+            let reason = "the Store of this node hangs; ask another node".to_owned();
+            return Err(Error::NotReady { reason }.into());
+        }
+        let least = if consistency == Consistency::Linearizable {
+            self.catch_up(barrier, deadline).await?
+        } else {
+            self.until(deadline).read(None, consistency.into()).await?.index
+        };
+        let turn = timeout_at(deadline, call.turn()).await.map_err(|_| Error::Timeout)??;
+        // A state in memory knows only the index of its last command, not that of a snapshot.
+        let least = least.max(self.mailbox.replica.status.borrow().applied);
+        call.check_room(0)?;
+        let answering = AssertUnwindSafe(typed.answer(&query, turn)).catch_unwind();
+        let answered = timeout_at(deadline, answering).await.map_err(|_| Error::Timeout)?;
+        let (answer, index) =
+            answered.map_err(|panic| panicked("query", &*panic))?.map_err(|error| {
+                match error.outcome() {
+                    Outcome::Applied => Failure::Applied(error, least),
+                    Outcome::NotApplied | Outcome::Unknown => Failure::Error(error),
+                }
+            })?;
+        Ok(wire::QueryResponse {
+            answer: call.answer(format(answer.into()))?,
+            index: index.max(least),
+        })
+    }
+
+    /// Waits until this node may answer linearizably.
+    async fn catch_up(
+        &self,
+        barrier: Option<&OnceCell<Index>>,
+        deadline: Instant,
+    ) -> Result<Index> {
+        let pass = move || async move {
+            let index = self.read_index(deadline).await?;
+            self.migrate(deadline).await.map(|()| index)
+        };
+        let Some(barrier) = barrier else { return pass().await };
+        // The query that passes the barrier for all may have a later deadline.
+        match timeout_at(deadline, barrier.get_or_try_init(pass)).await {
+            Ok(index) => index.copied(),
+            Err(_) => self.mailbox.explain(Err(Error::Timeout)),
+        }
+    }
+}
