@@ -148,7 +148,7 @@ impl Limits {
         self.options.max_calls.min(self.share(self.mailbox.replica.config.max_pending_requests))
     }
 
-    fn max_request_bytes(&self) -> usize {
+    pub(super) fn max_request_bytes(&self) -> usize {
         let share = self.share(self.mailbox.replica.config.max_uncommitted_size);
         self.options.max_request_bytes.min(share)
     }

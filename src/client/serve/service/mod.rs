@@ -275,6 +275,7 @@ impl Cluster for Service {
             max_batch: batch::MAX_BATCH as u32,
             max_query_batch: batch::MAX_BATCH as u32,
             max_chain: batch::MAX_BATCH as u32,
+            max_request_bytes: limits.max_request_bytes() as u64,
             interval_ms: replica.config.election_timeout().as_millis() as u64,
         }))
     }
