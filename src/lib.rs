@@ -29,40 +29,57 @@
 //! }
 //! ```
 //!
-//! # The five items that matter
+//! # What you call first
 //!
-//! 1. [`StateMachine`]: your state, in your own types. [`Store`]: the same in bytes, when you want to decide how the
-//!    state is stored.
-//! 2. [`Raft`]: a node that is about to start. [`Raft::start`] is the right call at every start.
-//! 3. [`Mailbox`]: the handle of a running node. Writes, reads, status, members; on any node.
-//! 4. [`Config`]: directory, addresses, timers and limits. The default is durable and bounded.
-//! 5. [`Error`]: what went wrong, and whether your write took effect ([`Error::outcome`]).
+//! 1. Implement [`StateMachine`] for a state in your own types, or [`Store`] for one in bytes.
+//! 2. Create the node with [`Raft::typed`] or [`Raft::new`]. Most programs set only the directory,
+//!    the address and [`Tls`] in its [`Config`].
+//! 3. Run it with [`Raft::start`], on every machine and at every start.
+//! 4. Write with [`Handle::propose`] and read with [`Handle::read`], on any node. The [`Mailbox`]
+//!    has these calls in bytes, and those for health, members and backups.
+//! 5. After an [`Error`], [`Error::outcome`] says whether your write took effect.
 //!
-//! # The rest, by group
+//! The repository has a manual, whose pages `README.md` lists. `docs/production.md` takes a service
+//! to production.
+//!
+//! # Features
+//!
+//! | feature | what it adds |
+//! | --- | --- |
+//! | `typed` (default) | [`StateMachine`], for a state in memory |
+//! | `tls` (default) | [`Config::tls`]: mutual TLS, from one secret or with certificates |
+//! | `bincode` (default) | `?` turns an error of bincode 1 into a rejection |
+//! | `service` | the module `service`: settings, signals, health routes and metrics |
+//! | `sqlite`, `redb` | the modules of these names. Each has its own trait `StateMachine`, whose `apply` gets a transaction. redb needs Rust 1.90 |
+//! | `client` | `Client` and `Handle::serve_clients`, for calls from outside the cluster |
+//! | `groups` | `Groups`, `Kind` and `Group`: a Raft group for each tenant or shard |
+//! | `archive`, `s3` | `Archive` and `Mailbox::history`: continuous backups into a directory or a bucket, and restores to a point in time |
+//! | `testing` | the module `testing`: suites, a simulator and clusters in one process. It turns `bincode` on |
+//! | `cli` | the program `raftctl`, and `Deserialize` for the status types |
+//!
+//! To leave bincode out, write `default-features = false, features = ["tls", "typed"]`. The
+//! features `internal` and `generate` are only for the development of this crate.
+//!
+//! # What you may need later
 //!
 //! | you want to | items |
 //! | --- | --- |
-//! | call a state machine in your own types | [`Handle`]; for code that takes any handle, [`TypedHandle`] and [`Locator`] |
-//! | run a group for each tenant or shard | `Groups`, `Kind` and `Group`, with the feature `groups` |
-//! | call a cluster from outside | `Client` and `Handle::serve_clients`, with the feature `client` |
-//! | choose how fresh a read must be | [`Consistency`], [`Answer`] |
-//! | follow what is applied | [`Mailbox::changes`], [`Change`], [`Missed`]; typed: [`typed::Handle::changes`], [`Cursor`] |
+//! | write code that takes any handle | [`TypedHandle`], [`Locator`], [`Queries`] |
+//! | choose how fresh a read must be | [`Consistency`] |
+//! | follow what is applied | [`Handle::changes`], [`Mailbox::changes`], [`Cursor`] |
 //! | act at a time, fence, or work on the leader | [`StateMachine::wake`], [`Token`], [`Mailbox::while_leading`] |
-//! | keep your state in a database | `sqlite` and `redb`, with the features of those names; for any other, [`DurableStore`], [`Durable`], [`Mark`] |
-//! | take and restore snapshots piece by piece | [`Capture`], [`Snapshot`], [`BoxError`] |
-//! | see how the cluster is | [`Status`], [`MemberStatus`], [`Mailbox::health`], [`HealthReport`], [`Level`], [`Role`], [`StatusPage`] |
-//! | check that the replicas are equal | [`Mailbox::compare`], [`Comparison`], [`Difference`], [`Checks`], [`DigestView`] |
+//! | keep your state in another database | [`DurableStore`] |
+//! | take and restore snapshots piece by piece | [`Capture`], [`Snapshot`] |
+//! | see how the cluster is | [`Mailbox::health`], [`Mailbox::members`], [`Status`], [`StatusPage`] |
+//! | check that the replicas are equal | [`Mailbox::compare`], [`Checks`], [`DigestView`] |
 //! | log through `tracing` or `log` | [`tracing_logger`] |
-//! | know who leads | [`Raft::election`], [`LeaderChange`] |
-//! | see who belongs to the cluster | [`Member`], [`Members`], [`Versions`], [`Progress`] |
-//! | back up continuously, and go back to a time | `Archive` and `Mailbox::history`, with the feature `archive` |
+//! | only elect a leader | [`Raft::election`] |
 //! | start a cluster with data that you have | [`import()`], then [`offline::restore_backup`] |
 //! | inspect or recover data directories | [`offline`] |
-//! | test your `Store` and your program | `testing`, with the feature of that name |
-//! | bring your own network, log or file layer | [`transport`], [`log`], [`vfs`] |
-//!
-//! The repository has a manual: `README.md` lists its pages.
+//! | bring your own network, log or file layer | [`transport`], [`log`], [`vfs`], [`engine`] |
 
+// On docs.rs, each item shows the feature that it needs.
+#![cfg_attr(docsrs, feature(doc_cfg))]
 #![cfg_attr(not(feature = "sqlite"), forbid(unsafe_code))]
 #![warn(clippy::self_named_module_files)]
 
@@ -139,10 +156,22 @@ pub use store::token::Token;
 pub use store::{Command, Committed, Context, Store};
 #[cfg(feature = "client")]
 pub use transport::grpc::outside::ClientIdentity;
+pub use types::{ClusterId, Index, Member, MemberRole, NodeId, Progress, Term};
+// Released programs name these here. They are documented in `engine`.
+#[doc(hidden)]
 pub use types::{
-    ClusterId, ConfState, Entry, EntryKind, HardState, Identity, Incarnation, Index, Member,
-    MemberRole, Membership, Message, NodeId, Position, Progress, RaftId, SnapshotMeta, Term,
+    ConfState, Entry, EntryKind, HardState, Identity, Incarnation, Membership, Message, Position,
+    RaftId, SnapshotMeta,
 };
+
+/// The types of Raft itself, for a [`log`] or a [`transport`] of your own and for [`offline`] tools.
+pub mod engine {
+    #[doc(inline)]
+    pub use crate::types::{
+        ConfState, Entry, EntryKind, HardState, Identity, Incarnation, Membership, Message,
+        Position, RaftId, SnapshotMeta,
+    };
+}
 
 /// The examples of the manual compile, and run where they can.
 #[cfg(doctest)]

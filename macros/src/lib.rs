@@ -17,8 +17,34 @@ use proc_macro::{TokenStream, TokenTree};
 use folder::Files;
 use tool::Tool;
 
-/// The tool is `dbmate`, `diesel`, `drizzle`, `flyway`, `golang_migrate`, `goose`, `prisma`,
-/// `refinery`, `rusqlite_migration`, `sql_migrate` or `sqlx`, or `plain` for numbered files.
+/// The tool is one of these, where `plain` stands for numbered files:
+///
+/// | tool | files | order |
+/// | --- | --- | --- |
+/// | `sqlx` | `1_name.sql`, `1_name.up.sql` | by number |
+/// | `golang_migrate` | `1_name.up.sql` | by number |
+/// | `goose`, `sql_migrate` | `1_name.sql` | by number |
+/// | `dbmate` | `20240301120000_name.sql` | by name |
+/// | `diesel` | `2024-03-01-120000_name/up.sql` | by the version as text, without dashes |
+/// | `rusqlite_migration` | `01-name/up.sql` | by number |
+/// | `prisma` | `20240301120000_name/migration.sql` | by name |
+/// | `drizzle` | those in `meta/_journal.json`; without it, as `prisma` | as listed |
+/// | `refinery` | `V1__name.sql`, `U2__name.sql` | by number |
+/// | `flyway` | `V1.2__name.sql` | by each number in turn |
+/// | `plain` | `1.sql`, `002-name.sql`, `2024-03-01_name.sql` | by each number in turn |
+///
+/// - The migrations get the numbers 1, 2, 3 and so on, which `schema_version`, `needs` and `import`
+///   use.
+/// - "Down" files and hidden files are left out. Files are UTF-8, or UTF-16 with a byte order mark.
+///   All line ends become LF.
+/// - The files of `sqlx` begin with foreign keys on. **As in sqlx, `DROP TABLE` then cascades**,
+///   also to rebuild a table; below protocol version 5 it does not. If your sqlx connection had
+///   foreign keys off, name `plain`. If your connection for another tool had them on, begin a file
+///   that relies on it with the pragma.
+/// - The build fails for an ambiguous order, a SQL file that does not fit the tool, a migration in
+///   Go or Rust, variables, and Flyway's repeatable migrations.
+/// - If a merge puts a file before one that has run, the node refuses to start and names both.
+///   Rename the new one, so that it comes last.
 #[proc_macro]
 pub fn migrations(input: TokenStream) -> TokenStream {
     let code = expand(input).unwrap_or_else(|why| format!("::core::compile_error!({why:?})"));

@@ -53,6 +53,26 @@ impl Archive {
     /// `url` is a directory that all nodes share, as a path or as `file:///path`. With the feature
     /// `s3` it may be `s3://bucket/prefix`; the variables `AWS_*` then give keys and endpoint.
     ///
+    /// # Destinations
+    /// Health reports a directory that the nodes do not share, or that is inside a data directory.
+    /// New files take the group and the permissions of the directory, so nodes with different user
+    /// ids can share it after `chgrp -R GROUP DIR; chmod -R g+rwX DIR`.
+    ///
+    /// Files in `~/.aws` are not read. For another service than S3, set `AWS_ENDPOINT_URL`, and
+    /// `AWS_ALLOW_HTTP=true` if it has no TLS.
+    ///
+    /// A private CA, or an image without CA certificates, needs a PEM file in `AWS_CA_BUNDLE`.
+    /// Object Lock needs no setting. A bucket with it or with versioning keeps what retention
+    /// deletes, so add a lifecycle rule that expires noncurrent versions and delete markers.
+    ///
+    /// A request to either destination times out after 60 s. After a timeout, throttling, or an
+    /// error of the network or the server, a restore retries it up to ten times, over about 40 s of
+    /// pauses and for at most three minutes. A refusal, such as a denied access, fails at once.
+    ///
+    /// A cluster writes only below `cluster-ID/`, so other programs can use the destination too. A
+    /// copy of a cluster that cannot reach its original takes over the history. The original
+    /// reports that within seconds of its next write, or else within 15 minutes.
+    ///
     /// # Errors
     /// `Config` for any other URL, for a path like `~/backups` or `nas:/export`, which only other
     /// programs understand, or if `keep` is less than a second.

@@ -42,6 +42,19 @@ pub struct Finding {
 }
 
 /// The kind of a [`Finding`].
+///
+/// The level is *unavailable* for a missing quorum or leader, `calls-fail`, `store-disk-full`,
+/// `out-of-files`, `restored-alone`, `member-elsewhere`, `copy-runs`, `isolated` and `no-schema`.
+/// It is *at risk* while replicas or a replay differ, and stays *healthy* with `peers-silent`,
+/// `contents-kept`, `former-history` and `older-sqlite`. For a problem of a member or a Store, it
+/// depends on how many voters are left. Most others are *degraded*.
+///
+/// An idle node probes its leader every three election timeouts, so `calls-fail` needs no traffic.
+/// It appears once calls have failed for `Config::request_timeout`, or for ten seconds if that is
+/// less.
+///
+/// `command-hangs` appears after an election timeout, and at least a second. `former-history` ends
+/// with a restore, or once the cluster has writes and is a day old.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]

@@ -97,6 +97,53 @@ impl Context {
     ///
     /// It is `None` for an entry from before protocol version 4. So a program that begins to use it
     /// when it leaves release 0.3 agrees with its old nodes and its old log.
+    ///
+    /// ```rust
+    /// # use std::collections::BTreeMap;
+    /// # use std::time::{Duration, SystemTime};
+    /// # use raftline::{Context, StateMachine};
+    /// #[derive(Default, serde::Serialize, serde::Deserialize)]
+    /// struct Sessions {
+    ///     ends: BTreeMap<String, SystemTime>,
+    ///     probe: Option<SystemTime>,
+    /// }
+    ///
+    /// impl Sessions {
+    ///     fn schedule_probe(&mut self, context: &Context) {
+    ///         self.probe = self.ends.values().min().and_then(|end| context.next_probe(*end));
+    ///     }
+    /// }
+    ///
+    /// impl StateMachine for Sessions {
+    ///     type Command = String; // opens or renews a session
+    ///     type Reply = ();
+    ///
+    ///     fn apply(&mut self, name: String, context: &Context) {
+    ///         self.ends.insert(name, context.time + Duration::from_secs(30));
+    ///         self.schedule_probe(context);
+    ///     }
+    ///
+    ///     fn next_wake(&self) -> Option<SystemTime> {
+    ///         self.ends.values().copied().chain(self.probe).min()
+    ///     }
+    ///
+    ///     fn wake(&mut self, context: &Context) -> Option<()> {
+    ///         let outage = self.probe.map_or(Duration::ZERO, |probe| context.outage_since(probe));
+    ///         self.ends.values_mut().for_each(|end| *end += outage);
+    ///         self.ends.retain(|_, end| *end > context.time);
+    ///         self.schedule_probe(context);
+    ///         None
+    ///     }
+    /// }
+    /// ```
+    ///
+    /// - A leader that has lost its quorum goes on for up to two election timeouts, which are not
+    ///   given back.
+    /// - A full disk, the time between a backup and its restore, and a jump of the agreed time
+    ///   count as outages too. A holder that cannot reach a working cluster gets nothing back.
+    /// - Each probe is a log entry, and wakes a sleeping group: about 12 for a lease of 30 s that
+    ///   runs out, and 28 for one of an hour.
+    /// - In a running cluster, let a gated command set the first probe, as for any new timer.
     pub fn next_probe(&self, end: SystemTime) -> Option<SystemTime> {
         let left = end.duration_since(self.time).unwrap_or_default();
         let probe = self.time.checked_add(MIN_PROBE_INTERVAL.max(left / PROBE_DIVISOR));

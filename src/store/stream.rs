@@ -130,6 +130,43 @@ impl fmt::Debug for Capture {
 ///
 /// The checksums of the whole file are verified before the Store reads the first byte. Reading
 /// blocks on the disk.
+///
+/// ```rust
+/// use std::collections::BTreeMap;
+/// use std::io::{BufRead, BufReader};
+/// use std::sync::Arc;
+///
+/// use raftline::{Capture, Result, Snapshot, Store, async_trait};
+///
+/// #[derive(Default)]
+/// struct Lines(BTreeMap<u64, Arc<str>>); // cloning it copies pointers, not lines
+///
+/// #[async_trait]
+/// impl Store for Lines {
+///     async fn apply(&mut self, command: &[u8]) -> Result<Vec<u8>> {
+///         let line = std::str::from_utf8(command).map_err(|_| "a line is text")?;
+///         self.0.insert(self.0.len() as u64, line.replace('\n', " ").into());
+///         Ok(Vec::new())
+///     }
+///     async fn query(&self, _query: &[u8]) -> Result<Vec<u8>> {
+///         Ok(self.0.len().to_string().into())
+///     }
+///     async fn capture(&self) -> Result<Capture> {
+///         let view = self.0.clone();
+///         Ok(Capture::new(move |out| {
+///             for line in view.values() {
+///                 writeln!(out, "{line}")?;
+///             }
+///             Ok(())
+///         }))
+///     }
+///     async fn restore_from(&mut self, snapshot: &mut Snapshot) -> Result<()> {
+///         let lines = BufReader::new(snapshot).lines().zip(0..);
+///         self.0 = lines.map(|(line, n)| Ok((n, line?.into()))).collect::<Result<_>>()?;
+///         Ok(())
+///     }
+/// }
+/// ```
 pub struct Snapshot {
     index: Index,
     size: u64,

@@ -26,6 +26,22 @@ impl History {
     /// Rebuilds the typed state of a point on this node, to read it. `M` is the type of its handle,
     /// such as `Bank` or `Sqlite<Bank>`. The live state is not affected.
     ///
+    /// The past state has no timers and no leader tasks. It needs the memory of its Store, and free
+    /// space in the data directory for three times its base.
+    ///
+    /// ```rust
+    /// # use serde::{Deserialize, Serialize};
+    /// # #[derive(Default, Serialize, Deserialize)] struct Bank { balance: u64 }
+    /// # impl raftline::StateMachine for Bank { type Command = (); type Reply = (); fn apply(&mut self, (): (), _: &raftline::Context) {} }
+    /// # async fn look(mailbox: raftline::Mailbox) -> raftline::Result<()> {
+    /// let history = mailbox.history(); // with many groups: .group("tenant/acme")
+    /// let point = "5m ago".parse()?;
+    /// let past = history.open::<Bank>(point).await?; // or Sqlite<Bank>, Redb<Bank>
+    /// println!("{}", past.peek(|bank| bank.balance)?); // or past.query(…).await?
+    /// println!("{}", history.restore(point).await?); // what `raftctl restore --to` does
+    /// # Ok(()) }
+    /// ```
+    ///
     /// # Errors
     /// As [`History::open_store`]; `Invalid` if the state has another type.
     pub async fn open<M: Replicated>(&self, point: Point) -> Result<Past<M>> {

@@ -12,6 +12,29 @@ use crate::state::typed::database::{self, OldState};
 ///
 /// `fill` writes the rows into a temporary database beside `to`. The call blocks, and needs no node.
 ///
+/// A group that `Kind::create_from` makes of the new backup has the time and the program version of
+/// its own cluster.
+///
+/// ```rust,no_run
+/// # use raftline::redb::{StateMachine, TableDefinition};
+/// # const ACCOUNTS: TableDefinition<&str, u64> = TableDefinition::new("accounts");
+/// #[derive(serde::Serialize, serde::Deserialize)]
+/// struct OldBank {
+///     accounts: std::collections::BTreeMap<String, u64>,
+/// }
+///
+/// fn move_to_redb(bank: impl StateMachine) -> raftline::Result<()> {
+///     raftline::redb::convert("memory.backup", "redb.backup", bank, |old, tx| {
+///         let mut accounts = tx.open_table(ACCOUNTS)?;
+///         for (name, held) in old.decode::<OldBank>()?.accounts {
+///             accounts.insert(name.as_str(), held)?;
+///         }
+///         Ok(())
+///     })?;
+///     raftline::offline::restore_backup("redb.backup", "bank-1", 1, "10.0.0.1:5000").map(drop)
+/// }
+/// ```
+///
 /// # Errors
 /// `Invalid` if a file cannot be read or written, if `to` exists, or if `fill` fails or panics;
 /// also if `machine` has a [`StateMachine::PREDECESSOR`].

@@ -118,7 +118,18 @@ pub trait StateMachine: Send + Sync + 'static {
     /// Every replica runs a migration at the same log index, once all members know it.
     /// Never edit or remove one that has run: append another. See [`Transaction::schema_version`].
     ///
-    /// [`migrations!`] embeds a folder. A "down" part, as after `-- +goose Down`, does not run.
+    /// [`migrations!`] embeds a folder.
+    ///
+    /// - Once a migration has run, only its comments, its layout and a "down" part that has not run
+    ///   may change.
+    /// - A "down" part does not run. It begins with the line `-- +goose Down`, `-- +migrate Down`,
+    ///   `-- migrate:down`, `-- !Downs` or `-- //@UNDO`, or `-- Down` after `-- Up`.
+    /// - CRLF becomes LF, also inside a SQL string: write `char(13, 10)` to store one.
+    /// - Each migration is atomic. Foreign keys are checked at its end, and cascade only after
+    ///   `PRAGMA foreign_keys = ON`. In a list written by hand, `DROP TABLE` never does.
+    /// - The output of `.schema`, `.dump` and Django's `sqlmigrate` runs unedited. `VACUUM`,
+    ///   `ANALYZE` and the pragmas that tune the file have no effect.
+    /// - All migrations together must fit into `Config::max_entry_size`.
     const MIGRATIONS: &'static [(u32, &'static str)];
 
     /// Changes the database. Every node applies the same commands in the same order. The rules of

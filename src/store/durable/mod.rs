@@ -40,6 +40,8 @@ const NO_SKIP: &str = "Fix the Store and restart. Do not skip this entry: with i
 ///
 /// Wrap it in [`Durable`] and pass that to [`Raft::new`](crate::Raft::new). For SQLite and redb, the
 /// modules `sqlite` and `redb` implement all of this.
+///
+#[doc = include_str!("example.md")]
 pub trait DurableStore: Send + Sync + 'static {
     /// Returns the last mark written, or `None` if the database is empty. Called by
     /// [`Durable::new`], and after [`DurableStore::sync_through`].

@@ -72,6 +72,10 @@ use program::Types;
 ///
 /// Both calls block, and run the Store on a thread of their own. A panic of the Store is returned
 /// as an error, and so is a call that takes longer than a minute (`RAFTLINE_PATIENCE`).
+///
+/// Values have at most 128 levels of nesting. Declare a removed field with [`Recording::ignore`],
+/// in both directions. Delete a file when no node, log, backup or archive of its version is left.
+/// If git converts line endings, add `*.rec binary` to `.gitattributes`.
 #[must_use]
 pub struct Recording<C> {
     program: Program,
