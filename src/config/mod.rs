@@ -1,6 +1,7 @@
 //! Every limit and timer, with meaning, unit, default and trade-off.
 
 mod checks;
+mod secret;
 mod tls;
 mod units;
 mod validate;
@@ -13,6 +14,9 @@ use serde::Deserialize;
 use crate::base::protocol;
 use crate::types::Index;
 pub use checks::Checks;
+#[cfg(feature = "tls")]
+pub(crate) use secret::Credential;
+pub use secret::Secret;
 pub use tls::Tls;
 use units::{duration, maybe_duration, size};
 pub(crate) use validate::LONGEST_TIMEOUT;

@@ -7,13 +7,53 @@ use std::path::{Path, PathBuf};
 use serde::de::{Error, Unexpected};
 use serde::{Deserialize, Deserializer};
 
+use super::secret::Secret;
 use super::units::NumberOrText;
 use crate::types::NodeId;
 
 /// Mutual TLS on every connection between nodes: [`Config::tls`](super::Config::tls).
 ///
-/// Both ends show a certificate, and check that of the other end against the same CA. The node
-/// reads the files again while it runs: to renew a certificate, replace the files.
+/// Two ends connect if they share a [`Secret`], or else if each trusts the CA of the other's
+/// certificate. Set a secret, or `cert`, `key` and `ca`, or both. The node reads the files again
+/// while it runs: to rotate the secret or renew a certificate, replace them.
+///
+/// # Certificates
+///
+/// The certificate of a node needs:
+///
+/// - X.509 version 3, `CA:FALSE` or no basic constraints, and a `subjectAltName`. The common name
+///   does not count.
+/// - Both `serverAuth` and `clientAuth`, if it or an intermediate one has an extended key usage.
+///   That of an operator needs only `clientAuth`.
+/// - A path to a certificate in the node's own `ca`, which may be a root or an intermediate one.
+/// - A supported algorithm.
+///
+/// Otherwise `Raft::new` returns `Error::Config`. With wrong dates or the wrong host, the node
+/// starts and reports that in its health, and its peers refuse it.
+///
+/// A wildcard stands for one label and needs at least two after it: `*.kv.svc` works, and `*.kv`
+/// does not. An address may end in a dot; the name in the certificate has none.
+///
+/// Health warns in the last fifth of the lifetime of a certificate, an intermediate one or their
+/// CA, at most 30 days ahead. After a renewal, open connections keep the old certificate, and are
+/// replaced in its last seconds. A connection ends within a second after the certificate of either
+/// end has expired, or no longer verifies against `ca`. If both ends have valid certificates by
+/// then, they connect again at once. A leader that the others refuse is replaced.
+///
+/// # Algorithms and file formats
+///
+/// | | supported | not supported |
+/// | --- | --- | --- |
+/// | key of a node | ECDSA on P-256 or P-384, Ed25519, RSA of 2048 to 4096 bits | P-521, secp256k1, Ed448, DSA |
+/// | key of a CA | the same, and RSA up to 8192 bits | the same |
+/// | signature | ECDSA with SHA-256 or SHA-384; Ed25519; RSA PKCS#1 or PSS with SHA-256, SHA-384 or SHA-512 | SHA-1; ECDSA with SHA-512 |
+/// | key format | PKCS#8, PKCS#1, SEC1 | encrypted keys, OpenSSH |
+///
+/// A file may have up to 4 MiB, and `cert` up to 32 certificates in any order. Key and certificates
+/// may share a file. A byte order mark, UTF-16, CRLF, indentation, other text, and missing or
+/// escaped line breaks do no harm, and lines that begin with `#` are ignored. DER, PKCS#12, PKCS#7,
+/// `TRUSTED CERTIFICATE` and a whole file in base64 are refused, with the command that converts
+/// them. So is a damaged block, with its number.
 #[derive(Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 #[non_exhaustive]
@@ -38,20 +78,55 @@ pub struct Tls {
     /// Names in the certificates of people and programs that may send requests and administer the
     /// cluster, but may not join it. Default: none.
     pub operators: Vec<String>,
-    /// A PEM file with the root CAs of clients, which `Handle::serve_clients` requires. They must
-    /// be separate from the CAs in [`Tls::ca`], so that a client can neither join nor administer
-    /// the cluster: a node refuses files in which they overlap. Default: none.
+    /// A PEM file with the CAs of clients, which `Handle::serve_clients` requires unless the node
+    /// has a secret. Default: none.
+    ///
+    /// So that a client can neither join nor administer the cluster, each must be a self-signed
+    /// root that neither shares its key with a CA in [`Tls::ca`], nor has issued one. Otherwise
+    /// `Raft::new` returns `Error::Config`, and a running node keeps its old CAs and reports that
+    /// in its health. A node can compare only its own files.
     pub client_ca: Option<PathBuf>,
+    /// The secret of the cluster or, for a `Client`, of that client. Default: none.
+    pub secret: Option<Secret>,
+    /// A file with the secret, in place of [`Tls::secret`]. Default: none.
+    pub secret_file: Option<PathBuf>,
 }
 
 impl Tls {
+    /// TLS from this secret, required on every connection. A rotation needs restarts.
+    pub fn from_secret(secret: Secret) -> Self {
+        Self { secret: Some(secret), ..Self::default() }
+    }
+
+    /// TLS from the secret in this file, required on every connection. The node follows changes of
+    /// the file, so a rotation needs no restart.
+    pub fn from_secret_file(path: impl Into<PathBuf>) -> Self {
+        Self { secret_file: Some(path.into()), ..Self::default() }
+    }
+
     /// TLS with these files, required on every connection.
     pub fn new(cert: impl Into<PathBuf>, key: impl Into<PathBuf>, ca: impl Into<PathBuf>) -> Self {
         Self { cert: cert.into(), key: key.into(), ca: ca.into(), ..Self::default() }
     }
 
-    /// Whether a path is the content of a PEM file, given by mistake. It may be a key, so it is
-    /// never shown.
+    #[cfg(any(feature = "tls", feature = "client"))]
+    pub(crate) fn has_secret(&self) -> bool {
+        self.secret.is_some() || self.secret_file.is_some()
+    }
+
+    /// Whether `cert`, `key` and `ca` are needed. Every setting about certificates counts, so that
+    /// none is ignored in silence.
+    #[cfg(feature = "tls")]
+    pub(crate) fn has_certificates(&self) -> bool {
+        !self.has_secret()
+            || [&self.cert, &self.key, &self.ca].iter().any(|path| !path.as_os_str().is_empty())
+            || self.client_ca.is_some()
+            || !self.names.is_empty()
+            || !self.operators.is_empty()
+    }
+
+    /// Whether a path is a secret or the content of a PEM file, given by mistake. It is never
+    /// shown.
     pub(crate) fn is_content(path: &Path) -> bool {
         /// The length in base64 of the shortest private key, an Ed25519 key.
         const SHORTEST_KEY: usize = 64;
@@ -60,22 +135,25 @@ impl Tls {
         let is_base64 = (text.starts_with('M') || text.starts_with("LS0t"))
             && text.len() >= SHORTEST_KEY
             && text.chars().all(|c| c.is_ascii_alphanumeric() || "+/= \\".contains(c));
-        is_base64 || text.contains("-----") || text.contains('\n')
+        is_base64 || text.contains("-----") || text.contains('\n') || Secret::occurs_in(&text)
     }
 }
 
 impl fmt::Debug for Tls {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { cert, key, ca, allow_plain, names, operators, client_ca } = self;
+        let Self { cert, key, ca, allow_plain, names, operators, client_ca, secret, secret_file } =
+            self;
         let mut all = f.debug_struct("Tls");
         let client_ca = client_ca.as_ref().map(|path| ("client_ca", path));
-        for (field, path) in [("cert", cert), ("key", key), ("ca", ca)].into_iter().chain(client_ca)
-        {
+        let secret_file = secret_file.as_ref().map(|path| ("secret_file", path));
+        let required = [("cert", cert), ("key", key), ("ca", ca)];
+        for (field, path) in required.into_iter().chain(client_ca).chain(secret_file) {
             all.field(field, if Self::is_content(path) { &"<not a path>" } else { path });
         }
         all.field("allow_plain", allow_plain)
             .field("names", names)
             .field("operators", operators)
+            .field("secret", secret)
             .finish()
     }
 }

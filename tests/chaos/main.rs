@@ -15,6 +15,7 @@
 //! cargo test --test chaos -- full-disks --mib 28 --layout alone --state redb    # one of them
 //! cargo test --release --test chaos -- slow-link               # a snapshot over 2 Mbit/s
 //! cargo test --release --test chaos -- flaps                   # resets must cause no election
+//! cargo test --release --test chaos -- secrets                 # rotations must fail no write
 //! cargo test --release --test chaos -- once --seconds 600      # exactly once despite leader kills
 //! cargo test --release --test chaos -- storage --state sqlite  # wipes, restores, unsynced commits
 //! cargo test --release --test chaos -- groups --nodes 5        # many groups that sleep and wake
@@ -59,6 +60,7 @@ mod linux {
     pub(crate) mod rolling;
     pub(crate) mod run;
     pub(crate) mod scenarios;
+    pub(crate) mod secrets;
     pub(crate) mod slow;
     pub(crate) mod storage;
     pub(crate) mod suite;

@@ -15,7 +15,7 @@ use crate::run::{Plan, describe};
 use crate::suite::{GATE, SHORT, Suite};
 use crate::{
     Failure, bootstrap, disk, flaps, full_disks, groups, growth, locks, namespaces, node, once,
-    places, plain, process, receipts, run, slow, storage, tenants, upgrade,
+    places, plain, process, receipts, run, secrets, slow, storage, tenants, upgrade,
 };
 
 #[derive(Parser)]
@@ -94,6 +94,12 @@ enum What {
     SlowLink,
     /// Resets connections, and checks that no election follows.
     Flaps,
+    /// Changes from plain TCP to a secret, rotates it under load, and changes to a CA.
+    Secrets {
+        /// The nodes run many groups.
+        #[arg(long)]
+        groups: bool,
+    },
     /// Does a rolling upgrade from an earlier release under load, with a rollback of one node.
     Upgrade {
         #[arg(long, default_value = "kv")]
@@ -157,7 +163,7 @@ pub(crate) async fn main() -> ExitCode {
         (What::Upgrade { .. } | What::Plain { .. }, Some(_)) => {
             Err("this scenario runs an example: omit --state".into())
         }
-        (What::Groups { .. } | What::Growth { .. }, Some(_)) => {
+        (What::Groups { .. } | What::Growth { .. } | What::Secrets { groups: true }, Some(_)) => {
             Err("groups keeps its state in memory: omit --state".into())
         }
         _ => until_interrupted(&args, &what).await,
@@ -226,7 +232,7 @@ fn parts(args: &Args, lines: &[&str], seed: u64) -> Result<Vec<Vec<String>>, Fai
     };
     let is_wanted = |line: &&&str| match args.state {
         Some(database) if line.contains("--state") => line.ends_with(database.name()),
-        Some(_) => !line.starts_with("groups"),
+        Some(_) => !line.contains("groups"),
         None => true,
     };
     let part = |line: &&str| {
@@ -261,6 +267,7 @@ fn example(args: &Args, name: &str) -> Result<PathBuf, Failure> {
 /// What the nodes of a scenario run.
 fn program(args: &Args, what: &What) -> Result<Program, Failure> {
     let has_groups = matches!(what, What::Groups { .. } | What::Growth { .. })
+        || matches!(what, What::Secrets { groups: true })
         || matches!(what, What::FullDisks(cell) if cell.layout == ["groups"]);
     if has_groups || args.state.is_some() {
         return Ok(Program { path: std::env::current_exe()?, database: args.state, has_groups });
@@ -324,6 +331,8 @@ fn name(scenario: &What, database: Option<Database>) -> String {
         What::DiskFull => "full disk".to_owned(),
         What::FullDisks(cell) => format!("full disks of {} MiB {}", cell.mib[0], cell.layout[0]),
         What::SlowLink => "slow link".to_owned(),
+        What::Secrets { groups: false } => "secrets".to_owned(),
+        What::Secrets { groups: true } => "secrets with groups".to_owned(),
         What::Flaps => "flapping links".to_owned(),
         What::Once { .. } => "exactly once".to_owned(),
         What::Upgrade { example, .. } => format!("upgrade of {example:?}").to_lowercase(),
@@ -377,6 +386,7 @@ async fn perform(
         }
         What::FullDisks(ref cell) => full_disks::run(cell.mib[0], program, dir, seed).await,
         What::SlowLink => slow::run(program, dir, seed).await,
+        What::Secrets { .. } => secrets::run(program, dir).await,
         What::Flaps => flaps::run(program, dir, seed).await,
         What::Once { clients, seconds } => once::run((clients, seconds), program, dir, seed).await,
         What::Storage { rounds } => storage::run(rounds, program, dir, seed).await,

@@ -26,6 +26,8 @@ pub(crate) const GATE: &[&str] = &[
     "groups --nodes 5 --faults 8",
     "groups --nodes 3 --faults 8",
     "namespaces --nodes 3 --ops 2500 --faults 7",
+    "secrets",
+    "secrets --groups",
     "flaps",
     "disk-full",
 ];

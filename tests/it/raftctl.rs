@@ -6,7 +6,7 @@ pub(crate) mod replicas;
 use std::path::Path;
 
 use ::support::certificates::certificates;
-use raftline::{Config, StatusPage, offline};
+use raftline::{Config, Secret, StatusPage, Tls, offline};
 use serde_json::Value;
 
 use crate::support::{
@@ -121,6 +121,35 @@ async fn with_tls_only_a_certificate_of_the_ca_gives_orders() {
     assert_eq!(node.status().await.unwrap().snapshot, 0);
     raftctl(dir.path(), &at, &line("own"), 0).await;
     node.until(|s| s.snapshot > 0).await;
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn r67_only_the_secret_of_the_cluster_gives_orders() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    for flags in ["--out own", "--out other", "--secret-file own --client app --out app"] {
+        raftctl(dir, "unused:1", &format!("secret {flags}"), 0).await;
+    }
+    raftctl(dir, "unused:1", "secret --out own", 1).await;
+    let with = |file: &str| Config { tls: Some(Tls::from_secret_file(dir.join(file))), ..config() };
+    let node = alone(&dir.join("data"), Journal::default(), with("own"));
+    node.put("a").await;
+    let at = node.voters(1).await.leader_addr;
+    for (file, words) in [("other", "share no secret"), ("app", "only at the port for clients")] {
+        let refused = raftctl(dir, &at, &format!("--secret-file {file} snapshot"), 1).await;
+        assert_contains(&refused["error"], &[words]);
+    }
+    let own = Secret::read(dir.join("own")).unwrap().expose();
+    for (line, code) in [("snapshot", 0), ("--help", 0), (own.as_str(), 2)] {
+        let output = program(dir, &at, line).env("RAFTCTL_SECRET", &own).output().await.unwrap();
+        assert_eq!(output.status.code(), Some(code), "{output:?}");
+        assert!(!Secret::occurs_in(&format!("{output:?}")));
+    }
+    let stranger = Config { tls: with("other").tls, ..config_of(2, dir, false) };
+    let stranger = listen(stranger).spawn_join(2, &at);
+    stranger.reports("share no secret").await;
+    stranger.crash().await;
     node.stop().await;
 }
 

@@ -15,7 +15,14 @@ pub fn this() -> Command {
 pub fn raftctl(path: &str, at: &str, line: &str) -> tokio::process::Command {
     let mut program = tokio::process::Command::new(path);
     // Not `env_clear`: Windows opens no socket without `SystemRoot`.
-    for name in ["RAFTCTL_AT", "RAFTCTL_CERT", "RAFTCTL_KEY", "RAFTCTL_CA"] {
+    for name in [
+        "RAFTCTL_AT",
+        "RAFTCTL_CERT",
+        "RAFTCTL_KEY",
+        "RAFTCTL_CA",
+        "RAFTCTL_SECRET",
+        "RAFTCTL_SECRET_FILE",
+    ] {
         program.env_remove(name);
     }
     program.kill_on_drop(true).stdin(Stdio::null()).args(["--at", at]).args(line.split(' '));

@@ -17,7 +17,7 @@ use raftline::admin_wire::{Action, Command, NOT_UNDERSTOOD, NodeStatus, OnGroups
 use raftline::pb::{self, outcome, refused::Code, response};
 use raftline::transport::grpc::{GrpcOptions, GrpcTransport};
 use raftline::transport::{Transport, TransportError};
-use raftline::{BoxError, Config, Level, NodeId, Tls};
+use raftline::{BoxError, Config, Level, NodeId, Secret, Tls};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tokio::sync::OnceCell;
@@ -40,7 +40,11 @@ pub(crate) struct Target {
     /// leader is used.
     #[arg(long, global = true, env = "RAFTCTL_AT", value_delimiter = ',')]
     at: Vec<String>,
-    /// Your certificate, if the cluster uses TLS.
+    /// The file with the secret of the cluster. Without it, RAFTCTL_SECRET may hold the secret.
+    #[arg(long, global = true, env = "RAFTCTL_SECRET_FILE", value_name = "FILE")]
+    #[arg(hide_env_values = true)]
+    secret_file: Option<OsString>,
+    /// Your certificate, if the cluster has a CA.
     #[arg(long, global = true, env = "RAFTCTL_CERT")]
     #[arg(hide_env_values = true, allow_hyphen_values = true)]
     cert: Option<OsString>,
@@ -93,7 +97,9 @@ impl Target {
     /// Connects to the first available node that reaches its leader, or else to the best node that
     /// answers.
     pub(crate) async fn connect(&self) -> Result<Connection, BoxError> {
-        let options = GrpcOptions::from(&Config { tls: self.tls()?, ..Config::default() });
+        let tls = self.tls()?;
+        let hint = hint(tls.as_ref());
+        let options = GrpcOptions::from(&Config { tls, ..Config::default() });
         let transport = Arc::new(GrpcTransport::mounted(options));
         let (mut best, mut failures) = (None::<Connection>, Vec::new());
         for addr in self.addresses(&transport)? {
@@ -112,7 +118,7 @@ impl Target {
                 break;
             }
         }
-        best.ok_or_else(|| self.explain(&failures).into())
+        best.ok_or_else(|| format!("{}. {hint}", failures.join("; ")).into())
     }
 
     /// Runs `work` on `first`. If it fails, and `repeat` allows it, reconnects and retries on an
@@ -145,12 +151,27 @@ impl Target {
 
     /// The TLS settings. An empty value counts as none, as in `RAFTCTL_CERT= raftctl status`.
     fn tls(&self) -> Result<Option<Tls>, Usage> {
+        let secret = self.secret()?;
         match [&self.cert, &self.key, &self.ca].map(|path| path.as_ref().filter(|p| !p.is_empty()))
         {
-            [Some(cert), Some(key), Some(ca)] => Ok(Some(Tls::new(cert, key, ca))),
-            [None, None, None] => Ok(None),
+            [Some(cert), Some(key), Some(ca)] => {
+                let mut tls = Tls::new(cert, key, ca);
+                tls.secret = secret;
+                Ok(Some(tls))
+            }
+            [None, None, None] => Ok(secret.map(Tls::from_secret)),
             _ => Err(Usage("TLS needs all of --cert, --key and --ca".to_owned())),
         }
+    }
+
+    /// The secret from the file, or else from the environment.
+    pub(crate) fn secret(&self) -> Result<Option<Secret>, Usage> {
+        if let Some(path) = self.secret_file.as_ref().filter(|path| !path.is_empty()) {
+            return Secret::read(path).map(Some).map_err(|e| Usage(format!("--secret-file: {e}")));
+        }
+        let text = std::env::var_os("RAFTCTL_SECRET").filter(|text| !text.is_empty());
+        let secret = text.map(|text| text.to_string_lossy().parse::<Secret>()).transpose();
+        secret.map_err(|e| Usage(format!("RAFTCTL_SECRET: {e}")))
     }
 
     /// The addresses of `--at`. All are validated now, so that a mistake in a later one is not
@@ -162,19 +183,21 @@ impl Target {
             .filter(|all| !all.is_empty())
             .ok_or_else(|| Usage("name a node: --at HOST:PORT".to_owned()))
     }
+}
 
-    /// Joins the errors of all addresses, and adds a hint: they mention `Config::tls`, which
-    /// raftctl sets through flags.
-    fn explain(&self, failures: &[String]) -> String {
-        let hint = match self.tls() {
-            // With TLS 1.3, the rejection of our certificate may be lost when the connection ends.
-            Ok(Some(_)) => {
-                "For raftctl, Config::tls means --cert, --key and --ca; leave them out if the \
-                 cluster uses no TLS. If the node has rejected --cert, its log has the reason"
-            }
-            _ => "If the cluster uses TLS, give --cert, --key and --ca",
-        };
-        format!("{}. {hint}", failures.join("; "))
+/// Follows the errors of all addresses: they mention `Config::tls`, which raftctl sets through flags.
+fn hint(tls: Option<&Tls>) -> &'static str {
+    match tls {
+        Some(tls) if tls.secret.is_some() => {
+            "For raftctl, Config::tls means --secret-file or RAFTCTL_SECRET; leave them out if the \
+             cluster has no secret"
+        }
+        // With TLS 1.3, the rejection of our certificate may be lost when the connection ends.
+        Some(_) => {
+            "For raftctl, Config::tls means --cert, --key and --ca; leave them out if the cluster \
+             uses no TLS. If the node has rejected --cert, its log has the reason"
+        }
+        None => "If the cluster uses TLS, give --cert, --key and --ca, or its --secret-file",
     }
 }
 

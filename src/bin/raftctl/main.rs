@@ -15,6 +15,7 @@ mod groups;
 mod history;
 mod progress;
 mod running;
+mod secret;
 mod state;
 mod system;
 mod tables;
@@ -102,6 +103,8 @@ enum Command {
     Restore(Restore),
     /// Show which times the archive can restore, or the commands around one.
     History(history::Args),
+    /// Create the secret of a cluster; with --client, issue one for a client.
+    Secret(secret::Args),
     /// Print the completions for a shell.
     Completions { shell: clap_complete::Shell },
 }
@@ -158,6 +161,9 @@ struct Restore {
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> ExitCode {
+    if let Err(usage) = secret::check_command_line() {
+        Cli::command().error(clap::error::ErrorKind::InvalidValue, usage).exit();
+    }
     let cli = Cli::parse();
     let json = cli.json;
     let mut out: Box<dyn Write> = match &cli.command {
@@ -228,6 +234,7 @@ async fn run(cli: Cli, out: &mut impl Write) -> Result<u8, BoxError> {
         Command::Entries(args) => entries::run(args, group, json, out),
         Command::History(args) => report(history::show(args, &target, group).await, json, out),
         Command::Restore(args) => restore(args, &target, group, json, out).await,
+        Command::Secret(args) => report(secret::run(args, &target), json, out),
         Command::Completions { shell } => {
             let mut script = Vec::new();
             clap_complete::generate(shell, &mut Cli::command(), "raftctl", &mut script);

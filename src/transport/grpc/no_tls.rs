@@ -8,10 +8,22 @@ use tokio::net::TcpStream;
 
 use super::answers::DialError;
 use super::socket;
-use crate::config::Tls;
-use crate::error::{Error, Result};
+use crate::config::{Secret, Tls};
+use crate::error::Result;
 use crate::transport::Refusal;
 use crate::types::NodeId;
+
+const NOT_BUILT: &str = "this program was built without TLS: turn the feature tls of raftline on";
+
+impl Secret {
+    /// Issues the secret of a client.
+    ///
+    /// # Errors
+    /// Always `Config`, because this build lacks the feature `tls`.
+    pub fn for_client(&self, _name: &str) -> Result<Self> {
+        Err(Self::error(NOT_BUILT))
+    }
+}
 
 /// An established connection.
 pub(super) type Io = TcpStream;
@@ -63,8 +75,7 @@ impl Security {
         if !self.wanted {
             return Ok(());
         }
-        let reason = "this program was built without TLS: turn the feature tls of raftline on";
-        Err(Error::Config { field: "tls", reason: reason.to_owned() })
+        Err(Secret::error(NOT_BUILT))
     }
 
     pub(super) fn is_off(&self) -> bool {

@@ -3,9 +3,9 @@
 use std::path::Path;
 
 use ::support::certificates::certificates;
-use raftline::Tls;
 use raftline::transport::Transport;
 use raftline::transport::grpc::{GrpcOptions, GrpcTransport};
+use raftline::{Secret, Tls};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 
 use super::*;
@@ -57,6 +57,38 @@ async fn r39_each_port_accepts_only_its_own_certificates() {
     node.reports("is also a CA of the members").await;
     assert!(!is_admitted(&outsider, &node.addr).await);
     assert_eq!(handle.query(Query::All).await.unwrap(), [7]);
+}
+
+#[tokio::test]
+async fn a_client_changes_its_secret_without_a_failed_write() {
+    let dir = tempfile::tempdir().unwrap();
+    let [of_node, of_client] = ["node", "client"].map(|name| dir.path().join(name));
+    let [old, new] = [(); 2].map(|()| Secret::generate().unwrap());
+    std::fs::write(&of_node, format!("{}\n{}", old.expose(), new.expose())).unwrap();
+    std::fs::write(&of_client, old.for_client("before").unwrap().expose()).unwrap();
+    let (raft, handle) = node_with(Tls::from_secret_file(&of_node)).unwrap();
+    let (seen, names) = tokio::sync::watch::channel(Vec::<String>::new());
+    let options = ServeOptions::default().authorize(move |call| {
+        seen.send_replace(call.identity.unwrap().common_names.clone());
+        async { Ok(()) }
+    });
+    let port = handle.serve_clients(ANY_PORT, options).unwrap().to_string();
+    let _node = raft.spawn_lead(1);
+    let connect = |file: &Path| Client::<List>::new([&port], Some(Tls::from_secret_file(file)));
+    assert_fails(connect(&of_node).map(drop), "issue its own");
+    let client = connect(&of_client).unwrap();
+    let mut writes = client.propose(7).await.unwrap();
+    assert_eq!(*names.borrow(), ["before"]);
+
+    std::fs::write(&of_client, new.for_client("after").unwrap().expose()).unwrap();
+    std::fs::write(&of_node, new.expose()).unwrap();
+    within_limit(async {
+        while *names.borrow() != ["after"] {
+            writes += 1;
+            assert_eq!(client.propose(7).await.unwrap(), writes);
+        }
+    })
+    .await;
 }
 
 #[test]

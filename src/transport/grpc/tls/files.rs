@@ -14,10 +14,13 @@ use std::io::{self, Read};
 use std::path::Path;
 use std::sync::Arc;
 
-use tokio_rustls::rustls::client::Resumption;
+use tokio_rustls::rustls::client::{Resumption, WebPkiServerVerifier};
 use tokio_rustls::rustls::server::NoServerSessionStorage;
+use tokio_rustls::rustls::server::danger::ClientCertVerifier;
 use tokio_rustls::rustls::sign::{CertifiedKey, SingleCertAndKey};
-use tokio_rustls::rustls::{ClientConfig, Error, ServerConfig};
+use tokio_rustls::rustls::{
+    ClientConfig, DEFAULT_VERSIONS, Error, ServerConfig, SupportedProtocolVersion,
+};
 
 use super::chain::{Role, Trust, provider};
 use super::messages::ALGORITHMS;
@@ -26,7 +29,7 @@ use super::own::{self, Validity};
 use super::pem::Pem;
 use super::x509::{Certificate, Names, Time};
 use crate::base::sort::Sort;
-use crate::config::Tls;
+use crate::config::{Secret, Tls};
 use crate::storage::vfs::is_out_of_files;
 use crate::types::NodeId;
 
@@ -48,6 +51,7 @@ pub(super) struct Files {
     key: Result<Vec<u8>, String>,
     ca: Result<Vec<u8>, String>,
     client_ca: Option<Result<Vec<u8>, String>>,
+    secret: Option<Result<Vec<u8>, String>>,
     /// A read failed for lack of file descriptors, so the files themselves may be fine.
     pub(super) out_of_files: bool,
 }
@@ -64,14 +68,18 @@ impl Files {
     pub(super) fn read_with(tls: &Tls, read: impl Fn(&Path) -> io::Result<Vec<u8>>) -> Self {
         let mut out_of_files = false;
         let mut one = |field: &str, path: &Path| match (read(path), path.display()) {
-            _ if path.as_os_str().is_empty() => {
-                Err("a path is empty: TLS needs three files: cert, key and ca".to_owned())
-            }
+            _ if path.as_os_str().is_empty() => Err(format!(
+                "{field} is missing: TLS needs three files: cert, key and ca. A secret can replace \
+                 them, unless names, operators or client_ca is set"
+            )),
             (Ok(bytes), _) if bytes.len() as u64 <= MAX_FILE => Ok(bytes),
             (Ok(_), path) => Err(format!(
                 "{path}: the file is larger than {} MiB; correct the path in Config::tls",
                 MAX_FILE >> 20
             )),
+            _ if Secret::occurs_in(&path.to_string_lossy()) => {
+                Err(format!("{field} is a secret, not a path: give it as `secret` in Config::tls"))
+            }
             _ if Tls::is_content(path) => Err(format!(
                 "{field} is the content of a PEM file: write it to a file, and give the path in \
                  Config::tls"
@@ -87,7 +95,19 @@ impl Files {
         };
         let (cert, key, ca) = (one("cert", &tls.cert), one("key", &tls.key), one("ca", &tls.ca));
         let client_ca = tls.client_ca.as_ref().map(|path| one("client_ca", path));
-        Self { cert, key, ca, client_ca, out_of_files }
+        let secret = tls.secret_file.as_ref().map(|path| one("secret_file", path));
+        Self { cert, key, ca, client_ca, secret, out_of_files }
+    }
+
+    /// The secret from the file or from the settings, if any.
+    pub(super) fn secret(&self, tls: &Tls) -> Result<Option<Secret>, String> {
+        let Some((path, bytes)) = tls.secret_file.as_ref().zip(self.secret.as_ref()) else {
+            return Ok(tls.secret.clone());
+        };
+        if tls.secret.is_some() {
+            return Err("both secret and secret_file are set: remove one".to_owned());
+        }
+        Secret::parse(bytes.as_ref()?).map(Some).map_err(|e| format!("{}: {e}", path.display()))
     }
 
     fn identity(&self, tls: &Tls) -> Result<Arc<Identity>, String> {
@@ -279,8 +299,13 @@ impl Requirements<'_> {
     }
 
     fn combine(&self, identity: Arc<Identity>, trust: Arc<Trust>) -> Result<Loaded, String> {
-        let (server, client) =
-            configs(&identity, &trust).map_err(|e| format!("TLS cannot be set up: {e}"))?;
+        let (server, client) = configs(
+            identity.key.clone(),
+            trust.servers.clone(),
+            trust.clients.clone(),
+            DEFAULT_VERSIONS,
+        )
+        .map_err(|e| format!("TLS cannot be set up: {e}"))?;
         Ok(Loaded {
             source: None,
             validity: own::verify(self.tls, &identity.chain, &trust, self.roles, self.now),
@@ -293,19 +318,24 @@ impl Requirements<'_> {
     }
 }
 
-fn configs(identity: &Identity, trust: &Trust) -> Result<(ServerConfig, ClientConfig), Error> {
-    let key = Arc::new(SingleCertAndKey::from(identity.key.clone()));
+pub(super) fn configs(
+    key: Arc<CertifiedKey>,
+    servers: Arc<WebPkiServerVerifier>,
+    clients: Arc<dyn ClientCertVerifier>,
+    versions: &[&'static SupportedProtocolVersion],
+) -> Result<(ServerConfig, ClientConfig), Error> {
+    let key = Arc::new(SingleCertAndKey::from(key));
     let mut server = ServerConfig::builder_with_provider(provider())
-        .with_safe_default_protocol_versions()?
-        .with_client_cert_verifier(trust.clients.clone())
+        .with_protocol_versions(versions)?
+        .with_client_cert_verifier(clients)
         .with_cert_resolver(key.clone());
     server.alpn_protocols = vec![ALPN.to_vec()];
     // A resumed session would not present its certificate again, which may have expired.
     server.session_storage = Arc::new(NoServerSessionStorage {});
     server.send_tls13_tickets = 0;
     let mut client = ClientConfig::builder_with_provider(provider())
-        .with_safe_default_protocol_versions()?
-        .with_webpki_verifier(trust.servers.clone())
+        .with_protocol_versions(versions)?
+        .with_webpki_verifier(servers)
         .with_client_cert_resolver(key);
     client.alpn_protocols = vec![ALPN.to_vec()];
     client.resumption = Resumption::disabled();

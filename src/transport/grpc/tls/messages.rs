@@ -12,6 +12,23 @@ use crate::transport::grpc::socket::{CertificateRefused, causes, is_closed_by_pe
 pub(super) const ALGORITHMS: &str = "use ECDSA on P-256 or P-384 with SHA-256 or SHA-384, Ed25519, or \
     RSA of 2048 to 4096 bits with SHA-256, SHA-384 or SHA-512";
 
+pub(super) const OTHER_SECRET: &str = "the two ends share no secret: give all nodes and raftctl the \
+    same secret, and each client one that was issued from it";
+pub(super) const WRONG_PORT: &str = "its secret is not valid at this port: members and raftctl need \
+    the secret of the cluster, and a client needs its own and the port for clients";
+pub(super) const SECRET_REMOVED: &str = "the secret of this connection was removed from this node";
+pub(super) const ALSO_MEMBER: &str = "the certificate of the client is also valid for members: issue \
+    it from a CA that is only in client_ca (Config::tls)";
+
+/// Whether a handshake has failed because either end refused the certificate of the other.
+pub(super) fn is_about_certificate(error: &io::Error) -> bool {
+    match find(error) {
+        Some(Error::InvalidCertificate(_) | Error::NoCertificatesPresented) => true,
+        Some(Error::AlertReceived(alert)) => refusal(*alert).is_some(),
+        _ => false,
+    }
+}
+
 /// Replaces a TLS error by its explanation, because the HTTP stack keeps only the text of an error.
 /// A refusal of this node's certificate becomes a [`CertificateRefused`].
 pub(super) fn reworded(error: io::Error) -> io::Error {
@@ -173,7 +190,8 @@ fn refusal(alert: AlertDescription) -> Option<CertificateRefused> {
         }
         A::UnknownCA | A::DecryptError => {
             "it is not signed by the CA that the other node trusts at this port: `ca` for members \
-             and raftctl, `client_ca` for clients"
+             and raftctl, `client_ca` for clients; the secret of a client is valid only at the \
+             port for clients"
         }
         A::CertificateRequired => "none was presented: set Config::tls on this node",
         A::UnsupportedCertificate => {

@@ -1,16 +1,21 @@
-//! Mutual TLS between nodes: both ends present a certificate of a trusted CA.
+//! Mutual TLS between nodes: both ends present a certificate of a trusted CA. Certificates and
+//! CAs come from files, or are derived from a secret.
 //!
 //! Invariants:
 //! - If `Config::tls` requires TLS, the node sends nothing and accepts no message or request
 //!   without it.
 //! - The files are reloaded while the node runs. Unusable files are reported and change nothing.
-//! - A connection is closed when the certificate of either end no longer verifies.
+//! - A connection is closed when the certificate of either end no longer verifies, or when its
+//!   secret is removed.
 //! - With `allow_plain`, a node falls back to a plain connection only if the peer does not support
 //!   TLS, never because a certificate was refused. Without it, a node never falls back.
 
 mod chain;
+mod derive;
 mod files;
+mod handshake;
 mod io;
+mod keyring;
 mod messages;
 mod names;
 mod open;
@@ -20,47 +25,47 @@ mod x509;
 
 use std::collections::BTreeSet;
 use std::fmt;
-use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use slog::{Logger, info, warn};
-use tokio::net::TcpStream;
+use slog::{Logger, info};
 use tokio::time::sleep;
 use tokio_rustls::rustls::pki_types::ServerName;
-use tokio_rustls::{TlsAcceptor, TlsConnector};
 
-use super::answers::DialError;
-use super::names::host;
-use super::socket;
 use crate::base::lock::lock;
 use crate::base::logger::Throttle;
 use crate::base::tasks;
-use crate::config::Tls;
+use crate::config::{Secret, Tls};
 use crate::error::{Error, Result};
 use crate::transport::Refusal;
 use crate::types::NodeId;
 use chain::Role;
 use files::{Files, Loaded, Requirements};
+use keyring::Keyring;
 
 pub(super) use io::{Io, time_left};
 pub(super) use messages::ended;
-use names::{AnyOf, check_member};
+use names::check_member;
 use open::{Grant, Grants};
 use x509::{Names, Time};
 
 /// How often the files are read again, and how often open connections are checked.
 const RECHECK: Duration = Duration::from_secs(1);
 
-/// The names in the client certificate of an accepted connection. `None` without TLS.
+/// The client certificate of an accepted connection.
 #[derive(Clone, Debug, Default)]
-pub(super) struct PeerCertificate(Option<Arc<Names>>);
+pub(super) struct PeerCertificate {
+    /// `None` without TLS.
+    names: Option<Arc<Names>>,
+    /// It is derived from a secret, so it names no host.
+    is_from_secret: bool,
+}
 
 #[cfg(feature = "client")]
 impl PeerCertificate {
     /// Its common names, DNS names, IP addresses and URIs.
     pub(super) fn names(&self) -> Option<[Vec<String>; 4]> {
-        let Names { common, dns, ips, uris } = self.0.as_deref()?.clone();
+        let Names { common, dns, ips, uris } = self.names.as_deref()?.clone();
         Some([common, dns, ips.iter().map(ToString::to_string).collect(), uris])
     }
 }
@@ -73,7 +78,11 @@ pub(super) struct Security {
     /// Id and address of this node, once they are known.
     member: Mutex<Option<(NodeId, String)>>,
     grants: Grants,
-    /// What the files hold, or why they cannot be used.
+    /// The secrets, or why they cannot be used.
+    keyring: Mutex<Result<Arc<Keyring>, String>>,
+    /// Why the last reload of the secrets failed.
+    secret_error: Mutex<Option<String>>,
+    /// The certificates, or why they cannot be used.
     loaded: Mutex<Result<Arc<Loaded>, String>>,
     /// Why the last reload of the files failed.
     reload_error: Mutex<Option<String>>,
@@ -107,26 +116,45 @@ impl Security {
     /// Like [`Security::new`], for the listener that serves clients.
     #[cfg(feature = "client")]
     pub(super) fn for_client_port(tls: Option<Tls>, log: Logger) -> Self {
+        // Without a CA of clients, the port would accept the certificates of members (R39).
+        let tls = tls.map(|tls| match tls {
+            Tls { client_ca: None, secret, secret_file, allow_plain, .. } => {
+                Tls { secret, secret_file, allow_plain, ..Tls::default() }
+            }
+            tls => tls,
+        });
         Self::with_roles(tls, files::CLIENT_PORT, log)
     }
 
-    /// Checks only that the files can be read. A client cannot verify its own certificate, because
-    /// it does not have the CA of clients.
+    /// Checks that the files can be read, and that a secret is that of a client. A client cannot
+    /// verify its own certificate, because it does not have the CA of clients.
     ///
     /// # Errors
     /// `Config`, naming the invalid file.
     #[cfg(feature = "client")]
     pub(super) fn check_files(&self) -> Result<()> {
-        let loaded = self.tls.as_ref().map(|_| self.loaded()).transpose();
-        loaded.map(drop).map_err(|reason| Error::Config { field: "tls", reason })
+        let wrong = |reason| Error::Config { field: "tls", reason };
+        let keyring = self.keyring().map_err(wrong)?;
+        let mut secrets = keyring.source.iter().flat_map(|secret| &secret.0);
+        if secrets.any(|secret| matches!(secret, crate::config::Credential::Cluster(_))) {
+            let reason = "a client must not have the secret of the cluster: issue its own with \
+                `raftctl secret --client NAME`";
+            return Err(wrong(reason.to_owned()));
+        }
+        if self.has_certificates() {
+            self.loaded().map_err(wrong)?;
+        }
+        Ok(())
     }
 
     fn with_roles(tls: Option<Tls>, roles: &'static [Role], log: Logger) -> Self {
-        let loaded = match &tls {
-            None => Err("Config::tls is not set".to_owned()),
+        let (keyring, loaded) = match &tls {
+            None => (Ok(Keyring::default()), Err("Config::tls is not set".to_owned())),
             Some(tls) => {
+                let files = Files::read(tls);
+                let keyring = files.secret(tls).and_then(|secret| Keyring::new(secret, roles));
                 let required = Requirements { tls, roles, member: None, now: chain::now() };
-                required.load(&Files::read(tls)).map(Arc::new)
+                (keyring, required.load(&files).map(Arc::new))
             }
         };
         Self {
@@ -134,6 +162,8 @@ impl Security {
             roles,
             member: Mutex::default(),
             grants: Grants::default(),
+            keyring: Mutex::new(keyring.map(Arc::new)),
+            secret_error: Mutex::default(),
             loaded: Mutex::new(loaded),
             reload_error: Mutex::default(),
             failures: Mutex::default(),
@@ -150,6 +180,15 @@ impl Security {
     pub(super) fn check(&self) -> Result<()> {
         let Some(tls) = &self.tls else { return Ok(()) };
         let wrong = |reason| Error::Config { field: "tls", reason };
+        self.keyring().map_err(wrong)?;
+        if tls.has_secret() && !self.roles.contains(&Role::Server) {
+            let reason = "a mounted node cannot use a secret, because the program's server does \
+                its TLS: give the node a port of its own, or use certificates";
+            return Err(wrong(reason.to_owned()));
+        }
+        if !tls.has_certificates() {
+            return Ok(());
+        }
         self.loaded().map_err(wrong)?.validity.as_ref().map_err(|reason| wrong(reason.clone()))?;
         match tls.names.iter().find(|(_, name)| ServerName::try_from(name.as_str()).is_err()) {
             Some((node, name)) => Err(wrong(format!(
@@ -164,39 +203,12 @@ impl Security {
         self.tls.is_none()
     }
 
-    /// Detects TLS by the first byte of an accepted connection, and completes the handshake. The
-    /// caller limits the time.
-    pub(super) async fn accept(&self, io: TcpStream) -> std::io::Result<(Io, PeerCertificate)> {
-        let (from, mut first) = (io.peer_addr().ok(), [0]);
-        if !self.is_off() {
-            io.peek(&mut first).await?;
-        }
-        let Some(loaded) = self.loaded().ok().filter(|_| first == [socket::TLS_HANDSHAKE]) else {
-            // If TLS is required, the service refuses a plain connection with a clear message.
-            return Ok((Io::Plain(io), PeerCertificate(None)));
-        };
-        let began = chain::now();
-        let accepted = TlsAcceptor::from(loaded.server.clone()).accept(io).into_fallible().await;
-        let stream = match accepted {
-            Ok(stream) => stream,
-            Err((error, io)) => {
-                self.failed(from, &error);
-                socket::close_with(io, &[]).await;
-                return Err(error);
-            }
-        };
-        let peer = stream.get_ref().1.peer_certificates().unwrap_or_default();
-        if loaded.trust.is_also_member(peer) {
-            let error = std::io::Error::other(
-                "the certificate of the client is also valid for members: issue it from a CA that \
-                 is only in client_ca (Config::tls)",
-            );
-            self.failed(from, &error);
-            return Err(error);
-        }
-        let names = peer.first().map_or_else(Names::default, Names::of);
-        let grant = self.grants.add(&loaded, Role::Server, peer, began);
-        Ok((Io::Tls(Box::new(stream.into()), grant), PeerCertificate(Some(Arc::new(names)))))
+    fn has_certificates(&self) -> bool {
+        self.tls.as_ref().is_some_and(Tls::has_certificates)
+    }
+
+    fn keyring(&self) -> Result<Arc<Keyring>, String> {
+        lock(&self.keyring).clone()
     }
 
     fn loaded(&self) -> Result<Arc<Loaded>, String> {
@@ -206,69 +218,6 @@ impl Security {
     /// Sets the id and the address for which the certificate of this node has to be valid.
     pub(super) fn set_member(&self, node: NodeId, addr: &str) {
         *lock(&self.member) = Some((node, addr.to_owned()));
-    }
-
-    /// Connects to `target`, a resolved address of `addr`. `node` is the expected peer, if known.
-    ///
-    /// # Errors
-    /// A description of which end has to change what.
-    pub(super) async fn dial(
-        &self,
-        target: SocketAddr,
-        addr: &str,
-        node: Option<NodeId>,
-    ) -> Result<Io, DialError> {
-        let Some(tls) = &self.tls else {
-            return socket::connect(target, addr).await.map(Io::Plain);
-        };
-        let names = self.expected(tls, addr, node);
-        let servers: Result<Vec<_>, _> =
-            names.iter().map(|name| ServerName::try_from(name.clone())).collect();
-        let servers = servers.map_err(|e| {
-            DialError::silent(format!("{names:?} has an invalid TLS server name: {e}"))
-        })?;
-        let Some(first) = servers.first().cloned() else {
-            return Err(DialError::silent("the address has no host name"));
-        };
-        let loaded = self.loaded().map_err(DialError::silent)?;
-        let mut client = (*loaded.client).clone();
-        let verifier = loaded.trust.servers.clone();
-        let verifier = Arc::new(AnyOf { verifier, names: servers, refused: OnceLock::new() });
-        client.dangerous().set_certificate_verifier(verifier.clone());
-        let io = socket::connect(target, addr).await?;
-        let began = chain::now();
-        match TlsConnector::from(Arc::new(client)).connect(first, io).await {
-            Ok(stream) => {
-                let peer = stream.get_ref().1.peer_certificates().unwrap_or_default();
-                // An operator that has taken over a member's address must not receive the log.
-                if node.is_some() && peer.first().is_some_and(|c| Names::of(c).is_operator(tls)) {
-                    let reason =
-                        "the peer's certificate is an operator's, not a member's (Config::tls)";
-                    return Err(DialError { reason: reason.to_owned(), is_answer: true });
-                }
-                lock(&self.with_tls).extend(node);
-                let grant = self.grants.add(&loaded, Role::Client, peer, began);
-                Ok(Io::Tls(Box::new(stream.into()), grant))
-            }
-            Err(error) if tls.allow_plain && messages::speaks_no_tls(&error) => {
-                lock(&self.with_tls).retain(|other| Some(*other) != node);
-                socket::connect(target, addr).await.map(Io::Plain)
-            }
-            Err(error) => Err(DialError {
-                reason: messages::dialled(&error, &names.join(" or "), verifier.refused.get()),
-                is_answer: messages::is_answer(&error),
-            }),
-        }
-    }
-
-    /// The names that the certificate at an address may have.
-    fn expected(&self, tls: &Tls, addr: &str, node: Option<NodeId>) -> Vec<String> {
-        let host = host(addr).to_owned();
-        match node {
-            Some(node) => vec![tls.names.get(&node).cloned().unwrap_or(host)],
-            // The node at this address is not known yet.
-            None => std::iter::once(host).chain(tls.names.values().cloned()).collect(),
-        }
     }
 
     /// Checks that a client with this certificate may send requests or, if `member` is given, act
@@ -283,7 +232,7 @@ impl Security {
     ) -> Result<(), Refusal> {
         let Some(tls) = &self.tls else { return Ok(()) };
         let required = "this node requires TLS: set Config::tls on the node that connects";
-        match (&shown.0, member) {
+        match (&shown.names, member.filter(|_| !shown.is_from_secret)) {
             (None, _) if !tls.allow_plain => Err(Refusal::Sender(required.to_owned())),
             (Some(has), Some((node, addr))) => {
                 check_member(tls, has, node, addr).map_err(Refusal::Sender)
@@ -292,20 +241,7 @@ impl Security {
         }
     }
 
-    /// Logs the failed handshake of an accepted connection, at a limited rate.
-    fn failed(&self, from: Option<SocketAddr>, error: &std::io::Error) {
-        // A peer may close a connection mid-handshake whenever its membership changes.
-        if socket::is_closed_by_peer(error) {
-            return;
-        }
-        let Some(suppressed) = lock(&self.failures).admit() else { return };
-        let reason = messages::accepted(error, self.roles == files::CLIENT_PORT);
-        warn!(self.log, "a connection was refused: TLS failed";
-            "from" => from.map(|from| from.to_string()), "reason" => reason,
-            "left_out_before" => suppressed);
-    }
-
-    /// Describes a current or upcoming problem with this node's certificate.
+    /// Describes a current or upcoming problem with this node's secret or certificate.
     pub(super) fn notice(&self) -> Option<String> {
         self.notice_at(chain::now())
     }
@@ -313,6 +249,10 @@ impl Security {
     fn notice_at(&self, now: Time) -> Option<String> {
         let (tls, member) = (self.tls.as_ref()?, lock(&self.member).clone());
         let member = member.as_ref().map(|(node, addr)| (*node, addr.as_str()));
+        let secret_error = self.keyring().err().or_else(|| lock(&self.secret_error).clone());
+        if !tls.has_certificates() {
+            return secret_error;
+        }
         let loaded = match self.loaded() {
             Ok(loaded) => loaded,
             Err(reason) => return Some(reason),
@@ -326,7 +266,8 @@ impl Security {
             )
         });
         let reload_error = lock(&self.reload_error).clone();
-        let all: Vec<String> = [reload_error, in_use, ignored].into_iter().flatten().collect();
+        let all: Vec<String> =
+            [secret_error, reload_error, in_use, ignored].into_iter().flatten().collect();
         (!all.is_empty()).then(|| all.join("; "))
     }
 
@@ -379,6 +320,21 @@ impl Security {
             info!(self.log, "certificates reloaded; new connections use them");
         }
         *lock(&self.reload_error) = reload_error;
+        let refused = files.secret(tls).and_then(|secret| self.take_secret(secret)).err();
+        *lock(&self.secret_error) = refused.map(|reason| {
+            format!("the new files of Config::tls cannot be used, the old secrets stay: {reason}")
+        });
+    }
+
+    fn take_secret(&self, secret: Option<Secret>) -> Result<(), String> {
+        if self.keyring().is_ok_and(|current| current.source == secret) {
+            return Ok(());
+        }
+        let keyring = Keyring::new(secret, self.roles)?;
+        let count = keyring.all.len();
+        *lock(&self.keyring) = Ok(Arc::new(keyring));
+        info!(self.log, "secrets reloaded"; "count" => count);
+        Ok(())
     }
 
     async fn follow_connections(self: &Arc<Self>) {
@@ -391,9 +347,12 @@ impl Security {
         }
     }
 
-    /// Returns a closure that verifies the connections that are due. It is too slow for the event
-    /// loop's thread.
+    /// Ends the connections of removed secrets. Returns a closure that verifies the certificates
+    /// that are due, which is too slow for the event loop's thread.
     fn review(&self, now: Time) -> Option<impl FnOnce() + use<>> {
+        if let Ok(keyring) = self.keyring() {
+            self.grants.retain_secrets(&keyring);
+        }
         let (trust, log) = (self.loaded().ok()?.trust.clone(), self.log.clone());
         let due: Vec<Arc<Grant>> = self.grants.due(&trust, now);
         (!due.is_empty()).then_some(move || {

@@ -1,14 +1,8 @@
 //! Checks the names in a certificate against a node's address or its configured name.
 
 use std::net::IpAddr;
-use std::sync::{Arc, OnceLock};
 
-use tokio_rustls::rustls::client::WebPkiServerVerifier;
-use tokio_rustls::rustls::client::danger::{
-    HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier,
-};
-use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use tokio_rustls::rustls::{CertificateError, DigitallySignedStruct, Error, SignatureScheme};
+use tokio_rustls::rustls::pki_types::CertificateDer;
 
 use super::x509::{Certificate, Names};
 use crate::config::Tls;
@@ -94,59 +88,6 @@ pub(super) fn check_member(tls: &Tls, has: &Names, node: NodeId, addr: &str) -> 
         ));
     }
     Ok(())
-}
-
-/// Verifies a certificate as usual, but accepts any of several names.
-#[derive(Debug)]
-pub(super) struct AnyOf {
-    pub(super) verifier: Arc<WebPkiServerVerifier>,
-    /// The acceptable names; never empty.
-    pub(super) names: Vec<ServerName<'static>>,
-    /// The names of a certificate that was refused, for the error message.
-    pub(super) refused: OnceLock<Names>,
-}
-
-impl ServerCertVerifier for AnyOf {
-    fn verify_server_cert(
-        &self,
-        end_entity: &CertificateDer<'_>,
-        intermediates: &[CertificateDer<'_>],
-        _: &ServerName<'_>,
-        ocsp: &[u8],
-        now: UnixTime,
-    ) -> Result<ServerCertVerified, Error> {
-        let mut refused = Error::InvalidCertificate(CertificateError::NotValidForName);
-        for name in &self.names {
-            match self.verifier.verify_server_cert(end_entity, intermediates, name, ocsp, now) {
-                Ok(verified) => return Ok(verified),
-                Err(error) => refused = error,
-            }
-        }
-        self.refused.get_or_init(|| Names::of(end_entity));
-        Err(refused)
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        self.verifier.verify_tls12_signature(message, certificate, signature)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        self.verifier.verify_tls13_signature(message, certificate, signature)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.verifier.supported_verify_schemes()
-    }
 }
 
 /// Whether a DNS name in a certificate matches this host. `*.` matches one label.

@@ -1,4 +1,4 @@
-//! Ends open connections whose certificates no longer verify.
+//! Ends open connections whose certificates no longer verify, or whose secret was removed.
 //!
 //! TLS verifies a certificate only in the handshake. Invariants:
 //! - a connection is verified again when one of its certificates has expired, and when the trusted
@@ -18,12 +18,27 @@ use tokio_rustls::rustls::pki_types::CertificateDer;
 
 use super::chain::{Role, Trust};
 use super::files::Loaded;
+use super::keyring::{Keyring, Keys};
 use super::messages;
 use super::x509::{Certificate, Time};
 use crate::base::lock::lock;
 
-/// The certificates on which one connection depends.
+/// The permission of one connection to stay open.
 pub(in crate::transport::grpc) struct Grant {
+    basis: Basis,
+    /// Why the connection has to end.
+    ended: OnceLock<String>,
+    waker: AtomicWaker,
+}
+
+enum Basis {
+    /// The secret with this [`Keys::issuer`].
+    Secret(String),
+    Certificates(Chains),
+}
+
+/// The certificates on which one connection depends.
+struct Chains {
     /// The role of this node in the handshake.
     role: Role,
     /// This node's chain. None if its own CAs do not accept it, as when an operator has a
@@ -32,9 +47,6 @@ pub(in crate::transport::grpc) struct Grant {
     peer: Vec<Certificate>,
     /// The CAs and the time of the last verification.
     verified: Mutex<(Arc<Trust>, Time)>,
-    /// Why the connection has to end.
-    ended: OnceLock<String>,
-    waker: AtomicWaker,
 }
 
 impl Grant {
@@ -55,11 +67,32 @@ impl Grant {
 
     /// The time from the last verification until the next certificate expires.
     pub(super) fn time_left(&self) -> Option<Duration> {
-        let since = lock(&self.verified).1;
-        let left = self.next_expiry(since)?.saturating_sub(since);
+        let chains = self.chains()?;
+        let since = lock(&chains.verified).1;
+        let left = chains.next_expiry(since)?.saturating_sub(since);
         Some(Duration::from_secs(left.try_into().ok()?))
     }
 
+    /// Verifies both certificates, and ends the connection if one fails. Returns the reason then.
+    pub(super) fn verify(&self, trust: &Arc<Trust>, now: Time) -> Option<&str> {
+        Some(self.end(self.chains()?.fault(trust, now)?))
+    }
+
+    fn chains(&self) -> Option<&Chains> {
+        match &self.basis {
+            Basis::Secret(_) => None,
+            Basis::Certificates(chains) => Some(chains),
+        }
+    }
+
+    fn end(&self, reason: String) -> &str {
+        let reason = self.ended.get_or_init(|| reason);
+        self.waker.wake();
+        reason
+    }
+}
+
+impl Chains {
     fn next_expiry(&self, since: Time) -> Option<Time> {
         let all = self.own.iter().flatten().chain(&self.peer);
         all.map(|certificate| certificate.not_after).filter(|end| *end >= since).min()
@@ -68,19 +101,16 @@ impl Grant {
     fn is_due(&self, trust: &Arc<Trust>, now: Time) -> bool {
         let verified = lock(&self.verified);
         let expired = self.next_expiry(verified.1).is_some_and(|end| end < now);
-        self.ended.get().is_none() && (expired || !Arc::ptr_eq(&verified.0, trust))
+        expired || !Arc::ptr_eq(&verified.0, trust)
     }
 
-    /// Verifies both certificates, and ends the connection if one fails. Returns the reason then.
-    pub(super) fn verify(&self, trust: &Arc<Trust>, now: Time) -> Option<&str> {
+    fn fault(&self, trust: &Arc<Trust>, now: Time) -> Option<String> {
         *lock(&self.verified) = (trust.clone(), now);
         let theirs = if self.role == Role::Server { Role::Client } else { Role::Server };
         let peer = trust.verify(&self.peer, theirs, now).map_err(|e| ("the other node", e));
         let own = || self.own.iter().try_for_each(|own| trust.verify(own, self.role, now));
         let (whose, error) = peer.and_then(|()| own().map_err(|e| ("this node", e))).err()?;
-        let reason = self.ended.get_or_init(|| messages::withdrawn(whose, &error));
-        self.waker.wake();
-        Some(reason)
+        Some(messages::withdrawn(whose, &error))
     }
 }
 
@@ -97,14 +127,21 @@ impl Grants {
         peer: &[CertificateDer<'_>],
         now: Time,
     ) -> Arc<Grant> {
-        let grant = Arc::new(Grant {
+        self.insert(Basis::Certificates(Chains {
             role,
             own: loaded.validity.is_ok().then(|| loaded.identity.chain.clone()),
             peer: peer.iter().filter_map(Certificate::parse).collect(),
             verified: Mutex::new((loaded.trust.clone(), now)),
-            ended: OnceLock::new(),
-            waker: AtomicWaker::new(),
-        });
+        }))
+    }
+
+    /// Adds a connection that was made with this secret.
+    pub(super) fn add_secret(&self, keys: &Keys) -> Arc<Grant> {
+        self.insert(Basis::Secret(keys.issuer.clone()))
+    }
+
+    fn insert(&self, basis: Basis) -> Arc<Grant> {
+        let grant = Arc::new(Grant { basis, ended: OnceLock::new(), waker: AtomicWaker::new() });
         let mut all = lock(&self.0);
         all.retain(|grant| grant.strong_count() > 0);
         all.push(Arc::downgrade(&grant));
@@ -113,7 +150,24 @@ impl Grants {
 
     /// The connections that have to be verified again.
     pub(super) fn due(&self, trust: &Arc<Trust>, now: Time) -> Vec<Arc<Grant>> {
+        let mut all = self.open();
+        all.retain(|grant| grant.chains().is_some_and(|chains| chains.is_due(trust, now)));
+        all
+    }
+
+    /// Ends the connections whose secret is not in `keyring`.
+    pub(super) fn retain_secrets(&self, keyring: &Keyring) {
+        for grant in self.open() {
+            if let Basis::Secret(issuer) = &grant.basis
+                && keyring.with_issuer(issuer).is_none()
+            {
+                grant.end(messages::SECRET_REMOVED.to_owned());
+            }
+        }
+    }
+
+    fn open(&self) -> Vec<Arc<Grant>> {
         let all = lock(&self.0);
-        all.iter().filter_map(Weak::upgrade).filter(|grant| grant.is_due(trust, now)).collect()
+        all.iter().filter_map(Weak::upgrade).filter(|grant| grant.ended.get().is_none()).collect()
     }
 }

@@ -3,6 +3,7 @@
 mod forms;
 mod probes;
 mod renewal;
+mod secrets;
 
 use std::path::Path;
 
@@ -11,7 +12,7 @@ use rcgen::{
     date_time_ymd,
 };
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpStream};
 
 use super::*;
 use crate::base::pb;
@@ -144,7 +145,7 @@ async fn both_ends_show_a_certificate_of_one_ca() {
     let (one, two) = (with(&ca.node()), with(&ca.node()));
     for host in ["localhost", "127.0.0.1"] {
         let shown = meet(&one, &two, host).await.unwrap();
-        assert_eq!(shown.0.as_ref().unwrap().describe(), "localhost, 127.0.0.1");
+        assert_eq!(shown.names.as_ref().unwrap().describe(), "localhost, 127.0.0.1");
         assert_eq!(two.admit(&shown, Some((1, "localhost:1"))), Ok(()));
     }
 }
@@ -184,10 +185,10 @@ async fn a_plain_end_is_told_to_use_tls_unless_the_cluster_is_changing() {
     assert!(error.contains("speaks no TLS"), "{error}");
     assert!(!changing.plain_is_unneeded([1]), "who knows");
     let shown = meet(&changing, &required, "localhost").await.unwrap();
-    assert!(shown.0.is_some(), "TLS where the other end speaks it");
+    assert!(shown.names.is_some(), "TLS where the other end speaks it");
     assert!(changing.plain_is_unneeded([1]) && !changing.plain_is_unneeded([1, 2]));
     let shown = meet(&changing, &plain, "localhost").await.unwrap();
-    assert!(shown.0.is_none(), "plain");
+    assert!(shown.names.is_none(), "plain");
     assert!(!changing.plain_is_unneeded([1]));
     assert!(!required.plain_is_unneeded([]), "it accepts no such connection");
 }
@@ -244,7 +245,7 @@ async fn new_files_are_used_and_broken_ones_are_reported() {
     own.set_member(1, "kv-2:5000");
     assert_eq!(says(), "");
     let shown = meet(&own, &peer, "localhost").await.unwrap();
-    assert_eq!(shown.0.as_ref().unwrap().dns, ["kv-2"]);
+    assert_eq!(shown.names.as_ref().unwrap().dns, ["kv-2"]);
 }
 
 /// With TLS 1.3 the refusal comes after the handshake, and races with the request.

@@ -1,5 +1,7 @@
 //! A probe whose handshake fails is refused, unless the peer has sent nothing.
 
+use std::net::SocketAddr;
+
 use tonic::transport::server::{Server, TcpIncoming};
 
 use super::*;

@@ -15,7 +15,7 @@ fn year(year: i32) -> Time {
 }
 
 /// Reads the files, and verifies the open connections, in this year.
-fn pass(security: &Security, when: i32) {
+pub(super) fn pass(security: &Security, when: i32) {
     security.take(&Files::read(security.tls.as_ref().unwrap()), year(when));
     if let Some(verify) = security.review(year(when)) {
         verify();
@@ -32,7 +32,7 @@ fn trust(tls: &Tls, cas: &[&Ca]) {
 }
 
 /// Both ends of an open connection.
-async fn connect(from: &Security, to: &Arc<Security>) -> (Io, Io) {
+pub(super) async fn connect(from: &Security, to: &Arc<Security>) -> (Io, Io) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let dialling = from.dial(listener.local_addr().unwrap(), "localhost:1", Some(1));
     let accepting = async {
@@ -45,7 +45,7 @@ async fn connect(from: &Security, to: &Arc<Security>) -> (Io, Io) {
 }
 
 /// The error with which a read fails at once. Empty if the connection is open.
-fn end(io: &mut (impl tokio::io::AsyncRead + Unpin)) -> String {
+pub(super) fn end(io: &mut (impl tokio::io::AsyncRead + Unpin)) -> String {
     io.read_u8().now_or_never().map_or_else(String::new, |read| read.unwrap_err().to_string())
 }
 
