@@ -88,7 +88,7 @@ impl Parts {
             replica: replica.clone(),
             apply: Applier::new(replica.clone(), snapshots.clone(), disk),
             snapshotter: Snapshotter::new(replica.clone(), snapshots, link.clone(), turns),
-            forwarder: Forwarder { replica: replica.clone(), link },
+            forwarder: Forwarder::new(replica.clone(), link),
             scrubber: Scrubber::default(),
             files: None,
         }

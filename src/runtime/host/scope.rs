@@ -32,8 +32,6 @@ pub(crate) struct Scope {
     /// The address at which it serves clients, if it does. `:port` stands for the host of
     /// the node's own address.
     pub(crate) client_port: OnceLock<String>,
-    /// Whether a member has forwarded a single command since that service last looked.
-    pub(crate) has_lone_forward: std::sync::atomic::AtomicBool,
     /// The service for clients holds a receiver until it has answered its last call.
     pub(crate) serving: watch::Sender<()>,
     phase: watch::Sender<Phase>,
@@ -42,17 +40,14 @@ pub(crate) struct Scope {
 
 impl Scope {
     pub(crate) fn new(config: Arc<Config>, logger: Logger) -> Arc<Self> {
-        let ((fatal, client_port, has_lone_forward, serving, view), phase) =
-            (Default::default(), watch::Sender::new(Phase::Idle));
         Arc::new(Self {
             config,
             logger,
-            fatal,
-            client_port,
-            has_lone_forward,
-            serving,
-            phase,
-            view,
+            fatal: FatalSink::default(),
+            client_port: OnceLock::new(),
+            serving: watch::Sender::new(()),
+            phase: watch::Sender::new(Phase::Idle),
+            view: RwLock::default(),
         })
     }
 

@@ -9,6 +9,7 @@
 //! - ordered commands are sent in one request after the other, and none is sent or retried once a
 //!   later one may have been applied.
 
+pub(crate) mod batches;
 pub(crate) mod commands;
 #[cfg(test)]
 mod tests;

@@ -1,15 +1,20 @@
-//! Carries out each [`Forwarding`] in a task of its own, over the node's connections.
+//! Carries out each [`Forwarding`] in a task of its own, over the node's connections. Under load,
+//! the commands of several turns share a request ([`Batches`]).
 //!
 //! The event loop awaits nothing here. The permits that the requests hold bound the tasks.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
+use tokio::sync::Notify;
 use tokio::time::Instant;
 
+use crate::base::lock::lock;
 use crate::base::pb::{self, request::Kind, response::Kind as Answer};
 use crate::base::tasks;
 use crate::consensus::node::effect::Forward;
+use crate::consensus::node::event::Proposal;
+use crate::consensus::replica::forward::batches::Batches;
 use crate::consensus::replica::forward::{self, Forwarding, Next};
 use crate::error::{Error, Leader, Result};
 use crate::runtime::driver::replica_handle::ReplicaHandle;
@@ -18,18 +23,95 @@ use crate::runtime::driver::replica_handle::outcomes::Path;
 use crate::transport::TransportError;
 
 /// Sends requests to the leader.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub(crate) struct Forwarder {
-    pub(crate) replica: Arc<ReplicaHandle>,
-    pub(crate) link: Arc<dyn Link>,
+    route: Route,
+    /// That of the last leader. The open requests to an earlier one must not delay commands.
+    queue: Option<Arc<Queue>>,
+}
+
+/// What the task of a request needs.
+#[derive(Clone, Debug)]
+struct Route {
+    replica: Arc<ReplicaHandle>,
+    link: Arc<dyn Link>,
+}
+
+/// The commands that wait for one leader. While there are any, one task waits to send them.
+#[derive(Debug)]
+struct Queue {
+    leader: Leader,
+    created: Instant,
+    batches: Mutex<Batches>,
+    batch_ended: Notify,
 }
 
 impl Forwarder {
+    pub(crate) fn new(replica: Arc<ReplicaHandle>, link: Arc<dyn Link>) -> Self {
+        Self { route: Route { replica, link }, queue: None }
+    }
+
     /// Starts forwarding requests to the leader, and returns at once. Must be called inside the
     /// node's runtime.
-    pub(crate) fn forward(&self, leader: &Leader, work: Forward) {
-        for forwarding in Forwarding::plan(leader, work, self.replica.config.message_size()) {
-            tasks::spawn(self.clone().run(forwarding));
+    pub(crate) fn forward(&mut self, leader: &Leader, work: Forward) {
+        let Self { route, queue } = self;
+        match work {
+            // The requests of hosted groups share the bundle of their turn, and need no stream.
+            Forward::Propose(proposals) if !route.replica.is_hosted() => {
+                queue.take_if(|queue| queue.leader != *leader);
+                let queue = queue.get_or_insert_with(|| Arc::new(Queue::new(leader.clone())));
+                let is_first = lock(&queue.batches).push(proposals);
+                if is_first {
+                    tasks::spawn(route.clone().send_batch(queue.clone()));
+                }
+            }
+            work => route.plan(leader, work).for_each(|forwarding| route.spawn(forwarding)),
+        }
+    }
+}
+
+impl Queue {
+    fn new(leader: Leader) -> Self {
+        Self {
+            leader,
+            created: Instant::now(),
+            batches: Mutex::default(),
+            batch_ended: Notify::new(),
+        }
+    }
+
+    async fn next_batch(&self) -> Vec<Proposal> {
+        loop {
+            let taken = lock(&self.batches).take(self.created.elapsed());
+            let due = match taken {
+                Ok(batch) => return batch,
+                Err(due) => self.created + due,
+            };
+            // The batch may be due after either event.
+            let _ = tokio::time::timeout_at(due, self.batch_ended.notified()).await;
+        }
+    }
+}
+
+impl Route {
+    fn plan(&self, leader: &Leader, work: Forward) -> std::vec::IntoIter<Forwarding> {
+        Forwarding::plan(leader, work, self.replica.config.message_size()).into_iter()
+    }
+
+    fn spawn(&self, forwarding: Forwarding) {
+        tasks::spawn(self.clone().run(forwarding));
+    }
+
+    async fn send_batch(self, queue: Arc<Queue>) {
+        let batch = queue.next_batch().await;
+        let mut forwardings = self.plan(&queue.leader, Forward::Propose(batch));
+        // Nearly every batch is one request, so the first one stands for it.
+        if let Some(first) = forwardings.next() {
+            forwardings.for_each(|forwarding| self.spawn(forwarding));
+            self.run(first).await;
+        }
+        if lock(&queue.batches).close() {
+            queue.batch_ended.notify_one();
         }
     }
 

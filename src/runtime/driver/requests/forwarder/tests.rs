@@ -1,4 +1,4 @@
-//! What happens to forwarded requests while the leader is silent.
+//! What happens to forwarded requests while the leader is silent or far away.
 
 use std::time::Duration;
 
@@ -6,20 +6,17 @@ use super::*;
 use crate::call::reply::{Waiter, reply};
 use crate::config::Config;
 use crate::consensus::node::event::{Again, Applied, Event, Proposal};
+use crate::runtime::driver::replica_handle::link::{Sent, direct};
 use crate::runtime::driver::tests::{FakeTransport, Wire, membership};
+use crate::transport::{Held, SnapshotStream};
 use crate::types::sessions::{Sender, SessionId};
+use crate::types::{Message, RaftId};
 
 /// The leader never responds. If it is cut off, it does not even accept a connection.
 fn setup(cut_off: bool) -> (Arc<ReplicaHandle>, Forwarder) {
     let replica = ReplicaHandle::for_tests(Config::default()).joined(membership(1, &[1, 2]));
     let transport = Arc::new(FakeTransport::new(if cut_off { Wire::Hangs } else { Wire::Takes }));
-    (
-        replica.clone(),
-        Forwarder {
-            replica,
-            link: crate::runtime::driver::replica_handle::link::direct(transport),
-        },
-    )
+    (replica.clone(), Forwarder::new(replica, direct(transport)))
 }
 
 fn leader() -> Leader {
@@ -37,7 +34,7 @@ const SECOND: Duration = Duration::from_secs(1);
 #[tokio::test(start_paused = true)]
 async fn commands_that_wait_for_a_silent_leader_come_back_when_another_one_leads() {
     for cut_off in [false, true] {
-        let (replica, forwarder) = setup(cut_off);
+        let (replica, mut forwarder) = setup(cut_off);
         let session = SessionId { origin: 1, start: 2, token: 3 };
         let ((mut numbered, _a), (mut plain, _b)) = (proposal(b"a"), proposal(b"b"));
         plain.again = Again::Allowed;
@@ -60,11 +57,65 @@ async fn commands_that_wait_for_a_silent_leader_come_back_when_another_one_leads
 /// A leader whose machine is gone accepts no connection, so the deadlines of the callers come first.
 #[tokio::test(start_paused = true)]
 async fn a_timeout_before_there_is_a_connection_means_not_applied() {
-    let (_, forwarder) = setup(true);
+    let (_, mut forwarder) = setup(true);
     let (proposal, proposed) = proposal(b"a");
     forwarder.forward(&leader(), Forward::Propose(vec![proposal]));
     let (reply, transferred) = reply(None);
     forwarder.forward(&leader(), Forward::Transfer { to: None, reply });
     let answers = tokio::join!(proposed.wait(SECOND), transferred.wait(SECOND));
     assert!(matches!(answers, (Err(Error::Timeout), Err(Error::Timeout))), "{answers:?}");
+}
+
+/// Fails each request after [`DISTANCE`]. Records when it was sent, and how many commands it had.
+#[derive(Debug, Default)]
+struct Distant(Mutex<Vec<(Instant, usize)>>);
+
+const DISTANCE: Duration = Duration::from_millis(160);
+
+impl Link for Distant {
+    fn reach<'a>(&'a self, _: &'a Leader, _: Duration) -> Sent<'a, ()> {
+        Box::pin(async { Ok(()) })
+    }
+
+    fn call<'a>(
+        &'a self,
+        _: &'a Leader,
+        request: pb::Request,
+        _: Duration,
+    ) -> Sent<'a, pb::Response> {
+        let Some(Kind::Propose(propose)) = request.kind else { unreachable!() };
+        lock(&self.0).push((Instant::now(), propose.commands.len()));
+        Box::pin(async {
+            tokio::time::sleep(DISTANCE).await;
+            Ok(pb::Response::default())
+        })
+    }
+
+    fn snapshot_held(&self, _: RaftId, _: u64) -> Sent<'_, Held> {
+        unreachable!()
+    }
+
+    fn send_snapshot(&self, _: Message, _: SnapshotStream) -> Sent<'_, ()> {
+        unreachable!()
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn r63_single_commands_for_a_distant_leader_share_few_evenly_spaced_requests() {
+    let link = Arc::new(Distant::default());
+    let mut forwarder = Forwarder::new(setup(false).0, link.clone());
+    let began = Instant::now();
+    let mut waiters = Vec::new();
+    for _ in 0..1000 {
+        let (proposal, waiter) = proposal(b"a");
+        waiters.push(waiter);
+        forwarder.forward(&leader(), Forward::Propose(vec![proposal]));
+        tokio::time::sleep(Duration::from_millis(1)).await;
+    }
+    tokio::time::sleep(SECOND).await;
+    let sent = lock(&link.0);
+    assert_eq!(sent[0], (began, 1), "a lone command does not wait");
+    assert_eq!(sent.iter().map(|(_, count)| count).sum::<usize>(), waiters.len());
+    assert!(sent.windows(2).all(|pair| pair[1].0 - pair[0].0 <= DISTANCE / 6), "a long pause");
+    assert!(sent.windows(25).all(|run| run[24].0 - run[0].0 >= DISTANCE), "too many are open");
 }

@@ -1,7 +1,5 @@
 //! Handles the commands that a follower forwards.
 
-use std::sync::atomic::Ordering;
-
 use tokio::time::Instant;
 
 use super::PeerHandler;
@@ -22,9 +20,6 @@ impl PeerHandler {
         // A request without commands is a probe.
         if waiters.is_empty() {
             return Answer::Proposed(pb::Proposed::default());
-        }
-        if waiters.len() == 1 {
-            self.replica.host.has_lone_forward.store(true, Ordering::Relaxed);
         }
         self.replica.inbox.request(Event::ProposeAll(proposals));
         let deadline = Instant::now() + self.replica.config.request_timeout;

@@ -1,0 +1,54 @@
+//! Decides when the commands that wait for one leader are sent, all in one batch (R63).
+//!
+//! The pause between two batches grows with the number of open ones. If a response takes `n`
+//! milliseconds, about `sqrt(n)` batches are open at any load, and a command waits for at most about
+//! `sqrt(n)` milliseconds. A fixed window would fill in a burst, and then stall for a round trip.
+
+use std::time::Duration;
+
+use crate::consensus::node::event::Proposal;
+
+/// What each open batch after the first adds to the pause.
+const PAUSE: Duration = Duration::from_millis(1);
+
+/// The commands for one leader. All times count from the same arbitrary moment.
+#[derive(Debug, Default)]
+pub(crate) struct Batches {
+    /// Bounded by the permits that the commands hold.
+    waiting: Vec<Proposal>,
+    /// How many batches were sent, and have not ended.
+    open: u32,
+    last_sent: Duration,
+}
+
+impl Batches {
+    /// Adds commands to the next batch. Returns whether they are its first ones.
+    pub(crate) fn push(&mut self, proposals: Vec<Proposal>) -> bool {
+        if self.waiting.is_empty() {
+            self.waiting = proposals;
+            return true;
+        }
+        self.waiting.extend(proposals);
+        false
+    }
+
+    /// Takes the next batch, which is open until [`Batches::close`].
+    ///
+    /// # Errors
+    /// The time at which it is due, unless another one ends before.
+    pub(crate) fn take(&mut self, now: Duration) -> Result<Vec<Proposal>, Duration> {
+        let due = self.last_sent + PAUSE * self.open.saturating_sub(1);
+        if now < due {
+            return Err(due);
+        }
+        self.open += 1;
+        self.last_sent = now;
+        Ok(std::mem::take(&mut self.waiting))
+    }
+
+    /// A batch has its response, or has failed. Returns whether another one waits.
+    pub(crate) fn close(&mut self) -> bool {
+        self.open -= 1;
+        !self.waiting.is_empty()
+    }
+}
