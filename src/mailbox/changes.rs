@@ -96,8 +96,9 @@ impl Mailbox {
         &self,
         after: Cursor,
     ) -> impl Stream<Item = Result<Record, Missed>> + Send + Unpin + use<> {
-        let state = (self.clone(), self.replica.feed.records(after), after);
-        Box::pin(stream::unfold(state, |(mailbox, mut records, mut after)| async move {
+        let watcher = self.replica.inbox.watcher();
+        let state = (self.clone(), watcher, self.replica.feed.records(after), after);
+        Box::pin(stream::unfold(state, |(mailbox, watcher, mut records, mut after)| async move {
             loop {
                 match records.next().await? {
                     Err(Missed { through }) if mailbox.is_empty_gap(after, through).await => {
@@ -106,7 +107,7 @@ impl Mailbox {
                     }
                     item => {
                         after = item.as_ref().map_or(after, |record| record.position);
-                        return Some((item, (mailbox, records, after)));
+                        return Some((item, (mailbox, watcher, records, after)));
                     }
                 }
             }
@@ -193,5 +194,24 @@ impl Mailbox {
             retry.wait().await;
             barrier = self.post_barrier();
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::Config;
+    use crate::runtime::driver::replica_handle::ReplicaHandle;
+    use crate::runtime::driver::tests::membership;
+
+    #[tokio::test]
+    async fn r64_a_replica_is_watched_until_its_last_stream_is_dropped() {
+        let replica = ReplicaHandle::for_tests(Config::default()).joined(membership(1, &[1, 2]));
+        let mailbox = Mailbox::new(replica.clone());
+        let first = mailbox.changes(0);
+        drop(mailbox.changes(0));
+        assert!(matches!(replica.posted().completions[..], [Event::Watched(true)]));
+        drop(first);
+        assert!(matches!(replica.posted().completions[..], [Event::Watched(false)]));
     }
 }

@@ -293,7 +293,8 @@ pub(crate) struct HeartbeatExtra {
     pub(crate) applied: Index,
     /// In a heartbeat, the health level of the cluster: 1 healthy, 2 degraded, 3 at risk, 4
     /// unavailable. In a response, 4 means that the sender is low on disk space or file
-    /// descriptors. In a `MsgTimeoutNow` of a group, 1 means that a return is owed (R45).
+    /// descriptors. In a `MsgTimeoutNow` of a group, 1 means that a return is owed (R45). In an
+    /// acknowledgement, 8 asks for each commit at once (R64).
     pub(crate) health: u32,
     /// In a response: the newest protocol version to which the sender allows the cluster to
     /// upgrade.

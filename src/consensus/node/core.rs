@@ -92,6 +92,8 @@ pub(super) struct StoreQueue {
     pub(super) suspects: std::ops::Range<Index>,
     /// Whether a resync keeps the jobs from the Store (R34).
     pub(super) is_paused: bool,
+    /// Whether a watcher or a read waits for entries that are not committed here yet (R64).
+    pub(super) awaits_commits: bool,
     /// Whether a snapshot that blocks the Store is due or being taken (R41).
     pub(super) slow_snapshot: bool,
     /// The same for the digest of a leader or a former one.

@@ -6,6 +6,7 @@
 use raft_rs::{Progress, ProgressState};
 
 use super::Node;
+use super::commit_notices::AWAITS_COMMITS;
 use crate::types::{Message, RaftId, Term};
 
 /// What needs no step of its own. It is valid until the next step. The default defers nothing.
@@ -19,10 +20,12 @@ pub(crate) struct Deferrable {
 
 impl Deferrable {
     /// Whether this message only acknowledges committed entries. A report of the sender's clock
-    /// must not wait.
+    /// must not wait, nor a follower that asks for a commit which it lacks (R64).
     pub(crate) fn includes(&self, message: &Message) -> bool {
         let is_plain = message.acknowledges() && message.vitals.is_none();
-        is_plain && self.settled == Some(message.inner.term)
+        let m = &message.inner;
+        let asks = message.aside.health == AWAITS_COMMITS && m.commit != m.index;
+        is_plain && !asks && self.settled == Some(m.term)
     }
 }
 

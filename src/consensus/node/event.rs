@@ -52,6 +52,8 @@ pub(crate) enum Event {
     ResetTime { reply: Reply<Applied> },
     /// The connectivity problems of this node have changed.
     Links(Links),
+    /// The changes of this replica have got their first subscriber, or have lost their last one.
+    Watched(bool),
     /// Every batch up to this number is durable.
     Persisted { number: u64 },
     /// The Store has applied everything up to this index.

@@ -125,6 +125,20 @@ impl Inbound {
         )))
     }
 
+    /// Drops an append that the disk has no space for, but records how far the logs match:
+    /// heartbeats can then still commit earlier entries, so that compaction can free space.
+    #[cold]
+    fn drop_for_space(&mut self, core: &mut Core, append: &Message) {
+        let m = &append.inner;
+        self.agree(core, m.term, Position { index: m.index, term: m.log_term });
+        if !core.disk.is_low() {
+            let size = m.entries.iter().map(|e| e.data.len() as u64).sum();
+            backpressure::record_refusal(core, size);
+        }
+        core.disk.dropped_in = m.term;
+        core.disk.dropped_after = Some(core.last_index());
+    }
+
     fn reject(&mut self, core: &mut Core, from: RaftId, kind: MessageType, reject: Reject) {
         match reject.severity() {
             Severity::Stale if !zoo::has(Bug::StaleIsHostile) => {}
@@ -212,20 +226,13 @@ impl Node {
             // Backpressure: while the Store or the disk hangs, entries must not pile up (R19).
             MessageType::MsgAppend if !m.entries.is_empty() && is_backlogged(core) => return,
             MessageType::MsgAppend if exceeds_disk_space(core, &message) => {
-                // The append is dropped, but record how far the logs match: heartbeats can then
-                // still commit earlier entries, so that compaction can free space.
-                inbound.agree(core, m.term, Position { index: m.index, term: m.log_term });
-                if !core.disk.is_low() {
-                    let size = m.entries.iter().map(|e| e.data.len() as u64).sum();
-                    backpressure::record_refusal(core, size);
-                }
-                core.disk.dropped_in = m.term;
-                core.disk.dropped_after = Some(core.last_index());
+                inbound.drop_for_space(core, &message);
                 return reads.refuse_beyond_log(core);
             }
             MessageType::MsgHeartbeat => inbound.limit_commit(core, &mut message),
             MessageType::MsgAppendResponse => {
                 probe_throttle::on_append_response(core.peers.entry(from), m);
+                self.notices.on_acknowledgement(from, &message);
             }
             // A sole voter must not campaign with unsynced entries (H6b).
             MessageType::MsgTimeoutNow if !core.may_tick() => return,

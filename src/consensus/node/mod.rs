@@ -17,6 +17,7 @@ mod bridge;
 #[cfg(feature = "groups")]
 pub(crate) mod buffers;
 mod clocks;
+mod commit_notices;
 pub(crate) mod comparison;
 pub(crate) mod conf_change;
 pub(crate) mod context;
@@ -86,6 +87,7 @@ pub(crate) struct Node {
     inbound: messages::Inbound,
     proposals: proposals::Proposals,
     reads: reads::Reads,
+    notices: commit_notices::CommitNotices,
     changes: membership::Changes,
     leadership: leadership::Leadership,
     failover: failover::Failover,
@@ -137,6 +139,7 @@ impl Node {
             E::PeerExited { peer } => self.on_exited(peer),
             E::PeerStarted { peer } => self.on_started(peer),
             E::Links(links) => self.vitals.links = links,
+            E::Watched(is_watched) => self.notices.is_watched = is_watched,
             E::Database(database) => database::on_changed(core, database),
             E::Persisted { number } => self.on_persisted(number),
             E::Applied { index } => self.on_applied(index),
@@ -215,6 +218,7 @@ impl Node {
             self.changes.start_next(&mut self.core, &mut self.leadership);
             self.changes.answers.confirm_leadership(&mut self.core, &mut self.reads);
             self.reads.request_index(&mut self.core);
+            self.notices.poll(&mut self.core, &self.reads);
             self.drain();
             let core = &mut self.core;
             self.snapshots.finish_checkpoint(core);

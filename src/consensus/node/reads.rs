@@ -86,6 +86,12 @@ impl Reads {
         self.queue.is_empty() && self.rounds.is_empty() && self.ready.is_empty()
     }
 
+    /// Whether a read waits for an entry above this index.
+    #[inline]
+    pub(super) fn waits_above(&self, index: Index) -> bool {
+        !self.ready.is_empty() && self.ready.last_key_value().is_some_and(|(last, _)| *last > index)
+    }
+
     /// Takes a read. Returns it if it can be served at once.
     pub(super) fn push(&mut self, read: Read, emitted: Index) -> Option<Read> {
         match read.freshness {

@@ -166,6 +166,13 @@ impl Boot {
     }
 }
 
+/// The hard state to start with. What the membership or the Store holds is committed.
+fn checked_hard_state(boot: &Boot, store_floor: Index) -> Result<HardState, Error> {
+    let hs = boot.loaded(boot.membership.as_ref().map_or(0, |m| m.index).max(store_floor));
+    check_loaded(&hs, boot.last())?;
+    Ok(hs)
+}
+
 /// A number that is unique to this run of this data directory.
 fn nonce(identity: &Identity, token: u64) -> u64 {
     let bytes = identity.incarnation.to_bytes();
@@ -189,8 +196,7 @@ impl Node {
         boot.check_versions(config)?;
         let (install, has_restarted) = (boot.install(), boot.has_restarted());
         let store_floor = boot.store_floor(install.as_ref())?;
-        let hs = boot.loaded(boot.membership.as_ref().map_or(0, |m| m.index).max(store_floor));
-        check_loaded(&hs, boot.last())?;
+        let hs = checked_hard_state(&boot, store_floor)?;
         // The engine replays the whole log, because the sessions are rebuilt from it (R23).
         let applied = boot.compacted.index;
         let installing = boot.snapshot.as_ref().is_some_and(|(record, _)| record.installing);
@@ -202,6 +208,7 @@ impl Node {
             inbound: Default::default(),
             proposals: Proposals::new(SessionId { origin: raft_id, start, token }),
             reads: Reads::new(raft_id, nonce, 2 * limits.heartbeat_tick, limits.election_tick),
+            notices: Default::default(),
             changes: Default::default(),
             leadership: Default::default(),
             failover: Default::default(),
@@ -342,7 +349,7 @@ fn engine_config(c: &Config, id: u64, applied: Index) -> raft_rs::Config {
             true => ReadOnlyOption::LeaseBased,
             false => ReadOnlyOption::Safe,
         },
-        // Followers learn the commit index from the next append or heartbeat.
+        // Followers learn the commit index from the next append or heartbeat, unless they ask (R64).
         skip_bcast_commit: true,
         // No limit in the engine, which would refuse whole batches. The node's own limit on pending
         // requests bounds how much is queued.

@@ -83,9 +83,9 @@ impl HeldJobs {
         self.is_first
     }
 
-    /// Whether no caller waits for the jobs, and they are small.
+    /// Whether no caller or watcher waits for the jobs, and they are small.
     pub(super) fn may_wait(&self, node: &Node) -> bool {
-        !node.is_leader() && self.weight < MAX_BYTES
+        !node.is_leader() && !node.is_watched() && self.weight < MAX_BYTES
     }
 
     pub(super) fn release(&mut self) -> Drain<'_, Job> {

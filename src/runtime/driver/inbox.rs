@@ -4,8 +4,8 @@
 use std::future::poll_fn;
 use std::mem;
 use std::pin::pin;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
@@ -37,13 +37,48 @@ struct State {
     input: Input,
     refuses_requests: bool,
     refuses_retries: bool,
+    watchers: usize,
     /// The loop must wake up for something in `input`.
     news: bool,
     /// Wakes the loop, while it waits.
     waker: Option<Waker>,
 }
 
+impl State {
+    /// Replaces an earlier event, so that none pile up while the loop does not run.
+    fn set_watched(&mut self, is_watched: bool) {
+        self.input.completions.retain(|event| !matches!(event, Event::Watched(_)));
+        self.input.completions.push(Event::Watched(is_watched));
+    }
+}
+
+/// While one exists, the replica asks its leader for each commit at once (R64).
+#[derive(Debug)]
+pub(crate) struct Watcher(Arc<Inbox>);
+
+impl Drop for Watcher {
+    fn drop(&mut self) {
+        let mut state = lock(&self.0.state);
+        state.watchers -= 1;
+        // This needs no wake-up: it matters only for the next append.
+        if state.watchers == 0 {
+            state.set_watched(false);
+        }
+    }
+}
+
 impl Inbox {
+    /// Registers a subscriber of the changes.
+    pub(crate) fn watcher(self: &Arc<Self>) -> Watcher {
+        self.post(|state| {
+            state.watchers += 1;
+            if state.watchers == 1 {
+                state.set_watched(true);
+            }
+        });
+        Watcher(self.clone())
+    }
+
     /// Posts an event that reports finished work, such as a log write, to the event loop.
     pub(crate) fn complete(&self, event: Event) {
         self.post(|c| c.input.completions.push(event));

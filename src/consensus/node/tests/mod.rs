@@ -21,6 +21,7 @@ mod calls;
 mod changed_replays;
 mod clocks;
 mod cluster;
+mod commit_notices;
 mod comparison;
 mod copies;
 mod database;

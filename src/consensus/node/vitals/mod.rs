@@ -11,6 +11,7 @@
 
 use prost::Message as _;
 
+use super::commit_notices::AWAITS_COMMITS;
 use super::comparison::Comparer;
 use super::core::Core;
 use super::event::Links;
@@ -89,6 +90,8 @@ impl Vitals {
                 protocol: core.limits.protocol,
                 program: super::versions::offered_program(core),
             };
+        } else if core.store.awaits_commits && kind == T::MsgAppendResponse {
+            message.aside.health = AWAITS_COMMITS;
         }
         let has_findings = kind == T::MsgHeartbeat
             && self.findings != Findings::default()
