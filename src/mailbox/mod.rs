@@ -12,6 +12,7 @@ mod leading;
 pub(crate) mod listing;
 mod many;
 mod members;
+mod published;
 mod share;
 mod time;
 mod versions;

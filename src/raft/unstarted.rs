@@ -300,7 +300,13 @@ impl Unstarted {
         let addr = replica.view().addr.clone();
         info!(replica.logger, "starts"; "node" => id, "addr" => &addr,
             "cluster" => cluster.map(|(c, _)| c.to_string()), "boot" => boot);
-        tokio::join!(biased; driver.run(start), discovery::run(&replica, &addr)).0
+        let node =
+            async { tokio::join!(biased; driver.run(start), discovery::run(&replica, &addr)).0 };
+        tokio::select! {
+            biased;
+            ended = node => ended,
+            never = Mailbox::new(replica.clone()).keep_published().boxed() => match never {},
+        }
     }
 }
 

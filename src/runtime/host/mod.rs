@@ -22,7 +22,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 
 use slog::{Logger, info, warn};
-use tokio::sync::Notify;
+use tokio::sync::{Notify, watch};
 
 use crate::base::lock::lock;
 use crate::config::Config;
@@ -32,7 +32,7 @@ use crate::error::{Error, Result};
 use crate::offline::Moved;
 use crate::status::Status;
 use crate::transport::Peer;
-use crate::types::{Member, Membership, RaftId};
+use crate::types::{Member, Membership, RaftId, metadata};
 use boot_counters::BootCounters;
 use bootstrap_inbox::BootstrapInbox;
 use caller::Caller;
@@ -57,6 +57,8 @@ pub(crate) struct Host {
     /// Whether it is still loading the replicas of its hosted groups.
     pub(crate) is_loading: AtomicBool,
     pub(crate) rates: pace::Rates,
+    /// What the program wants in the metadata of this member.
+    pub(crate) published: watch::Sender<metadata::Values>,
     /// Why no replica of this node may serve calls (R56).
     refusal: Mutex<Option<String>>,
     /// Whether there is such a reason. Every call checks it, so it takes no lock.
@@ -83,6 +85,7 @@ impl Host {
             has_groups: AtomicBool::new(false),
             has_databases: AtomicBool::new(false),
             is_loading: AtomicBool::new(false),
+            published: watch::Sender::new(metadata::Values::new()),
             refusal: Mutex::default(),
             refuses_calls: AtomicBool::new(false),
             caller: RwLock::default(),
