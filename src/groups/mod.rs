@@ -90,6 +90,7 @@ use futures::FutureExt;
 use slog::Logger;
 
 use crate::base::lock::lock;
+use crate::base::pb::raft_server::RaftServer;
 use crate::base::protocol;
 use crate::config::{Checks, Config, Durability};
 use crate::error::{Error, Result};
@@ -99,6 +100,7 @@ use crate::runtime::driver::data_dir::random_number;
 use crate::runtime::driver::multi_raft_io::{BUNDLE_OVERHEAD, Hub};
 use crate::state::typed::Queries;
 use crate::transport::Transport;
+use crate::transport::grpc::RaftService;
 use crate::types::NodeId;
 use catalogue::{CatalogueStore, LocalCatalogue};
 pub use cluster::Cluster;
@@ -142,7 +144,21 @@ impl Groups {
     /// # Errors
     /// As [`Raft::new`]; `Config` for a setting that only a `Raft` supports.
     pub fn new<A: ToSocketAddrs>(listen: A, logger: Logger, config: Config) -> Result<Self> {
-        Self::of(config, |store, config| Raft::new(listen, store, logger, config))
+        let store = CatalogueStore(Arc::default());
+        let catalogue = store.0.clone();
+        let raft = Raft::new(listen, store, logger, root_config(&config)?)?;
+        Self::of(raft, catalogue, config)
+    }
+
+    /// A node whose gRPC service is carried by the program's own server: see [`Raft::mounted`].
+    ///
+    /// # Errors
+    /// As [`Raft::mounted`]; `Config` for a setting that only a `Raft` supports.
+    pub fn mounted(logger: Logger, config: Config) -> Result<(Self, RaftServer<RaftService>)> {
+        let store = CatalogueStore(Arc::default());
+        let catalogue = store.0.clone();
+        let (raft, service) = Raft::mounted(store, logger, root_config(&config)?)?;
+        Ok((Self::of(raft, catalogue, config)?, service))
     }
 
     /// A node over another transport, reached by its peers at `addr`.
@@ -155,23 +171,17 @@ impl Groups {
         logger: Logger,
         config: Config,
     ) -> Result<Self> {
-        Self::of(config, |store, config| {
-            Raft::with_transport(transport, addr, store, logger, config)
-        })
+        let store = CatalogueStore(Arc::default());
+        let catalogue = store.0.clone();
+        let raft = Raft::with_transport(transport, addr, store, logger, root_config(&config)?)?;
+        Self::of(raft, catalogue, config)
     }
 
     fn of(
+        raft: Raft<CatalogueStore>,
+        catalogue: Arc<LocalCatalogue>,
         config: Config,
-        build: impl FnOnce(CatalogueStore, Config) -> Result<Raft<CatalogueStore>>,
     ) -> Result<Self> {
-        config.validate()?;
-        check_supported(&config)?;
-        let grpc_message_size = config.message_size().saturating_add(BUNDLE_OVERHEAD);
-        let catalogue = Arc::new(LocalCatalogue::default());
-        let raft = build(
-            CatalogueStore(catalogue.clone()),
-            Config { grpc_message_size, ..config.clone() },
-        )?;
         let (root, token) = (raft.mailbox(), random_number()?);
         let hub = Hub::new(&root.replica, token);
         let shared = Arc::new(GroupsState::new(hub, root, catalogue, config, token));
@@ -374,4 +384,12 @@ fn check_supported(config: &Config) -> Result<()> {
         return Ok(());
     };
     Err(invalid(field, "Groups does not support this value: leave the field at its default"))
+}
+
+/// Checks the settings, and returns those of group 0, whose messages carry the bundles.
+fn root_config(config: &Config) -> Result<Config> {
+    config.validate()?;
+    check_supported(config)?;
+    let grpc_message_size = config.message_size().saturating_add(BUNDLE_OVERHEAD);
+    Ok(Config { grpc_message_size, ..config.clone() })
 }

@@ -12,6 +12,7 @@ mod leading;
 pub(crate) mod listing;
 mod many;
 mod members;
+mod peer_header;
 mod published;
 mod share;
 mod time;

@@ -92,9 +92,33 @@ impl<S: Store> Raft<S> {
         Unstarted::listening(addrs, Program::new(store, logger, config)).map(Self::of)
     }
 
-    /// A node whose gRPC service is carried by the user's own tonic server, which listens where
-    /// `Config::advertise_addr` says. Add the service to a `Router` and serve it before `lead` or
-    /// `join`.
+    /// A node whose gRPC service is carried by the program's own tonic or axum server, which
+    /// listens where `Config::advertise_addr` says. If that server checks a token, send it with
+    /// [`Mailbox::set_peer_header`].
+    ///
+    /// Peers keep streams open until the node ends, and a graceful shutdown of the server waits for
+    /// them. So stop the node, and let its end stop the server:
+    ///
+    /// ```no_run
+    /// use axum::serve::ListenerExt;
+    /// use raftline::{Config, Raft, Result, Store};
+    ///
+    /// async fn one_port(store: impl Store, app: axum::Router, peers: Vec<String>) -> Result<()> {
+    ///     let config = Config { advertise_addr: Some("10.0.0.1:8080".into()), ..Config::default() };
+    ///     let (raft, service) = Raft::mounted(store, raftline::tracing_logger(), config)?;
+    ///     // Do not merge tonic's router: it answers every unknown path with status 200.
+    ///     let app = app.route_service("/raftline.v1.Raft/{method}", service);
+    ///     let listener = tokio::net::TcpListener::bind("0.0.0.0:8080").await?;
+    ///     let listener = listener.tap_io(|tcp| drop(tcp.set_nodelay(true)));
+    ///     let (stop, stopped) = tokio::sync::oneshot::channel::<()>();
+    ///     let server = axum::serve(listener, app).with_graceful_shutdown(async { _ = stopped.await });
+    ///     let server = tokio::spawn(server.into_future());
+    ///     let ended = raft.start(1, peers).await; // until `Mailbox::shutdown`
+    ///     drop(stop);
+    ///     server.await.map_err(std::io::Error::other)??;
+    ///     ended
+    /// }
+    /// ```
     ///
     /// # Errors
     /// `Config` for a value that cannot work, a missing `advertise_addr` among them.

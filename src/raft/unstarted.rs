@@ -156,6 +156,7 @@ impl Unstarted {
     ) -> Self {
         let Program { store, store_type, check, check_snapshot, logger, config } = program;
         let host = Host::new(config.effective(), logger::harmless(logger));
+        host.transport.get_or_init(|| Arc::downgrade(&transport));
         let mut replica = ReplicaHandle::new(host, check);
         replica.store_type = Some(store_type);
         let (replica, store) = replica.with_store(store, check_snapshot);

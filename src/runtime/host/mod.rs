@@ -19,7 +19,7 @@ mod view;
 use std::fmt;
 use std::ops::Deref;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock, Weak};
 
 use slog::{Logger, info, warn};
 use tokio::sync::{Notify, watch};
@@ -31,7 +31,7 @@ use crate::consensus::replica::changes;
 use crate::error::{Error, Result};
 use crate::offline::Moved;
 use crate::status::Status;
-use crate::transport::Peer;
+use crate::transport::{Peer, Transport};
 use crate::types::{Member, Membership, RaftId, metadata};
 use boot_counters::BootCounters;
 use bootstrap_inbox::BootstrapInbox;
@@ -59,6 +59,8 @@ pub(crate) struct Host {
     pub(crate) rates: pace::Rates,
     /// What the program wants in the metadata of this member.
     pub(crate) published: watch::Sender<metadata::Values>,
+    /// Weak, because handles outlive the node, and must not keep its port.
+    pub(crate) transport: OnceLock<Weak<dyn Transport>>,
     /// Why no replica of this node may serve calls (R56).
     refusal: Mutex<Option<String>>,
     /// Whether there is such a reason. Every call checks it, so it takes no lock.
@@ -86,6 +88,7 @@ impl Host {
             has_databases: AtomicBool::new(false),
             is_loading: AtomicBool::new(false),
             published: watch::Sender::new(metadata::Values::new()),
+            transport: OnceLock::new(),
             refusal: Mutex::default(),
             refuses_calls: AtomicBool::new(false),
             caller: RwLock::default(),
