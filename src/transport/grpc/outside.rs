@@ -3,10 +3,13 @@
 //! The listener shares no socket, connection slot or trusted CA with that of the members (R39).
 
 use std::convert::Infallible;
+use std::future::poll_fn;
 use std::io;
 use std::net::SocketAddr;
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 use hyper::body::Incoming;
@@ -14,6 +17,7 @@ use hyper::server::conn::http2;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use slog::Logger;
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::sync::{Semaphore, watch};
 use tonic::Status;
 use tonic::body::Body;
@@ -35,8 +39,12 @@ use crate::error::{Error, Result};
 use crate::transport::TransportError;
 use crate::types::srv_name;
 
-/// The most bytes that a client may send on one connection before the service reads them.
-const WINDOW: u32 = 256 << 10;
+/// The most bytes that a client may send on one connection before the service reads them. It is so
+/// large that TCP, whose window grows with the link, sets the pace. It reserves no memory: the
+/// service reads each request as it arrives, and counts it against its limits.
+const WINDOW: u32 = 8 << 20;
+/// A connection yields after it has read this many bytes, so that the service counts them first.
+const MAX_UNCOUNTED: usize = 256 << 10;
 /// The most concurrent calls on one connection: its share of the default of `max_calls`. The client
 /// queues further ones.
 const MAX_STREAMS: u32 = 768;
@@ -186,6 +194,7 @@ async fn converse(
         let refusal = Status::unauthenticated("this node requires TLS with a client certificate");
         Box::pin(std::future::ready(Ok(refusal.into_http())))
     });
+    let read = Arc::new(AtomicUsize::new(0));
     let serving = http2::Builder::new(TokioExecutor::new())
         .timer(TokioTimer::new())
         .initial_stream_window_size(WINDOW)
@@ -194,12 +203,75 @@ async fn converse(
         .max_header_list_size(MAX_HEADERS)
         .keep_alive_interval(KEEPALIVE)
         .keep_alive_timeout(KEEPALIVE)
-        .serve_connection(TokioIo::new(connection), service);
+        .serve_connection(TokioIo::new(Rationed { io: connection, read: read.clone() }), service);
     let mut serving = pin!(serving);
-    if draining.interrupt(serving.as_mut()).await.is_none() {
+    if draining.interrupt(in_turns(serving.as_mut(), &read)).await.is_none() {
         serving.as_mut().graceful_shutdown();
         // An error of a connection concerns only its client.
-        let _ = serving.await;
+        let _ = in_turns(serving, &read).await;
+    }
+}
+
+/// Runs a connection, and renews its ration each time that its task has had to wait for a turn.
+async fn in_turns<F: Future>(mut serving: Pin<&mut F>, read: &AtomicUsize) -> F::Output {
+    poll_fn(|cx| {
+        read.store(0, Ordering::Relaxed);
+        serving.as_mut().poll(cx)
+    })
+    .await
+}
+
+/// A socket that reads about [`MAX_UNCOUNTED`] bytes in one turn of its task. Otherwise each
+/// connection could buffer a whole window before any of its calls runs.
+struct Rationed {
+    io: Connection,
+    read: Arc<AtomicUsize>,
+}
+
+impl AsyncRead for Rationed {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buf: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        if self.read.load(Ordering::Relaxed) >= MAX_UNCOUNTED {
+            cx.waker().wake_by_ref();
+            return Poll::Pending;
+        }
+        let before = buf.filled().len();
+        let polled = Pin::new(&mut self.io).poll_read(cx, buf);
+        self.read.fetch_add(buf.filled().len() - before, Ordering::Relaxed);
+        polled
+    }
+}
+
+impl AsyncWrite for Rationed {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buf: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.io).poll_write(cx, buf)
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bufs: &[io::IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.io).poll_write_vectored(cx, bufs)
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        self.io.is_write_vectored()
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.io).poll_flush(cx)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.io).poll_shutdown(cx)
     }
 }
 
@@ -249,6 +321,11 @@ impl Link {
     /// Whether it is open, and none of its certificates is about to expire.
     pub(crate) fn is_usable(&self) -> bool {
         self.state.is_usable(Duration::MAX)
+    }
+
+    /// How many bytes it has received.
+    pub(crate) fn received(&self) -> u64 {
+        self.state.received.load(Ordering::Relaxed)
     }
 
     /// The error for a status that does not come from the service: `Unreachable` if the node has

@@ -6,7 +6,7 @@
 use std::future::pending;
 use std::io;
 use std::pin::Pin;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
@@ -31,6 +31,8 @@ const RETIRE_JITTER_MS: u32 = 3000;
 pub(super) struct State {
     /// When bytes were last received.
     heard: Mutex<Instant>,
+    /// How many bytes were received.
+    pub(super) received: AtomicU64,
     greeting: Mutex<Greeting>,
     /// The peer has sent a TLS alert, or an invalid record.
     tls_failed: AtomicBool,
@@ -52,6 +54,7 @@ impl State {
         let left = time_left.filter(|left| *left > latest);
         Self {
             heard: Mutex::new(now),
+            received: AtomicU64::new(0),
             greeting: Mutex::default(),
             tls_failed: AtomicBool::new(false),
             closed: AtomicBool::new(false),
@@ -161,6 +164,7 @@ impl AsyncRead for Observed {
         let before = buf.filled().len();
         ready!(Pin::new(&mut self.io).poll_read(cx, buf)).map_err(|e| self.state.fail(e))?;
         lock(&self.state.greeting).extend(&buf.filled()[before..]);
+        self.state.received.fetch_add((buf.filled().len() - before) as u64, Ordering::Relaxed);
         *lock(&self.state.heard) = Instant::now();
         Poll::Ready(Ok(()))
     }
