@@ -615,6 +615,8 @@ pub mod cluster_client {
         }
         /// As ProposeBatch, for commands of one group whose keys form a chain. The replicas refuse a command
         /// with KEY_EXPIRED unless the one before it was applied. UNIMPLEMENTED if they cannot ensure that.
+        /// The first key has the 19 bytes that ProposeRequest describes. The others add their position to
+        /// it, from 1, as two big-endian bytes. Each command needs a `since`.
         pub async fn propose_chain(
             &mut self,
             request: impl tonic::IntoRequest<super::ProposeBatchRequest>,
@@ -860,6 +862,8 @@ pub mod cluster_server {
             + 'static;
         /// As ProposeBatch, for commands of one group whose keys form a chain. The replicas refuse a command
         /// with KEY_EXPIRED unless the one before it was applied. UNIMPLEMENTED if they cannot ensure that.
+        /// The first key has the 19 bytes that ProposeRequest describes. The others add their position to
+        /// it, from 1, as two big-endian bytes. Each command needs a `since`.
         async fn propose_chain(
             &self,
             request: tonic::Request<super::ProposeBatchRequest>,

@@ -1,10 +1,11 @@
-//! Sends the concurrent commands of one connection together, without a timer.
+//! Sends the concurrent commands, or the concurrent queries, of one connection together, without a
+//! timer.
 //!
 //! Invariants:
-//! - A command never waits for the outcome of another one. A lone one is a plain `Propose`.
-//! - A command whose caller has given up is not sent.
+//! - A call never waits for the outcome of another one. A lone one is a plain `Propose` or `Query`.
+//! - A call whose caller has given up is not sent.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::pin::pin;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -13,102 +14,204 @@ use prost::Message;
 use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use tokio::time::{Instant, timeout};
-use tonic::{Code, Status};
+use tonic::client::Grpc;
+use tonic::codegen::http::uri::PathAndQuery;
+use tonic::{Code, Status, Streaming};
+use tonic_prost::ProstCodec;
 
 use super::error_pages::ErrorPages;
 use super::failure::{Failure, status_of};
 use super::metadata::Channel;
-use super::wire::{self, cluster_client::ClusterClient, outcome};
+use super::wire::{self, cluster_client::ClusterClient, query_outcome};
 use crate::base::lock::lock;
+use crate::mailbox::Answer;
 
-/// While this many batches are on their way to the node, commands wait for the next one.
+/// While this many batches are on their way to the node, calls wait for the next one.
 const MAX_UNCONFIRMED: usize = 4;
-/// A batch counts among those for at most this long. A proxy may have passed it to a frozen node.
-const CONFIRMATION: Duration = Duration::from_millis(50);
-/// For this long after a proxy has not routed a batch, commands go alone.
+/// A batch counts among those for at most this long, so a longer link carries more of them. A proxy
+/// may also have passed it to a frozen node.
+const CONFIRMATION: Duration = Duration::from_millis(5);
+/// For this long after a proxy has not routed a batch, calls go alone.
 const PAUSE: Duration = Duration::from_secs(60);
-/// The most bytes of commands in a batch. A larger command is sent alone.
+/// The most bytes of requests in a batch. A larger request is sent alone.
 const MAX_BYTES: usize = 256 << 10;
+/// The same for a chain. It is more, because a caller has only one in flight.
+const MAX_CHAIN_BYTES: usize = 1 << 20;
 /// An upper bound for the bytes of a length and a tag.
 const FRAMING: usize = 16;
 /// How long a stream without callers is left to end. Proxies limit the number of resets.
 const LINGER: Duration = Duration::from_secs(1);
 
-/// None if the command was not sent, and must go alone.
-type Outcome = Option<Result<wire::ProposeResponse, Status>>;
+/// None if the request was not sent, and must go alone.
+type Outcome = Option<Result<Answer, Status>>;
+
+/// A method that takes many requests. All of them have the same messages on the wire.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Method {
+    Commands,
+    Chain,
+    Queries,
+}
+
+impl Method {
+    fn path(self) -> PathAndQuery {
+        PathAndQuery::from_static(match self {
+            Self::Commands => "/raftline.client.v1.Cluster/ProposeBatch",
+            Self::Chain => "/raftline.client.v1.Cluster/ProposeChain",
+            Self::Queries => "/raftline.client.v1.Cluster/QueryBatch",
+        })
+    }
+}
+
+/// A request without the id of the cluster, which a batch names once.
+#[derive(Clone, Debug)]
+pub(super) enum Request {
+    Command(wire::ProposeRequest),
+    Query(wire::QueryRequest),
+}
+
+impl Request {
+    /// An upper bound for its bytes in a batch.
+    fn size(&self) -> usize {
+        match self {
+            Self::Command(request) => request.encoded_len() + FRAMING,
+            Self::Query(request) => request.encoded_len() + FRAMING,
+        }
+    }
+
+    fn shorten_timeout(&mut self, waited: Duration) {
+        let timeout_ms = match self {
+            Self::Command(request) => &mut request.timeout_ms,
+            Self::Query(request) => &mut request.timeout_ms,
+        };
+        *timeout_ms = timeout_ms.saturating_sub(waited.as_millis() as u64).max(1);
+    }
+}
 
 #[derive(Debug)]
 struct Queued {
-    request: wire::ProposeRequest,
+    request: Request,
     since: Instant,
     caller: oneshot::Sender<Outcome>,
 }
 
-/// The end of that pause, for all connections of a client.
+/// Encoded requests, and their callers in the same order.
+#[derive(Default)]
+pub(super) struct Batch {
+    requests: Vec<u8>,
+    callers: Vec<Option<oneshot::Sender<Outcome>>>,
+}
+
+impl Batch {
+    pub(super) fn add(&mut self, request: &Request, caller: oneshot::Sender<Outcome>) {
+        let encoded = match request {
+            Request::Command(request) => request.encode_length_delimited(&mut self.requests),
+            Request::Query(request) => request.encode_length_delimited(&mut self.requests),
+        };
+        if encoded.is_ok() {
+            self.callers.push(Some(caller));
+        }
+    }
+}
+
+/// The end of that pause for one method, for all connections of a client.
 pub(super) type Pause = Arc<Mutex<Option<Instant>>>;
 
 #[derive(Debug)]
 pub(super) struct Batcher {
     /// That of the connection. The runtime of a caller may stop once that caller has its outcome.
     pub(super) runtime: Handle,
+    method: Method,
     pause: Pause,
-    service: ClusterClient<ErrorPages<Channel>>,
+    channel: ErrorPages<Channel>,
     cluster_id: String,
     max_bytes: usize,
-    /// 0 if the node takes no batches.
-    max_commands: usize,
-    /// Each command in progress holds a clone.
-    commands: Arc<()>,
+    /// 0 if the node lacks the method.
+    max_requests: usize,
+    /// Each call in progress holds a clone.
+    calls: Arc<()>,
     unconfirmed: Arc<Semaphore>,
     /// None unless a task is about to send it.
     queue: Mutex<Option<VecDeque<Queued>>>,
 }
 
 impl Batcher {
-    pub(super) fn new(channel: Channel, node: &wire::DescribeResponse, pause: Pause) -> Arc<Self> {
-        let limit = node.max_message_size.min(MAX_BYTES as u64) as usize;
+    pub(super) fn new(
+        method: Method,
+        channel: Channel,
+        node: &wire::DescribeResponse,
+        pause: Pause,
+    ) -> Arc<Self> {
+        let (max_requests, max_bytes) = match method {
+            Method::Commands => (node.max_batch, MAX_BYTES),
+            Method::Chain => (node.max_chain, MAX_CHAIN_BYTES),
+            Method::Queries => (node.max_query_batch, MAX_BYTES),
+        };
+        let limit = node.max_message_size.min(max_bytes as u64) as usize;
         Arc::new(Self {
             runtime: Handle::current(),
+            method,
             pause,
-            service: ClusterClient::new(ErrorPages(channel)).max_decoding_message_size(usize::MAX),
+            channel: ErrorPages(channel),
             cluster_id: node.cluster_id.clone(),
             max_bytes: limit.saturating_sub(node.cluster_id.len() + FRAMING),
-            max_commands: node.max_batch as usize,
-            commands: Arc::default(),
+            max_requests: max_requests as usize,
+            calls: Arc::default(),
             unconfirmed: Semaphore::new(MAX_UNCONFIRMED).into(),
             queue: Mutex::default(),
         })
     }
 
     pub(super) fn is_supported(&self) -> bool {
-        self.max_commands > 0 && lock(&self.pause).is_none_or(|end| end <= Instant::now())
+        self.max_requests > 0 && lock(&self.pause).is_none_or(|end| end <= Instant::now())
     }
 
-    /// Whether a command is in progress.
+    /// Whether a call is in progress.
     pub(super) fn is_busy(&self) -> bool {
-        Arc::strong_count(&self.commands) > 1
+        Arc::strong_count(&self.calls) > 1
     }
 
-    /// Adds the id of the cluster to a request, and sends it.
-    pub(super) async fn propose(
-        self: &Arc<Self>,
-        request: wire::ProposeRequest,
-    ) -> Result<wire::ProposeResponse, Status> {
-        let (is_concurrent, _in_progress) = (self.is_busy(), self.commands.clone());
-        if is_concurrent && self.is_supported() && request.encoded_len() + FRAMING <= self.max_bytes
+    pub(super) fn fits(&self, batch: &Batch, request: &Request) -> bool {
+        batch.callers.len() < self.max_requests
+            && batch.requests.len() + request.size() <= self.max_bytes
+    }
+
+    /// Sends a request, in a batch if other calls are in progress.
+    pub(super) async fn call(self: &Arc<Self>, request: Request) -> Result<Answer, Status> {
+        let is_concurrent = self.is_busy();
+        let _in_progress = self.calls.clone();
+        if is_concurrent
+            && self.is_supported()
+            && request.size() <= self.max_bytes
+            && let Some(result) = outcome(self.push(request.clone())).await
         {
-            let lost = |_| Some(Err(Status::unavailable("the batch has ended without an outcome")));
-            if let Some(outcome) = self.push(request.clone()).await.unwrap_or_else(lost) {
-                return outcome;
+            return result;
+        }
+        // Boxed, so that it does not enlarge the future of every call.
+        Box::pin(self.call_alone(request)).await
+    }
+
+    async fn call_alone(&self, request: Request) -> Result<Answer, Status> {
+        let cluster_id = self.cluster_id.clone();
+        let mut service =
+            ClusterClient::new(self.channel.clone()).max_decoding_message_size(usize::MAX);
+        match request {
+            Request::Command(request) => {
+                let request = wire::ProposeRequest { cluster_id, ..request };
+                let response = service.propose(request).await?.into_inner();
+                Ok(Answer { data: response.reply.into(), index: response.index })
+            }
+            Request::Query(request) => {
+                let request = wire::QueryRequest { cluster_id, ..request };
+                let response = service.query(request).await?.into_inner();
+                Ok(Answer { data: response.answer.into(), index: response.index })
             }
         }
-        let request = wire::ProposeRequest { cluster_id: self.cluster_id.clone(), ..request };
-        // Boxed, so that it does not enlarge the future of every call.
-        Ok(Box::pin(self.service.clone().propose(request)).await?.into_inner())
     }
 
-    fn push(self: &Arc<Self>, request: wire::ProposeRequest) -> oneshot::Receiver<Outcome> {
-        let ((caller, outcome), since) = (oneshot::channel(), Instant::now());
+    fn push(self: &Arc<Self>, request: Request) -> oneshot::Receiver<Outcome> {
+        let (caller, outcome) = oneshot::channel();
+        let since = Instant::now();
         let mut queue = lock(&self.queue);
         let is_first = queue.is_none();
         queue.get_or_insert_default().push_back(Queued { request, since, caller });
@@ -119,27 +222,31 @@ impl Batcher {
         outcome
     }
 
-    /// Sends a batch from the front of `queue`, in a task.
-    fn send(self: &Arc<Self>, queue: &mut VecDeque<Queued>, permit: OwnedSemaphorePermit) {
+    /// Takes a batch from the front of `queue`.
+    fn next_batch(&self, queue: &mut VecDeque<Queued>) -> Batch {
         let now = Instant::now();
-        let size = |queued: &Queued| queued.request.encoded_len() + FRAMING;
-        let expected = queue.front().map_or(0, size) * queue.len();
-        let mut requests = Vec::with_capacity(expected.min(self.max_bytes));
-        let mut callers = Vec::with_capacity(queue.len());
-        while callers.len() < self.max_commands
-            && queue.front().is_some_and(|next| requests.len() + size(next) <= self.max_bytes)
+        let expected = queue.front().map_or(0, |first| first.request.size()) * queue.len();
+        let mut batch = Batch {
+            requests: Vec::with_capacity(expected.min(self.max_bytes)),
+            callers: Vec::with_capacity(queue.len()),
+        };
+        while queue.front().is_some_and(|next| self.fits(&batch, &next.request))
             && let Some(Queued { mut request, since, caller }) = queue.pop_front()
         {
-            let waited = now.saturating_duration_since(since).as_millis() as u64;
-            request.timeout_ms = request.timeout_ms.saturating_sub(waited).max(1);
-            if !caller.is_closed() && request.encode_length_delimited(&mut requests).is_ok() {
-                callers.push(Some(caller));
+            if !caller.is_closed() {
+                request.shorten_timeout(now.saturating_duration_since(since));
+                batch.add(&request, caller);
             }
         }
-        let (this, cluster_id) = (self.clone(), self.cluster_id.clone());
-        tokio::spawn(async move {
-            let request = wire::ProposeBatchRequest { requests: requests.into(), cluster_id };
-            let Some(Err(status)) = this.exchange(request, &mut callers, permit).await else {
+        batch
+    }
+
+    /// Sends a batch in a task, which holds `permit` until the node has confirmed it.
+    pub(super) fn send(self: &Arc<Self>, batch: Batch, permit: Option<OwnedSemaphorePermit>) {
+        let Batch { requests, mut callers } = batch;
+        let this = self.clone();
+        self.runtime.spawn(async move {
+            let Some(Err(status)) = this.exchange(requests, &mut callers, permit).await else {
                 return;
             };
             // A proxy may have chosen a node of an earlier release, or may refuse the method.
@@ -156,43 +263,78 @@ impl Batcher {
         });
     }
 
+    async fn open(&self, requests: Vec<u8>) -> Result<Streaming<wire::QueryBatchResponse>, Status> {
+        let cluster_id = self.cluster_id.clone();
+        let request = wire::QueryBatchRequest { requests: requests.into(), cluster_id };
+        let mut grpc = Grpc::new(self.channel.clone()).max_decoding_message_size(usize::MAX);
+        grpc.ready().await.map_err(|error| Status::unknown(error.to_string()))?;
+        let codec = ProstCodec::<wire::QueryBatchRequest, wire::QueryBatchResponse>::default();
+        let opened = grpc.server_streaming(tonic::Request::new(request), self.method.path(), codec);
+        Ok(opened.await?.into_inner())
+    }
+
     /// Passes each outcome to its caller. None if all callers have given up.
     async fn exchange(
         &self,
-        request: wire::ProposeBatchRequest,
+        requests: Vec<u8>,
         callers: &mut Callers,
-        permit: OwnedSemaphorePermit,
+        permit: Option<OwnedSemaphorePermit>,
     ) -> Option<Result<(), Status>> {
-        let mut service = self.service.clone();
         let confirmed = async {
-            let mut confirmed = pin!(service.propose_batch(request));
+            let mut confirmed = pin!(self.open(requests));
             let early = timeout(CONFIRMATION, &mut confirmed).await;
             drop(permit);
             if let Ok(response) = early { response } else { confirmed.await }
         };
         let mut responses = match while_wanted(callers, confirmed).await? {
-            Ok(responses) => responses.into_inner(),
+            Ok(responses) => responses,
             Err(status) => return Some(Err(status)),
         };
+        let mut parts = BTreeMap::new();
         loop {
             let outcomes = match while_wanted(callers, responses.message()).await? {
                 Ok(Some(response)) => response.outcomes,
                 end => return Some(end.map(drop)),
             };
-            for wire::Outcome { position, result } in outcomes {
-                let caller = callers.get_mut(position as usize).and_then(Option::take);
-                let Some((caller, result)) = caller.zip(result) else { continue };
-                drop(caller.send(Some(match result {
-                    outcome::Result::Response(response) => Ok(response),
-                    outcome::Result::Refusal(refusal) => Err(status_of(refusal)),
-                })));
+            for outcome in outcomes {
+                deliver(outcome, callers, &mut parts);
             }
         }
     }
 }
 
+/// Waits for the outcome of one request of a batch.
+pub(super) async fn outcome(receiver: oneshot::Receiver<Outcome>) -> Outcome {
+    let lost = |_| Some(Err(Status::unavailable("the batch has ended without an outcome")));
+    receiver.await.unwrap_or_else(lost)
+}
+
 /// The callers of a batch. None stands for one that has its outcome.
 type Callers = [Option<oneshot::Sender<Outcome>>];
+
+/// `parts` holds the beginnings of large answers, by position.
+fn deliver(outcome: wire::QueryOutcome, callers: &mut Callers, parts: &mut BTreeMap<u32, Vec<u8>>) {
+    let wire::QueryOutcome { position, result } = outcome;
+    let Some(caller) = callers.get_mut(position as usize) else { return };
+    let mut data = parts.remove(&position).unwrap_or_default();
+    let result = match result {
+        Some(query_outcome::Result::Part(part)) => {
+            data.extend_from_slice(&part);
+            parts.insert(position, data);
+            return;
+        }
+        Some(query_outcome::Result::Response(response)) => {
+            data.extend_from_slice(&response.answer);
+            Ok(Answer { data, index: response.index })
+        }
+        Some(query_outcome::Result::Refusal(refusal)) => Err(status_of(refusal)),
+        None => Err(Status::unavailable("the node has sent an outcome of an unknown sort")),
+    };
+    if let Some(caller) = caller.take() {
+        // The caller may have gone.
+        drop(caller.send(Some(result)));
+    }
+}
 
 async fn while_wanted<F: Future>(callers: &mut Callers, future: F) -> Option<F::Output> {
     let abandoned = async {
@@ -213,20 +355,20 @@ struct Flush(Option<Arc<Batcher>>);
 
 impl Flush {
     async fn run(mut self) -> Option<()> {
-        // The other callers that are ready to run add their commands first.
+        // The other callers that are ready to run add their requests first.
         tokio::task::yield_now().await;
         let mut permit = self.0.as_ref()?.unconfirmed.clone().acquire_owned().await.ok()?;
         let batcher = self.0.take()?;
         let mut queue = lock(&batcher.queue).take()?;
         loop {
-            batcher.send(&mut queue, permit);
+            batcher.send(batcher.next_batch(&mut queue), Some(permit));
             queue.front()?;
             permit = batcher.unconfirmed.clone().acquire_owned().await.ok()?;
         }
     }
 }
 
-/// If the runtime of the task ends first, callers in other runtimes send their commands themselves.
+/// If the runtime of the task ends first, callers in other runtimes send their requests themselves.
 impl Drop for Flush {
     fn drop(&mut self) {
         let queue = self.0.take().and_then(|batcher| lock(&batcher.queue).take());

@@ -7,17 +7,18 @@
 //! - The timeout counts from the failure of a stream, not from the start of the wait.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::pin::pin;
 use std::time::Duration;
 
 use tokio::time::{Instant, timeout, timeout_at};
 use tonic::{Request, Streaming};
 
+use super::Calls;
 use super::failure::Failure;
 use super::metadata::WATCHER;
-use super::nodes::{Node, Nodes};
+use super::nodes::Node;
 use super::retries::{pause, silent};
-use super::wire::{self, watch_request::After};
+use super::wire::{self, find_group_request::Find, watch_request::After};
 use crate::error::{Error, Result};
 use crate::store::cursor::Cursor;
 use crate::store::feed::batch::Source;
@@ -36,15 +37,13 @@ const SUSPENSION: Duration = Duration::from_secs(1);
 /// A subscription. It has a connection of its own, so that a slow consumer delays no call.
 #[derive(Debug)]
 pub(super) struct Follower {
-    nodes: Arc<Nodes>,
-    timeout: Duration,
-    group: Option<wire::Group>,
+    calls: Calls,
     open: Option<(Node, Streaming<wire::WatchResponse>)>,
 }
 
 impl Follower {
-    pub(super) fn new(nodes: Arc<Nodes>, timeout: Duration, group: Option<wire::Group>) -> Self {
-        Self { nodes, timeout, group, open: None }
+    pub(super) fn new(calls: Calls) -> Self {
+        Self { calls, open: None }
     }
 
     /// Receives a response from this node. None if the search must go on.
@@ -56,16 +55,28 @@ impl Follower {
     ) -> Result<Option<wire::WatchResponse>, ChangesError> {
         let silence = node.interval * SILENT_INTERVALS;
         let patience = MIN_SILENCE.max(silence).saturating_mul(search.failures + 1);
-        search.due = Instant::now() + patience;
-        let received = receive(&node, stream, search.after, self.group.as_ref(), self.nodes.id);
-        let received = timeout(patience, received).await;
-        match received.unwrap_or_else(|_| Err(silent(&node, patience).into())) {
+        let received = {
+            let group = self.calls.group.as_deref();
+            let mut receiving =
+                pin!(receive(&node, stream, search.after, group, self.calls.nodes.id));
+            loop {
+                let before = node.received();
+                search.due = Instant::now() + patience;
+                match timeout(patience, receiving.as_mut()).await {
+                    Ok(received) => break received,
+                    // The connection carries nothing else, so this is a large response.
+                    Err(_) if node.has_progressed(before) => {}
+                    Err(_) => break Err(silent(&node, patience).into()),
+                }
+            }
+        };
+        match received {
             Ok((response, stream)) => {
                 self.open = Some((node, stream));
                 return Ok(Some(response));
             }
             // For one of many groups, that node has asked every replica.
-            Err(Failure::Missed(gap)) if self.group.is_some() => return Err(gap.into()),
+            Err(Failure::Missed(gap)) if self.calls.group.is_some() => return Err(gap.into()),
             Err(Failure::Retracted(gap, _)) => return Err(gap.into()),
             Err(Failure::Error(end @ (Error::NoSuchGroup { .. } | Error::PermissionDenied(_)))) => {
                 return Err(end.into());
@@ -76,7 +87,7 @@ impl Follower {
             }
             Err(failure) => {
                 search.fail(failure.into());
-                self.nodes.leave(&node);
+                self.calls.nodes.leave(&node);
             }
         }
         Ok(None)
@@ -89,12 +100,12 @@ impl Follower {
         deadline: Instant,
     ) -> Result<Option<wire::WatchResponse>, ChangesError> {
         loop {
-            let (members, failures) = (self.nodes.members(), search.failures);
+            let (members, failures) = (self.calls.nodes.members(), search.failures);
             let rank = |addr: &str| search.rank(addr, &members);
             if search.missed.is_some() && members.iter().all(|m| rank(&m.addr).is_none()) {
                 return Ok(None);
             }
-            let opened = timeout_at(deadline, self.nodes.open(rank)).await;
+            let opened = timeout_at(deadline, self.calls.nodes.open(rank)).await;
             let until = match opened {
                 Ok(Ok(node)) => match self.ask(node, None, search).await? {
                     Some(response) => return Ok(Some(response)),
@@ -112,11 +123,9 @@ impl Follower {
             }
         }
     }
-}
 
-impl Source for Follower {
     /// Returns the next response of any node.
-    async fn poll(&mut self, after: Cursor) -> Result<wire::WatchResponse, ChangesError> {
+    async fn next_response(&mut self, after: Cursor) -> Result<wire::WatchResponse, ChangesError> {
         let (gaps, missed, last) = Default::default();
         let mut search = Search { after, gaps, missed, failures: 0, last, due: Instant::now() };
         if let Some((node, stream)) = self.open.take()
@@ -126,7 +135,7 @@ impl Source for Follower {
         }
         // The second round is for a search that was suspended.
         for _ in 0..2 {
-            let deadline = Instant::now() + self.timeout;
+            let deadline = Instant::now() + self.calls.timeout;
             if let Some(response) = self.resume(&mut search, deadline).await? {
                 return Ok(response);
             }
@@ -136,9 +145,23 @@ impl Source for Follower {
         }
         Err(match (search.missed, search.last) {
             (Some((missed, _)), _) => missed.into(),
-            (None, Some(Error::Unknown { reason })) => self.nodes.unreachable(reason).into(),
+            (None, Some(Error::Unknown { reason })) => self.calls.nodes.unreachable(reason).into(),
             (None, last) => last.unwrap_or(Error::Timeout).into(),
         })
+    }
+}
+
+impl Source for Follower {
+    async fn poll(&mut self, after: Cursor) -> Result<wire::WatchResponse, ChangesError> {
+        loop {
+            let error = match self.next_response(after).await {
+                Err(ChangesError::Failed(error)) => error,
+                result => return result,
+            };
+            // A watcher must not bring its group back.
+            let found = self.calls.look_again(error, Find::Get, Instant::now()).await?;
+            self.calls = found.with_timeout(self.calls.timeout);
+        }
     }
 }
 

@@ -15,7 +15,7 @@ use tokio::time::Instant;
 
 use super::retries::{Attempt, Effect};
 use super::wire::{self, find_group_request::Find};
-use super::{Calls, Client, check_size, random_key};
+use super::{Calls, Client};
 use crate::base::lock::lock;
 use crate::error::{Error, Result};
 use crate::groups::{Groups, Raw, names};
@@ -25,6 +25,7 @@ use crate::state::typed::remote::Encoded;
 use crate::state::typed::{Change, Locator, Queryable, TypedHandle};
 use crate::store::cursor::Cursor;
 use crate::store::feed::{self, ChangesError};
+use crate::store::idempotency::generated::new_key;
 use crate::types::Index;
 
 impl Client<Groups> {
@@ -71,8 +72,8 @@ impl<T> fmt::Debug for ClientKind<T> {
 }
 
 impl<T> ClientKind<T> {
-    /// As [`Kind::open`](crate::groups::Kind::open). It takes one request, so keep the handle of a
-    /// group that you call often.
+    /// As [`Kind::open`](crate::groups::Kind::open). It takes one request. For a known group, the
+    /// node answers that without contacting another one.
     ///
     /// # Errors
     /// `Invalid` also if a node would exceed its number of replicas. It is always safe to call it
@@ -164,7 +165,8 @@ impl<T> ClientShards<T> {
 /// A [`Group`](crate::groups::Group) for a program outside the cluster. Cheap to clone.
 ///
 /// After the group is deleted, every call fails with [`Error::NoSuchGroup`], even if the name is
-/// used again.
+/// used again. As for a `Group`, the exception is a handle from a node that had not heard of the
+/// deletion: its first call repeats the `open`.
 pub struct ClientGroup<T> {
     client: Client<T>,
 }
@@ -193,7 +195,7 @@ impl<T> ClientGroup<T> {
 
     /// The id of the group, which is never used again in this cluster.
     pub fn id(&self) -> u64 {
-        self.client.calls.group.as_ref().map_or(0, |group| group.id)
+        self.client.calls.current().group_id().unwrap_or(0)
     }
 
     /// As [`Group::cursor`](crate::groups::Group::cursor).
@@ -322,7 +324,7 @@ impl ClientGroup<Raw> {
         key: impl AsRef<[u8]>,
         command: impl Into<Vec<u8>>,
     ) -> Result<Vec<u8>> {
-        Ok(self.client.calls.propose(key.as_ref(), Encoded::plain(command)).await?.data)
+        Ok(self.client.calls.propose(key.as_ref(), &Encoded::plain(command)).await?.data)
     }
 
     /// As `propose`, and also returns an index at which a query sees the command.
@@ -330,10 +332,10 @@ impl ClientGroup<Raw> {
     /// # Errors
     /// As `propose`.
     pub async fn propose_indexed(&self, command: impl Into<Vec<u8>>) -> Result<Answer> {
-        self.client.calls.propose(&random_key()?, Encoded::plain(command)).await
+        self.client.calls.propose(&new_key()?, &Encoded::plain(command)).await
     }
 
-    /// As [`Client::propose_many`].
+    /// As [`Client::propose_many`], but each command takes a round trip.
     pub async fn propose_many(
         &self,
         commands: impl IntoIterator<Item = impl Into<Vec<u8>>>,
@@ -380,22 +382,7 @@ struct KindCalls {
 
 impl KindCalls {
     async fn find(&self, find: Find) -> Result<Calls> {
-        let effect = match find {
-            Find::Open(_) | Find::Shard(_) => Effect::Writes,
-            Find::Get(_) | Find::ToDelete(_) => Effect::Reads,
-        };
-        let send = |Attempt { node, timeout_ms, .. }| {
-            let (kind, cluster_id) = (self.name.to_string(), node.cluster_id.clone());
-            let find = Some(find.clone());
-            let request = wire::FindGroupRequest { kind, find, cluster_id, timeout_ms };
-            async move {
-                check_size(&node, &request)?;
-                node.service().find_group(request).await.map_err(|status| node.failure(&status))
-            }
-        };
-        let group = Some(Arc::new(self.calls.call(effect, send).await?.into_inner()));
-        let (last_index, learned) = Default::default();
-        Ok(Calls { group, last_index, learned, ..self.calls.clone() })
+        self.calls.find(&self.name, find, None).await
     }
 
     async fn list(&self) -> Result<Vec<String>> {

@@ -3,11 +3,15 @@
 //! The service only calls the `Mailbox` of its node, from a thread and a listener of its own.
 
 mod batcher;
+mod calls;
+mod chain;
 mod changes;
 mod error_pages;
 mod failure;
 #[cfg(feature = "groups")]
 pub(crate) mod groups;
+mod indices;
+mod lookup;
 mod metadata;
 mod nodes;
 mod permits;
@@ -16,42 +20,29 @@ mod serve;
 
 use std::fmt;
 use std::marker::PhantomData;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use futures::Stream;
-use prost::Message;
-use tokio::time::{Instant, timeout};
 
 use crate::base::client_wire as wire;
-use crate::base::lock::lock;
-use crate::config::{LONGEST_TIMEOUT, Tls};
-use crate::error::{Error, Result};
-use crate::mailbox::{Answer, Consistency};
+use crate::config::Tls;
+use crate::error::Result;
+use crate::mailbox::Consistency;
 use crate::state::typed::calls::own_methods;
 use crate::state::typed::changes::{decoded, foreign};
-use crate::state::typed::remote::{self, Encoded, Replies};
+use crate::state::typed::remote;
 use crate::state::typed::{
     Change, Codec, Locator, MessagePack, Queryable, Replicated, TypedHandle,
 };
 use crate::store::cursor::Cursor;
-use crate::store::feed::{ChangesError, batch};
-use crate::store::idempotency::GENERATED_KEY;
-use crate::transport::grpc::outside::{self, Dialer};
+use crate::store::feed::ChangesError;
+use crate::store::idempotency::generated::new_key;
 use crate::types::{Index, NodeId};
-use changes::Follower;
-use failure::Failure;
-use nodes::{Node, Nodes};
-use retries::{Attempt, Effect};
+use indices::KnownIndex;
+use lookup::Lookup;
+use nodes::Nodes;
 pub use serve::{ClientCall, ClientOperation, ServeOptions};
-
-const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
-/// A command for one of many groups first asks for the index of that group, unless the handle has
-/// learned one within this time. With an older one, the group may have forgotten keys since, and
-/// would refuse a retry (R39).
-const MAX_INDEX_AGE: Duration = Duration::from_secs(1);
 
 /// Calls a cluster from a program that is not a member. The nodes must call
 /// [`Handle::serve_clients`](crate::typed::Handle::serve_clients). See `docs/clients.md`.
@@ -117,7 +108,7 @@ impl<M, C> Client<M, C> {
     #[must_use]
     pub fn for_cluster(&self, id: impl Into<String>) -> Self {
         let nodes = Arc::new(self.calls.nodes.for_cluster(id.into()));
-        let calls = Calls { nodes, last_index: Arc::default(), ..self.calls.clone() };
+        let calls = Calls { nodes, index: Arc::default(), ..self.calls.clone() };
         Self { calls, types: PhantomData }
     }
 
@@ -135,9 +126,10 @@ impl<M: Replicated, C: Codec> Client<M, C> {
     /// idempotency key.
     ///
     /// # Errors
-    /// [`Error::outcome`] covers all attempts of this call. `Invalid`, `TooLarge`, `Rejected` and
-    /// `ReplyLost` come at once. So does `Unknown` if the cluster may have forgotten the key between
-    /// two attempts. Every other error comes at the timeout.
+    /// [`Error::outcome`](crate::Error::outcome) covers all attempts of this call.
+    /// `Invalid`, `TooLarge`, `Rejected` and `ReplyLost` come at once. So does `Unknown` if the
+    /// cluster may have forgotten the key between two attempts. Every other error comes at the
+    /// timeout.
     ///
     /// # Cancel safety
     /// Dropping the future abandons the reply; the command may still be applied.
@@ -151,13 +143,15 @@ impl<M: Replicated, C: Codec> Client<M, C> {
     /// As [`Client::propose`].
     pub async fn propose_indexed(&self, command: M::Command) -> Result<(M::Reply, Index)> {
         let command = remote::encode_command::<M, C>(command)?;
-        let answer = self.calls.propose(&random_key()?, command).await?;
+        let answer = self.calls.propose(&new_key()?, &command).await?;
         Ok((remote::decode_reply::<M, C>(&answer.data)?, answer.index))
     }
 
-    /// Replicates many commands in order, each exactly once and with an outcome of its own. Each
-    /// takes a round trip, and the timeout holds for all together. After an unknown outcome, the
-    /// rest fail with `Dropped`.
+    /// Replicates many commands in order, each exactly once and with an outcome of its own. Up to
+    /// 256 commands and 1 MiB share a round trip, once every member runs release 0.5.
+    ///
+    /// The timeout holds for all together. After an unknown outcome, those of the commands that were
+    /// sent with it are unknown too, and the rest fail with `Dropped`. The order holds even then.
     pub async fn propose_many(
         &self,
         commands: impl IntoIterator<Item = M::Command>,
@@ -178,14 +172,14 @@ impl<M: Replicated, C: Codec> Client<M, C> {
         command: M::Command,
     ) -> Result<M::Reply> {
         let command = remote::encode_command::<M, C>(command)?;
-        remote::decode_reply::<M, C>(&self.calls.propose(key.as_ref(), command).await?.data)
+        remote::decode_reply::<M, C>(&self.calls.propose(key.as_ref(), &command).await?.data)
     }
 
     /// The highest log index of a reply or an answer to this client or its clones. A query with
     /// `Consistency::AtLeast(client.last_index())` sees their writes, and nothing older than what
     /// they have read.
     pub fn last_index(&self) -> Index {
-        self.calls.last_index.load(Ordering::Acquire)
+        self.calls.index.last()
     }
 
     /// Returns what the cluster applies after a position: each change once and in order, whichever
@@ -244,207 +238,10 @@ struct Calls {
     timeout: Duration,
     /// The group that commands and queries go to, if the nodes run many.
     group: Option<Arc<wire::Group>>,
+    /// None if that group is final. Otherwise see [`Calls::current`].
+    lookup: Option<Arc<Lookup>>,
     /// An index of that group, or of the only one.
-    last_index: Arc<AtomicU64>,
-    learned: Arc<Learned>,
-}
-
-#[derive(Debug, Default)]
-struct Learned {
-    /// When the last response with an index of the group arrived.
-    at: Mutex<Option<Instant>>,
-    /// Held by the command that asks for one.
-    turn: tokio::sync::Mutex<()>,
-}
-
-impl Calls {
-    fn new(addrs: Vec<String>, tls: Option<Tls>) -> Result<Self> {
-        let invalid = |reason| Error::Config { field: "addrs", reason };
-        if addrs.is_empty() {
-            return Err(invalid("a client needs the address of at least one node".to_owned()));
-        }
-        let seeds: Result<_, _> = addrs.iter().map(|addr| outside::normalize(addr)).collect();
-        let nodes = Arc::new(Nodes::new(seeds.map_err(invalid)?, Dialer::new(tls)?));
-        let (group, last_index, learned) = Default::default();
-        Ok(Self { nodes, timeout: DEFAULT_TIMEOUT, group, last_index, learned })
-    }
-
-    fn with_timeout(&self, timeout: Duration) -> Self {
-        Self { timeout: timeout.min(LONGEST_TIMEOUT), ..self.clone() }
-    }
-
-    fn group(&self) -> Option<wire::Group> {
-        self.group.as_deref().cloned()
-    }
-
-    /// The calls with what is left of a timeout that began then.
-    fn rest(&self, began: Instant) -> Self {
-        self.with_timeout(self.timeout.saturating_sub(began.elapsed()))
-    }
-
-    fn group_request(&self, attempt: &Attempt) -> wire::GroupRequest {
-        let (cluster_id, timeout_ms) = (attempt.node.cluster_id.clone(), attempt.timeout_ms);
-        wire::GroupRequest { group: self.group(), cluster_id, timeout_ms }
-    }
-
-    fn records(&self, after: Cursor) -> batch::Records {
-        batch::follow(Follower::new(self.nodes.clone(), self.timeout, self.group()), after)
-    }
-
-    async fn propose_many(&self, commands: Vec<Encoded>) -> Replies {
-        let (began, mut replies, mut in_doubt) = (Instant::now(), Vec::new(), false);
-        for command in commands {
-            let reply = match self.rest(began) {
-                // That command may still be applied, and must not follow a later one.
-                _ if in_doubt => Err(Error::Dropped),
-                rest if rest.timeout.is_zero() => Err(Error::Timeout),
-                rest => async { Ok(rest.propose(&random_key()?, command).await?.data) }.await,
-            };
-            in_doubt |= reply.as_ref().is_err_and(Error::outcome_unknown);
-            replies.push(reply);
-        }
-        replies
-    }
-
-    async fn propose(&self, key: &[u8], command: Encoded) -> Result<Answer> {
-        let (began, key) = (Instant::now(), Bytes::copy_from_slice(key));
-        let is_current = || lock(&self.learned.at).is_some_and(|at| at.elapsed() <= MAX_INDEX_AGE);
-        if self.group.is_none() || is_current() {
-            return self.send_command(key, command).await;
-        }
-        // Concurrent commands share one request, unless that takes long.
-        let turn = timeout(MAX_INDEX_AGE.min(self.timeout / 3), self.learned.turn.lock()).await;
-        let send = |attempt: Attempt| async move {
-            let (request, node) = (self.group_request(&attempt), attempt.node);
-            node.service().read_index(request).await.map_err(|status| node.failure(&status))
-        };
-        if !is_current() {
-            // Boxed, so that it does not enlarge the future of every command.
-            self.learn(
-                Box::pin(self.rest(began).call(Effect::Reads, send)).await?.into_inner().index,
-            );
-        }
-        drop(turn);
-        self.rest(began).send_command(key, command).await
-    }
-
-    async fn send_command(&self, key: Bytes, command: Encoded) -> Result<Answer> {
-        let send = |Attempt { node, timeout_ms, since }| {
-            let request = wire::ProposeRequest {
-                // A node that takes no batches does not know packed lists either.
-                command: if node.batcher.is_supported() {
-                    command.bytes.clone()
-                } else {
-                    command.unpacked()
-                },
-                key: key.clone(),
-                // 0 would turn the check off.
-                since: since.max(1),
-                required_version: command.program,
-                cluster_id: String::new(),
-                timeout_ms,
-                group: self.group(),
-            };
-            async move {
-                check_size(&node, &request)?;
-                node.batcher.propose(request).await.map_err(|status| node.failure(&status))
-            }
-        };
-        let response = self.call(Effect::Writes, send).await?;
-        self.learn(response.index);
-        Ok(Answer { data: response.reply.into(), index: response.index })
-    }
-
-    async fn query(&self, query: Bytes, consistency: Consistency) -> Result<Answer> {
-        let at_least = match consistency {
-            Consistency::Linearizable => None,
-            Consistency::AtLeast(index) => Some(index),
-            Consistency::Stale => Some(0),
-        };
-        let send = |Attempt { node, timeout_ms, .. }| {
-            let (query, cluster_id, group) = (query.clone(), node.cluster_id.clone(), self.group());
-            let request = wire::QueryRequest { query, at_least, cluster_id, timeout_ms, group };
-            async move {
-                check_size(&node, &request)?;
-                node.service().query(request).await.map_err(|status| node.failure(&status))
-            }
-        };
-        let response = self.call(Effect::Queries, send).await?.into_inner();
-        match consistency {
-            Consistency::Linearizable => self.learn(response.index),
-            Consistency::AtLeast(_) | Consistency::Stale => self.saw(response.index),
-        }
-        Ok(Answer { data: response.answer.into(), index: response.index })
-    }
-
-    async fn members(&self) -> Result<Vec<(NodeId, String)>> {
-        let nodes = &self.nodes;
-        let send = |attempt: Attempt| async move { Ok(nodes.refresh(&attempt.node).await?) };
-        self.call(Effect::Reads, send).await?;
-        let known = nodes.members().into_iter().filter(|member| !member.addr.is_empty());
-        Ok(known.map(|member| (member.id, member.addr)).collect())
-    }
-
-    async fn call<T, F: Future<Output = Result<T, Failure>>>(
-        &self,
-        effect: Effect,
-        send: impl Fn(Attempt) -> F,
-    ) -> Result<T> {
-        let result = retries::call(self, effect, send).await;
-        if let Err(Failure::Applied(_, index)) = &result {
-            self.saw(*index);
-        }
-        Ok(result?)
-    }
-
-    /// Notes an index that was current a moment ago.
-    fn learn(&self, index: Index) {
-        self.saw(index);
-        if self.group.is_some() {
-            *lock(&self.learned.at) = Some(Instant::now());
-        }
-    }
-
-    fn saw(&self, index: Index) {
-        self.last_index.fetch_max(index, Ordering::AcqRel);
-        self.saw_committed(index);
-    }
-
-    /// An index that is committed. Those that the nodes describe are the catalogue's, if they run
-    /// many groups, and say nothing about any other group.
-    fn committed(&self) -> Index {
-        match self.group {
-            Some(_) => self.last_index.load(Ordering::Acquire),
-            None => self.nodes.index(),
-        }
-    }
-
-    fn saw_committed(&self, index: Index) {
-        match self.group {
-            Some(_) => _ = self.last_index.fetch_max(index, Ordering::AcqRel),
-            None => self.nodes.saw_index(index),
-        }
-    }
-}
-
-fn random_key() -> Result<[u8; 16]> {
-    let mut key = [0; 16];
-    let failed = |e| Error::NotReady { reason: format!("random generator: {e}") };
-    getrandom::fill(&mut key).map_err(failed)?;
-    key[..GENERATED_KEY.len()].copy_from_slice(&GENERATED_KEY);
-    Ok(key)
-}
-
-fn check_size(node: &Node, request: &impl Message) -> Result<()> {
-    let (size, limit) = (request.encoded_len() as u64, node.max_message_size);
-    if size > limit {
-        return Err(Error::Invalid(format!(
-            "a request of {size} bytes is over the limit of {limit} bytes at {}; split it, or \
-             raise ServeOptions::max_message_size on every node",
-            node.addr()
-        )));
-    }
-    Ok(())
+    index: Arc<KnownIndex>,
 }
 
 #[cfg(test)]

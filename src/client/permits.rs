@@ -1,11 +1,14 @@
 //! Bounds the attempts that a client has in flight. Further ones wait.
 //!
-//! Invariant: the calls of one group take at most half, and so do the queries of a single `Raft`.
+//! Invariants:
+//! - The calls of one group take at most half, and so do the queries of a single `Raft`.
+//! - Large commands wait for each other here, not after an upload that the node refuses. No other
+//!   call waits behind them.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, Weak};
 
-use tokio::sync::Semaphore;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::unconstrained;
 use tokio::time::{Instant, timeout_at};
 
@@ -15,16 +18,28 @@ use crate::error::{Error, Result};
 /// Below a connection's share of the default of `max_calls`, so that a node refuses none of them,
 /// and still answers `Describe`.
 const MAX_ATTEMPTS: usize = 720;
+/// A command of more bytes needs room. Smaller ones are bounded by their number.
+pub(super) const LARGE_COMMAND: usize = 16 << 10;
+/// The room of a group is counted in this many parts.
+const ROOM_PARTS: u64 = 1024;
+
+/// A semaphore for each key that is in use.
+type Semaphores = Mutex<BTreeMap<u64, Weak<Semaphore>>>;
 
 #[derive(Debug)]
 pub(super) struct Permits {
     all: Semaphore,
-    halves: Mutex<BTreeMap<u64, Weak<Semaphore>>>,
+    halves: Semaphores,
+    rooms: Semaphores,
 }
 
 impl Permits {
     pub(super) fn new() -> Self {
-        Self { all: Semaphore::new(MAX_ATTEMPTS), halves: Mutex::default() }
+        Self {
+            all: Semaphore::new(MAX_ATTEMPTS),
+            halves: Mutex::default(),
+            rooms: Mutex::default(),
+        }
     }
 
     /// Waits for a permit. All attempts with the same `half` share one.
@@ -45,16 +60,63 @@ impl Permits {
             .map_err(|_| Error::Overloaded { what, bound })
     }
 
+    /// As [`Permits::take`], if a permit is free now.
+    pub(super) fn try_take(&self, half: Option<u64>) -> Option<impl Sized> {
+        let own = half.map(|half| self.half(half).try_acquire_owned()).transpose().ok()?;
+        Some((own, self.all.try_acquire().ok()?))
+    }
+
+    /// Waits until this many more bytes fit into half of the node's `limit`, which is the share of a
+    /// group. One command always fits. A `limit` of 0 is unknown.
+    ///
+    /// # Errors
+    /// `Overloaded` at the deadline.
+    pub(super) async fn room(
+        &self,
+        group: u64,
+        bytes: usize,
+        limit: u64,
+        deadline: Instant,
+    ) -> Result<Option<OwnedSemaphorePermit>> {
+        let bound = limit / 2;
+        if bound == 0 {
+            return Ok(None);
+        }
+        let parts = (bytes as u64 * ROOM_PARTS).div_ceil(bound).min(ROOM_PARTS);
+        let room = semaphore(&self.rooms, group, ROOM_PARTS as usize);
+        match timeout_at(deadline, unconstrained(room.acquire_many_owned(parts as u32))).await {
+            Ok(permit) => Ok(permit.ok()),
+            Err(_) => Err(Error::Overloaded { what: "bytes in flight of this client", bound }),
+        }
+    }
+
     fn half(&self, key: u64) -> Arc<Semaphore> {
-        let mut halves = lock(&self.halves);
-        halves.get(&key).and_then(Weak::upgrade).unwrap_or_else(|| {
-            if halves.len().is_power_of_two() {
-                halves.retain(|_, half| half.strong_count() > 0);
-            }
-            let half = Arc::new(Semaphore::new(MAX_ATTEMPTS / 2));
-            halves.insert(key, Arc::downgrade(&half));
-            half
-        })
+        semaphore(&self.halves, key, MAX_ATTEMPTS / 2)
+    }
+}
+
+fn semaphore(all: &Semaphores, key: u64, permits: usize) -> Arc<Semaphore> {
+    let mut all = lock(all);
+    all.get(&key).and_then(Weak::upgrade).unwrap_or_else(|| {
+        if all.len().is_power_of_two() {
+            all.retain(|_, semaphore| semaphore.strong_count() > 0);
+        }
+        let new = Arc::new(Semaphore::new(permits));
+        all.insert(key, Arc::downgrade(&new));
+        new
+    })
+}
+
+#[cfg(test)]
+#[tokio::test(start_paused = true)]
+async fn the_large_commands_of_each_group_take_half_of_the_bytes_of_the_node() {
+    let permits = Permits::new();
+    let mut held = Vec::new();
+    for (group, bytes, total) in [(1, 100, 4), (2, 5000, 5)] {
+        while let Ok(permit) = permits.room(group, bytes, 800, Instant::now()).await {
+            held.push(permit);
+        }
+        assert_eq!(held.len(), total);
     }
 }
 

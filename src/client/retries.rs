@@ -6,14 +6,17 @@
 //! - From then on `since` is fixed, so that the replicas refuse an attempt whose key they may have
 //!   forgotten.
 //! - A query is not sent again while its node responds and follows the cluster.
+//! - A node is not silent while its responses fill the link.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
+use tonic::Status;
 
 use super::failure::Failure;
 use super::nodes::Node;
+use super::permits::LARGE_COMMAND;
 use super::{Calls, wire};
 use crate::base::system;
 use crate::error::{Error, Result};
@@ -46,7 +49,7 @@ pub(super) struct Attempt {
 }
 
 impl Attempt {
-    fn new(node: &Arc<Node>, time: Duration, since: Index) -> Self {
+    pub(super) fn new(node: &Arc<Node>, time: Duration, since: Index) -> Self {
         Self { node: node.clone(), timeout_ms: for_node(time).as_millis().max(1) as u64, since }
     }
 }
@@ -60,19 +63,23 @@ pub(super) enum Effect {
     Writes,
 }
 
-/// Runs `send` until it succeeds, fails for good, or the timeout has passed.
+/// The first attempt of unknown outcome: its `since`, and its error.
+pub(super) type Doubt = (Index, String);
+
+/// Runs `send` until it succeeds, fails for good, or the timeout has passed. `bytes` is the size of
+/// its command, and `doubt` comes from an attempt before this call.
 pub(super) async fn call<T, F: Future<Output = Result<T, Failure>>>(
     calls: &Calls,
     effect: Effect,
+    bytes: usize,
+    mut doubt: Option<Doubt>,
     send: impl Fn(Attempt) -> F,
 ) -> Result<T, Failure> {
     let (nodes, timeout) = (&calls.nodes, calls.timeout);
     let deadline = Instant::now() + timeout;
-    let mut patience = FIRST_ATTEMPT.min(timeout / 3).max(SHORTEST_ATTEMPT);
-    // The first attempt of unknown outcome: its `since`, and its error.
-    let mut doubt: Option<(Index, String)> = None;
+    let mut patience = first_patience(timeout);
     let (mut last, mut attempts, mut store_errors) = (None, 0, 0);
-    while let Ok(connected) = timeout_at(deadline, choose(calls, effect, deadline)).await {
+    while let Ok(connected) = timeout_at(deadline, choose(calls, effect, bytes, deadline)).await {
         attempts += 1;
         match connected {
             Err(denied @ Error::PermissionDenied(_)) => {
@@ -93,7 +100,7 @@ pub(super) async fn call<T, F: Future<Output = Result<T, Failure>>>(
                         Ok(value) => return Ok(value),
                         Err(failure) => failure,
                     },
-                    error = supervise(calls, &node, patience, time) => error.into(),
+                    error = supervise(calls, &node, patience, time, deadline) => error.into(),
                 };
                 store_errors += usize::from(matches!(failure, Failure::Error(Error::Fatal(_))));
                 if is_final(&failure, doubt.is_some()) || is_bad_read(calls, effect, store_errors) {
@@ -131,21 +138,34 @@ pub(super) async fn call<T, F: Future<Output = Result<T, Failure>>>(
     Err(conclude(doubt.map(|(_, reason)| reason), last.unwrap_or_else(unanswered)).into())
 }
 
+/// The time for the first attempt of a call with this timeout.
+pub(super) fn first_patience(timeout: Duration) -> Duration {
+    FIRST_ATTEMPT.min(timeout / 3).max(SHORTEST_ATTEMPT)
+}
+
 /// Waits until an attempt may begin, and returns its node. Each of many groups has its own leader.
-async fn choose(
+pub(super) async fn choose(
     calls: &Calls,
     effect: Effect,
+    bytes: usize,
     deadline: Instant,
 ) -> Result<(Arc<Node>, impl Sized)> {
-    let half =
-        calls.group.as_ref().map(|group| group.id).or((effect != Effect::Writes).then_some(0));
+    let nodes = &calls.nodes;
+    let half = calls.group_id().or((effect != Effect::Writes).then_some(0));
     // A later attempt would time out, and take its node for silent.
     let latest = deadline - FIRST_ATTEMPT.min(calls.timeout / 3);
-    let permit = calls.nodes.permits.take(half, latest).await?;
-    match half {
-        None => Ok((calls.nodes.for_commands().await?, permit)),
-        Some(_) => Ok((calls.nodes.current().await?, permit)),
-    }
+    let room = if bytes > LARGE_COMMAND {
+        let limit = nodes.current().await?.max_request_bytes;
+        nodes.permits.room(half.unwrap_or(0), bytes, limit, latest).await?
+    } else {
+        None
+    };
+    let permit = nodes.permits.take(half, latest).await?;
+    let node = match half {
+        None => nodes.for_commands().await?,
+        Some(_) => nodes.current().await?,
+    };
+    Ok((node, (room, permit)))
 }
 
 /// The node's timeout for an attempt of this length.
@@ -153,41 +173,68 @@ fn for_node(time: Duration) -> Duration {
     time - MAX_GRACE.min(time / 4)
 }
 
-/// Returns when an attempt is to be abandoned: after `time`, or once its node has been silent,
-/// without a leader, or behind for `patience`.
-async fn supervise(calls: &Calls, node: &Node, patience: Duration, time: Duration) -> Error {
+/// Returns when an attempt is to be abandoned: once its node has been silent, without a leader, or
+/// behind for `patience`, or after `time`. Responses that fill the link extend that to `deadline`.
+pub(super) async fn supervise(
+    calls: &Calls,
+    node: &Node,
+    patience: Duration,
+    time: Duration,
+    deadline: Instant,
+) -> Error {
+    // Most attempts end during the first sleep. The rest is boxed, so that it does not enlarge the
+    // future of every call.
     if time <= patience {
+        let before = node.received();
         sleep(time).await;
+        if node.has_progressed(before) {
+            // The reply may be on its way. Whatever the probe returns, the reply comes before it.
+            let _ = timeout_at(deadline, Box::pin(probe(node, patience / 2))).await;
+        }
         return silent(node, time);
     }
     let committed = calls.nodes.index();
-    let checks = async {
-        let mut was_unfit = false;
-        loop {
-            sleep(patience / 2).await;
-            let mut service = node.service();
-            // Boxed, so that it does not enlarge the future of every call.
-            let describe = Box::pin(service.describe(wire::DescribeRequest {}));
-            let Ok(response) = timeout(patience / 2, describe).await else {
-                return silent(node, patience);
-            };
-            let unfit = match response.map(tonic::Response::into_inner) {
-                Ok(described) if described.leader_id == 0 => Some(Error::NoLeader),
-                Ok(described) if described.index < committed => Some(Error::Timeout),
-                // A node that is full or shutting down still finishes its calls, and a broken
-                // connection ends them by itself.
-                Ok(_) | Err(_) => None,
-            };
-            match unfit {
-                Some(error) if was_unfit => return error,
-                unfit => was_unfit = unfit.is_some(),
-            }
-        }
-    };
-    timeout(time, checks).await.unwrap_or(Error::Timeout)
+    sleep(patience / 2).await;
+    let checks = Box::pin(until_unfit(node, patience, committed));
+    timeout_at(deadline, checks).await.unwrap_or(Error::Timeout)
 }
 
-fn reason_of(error: Error) -> String {
+async fn until_unfit(node: &Node, patience: Duration, committed: Index) -> Error {
+    let mut was_unfit = false;
+    loop {
+        let unfit = match probe(node, patience / 2).await {
+            None => return silent(node, patience),
+            Some(Ok(described)) if described.leader_id == 0 => Some(Error::NoLeader),
+            Some(Ok(described)) if described.index < committed => Some(Error::Timeout),
+            // A node that is full or shutting down still finishes its calls, and a broken
+            // connection ends them by itself.
+            Some(_) => None,
+        };
+        match unfit {
+            Some(error) if was_unfit => return error,
+            unfit => was_unfit = unfit.is_some(),
+        }
+        sleep(patience / 2).await;
+    }
+}
+
+/// Calls `Describe`. None if nothing arrives for `period`.
+///
+/// On a slow link the response waits behind earlier ones, and so does a ping of the node. Each
+/// period has a new request, which shows the node that the client is alive.
+async fn probe(node: &Node, period: Duration) -> Option<Result<wire::DescribeResponse, Status>> {
+    let mut service = node.service();
+    loop {
+        let before = node.received();
+        match timeout(period, service.describe(wire::DescribeRequest {})).await {
+            Ok(response) => return Some(response.map(tonic::Response::into_inner)),
+            Err(_) if node.has_progressed(before) => {}
+            Err(_) => return None,
+        }
+    }
+}
+
+pub(super) fn reason_of(error: Error) -> String {
     match error {
         Error::Unknown { reason } => reason,
         other => other.to_string(),
@@ -199,7 +246,7 @@ pub(super) fn silent(node: &Node, time: Duration) -> Error {
 }
 
 /// After an attempt of unknown outcome, a refusal is not final: another node may know the reply.
-fn is_final(failure: &Failure, is_retry: bool) -> bool {
+pub(super) fn is_final(failure: &Failure, is_retry: bool) -> bool {
     match failure {
         Failure::Applied(..) => true,
         Failure::Error(error) => {

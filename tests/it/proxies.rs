@@ -1,5 +1,6 @@
 //! A `Client` behind a load balancer. A script plays the balancer and its nodes, in paused time.
 
+mod requests;
 mod routed;
 
 use std::sync::{Arc, Mutex};
@@ -21,6 +22,8 @@ use crate::support::{ANY_PORT, assert_contains, assert_err};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 const NEVER: u64 = 3600;
+/// The bytes of a response that arrive in half a second.
+const PIECE: usize = 2048;
 /// The number 7 in MessagePack.
 const SEVEN: &[u8] = &[7];
 
@@ -48,6 +51,10 @@ impl Queries for Seven {
 enum Act {
     /// Succeeds after this many seconds.
     After(u64),
+    /// Succeeds with a large response, which takes this many seconds to arrive.
+    Trickles(usize),
+    /// With this message.
+    Sends(fn() -> Vec<u8>),
     /// With a leader and an applied index.
     Describes(u64, u64),
     Fails(Kind, Code),
@@ -113,6 +120,12 @@ impl Balancer {
                 sleep(Duration::from_secs(seconds)).await;
                 self.success(method, 1, 9)
             }
+            Act::Trickles(seconds) => {
+                // Field 15 with the value 0, which no message knows.
+                let padding = [15 << 3, 0].repeat(seconds * PIECE);
+                [self.success(method, 1, 9), padding].concat()
+            }
+            Act::Sends(message) => message(),
             Act::Describes(leader, index) => self.success(method, leader, index),
             Act::Fails(kind, code) => {
                 let failure = wire::Failure { kind: kind.into(), ..Default::default() };
@@ -131,7 +144,12 @@ impl Balancer {
         };
         let mut body = send.send_response(http::Response::new(()), false).ok()?;
         let frame = [&[0][..], &(message.len() as u32).to_be_bytes(), &message].concat();
-        body.send_data(frame.into(), false).ok()?;
+        for piece in frame.chunks(PIECE) {
+            body.send_data(Bytes::copy_from_slice(piece), false).ok()?;
+            if piece.len() == PIECE {
+                sleep(Duration::from_millis(500)).await;
+            }
+        }
         if method == "Watch" {
             sleep(Duration::from_secs(NEVER)).await;
         }
@@ -147,6 +165,8 @@ impl Balancer {
                 let mut all =
                     wire::DescribeResponse { leader_id, index, members, ..Default::default() };
                 (all.max_message_size, all.interval_ms, all.max_batch) = (1000, 10_000, 256);
+                all.max_query_batch = 256;
+                all.max_chain = 3;
                 all.encode_to_vec()
             }
             "Watch" => {

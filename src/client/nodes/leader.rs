@@ -52,13 +52,13 @@ impl Nodes {
             return Ok(leader);
         }
         let current = self.current().await?;
-        if current.batcher.is_busy() {
+        if current.commands.is_busy() {
             let leader = &mut lock(&self.known).leader;
             if leader.retry.is_none_or(|at| at <= Instant::now())
                 && let Some(addr) = leader.addr.clone()
             {
                 leader.delay(&current);
-                current.batcher.runtime.spawn(self.clone().connect_leader(addr, current.clone()));
+                current.commands.runtime.spawn(self.clone().connect_leader(addr, current.clone()));
             }
         }
         Ok(current)

@@ -21,8 +21,9 @@ use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 use tonic::{Code, Status};
 
-use super::batcher::{Batcher, Pause};
+use super::batcher::{Batcher, Method, Pause};
 use super::failure::Failure;
+use super::indices::Indices;
 use super::metadata::{Channel, Metadata};
 use super::permits::Permits;
 use super::wire::{self, cluster_client::ClusterClient};
@@ -46,15 +47,21 @@ const RESOLVE_TIMEOUTS: [Duration; 2] = [Duration::from_secs(1), Duration::from_
 const INTERVALS: [Duration; 2] = [Duration::from_millis(10), Duration::from_secs(10)];
 /// The most addresses that are remembered as failed, and as proven. Older ones count as untried.
 const MAX_REMEMBERED: usize = 256;
+/// Fewer bytes do not show that a response is arriving, because a proxy answers pings by itself.
+const MIN_PROGRESS: u64 = 1 << 10;
 
 /// A connection to a member of the cluster.
 #[derive(Debug)]
 pub(super) struct Node {
     link: Link,
     metadata: Metadata,
-    pub(super) batcher: Arc<Batcher>,
+    pub(super) commands: Arc<Batcher>,
+    pub(super) chains: Arc<Batcher>,
+    pub(super) queries: Arc<Batcher>,
     pub(super) cluster_id: String,
     pub(super) max_message_size: u64,
+    /// 0 if the node does not report it.
+    pub(super) max_request_bytes: u64,
     pub(super) interval: Duration,
 }
 
@@ -65,6 +72,16 @@ impl Node {
 
     pub(super) fn service(&self) -> ClusterClient<Channel> {
         service(&self.link, &self.metadata)
+    }
+
+    /// How many bytes the connection has received.
+    pub(super) fn received(&self) -> u64 {
+        self.link.received()
+    }
+
+    /// Whether responses have been arriving since [`Node::received`] returned `before`.
+    pub(super) fn has_progressed(&self, before: u64) -> bool {
+        self.received() >= before + MIN_PROGRESS
     }
 
     /// An error that the node reports of its own Store is `Fatal`, unlike a lost response.
@@ -119,7 +136,9 @@ pub(super) struct Nodes {
     /// Tells the watchers of this client from those of others.
     pub(super) id: u64,
     pub(super) permits: Permits,
-    pause: Pause,
+    pub(super) indices: Indices,
+    command_pause: Pause,
+    query_pause: Pause,
     known: Mutex<Known>,
     /// Held while connecting, so that concurrent calls share one connection.
     connecting: tokio::sync::Mutex<()>,
@@ -156,7 +175,9 @@ impl Nodes {
             metadata: Metadata::default(),
             id: RandomState::new().hash_one(()),
             permits: Permits::new(),
-            pause: Pause::default(),
+            indices: Indices::default(),
+            command_pause: Pause::default(),
+            query_pause: Pause::default(),
             known: Mutex::default(),
             connecting: tokio::sync::Mutex::default(),
         }
@@ -318,12 +339,17 @@ impl Nodes {
         let link = self.dialer.connect(addr).await.map_err(unreachable)?;
         let described = self.describe(&link).await?;
         let channel = Channel::new(link.channel.clone(), self.metadata.clone());
+        let batcher = |method, pause| Batcher::new(method, channel.clone(), &described, pause);
         Ok(Node {
-            batcher: Batcher::new(channel, &described, self.pause.clone()),
+            commands: batcher(Method::Commands, self.command_pause.clone()),
+            // A refusal may concern one group only, so each `propose_many` tries again.
+            chains: batcher(Method::Chain, Pause::default()),
+            queries: batcher(Method::Queries, self.query_pause.clone()),
             link,
             metadata: self.metadata.clone(),
             cluster_id: described.cluster_id,
             max_message_size: described.max_message_size,
+            max_request_bytes: described.max_request_bytes,
             interval: Duration::from_millis(described.interval_ms)
                 .clamp(INTERVALS[0], INTERVALS[1]),
         })

@@ -1,0 +1,102 @@
+//! Which requests a `Client` makes, and how long it waits for their responses.
+
+use futures::future::try_join_all;
+use raftline::Groups;
+use wire::query_outcome::Result as Ended;
+
+use super::*;
+
+/// The response to a batch of any sort.
+fn outcomes<const N: usize>(all: [(u32, Ended); N]) -> Vec<u8> {
+    let all = all.map(|(position, result)| wire::QueryOutcome { position, result: Some(result) });
+    wire::QueryBatchResponse { outcomes: all.into() }.encode_to_vec()
+}
+
+fn number(number: u8) -> Ended {
+    Ended::Response(wire::QueryResponse { answer: vec![number].into(), index: 9 })
+}
+
+fn unconfirmed(id: u64) -> Vec<u8> {
+    wire::Group { id, lookup: Some(wire::Lookup::default()), ..Default::default() }.encode_to_vec()
+}
+
+#[tokio::test(start_paused = true)]
+async fn concurrent_queries_share_a_request_and_an_answer_may_come_in_parts() {
+    let script: Script = |method, _, _| match method {
+        // 200 takes two bytes in MessagePack.
+        "QueryBatch" => Act::Sends(|| {
+            outcomes([(0, Ended::Part(vec![0xcc].into())), (1, number(1)), (0, number(200))])
+        }),
+        _ => Act::After(0),
+    };
+    let (_, client) = Balancer::start(script).await;
+    client.query(()).await.unwrap();
+    assert_eq!(try_join_all((0..3).map(|_| client.query(()))).await.unwrap(), [7, 200, 1]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn r39_a_response_that_keeps_arriving_is_awaited() {
+    let script: Script = |method, _, request| match (method, request) {
+        ("Describe", 0) => Act::After(0),
+        // It waits behind the large response.
+        ("Describe", _) => Act::After(NEVER),
+        _ => Act::Trickles(5),
+    };
+    let (balancer, client) = Balancer::start(script).await;
+    assert_eq!(tokio::try_join!(client.query(()), client.propose(0)).unwrap(), (7, 7));
+    assert_eq!((balancer.count("Query"), balancer.count("Propose")), (1, 1));
+}
+
+#[tokio::test(start_paused = true)]
+async fn r68_many_commands_share_a_request_unless_the_cluster_takes_no_chains() {
+    let script: Script = |method, _, request| match (method, request) {
+        ("ProposeChain", 1) => {
+            Act::Sends(|| outcomes([(2, number(2)), (0, number(0)), (1, number(1))]))
+        }
+        ("ProposeChain", _) => Act::Refuses(Code::Unimplemented),
+        _ => Act::After(0),
+    };
+    let (balancer, client) = Balancer::start(script).await;
+    let replies = client.propose_many(0..7).await;
+    assert_eq!(Vec::from_iter(replies.into_iter().map(Result::unwrap)), [0, 1, 2, 7, 7, 7, 7]);
+    assert_eq!(balancer.count("ProposeChain"), 2);
+}
+
+#[tokio::test(start_paused = true)]
+async fn r68_the_rest_of_a_lost_chain_is_unknown_and_no_later_command_is_sent() {
+    let script: Script = |method, _, _| match method {
+        "ProposeChain" => Act::Sends(|| outcomes([(0, number(0))])),
+        "Propose" => Act::Fails(Kind::KeyExpired, Code::Aborted),
+        _ => Act::After(0),
+    };
+    let (_, client) = Balancer::start(script).await;
+    let replies = client.propose_many(0..4).await;
+    let [Ok(0), Err(second), Err(third), Err(Error::Dropped)] = &replies[..] else {
+        panic!("{replies:?}");
+    };
+    assert!(second.outcome_unknown() && third.outcome_unknown(), "{replies:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn r50_a_handle_repeats_its_lookup_only_until_its_group_has_answered() {
+    let script: Script = |method, _, request| match (method, request) {
+        ("FindGroup", 1) => Act::Sends(|| unconfirmed(1)),
+        ("FindGroup", _) => Act::Sends(|| unconfirmed(2)),
+        ("ReadIndex", _) => Act::Sends(Vec::new),
+        ("Propose", 3) | ("Query", _) => Act::Fails(Kind::NoSuchGroup, Code::NotFound),
+        _ => Act::After(0),
+    };
+    let (balancer, _) = Balancer::start(script).await;
+    let sevens = Client::<Groups>::new([&balancer.addr], None).unwrap().kind::<Seven>("seven");
+    let stale = sevens.open("a").await.unwrap();
+    assert_eq!((stale.propose(0).await.unwrap(), stale.id()), (7, 2));
+
+    sleep(Duration::from_secs(2)).await;
+    let current = sevens.open("a").await.unwrap();
+    current.propose(0).await.unwrap();
+    assert_eq!(balancer.count("ReadIndex"), 2, "one for each group");
+    for handle in [stale, current] {
+        assert_err!(handle.query(()).await, Error::NoSuchGroup { .. });
+    }
+    assert_eq!(balancer.count("FindGroup"), 3);
+}
