@@ -34,7 +34,7 @@ const LAYERS: &[&[&str]] = &[
     &["state::redb", "state::sqlite"],
     &["archive"],
     &["groups"],
-    &["client"],
+    &["client", "service"],
     &["testing", "bin"],
 ];
 
@@ -282,6 +282,7 @@ fn no_test_waits_by_the_clock_or_is_skipped() {
         for word in ["thread::sleep", "#[ignore]"] {
             // A restore waits for the clock that numbers terms, Windows for a virus scanner, a
             // digest for its rate limit, and a database for descriptors, its WAL or its readers.
+            // The recorder of metrics has a periodic task.
             let waits = [
                 "base/system.rs",
                 "vfs/real/busy.rs",
@@ -289,6 +290,7 @@ fn no_test_waits_by_the_clock_or_is_skipped() {
                 "database/budget.rs",
                 "database/reads.rs",
                 "redb/space/mod.rs",
+                "service/prometheus.rs",
             ];
             let is_exempt =
                 word == "thread::sleep" && waits.iter().any(|w| source.name.ends_with(w));

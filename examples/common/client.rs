@@ -9,7 +9,7 @@ use super::Failure;
 use super::deadline::Deadline;
 
 /// The header that reports whether a write took effect.
-pub const OUTCOME: &str = "x-raft-outcome";
+pub const OUTCOME: &str = raftline::service::OUTCOME_HEADER;
 /// The header with the log index of a write, or the applied index that a read has seen.
 pub const INDEX: &str = "x-raft-index";
 

@@ -10,54 +10,47 @@
 //! A request with the header `Idempotency-Key` is applied only once. Jobs are returned as JSON.
 //! The routes for members, backups and metrics are those of the kv example.
 
+use axum::Router;
 use axum::extract::{Query, State};
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
-use axum::{Json, Router};
-use raftline::Mailbox;
+use raftline::service::{IdempotencyKey, backup_routes};
+use raftline::{Error, Mailbox, Result};
 use serde::Deserialize;
-use tokio::net::TcpListener;
 
-use crate::common::answers::{Answer, Failed};
 use crate::common::client::OUTCOME;
-use crate::common::key::{Key, propose};
-use crate::common::{backup, members, metrics};
+use crate::common::members;
 use crate::queue::Command;
 use crate::upgrade;
 
-/// Serves until `stop` resolves.
-pub(crate) async fn serve(
-    listener: TcpListener,
-    mailbox: Mailbox,
-    stop: impl Future<Output = ()> + Send + 'static,
-) -> std::io::Result<()> {
-    let upgrading = tokio::spawn(upgrade::when_possible(mailbox.clone()));
-    let app = Router::new()
-        .route_service("/", members::page(mailbox.clone()))
+pub(crate) fn routes(mailbox: Mailbox) -> Router {
+    Router::new()
         .route("/jobs", get(list).post(enqueue))
         .route("/jobs/take", post(take))
         .route("/jobs/finish", post(finish))
-        .route("/status", get(status))
-        .merge(members::routes())
-        .merge(backup::routes())
-        .route("/metrics", get(metrics::render))
-        .with_state(mailbox);
-    let served = axum::serve(listener, app).with_graceful_shutdown(stop).await;
-    upgrading.abort();
-    served
+        .with_state(mailbox.clone())
+        .merge(members::routes(mailbox.clone()))
+        .merge(backup_routes(mailbox))
 }
 
 const JSON: (axum::http::HeaderName, &str) = (CONTENT_TYPE, "application/json");
 
-async fn run(mailbox: &Mailbox, key: Key, command: Command) -> Answer<Response> {
+async fn run(mailbox: &Mailbox, key: IdempotencyKey, command: Command) -> Result<Response> {
     upgrade::before_command(mailbox).await?;
-    let command = serde_json::to_vec(&command).map_err(|e| Failed::Bad(e.to_string()))?;
-    let answer = propose(mailbox, key, command).await?;
+    let command = serde_json::to_vec(&command).map_err(|e| Error::Invalid(e.to_string()))?;
+    let answer = match key.0 {
+        Some(key) => mailbox.propose_once(key, command).await?,
+        None => mailbox.propose_indexed(command).await?,
+    };
     Ok(([JSON], [(OUTCOME, "applied")], answer.data).into_response())
 }
 
-async fn enqueue(State(mailbox): State<Mailbox>, key: Key, text: String) -> Answer<Response> {
+async fn enqueue(
+    State(mailbox): State<Mailbox>,
+    key: IdempotencyKey,
+    text: String,
+) -> Result<Response> {
     run(&mailbox, key, Command::Enqueue { text }).await
 }
 
@@ -68,9 +61,9 @@ struct Take {
 
 async fn take(
     State(mailbox): State<Mailbox>,
-    key: Key,
+    key: IdempotencyKey,
     Query(asked): Query<Take>,
-) -> Answer<Response> {
+) -> Result<Response> {
     run(&mailbox, key, Command::Take { seconds: asked.seconds }).await
 }
 
@@ -82,9 +75,9 @@ struct Finish {
 
 async fn finish(
     State(mailbox): State<Mailbox>,
-    key: Key,
+    key: IdempotencyKey,
     Query(asked): Query<Finish>,
-) -> Answer<Response> {
+) -> Result<Response> {
     run(&mailbox, key, Command::Finish { id: asked.id, lease: asked.lease }).await
 }
 
@@ -94,11 +87,7 @@ struct List {
     above: u64,
 }
 
-async fn list(State(mailbox): State<Mailbox>, Query(asked): Query<List>) -> Answer<Response> {
+async fn list(State(mailbox): State<Mailbox>, Query(asked): Query<List>) -> Result<Response> {
     let jobs = mailbox.query(asked.above.to_string().into_bytes()).await?;
     Ok(([JSON], jobs).into_response())
-}
-
-async fn status(State(mailbox): State<Mailbox>) -> Answer<Response> {
-    Ok(Json(mailbox.status().await?).into_response())
 }

@@ -12,8 +12,8 @@
 //!
 //! `queue.rs` executes the commands, `store.rs` makes them a state machine in redb, and `http.rs`
 //! serves the requests. `first.rs` and `upgrade.rs` keep the program compatible with its earlier
-//! versions. The node and its flags are in `examples/common`.
-#![expect(clippy::print_stdout, clippy::print_stderr, reason = "a command-line program")]
+//! versions. The node and its flags are `raftline::service`.
+#![expect(clippy::print_stdout, reason = "a command-line program")]
 #![expect(unreachable_pub, reason = "the tests of the repository import the Store")]
 
 mod cluster;
@@ -28,8 +28,9 @@ mod upgrade;
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
+use raftline::service::{Flags, Service, exit_code};
 
-use common::{exit_code, node};
+use common::Failure;
 use store::Jobs;
 
 #[derive(Debug, Parser)]
@@ -42,7 +43,7 @@ struct Cli {
 #[derive(Debug, Subcommand)]
 enum Command {
     /// Run one node.
-    Node(Box<node::Flags>),
+    Node(Box<Flags>),
     /// Start three nodes, process jobs, and kill each node in turn, then all of them.
     Cluster(cluster::Flags),
 }
@@ -50,10 +51,16 @@ enum Command {
 #[tokio::main]
 async fn main() -> ExitCode {
     exit_code(match Cli::parse().command {
-        // The database is inside the data directory, so that both are lost or kept together.
-        Command::Node(flags) => {
-            node::run(*flags, |dir| Jobs::open(&dir.join("jobs")), http::serve).await
-        }
+        Command::Node(flags) => run_node(*flags).await,
         Command::Cluster(flags) => cluster::run(flags).await,
     })
+}
+
+async fn run_node(flags: Flags) -> Result<(), Failure> {
+    let service = Service::new(flags.settings()?)?;
+    // The database is inside the data directory, so that both are lost or kept together.
+    let node = service.store(|dir| Jobs::open(&dir.join("jobs")))?;
+    tokio::spawn(upgrade::when_possible(node.mailbox()));
+    let routes = http::routes(node.mailbox());
+    service.run(node, routes).await
 }

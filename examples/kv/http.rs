@@ -13,49 +13,41 @@
 //! GET    /status                 the status of the node, as JSON
 //! ```
 //!
-//! In `examples/common`, `members.rs` has the membership routes, and `backup.rs` the backup.
+//! `examples/common/members.rs` has the membership routes, and `raftline::service` the others.
 
 use std::collections::HashMap;
 
 use axum::extract::{DefaultBodyLimit, Path, Query, State};
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use axum::routing::{get, get_service};
+use axum::routing::get;
 use axum::{Json, Router, body::Bytes};
-use raftline::{Consistency, Mailbox};
+use raftline::service::{IdempotencyKey, backup_routes};
+use raftline::{Consistency, Mailbox, Result};
 use serde_json::json;
-use tokio::net::TcpListener;
 
-use crate::common::answers::Answer;
 use crate::common::client::{INDEX, OUTCOME};
-use crate::common::key::{Key, propose};
-use crate::common::{backup, members, metrics};
+use crate::common::members;
 use crate::store::{Command, Written, decode_value};
 
 /// Above the library's own limit, so that its error is the one that a client sees.
 const MAX_BODY: usize = 64 << 20;
 
-/// Serves until `stop` resolves.
-pub(crate) async fn serve(
-    listener: TcpListener,
-    mailbox: Mailbox,
-    stop: impl Future<Output = ()> + Send + 'static,
-) -> std::io::Result<()> {
-    let app = Router::new()
-        .route("/", get_service(members::page(mailbox.clone())))
-        .route("/status", get(status))
+pub(crate) fn routes(mailbox: Mailbox) -> Router {
+    Router::new()
         .route("/kv/{key}", get(read).put(put).post(append).delete(delete))
-        .merge(members::routes())
-        .merge(backup::routes())
-        .route("/metrics", get(metrics::render))
+        .with_state(mailbox.clone())
+        .merge(members::routes(mailbox.clone()))
+        .merge(backup_routes(mailbox))
         .layer(DefaultBodyLimit::max(MAX_BODY))
-        .with_state(mailbox);
-    axum::serve(listener, app).with_graceful_shutdown(stop).await
 }
 
-async fn write(mailbox: &Mailbox, id: Key, command: Command) -> Answer<Response> {
+async fn write(mailbox: &Mailbox, id: IdempotencyKey, command: Command) -> Result<Response> {
     let compares = matches!(command, Command::CompareAndSet { .. });
-    let answer = propose(mailbox, id, command.encode()?).await?;
+    let answer = match id.0 {
+        Some(key) => mailbox.propose_once(key, command.encode()?).await?,
+        None => mailbox.propose_indexed(command.encode()?).await?,
+    };
     let Written { existed, changed } = Written::decode(&answer.data)?;
     // A failed comparison is applied, too; it changes nothing.
     let body = json!({ "outcome": "applied", "existed": existed, "changed": changed });
@@ -69,9 +61,9 @@ async fn put(
     State(mailbox): State<Mailbox>,
     Path(key): Path<String>,
     Query(flags): Query<HashMap<String, String>>,
-    id: Key,
+    id: IdempotencyKey,
     value: Bytes,
-) -> Answer<Response> {
+) -> Result<Response> {
     let value = value.to_vec();
     let command = match flags.get("if") {
         Some(old) => {
@@ -88,17 +80,17 @@ async fn put(
 async fn append(
     State(mailbox): State<Mailbox>,
     Path(key): Path<String>,
-    id: Key,
+    id: IdempotencyKey,
     value: Bytes,
-) -> Answer<Response> {
+) -> Result<Response> {
     write(&mailbox, id, Command::Append { key, value: value.to_vec() }).await
 }
 
 async fn delete(
     State(mailbox): State<Mailbox>,
     Path(key): Path<String>,
-    id: Key,
-) -> Answer<Response> {
+    id: IdempotencyKey,
+) -> Result<Response> {
     write(&mailbox, id, Command::Delete { key }).await
 }
 
@@ -107,7 +99,7 @@ async fn read(
     State(mailbox): State<Mailbox>,
     Path(key): Path<String>,
     Query(flags): Query<HashMap<String, String>>,
-) -> Answer<Response> {
+) -> Result<Response> {
     let consistency = match flags.get("stale").map(String::as_str) {
         None | Some("false") => Consistency::Linearizable,
         Some(_) => Consistency::Stale,
@@ -120,8 +112,4 @@ async fn read(
         }
         None => (StatusCode::NOT_FOUND, index, "no such key\n").into_response(),
     })
-}
-
-async fn status(State(mailbox): State<Mailbox>) -> Answer<Response> {
-    Ok(Json(mailbox.status().await?).into_response())
 }

@@ -10,7 +10,7 @@
 //! ```
 //!
 //! `operations.sh` beside this file walks through the life of a cluster: it grows, machines are
-//! replaced, it shrinks, and loses quorum. The node and its flags are in `examples/common`.
+//! replaced, it shrinks, and loses quorum. The node and its flags are `raftline::service`.
 #![expect(clippy::print_stdout, clippy::print_stderr, reason = "a command-line program")]
 
 mod cluster;
@@ -25,8 +25,9 @@ mod verify;
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
+use raftline::service::{Flags, Service, exit_code};
 
-use common::{exit_code, node};
+use common::Failure;
 use store::Kv;
 
 /// A summary of the routes; `http.rs` and `common/members.rs` have the details.
@@ -61,13 +62,13 @@ struct Cli {
     #[command(subcommand)]
     command: Option<Command>,
     #[command(flatten)]
-    node: Option<node::Flags>,
+    node: Flags,
 }
 
 #[derive(Debug, Subcommand)]
 enum Command {
     /// Run one node (the default command).
-    Node(Box<node::Flags>),
+    Node(Box<Flags>),
     /// Write every line of a file, with many clients at a time.
     Load(load::Flags),
     /// Read every line of a file back and compare.
@@ -79,13 +80,18 @@ enum Command {
 #[tokio::main]
 async fn main() -> ExitCode {
     let cli = Cli::parse();
-    exit_code(match (cli.command, cli.node.map(Box::new)) {
-        (Some(Command::Node(flags)), _) | (None, Some(flags)) => {
-            node::run(*flags, |_| Ok(Kv::default()), http::serve).await
-        }
-        (Some(Command::Load(flags)), _) => load::run(flags).await,
-        (Some(Command::Verify(flags)), _) => verify::run(flags).await,
-        (Some(Command::Cluster(flags)), _) => cluster::run(flags).await,
-        (None, None) => Err("a command is missing; see `kv --help`".into()),
+    exit_code(match cli.command {
+        None => run_node(cli.node).await,
+        Some(Command::Node(flags)) => run_node(*flags).await,
+        Some(Command::Load(flags)) => load::run(flags).await,
+        Some(Command::Verify(flags)) => verify::run(flags).await,
+        Some(Command::Cluster(flags)) => cluster::run(flags).await,
     })
+}
+
+async fn run_node(flags: Flags) -> Result<(), Failure> {
+    let service = Service::new(flags.settings()?)?;
+    let node = service.store(|_| Ok(Kv::default()))?;
+    let routes = http::routes(node.mailbox());
+    service.run(node, routes).await
 }

@@ -2,14 +2,13 @@
 
 mod machine;
 
-use std::time::Duration;
+use std::process::ExitCode;
 
-use axum::routing::get;
-use raftline::{BoxError, Config, NodeId, Raft, ServeOptions, StatusPage};
-use slog::Drain;
+use raftline::service::{self, Service, Settings};
+use raftline::{BoxError, Config, NodeId, ServeOptions};
 
 #[derive(serde::Deserialize)]
-struct Settings {
+struct File {
     id: NodeId,
     /// Where this node listens for members, for clients, and for `/metrics` and `/raft`.
     listen: [String; 3],
@@ -21,41 +20,23 @@ struct Settings {
 }
 
 #[tokio::main]
-async fn main() -> Result<(), BoxError> {
-    let file = std::fs::read(std::env::args().nth(1).ok_or("usage: locks SETTINGS.json")?)?;
-    let Settings { id, listen: [members, clients, http], nodes, raft, archive } =
-        serde_json::from_slice(&file)?;
-    let lines = std::sync::Mutex::new(slog_term::term_full()).filter_level(slog::Level::Info);
-    let logger = slog::Logger::root(lines.ignore_res(), slog::o!());
-    let metrics = metrics_exporter_prometheus::PrometheusBuilder::new().install_recorder()?;
+async fn main() -> ExitCode {
+    service::exit_code(run().await)
+}
 
-    let (raft, locks) = Raft::sqlite(members, machine::Locks, logger, raft)?;
-    #[cfg(feature = "archive")]
-    let raft = match archive {
-        Some(url) => raft
-            .with_archive(raftline::Archive::new(url, Duration::from_secs(7 * 86_400))?, |dir| {
-                raftline::sqlite::open(dir, machine::Locks)
-            }),
-        None => raft,
-    };
-    #[cfg(not(feature = "archive"))]
-    archive.map_or(Ok(()), |_| Err("build with --features archive, or s3"))?;
+async fn run() -> Result<(), BoxError> {
+    let path = std::env::args_os().nth(1).ok_or("usage: locks SETTINGS.json")?;
+    let file: File = service::read_file(path)?;
+    let [members, clients, http] = file.listen;
+    let mut settings = Settings::new(file.id, members);
+    settings.http_addr = Some(http);
+    settings.peers = file.nodes;
+    settings.config = file.raft;
+    settings.archive = file.archive;
+
+    let service = Service::new(settings)?;
+    let (node, locks) = service.sqlite(|| machine::Locks)?;
     locks.serve_clients(clients, ServeOptions::default())?;
-
-    let (mailbox, exporter) = (raft.mailbox(), metrics.clone());
-    let pages = axum::Router::new()
-        .route("/metrics", get(move || std::future::ready(exporter.render())))
-        .route_service("/raft", StatusPage::new(raft.mailbox()));
-    tokio::spawn(axum::serve(tokio::net::TcpListener::bind(http).await?, pages).into_future());
-    #[cfg(unix)]
-    let mut stop = tokio::signal::unix::signal(tokio::signal::unix::SignalKind::terminate())?;
-    #[cfg(windows)]
-    let mut stop = tokio::signal::windows::ctrl_c()?;
-    tokio::spawn(async move {
-        while tokio::time::timeout(Duration::from_secs(5), stop.recv()).await.is_err() {
-            metrics.run_upkeep(); // otherwise samples pile up while nothing scrapes them
-        }
-        mailbox.shutdown().await
-    });
-    Ok(raft.start(id, nodes).await?)
+    let routes = service::routes(node.mailbox());
+    service.run(node, routes).await
 }

@@ -16,39 +16,25 @@ use axum::response::IntoResponse;
 use axum::routing::{get, post};
 use axum::{Json, Router};
 use raftline::groups::{Kind, Stats};
-use raftline::{Error, Mailbox, Status};
+use raftline::service::IdempotencyKey;
+use raftline::{Error, Mailbox, Result};
 use serde::Deserialize;
 use serde_json::{Value, json};
-use tokio::net::TcpListener;
 
-use crate::common::answers::{Answer, Failed};
 use crate::common::client::OUTCOME;
-use crate::common::key::Key;
-use crate::common::{members, metrics};
+use crate::common::members;
 use crate::usage::{Add, Usage};
 
 type Tenants = Kind<Usage>;
 
-/// Serves until `stop` resolves.
-pub(crate) async fn serve(
-    listener: TcpListener,
-    tenants: Tenants,
-    stats: Stats,
-    mailbox: Mailbox,
-    stop: impl Future<Output = ()> + Send + 'static,
-) -> std::io::Result<()> {
-    let app = Router::new()
+pub(crate) fn routes(tenants: Tenants, stats: Stats, mailbox: Mailbox) -> Router {
+    Router::new()
         .route("/tenants", get(list))
         .route("/tenants/{name}", get(read).delete(delete))
         .route("/tenants/{name}/{meter}", post(add))
         .with_state(tenants)
         .route("/stats", get(counts).with_state(stats))
-        .route_service("/", members::page(mailbox.clone()))
-        .route("/status", get(status))
-        .merge(members::routes())
-        .route("/metrics", get(metrics::render))
-        .with_state(mailbox);
-    axum::serve(listener, app).with_graceful_shutdown(stop).await
+        .merge(members::routes(mailbox))
 }
 
 #[derive(Debug, Deserialize)]
@@ -60,37 +46,33 @@ async fn add(
     State(tenants): State<Tenants>,
     Path((name, meter)): Path<(String, String)>,
     Query(Amount { add: amount }): Query<Amount>,
-    Key(key): Key,
-) -> Answer<impl IntoResponse> {
+    IdempotencyKey(key): IdempotencyKey,
+) -> Result<impl IntoResponse> {
     // Opening a known group is a local look-up, so no handles are kept.
     let tenant = tenants.open(&name).await?;
     let total = match key {
         Some(key) => tenant.propose_once(key, Add { meter, amount }).await?,
         None => tenant.propose(Add { meter, amount }).await?,
     };
-    let total = total.ok_or_else(|| Failed::Bad("the total would overflow: add less".into()))?;
+    let total = total.ok_or_else(|| Error::Invalid("the total would overflow: add less".into()))?;
     Ok(([(OUTCOME, "applied")], Json(total)))
 }
 
-async fn read(State(tenants): State<Tenants>, Path(name): Path<String>) -> Answer<Json<Usage>> {
+async fn read(State(tenants): State<Tenants>, Path(name): Path<String>) -> Result<Json<Usage>> {
     // Unlike `open`, `get` creates nothing.
     let tenant = tenants.get(&name).await?.ok_or(Error::NoSuchGroup { name })?;
     Ok(Json(tenant.query(()).await?))
 }
 
-async fn delete(State(tenants): State<Tenants>, Path(name): Path<String>) -> Answer<()> {
-    Ok(tenants.delete(&name).await?)
+async fn delete(State(tenants): State<Tenants>, Path(name): Path<String>) -> Result<()> {
+    tenants.delete(&name).await
 }
 
-async fn list(State(tenants): State<Tenants>) -> Answer<Json<Vec<String>>> {
+async fn list(State(tenants): State<Tenants>) -> Result<Json<Vec<String>>> {
     Ok(Json(tenants.list().await?))
 }
 
 async fn counts(State(stats): State<Stats>) -> Json<Value> {
     let (replicas, awake, log_bytes) = (stats.replicas(), stats.awake(), stats.log_bytes());
     Json(json!({ "replicas": replicas, "awake": awake, "log_bytes": log_bytes }))
-}
-
-async fn status(State(mailbox): State<Mailbox>) -> Answer<Json<Status>> {
-    Ok(Json(mailbox.status().await?))
 }

@@ -10,8 +10,8 @@
 //! ```
 //!
 //! `usage.rs` is the state of one tenant, and `http.rs` serves the requests. The node and its
-//! flags are in `examples/common`.
-#![expect(clippy::print_stdout, clippy::print_stderr, reason = "a command-line program")]
+//! flags are `raftline::service`.
+#![expect(clippy::print_stdout, reason = "a command-line program")]
 
 mod cluster;
 #[path = "../common/mod.rs"]
@@ -22,9 +22,9 @@ mod usage;
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
-use raftline::Groups;
+use raftline::service::{Flags, Service, exit_code};
 
-use common::{Failure, exit_code, node};
+use common::Failure;
 use usage::Usage;
 
 #[derive(Debug, Parser)]
@@ -39,7 +39,7 @@ enum Command {
     /// Run one node.
     Node {
         #[command(flatten)]
-        flags: Box<node::Flags>,
+        flags: Box<Flags>,
         /// Its rack or availability zone. The replicas of each tenant are spread over the zones.
         #[arg(long, default_value = "default")]
         zone: String,
@@ -56,16 +56,10 @@ async fn main() -> ExitCode {
     })
 }
 
-async fn run_node(flags: node::Flags, zone: &str) -> Result<(), Failure> {
-    let setup = node::Setup::new(flags)?;
-    let mut groups = setup.bind(Groups::new)?.with_checks(setup.checks).zone(zone);
-    #[cfg(feature = "archive")]
-    if let Some(archive) = setup.archive.clone() {
-        groups = groups.with_archive(archive);
-    }
-    let tenants = groups.typed("tenant", |_name| Usage::default());
-    let (mailbox, stats) = (groups.mailbox(), groups.stats());
-    let node = groups.start(setup.id, setup.peers.clone());
-    let serve = |listener, mailbox, stop| http::serve(listener, tenants, stats, mailbox, stop);
-    setup.run(node, mailbox, serve).await
+async fn run_node(flags: Flags, zone: &str) -> Result<(), Failure> {
+    let service = Service::new(flags.settings()?)?;
+    let mut node = service.groups()?.zone(zone);
+    let tenants = node.typed("tenant", |_name| Usage::default());
+    let routes = http::routes(tenants, node.stats(), node.mailbox());
+    service.run(node, routes).await
 }

@@ -9,10 +9,11 @@ use axum::response::Response;
 use axum::routing::{get, post};
 use axum::{Json, Router};
 use raftline::groups::{Kind, Stats};
-use raftline::{Comparison, Context, Error, Groups, Index, NodeId, Queries, Role, StateMachine};
+use raftline::{
+    Comparison, Context, Error, Groups, Index, NodeId, Queries, Result, Role, StateMachine,
+};
 use raftline::{Term, VotingRole};
 use serde::{Deserialize, Serialize};
-use support::answers::Answer;
 
 use crate::clients::KEYS;
 use crate::machine::{Change, Written};
@@ -95,7 +96,7 @@ async fn write(
     Query(flags): Query<HashMap<String, String>>,
     headers: HeaderMap,
     value: String,
-) -> Answer<Response> {
+) -> Result<Response> {
     let group = kind.open(group_of(&key)).await?;
     let command = (key, change_of(method, &flags, value));
     Ok(write_response(match headers.get("idempotency-key") {
@@ -109,7 +110,7 @@ async fn read(
     State(kind): State<Kind<Pairs>>,
     Path(key): Path<String>,
     Query(flags): Query<HashMap<String, String>>,
-) -> Answer<Response> {
+) -> Result<Response> {
     let group = kind.open(group_of(&key)).await?;
     Ok(read_response(match group.local() {
         Ok(own) if flags.contains_key("stale") => own.read(|pairs| pairs.query(key)).await?,
@@ -120,12 +121,12 @@ async fn read(
 async fn compare(
     State(kind): State<Kind<Pairs>>,
     Path(name): Path<String>,
-) -> Answer<Json<Comparison>> {
+) -> Result<Json<Comparison>> {
     let group = kind.get(&name).await?.ok_or(Error::NoSuchGroup { name })?;
     Ok(Json(group.mailbox()?.compare().await?))
 }
 
-async fn replicas(State((kind, stats)): State<(Kind<Pairs>, Stats)>) -> Answer<Json<Replicas>> {
+async fn replicas(State((kind, stats)): State<(Kind<Pairs>, Stats)>) -> Result<Json<Replicas>> {
     let mut groups = BTreeMap::new();
     for name in names() {
         let Some(Ok(mailbox)) = kind.get(&name).await?.map(|group| group.mailbox()) else {

@@ -16,8 +16,6 @@ use raftline::typed::{Handle, Replicated};
 use raftline::{Checks, Config, Groups, Index, Mailbox, Raft, Result, Store};
 use serde_json::json;
 use slog::{Drain, Logger, o};
-use support::answers::Answer;
-use support::backup;
 use support::client::{INDEX, OUTCOME};
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -165,8 +163,9 @@ async fn serve(
     node: impl Future<Output = Result<()>> + Send + 'static,
 ) -> Result<(), Failure> {
     let mut terminate = signal(SignalKind::terminate())?;
-    let admin = backup::routes().route("/status", get(status)).route("/compare", post(compare));
-    let routes = routes.merge(admin.with_state(mailbox.clone()));
+    let admin = Router::new().route("/status", get(status)).route("/compare", post(compare));
+    let backups = raftline::service::backup_routes(mailbox.clone());
+    let routes = routes.merge(admin.with_state(mailbox.clone())).merge(backups);
     let listener = tokio::net::TcpListener::bind(&flags.http_addr).await?;
     tokio::spawn(axum::serve(listener, routes).into_future());
     let mut running = tokio::spawn(node);
@@ -184,7 +183,7 @@ async fn write<M: Map>(
     Query(flags): Query<HashMap<String, String>>,
     headers: HeaderMap,
     value: String,
-) -> Answer<Response> {
+) -> Result<Response> {
     let change = change_of(method, &flags, value);
     Ok(write_response(match headers.get("idempotency-key") {
         Some(once) => handle.propose_once(once, (key, change)).await?,
@@ -210,7 +209,7 @@ async fn read<M: Map>(
     State(handle): State<Handle<M>>,
     Path(key): Path<String>,
     Query(flags): Query<HashMap<String, String>>,
-) -> Answer<Response> {
+) -> Result<Response> {
     Ok(read_response(M::get(&handle, key, flags.contains_key("stale")).await?))
 }
 
@@ -219,10 +218,10 @@ pub(crate) fn read_response((value, index): (Option<String>, Index)) -> Response
     (code, [(INDEX, index.to_string())], value.unwrap_or_default()).into_response()
 }
 
-async fn status(State(mailbox): State<Mailbox>) -> Answer<Response> {
+async fn status(State(mailbox): State<Mailbox>) -> Result<Response> {
     Ok(Json(mailbox.status().await?).into_response())
 }
 
-async fn compare(State(mailbox): State<Mailbox>) -> Answer<Response> {
+async fn compare(State(mailbox): State<Mailbox>) -> Result<Response> {
     Ok(Json(mailbox.with_timeout(TIMEOUT).compare().await?).into_response())
 }

@@ -1,10 +1,6 @@
 //! What the tests and the benchmarks share, including the code of the examples that they use.
 #![allow(missing_docs, missing_debug_implementations, reason = "the code of the examples")]
 
-#[path = "../../examples/common/answers.rs"]
-pub mod answers;
-#[path = "../../examples/common/backup.rs"]
-pub mod backup;
 pub mod certificates;
 #[path = "../../examples/common/client.rs"]
 pub mod client;
@@ -17,8 +13,6 @@ pub mod jobs {
     pub mod queue;
     pub mod store;
 }
-#[path = "../../examples/common/metrics.rs"]
-pub mod metrics;
 #[path = "../../examples/common/ports.rs"]
 pub mod ports;
 pub mod process;

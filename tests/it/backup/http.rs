@@ -1,4 +1,4 @@
-//! Tests the backup routes of the examples over HTTP/1.0, which some proxies use.
+//! Tests the backup routes over HTTP/1.0, which some proxies use.
 
 #[expect(dead_code, reason = "other routes use the rest")]
 #[path = "../../../examples/kv/store.rs"]
@@ -29,7 +29,7 @@ async fn a_backup_has_a_length_and_a_failed_one_has_an_error_status() {
     let node = alone(dir.path(), Kv::default(), config());
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let addr = listener.local_addr().unwrap();
-    let routes = ::support::backup::routes().with_state(node.mailbox.clone());
+    let routes = raftline::service::backup_routes(node.mailbox.clone());
     tokio::spawn(axum::serve(listener, routes).into_future());
     let put = |value: &[u8]| {
         node.put(Command::Put { key: "a".into(), value: value.into() }.encode().unwrap())

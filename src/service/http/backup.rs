@@ -1,11 +1,5 @@
 //! Backups over HTTP.
 //!
-//! ```text
-//! GET  /backup       a backup of the whole state: `curl -f -o kv.backup.new http://127.0.0.1:8001/backup`
-//! PUT  /backup       replaces the state of all nodes by it: `curl -T kv.backup http://127.0.0.1:8001/backup`
-//! PUT  /backup?foreign   the same with a backup of another cluster
-//! ```
-//!
 //! A download has a `Content-Length`, so a client detects a truncated one, also through a proxy. An
 //! upload goes straight to the data directories of the members, and needs no temporary file.
 
@@ -20,20 +14,29 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use bytes::Buf;
 use futures::{StreamExt, stream};
-use raftline::{Error, Mailbox};
 use tokio::sync::mpsc;
 
-use super::answers::Answer;
+use crate::error::{Error, Result};
+use crate::mailbox::Mailbox;
 
 /// How many chunks are buffered between the client and the node.
 const WAITING: usize = 16;
 
-pub fn routes() -> Router<Mailbox> {
-    Router::new().route("/backup", get(backup).put(restore))
+/// Routes that download and restore backups. **They have no authentication**, and let a caller read
+/// and replace the whole state: put them behind your own, or use `raftctl` instead.
+///
+/// | request | effect |
+/// | --- | --- |
+/// | `GET /backup` | a backup of this mailbox's state: `curl -f -o backup.new HOST:PORT/backup` |
+/// | `PUT /backup` | replaces that state on all nodes: `curl -T backup HOST:PORT/backup` |
+/// | `PUT /backup?foreign` | the same with a backup of another cluster |
+pub fn backup_routes(mailbox: Mailbox) -> Router {
+    Router::new().route("/backup", get(backup).put(restore)).with_state(mailbox)
 }
 
-async fn backup(State(mailbox): State<Mailbox>) -> Answer<Response> {
-    let ((chunks, mut received), (begun, mut begin)) = (mpsc::channel(WAITING), mpsc::channel(2));
+async fn backup(State(mailbox): State<Mailbox>) -> Result<Response> {
+    let (chunks, mut received) = mpsc::channel(WAITING);
+    let (begun, mut begin) = mpsc::channel(2);
     // A send to `begun` fails if the client has gone, or if the status was sent. In that case the
     // body stays shorter than its length, which the client reports as an error.
     tokio::spawn(async move {
@@ -59,7 +62,7 @@ async fn restore(
     State(mailbox): State<Mailbox>,
     Query(flags): Query<HashMap<String, String>>,
     body: Body,
-) -> Answer<String> {
+) -> Result<String> {
     let (chunks, received) = mpsc::channel(WAITING);
     let upload = Upload { received, chunk: Bytes::new() };
     let receive = async move {

@@ -1,0 +1,176 @@
+//! Builds a node for each sort of state, with the checks and the archive of the settings.
+
+use std::fmt;
+use std::path::Path;
+
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use slog::Logger;
+
+use super::Service;
+use crate::config::Config;
+use crate::error::{Error, Result};
+#[cfg(feature = "groups")]
+use crate::groups::Groups;
+use crate::mailbox::Mailbox;
+use crate::raft::Raft;
+#[cfg(feature = "redb")]
+use crate::state::redb;
+#[cfg(feature = "sqlite")]
+use crate::state::sqlite;
+#[cfg(feature = "typed")]
+use crate::state::typed::{Handle, Machine, StateMachine};
+use crate::store::Store;
+use crate::store::stream::BoxError;
+use crate::types::NodeId;
+
+#[cfg(feature = "typed")]
+type WithHandle<S, M> = Result<(Raft<S>, Handle<M>), BoxError>;
+type Start = dyn FnOnce(NodeId, Vec<String>) -> BoxFuture<'static, Result<()>> + Send;
+
+/// What [`Service::run`] starts: a [`Raft`] or a `Groups` converts into it.
+///
+/// If you build one yourself, such as a mounted one, give it the configuration, the checks and the
+/// archive of [`Service::settings`].
+pub struct Node {
+    pub(super) mailbox: Mailbox,
+    pub(super) start: Box<Start>,
+}
+
+impl fmt::Debug for Node {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Node").finish_non_exhaustive()
+    }
+}
+
+impl<S: Store> From<Raft<S>> for Node {
+    fn from(raft: Raft<S>) -> Self {
+        let mailbox = raft.mailbox();
+        let start = move |id: NodeId, peers: Vec<String>| raft.start(id, peers).boxed();
+        Self { mailbox, start: Box::new(start) }
+    }
+}
+
+#[cfg(feature = "groups")]
+impl From<Groups> for Node {
+    fn from(groups: Groups) -> Self {
+        let mailbox = groups.mailbox();
+        let start = move |id: NodeId, peers: Vec<String>| groups.start(id, peers).boxed();
+        Self { mailbox, start: Box::new(start) }
+    }
+}
+
+impl Node {
+    #[cfg(feature = "archive")]
+    pub(super) fn has_archive(&self) -> bool {
+        self.mailbox.replica.archive.get().is_some()
+    }
+
+    #[cfg(not(feature = "archive"))]
+    pub(super) fn has_archive(&self) -> bool {
+        false
+    }
+}
+
+/// With an archive, the closure of each of these methods also makes the states in which the node
+/// rebuilds the past. So its results must share nothing: no `Arc`, file or table.
+impl Service {
+    /// A node for a [`StateMachine`] in memory, and its handle.
+    ///
+    /// # Errors
+    /// Those of [`Raft::typed`].
+    #[cfg(feature = "typed")]
+    pub fn typed<M: StateMachine>(
+        &self,
+        initial: impl Fn() -> M + Send + Sync + 'static,
+    ) -> WithHandle<Machine<M>, M> {
+        let (raft, handle) =
+            self.bind(|addr, logger, config| Raft::typed(addr, initial(), logger, config))?;
+        Ok((self.complete(raft, move |_| Ok(Machine::new(initial())))?, handle))
+    }
+
+    /// A node for a state machine in SQLite, and its handle.
+    ///
+    /// # Errors
+    /// Those of [`Raft::sqlite`].
+    #[cfg(feature = "sqlite")]
+    pub fn sqlite<M: sqlite::StateMachine>(
+        &self,
+        machine: impl Fn() -> M + Send + Sync + 'static,
+    ) -> WithHandle<sqlite::Store<M>, sqlite::Sqlite<M>> {
+        let (raft, handle) =
+            self.bind(|addr, logger, config| Raft::sqlite(addr, machine(), logger, config))?;
+        Ok((self.complete(raft, move |dir| sqlite::open(dir, machine()))?, handle))
+    }
+
+    /// A node for a state machine in redb, and its handle.
+    ///
+    /// # Errors
+    /// Those of [`Raft::redb`].
+    #[cfg(feature = "redb")]
+    pub fn redb<M: redb::StateMachine>(
+        &self,
+        machine: impl Fn() -> M + Send + Sync + 'static,
+    ) -> WithHandle<redb::Store<M>, redb::Redb<M>> {
+        let (raft, handle) =
+            self.bind(|addr, logger, config| Raft::redb(addr, machine(), logger, config))?;
+        Ok((self.complete(raft, move |dir| redb::open(dir, machine()))?, handle))
+    }
+
+    /// A node for any [`Store`]. `open` gets the data directory, which may not exist yet. A Store
+    /// with files keeps them in a subdirectory, so that they are lost or kept with the log.
+    ///
+    /// # Errors
+    /// Those of `open` and of [`Raft::new`].
+    pub fn store<S: Store>(
+        &self,
+        open: impl Fn(&Path) -> Result<S, BoxError> + Send + Sync + 'static,
+    ) -> Result<Raft<S>, BoxError> {
+        let dir = self.settings.config.data_dir.clone();
+        let dir = dir.unwrap_or_else(|| format!("raftline-{}", self.settings.id).into());
+        let store = open(&dir)?;
+        let raft = self.bind(|addr, logger, config| Raft::new(addr, store, logger, config))?;
+        self.complete(raft, move |dir| open(dir).map_err(Error::fatal))
+    }
+
+    /// A node for many groups. Register its kinds before you run it.
+    ///
+    /// # Errors
+    /// Those of [`Groups::new`].
+    #[cfg(feature = "groups")]
+    pub fn groups(&self) -> Result<Groups, BoxError> {
+        let groups = self.bind(Groups::new)?.with_checks(self.settings.checks);
+        #[cfg(feature = "archive")]
+        if let Some(archive) = self.settings.open_archive()? {
+            return Ok(groups.with_archive(archive));
+        }
+        Ok(groups)
+    }
+
+    fn bind<N>(
+        &self,
+        new: impl FnOnce(String, Logger, Config) -> Result<N>,
+    ) -> Result<N, BoxError> {
+        let addr = &self.settings.raft_addr;
+        match new(addr.clone(), self.logger.clone(), self.settings.config.clone()) {
+            Ok(node) => Ok(node),
+            // The node knows only the resolved address, so add the one that was written.
+            Err(error @ Error::Listen { .. }) => Err(format!("--raft-addr {addr}: {error}").into()),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    #[cfg_attr(not(feature = "archive"), expect(unused_variables, reason = "only for an archive"))]
+    fn complete<S: Store>(
+        &self,
+        raft: Raft<S>,
+        empty: impl Fn(&Path) -> Result<S> + Send + Sync + 'static,
+    ) -> Result<Raft<S>, BoxError> {
+        let raft = raft.with_checks(self.settings.checks);
+        #[cfg(feature = "archive")]
+        if let Some(archive) = self.settings.open_archive()? {
+            return Ok(raft.with_archive(archive, empty));
+        }
+        Ok(raft)
+    }
+}

@@ -1,0 +1,256 @@
+//! The settings of a node, from a file, the environment and flags.
+//!
+//! No setting is ignored: a wrong or unknown one is an error that names it and its source. No error
+//! shows a secret.
+
+mod file;
+mod flags;
+mod sources;
+#[cfg(test)]
+mod tests;
+mod tree;
+
+use std::num::NonZeroU64;
+use std::path::Path;
+use std::time::Duration;
+
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use slog::Level;
+
+#[cfg(feature = "archive")]
+use crate::archive::Archive;
+use crate::config::{Checks, Config, Secret, units};
+use crate::error::Error;
+use crate::types::NodeId;
+pub use flags::Flags;
+use sources::{PREFIX, Sources};
+use tree::Tree;
+
+const WEEK: Duration = Duration::from_secs(7 * 86_400);
+
+/// The settings of a node. [`Flags::settings`] reads them from these sources, of which a later one
+/// overrides an earlier one:
+///
+/// 1. The file that `--config` or `RAFTLINE_NODE_CONFIG` names, as [`read_file`] reads it.
+/// 2. Variables: `RAFTLINE_NODE_` and the key in capitals, such as `RAFTLINE_NODE_DATA_DIR`. Two
+///    underscores lead into a table, as in `RAFTLINE_NODE_TLS__SECRET`. Lists have commas.
+/// 3. The other [`Flags`].
+///
+/// The keys are the names of the fields, except that those of [`Config`] stand at the top level:
+///
+/// ```toml
+/// id_from_host_name = true  # shop-0 is node 1; or: id = 1
+/// raft_addr = "0.0.0.0:5000"
+/// advertise_addr = "shop-{ordinal}:5000"
+/// peers = ["shop-0:5000", "shop-1:5000", "shop-2:5000"]
+/// tls.secret_file = "/etc/shop/secret"
+/// checks.compare_every = "10m"  # or "never"
+/// ```
+///
+/// In the addresses and in the values of `Config`, `{id}` stands for the id, and `{ordinal}` for
+/// one less. Relative paths begin at the working directory.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Settings {
+    /// This node's id, unique in the cluster and not 0.
+    pub id: NodeId,
+    /// Where this node listens for the other nodes and for `raftctl`.
+    pub raft_addr: String,
+    /// Where the program's own server listens.
+    pub http_addr: Option<String>,
+    /// A port of their own for [`routes`](super::routes). Default: none.
+    pub ops_addr: Option<String>,
+    /// The addresses of all nodes, for [`Raft::start`](crate::Raft::start). Default: none.
+    pub peers: Vec<String>,
+    /// The data directory, security, timers and limits.
+    pub config: Config,
+    /// The checks that run in the background.
+    pub checks: Checks,
+    /// The URL of an archive. It needs the feature `archive`, or `s3`. Default: none.
+    pub archive: Option<String>,
+    /// How much history the archive keeps. Default: `"7d"`.
+    pub archive_keep: Duration,
+    /// The least level that is logged: `error`, `warn`, `info` or `debug`. Default: `info`.
+    /// slog leaves `debug` out of a release build, unless it has `release_max_level_debug`.
+    pub log_level: Level,
+}
+
+/// A setting is wrong, unknown or missing. The text names it, and its file, variable or flag.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct SettingsError(String);
+
+impl SettingsError {
+    pub(super) fn new(text: &str) -> Self {
+        // serde quotes a value that it refuses, which may be a secret under the wrong key.
+        let words = text.split(' ');
+        let words = words.map(|word| if Secret::occurs_in(word) { "<a secret>" } else { word });
+        Self(words.collect::<Vec<_>>().join(" "))
+    }
+
+    pub(super) fn missing(key: &str) -> Self {
+        let flag = key.replace('_', "-");
+        let variable = key.to_uppercase();
+        Self(format!(
+            "{key} is not set: give --{flag}, set {PREFIX}{variable}, or add it to the file of \
+             --config"
+        ))
+    }
+}
+
+/// Reads settings of any type from a file in TOML or JSON. It may be in UTF-8 or UTF-16, with or
+/// without a byte order mark, and have any line ends.
+///
+/// # Errors
+/// If the file cannot be read, is empty or above 1 MiB, or does not fit the type.
+pub fn read_file<T: DeserializeOwned>(path: impl AsRef<Path>) -> Result<T, SettingsError> {
+    let mut sources = Sources::from_file(path.as_ref())?;
+    let all = sources.take(|_| true);
+    sources.parse(all, &[])
+}
+
+/// The keys beside those of `Config`, as they are written.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Written {
+    id: Option<NonZeroU64>,
+    id_from_host_name: bool,
+    raft_addr: Option<String>,
+    http_addr: Option<String>,
+    ops_addr: Option<String>,
+    checks: Checks,
+    archive: Option<String>,
+    archive_keep: Option<Period>,
+    log_level: Option<String>,
+}
+
+#[derive(Deserialize)]
+struct Period(#[serde(deserialize_with = "units::duration")] Duration);
+
+impl Written {
+    const KEYS: [&'static str; 9] = [
+        "id",
+        "id_from_host_name",
+        "raft_addr",
+        "http_addr",
+        "ops_addr",
+        "checks",
+        "archive",
+        "archive_keep",
+        "log_level",
+    ];
+
+    fn id(&self, sources: &Sources) -> Result<NodeId, SettingsError> {
+        match (self.id, self.id_from_host_name) {
+            (Some(id), false) => Ok(id.get()),
+            (None, false) => Err(SettingsError::missing("id")),
+            (Some(_), true) => Err(sources.wrong("id", "id_from_host_name is set too: remove one")),
+            (None, true) => hostname::get()
+                .map_err(|e| format!("cannot read the host name: {e}"))
+                .and_then(|name| id_of_host(&name.to_string_lossy()))
+                .map_err(|e| {
+                    sources.wrong("id_from_host_name", &format!("{e}; give --id instead"))
+                }),
+        }
+    }
+}
+
+impl Settings {
+    /// The defaults, for a program that has its own source of settings.
+    pub fn new(id: NodeId, raft_addr: impl Into<String>) -> Self {
+        Self {
+            id,
+            raft_addr: raft_addr.into(),
+            http_addr: None,
+            ops_addr: None,
+            peers: Vec::new(),
+            config: Config::default(),
+            checks: Checks::default(),
+            archive: None,
+            archive_keep: WEEK,
+            log_level: Level::Info,
+        }
+    }
+
+    fn from_sources(mut sources: Sources) -> Result<Self, SettingsError> {
+        let written = sources.take(|key| Written::KEYS.contains(&key));
+        let written: Written = sources.parse(written, &[])?;
+        let id = written.id(&sources);
+        let mut config = sources.take(|_| true);
+        if let Ok(id) = &id {
+            expand_all(&mut config, *id);
+        }
+        // A misspelt key is reported first, because it may be the reason for a missing one.
+        let config: Config = sources.parse(config, &Written::KEYS)?;
+        let id = id?;
+        let addr = |key: &str, text: Option<String>| match text.map(|text| expand(&text, id)) {
+            Some(addr) if !has_port(&addr) => {
+                Err(sources.wrong(key, &format!("{addr:?} is not of the form HOST:PORT")))
+            }
+            addr => Ok(addr),
+        };
+        let raft_addr = addr("raft_addr", written.raft_addr)?;
+        let log_level = written.log_level.map_or(Ok(Level::Info), |name| name.parse::<Level>());
+        let settings = Self {
+            id,
+            raft_addr: raft_addr.ok_or_else(|| SettingsError::missing("raft_addr"))?,
+            http_addr: addr("http_addr", written.http_addr)?,
+            ops_addr: addr("ops_addr", written.ops_addr)?,
+            peers: config.peers.clone(),
+            config,
+            checks: written.checks,
+            archive: written.archive,
+            archive_keep: written.archive_keep.map_or(WEEK, |period| period.0),
+            log_level: log_level
+                .map_err(|_| sources.wrong("log_level", "expected error, warn, info or debug"))?,
+        };
+        match settings.validate() {
+            Ok(()) => Ok(settings),
+            Err(Error::Config { field, reason }) => Err(sources.wrong(field, &reason)),
+            Err(error) => Err(SettingsError::new(&error.to_string())),
+        }
+    }
+
+    /// The node checks the same later, but no longer knows the source of a value.
+    fn validate(&self) -> Result<(), Error> {
+        #[cfg(feature = "archive")]
+        self.open_archive()?;
+        if self.archive.is_some() && !cfg!(feature = "archive") {
+            let reason = "build with --features archive, or s3".to_owned();
+            return Err(Error::Config { field: "archive", reason });
+        }
+        self.config.validate()
+    }
+
+    #[cfg(feature = "archive")]
+    pub(super) fn open_archive(&self) -> Result<Option<Archive>, Error> {
+        self.archive.as_ref().map(|url| Archive::new(url, self.archive_keep)).transpose()
+    }
+}
+
+fn has_port(addr: &str) -> bool {
+    let Some((host, port)) = addr.rsplit_once(':') else { return false };
+    !host.is_empty() && !host.contains('/') && port.parse::<u16>().is_ok()
+}
+
+/// Ordinals count from 0, as in a Kubernetes StatefulSet, and no node has the id 0.
+fn id_of_host(host: &str) -> Result<NodeId, String> {
+    let name = host.split('.').next().unwrap_or_default();
+    let ordinal = name.rsplit_once('-').and_then(|(_, ordinal)| ordinal.parse::<NodeId>().ok());
+    let id = ordinal.and_then(|ordinal| ordinal.checked_add(1));
+    id.ok_or_else(|| format!("the host name {host:?} does not end in a number, such as kv-0"))
+}
+
+fn expand(text: &str, id: NodeId) -> String {
+    text.replace("{id}", &id.to_string()).replace("{ordinal}", &(id - 1).to_string())
+}
+
+fn expand_all(tree: &mut Tree, id: NodeId) {
+    match tree {
+        Tree::Table(table) => table.values_mut().for_each(|value| expand_all(value, id)),
+        Tree::List(list) => list.iter_mut().for_each(|value| expand_all(value, id)),
+        Tree::Text(text) => *text = expand(text, id),
+        Tree::Scalar(_) => {}
+    }
+}

@@ -1,0 +1,123 @@
+#![expect(clippy::unwrap_used, reason = "tests")]
+
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+
+use clap::Parser;
+
+use super::*;
+
+const BASE: &str = "id = 3\nraft_addr = 'kv-{ordinal}:500{id}'\n";
+
+/// Reads a file named `conf`, variables without their prefix, and flags.
+fn load(file: &[u8], variables: &str, flags: &str) -> Result<Settings, SettingsError> {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("conf");
+    std::fs::write(&path, file).unwrap();
+    let mut all = vec![(OsString::from("RAFTLINE_NODE_CONFIG"), path.into_os_string())];
+    for (name, value) in variables.split(' ').filter_map(|pair| pair.split_once('=')) {
+        all.push((format!("{PREFIX}{name}").into(), value.into()));
+    }
+    let flags = Flags::try_parse_from(["kv"].into_iter().chain(flags.split_whitespace())).unwrap();
+    flags.resolve(flags.sources(all)?)
+}
+
+#[test]
+fn flags_override_variables_which_override_the_file() {
+    let file = format!("{BASE}data_dir = 'a'\nseed = 1\nchecks.scrub_every = 'never'");
+    let variables = "ID=4 DATA_DIR={id} PEERS=a:1,b:2 REJOIN=true\r CHECKS__REPLY_FORMAT=2";
+    let settings = load(file.as_bytes(), variables, "--id 5 --compare-every never").unwrap();
+    assert_eq!(settings.raft_addr, "kv-4:5005");
+    assert_eq!(settings.peers, ["a:1", "b:2"]);
+    assert_eq!(settings.config.data_dir, Some("5".into()));
+    assert_eq!((settings.config.seed, settings.config.rejoin), (Some(1), true));
+    let checks = Checks::default().scrub_every(None).compare_every(None).reply_format(2);
+    assert_eq!(settings.checks, checks);
+}
+
+#[test]
+fn a_wrong_setting_is_named_with_its_source() {
+    for (line, variables, flags, expected) in [
+        ("http_adr = 'a:1'", "", "", "conf: http_adr: unknown setting; expected one of id,"),
+        ("tls.crt = 'a'", "TLS__CA=b", "", "conf: tls.crt: unknown setting"),
+        ("heartbeat = 'soon'", "", "", "conf: heartbeat: invalid duration"),
+        ("archive_keep = 'never'", "", "", "conf: archive_keep: invalid duration"),
+        ("id_from_host_name = true", "", "", "conf: id: id_from_host_name is set too"),
+        ("seed: 1", "", "", "at line 3"),
+        ("", "TSL__CA=a", "", "RAFTLINE_NODE_TSL__CA: tsl: unknown setting"),
+        ("", "SKIP_APPLY=1,x", "", "RAFTLINE_NODE_SKIP_APPLY: skip_apply[1]: invalid type"),
+        ("", "TLS__SECRET=", "", "RAFTLINE_NODE_TLS__SECRET: the value is empty"),
+        ("heartbeat = 50", "HEARTBEAT=0", "", "RAFTLINE_NODE_HEARTBEAT: heartbeat: must be"),
+        ("", "ID=1", "--id 0", "--id: id: invalid value"),
+        ("", "", "--ops-addr 9000", "--ops-addr: ops_addr: \"9000\" is not"),
+    ] {
+        let error = load(format!("{BASE}{line}").as_bytes(), variables, flags).unwrap_err();
+        assert!(error.0.contains(expected), "{error}");
+    }
+}
+
+#[test]
+fn no_error_shows_a_secret() {
+    let secret = Secret::generate().unwrap().expose();
+    for line in [format!("tls = '{secret}'"), format!("tls.secret = {secret}")] {
+        let error = load(format!("{BASE}{line}").as_bytes(), "", "").unwrap_err();
+        assert!(!error.0.contains(&secret), "{error}");
+    }
+}
+
+#[test]
+fn a_file_is_read_in_each_encoding_or_refused_with_the_cause() {
+    let json = "{\"id\": 1,\n\"raft_addr\": \"a:1\", \"data_dir\": \"ä\"}\n";
+    for clean in [json.to_owned(), format!("{BASE}data_dir = 'ä'\n")] {
+        let windows = format!("\u{feff}{}", clean.replace('\n', "\r\n"));
+        for text in [windows, clean.replace('\n', "\r"), clean] {
+            let utf16 = |unit: fn(u16) -> [u8; 2]| text.encode_utf16().flat_map(unit).collect();
+            for bytes in
+                [text.clone().into_bytes(), utf16(u16::to_le_bytes), utf16(u16::to_be_bytes)]
+            {
+                assert_eq!(load(&bytes, "", "").unwrap().config.data_dir, Some("ä".into()));
+            }
+        }
+    }
+    let large = vec![b' '; 2 << 20];
+    for (bytes, expected) in [
+        (&large[..], "larger than 1 MiB"),
+        (b"{\"seed\": 1,}", "trailing commas"),
+        (b"{\"seed\": 1, \"seed\": 2}", "seed is set twice"),
+        (b"data_dir = '\xe4'", "neither UTF-8"),
+        (b"\n", "is empty"),
+    ] {
+        let error = load(bytes, "", "").unwrap_err();
+        assert!(error.0.contains(expected), "{error}");
+    }
+}
+
+#[test]
+fn a_program_adds_its_own_flags_and_settings() {
+    #[derive(Parser)]
+    struct Cli {
+        #[command(flatten)]
+        node: Flags,
+        #[arg(long)]
+        loud: bool,
+    }
+
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("conf");
+    std::fs::write(&path, format!("{BASE}app.7 = '/users/{{id}}'")).unwrap();
+    let cli = Cli::try_parse_from(["kv", "--loud", "--config", path.to_str().unwrap()]).unwrap();
+    assert!(cli.loud);
+    let (_, app) = cli.node.settings_with::<BTreeMap<u8, String>>().unwrap();
+    assert_eq!(app[&7], "/users/{id}");
+    assert!(cli.node.settings().unwrap_err().0.contains("app: unknown setting"));
+}
+
+#[test]
+fn ordinals_count_from_0_and_ids_from_1() {
+    for (host, id) in [("kv-0", 1), ("kv-12", 13), ("a-2-b-1.a.default.svc", 2)] {
+        assert_eq!(id_of_host(host).unwrap(), id);
+    }
+    for host in ["", "kv", "kv-", "kv0", "kv-one", "kv-18446744073709551615", "kv.a-1"] {
+        assert!(id_of_host(host).is_err(), "{host}");
+    }
+}
