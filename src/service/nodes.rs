@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::path::Path;
+use std::sync::atomic::Ordering;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -151,6 +152,7 @@ impl Service {
         &self,
         new: impl FnOnce(String, Logger, Config) -> Result<N>,
     ) -> Result<N, BoxError> {
+        self.has_built.store(true, Ordering::Relaxed);
         let addr = &self.settings.raft_addr;
         match new(addr.clone(), self.logger.clone(), self.settings.config.clone()) {
             Ok(node) => Ok(node),

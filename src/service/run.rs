@@ -60,6 +60,9 @@ impl Service {
     /// 3. The node hands leadership over, fails the calls that still wait, and stops.
     /// 4. The server has 1 s to send its last responses.
     ///
+    /// A node that you have built yourself stops first, because a mounted one needs the server to
+    /// hand leadership over.
+    ///
     /// A program without a server passes `|stop| async { stop.await; Ok::<_, BoxError>(()) }`.
     ///
     /// # Errors
@@ -82,7 +85,8 @@ impl Service {
     }
 
     async fn run_beside(self, node: Node, server: Server) -> Ended {
-        let Self { settings, logger, signal } = self;
+        let Self { settings, logger, signal, has_built } = self;
+        let may_be_mounted = !has_built.into_inner();
         if settings.archive.is_some() && !node.has_archive() {
             let reason = "archive is set, but the node has none: build with --features archive, \
                 or s3, and call with_archive if Service did not build the node";
@@ -100,6 +104,9 @@ impl Service {
         let signal = async {
             signal.await;
             info!(logger, "asked to stop");
+            if may_be_mounted {
+                drop(mailbox.shutdown().await);
+            }
         };
         let node = task(start(settings.id, settings.peers));
         // The node itself returns the error that stopped it.
