@@ -128,6 +128,10 @@ fn client_of(addr: &str) -> Client<Groups> {
     Client::new([addr], None).unwrap().with_timeout(Duration::from_secs(60))
 }
 
+fn named(kind: &str, name: &str, id: u64) -> wire::Group {
+    wire::Group { kind: kind.into(), name: name.into(), id, lookup: None }
+}
+
 fn lists_at(addr: &str) -> ClientKind<List> {
     client_of(addr).kind("list")
 }
@@ -206,7 +210,7 @@ async fn r39_neither_a_handle_nor_a_repeated_deletion_reaches_a_later_group() {
     let new = lists.open("a").await.unwrap();
     assert_err!(old.propose(2).await, Error::NoSuchGroup { .. });
     assert_fails(old.query(()).await, "there is no group \"list/a\"");
-    let group = Some(wire::Group { kind: "list".into(), name: "a".into(), id: old.id() });
+    let group = Some(named("list", "a", old.id()));
     let repeated = wire::GroupRequest { group, ..Default::default() };
     connect(&nodes[0].addr).await.delete_group(repeated).await.unwrap();
     assert_eq!(new.propose(3).await.unwrap(), 1);
@@ -230,7 +234,7 @@ async fn r39_a_kind_that_is_not_served_is_out_of_reach() {
     for (name, refusal) in
         [("secret", failure::Kind::Invalid), ("list", failure::Kind::NoSuchGroup)]
     {
-        let group = Some(wire::Group { kind: name.into(), name: "a".into(), id: secret.id() });
+        let group = Some(named(name, "a", secret.id()));
         let command = wire::ProposeRequest { group: group.clone(), ..append(1) };
         assert_eq!(kind(&raw.propose(command).await.unwrap_err()), refusal);
         let query = wire::QueryRequest { group: group.clone(), ..Default::default() };
@@ -260,7 +264,7 @@ async fn r39_the_log_of_a_group_gets_no_command_that_its_members_cannot_read() {
     let nodes = Setup::of(2, 1).start().await;
     for node in with_and_without(&nodes, "a").await {
         let list = lists_at(&node.addr).open("a").await.unwrap();
-        let group = Some(wire::Group { kind: "list".into(), name: "a".into(), id: list.id() });
+        let group = Some(named("list", "a", list.id()));
         let of = |request| wire::ProposeRequest { group: group.clone(), ..request };
         let mut raw = connect(&node.addr).await;
         let garbage = of(wire::ProposeRequest { command: vec![0xc1].into(), ..append(1) });
@@ -335,7 +339,7 @@ async fn r39_a_group_refuses_an_attempt_whose_key_it_may_have_forgotten() {
     let [with, without] = with_and_without(&nodes, "a").await;
     let local = with.lists.open("a").await.unwrap();
     let (mailbox, id) = (local.mailbox().unwrap(), local.id());
-    let group = Some(wire::Group { kind: "list".into(), name: "a".into(), id });
+    let group = Some(named("list", "a", id));
     let request =
         wire::ProposeRequest { since: mailbox.read_index().await.unwrap(), group, ..append(7) };
     connect(&without.addr).await.propose(request.clone()).await.unwrap();
@@ -399,7 +403,7 @@ async fn the_program_keeps_a_client_from_the_groups_of_others() {
     assert_fails(lists.delete("other").await, "permission denied: FindGroup other");
     // The id of another group gives no access under a permitted name.
     for (name, code) in [("other", tonic::Code::PermissionDenied), ("own", tonic::Code::NotFound)] {
-        let group = || Some(wire::Group { kind: "list".into(), name: name.into(), id: other.id() });
+        let group = || Some(named("list", name, other.id()));
         let request = wire::GroupRequest { group: group(), ..Default::default() };
         let after = Some(wire::watch_request::After::Index(0));
         for refusal in [
