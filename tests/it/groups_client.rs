@@ -204,10 +204,12 @@ async fn r39_neither_a_handle_nor_a_repeated_deletion_reaches_a_later_group() {
     let nodes = Setup::of(1, 1).start().await;
     let lists = lists_at(&nodes[0].addr);
     let old = lists.open("a").await.unwrap();
+    let unused = lists.open("a").await.unwrap();
     let cursor = old.cursor(old.propose_indexed(1).await.unwrap().1);
     lists.delete("a").await.unwrap();
     assert_err!(lists.delete("a").await, Error::NoSuchGroup { .. });
     let new = lists.open("a").await.unwrap();
+    assert_err!(unused.propose(2).await, Error::NoSuchGroup { .. });
     assert_err!(old.propose(2).await, Error::NoSuchGroup { .. });
     assert_fails(old.query(()).await, "there is no group \"list/a\"");
     let group = Some(named("list", "a", old.id()));

@@ -108,3 +108,24 @@ async fn concurrent_commands_go_to_the_leader_unless_that_bypasses_a_proxy() {
     direct.query(Query::All).await.unwrap();
     assert!(has_seen((2, Operation::Query, false)) && !has_seen((1, Operation::Propose, true)));
 }
+
+#[tokio::test]
+async fn r68_many_commands_are_applied_once_and_in_order_although_replies_are_lost() {
+    let proxy = Proxy::new().await;
+    let node = Node::alone(volatile(), behind(&proxy)).await;
+    proxy.lead_to(&node.addr);
+    let client = client_of(&proxy.addr);
+    let mut changes = node.handle.changes(0);
+    client.query(Query::All).await.unwrap();
+    proxy.set(Mode::LosesResponses);
+    let interruption = async {
+        // On a busy machine, the first attempt may end before it has reached the log.
+        drop(tokio::time::timeout(Duration::from_secs(5), changes.next()).await);
+        proxy.set(Mode::Refuses);
+        client.with_timeout(Duration::from_millis(20)).query(Query::All).await.unwrap_err();
+        proxy.set(Mode::Passes);
+    };
+    let (replies, ()) = tokio::join!(client.propose_many(0..300), interruption);
+    assert!(replies.into_iter().map(Result::unwrap).eq(1..=300));
+    assert_eq!(node.list().await, Vec::from_iter(0..300));
+}
