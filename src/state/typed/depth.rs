@@ -4,7 +4,7 @@
 use smallvec::SmallVec;
 
 /// Maximum nesting of arrays and maps in a new command or reply; a deeper value is refused. An enum
-/// variant with data counts as a map. Documented in docs/changing.md.
+/// variant with data counts as a map. Documented at `MessagePack`.
 pub(super) const MAX_DEPTH: usize = 1023;
 /// Maximum nesting of a state. It is higher, because a state cannot be refused before it is
 /// committed, and because release 0.2 allowed [`MAX_DEPTH`] levels without counting enums.

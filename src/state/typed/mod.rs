@@ -139,7 +139,23 @@ pub trait StateMachine: Serialize + DeserializeOwned + Send + Sync + 'static {
     /// command. It is applied in neither case, so a rolling upgrade may change this.
     ///
     /// Commands are compared by value, so a retry must not get a new timestamp or random id.
-    /// `docs/guarantees.md` has the cost, and the keys that are not compared.
+    ///
+    /// The order in a map or a set, the packing of bytes and the language of the client do not
+    /// count. The order in a `Vec` does. For the check, each replica decodes a command with a key
+    /// twice more, encodes it and hashes it. The keys that a `Client` generates are not checked. A
+    /// field with `skip_serializing_if` that only some nodes know can make a retry look like
+    /// another command, so gate it.
+    ///
+    /// In these cases a command counts as a retry, and gets the first reply:
+    ///
+    /// - One of the two commands was appended below protocol version 5.
+    /// - One of them was encoded by a program with more or fewer fields in that command.
+    /// - The node that answers does not have the setting yet, or a `Store` of yours wraps its
+    ///   `Machine`.
+    /// - That node has the key from an archive, or from the snapshot of another program: one
+    ///   without the setting, or with another `Config::program_version` or command type. If the
+    ///   type cannot be traced, as with `untagged`, each build is another program.
+    /// - The digests, of 32 bits, are equal by chance.
     const REFUSES_REUSED_KEYS: bool = false;
 
     /// Changes the state. Every node applies the same commands in the same order. Use
@@ -155,6 +171,8 @@ pub trait StateMachine: Serialize + DeserializeOwned + Send + Sync + 'static {
 
     /// The [`Config::program_version`] that every member must run before this command may be
     /// proposed. Default: 0, any.
+    ///
+    #[doc = include_str!("needs.md")]
     fn needs(command: &Self::Command) -> u32 {
         let _ = command;
         0

@@ -54,6 +54,8 @@ const UNGATED: &str = "a value such as Some(None) needs protocol version 5, whic
 ///
 /// It refuses values that are nested more than 1023 levels deep. `Some(None)`, `Some(())` and the
 /// like need protocol version 5, so it encodes them for a node or a client, but not in a direct call.
+///
+#[doc = include_str!("refused.md")]
 #[derive(Clone, Copy, Debug)]
 pub struct MessagePack;
 

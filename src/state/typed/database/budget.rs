@@ -68,7 +68,7 @@ pub(super) trait Closable: Send + Sync {
     fn admit_reads(&self) -> Result<()>;
 }
 
-/// The budget of one node. Documented in docs/databases.md.
+/// The budget of one node. Documented in docs/internals/databases.md.
 pub(crate) struct Budget {
     descriptors: usize,
     /// A database that is unused for this long is closed.
