@@ -51,7 +51,7 @@ impl Mailbox {
     /// used. Returns when the Store of `node` has restored it. It is safe to repeat.
     ///
     /// `node` first keeps its old state as a backup file in its data directory, which is never
-    /// deleted automatically. In a group, the file goes when that replica is moved or deleted. If it
+    /// deleted automatically. In a group, the file outlasts a move, but not a delete before it. If it
     /// leads, it hands leadership over. It keeps voting and replicating the log, but its reads wait
     /// until the new state is restored.
     ///
