@@ -255,6 +255,15 @@ pub trait Transport: fmt::Debug + Send + Sync + 'static {
     /// is unknown, drops the message and calls [`Handler::unreachable`], at least once per burst.
     fn send(&self, messages: Vec<Message>);
 
+    /// Adds a header to all later requests: see `Mailbox::set_peer_header`. Called on any thread,
+    /// also before [`Transport::start`].
+    ///
+    /// # Errors
+    /// Why it cannot be sent, without its value. By default, every header is refused.
+    fn set_peer_header(&self, _name: &str, _value: &str) -> Result<(), String> {
+        Err("the transport of this node sends no headers".to_owned())
+    }
+
     /// As [`Transport::send`]. It may leave the emptied `Vec` to the caller, to be used again.
     #[doc(hidden)]
     fn send_drained(&self, messages: &mut Vec<Message>) {

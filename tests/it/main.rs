@@ -29,6 +29,7 @@ mod load;
 mod may_stop;
 mod membership;
 mod monitoring;
+mod mounted;
 mod moving_in;
 mod no_space;
 mod offline;

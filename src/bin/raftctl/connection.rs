@@ -57,6 +57,10 @@ pub(crate) struct Target {
     #[arg(long, global = true, env = "RAFTCTL_CA")]
     #[arg(hide_env_values = true, allow_hyphen_values = true)]
     ca: Option<OsString>,
+    /// A header for the server of a mounted node, such as its token. May be repeated.
+    #[arg(long, global = true, env = "RAFTCTL_HEADER", value_name = "NAME:VALUE")]
+    #[arg(hide_env_values = true)]
+    header: Vec<String>,
     /// Seconds to wait for a change. Default: 30; for `compare`, `resync`, `drain` and `move`, 3600.
     #[arg(long, global = true)]
     timeout: Option<u32>,
@@ -101,6 +105,11 @@ impl Target {
         let hint = hint(tls.as_ref());
         let options = GrpcOptions::from(&Config { tls, ..Config::default() });
         let transport = Arc::new(GrpcTransport::mounted(options));
+        for header in self.header.iter().filter(|header| !header.is_empty()) {
+            let parts = header.split_once(':').ok_or_else(|| "write NAME:VALUE".to_owned());
+            let set = parts.and_then(|(name, value)| transport.set_peer_header(name, value));
+            set.map_err(|reason| Usage(format!("--header: {reason}")))?;
+        }
         let (mut best, mut failures) = (None::<Connection>, Vec::new());
         for addr in self.addresses(&transport)? {
             // A slow resolver must not use up the time of the first request.

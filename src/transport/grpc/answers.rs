@@ -15,6 +15,8 @@ use tonic::codegen::Service;
 use tonic::codegen::http::{Request, Response, StatusCode};
 use tonic::transport::Channel;
 
+use super::headers::PeerHeaders;
+
 /// An empty SETTINGS frame, with which an HTTP/2 server may begin (RFC 9113, section 3.4).
 pub(super) const SETTINGS: [u8; 9] = [0, 0, 0, 4, 0, 0, 0, 0, 0];
 /// How many bytes a [`Greeting`] keeps. Further ones are ignored.
@@ -75,9 +77,12 @@ fn lacks_backend(status: StatusCode) -> bool {
     matches!(status.as_u16(), 502..=504)
 }
 
-/// A channel that sets the [`HttpStatus`] of its requests.
+/// A channel that sets the [`HttpStatus`] of its requests, and adds the program's headers.
 #[derive(Clone, Debug)]
-pub(super) struct Recording(pub(super) Channel);
+pub(super) struct Recording {
+    pub(super) channel: Channel,
+    pub(super) headers: PeerHeaders,
+}
 
 impl Service<Request<Body>> for Recording {
     type Response = Response<Body>;
@@ -85,7 +90,7 @@ impl Service<Request<Body>> for Recording {
     type Future = BoxFuture<'static, Result<Self::Response, Self::Error>>;
 
     fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Self::Error>> {
-        self.0.poll_ready(cx)
+        self.channel.poll_ready(cx)
     }
 
     fn call(&mut self, mut request: Request<Body>) -> Self::Future {
@@ -95,6 +100,7 @@ impl Service<Request<Body>> for Recording {
                 status.get_or_init(|| response.status());
             }
         };
-        self.0.call(request).inspect_ok(record).boxed()
+        self.headers.add_to(request.headers_mut());
+        self.channel.call(request).inspect_ok(record).boxed()
     }
 }

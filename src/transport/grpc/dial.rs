@@ -191,9 +191,10 @@ async fn connect_to(at: SocketAddr, to: Target<'_>, o: &GrpcOptions) -> Result<D
         reason: state.failure().map_or_else(|| chain(&error), str::to_owned),
         is_answer: state.is_rejected(),
     })?;
-    let client = RaftClient::new(Recording(channel.clone()))
-        .max_decoding_message_size(o.message_size)
-        .max_encoding_message_size(o.message_size);
+    let client =
+        RaftClient::new(Recording { channel: channel.clone(), headers: o.headers.clone() })
+            .max_decoding_message_size(o.message_size)
+            .max_encoding_message_size(o.message_size);
     Ok(Dialled {
         client,
         #[cfg(feature = "client")]

@@ -22,6 +22,7 @@ pub(crate) mod codec;
 mod dial;
 mod exit;
 mod frames;
+mod headers;
 mod lookup;
 mod names;
 mod options;
@@ -175,7 +176,8 @@ impl GrpcTransport {
     }
 
     fn new(options: GrpcOptions, listener: Option<(std::net::TcpListener, SocketAddr)>) -> Self {
-        let options = Arc::new(options);
+        // Transports that were built from clones of the same options must not share tokens.
+        let options = Arc::new(GrpcOptions { headers: headers::PeerHeaders::default(), ..options });
         let closer = watch::Sender::new(false);
         let links = Arc::<Mutex<Links>>::default();
         let on_admitted = Arc::downgrade(&links);
@@ -351,6 +353,10 @@ impl Transport for GrpcTransport {
         let (peer, hello) = self.member(to)?;
         let held = snapshot_resume::ask(&peer, hello, file, &self.options);
         self.closing().interrupt(held).await.ok_or_else(|| closed(&peer.addr))?
+    }
+
+    fn set_peer_header(&self, name: &str, value: &str) -> Result<(), String> {
+        self.options.headers.set(name, value)
     }
 
     fn check_addr(&self, addr: &str) -> Result<String, String> {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::headers::PeerHeaders;
 use super::tls::Security;
 use crate::config::{Config, Tls};
 
@@ -64,6 +65,7 @@ pub struct GrpcOptions {
     pub(super) frames_within: Duration,
     /// The certificates that the transport has loaded from the files of `tls`.
     pub(super) security: Arc<Security>,
+    pub(super) headers: PeerHeaders,
 }
 
 impl Default for GrpcOptions {
@@ -99,6 +101,7 @@ impl From<&Config> for GrpcOptions {
             frames_within: Duration::from_millis(500),
             tls: c.tls.clone(),
             security: Arc::default(),
+            headers: PeerHeaders::default(),
         }
     }
 }
