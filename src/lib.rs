@@ -131,7 +131,7 @@ pub use base::logger::to_tracing::tracing_logger;
 pub use client::groups::{ClientGroup, ClientKind, ClientShards};
 #[cfg(feature = "client")]
 pub use client::{Client, ClientCall, ClientOperation, ServeOptions};
-pub use config::{Checks, Config, Durability, Tls};
+pub use config::{Checks, Config, Durability, Secret, Tls};
 pub use error::{Error, Leader, Outcome, Result, StorageError};
 #[cfg(feature = "groups")]
 pub use groups::{Group, Groups, Kind, Shards};

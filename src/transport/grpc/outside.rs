@@ -52,6 +52,7 @@ const MAX_STREAMS: u32 = 768;
 const KEEPALIVE: Duration = Duration::from_secs(10);
 
 /// The names in the certificate of a client, which the node has verified with `Tls::client_ca`.
+/// The name in the secret of a client is its only common name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ClientIdentity {
@@ -105,7 +106,7 @@ impl Listener {
     /// # Errors
     /// `Listen`, or `Config` if the TLS settings do not allow clients.
     pub(crate) fn bind(addr: SocketAddr, options: GrpcOptions) -> Result<Self> {
-        if options.tls.as_ref().is_some_and(|tls| tls.client_ca.is_none()) {
+        if options.tls.as_ref().is_some_and(|tls| tls.client_ca.is_none() && !tls.has_secret()) {
             let reason = "a node with TLS serves clients only with a CA for their certificates: \
                 set client_ca to a root CA that is not in ca";
             return Err(Error::Config { field: "tls", reason: reason.to_owned() });
