@@ -27,6 +27,8 @@ mod replicated;
 mod retries;
 mod scalar;
 mod schema;
+#[cfg(feature = "client")]
+pub(crate) mod served;
 mod shape;
 mod snapshot;
 mod stored;

@@ -79,12 +79,6 @@ pub(crate) fn encode_command<M: Replicated, C: Codec>(command: M::Command) -> Re
     Ok(Encoded { bytes: bytes.into(), protocol, program, is_packed })
 }
 
-/// Decodes the command of a client, and encodes it for the log.
-#[cfg(feature = "client")]
-pub(crate) fn transcode<M: Replicated, C: Codec>(command: &[u8]) -> Result<Encoded> {
-    encode_command::<M, C>(decode_value::<_, C>("command", command)?)
-}
-
 /// Encodes a query or an answer. `what` names it in the error.
 #[cfg(any(feature = "client", feature = "groups"))]
 pub(crate) fn encode_value<T: Serialize + DeserializeOwned, C: Codec>(
