@@ -100,6 +100,8 @@ mod mailbox;
 pub mod offline;
 mod raft;
 mod runtime;
+#[cfg(feature = "service")]
+pub mod service;
 #[cfg(feature = "typed")]
 mod state;
 mod status;
@@ -180,6 +182,9 @@ mod manual {
     struct Readme;
     #[doc = include_str!("../docs/tutorial.md")]
     struct Tutorial;
+    #[cfg(feature = "service")]
+    #[doc = include_str!("../docs/production.md")]
+    struct Production;
     #[doc = include_str!("../docs/embedding.md")]
     struct Embedding;
     #[doc = include_str!("../docs/coming-from.md")]

@@ -145,7 +145,7 @@ impl Store for Kv {
 pub(crate) fn run(args: NodeArgs) {
     let runtime = crate::ceilings::runtime(args.single_thread);
     if args.metrics {
-        runtime.block_on(async { support::metrics::install() }).unwrap();
+        raftline::service::install_metrics();
     }
     let folder = Path::new(&args.dir).join("database");
     let no_schema = async |_: &Mailbox| ();

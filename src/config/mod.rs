@@ -3,7 +3,7 @@
 mod checks;
 mod secret;
 mod tls;
-mod units;
+pub(crate) mod units;
 mod validate;
 
 use std::path::PathBuf;

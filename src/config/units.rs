@@ -75,28 +75,40 @@ impl Visitor<'_> for Expected<'_> {
 
 /// `"50ms"`, `"5s"`, `"2m"`, or a number of milliseconds, also as text, because environment
 /// variables and flags are always text.
-pub(super) fn duration<'de, D: Deserializer<'de>>(d: D) -> Result<Duration, D::Error> {
+pub(crate) fn duration<'de, D: Deserializer<'de>>(d: D) -> Result<Duration, D::Error> {
+    to_duration(written_duration(d)?)
+}
+
+fn written_duration<'de, D: Deserializer<'de>>(d: D) -> Result<NumberOrText, D::Error> {
     let expected = "a duration such as \"50ms\" or \"0.5s\", or a whole number of milliseconds";
-    let text = match NumberOrText::read(d, expected)? {
+    NumberOrText::read(d, expected)
+}
+
+fn to_duration<E: Error>(written: NumberOrText) -> Result<Duration, E> {
+    let text = match written {
         NumberOrText::Number(ms) => return Ok(Duration::from_millis(ms)),
         NumberOrText::Text(text) => text,
     };
     parse(&text, &TIME_UNITS).and_then(|s| Duration::try_from_secs_f64(s).ok()).ok_or_else(|| {
-        D::Error::custom(format!(
+        E::custom(format!(
             "invalid duration {text:?}: expected a value such as \"50ms\", with one of us, ms, s, \
              m, h, d; the default unit is ms"
         ))
     })
 }
 
-/// Like [`duration`], for an optional value.
+/// Like [`duration`], for an optional value. TOML and flags have no null, so `"never"` is none too.
 pub(super) fn maybe_duration<'de, D: Deserializer<'de>>(
     d: D,
 ) -> Result<Option<Duration>, D::Error> {
     #[derive(Deserialize)]
-    struct Given(#[serde(deserialize_with = "duration")] Duration);
+    struct Given(#[serde(deserialize_with = "written_duration")] NumberOrText);
 
-    Ok(Option::<Given>::deserialize(d)?.map(|given| given.0))
+    match Option::<Given>::deserialize(d)? {
+        None => Ok(None),
+        Some(Given(NumberOrText::Text(text))) if text == "never" => Ok(None),
+        Some(Given(written)) => to_duration(written).map(Some),
+    }
 }
 
 /// `"16MiB"`, `"64 KiB"`, or a number of bytes.
