@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use futures::{StreamExt, TryStreamExt, stream};
+use futures::{Stream, StreamExt, TryStreamExt, stream};
 use tokio::sync::mpsc;
 use tokio::time::sleep;
 use tonic::codegen::BoxStream;
@@ -119,7 +119,7 @@ impl wire::server_reflection_server::ServerReflection for Standard {
 /// Reads requests as they arrive. In the window of HTTP/2 they would count against no limit.
 fn read_ahead(
     mut requests: Streaming<wire::ServerReflectionRequest>,
-) -> BoxStream<wire::ServerReflectionRequest> {
+) -> impl Stream<Item = Result<wire::ServerReflectionRequest, Status>> + Send + Sync {
     /// With this many unanswered requests, the stream fails.
     const MAX_UNANSWERED: usize = 64;
 
@@ -142,7 +142,7 @@ fn read_ahead(
             }
         }
     });
-    Box::pin(stream::poll_fn(move |cx| queued.poll_recv(cx)))
+    stream::poll_fn(move |cx| queued.poll_recv(cx))
 }
 
 fn reflect(request: &MessageRequest) -> Option<MessageResponse> {
